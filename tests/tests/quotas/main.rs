@@ -73,7 +73,8 @@ fn write(conn: &mut Conn, time: Duration) -> anyhow::Result<f64> {
     Ok(bytes as f64 / MIB / begin.elapsed().as_secs_f64())
 }
 
-/// Reads from the beginning for this long; returns MiB a second, and whether an answer was empty because of the quota.
+/// Reads for this long from the beginning, and from there again when it has everything: how fast somebody reads does not
+/// depend on how much was written before. Returns MiB a second, and whether an answer was empty because of the quota.
 fn read(conn: &mut Conn, time: Duration) -> anyhow::Result<(f64, bool)> {
     let (begin, mut bytes, mut starved, mut offset) = (Instant::now(), 0, false, 0);
     while begin.elapsed() < time {
@@ -86,12 +87,15 @@ fn read(conn: &mut Conn, time: Duration) -> anyhow::Result<(f64, bool)> {
             .with_max_bytes(1 << 20)
             .with_topics(vec![topic]);
         let answer = conn.request(11, &request)?;
-        let records = answer.responses.first().and_then(|topic| topic.partitions.first()?.records.clone());
-        let records = records.unwrap_or_default();
+        let part = answer.responses.first().and_then(|topic| topic.partitions.first());
+        let records = part.and_then(|part| part.records.clone()).unwrap_or_default();
         starved |= answer.throttle_time_ms > 0 && records.is_empty();
         anyhow::ensure!(answer.throttle_time_ms == 0 || records.is_empty(), "records, and told to wait");
         bytes += records.len();
         offset = if records.is_empty() { offset } else { next_offset(&records) };
+        if part.is_some_and(|part| offset >= part.high_watermark) {
+            offset = 0;
+        }
     }
     Ok((bytes as f64 / MIB / begin.elapsed().as_secs_f64(), starved))
 }
