@@ -68,18 +68,20 @@ unit: build
 suites: build
 	target/release/suites
 
-# Looks, never edits.
+# Looks, never edits. Single tests are chosen from the whole workspace: with `-p` libraries get other features, and are
+# compiled once more.
 verify:
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --release --workspace --all-targets -- -D warnings
-	$(CARGO) test --release -p millrace-tests --test tidy
+	$(CARGO) clippy --release --workspace --test upgrade -- -D warnings
+	$(CARGO) test --release --workspace --test tidy
 	@bash tests/dependencies.sh
 
 # Edits.
 fix:
 	$(CARGO) fmt --all
 	$(CARGO) clippy --release --workspace --all-targets --fix --allow-dirty --allow-staged
-	MILLRACE_UPDATE_README=1 $(CARGO) test -q --release -p millrace-broker -p millrace-tests --test readme --test clients
+	MILLRACE_UPDATE_README=1 $(CARGO) test -q --release --workspace --test readme --test clients
 
 # One table, Millrace and Apache Kafka alternating; BENCH='--rows stream,latency --repeats 1' for a part of it.
 bench: build
@@ -97,12 +99,12 @@ models:
 SOAK_MINUTES ?= 120
 
 soak: build models
-	MILLRACE_SOAK_MINUTES=$(SOAK_MINUTES) $(CARGO) test --release -p millrace-tests --test chaos everything_mixed -- --nocapture
-	MILLRACE_CRASH_ROUNDS=$(ROUNDS) $(CARGO) test --release -p millrace-tests --test crash -- --nocapture
+	MILLRACE_SOAK_MINUTES=$(SOAK_MINUTES) $(CARGO) test --release --workspace --test chaos everything_mixed -- --nocapture
+	MILLRACE_CRASH_ROUNDS=$(ROUNDS) $(CARGO) test --release --workspace --test crash -- --nocapture
 
 # The short form alone: MILLRACE_CHAOS_SEED, MILLRACE_CHAOS_FAULTS and MILLRACE_CHAOS_SECONDS choose.
 chaos: build
-	$(CARGO) test --release -p millrace-tests --test chaos -- --nocapture
+	$(CARGO) test --release --workspace --test chaos -- --nocapture
 
 # An earlier commit's program, and a rolling upgrade from it to this one under load: PREVIOUS=<commit>, or the one before.
 PREVIOUS ?=

@@ -19,11 +19,10 @@ const LIMIT: Duration = Duration::from_secs(90);
 const FEATURE: &str = "millrace.version";
 const INVALID_UPDATE_VERSION: i16 = 95;
 
-fn previous() -> Option<PathBuf> {
-    let path = std::env::var_os("MILLRACE_PREVIOUS_BROKER").filter(|path| !path.is_empty())?;
-    let path = PathBuf::from(path);
-    assert!(path.exists(), "MILLRACE_PREVIOUS_BROKER={} does not exist", path.display());
-    Some(path)
+fn previous() -> anyhow::Result<PathBuf> {
+    let path = PathBuf::from(std::env::var_os("MILLRACE_PREVIOUS_BROKER").unwrap_or_default());
+    anyhow::ensure!(path.is_file(), "MILLRACE_PREVIOUS_BROKER={path:?} is no program; `make upgrade` builds one");
+    Ok(path)
 }
 
 fn reach(cluster: &Cluster, id: i32) -> anyhow::Result<Conn> {
@@ -41,10 +40,7 @@ fn raise(cluster: &Cluster, id: i32) -> anyhow::Result<Option<String>> {
 
 #[test]
 fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
-    let Some(previous) = previous() else {
-        eprintln!("skipped: make upgrade builds an earlier commit's broker and names it in MILLRACE_PREVIOUS_BROKER");
-        return Ok(());
-    };
+    let previous = previous()?;
     let plan = Plan::combined(Peer::Millrace, 3).set("offsets.topic.num.partitions", "3").binary(&previous);
     let mut cluster = Cluster::start(&plan)?;
     cluster.create_topic(TOPIC, PARTITIONS, 3, &[("retention.ms", "-1")])?;
