@@ -6,7 +6,6 @@ use millrace_wire::kp::messages::MetadataResponse;
 use serde::Serialize;
 
 use super::name_of;
-use super::reassign::Moving;
 use crate::frame::{Columns, Row};
 
 /// A partition and the brokers that hold it, the preferred leader first.
@@ -22,6 +21,39 @@ impl Row for Placed {
         columns.text("TOPIC", |placed| placed.topic.clone());
         columns.number("PARTITION", |placed| placed.partition);
         columns.text("REPLICAS THEN", |placed| placed.replicas.clone());
+    }
+
+    fn name(&self) -> String {
+        format!("{}-{}", self.topic, self.partition)
+    }
+}
+
+/// A reassignment under way.
+#[derive(Debug, Clone, Serialize)]
+pub struct Moving {
+    pub topic: String,
+    pub partition: i32,
+    /// Those of before and those to come.
+    pub replicas: Vec<i32>,
+    pub adding: Vec<i32>,
+    pub removing: Vec<i32>,
+}
+
+impl Moving {
+    /// As it is when everything has arrived.
+    pub fn then(&self) -> Placed {
+        let replicas = self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect();
+        Placed { topic: self.topic.clone(), partition: self.partition, replicas }
+    }
+}
+
+impl Row for Moving {
+    fn columns(columns: &mut Columns<Self>) {
+        columns.text("TOPIC", |moving| moving.topic.clone());
+        columns.number("PARTITION", |moving| moving.partition);
+        columns.text("REPLICAS", |moving| moving.replicas.clone());
+        columns.text("ADDING", |moving| moving.adding.clone());
+        columns.text("REMOVING", |moving| moving.removing.clone());
     }
 
     fn name(&self) -> String {

@@ -5,49 +5,15 @@ use std::time::Duration;
 
 use millrace_wire::kp::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use millrace_wire::kp::messages::{AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest};
-use serde::Serialize;
 
 use super::CHANGE_MS;
 use super::arrivals::Sizes;
-use super::placement::Placed;
+use super::placement::{Moving, Placed};
 use crate::access::{Session, topic_name};
-use crate::frame::{Columns, Error, Progress, Row, check};
+use crate::frame::{Error, Progress, check};
 
 /// Between two looks at what still moves.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
-
-/// A reassignment under way.
-#[derive(Debug, Clone, Serialize)]
-pub struct Moving {
-    pub topic: String,
-    pub partition: i32,
-    /// Those of before and those to come.
-    pub replicas: Vec<i32>,
-    pub adding: Vec<i32>,
-    pub removing: Vec<i32>,
-}
-
-impl Moving {
-    /// As it is when everything has arrived.
-    pub fn then(&self) -> Placed {
-        let replicas = self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect();
-        Placed { topic: self.topic.clone(), partition: self.partition, replicas }
-    }
-}
-
-impl Row for Moving {
-    fn columns(columns: &mut Columns<Self>) {
-        columns.text("TOPIC", |moving| moving.topic.clone());
-        columns.number("PARTITION", |moving| moving.partition);
-        columns.text("REPLICAS", |moving| moving.replicas.clone());
-        columns.text("ADDING", |moving| moving.adding.clone());
-        columns.text("REMOVING", |moving| moving.removing.clone());
-    }
-
-    fn name(&self) -> String {
-        format!("{}-{}", self.topic, self.partition)
-    }
-}
 
 /// Begins reassignments; fails with the first one that is refused, after all were asked for.
 pub async fn begin(session: &mut Session, wanted: &[Placed]) -> Result<(), Error> {

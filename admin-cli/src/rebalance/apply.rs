@@ -4,7 +4,7 @@ use clap::Args;
 use millrace_metadata::limits::REBALANCED_MAX;
 use millrace_wire::own::{AlterOperationsRequest, PartitionPlacement, operation_action};
 
-use super::plan::{Pace, Plan, Survey, Wish, in_operations};
+use super::plan::{Pace, Plan, Survey, UNEVEN, Wish, in_operations};
 use crate::calls::elections::prefer;
 use crate::calls::operations::{exist, no_operations};
 use crate::calls::placement::Placed;
@@ -33,11 +33,6 @@ pub struct How {
     #[arg(long, value_name = "COUNT", default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..))]
     pub at_once: u16,
 }
-
-pub const UNEVEN: &[&str] = &[
-    "millrace topic create orders --partitions 2",
-    "for at in 0 1; do millrace reassign start orders $at --replicas 1; done",
-];
 
 impl Verb for Apply {
     type Answer = Plan;

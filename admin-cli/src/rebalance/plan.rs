@@ -19,6 +19,12 @@ use crate::frame::{Answer, Cell, Columns, Cx, Error, Example, Page, Row, Stage, 
 /// Bytes in a megabyte, as rates are told.
 const MB: u64 = 1_000_000;
 
+/// For examples: a topic that lies on one broker alone.
+pub const UNEVEN: &[&str] = &[
+    "millrace topic create orders --partitions 2",
+    "for at in 0 1; do millrace reassign start orders $at --replicas 1; done",
+];
+
 /// What is to become even.
 #[derive(Debug, Clone, Args)]
 pub struct Wish {
@@ -258,8 +264,8 @@ impl Verb for Show {
     type Answer = Plan;
 
     const EXAMPLES: &'static [Example] = &[
-        example("millrace rebalance plan").on(Stage::Cluster).given(super::apply::UNEVEN),
-        example("millrace rebalance plan orders --by leaders,racks").on(Stage::Cluster).given(super::apply::UNEVEN),
+        example("millrace rebalance plan").on(Stage::Cluster).given(UNEVEN),
+        example("millrace rebalance plan orders --by leaders,racks").on(Stage::Cluster).given(UNEVEN),
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Plan, Error> {

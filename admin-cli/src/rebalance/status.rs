@@ -9,7 +9,8 @@ use serde::Serialize;
 use crate::access::Session;
 use crate::calls::arrivals::Sizes;
 use crate::calls::operations::{alter, drained, exist, operations};
-use crate::calls::reassign::{Moving, cancel, moving};
+use crate::calls::placement::Moving;
+use crate::calls::reassign::{cancel, moving};
 use crate::calls::throttle;
 use crate::frame::{Answer, Cell, Columns, Cx, DryRun, Error, Example, Page, Row, Verb, example};
 

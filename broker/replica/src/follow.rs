@@ -5,8 +5,9 @@ use bytes::Bytes;
 use millrace_log::{AppendError, EpochEnd, FollowerAppended};
 use millrace_store::StoreError;
 
-use crate::partition::{Partition, PartitionState};
+use crate::partition::Partition;
 use crate::progress::{Reporter, Role};
+use crate::state::PartitionState;
 
 /// Where a follower's log ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

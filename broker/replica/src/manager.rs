@@ -14,9 +14,10 @@ use parking_lot::{Mutex, RwLock};
 use crate::dirs::Moves;
 use crate::error::PartitionError;
 use crate::fetchers::Fetchers;
-use crate::partition::{OpenLog, Partition, PartitionState};
+use crate::partition::{OpenLog, Partition};
 use crate::progress::{Progress, Reporter};
 use crate::shared::Shared;
+use crate::state::PartitionState;
 use crate::traffic::{HostedTopic, Traffic};
 
 /// How a [`ReplicaManager`] starts.

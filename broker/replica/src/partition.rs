@@ -9,7 +9,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::BytesMut;
 use millrace_log::{Incoming, LeaderAppend, LogDir, Origin, PartitionKey, PartitionLog, Producer};
-use millrace_metadata::{DirId, NodeId, Nodes, PartitionImage, TopicId};
+use millrace_metadata::{DirId, NodeId, TopicId};
 use millrace_store::{KvBatch, StoreError};
 use parking_lot::{RwLock, RwLockReadGuard};
 
@@ -17,6 +17,7 @@ use crate::error::{AppendError, CommitError, ReadError};
 use crate::progress::{Level, Progress, Reporter, Role};
 use crate::remotes::Holder;
 use crate::shared::Shared;
+use crate::state::PartitionState;
 use crate::traffic::HostedTopic;
 use crate::waiter::{Accepted, Acknowledgement, Waiter};
 
@@ -31,35 +32,6 @@ pub struct AppendCx {
     pub now_ms: i64,
     /// Whether a batch of the same producer before this one was refused and has not come again.
     pub after_gap: bool,
-}
-
-/// What the metadata says about a partition, as far as its replica here needs it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PartitionState {
-    /// −1 if there is none.
-    pub leader: NodeId,
-    pub leader_epoch: i32,
-    pub partition_epoch: i32,
-    /// The in-sync set that the controller has decided on.
-    pub isr: Nodes,
-    pub replicas: Nodes,
-}
-
-impl PartitionState {
-    pub(crate) fn of(image: &PartitionImage) -> PartitionState {
-        PartitionState {
-            leader: image.leader,
-            leader_epoch: image.leader_epoch,
-            partition_epoch: image.partition_epoch,
-            isr: image.isr.clone(),
-            replicas: image.replicas.clone(),
-        }
-    }
-
-    fn none() -> PartitionState {
-        let (isr, replicas) = (Nodes::new(), Nodes::new());
-        PartitionState { leader: -1, leader_epoch: -1, partition_epoch: -1, isr, replicas }
-    }
 }
 
 /// A replica of one partition on this broker.

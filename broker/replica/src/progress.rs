@@ -12,9 +12,9 @@ use parking_lot::Mutex;
 
 use crate::error::CommitError;
 use crate::feed::News;
-use crate::partition::PartitionState;
 use crate::remotes::{BadReplica, FetchCx, LeaderLog, Remotes, ReplicaPosition};
 use crate::shared::Brokers;
+use crate::state::PartitionState;
 use crate::waiter::{CommitWait, Waiter};
 
 /// Appends whose bytes are counted one by one until they are committed; more are counted together.

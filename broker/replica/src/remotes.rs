@@ -6,8 +6,8 @@ use millrace_metadata::command::IsrState;
 use millrace_metadata::{NodeId, Nodes};
 
 use crate::feed::{Feed, News, Subscriber};
-use crate::partition::PartitionState;
 use crate::shared::Brokers;
+use crate::state::PartitionState;
 
 /// The end of a replica that has not fetched since this leader began.
 const UNKNOWN: i64 = -1;

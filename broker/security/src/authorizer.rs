@@ -1,7 +1,6 @@
 //! The one place that decides, and the proof that it did.
 
 use std::fmt;
-use std::net::IpAddr;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,17 +14,7 @@ use crate::iam::{AccessKeys, Ruling};
 use crate::index::{Index, Verdict};
 use crate::operation::OperationSet;
 use crate::principal::Principal;
-
-/// Who asks, from where and for what. Rules look at the first two.
-#[derive(Debug, Clone, Copy)]
-pub struct Subject<'a> {
-    /// The authenticated identity.
-    pub principal: &'a Principal,
-    /// The address that the connection comes from.
-    pub host: IpAddr,
-    /// The request, for the audit log.
-    pub api: &'static str,
-}
+use crate::subject::Subject;
 
 /// A value together with the proof that an operation on it was allowed. It can
 /// be made only by [`Authorizer::grant`].
@@ -367,7 +356,7 @@ mod tests {
     use millrace_metadata::acl::{Pattern, Permission};
 
     fn subject(principal: &Principal) -> Subject<'_> {
-        Subject { principal, host: IpAddr::from([127, 0, 0, 1]), api: "Test" }
+        Subject { principal, host: [127, 0, 0, 1].into(), api: "Test" }
     }
 
     #[test]

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use millrace_metadata::acl::{Acl, Operation, Pattern, Permission, ResourceKind, WILDCARD};
 
-use crate::authorizer::Subject;
 use crate::rule::Rule;
+use crate::subject::Subject;
 
 /// What the rules say.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -16,12 +16,14 @@ pub mod quota;
 mod ration;
 mod rule;
 pub mod sasl;
+mod subject;
 pub mod tls;
 
 pub use allowed::Allowed;
-pub use authorizer::{Authorizer, Denied, Granted, Grounds, Policy, Subject};
+pub use authorizer::{Authorizer, Denied, Granted, Grounds, Policy};
 pub use denials::Denials;
 pub use millrace_metadata::acl::{CLUSTER_NAME, Operation, ResourceKind};
 pub use operation::OperationSet;
 pub use principal::Principal;
 pub use ration::LogLimit;
+pub use subject::Subject;

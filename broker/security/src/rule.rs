@@ -6,8 +6,8 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use millrace_metadata::acl::{Acl, EVERYBODY, Operation, Permission, WILDCARD};
 
-use crate::authorizer::Subject;
 use crate::principal::Principal;
+use crate::subject::Subject;
 
 /// A rule with its principal and host taken apart.
 #[derive(Debug)]

@@ -7,6 +7,7 @@
 //! ```
 //! While an append is under way, the records of all requests that arrive gather in the queue and go out as one batch.
 
+mod append;
 mod cell;
 mod hash;
 mod load;

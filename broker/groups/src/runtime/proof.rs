@@ -9,8 +9,8 @@ use std::time::Duration;
 use millrace_metadata::ErrorCode;
 
 use super::Shared;
+use super::append::{append_all, bytes_of};
 use super::cell::Cell;
-use super::writer::{append_all, bytes_of};
 use crate::batch::BatchBuilder;
 use crate::records::put_offset_key;
 

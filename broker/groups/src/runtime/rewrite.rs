@@ -1,8 +1,8 @@
 //! Keeps a partition small: when most of it is superseded, everything that is live is appended anew, and what lies
 //! before is given up. A crash in between leaves both, and reading both gives the same state.
 
+use super::append::{append, append_all, bytes_of};
 use super::cell::Cell;
-use super::writer::{append, append_all, bytes_of};
 use super::{Shared, cell::Batches};
 use crate::config::{REWRITE_FACTOR, REWRITE_MIN_BYTES};
 use crate::storage::LogError;

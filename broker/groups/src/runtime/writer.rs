@@ -1,13 +1,10 @@
 //! The task of one shard: loads it, then appends what is queued, one append at a time.
 
-use std::future::Future;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use bytes::BytesMut;
-use futures::future::try_join_all;
-
-use super::cell::{Batches, Cell};
+use super::append::append;
+use super::cell::Cell;
 use super::{Shared, load, rewrite};
 use crate::storage::LogError;
 
@@ -63,25 +60,4 @@ async fn write(shared: &Weak<Shared>, cell: &Arc<Cell>) -> Result<(), LogError> 
             return Ok(());
         }
     }
-}
-
-/// Appends batches and lets those go who wait for them. Returns where the first one begins.
-pub async fn append(shared: &Shared, cell: &Cell, batches: Batches) -> Result<(), LogError> {
-    let bytes = bytes_of(&batches.batches);
-    append_all(shared, cell, batches.batches).await?;
-    cell.committed(batches.upto, bytes);
-    Ok(())
-}
-
-/// The base offsets of the batches, in order, once all are committed. Their place in the log is taken at once.
-pub fn append_all(
-    shared: &Shared,
-    cell: &Cell,
-    batches: Vec<BytesMut>,
-) -> impl Future<Output = Result<Vec<i64>, LogError>> + Send + use<> {
-    try_join_all(batches.into_iter().map(|batch| shared.log.append(cell.partition, cell.epoch, batch)))
-}
-
-pub fn bytes_of(batches: &[BytesMut]) -> u64 {
-    batches.iter().map(|batch| batch.len() as u64).sum()
 }

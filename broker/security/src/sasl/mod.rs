@@ -20,11 +20,12 @@ mod secret;
 mod session;
 #[cfg(test)]
 mod session_tests;
+mod step;
 
 pub use client::{Login, LoginError, LoginStep};
 pub use delegation::TokenDirectory;
 pub use directory::ScramDirectory;
-pub use exchange::{Exchange, Failure, Step};
+pub use exchange::Exchange;
 pub use iam::IamServer;
 pub use mechanism::Mechanism;
 pub use oauth::{Issuers, KeyError, KeySet, OauthServer, TokenRules};
@@ -32,6 +33,7 @@ pub use plain::PlainUsers;
 pub use scram::{ScramServer, credential, random_text, salted_password};
 pub use secret::{Credentials, Secret};
 pub use session::{Admission, Call, Entrance, Refusal, Session, Welcome};
+pub use step::{Failure, Step};
 
 /// Longest token of a client, in bytes. What a mechanism needs is far below; what comes before anybody is known is kept
 /// in memory as long as the exchange takes.

@@ -10,8 +10,8 @@ use std::fmt;
 use ring::digest::{SHA256, digest};
 use subtle::ConstantTimeEq;
 
-use super::exchange::{Failure, Step};
 use super::secret::Secret;
+use super::step::{Failure, Step};
 use crate::principal::Principal;
 
 /// Digest of a password: all are equally long, so that comparing them tells nothing of their length.

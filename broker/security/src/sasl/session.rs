@@ -15,12 +15,13 @@ use std::time::{Duration, Instant};
 use millrace_metadata::ErrorCode;
 
 use super::directory::ScramDirectory;
-use super::exchange::{Exchange, Failure, Step};
+use super::exchange::Exchange;
 use super::iam::IamServer;
 use super::mechanism::Mechanism;
 use super::oauth::{Issuers, OauthServer, TokenRules};
 use super::plain::{PlainServer, PlainUsers};
 use super::scram::ScramServer;
+use super::step::{Failure, Step};
 use crate::iam::AccessKeys;
 use crate::principal::Principal;
 

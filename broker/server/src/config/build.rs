@@ -9,11 +9,12 @@ use super::fallback::{Lookup, fallback};
 use super::flush;
 use super::listeners::{self, Listener, Protocol, is_address};
 use super::quorum::{self, Roles};
+use super::reader::Reader;
 use super::replication::replication;
 use super::sasl::sasl;
 use super::settings::Settings;
 use super::tls;
-use super::typed::{self, BrokerConfig, FlushPolicy, Reader};
+use super::typed::{self, BrokerConfig, FlushPolicy};
 
 const PROTOCOL: &str = "security.inter.broker.protocol";
 

@@ -3,7 +3,7 @@
 
 use millrace_security::sasl::{Mechanism, jaas};
 
-use super::typed::Reader;
+use super::reader::Reader;
 
 pub const JAAS: &str = "sasl.jaas.config";
 pub const HANDLER: &str = "sasl.server.callback.handler.class";

@@ -13,6 +13,7 @@ mod login_module;
 mod overlay;
 mod print;
 mod quorum;
+mod reader;
 mod replication;
 mod sasl;
 mod settings;

@@ -3,7 +3,7 @@
 use millrace_controller::VoterAddress;
 
 use super::listeners::{Listener, host_port};
-use super::typed::Reader;
+use super::reader::Reader;
 
 /// What this process is: `process.roles`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

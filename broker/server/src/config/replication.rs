@@ -1,7 +1,7 @@
 //! Settings of replication: how followers fetch, when a replica counts as behind, throttles (KIP-73), and the choice of
 //! a replica for consumers (KIP-392).
 
-use super::typed::Reader;
+use super::reader::Reader;
 
 /// Fetching from leaders, and being fetched from. Times in ms, sizes in bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,8 +8,8 @@ use millrace_security::sasl::{Credentials, Mechanism, PlainUsers};
 
 use super::listeners::Listener;
 use super::login_module::{HANDLER, JAAS, entry, names, strongest};
+use super::reader::Reader;
 use super::tokens::{TokenConfig, tokens};
-use super::typed::Reader;
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const REAUTH: &str = "connections.max.reauth.ms";

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use millrace_security::tls::TlsSettings;
 
 use super::listeners::Protocol;
-use super::typed::Reader;
+use super::reader::Reader;
 
 /// What these listeners, which have TLS, need for it, by their names.
 pub fn tls(read: &Reader<'_>, listeners: &[(String, Protocol)]) -> BTreeMap<String, TlsSettings> {

@@ -13,7 +13,7 @@ use millrace_security::sasl::Mechanism;
 use millrace_security::tls::TlsSettings;
 
 use super::login_module::{HANDLER, UNSECURED, entry, names, strongest};
-use super::typed::Reader;
+use super::reader::Reader;
 
 const KEYS: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const REFRESH: &str = "sasl.oauthbearer.jwks.endpoint.refresh.ms";

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use millrace_controller::VoterAddress;
-use millrace_metadata::config::{BrokerDefaults, list_items, parse_bool};
+use millrace_metadata::config::{BrokerDefaults, list_items};
 use millrace_metadata::scram::ScramUser;
 use millrace_security::Policy;
 use millrace_security::quota::{QuotaWindows, Windows};
@@ -14,6 +14,7 @@ use millrace_security::tls::TlsSettings;
 
 use super::listeners::{self, Listener, OF_LISTENERS};
 use super::quorum::Roles;
+use super::reader::Reader;
 use super::replication::ReplicationConfig;
 use super::sasl::SaslConfig;
 use crate::metrics::{Level, Names};
@@ -186,38 +187,6 @@ pub struct GroupsConfig {
     /// Whether somebody chose the replication factor; if not, it is lowered to the number of brokers.
     pub offsets_replication_pinned: bool,
     pub offsets_segment_bytes: i32,
-}
-
-/// Typed access to effective values; every value passed its check before, so that a fallback is never used.
-pub(super) struct Reader<'a> {
-    pub value: &'a dyn Fn(&str) -> Option<String>,
-}
-
-impl Reader<'_> {
-    pub fn text(&self, key: &str) -> String {
-        (self.value)(key).map(|v| v.trim().to_owned()).unwrap_or_default()
-    }
-
-    pub fn optional(&self, key: &str) -> Option<String> {
-        (self.value)(key).map(|v| v.trim().to_owned()).filter(|v| !v.is_empty())
-    }
-
-    pub fn number<T: std::str::FromStr + Default>(&self, key: &str) -> T {
-        self.text(key).parse().unwrap_or_default()
-    }
-
-    pub fn flag(&self, key: &str) -> bool {
-        parse_bool(&self.text(key)).unwrap_or_default()
-    }
-
-    pub fn list(&self, key: &str) -> Vec<String> {
-        list_items(&self.text(key)).into_iter().map(str::to_owned).collect()
-    }
-
-    /// A limit whose largest value means none.
-    fn limit(&self, key: &str) -> usize {
-        self.number::<u32>(key) as usize
-    }
 }
 
 /// Share of `memory.limit` that requests may take when `queued.max.request.bytes` is not set.

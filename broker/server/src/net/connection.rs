@@ -20,6 +20,7 @@ use tokio_util::io::poll_read_buf;
 use tokio_util::sync::WaitForCancellationFutureOwned;
 
 use super::conn::{Conn, Outcome};
+use super::end::End;
 use super::intake::{Intake, Next, check};
 use super::memory::{Asking, Room};
 use super::options::{
@@ -28,7 +29,7 @@ use super::options::{
 use super::outbox::Outbox;
 use super::pace::Progress;
 use super::service::{Dispatched, Pending, Service};
-use super::shared::{End, Shared};
+use super::shared::Shared;
 use super::spent::Tickets;
 
 thread_local! {

@@ -17,12 +17,13 @@ use tokio_util::task::TaskTracker;
 
 use super::conn::Conn;
 use super::connection::Connection;
+use super::end::End;
 use super::handshake::{HandshakeError, Handshakes};
 use super::limits::{ConnLimits, Gate, Slot};
 use super::memory::RequestMemory;
 use super::options::{BROKERS_SPARE, NetOptions};
 use super::service::Service;
-use super::shared::{End, Shared};
+use super::shared::Shared;
 use super::stats::NetStats;
 use crate::tls::ListenerTls;
 

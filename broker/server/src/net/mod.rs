@@ -4,6 +4,7 @@
 mod answers;
 mod conn;
 mod connection;
+mod end;
 mod gaps;
 mod handshake;
 mod intake;

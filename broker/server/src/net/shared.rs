@@ -1,6 +1,5 @@
-//! What the connections of a broker have in common, and how each of them ends.
+//! What the connections of a broker have in common.
 
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -9,25 +8,6 @@ use tokio_util::sync::CancellationToken;
 use super::memory::RequestMemory;
 use super::options::Times;
 use super::stats::NetStats;
-
-/// Why a connection ended.
-#[derive(Debug)]
-pub enum End {
-    /// The client closed it.
-    Eof,
-    /// The broker stops.
-    Shutdown,
-    /// See [`super::Conn::part`].
-    Parted,
-    /// Nothing happened for too long.
-    Idle,
-    /// The socket failed.
-    Io(io::Error),
-    /// The client broke the protocol, or a handler asked for it.
-    Refused(String),
-    /// A handler panicked.
-    Panic(&'static str),
-}
 
 /// What every connection of a broker shares.
 pub struct Shared<S> {

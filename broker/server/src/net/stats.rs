@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::shared::End;
+use super::end::End;
 
 /// Counters since the start, and the number of open connections.
 #[derive(Debug, Default)]

@@ -15,9 +15,10 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::connection::Connection;
+use super::end::End;
 use super::memory::RequestMemory;
 use super::options::KIB;
-use super::shared::{End, Shared};
+use super::shared::Shared;
 use super::*;
 
 /// Requests of this service start with a 16-bit key.

@@ -25,7 +25,7 @@ use serde_json::json;
 use subtle::ConstantTimeEq;
 
 use self::request::Request;
-use super::exchange::{Failure, Step};
+use super::step::{Failure, Step};
 use crate::iam::AccessKeys;
 use crate::principal::Principal;
 

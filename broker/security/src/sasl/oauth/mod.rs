@@ -17,9 +17,9 @@ use std::time::Duration;
 pub use keys::{KeyError, KeySet};
 pub use token::{Rejected, TokenRules};
 
-use super::exchange::{Failure, Step};
 use super::iam::signer_of_bearer;
 use super::scram::unescaped;
+use super::step::{Failure, Step};
 use crate::iam::AccessKeys;
 use crate::principal::Principal;
 

@@ -11,7 +11,7 @@ use super::keys::{hmac, proved_key};
 use super::messages::{ClientFinal, ClientFirst, auth_message, encoded, server_first};
 use crate::principal::Principal;
 use crate::sasl::directory::{Found, ScramDirectory};
-use crate::sasl::exchange::{Failure, Step};
+use crate::sasl::step::{Failure, Step};
 
 /// Kafka's words for a client that wants to be somebody else.
 pub const OTHER_AUTHZID: &str =

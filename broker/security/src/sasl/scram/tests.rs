@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use super::messages::{ClientFinal, ClientFirst, escaped, unescaped};
 use super::*;
 use crate::principal::Principal;
-use crate::sasl::exchange::{Failure, Step};
+use crate::sasl::step::{Failure, Step};
 use crate::sasl::{
     Credentials, Login, LoginError, LoginStep, MAX_TOKEN_BYTES, Mechanism, ScramDirectory, Secret, TokenDirectory,
 };

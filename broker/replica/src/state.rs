@@ -1,0 +1,32 @@
+//! Leader, epochs and replicas of a partition, as the controller has decided them.
+
+use millrace_metadata::{NodeId, Nodes, PartitionImage};
+
+/// What the metadata says about a partition, as far as its replica here needs it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PartitionState {
+    /// −1 if there is none.
+    pub leader: NodeId,
+    pub leader_epoch: i32,
+    pub partition_epoch: i32,
+    /// The in-sync set that the controller has decided on.
+    pub isr: Nodes,
+    pub replicas: Nodes,
+}
+
+impl PartitionState {
+    pub(crate) fn of(image: &PartitionImage) -> PartitionState {
+        PartitionState {
+            leader: image.leader,
+            leader_epoch: image.leader_epoch,
+            partition_epoch: image.partition_epoch,
+            isr: image.isr.clone(),
+            replicas: image.replicas.clone(),
+        }
+    }
+
+    pub(crate) fn none() -> PartitionState {
+        let (isr, replicas) = (Nodes::new(), Nodes::new());
+        PartitionState { leader: -1, leader_epoch: -1, partition_epoch: -1, isr, replicas }
+    }
+}

@@ -1,0 +1,35 @@
+//! From the text of a setting to its value.
+
+use millrace_metadata::config::{list_items, parse_bool};
+
+/// Typed access to effective values; every value passed its check before, so that a fallback is never used.
+pub(super) struct Reader<'a> {
+    pub value: &'a dyn Fn(&str) -> Option<String>,
+}
+
+impl Reader<'_> {
+    pub fn text(&self, key: &str) -> String {
+        (self.value)(key).map(|v| v.trim().to_owned()).unwrap_or_default()
+    }
+
+    pub fn optional(&self, key: &str) -> Option<String> {
+        (self.value)(key).map(|v| v.trim().to_owned()).filter(|v| !v.is_empty())
+    }
+
+    pub fn number<T: std::str::FromStr + Default>(&self, key: &str) -> T {
+        self.text(key).parse().unwrap_or_default()
+    }
+
+    pub fn flag(&self, key: &str) -> bool {
+        parse_bool(&self.text(key)).unwrap_or_default()
+    }
+
+    pub fn list(&self, key: &str) -> Vec<String> {
+        list_items(&self.text(key)).into_iter().map(str::to_owned).collect()
+    }
+
+    /// A limit whose largest value means none.
+    pub fn limit(&self, key: &str) -> usize {
+        self.number::<u32>(key) as usize
+    }
+}
