@@ -198,6 +198,10 @@ fn first_failure(address: &str, way: &Way, error: ClientError) -> Error {
             "the broker closed the connection after the TLS handshake",
             "It probably wants a certificate that it trusts: set ssl.keystore.location to a file with one and its key",
         ),
+        ClientError::Protocol(_) => Error::Unreachable {
+            servers: address.to_owned(),
+            reason: "what answers there does not speak Kafka's protocol".to_owned(),
+        },
         error => error.into(),
     }
 }

@@ -1,5 +1,6 @@
 //! The way to a cluster: which one, its settings, and connections to its brokers.
 
+mod bootstrap;
 mod connection;
 mod contexts;
 mod server_properties;
@@ -9,6 +10,7 @@ mod settings;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args};
 
@@ -38,6 +40,8 @@ pub struct Access {
     /// Brokers to connect to first, host:port, separated by commas [default: localhost:9092]
     #[arg(long, short = 'b', global = true, help_heading = HEADING, value_name = "SERVERS")]
     #[arg(env = "MILLRACE_BOOTSTRAP_SERVER", hide_env_values = true)]
+    // An empty one is a script's variable that was never set, and must not lead to whatever runs on this machine.
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
     bootstrap_server: Option<String>,
 
     /// Settings of a Kafka client, client.properties: security.protocol, ssl.… and sasl.…; or a broker's server.properties

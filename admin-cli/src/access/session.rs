@@ -11,6 +11,7 @@ use millrace_wire::kp::messages::{MetadataRequest, MetadataResponse, TopicName};
 use millrace_wire::kp::protocol::{Request, StrBytes};
 use millrace_wire::{Client, ClientError, CodecError};
 
+use super::bootstrap::{addresses, first};
 use super::connection::{Connection, Plan};
 use crate::frame::{Error, check};
 
@@ -28,8 +29,7 @@ pub struct Session {
 impl Session {
     /// Connects to the first server of the list that answers.
     pub async fn open((servers, plan): (String, Plan)) -> Result<Self, Error> {
-        let listed = servers.split(',').map(str::trim).filter(|server| !server.is_empty()).map(with_port);
-        let listed: Vec<String> = listed.collect();
+        let listed = addresses(&servers);
         let bootstrap = first(&listed, &plan).await?;
         let known = listed.into_iter().collect();
         Ok(Self { bootstrap, others: BTreeMap::new(), plan: Arc::new(plan), known, in_doubt: false })
@@ -192,20 +192,6 @@ impl Aside {
     }
 }
 
-/// Connects to the first of these that answers.
-async fn first(servers: &[String], plan: &Plan) -> Result<Connection, Error> {
-    let mut last = "no address given".to_owned();
-    for server in servers {
-        match Connection::open(server, plan).await {
-            Ok(connection) => return Ok(connection),
-            Err(Error::Unreachable { reason, .. }) => last = reason,
-            Err(error @ Error::Unfit { .. }) => return Err(error),
-            Err(error) => last = error.to_string(),
-        }
-    }
-    Err(Error::Unreachable { servers: servers.join(","), reason: last })
-}
-
 /// What it means that a change has no answer.
 fn lost(error: ClientError) -> Error {
     match error {
@@ -248,33 +234,7 @@ impl From<&MetadataResponseBroker> for Broker {
     }
 }
 
-/// Kafka's port is added when the address has none.
-fn with_port(server: &str) -> String {
-    let bare_v6 = server.matches(':').count() > 1 && !server.starts_with('[');
-    if bare_v6 {
-        format!("[{server}]:9092")
-    } else if server.ends_with(']') || !server.contains(':') {
-        format!("{server}:9092")
-    } else {
-        server.to_owned()
-    }
-}
-
 /// A topic name as the protocol has it.
 pub fn topic_name(name: &str) -> TopicName {
     TopicName(StrBytes::from_string(name.to_owned()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_port_may_be_left_out() {
-        assert_eq!(with_port("kafka"), "kafka:9092");
-        assert_eq!(with_port("kafka:19092"), "kafka:19092");
-        assert_eq!(with_port("[::1]:19092"), "[::1]:19092");
-        assert_eq!(with_port("[::1]"), "[::1]:9092");
-        assert_eq!(with_port("::1"), "[::1]:9092");
-    }
 }

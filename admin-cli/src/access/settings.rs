@@ -90,8 +90,8 @@ pub type Properties = BTreeMap<String, String>;
 /// Name the file and the line.
 pub fn read(path: &Path) -> Result<Properties, Error> {
     let refused = |why: String| Error::usage(format!("{}: {why}", path.display()), "");
-    let text = std::fs::read_to_string(path).map_err(|error| refused(error.to_string()))?;
-    let entries = properties::parse(&text).map_err(refused)?;
+    let bytes = std::fs::read(path).map_err(|error| refused(error.to_string()))?;
+    let entries = properties::parse(&properties::decode(&bytes)).map_err(refused)?;
     Ok(entries.into_iter().map(|entry| (entry.key, entry.value.trim().to_owned())).collect())
 }
 
@@ -170,7 +170,8 @@ impl Given {
     fn login(&self) -> Result<(Mechanism, Credentials), String> {
         let name = self.text(MECHANISM).unwrap_or("GSSAPI");
         let mechanism = Mechanism::from_name(name).ok_or_else(|| {
-            let known = Mechanism::ALL.map(Mechanism::name).join(", ");
+            let known = Mechanism::ALL.into_iter().filter(|known| *known != Mechanism::AwsMskIam);
+            let known = known.map(Mechanism::name).collect::<Vec<_>>().join(", ");
             format!("{MECHANISM}={name} is not available; set it to one of {known}")
         })?;
         let module = self.text(JAAS).map(jaas::Entry::read).transpose().map_err(|why| format!("{JAAS}: {why}"))?;

@@ -1,13 +1,15 @@
 //! Settings that the cluster keeps: of topics, brokers, groups.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use millrace_metadata::ResourceKind;
 use millrace_wire::kp::messages::describe_configs_request::DescribeConfigsResource;
 use millrace_wire::kp::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use millrace_wire::kp::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use millrace_wire::kp::messages::{DescribeConfigsRequest, DescribeConfigsResponse, IncrementalAlterConfigsRequest};
 use millrace_wire::kp::protocol::StrBytes;
 
+use super::advice::advised;
 use super::settings::{home, may_have};
 use crate::access::Session;
 use crate::frame::{Error, check};
@@ -21,6 +23,8 @@ const SOURCE_TOPIC: i8 = 1;
 /// What is done to a setting (`AlterConfigOp.java`).
 const SET: i8 = 0;
 const DELETE: i8 = 1;
+/// Between two looks whether a broker has heard of a change.
+const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// Values by name; none where the value is a secret.
 pub type Values = BTreeMap<String, Option<String>>;
@@ -65,20 +69,45 @@ pub async fn of_topics<'a>(
 
 /// One setting of each of these topics, wherever its value comes from.
 pub async fn in_force(session: &mut Session, topics: &[String], name: &str) -> Result<BTreeMap<String, String>, Error> {
+    Ok(by_topic(session.ask(&question(topics, name)).await?, name))
+}
+
+/// Waits until every broker has heard that a setting of the topic has this value.
+///
+/// # Errors
+/// If one has not within the session's timeout.
+pub async fn heard(session: &mut Session, topic: &str, (name, value): &(String, String)) -> Result<(), Error> {
+    let (request, begun) = (question(&[topic.to_owned()], name), Instant::now());
+    for broker in session.brokers().await? {
+        while by_topic(session.broker(&broker).await?.negotiate(&request).await?.0, name).get(topic) != Some(value) {
+            if begun.elapsed() > session.timeout() {
+                let what = format!("broker {} has not heard that topic {topic} has {name}={value}", broker.id);
+                return Err(Error::failed(what, "`millrace doctor` says what it lacks."));
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+    Ok(())
+}
+
+fn question(topics: &[String], name: &str) -> DescribeConfigsRequest {
     let resources = topics.iter().map(|topic| {
         DescribeConfigsResource::default()
             .with_resource_type(TOPIC)
             .with_resource_name(StrBytes::from_string(topic.clone()))
             .with_configuration_keys(Some(vec![StrBytes::from_string(name.to_owned())]))
     });
-    let request = DescribeConfigsRequest::default().with_resources(resources.collect());
+    DescribeConfigsRequest::default().with_resources(resources.collect())
+}
+
+fn by_topic(answer: DescribeConfigsResponse, name: &str) -> BTreeMap<String, String> {
     let mut values = BTreeMap::new();
-    for result in session.ask(&request).await?.results {
+    for result in answer.results {
         let value = result.configs.iter().find(|config| config.name.as_str() == name);
         let value = value.and_then(|config| config.value.as_ref());
         values.extend(value.map(|value| (result.resource_name.to_string(), value.to_string())));
     }
-    Ok(values)
+    values
 }
 
 /// Changes settings of one resource, all of them or none; with `dry_run` they are only checked.
@@ -117,7 +146,11 @@ pub async fn alter(
     };
     for result in &answer.responses {
         let of = if name.is_empty() { "the cluster" } else { name };
-        check(&format!("settings of {of}"), result.error_code, result.error_message.as_deref())?;
+        let checked = check(&format!("settings of {of}"), result.error_code, result.error_message.as_deref());
+        checked.map_err(|error| match ResourceKind::from_code(kind) {
+            Some(kind) => advised(error, kind, &changes.set),
+            None => error,
+        })?;
     }
     Ok(())
 }

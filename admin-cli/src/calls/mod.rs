@@ -1,6 +1,7 @@
 //! Requests that several verbs make.
 
 pub mod acls;
+pub mod advice;
 pub mod arrivals;
 pub mod balance;
 pub mod brokers;

@@ -4,6 +4,7 @@ use clap::ValueEnum;
 use millrace_metadata::{ConfigResource, ResourceKind};
 
 use crate::access::Session;
+use crate::calls::advice::meant;
 use crate::calls::settings::{Setting, settings, subject};
 use crate::frame::Error;
 
@@ -66,7 +67,7 @@ pub async fn chosen(session: &mut Session, of: &ConfigResource, keys: &[String])
                 ResourceKind::Topic => "`millrace config list topic NAME --all` shows the settings that there are.",
                 _ => "`millrace config list --all` with the same name shows the settings that there are.",
             };
-            return Err(Error::failed(what, remedy));
+            return Err(Error::failed(what, meant(of.kind, key).as_deref().unwrap_or(remedy)));
         };
         chosen.push(found.swap_remove(at));
     }

@@ -38,30 +38,21 @@ impl Given {
             None => before.unwrap_or_default(),
         };
         for key in self.config.iter().map(|(key, _)| key).chain(unset) {
-            text = without(&text, key);
+            text = properties::without(&text, key).map_err(|why| Error::failed(format!("settings: {why}"), ""))?;
         }
-        if !self.config.is_empty() && !text.is_empty() && !text.ends_with('\n') {
-            text.push('\n');
-        }
-        self.config.iter().for_each(|(key, value)| text.push_str(&format!("{key}={value}\n")));
+        self.config.iter().for_each(|(key, value)| properties::append(&mut text, key, value));
         Ok(text)
     }
 }
 
 fn read(path: &PathBuf) -> Result<String, Error> {
-    let mut text = String::new();
+    let mut bytes = Vec::new();
     let done = match path.to_str() {
-        Some("-") => std::io::stdin().read_to_string(&mut text).map(|_| ()),
-        _ => std::fs::read_to_string(path).map(|read| text = read),
+        Some("-") => std::io::stdin().read_to_end(&mut bytes).map(|_| ()),
+        _ => std::fs::read(path).map(|read| bytes = read),
     };
     done.map_err(|error| Error::failed(format!("{}: {error}", path.display()), ""))?;
-    Ok(text)
-}
-
-/// The text without the line that sets the key; everything else stays as somebody wrote it.
-fn without(text: &str, key: &str) -> String {
-    let sets = |line: &str| properties::parse(line).is_ok_and(|entries| entries.iter().any(|entry| entry.key == key));
-    text.split_inclusive('\n').filter(|line| !sets(line)).collect()
+    Ok(properties::decode(&bytes))
 }
 
 /// A revision that was made.

@@ -111,6 +111,7 @@ fn remedy(code: ErrorCode) -> &'static str {
         ErrorCode::GroupIdNotFound => "`millrace group list` shows what there is.",
         ErrorCode::BrokerIdNotRegistered => "`millrace broker list` shows what there is.",
         ErrorCode::SecurityDisabled => "Access rules need authorizer.class.name in the settings of the brokers.",
+        ErrorCode::MessageTooLarge => "`millrace config explain topic NAME max.message.bytes` shows the limit.",
         ErrorCode::NonEmptyGroup => "Stop its members first.",
         ErrorCode::NotController | ErrorCode::RequestTimedOut | ErrorCode::LeaderNotAvailable => {
             "The cluster may be electing: `millrace cluster status` shows it. Repeat the command then."

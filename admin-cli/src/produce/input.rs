@@ -156,11 +156,13 @@ impl Shape {
             if length == 0 || sink.sender.is_closed() {
                 break;
             }
-            if line.last() == Some(&b'\n') {
-                line.pop();
+            let line = Bytes::from(line);
+            let text = if number == 1 { without_mark(&line)? } else { &line };
+            let text = without_end(text);
+            if self.format == Format::Text || !text.trim_ascii().is_empty() {
+                let draft = self.draft(line.slice_ref(text)).map_err(|why| format!("line {number}: {why}"))?;
+                sink.push(draft, length);
             }
-            let draft = self.draft(line.into()).map_err(|why| format!("line {number}: {why}"))?;
-            sink.push(draft, length);
             // Whoever types, or pipes a log that grows, sees each line written.
             if !input.buffer().contains(&b'\n') {
                 sink.send();
@@ -171,7 +173,8 @@ impl Shape {
 
     fn draft(&self, line: Bytes) -> Result<Draft, String> {
         if self.format == Format::Json {
-            let line: Line = serde_json::from_slice(&line).map_err(|error| error.to_string())?;
+            let line: Line = serde_json::from_slice(&line)
+                .map_err(|error| error.to_string().replace(" at line 1 column ", " at column "))?;
             let partition = line.partition;
             let mut record = line.record(now_ms())?;
             record.key = record.key.or_else(|| self.key.clone());
@@ -190,6 +193,19 @@ impl Shape {
         let value = Some(value).filter(|value| !(self.tombstones && value.is_empty()));
         Record { offset: 0, timestamp: now_ms(), key, value, headers: self.headers.clone() }
     }
+}
+
+/// The byte order mark that editors put before the first line is no part of a record.
+fn without_mark(line: &[u8]) -> Result<&[u8], &'static str> {
+    match line {
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Err("is UTF-16; convert it with `iconv -f UTF-16 -t UTF-8`"),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => Ok(rest),
+    }
+}
+
+/// Lines may end as on Windows, as for `kafka-console-producer.sh`.
+fn without_end(line: &[u8]) -> &[u8] {
+    line.strip_suffix(b"\r\n").or_else(|| line.strip_suffix(b"\n")).unwrap_or(line)
 }
 
 #[cfg(test)]

@@ -40,7 +40,7 @@ struct Header {
 
 /// Text, and anything else in base64.
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(untagged)]
+#[serde(untagged, expecting = "keys and values are a string, null, or {\"base64\":\"…\"}")]
 enum Data {
     Text(String),
     Bytes { base64: String },

@@ -10,11 +10,12 @@ use millrace_wire::kp::messages::MetadataResponse;
 use serde::Serialize;
 use uuid::Uuid;
 
+use super::copy_settings::CopySettings;
 use super::offset_map::{Mark, OffsetMap};
 use crate::access::Session;
 use crate::calls::lifecycle::{NewTopic, create};
 use crate::calls::offsets::{BEGIN, END, Key, Offsets, last_stable, offsets};
-use crate::calls::{configs, topics};
+use crate::calls::topics;
 use crate::frame::{Answer, Cx, DryRun, Error, Example, Page, Progress, Verb, check, example};
 use crate::records::{Acks, Codec, Reader, Record, View, Wanted, Writer, partition_of};
 
@@ -100,7 +101,8 @@ impl Verb for Copy {
         let begins = by_partition(offsets(session, &source, |_, _| true, BEGIN).await?);
         let ends = by_partition(last_stable(session, &source).await?);
         all_told(&source, &ends)?;
-        let is_new = self.create(session, &source, true).await?;
+        let settings = CopySettings::of(session, &self.topic).await?;
+        let is_new = self.create(session, &source, &settings, true).await?;
         if is_new && map.last.as_ref().is_some_and(|mark| !mark.copy.is_empty()) {
             return Err(self.another(&path));
         }
@@ -131,11 +133,14 @@ impl Verb for Copy {
                 ends.clone()
             }
         };
-        self.create(session, &source, false).await?;
+        self.create(session, &source, &settings, false).await?;
         let mark = map.last.clone().unwrap_or_default();
         let ids = Some(self.recognise(session, &source, &mark, &path).await?);
         if mark.ids != ids {
             map.mark(Mark { ids, ..mark })?;
+        }
+        if !is_new {
+            settings.resume(session, &self.to).await?;
         }
         let mut writer = Writer::open(session, &self.to, Acks::All, self.compression).await?;
         let mut records = 0;
@@ -144,6 +149,7 @@ impl Verb for Copy {
             let Some(mut work) = self.work(session, &mut map, &begins, until).await? else { continue };
             records += work.carry_out(session, &mut writer, &mut map).await?;
         }
+        settings.complete(session, &self.to).await?;
         let partitions = writer.partitions();
         Ok(Copied { topic: self.topic, to: self.to, dry_run: false, records, partitions, offset_map: path })
     }
@@ -175,16 +181,20 @@ impl Copy {
     }
 
     /// Makes the topic that is to be the copy, as the first one is. Returns whether it was not there before.
-    async fn create(&self, session: &mut Session, source: &MetadataResponse, dry_run: bool) -> Result<bool, Error> {
-        let own = configs::of_topics(session, std::iter::once(self.topic.as_str())).await?;
-        let own = own.into_values().flatten().filter_map(|(key, value)| Some((key, value?)));
+    async fn create(
+        &self,
+        session: &mut Session,
+        source: &MetadataResponse,
+        settings: &CopySettings,
+        dry_run: bool,
+    ) -> Result<bool, Error> {
         let partitions = source.topics.iter().flat_map(|topic| &topic.partitions);
         let replicas = partitions.map(|partition| partition.replica_nodes.len()).max();
         let wanted = NewTopic {
             name: self.to.clone(),
             partitions: Some(self.partitions_of(source)),
             replication_factor: replicas.and_then(|replicas| i16::try_from(replicas).ok()),
-            configs: own.collect(),
+            configs: settings.at_first(),
         };
         let told = create(session, &wanted, dry_run).await?;
         if told.error_code == ErrorCode::TopicAlreadyExists.code() {

@@ -1,9 +1,10 @@
 //! `millrace topic create`.
 
 use clap::Args;
-use millrace_metadata::{ErrorCode, TopicId};
+use millrace_metadata::{ErrorCode, ResourceKind, TopicId};
 use serde::Serialize;
 
+use crate::calls::advice::advised;
 use crate::calls::configs::setting;
 use crate::calls::lifecycle::{NewTopic, create};
 use crate::frame::{Answer, Cx, DryRun, Error, Example, Page, Verb, check, example};
@@ -87,7 +88,8 @@ impl Verb for Create {
         let result = match (told.error_code, self.only.dry_run) {
             (code, _) if code == ErrorCode::TopicAlreadyExists.code() && self.if_not_exists => Outcome::Exists,
             (code, dry_run) => {
-                check(&format!("topic {}", self.topic), code, told.error_message.as_deref())?;
+                check(&format!("topic {}", self.topic), code, told.error_message.as_deref())
+                    .map_err(|error| advised(error, ResourceKind::Topic, &wanted.configs))?;
                 if dry_run { Outcome::Possible } else { Outcome::Created }
             }
         };

@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use millrace_metadata::config::properties;
 use millrace_metadata::scram::{MAX_ITERATIONS, MIN_ITERATIONS, ScramMechanism};
 use millrace_security::sasl::Secret;
 use serde::Serialize;
@@ -165,8 +166,10 @@ fn password(file: Option<&Path>, user: &str) -> Result<Secret, Error> {
 
 /// The first line, without its end.
 fn line(from: impl Read) -> io::Result<String> {
-    let mut text = String::new();
-    from.take(MAX_PASSWORD + 1).read_to_string(&mut text)?;
+    let mut bytes = Vec::new();
+    // In UTF-16, the mark and one character too many.
+    from.take(2 * (MAX_PASSWORD + 2)).read_to_end(&mut bytes)?;
+    let text = properties::decode(&bytes);
     let line = text.lines().next().unwrap_or_default();
     if line.len() as u64 > MAX_PASSWORD {
         return Err(io::Error::other(format!("the first line is longer than {MAX_PASSWORD} bytes")));
@@ -192,6 +195,7 @@ mod tests {
     fn a_password_is_the_first_line_with_all_its_blanks() {
         assert_eq!(line(" wonder land \r\nnext\n".as_bytes()).unwrap(), " wonder land ");
         assert_eq!(line("alone".as_bytes()).unwrap(), "alone");
+        assert_eq!(line("\u{feff}marked\r\n".as_bytes()).unwrap(), "marked");
         assert_eq!(line("".as_bytes()).unwrap(), "");
         assert!(line("x".repeat(2000).as_bytes()).is_err());
     }

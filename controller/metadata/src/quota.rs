@@ -107,10 +107,11 @@ impl QuotaKey {
     /// That there is none.
     pub fn of(entity: &QuotaEntity, name: &str) -> Result<QuotaKey, String> {
         let of_ip = matches!(entity, QuotaEntity::Ip(_));
-        let found = QuotaKey::ALL.into_iter().find(|key| key.name() == name);
-        found.filter(|key| (*key == QuotaKey::ConnectionCreationRate) == of_ip).ok_or_else(|| {
+        let possible = || QuotaKey::ALL.into_iter().filter(|key| (*key == QuotaKey::ConnectionCreationRate) == of_ip);
+        possible().find(|key| key.name() == name).ok_or_else(|| {
             let entity = entity.parts().iter().map(|(kind, _)| *kind).collect::<Vec<_>>().join(" and ");
-            format!("There is no quota {name} for {entity}.")
+            let names = possible().map(|key| key.name()).collect::<Vec<_>>().join(", ");
+            format!("There is no quota {name} for {entity}, only {names}.")
         })
     }
 

@@ -1,4 +1,4 @@
-//! `millrace topic copy`, interrupted in the middle.
+//! `millrace topic copy`: every record once and as it was, also after an interruption.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Stdio;
@@ -85,6 +85,23 @@ fn a_copy_that_was_killed_goes_on_and_copies_everything_once() -> anyhow::Result
     run("millrace topic create u --partitions 5");
     let another = refusal(copying)?;
     assert!([&gone, &another].iter().all(|why| why.contains("t-u.offsets is about another topic")), "{gone}{another}");
+    broker.stop().map(|_| ())
+}
+
+#[test]
+fn records_keep_their_time_also_where_topics_stamp_or_refuse_old_ones() -> anyhow::Result<()> {
+    let broker = Broker::start(&Spec::new(Peer::from_env())?.set("log.message.timestamp.type", "LogAppendTime"))?;
+    let (home, address) = (tempfile::tempdir()?, broker.addr());
+    let run = |line: &str| shell(home.path(), &address, line);
+    run("millrace topic create t --partitions 1 --config message.timestamp.before.max.ms=1");
+    // The second time, the copy was complete before.
+    for _ in 0..2 {
+        run("seq 3 | millrace produce t");
+        run("millrace topic copy t u");
+        assert_eq!(run("millrace consume u --timestamps"), run("millrace consume t --timestamps"));
+        let settings = |topic: &str| run(&format!("millrace config list topic {topic} --all"));
+        wait_for("the settings of the topic", LIMIT, || Ok((settings("u") == settings("t")).then_some(())))?;
+    }
     broker.stop().map(|_| ())
 }
 

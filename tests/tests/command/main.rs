@@ -11,6 +11,7 @@ mod dry_runs;
 mod examples;
 mod formats;
 mod groups;
+mod input;
 mod listeners;
 mod manners;
 mod members;

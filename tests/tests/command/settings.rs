@@ -60,6 +60,10 @@ fn settings_are_changed_explained_and_compared() -> anyhow::Result<()> {
 
     for (args, part) in [
         ("config get topic orders retention", "has no setting retention"),
+        ("config get topic orders log.retention.hours", "Did you mean retention.ms?"),
+        ("config set topic orders retension.ms=1", "Did you mean retention.ms?"),
+        ("topic create other --config message.max.bytes=1", "Did you mean max.message.bytes?"),
+        ("topic create other --config retention.ms=7d", "-1 sets no limit"),
         ("config get broker 7 log.dirs", "no broker 7"),
         ("config get topic nothing retention.ms", "UNKNOWN_TOPIC_OR_PARTITION"),
     ] {

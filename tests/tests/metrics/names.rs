@@ -118,7 +118,8 @@ fn pages_say_how_the_node_is() {
     assert_eq!(ask("/readyz"), (200, "ready\n".to_owned()));
     let (status, version) = ask("/version");
     assert!(status == 200 && version.starts_with("millrace-broker 0."), "{version}");
-    assert_eq!(ask("/health").0, 404);
+    let (status, page) = ask("/health");
+    assert!(status == 404 && page.contains("/readyz"), "{status} {page}");
     let asked_by_prometheus =
         "application/openmetrics-text;version=1.0.0;q=0.5,text/plain;version=0.0.4;q=0.3,*/*;q=0.1";
     let (_, page) = http_get(http, "/metrics", asked_by_prometheus).unwrap();

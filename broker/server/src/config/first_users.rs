@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use millrace_metadata::config::properties;
 use millrace_metadata::limits::SCRAM_TEXT_MAX;
 use millrace_metadata::scram::{MAX_ITERATIONS, MIN_ITERATIONS, ScramMechanism, ScramUser};
 use millrace_security::sasl::{credential, random_text, salted_password};
@@ -18,8 +19,8 @@ use millrace_security::sasl::{credential, random_text, salted_password};
 /// be a password.
 pub fn read(argument: &str, random: [u8; 32]) -> Result<ScramUser, String> {
     let Some(path) = argument.strip_prefix('@') else { return parse(argument, random) };
-    let text = std::fs::read_to_string(path).map_err(|why| format!("{path} cannot be read: {why}"))?;
-    parse(&text, random).map_err(|why| format!("{path}: {why}"))
+    let bytes = std::fs::read(path).map_err(|why| format!("{path} cannot be read: {why}"))?;
+    parse(&properties::decode(&bytes), random).map_err(|why| format!("{path}: {why}"))
 }
 
 fn parse(argument: &str, random: [u8; 32]) -> Result<ScramUser, String> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use millrace_metadata::config::{self, ConfigDef, Support, broker, properties};
+use millrace_metadata::config::{self, ConfigDef, Support, broker, nearest, properties};
 use millrace_metadata::scram::ScramUser;
 use millrace_security::tls::TLS_SETTINGS;
 
@@ -52,9 +52,6 @@ pub struct Settings {
     /// See [`Settings::with_first_users`].
     first_users: Vec<ScramUser>,
 }
-
-/// A name this near to a known one (Jaro-Winkler) is suggested.
-const NEAR: f64 = 0.8;
 
 impl Settings {
     /// Gathers and checks the settings. `overrides` are `key=value` texts.
@@ -113,7 +110,7 @@ impl Settings {
     fn read_file(&mut self, path: &Path) -> Result<(), ConfigError> {
         let bytes =
             std::fs::read(path).map_err(|error| ConfigError::File { path: path.to_owned(), why: error.to_string() })?;
-        let text = String::from_utf8_lossy(&bytes);
+        let text = properties::decode(&bytes);
         let entries = properties::parse(&text).map_err(|why| ConfigError::Syntax { path: path.to_owned(), why })?;
         for entry in entries {
             let source = Source::File { path: path.to_owned(), line: entry.line };
@@ -223,9 +220,7 @@ pub fn definition(key: &str) -> Option<&'static ConfigDef> {
 }
 
 fn hint(key: &str) -> String {
-    let score = |def: &&'static ConfigDef| strsim::jaro_winkler(key, def.name);
-    let best = broker::all().iter().copied().max_by(|a, b| score(a).total_cmp(&score(b)));
-    match best.filter(|def| score(def) >= NEAR) {
+    match nearest(broker::all().iter().copied(), key) {
         Some(def) => format!("; did you mean {}?", def.name),
         None => "; remove it or correct its name (--print-config lists all settings)".to_owned(),
     }

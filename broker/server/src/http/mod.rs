@@ -20,6 +20,7 @@ use std::io;
 use std::sync::Arc;
 
 use axum::Router;
+use axum::http::StatusCode;
 use axum::routing::get;
 use tokio::task::JoinSet;
 
@@ -28,6 +29,8 @@ use crate::metrics::{Scraper, Scrapes};
 use crate::run::logging::Loggers;
 use door::{Caller, Door};
 pub use ready::{Check, Readiness};
+
+const NO_SUCH_PAGE: &str = "no such page; there are /metrics, /livez, /readyz, /startedz and /version\n";
 
 /// What the pages show.
 #[derive(Clone, Default)]
@@ -107,5 +110,6 @@ fn router(program: &str, shown: Shown) -> Router {
         .route("/startedz", get(ready::show_started))
         .route("/metrics", get(metrics::show))
         .merge(debug::routes())
+        .fallback(|| async { (StatusCode::NOT_FOUND, NO_SUCH_PAGE) })
         .with_state(shown)
 }

@@ -21,6 +21,19 @@ pub fn find(table: &'static [ConfigDef], name: &str) -> Option<&'static ConfigDe
     table.binary_search_by(|def| def.name.cmp(name)).ok().map(|i| &table[i])
 }
 
+/// The setting that somebody probably meant by a name that none has.
+pub fn nearest(among: impl IntoIterator<Item = &'static ConfigDef>, name: &str) -> Option<&'static ConfigDef> {
+    /// Least similarity by Jaro and Winkler.
+    const NEAR: f64 = 0.8;
+    /// Longer names are near to nothing, and comparing them would take time.
+    const LONGEST_BYTES: usize = 200;
+    if name.len() > LONGEST_BYTES {
+        return None;
+    }
+    let scored = among.into_iter().map(|def| (strsim::jaro_winkler(name, def.name), def));
+    scored.filter(|(score, _)| *score >= NEAR).max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, def)| def)
+}
+
 /// Topics of the coordinators. They are created with compaction although nobody may choose it yet: their content is
 /// small, and tools expect the setting.
 pub fn is_internal_topic(name: &str) -> bool {

@@ -1,11 +1,29 @@
 //! The format of `server.properties`: what `java.util.Properties.load` reads.
 
-/// One assignment with the number of the line that it begins on.
+/// One assignment with the numbers of the lines that it begins and ends on, from 1.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
     pub line: usize,
+    pub last_line: usize,
     pub key: String,
     pub value: String,
+}
+
+/// The text of a file as editors save it: UTF-8, or what its byte order mark says. Bytes that are no UTF-8 are ISO 8859-1, as
+/// for Java.
+pub fn decode(bytes: &[u8]) -> String {
+    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
+        let units: Vec<u16> = rest.as_chunks().0.iter().copied().map(unit).collect();
+        String::from_utf16_lossy(&units)
+    };
+    match bytes {
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => rest
+            .utf8_chunks()
+            .flat_map(|chunk| chunk.valid().chars().chain(chunk.invalid().iter().copied().map(char::from)))
+            .collect(),
+    }
 }
 
 /// Reads all assignments in their order; of several with one key the last one counts. Errors name the line.
@@ -17,19 +35,39 @@ pub fn parse(text: &str) -> Result<Vec<Entry>, String> {
         if logical.is_empty() || logical.starts_with(['#', '!']) {
             continue;
         }
+        let mut last = number;
         while ends_with_continuation(&logical) {
             logical.pop();
-            match lines.next() {
-                Some((_, next)) => logical.push_str(next.trim_start_matches(is_blank)),
-                None => break,
-            }
+            let Some((at, next)) = lines.next() else { break };
+            logical.push_str(next.trim_start_matches(is_blank));
+            last = at;
         }
         let (key, value) = split(&logical);
         let line = number + 1;
         let unescaped = |part: &str| unescape(part).map_err(|why| format!("line {line}: {why}"));
-        entries.push(Entry { line, key: unescaped(key)?, value: unescaped(value)? });
+        entries.push(Entry { line, last_line: last + 1, key: unescaped(key)?, value: unescaped(value)? });
     }
     Ok(entries)
+}
+
+/// The text without the lines that set `key`; everything else stays as somebody wrote it. Errors are those of [`parse`].
+pub fn without(text: &str, key: &str) -> Result<String, String> {
+    let mut unwanted = parse(text)?;
+    unwanted.retain(|entry| entry.key == key);
+    let stays = |number: &usize| !unwanted.iter().any(|entry| (entry.line..=entry.last_line).contains(number));
+    Ok((1..).zip(text.split_inclusive('\n')).filter(|(number, _)| stays(number)).map(|(_, line)| line).collect())
+}
+
+/// Adds a line of which [`parse`] makes this value again, but for blanks before it. `key` is the name of a setting.
+pub fn append(text: &mut String, key: &str, value: &str) {
+    if !text.is_empty() && !text.ends_with('\n') {
+        text.push('\n');
+    }
+    if text.lines().next_back().is_some_and(ends_with_continuation) {
+        text.push('\n');
+    }
+    let value = value.replace('\\', "\\\\").replace('\n', "\\n").replace('\r', "\\r");
+    text.push_str(&format!("{key}={value}\n"));
 }
 
 fn is_blank(c: char) -> bool {
@@ -112,6 +150,31 @@ mod tests {
         let expected =
             [("listeners", "PLAINTEXT://:9092,CONTROLLER://:9093"), ("path", "c:\\xé"), ("last", "a\\"), ("next", "1")];
         assert_eq!(pairs(text), expected.map(|(k, v)| pair(k, v)));
+    }
+
+    #[test]
+    fn files_are_read_however_they_were_saved() {
+        let saved: [&[u8]; 5] =
+            [b"a=\xc3\xa9", b"\xef\xbb\xbfa=\xc3\xa9", b"a=\xe9", b"\xff\xfea\0=\0\xe9\0", b"\xfe\xff\0a\0=\0\xe9"];
+        assert_eq!(saved.map(decode), ["a=é"; 5]);
+    }
+
+    #[test]
+    fn an_assignment_goes_with_all_its_lines() {
+        let text = "# a=0\na=1,\\\n  b=2\r\nb=3\na=4";
+        assert_eq!(without(text, "a").unwrap(), "# a=0\nb=3\n");
+        assert_eq!(without(text, "b").unwrap(), "# a=0\na=1,\\\n  b=2\r\na=4");
+    }
+
+    #[test]
+    fn what_is_added_is_read_as_it_was_meant() {
+        for before in ["a=1", "a=1\n", "a=1\\"] {
+            for value in [r"RULE:^CN=(\w+)\.org$/$1/", "two\r\nlines", "end\\", ""] {
+                let mut text = before.to_owned();
+                append(&mut text, "b", value);
+                assert_eq!(pairs(&text), [pair("a", "1"), pair("b", value)], "{text}");
+            }
+        }
     }
 
     #[test]

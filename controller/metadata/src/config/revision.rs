@@ -116,7 +116,10 @@ fn setting(key: &str, value: &str) -> Result<(), String> {
     let Some(def) = broker::find(key) else {
         return match broker::is_passed_over(key) {
             true => Ok(()),
-            false => Err(format!("{key} is not a broker setting")),
+            false => Err(match super::nearest(broker::all().iter().copied(), key) {
+                Some(def) => format!("{key} is not a broker setting, but {} is", def.name),
+                None => format!("{key} is not a broker setting"),
+            }),
         };
     };
     if def.sensitive() {
@@ -149,6 +152,7 @@ mod tests {
     fn values_are_checked_when_they_are_given() {
         assert_eq!(check("num.partitions=3\nzookeeper.session.timeout.ms=18000\n"), Ok(()));
         assert_eq!(why("num.partitions=0"), "Line 1: num.partitions=0: must be at least 1.");
+        assert_eq!(why("num.partition=1"), "Line 1: num.partition is not a broker setting, but num.partitions is.");
         assert_eq!(why("a=1"), "Line 1: a is not a broker setting.");
         assert_eq!(why("# nothing"), "The properties set nothing.");
         assert!(why("num.partitions=1\nnum.partitions=2").contains("line 1 and again in line 2"));

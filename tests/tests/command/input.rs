@@ -1,0 +1,94 @@
+//! Addresses and files as people have them: copied from other tools, or saved on Windows.
+
+use std::net::TcpListener;
+
+use millrace_tests::harness::{Broker, Peer, Spec, free_port};
+use tempfile::TempDir;
+
+use crate::records::{command, shell};
+
+/// A broker with the topic `t`, and a shell beside it.
+struct Desk {
+    broker: Broker,
+    home: TempDir,
+}
+
+impl Desk {
+    fn start(spec: &Spec) -> anyhow::Result<Desk> {
+        let desk = Desk { broker: Broker::start(spec)?, home: tempfile::tempdir()? };
+        desk.run("millrace topic create t --partitions 1");
+        Ok(desk)
+    }
+
+    fn run(&self, line: &str) -> String {
+        shell(self.home.path(), &self.broker.addr(), line)
+    }
+
+    fn is_refused(&self, line: &str, code: i32, why: &str) {
+        let done = command(self.home.path(), &self.broker.addr(), line).output().unwrap();
+        let told = String::from_utf8(done.stderr).unwrap();
+        assert!(done.status.code() == Some(code) && told.contains(why), "{line}: {} {told}", done.status);
+    }
+}
+
+#[test]
+fn addresses_lead_to_the_cluster_that_is_meant_or_to_none() -> anyhow::Result<()> {
+    let http = format!("127.0.0.1:{}", free_port()?);
+    let desk = Desk::start(&Spec::new(Peer::Millrace)?.set("http.listeners", &http))?;
+    assert_eq!(desk.run("millrace topic list -o name -b PLAINTEXT://$B"), "t\n");
+    desk.is_refused("millrace topic list -b ''", 2, "--bootstrap-server");
+    desk.is_refused(&format!("millrace topic list -b {http}"), 3, "does not speak Kafka's protocol");
+    desk.broker.stop().map(drop)
+}
+
+#[test]
+fn a_server_that_hangs_does_not_hold_up_the_next_one() -> anyhow::Result<()> {
+    let desk = Desk::start(&Spec::new(Peer::from_env())?)?;
+    let hangs = TcpListener::bind("127.0.0.1:0")?;
+    let silent = hangs.local_addr()?;
+    assert_eq!(desk.run(&format!("timeout 60 millrace topic list -o name --timeout 3600 -b {silent},$B")), "t\n");
+    desk.is_refused(&format!("millrace topic list --timeout 2 -b {silent}"), 3, "no answer within 2s");
+    desk.broker.stop().map(drop)
+}
+
+#[test]
+fn settings_are_read_however_they_were_saved() -> anyhow::Result<()> {
+    let desk = Desk::start(&Spec::new(Peer::Millrace)?)?;
+    let savings = [r"sed '1s/^/\xef\xbb\xbf/'", "iconv -f UTF-8 -t UTF-16", "iconv -f UTF-8 -t ISO-8859-1"];
+    for (number, saving) in savings.iter().enumerate() {
+        let save = |line: &str| desk.run(&format!(r#"printf "{line}\r\n# café\r\n" | {saving} > saved"#));
+        save("bootstrap.servers=$B");
+        let listed = desk.run("env -u MILLRACE_BOOTSTRAP_SERVER millrace topic list -o name --command-config saved");
+        assert_eq!(listed, "t\n", "{saving}");
+        save("num.partitions=7");
+        desk.run(&format!("millrace configuration create c{number} -f saved"));
+        assert!(desk.run("millrace-broker saved --print-config").contains("\nnum.partitions=7 "), "{saving}");
+    }
+    desk.broker.stop().map(drop)
+}
+
+#[test]
+fn a_setting_of_several_lines_is_revised_as_a_whole() -> anyhow::Result<()> {
+    let desk = Desk::start(&Spec::new(Peer::Millrace)?)?;
+    desk.run(r"printf 'metrics.exclude.topics=first,\\\n  second\n' | millrace configuration create c -f -");
+    desk.run("millrace configuration revise c -c metrics.exclude.topics=third");
+    let told = desk.run("millrace configuration diff c:1 c:2");
+    assert!(told.contains("first,second") && told.contains("third"), "{told}");
+    desk.broker.stop().map(drop)
+}
+
+#[test]
+fn marks_and_line_ends_of_windows_are_no_part_of_records() -> anyhow::Result<()> {
+    let desk = Desk::start(&Spec::new(Peer::from_env())?)?;
+    desk.run(r"printf '\xef\xbb\xbfa\r\n\r\nb' | millrace produce t");
+    desk.run(r#"printf '\xef\xbb\xbf{"value":"c"}\r\n\r\n{"value":"d"}\n\n' | millrace produce t --format json"#);
+    desk.run(r"printf '\xef\xbb\xbfe\r\n' | millrace produce t --format raw");
+    desk.is_refused("echo f | iconv -t UTF-16 | millrace produce t", 1, "is UTF-16");
+    desk.is_refused(
+        r#"echo '{"value":7}' | millrace produce t --format json"#,
+        1,
+        "line 1: keys and values are a string",
+    );
+    assert_eq!(desk.run("millrace consume t"), "a\n\nb\nc\nd\n\u{feff}e\r\n\n");
+    desk.broker.stop().map(drop)
+}
