@@ -24,8 +24,12 @@ export CARGO_NET_RETRY ?= 10
 deps:
 	@bash tests/deps.sh
 
+# Tests turn on more features of tokio. Programs that are built together with them are compiled once instead of twice.
+CARGO_TARGETS :=
+test unit: CARGO_TARGETS := --bins --tests
+
 build:
-	$(CARGO) build --release --workspace
+	$(CARGO) build --release --workspace $(CARGO_TARGETS)
 	@bash tests/keep-rocksdb.sh $(ROCKSDB_KEPT)
 	@target/release/millrace reference --man target/man --completions target/completions > /dev/null
 
