@@ -1,5 +1,7 @@
 //! The controllers, as the brokers know them.
 
+use std::time::{Duration, Instant};
+
 use millrace_metadata::{DirId, ErrorCode};
 use millrace_wire::kp::messages::describe_quorum_response::{PartitionData, ReplicaState};
 use millrace_wire::kp::messages::{DescribeQuorumRequest, describe_quorum_request};
@@ -10,6 +12,16 @@ use crate::frame::{Cell, Columns, Error, Row, check};
 
 /// The topic under which the controllers' log is known.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
+
+/// An election is over within this time if it can be won, and is looked at that often.
+const ELECTION: Duration = Duration::from_secs(4);
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// What is wrong without an active controller …
+pub const NO_LEADER: &str = "no controller leads, so that nothing can be changed and no broker that fails is replaced";
+/// … and what helps.
+pub const MAJORITY: &str =
+    "More than half of the controllers have to work and be reached: start those that are missing.";
 
 /// What a controller does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -53,21 +65,30 @@ impl Row for Controller {
     }
 }
 
-/// The metadata quorum, voters first; none if the cluster does not tell, or not us.
+/// The metadata quorum, voters first; none if the cluster does not tell, or not us. It is empty if no controller leads, as only
+/// that one tells of the others.
 pub async fn controllers(session: &mut Session) -> Result<Option<Vec<Controller>>, Error> {
     let partition = describe_quorum_request::PartitionData::default().with_partition_index(0);
     let topic = describe_quorum_request::TopicData::default()
         .with_topic_name(topic_name(CLUSTER_METADATA))
         .with_partitions(vec![partition]);
     let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-    let answer = match session.ask(&request).await {
-        Ok(answer) => answer,
-        Err(error) if error.is_unsupported() => return Ok(None),
-        Err(error) => return Err(error),
+    let begun = Instant::now();
+    let answer = loop {
+        let answer = match session.ask(&request).await {
+            Err(error) if error.is_unsupported() => return Ok(None),
+            answer => answer?,
+        };
+        match ErrorCode::from_code(answer.error_code) {
+            Some(ErrorCode::ClusterAuthorizationFailed) => return Ok(None),
+            Some(ErrorCode::NotController | ErrorCode::RequestTimedOut) => {}
+            _ => break answer,
+        }
+        if begun.elapsed() > ELECTION {
+            return Ok(Some(Vec::new()));
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
     };
-    if ErrorCode::from_code(answer.error_code) == Some(ErrorCode::ClusterAuthorizationFailed) {
-        return Ok(None);
-    }
     check("controllers", answer.error_code, answer.error_message.as_deref())?;
     Ok(answer.topics.first().and_then(|topic| topic.partitions.first()).map(understood))
 }

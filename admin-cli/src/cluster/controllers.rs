@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::access::Session;
 use crate::calls::CHANGE_MS;
-use crate::calls::quorum::{Controller, Role, controllers};
+use crate::calls::quorum::{Controller, MAJORITY, NO_LEADER, Role, controllers};
 use crate::calls::trial::Grounds;
 use crate::frame::{Answer, Consent, Cx, DryRun, Error, Example, Page, Stage, Verb, check, example};
 
@@ -32,6 +32,9 @@ impl Verb for Controllers {
 
 async fn known(session: &mut Session) -> Result<Vec<Controller>, Error> {
     let known = controllers(session).await?;
+    if known.as_ref().is_some_and(Vec::is_empty) {
+        return Err(Error::failed(NO_LEADER, MAJORITY));
+    }
     known.ok_or_else(|| {
         Error::failed("the cluster does not tell about its controllers", "It wants the right to describe the cluster.")
     })

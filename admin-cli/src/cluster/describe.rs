@@ -4,7 +4,7 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::calls::brokers::{Registered, cluster};
-use crate::calls::quorum::{Controller, controllers};
+use crate::calls::quorum::{Controller, NO_LEADER, controllers};
 use crate::frame::{Answer, Cx, Error, Example, Page, Verb, example};
 
 /// Show the cluster's id, its brokers and its controllers.
@@ -18,7 +18,7 @@ pub struct Described {
     /// The node that clients take for the controller.
     controller_id: i32,
     brokers: Vec<Registered>,
-    /// Null if the cluster does not tell.
+    /// Null if the cluster does not tell, empty if none of them leads.
     controllers: Option<Vec<Controller>>,
 }
 
@@ -29,7 +29,7 @@ impl Answer for Described {
         page.table(&self.brokers);
         if let Some(controllers) = &self.controllers {
             page.gap();
-            page.table(controllers);
+            if controllers.is_empty() { page.say(NO_LEADER) } else { page.table(controllers) }
         }
     }
 

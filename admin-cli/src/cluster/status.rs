@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::calls::brokers::{State as BrokerState, cluster};
 use crate::calls::name_of;
-use crate::calls::quorum::{Role, controllers};
+use crate::calls::quorum::{MAJORITY, NO_LEADER, Role, controllers};
 use crate::calls::reassign::moving;
 use crate::frame::{Answer, Cell, Cx, Error, Example, Page, Verb, example, list};
 
@@ -42,6 +42,8 @@ enum State {
     Degraded,
     /// Some partitions cannot be used.
     Unavailable,
+    /// No controller leads; all else is as it was when the last one did.
+    NoController,
 }
 
 impl Answer for Report {
@@ -50,6 +52,7 @@ impl Answer for Report {
             State::Ok => Cell::good("ok"),
             State::Degraded => Cell::warning("degraded: everything can be used, and the next failure may hurt"),
             State::Unavailable => Cell::bad("unavailable: some partitions cannot be used"),
+            State::NoController => Cell::bad(NO_LEADER),
         };
         let brokers = match self.brokers_missing.is_empty() {
             true => Cell::good(list(&self.brokers)),
@@ -71,8 +74,13 @@ impl Answer for Report {
             ("partitions", partitions),
             ("reassignments", self.reassignments.into()),
         ]);
-        if self.state != State::Ok && self.partitions_offline + self.partitions_under_replicated > 0 {
-            page.say("\n`millrace topic list --unhealthy` names the topics.");
+        if self.state == State::NoController {
+            page.gap();
+            page.say("Brokers and partitions are shown as they were when a controller last led.");
+            page.say(MAJORITY);
+        } else if self.partitions_offline + self.partitions_under_replicated > 0 {
+            page.gap();
+            page.say("`millrace topic list --unhealthy` names the topics.");
         }
     }
 
@@ -109,9 +117,10 @@ impl Verb for Status {
             lacking.count()
         };
         let under: usize = cluster.metadata.topics.iter().map(lacks).sum();
-        let voters = controllers(session).await?.unwrap_or_default();
-        let voters: Vec<_> = voters.iter().filter(|controller| controller.role != Role::Observer).collect();
+        let quorum = controllers(session).await?;
+        let voters: Vec<_> = quorum.iter().flatten().filter(|controller| controller.role != Role::Observer).collect();
         let state = match (offline, under + missing.len()) {
+            _ if quorum.as_ref().is_some_and(Vec::is_empty) => State::NoController,
             (0, 0) => State::Ok,
             (0, _) => State::Degraded,
             _ => State::Unavailable,

@@ -57,7 +57,7 @@ impl Answer for Explained {
         page.gap();
         page.say(format_args!("{} of {}", self.key, self.resource));
         if let Some(documentation) = &self.documentation {
-            page.say(format_args!("  {documentation}"));
+            documentation.lines().for_each(|line| page.say(format_args!("  {line}")));
         }
         let hidden = if self.secret { "(hidden)" } else { "" };
         let change = if self.read_only { "only in the configuration of the broker" } else { "at any time" };

@@ -93,7 +93,7 @@ impl Answer for Described {
             ("in force", self.in_force.clone().into()),
         ]);
         page.gap();
-        page.say(self.properties.trim_end());
+        self.properties.trim_end().lines().for_each(|line| page.say(line));
         page.gap();
         page.table(&self.revisions);
         page.gap();

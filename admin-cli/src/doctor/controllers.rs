@@ -5,7 +5,7 @@ use crate::access::{Broker, Session};
 use crate::calls::brokers::Cluster;
 use crate::calls::log_dirs::clock;
 use crate::calls::offsets::{LATEST_TIME, stamped};
-use crate::calls::quorum::{Controller, Role, controllers};
+use crate::calls::quorum::{Controller, MAJORITY, NO_LEADER, Role, controllers};
 use crate::calls::{now_ms, some};
 use crate::frame::Error;
 
@@ -55,8 +55,7 @@ fn judge(quorum: &[Controller], between: (i64, i64), brokers: usize) -> Vec<Find
     let mut findings = Vec::new();
     let voters: Vec<&Controller> = quorum.iter().filter(|controller| controller.role != Role::Observer).collect();
     let Some(leader) = voters.iter().find(|controller| controller.role == Role::Leader) else {
-        let remedy = "More than half of the controllers have to work: start those that are missing.";
-        return vec![Finding::new(Severity::Problem, "no controller leads, so that nothing can be changed", remedy)];
+        return vec![Finding::new(Severity::Problem, NO_LEADER, MAJORITY)];
     };
     // The leader tells the time of its clock as the one at which it had everything.
     let now = leader.last_caught_up_ms.unwrap_or(between.1);

@@ -47,7 +47,14 @@ impl Report {
                 self.findings.extend(findings);
                 None
             }
-            Err(error) => Some(error.what()),
+            Err(error) => {
+                // A user may lack the right to look, but a cluster that is well answers.
+                if error.is_timeout() {
+                    let remedy = "A broker or the controllers hang: look into their logs. --timeout waits longer.";
+                    self.findings.push(Finding::new(Severity::Warning, format!("{name}: {}", error.what()), remedy));
+                }
+                Some(error.what())
+            }
         };
         self.checks.push(Check { name, skipped });
     }

@@ -196,6 +196,11 @@ fn closed(reached: &[Reached]) -> Vec<Finding> {
 }
 
 fn unreachable(id: i32, address: &str, error: &Error) -> Finding {
+    if error.is_timeout() {
+        let what = format!("broker {id} takes connections at {address}, and gives {}", error.what());
+        let remedy = "Its process hangs or is overloaded: look at its machine and its log, or restart it.";
+        return Finding::new(Severity::Problem, what, remedy);
+    }
     let Error::Unreachable { reason, .. } = error else {
         return Finding::new(Severity::Problem, format!("broker {id}: {}", error.what()), error.remedy());
     };

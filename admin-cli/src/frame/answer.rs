@@ -10,7 +10,7 @@ use serde::Serialize;
 use tokio::io::Interest;
 use tokio::net::unix::pipe::Sender;
 
-use super::table::{Cell, Look, Row, table};
+use super::table::{Cell, Look, Row, table, visible};
 use super::{Error, Exit};
 
 /// What a verb tells. Its JSON is an interface: names in `snake_case`, numbers as numbers, times in milliseconds since
@@ -80,7 +80,7 @@ impl Page {
     /// One line.
     pub fn say(&mut self, line: impl Display) {
         // Writing to a string cannot fail.
-        let _ = writeln!(self.text, "{line}");
+        let _ = writeln!(self.text, "{}", visible(line.to_string()));
     }
 
     /// An empty line, except at the top.
@@ -94,7 +94,7 @@ impl Page {
     pub fn facts<const N: usize>(&mut self, facts: [(&str, Cell); N]) {
         let width = facts.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
         for (name, value) in facts {
-            self.say(format_args!("{name:<width$} {}", value.show(self.look)));
+            let _ = writeln!(self.text, "{name:<width$} {}", value.show(self.look));
         }
     }
 
@@ -147,7 +147,7 @@ impl Output {
                 .map(|text| text + "\n")
                 .map_err(|error| unwritable(error.to_string())),
             Format::Yaml => serde_saphyr::to_string(answer).map_err(|error| unwritable(error.to_string())),
-            Format::Name => Ok(answer.names().iter().map(|name| format!("{name}\n")).collect()),
+            Format::Name => Ok(answer.names().into_iter().map(|name| visible(name) + "\n").collect()),
         }
     }
 }

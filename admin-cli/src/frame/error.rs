@@ -45,6 +45,11 @@ impl Error {
             || matches!(self, Error::Refused { code: ErrorCode::UnsupportedVersion, .. })
     }
 
+    /// Whether a question was sent, and the answer did not come in time.
+    pub fn is_timeout(&self) -> bool {
+        matches!(self, Error::Call(ClientError::Timeout(_)))
+    }
+
     /// What the exit code says.
     pub fn exit(&self) -> Exit {
         match self {

@@ -92,14 +92,15 @@ impl Cell {
     /// The text as it stands outside of a table.
     pub fn show(&self, look: Look) -> String {
         use clap::builder::styling::AnsiColor;
+        let text = visible(self.text.clone());
         let color = match self.tone {
             Tone::Good => AnsiColor::Green,
             Tone::Warning => AnsiColor::Yellow,
             Tone::Bad => AnsiColor::Red,
-            Tone::Plain => return self.text.clone(),
+            Tone::Plain => return text,
         };
         let style = color.on_default();
-        if look.color { format!("{style}{}{style:#}", self.text) } else { self.text.clone() }
+        if look.color { format!("{style}{text}{style:#}") } else { text }
     }
 
     /// A size in bytes, in units that a person reads.
@@ -153,6 +154,15 @@ macro_rules! numbers {
 
 numbers!(i16 i32 i64 u16 u32 u64 usize);
 
+/// The text with its control characters spelled out. Every client chooses the ids of itself and its group, and must not
+/// steer an operator's terminal with them, or add lines to an answer.
+pub fn visible(text: String) -> String {
+    if !text.contains(char::is_control) {
+        return text;
+    }
+    text.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() }).collect()
+}
+
 /// Numbers or words separated by commas.
 pub fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
@@ -189,7 +199,7 @@ pub fn table<R: Row>(rows: &[R], look: Look) -> String {
 }
 
 fn place<R>(column: &Column<R>, cell: Cell, look: Look) -> comfy_table::Cell {
-    let mut placed = comfy_table::Cell::new_owned(cell.text);
+    let mut placed = comfy_table::Cell::new_owned(visible(cell.text));
     if column.number {
         placed = placed.set_alignment(CellAlignment::Right);
     }

@@ -67,6 +67,25 @@ fn each_fault_of_a_cluster_is_found() -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Brokers go on by themselves, and know of nothing that is wrong.
+#[test]
+fn a_cluster_without_a_majority_of_its_controllers_is_not_well() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 1, 3))?;
+    let home = tempfile::tempdir()?;
+    let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.bootstrap())] };
+    let lost = &cluster.controllers()[..2];
+    lost.iter().try_for_each(|id| cluster.kill9(*id))?;
+    let is = |state: &str| Ok((person.asks("cluster status")["state"] == state).then_some(()));
+    cluster.wait("the loss to be told", LIMIT, |_| is("no_controller"))?;
+    for (args, expected) in [("doctor", 6), ("cluster controllers", 1)] {
+        let (code, out, err) = person.told(args);
+        let told = out + &err;
+        assert!(code == expected && told.contains("no controller leads"), "{args}: {code} {told}");
+    }
+    cluster.start_node(lost[0])?;
+    cluster.wait("a controller that leads", LIMIT, |_| is("ok"))
+}
+
 /// The address that clients are told leads nowhere, or to somebody else.
 #[test]
 fn wrong_addresses_are_dialled() -> anyhow::Result<()> {

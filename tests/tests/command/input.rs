@@ -92,3 +92,16 @@ fn marks_and_line_ends_of_windows_are_no_part_of_records() -> anyhow::Result<()>
     assert_eq!(desk.run("millrace consume t"), "a\n\nb\nc\nd\n\u{feff}e\r\n\n");
     desk.broker.stop().map(drop)
 }
+
+#[test]
+fn names_that_clients_choose_do_not_steer_the_terminal() -> anyhow::Result<()> {
+    let desk = Desk::start(&Spec::new(Peer::from_env())?.set("group.initial.rebalance.delay.ms", "0"))?;
+    let name = r"$'x\e[2J\nbilling'";
+    desk.run(&format!("echo a | millrace produce t; millrace consume t --group {name}"));
+    for verb in ["list", "list -o name", &format!("describe {name}"), &format!("explain {name}")] {
+        let told = desk.run(&format!("millrace group {verb}"));
+        assert!(told.contains(r"x\u{1b}[2J\nbilling") && !told.contains('\x1b'), "{verb}: {told:?}");
+    }
+    assert!(desk.run("millrace group list -o json").contains(r#""x\u001b[2J\nbilling""#));
+    desk.broker.stop().map(drop)
+}
