@@ -5,15 +5,21 @@ use std::time::{Duration, Instant};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{MetadataRequest, ProduceRequest};
 use millrace_tests::bench::load::ready_batch;
+use millrace_tests::harness::proc::wait_for;
 use millrace_tests::harness::{Broker, Peer, Spec};
 use millrace_tests::raw::Conn;
 
-use crate::{GREEDY, MIB, TOPIC, connect, create, name, near, read, set, together, write};
+use crate::{GREEDY, MIB, TOPIC, connect, create, name, near, read, set, together};
 
 /// MiB a second, for writers and readers.
 const RATE: f64 = 2.0;
 const BATCH: usize = 1 << 19;
 const ROUNDS: u32 = 12;
+/// Kafka counts in samples of this length, and its rate jumps by up to a quarter when one of them ends (`Rate.windowSize`).
+/// Within the first one it is exact, so that each client is measured in there.
+const WINDOW: Duration = Duration::from_secs(40);
+/// Bytes of one answer to the reader: one more or less makes no difference.
+const FETCH: i32 = 1 << 16;
 
 /// What was measured on one broker.
 #[derive(Debug)]
@@ -49,17 +55,28 @@ fn ask(conn: &mut Conn) -> anyhow::Result<Duration> {
 }
 
 fn look_at(peer: Peer) -> anyhow::Result<Seen> {
-    // With the ten windows that there are by default everything takes as many seconds to settle.
-    let broker = Broker::start(&Spec::new(peer)?.set("quota.window.num", "2"))?;
+    let spec = Spec::new(peer)?.set("quota.window.num", "2");
+    let broker = Broker::start(&spec.set("quota.window.size.seconds", &WINDOW.as_secs().to_string()))?;
     Conn::open(broker.port())?.create_and_wait(TOPIC, 1, &[])?;
     let rate = (RATE * MIB) as u64;
     set(&broker, "--entity-type clients --entity-name greedy", &format!("producer_byte_rate={rate}"))?;
     set(&broker, "--entity-type clients --entity-name reader", &format!("consumer_byte_rate={rate}"))?;
     set(&broker, "--entity-type clients --entity-name admin", "controller_mutation_rate=2")?;
 
+    // Before the large batches are there, which a reader gets whole.
+    write_one(&mut connect(&broker, "filler")?, &ready_batch(FETCH as usize, 1 << 10))?;
+    let mut reader = connect(&broker, "reader")?;
+    // Newcomers have something saved up.
+    wait_for("a reader over its quota", WINDOW, || {
+        Ok(read(&mut reader, Duration::from_millis(100), FETCH)?.1.then_some(()))
+    })?;
+    let (read, starved) = read(&mut reader, Duration::from_secs(8), FETCH)?;
+    anyhow::ensure!(starved, "a consumer over its quota gets nothing");
+
     let (mut greedy, mut other) = (connect(&broker, GREEDY)?, connect(&broker, GREEDY)?);
-    write(&mut greedy, Duration::from_secs(4))?;
     let batch = ready_batch(BATCH, 1 << 10);
+    wait_for("a writer over its quota", WINDOW, || Ok((!write_one(&mut greedy, &batch)?.is_zero()).then_some(())))?;
+    ask(&mut greedy)?;
     let (mut told, mut waited, mut longest) = (Duration::ZERO, Duration::ZERO, Duration::ZERO);
     let begin = Instant::now();
     for _ in 0..ROUNDS {
@@ -71,10 +88,6 @@ fn look_at(peer: Peer) -> anyhow::Result<Seen> {
     }
     let written = f64::from(ROUNDS) * batch.len() as f64 / MIB / begin.elapsed().as_secs_f64();
 
-    let mut reader = connect(&broker, "reader")?;
-    read(&mut reader, Duration::from_secs(4))?;
-    let (read, starved) = read(&mut reader, Duration::from_secs(8))?;
-    anyhow::ensure!(starved, "a consumer over its quota gets nothing");
     let mut admin = connect(&broker, "admin")?;
     let topics = [create(&mut admin, 7, "first", 24)?, create(&mut admin, 7, "second", 1)?];
     broker.kill9()?;

@@ -75,16 +75,16 @@ fn write(conn: &mut Conn, time: Duration) -> anyhow::Result<f64> {
 
 /// Reads for this long from the beginning, and from there again when it has everything: how fast somebody reads does not
 /// depend on how much was written before. Returns MiB a second, and whether an answer was empty because of the quota.
-fn read(conn: &mut Conn, time: Duration) -> anyhow::Result<(f64, bool)> {
+fn read(conn: &mut Conn, time: Duration, max_bytes: i32) -> anyhow::Result<(f64, bool)> {
     let (begin, mut bytes, mut starved, mut offset) = (Instant::now(), 0, false, 0);
     while begin.elapsed() < time {
-        let part = FetchPartition::default().with_fetch_offset(offset).with_partition_max_bytes(1 << 20);
+        let part = FetchPartition::default().with_fetch_offset(offset).with_partition_max_bytes(max_bytes);
         let topic = FetchTopic::default().with_topic(name(TOPIC)).with_partitions(vec![part]);
         let request = FetchRequest::default()
             .with_replica_id(BrokerId(-1))
             .with_max_wait_ms(100)
             .with_min_bytes(1)
-            .with_max_bytes(1 << 20)
+            .with_max_bytes(max_bytes)
             .with_topics(vec![topic]);
         let answer = conn.request(11, &request)?;
         let part = answer.responses.first().and_then(|topic| topic.partitions.first());
@@ -171,10 +171,10 @@ fn a_producer_gets_its_rate_and_others_notice_nothing() -> anyhow::Result<()> {
     near("MiB/s written in 20 s", rate, 10.0, tolerance);
     assert!(busy < quiet * 2 + Duration::from_millis(5), "{busy:?}, {quiet:?} alone");
 
-    let (rate, starved) = read(&mut connect(&broker, "reader")?, Duration::from_secs(15))?;
+    let (rate, starved) = read(&mut connect(&broker, "reader")?, Duration::from_secs(15), 1 << 20)?;
     near("MiB/s read in 15 s", rate, 5.0, if broker.spec.peer == Peer::Kafka { 0.5 } else { 0.08 });
     assert!(starved, "a consumer over its quota gets nothing");
-    let (free, starved) = read(&mut connect(&broker, "modest")?, Duration::from_secs(1))?;
+    let (free, starved) = read(&mut connect(&broker, "modest")?, Duration::from_secs(1), 1 << 20)?;
     assert!(free > 50.0 && !starved, "{free} MiB/s without a quota");
     broker.stop().map(drop)
 }
