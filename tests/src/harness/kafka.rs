@@ -43,6 +43,10 @@ pub fn msk_jars() -> anyhow::Result<PathBuf> {
 
 /// The jars that a Maven file names, in a folder of the cache; `mark` is one of them.
 fn fetched(pom: &str, folder: &str, mark: &str) -> anyhow::Result<PathBuf> {
+    // Tests that begin together would fill the same folder, and take it away from each other.
+    fs::create_dir_all(cache_dir())?;
+    let turn = fs::File::create(cache_dir().join("maven.lock"))?;
+    turn.lock()?;
     let libs = cache_dir().join(folder).join("libs");
     if libs.join(mark).exists() {
         return Ok(libs);
