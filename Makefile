@@ -103,12 +103,12 @@ models:
 SOAK_MINUTES ?= 120
 
 soak: build models
-	MILLRACE_SOAK_MINUTES=$(SOAK_MINUTES) $(CARGO) test --release --workspace --test chaos everything_mixed -- --nocapture
-	MILLRACE_CRASH_ROUNDS=$(ROUNDS) $(CARGO) test --release --workspace --test crash -- --nocapture
+	MILLRACE_SOAK_MINUTES=$(SOAK_MINUTES) $(CARGO) test --release -p millrace-tests --test chaos everything_mixed -- --nocapture
+	MILLRACE_CRASH_ROUNDS=$(ROUNDS) $(CARGO) test --release -p millrace-tests --test crash -- --nocapture
 
 # The short form alone: MILLRACE_CHAOS_SEED, MILLRACE_CHAOS_FAULTS and MILLRACE_CHAOS_SECONDS choose.
 chaos: build
-	$(CARGO) test --release --workspace --test chaos -- --nocapture
+	$(CARGO) test --release -p millrace-tests --test chaos -- --nocapture
 
 # An earlier commit's program, and a rolling upgrade from it to this one under load: PREVIOUS=<commit>, or the one before.
 PREVIOUS ?=

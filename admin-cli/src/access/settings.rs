@@ -133,6 +133,9 @@ impl Given {
     }
 
     fn settings(&self) -> Result<Settings, String> {
+        if self.0.get("bootstrap.servers").is_some_and(String::is_empty) {
+            return Err("bootstrap.servers is empty; name brokers there, or with --bootstrap-server".to_owned());
+        }
         let own = |key| self.text(key).map(str::to_owned);
         Ok(Settings {
             bootstrap_servers: own("bootstrap.servers"),

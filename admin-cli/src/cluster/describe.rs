@@ -47,6 +47,9 @@ impl Verb for Describe {
         let session = cx.cluster().await?;
         let cluster = cluster(session).await?;
         let controllers = controllers(session).await?;
+        if controllers.as_ref().is_some_and(Vec::is_empty) {
+            cx.unwell();
+        }
         let (cluster_id, controller_id) = (cluster.id, cluster.controller);
         Ok(Described { cluster_id, controller_id, brokers: cluster.brokers, controllers })
     }

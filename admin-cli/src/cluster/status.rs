@@ -125,6 +125,9 @@ impl Verb for Status {
             (0, _) => State::Degraded,
             _ => State::Unavailable,
         };
+        if state == State::NoController {
+            cx.unwell();
+        }
         Ok(Report {
             cluster_id: cluster.id.clone(),
             state,

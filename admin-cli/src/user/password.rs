@@ -4,7 +4,6 @@ use std::io::{self, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use millrace_metadata::config::properties;
 use millrace_metadata::scram::{MAX_ITERATIONS, MIN_ITERATIONS, ScramMechanism};
 use millrace_security::sasl::Secret;
 use serde::Serialize;
@@ -166,11 +165,10 @@ fn password(file: Option<&Path>, user: &str) -> Result<Secret, Error> {
 
 /// The first line, without its end.
 fn line(from: impl Read) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    // In UTF-16, the mark and one character too many.
-    from.take(2 * (MAX_PASSWORD + 2)).read_to_end(&mut bytes)?;
-    let text = properties::decode(&bytes);
-    let line = text.lines().next().unwrap_or_default();
+    const BYTE_ORDER_MARK: &str = "\u{feff}";
+    let mut text = String::new();
+    from.take(BYTE_ORDER_MARK.len() as u64 + MAX_PASSWORD + 1).read_to_string(&mut text)?;
+    let line = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&text).lines().next().unwrap_or_default();
     if line.len() as u64 > MAX_PASSWORD {
         return Err(io::Error::other(format!("the first line is longer than {MAX_PASSWORD} bytes")));
     }

@@ -75,15 +75,19 @@ fn a_cluster_without_a_majority_of_its_controllers_is_not_well() -> anyhow::Resu
     let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.bootstrap())] };
     let lost = &cluster.controllers()[..2];
     lost.iter().try_for_each(|id| cluster.kill9(*id))?;
-    let is = |state: &str| Ok((person.asks("cluster status")["state"] == state).then_some(()));
-    cluster.wait("the loss to be told", LIMIT, |_| is("no_controller"))?;
-    for (args, expected) in [("doctor", 6), ("cluster controllers", 1)] {
+    let is = |state: &str| {
+        let (code, out, _) = person.told("cluster status -o json");
+        Ok((serde_json::from_str::<Value>(&out).unwrap()["state"] == state).then_some(code))
+    };
+    assert_eq!(cluster.wait("the loss to be told", LIMIT, |_| is("no_controller"))?, 6);
+    for (args, expected) in [("doctor", 6), ("cluster describe", 6), ("cluster controllers", 1)] {
         let (code, out, err) = person.told(args);
         let told = out + &err;
         assert!(code == expected && told.contains("no controller leads"), "{args}: {code} {told}");
     }
     cluster.start_node(lost[0])?;
-    cluster.wait("a controller that leads", LIMIT, |_| is("ok"))
+    assert_eq!(cluster.wait("a controller that leads", LIMIT, |_| is("ok"))?, 0);
+    Ok(())
 }
 
 /// The address that clients are told leads nowhere, or to somebody else.

@@ -37,6 +37,10 @@ fn addresses_lead_to_the_cluster_that_is_meant_or_to_none() -> anyhow::Result<()
     let desk = Desk::start(&Spec::new(Peer::Millrace)?.set("http.listeners", &http))?;
     assert_eq!(desk.run("millrace topic list -o name -b PLAINTEXT://$B"), "t\n");
     desk.is_refused("millrace topic list -b ''", 2, "--bootstrap-server");
+    desk.run("echo bootstrap.servers= > empty");
+    let by_file = "millrace topic list -o name --command-config empty";
+    desk.is_refused(&format!("env -u MILLRACE_BOOTSTRAP_SERVER {by_file}"), 2, "bootstrap.servers is empty");
+    assert_eq!(desk.run(by_file), "t\n");
     desk.is_refused(&format!("millrace topic list -b {http}"), 3, "does not speak Kafka's protocol");
     desk.broker.stop().map(drop)
 }
@@ -64,6 +68,13 @@ fn settings_are_read_however_they_were_saved() -> anyhow::Result<()> {
         desk.run(&format!("millrace configuration create c{number} -f saved"));
         assert!(desk.run("millrace-broker saved --print-config").contains("\nnum.partitions=7 "), "{saving}");
     }
+    desk.broker.stop().map(drop)
+}
+
+#[test]
+fn bytes_that_are_no_text_are_no_password() -> anyhow::Result<()> {
+    let desk = Desk::start(&Spec::new(Peer::from_env())?)?;
+    desk.is_refused(r"printf '\x9c\n\xf0\x01' | millrace user create ann", 1, "UTF-8");
     desk.broker.stop().map(drop)
 }
 
