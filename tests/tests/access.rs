@@ -1,6 +1,5 @@
 //! Access rules, set with Kafka's own tool, for two clients that differ in their address: one may do everything, the
 //! other may read what begins with `orders`. `PEER=kafka` tries the test itself.
-#![allow(clippy::unwrap_used)]
 
 use std::net::IpAddr;
 use std::time::Duration;

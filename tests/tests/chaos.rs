@@ -4,7 +4,6 @@
 //! `MILLRACE_CHAOS_SEED` repeats a seed, `MILLRACE_CHAOS_FAULTS=kill,cut` chooses faults, `MILLRACE_CHAOS_SECONDS` the
 //! length of each run, `MILLRACE_SOAK_MINUTES` repeats the mixed run with new seeds for so long. `PEER=kafka` tries the
 //! test itself.
-#![allow(clippy::unwrap_used)]
 
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};

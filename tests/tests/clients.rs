@@ -1,6 +1,5 @@
 //! The table of clients in the root README is what the suite `secured` expects of them. With `MILLRACE_UPDATE_README` set it
 //! is written instead of compared.
-#![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,4 @@
 //! Three nodes on one machine: what the harness does to them, and that they come back. `PEER=kafka` tries the test.
-#![allow(clippy::unwrap_used)]
 
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};

@@ -1,7 +1,6 @@
 //! A single node ends at random moments, by kill -9 or by SIGTERM, while producers and a consumer group are at work:
 //! nothing that was acknowledged may be lost, moved, doubled or reordered, and committed offsets may not go back.
 //! `MILLRACE_CRASH_ROUNDS` and `MILLRACE_CRASH_SEED` choose length and moments.
-#![allow(clippy::unwrap_used)]
 
 use std::sync::atomic::Ordering;
 use std::sync::{Mutex, MutexGuard};

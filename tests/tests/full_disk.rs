@@ -1,6 +1,5 @@
 //! A disk that is really full: a small tmpfs as data directory. Producers get an error that tells them to try
 //! again, consumers still read, and when there is space again everything goes on without a restart.
-#![allow(clippy::unwrap_used)]
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,5 @@
 //! A node on its own whose metadata is damaged or elsewhere: it says so and ends, and the data stays as it is. Where only
 //! the room for it is missing, the node goes on.
-#![allow(clippy::unwrap_used)]
 
 use std::fs;
 use std::path::PathBuf;

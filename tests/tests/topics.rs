@@ -1,5 +1,4 @@
 //! Topics that are deleted and made again, and committed offsets, while brokers of a cluster come and go.
-#![allow(clippy::unwrap_used)]
 
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};

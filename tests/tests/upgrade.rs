@@ -1,7 +1,6 @@
 //! A rolling upgrade under load: an earlier commit's program to this one, node by node, and back again while both
 //! versions still run together; then the level is raised that only this one knows, and there is no way back.
 //! `tests/previous.sh` builds the older program, `MILLRACE_PREVIOUS_BROKER` names it.
-#![allow(clippy::unwrap_used)]
 
 use std::path::PathBuf;
 use std::time::Duration;

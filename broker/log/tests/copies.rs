@@ -1,5 +1,4 @@
 //! Logs of one partition in several directories: which one counts.
-#![allow(clippy::unwrap_used)]
 
 use std::sync::{Arc, Barrier};
 

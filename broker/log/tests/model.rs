@@ -1,5 +1,4 @@
 //! The log against a plain model, over a disk that forgets what was not synced.
-#![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;
 

@@ -1,12 +1,9 @@
 //! Writers, readers and the committer at the same time: no wake-up is lost, nobody waits for ever.
-#![allow(clippy::unwrap_used)]
-
-mod common;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::*;
+use crate::common::*;
 use millrace_log::BatchView;
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::{DirId, Image, PartitionImage, Record as Fact, TopicId};

@@ -1,12 +1,9 @@
 //! Several log directories: placement, failure, leftovers, moves.
-#![allow(clippy::unwrap_used)]
-
-mod common;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use common::*;
+use crate::common::*;
 use millrace_metadata::TopicId;
 use millrace_replica::{MoveError, Partition, PartitionError, ReplicaManager, ReplicationSettings};
 use millrace_store::LogStore;

@@ -1,9 +1,6 @@
 //! Followed partitions are spread over the fetchers of their leader's broker.
-#![allow(clippy::unwrap_used)]
 
-mod common;
-
-use common::*;
+use crate::common::*;
 use millrace_metadata::{DirId, ErrorCode, PartitionImage, Record as Fact, TopicId};
 use millrace_replica::{ReplicaFetched, ReplicaFetchedPartition, ReplicationSettings};
 

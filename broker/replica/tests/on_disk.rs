@@ -1,13 +1,10 @@
 //! The same on the real store: what was acknowledged is there after restarts, moves and retention.
-#![allow(clippy::unwrap_used)]
-
-mod common;
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::{LONG, NODE, append, cx, produced, read};
+use crate::common::{LONG, NODE, append, cx, produced, read};
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::{DirId, Image, PartitionImage, Record as Fact, TopicId};
 use millrace_replica::{DirSetup, LogDerive, Partition, ReplicaManager, ReplicaOptions};

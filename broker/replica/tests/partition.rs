@@ -1,11 +1,8 @@
 //! One partition: appends, waits, reads, lookups.
-#![allow(clippy::unwrap_used)]
-
-mod common;
 
 use std::time::Duration;
 
-use common::*;
+use crate::common::*;
 use futures::FutureExt;
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::record::PartitionDelta;

@@ -1,12 +1,9 @@
 //! Leaders and followers: what is committed, who is in sync, what is cut off.
-#![allow(clippy::unwrap_used)]
-
-mod cluster;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::*;
+use crate::cluster::*;
 use futures::FutureExt;
 use millrace_metadata::record::PartitionDelta;
 use millrace_replica::{CommitError, Feed, FetchData, FetchSpec, Isolation, Partition, ReadError, Reader, Subscriber};

@@ -1,10 +1,7 @@
 //! What a leader derives from its batches is there when a follower takes over: where a time begins, and what each
 //! producer sent last.
-#![allow(clippy::unwrap_used)]
 
-mod cluster;
-
-use cluster::*;
+use crate::cluster::*;
 use millrace_metadata::record::PartitionDelta;
 use millrace_replica::{AppendCx, Isolation, OffsetQuery, OffsetSpec, Origin};
 

@@ -1,15 +1,12 @@
 //! Whatever is acknowledged survives: random steps of a small cluster, with crashes that forget what was not synced,
 //! brokers that hear of the metadata late, and answers that get lost.
-#![allow(clippy::unwrap_used)]
-
-mod cluster;
 
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
-use cluster::*;
+use crate::cluster::*;
 use futures::FutureExt;
 use millrace_metadata::record::PartitionDelta;
 use millrace_replica::{Accepted, CommitError};

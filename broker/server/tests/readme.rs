@@ -1,6 +1,5 @@
 //! The table of APIs in the root README is what the API table says. With `MILLRACE_UPDATE_README` set it is written
 //! instead of compared.
-#![allow(clippy::unwrap_used)]
 
 use std::fmt::Write;
 use std::path::PathBuf;

@@ -1,5 +1,4 @@
 //! Runs several programs as one cluster: each of the roles alone, who is refused, and how they wait and stop.
-#![allow(clippy::unwrap_used)]
 
 use std::io::{BufRead, BufReader};
 use std::net::{Ipv4Addr, SocketAddr};

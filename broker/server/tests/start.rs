@@ -1,5 +1,4 @@
 //! Runs the program: every way in which it may refuse to start, and the way in which it starts and stops.
-#![allow(clippy::unwrap_used)]
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;

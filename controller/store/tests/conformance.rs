@@ -1,11 +1,8 @@
 //! One suite that the in-memory twin and the real store both pass.
-#![allow(clippy::unwrap_used)]
-
-mod common;
 
 use std::sync::Arc;
 
-use common::*;
+use crate::common::*;
 use millrace_store::*;
 
 fn open(s: &dyn Subject, id: PlogId) -> (Arc<dyn Plog>, Arc<Watch>) {

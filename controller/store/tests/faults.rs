@@ -1,7 +1,4 @@
 //! Crashes with a torn journal, failing disks, full disks, directories that must not be opened.
-#![allow(clippy::unwrap_used)]
-
-mod common;
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -9,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use common::*;
+use crate::common::*;
 use millrace_store::*;
 
 fn open(s: &Real, id: PlogId) -> (Arc<dyn Plog>, Arc<Watch>) {

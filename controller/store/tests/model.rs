@@ -1,12 +1,9 @@
 //! Random histories with crashes, against a plain model, on both stores.
-#![allow(clippy::unwrap_used)]
-
-mod common;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use common::*;
+use crate::common::*;
 use millrace_store::*;
 use proptest::prelude::*;
 

@@ -1,14 +1,11 @@
 //! What the store leaves in the page cache: consumers find what was just written there, and copies for other brokers push
 //! nothing out.
-#![allow(clippy::unwrap_used)]
-
-mod common;
 
 use std::fs::{self, File};
 use std::os::fd::AsRawFd;
 use std::path::PathBuf;
 
-use common::*;
+use crate::common::*;
 use millrace_store::*;
 
 /// Records in a batch.

@@ -1,7 +1,4 @@
 //! How much of the disk the store takes for what can be reached, and that it gives the rest back by itself.
-#![allow(clippy::unwrap_used)]
-
-mod common;
 
 use std::collections::HashMap;
 use std::fs;
@@ -12,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use common::*;
+use crate::common::*;
 use millrace_store::*;
 
 const BATCH: usize = 10_000;

@@ -6,9 +6,9 @@ use std::path::Path;
 use millrace_tests::certs::Authority;
 use millrace_tests::harness::{Broker, Peer, Spec, free_port};
 
-use crate::manners::Person;
-use crate::terminal::CTRL_C;
-use crate::{millrace, user};
+use crate::command::manners::Person;
+use crate::command::terminal::CTRL_C;
+use crate::command::{millrace, user};
 
 /// A broker with access rules, whose open listener belongs to a super user, and the address where users log in.
 fn guarded() -> anyhow::Result<(Broker, String)> {

@@ -8,7 +8,7 @@ use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Peer, kafka_tool, repo_root};
 use regex::Regex;
 
-use crate::records::shell;
+use crate::command::records::shell;
 
 const LIMIT: Duration = Duration::from_secs(60);
 const CHAPTERS: [&str; 2] = ["Operate", "A cluster"];

@@ -8,7 +8,7 @@ use millrace_tests::harness::proc::wait_for;
 use millrace_tests::harness::{Broker, Peer, Spec};
 use serde_json::{Value, json};
 
-use crate::records::{command, shell};
+use crate::command::records::{command, shell};
 
 const LIMIT: Duration = Duration::from_secs(60);
 const KEYS: u32 = 50;

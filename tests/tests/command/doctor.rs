@@ -7,9 +7,9 @@ use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Broker, Peer, Spec, free_port};
 use serde_json::Value;
 
-use crate::listeners::Secured;
-use crate::manners::Person;
-use crate::millrace;
+use crate::command::listeners::Secured;
+use crate::command::manners::Person;
+use crate::command::millrace;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -154,7 +154,7 @@ fn who_may_not_change_access_rules_is_told_so() -> anyhow::Result<()> {
 #[test]
 fn a_certificate_is_told_of_before_it_ends() -> anyhow::Result<()> {
     let at = Secured::start()?;
-    let lines = crate::user("SASL_SSL", "PLAIN", ("paul", "p=a,ul")) + &at.trust();
+    let lines = crate::command::user("SASL_SSL", "PLAIN", ("paul", "p=a,ul")) + &at.trust();
     let (well, text) = millrace(at.dir(), &at.both, &lines, &["doctor"]);
     assert!(well, "{text}");
     let spec = at.broker.spec.clone();

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use millrace_tests::cluster::Plan;
 use millrace_tests::harness::{Peer, free_port};
 
-use crate::{PLAIN, millrace, user};
+use crate::command::{PLAIN, millrace, user};
 
 const LIMIT: Duration = Duration::from_secs(60);
 const SESSION_MS: u64 = 1500;

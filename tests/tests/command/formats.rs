@@ -6,9 +6,9 @@ use millrace_tests::harness::{Broker, Peer, Spec};
 use millrace_tests::raw::Conn;
 use regex::{Captures, Regex};
 
-use crate::groups::write;
-use crate::manners::Person;
-use crate::shapes;
+use crate::command::groups::write;
+use crate::command::manners::Person;
+use crate::command::shapes;
 
 const FORMATS: [&str; 5] = ["table", "wide", "json", "yaml", "name"];
 

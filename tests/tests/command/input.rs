@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use millrace_tests::harness::{Broker, Peer, Spec, free_port};
 use tempfile::TempDir;
 
-use crate::records::{command, shell};
+use crate::command::records::{command, shell};
 
 /// A broker with the topic `t`, and a shell beside it.
 struct Desk {

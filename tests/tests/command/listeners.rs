@@ -5,7 +5,7 @@ use std::path::Path;
 use millrace_tests::certs::Authority;
 use millrace_tests::harness::{Broker, Peer, Spec, free_port, kafka_tool};
 
-use crate::{PLAIN, millrace, user};
+use crate::command::{PLAIN, millrace, user};
 
 const KINDS: [&str; 3] = ["SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 

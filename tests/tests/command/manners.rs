@@ -8,7 +8,7 @@ use std::process::{Command, Output, Stdio};
 use millrace_tests::harness::{Broker, Peer, Spec, free_port, program};
 use millrace_tests::raw::AclRule;
 
-use crate::{PLAIN, terminal, user};
+use crate::command::{PLAIN, terminal, user};
 
 /// A person at work: with a home, and nothing in the environment that is not said here.
 pub struct Person<'a> {

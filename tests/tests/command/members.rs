@@ -9,7 +9,7 @@ use millrace_tests::harness::{Broker, Peer, Spec};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::records::{command, shell};
+use crate::command::records::{command, shell};
 
 const LIMIT: Duration = Duration::from_secs(60);
 /// Shorter than the group waits for a member that says nothing.

@@ -5,9 +5,9 @@ use millrace_tests::harness::Peer;
 use regex::Regex;
 use serde_json::json;
 
-use crate::manners::Person;
-use crate::records::shell;
-use crate::terminal::CTRL_C;
+use crate::command::manners::Person;
+use crate::command::records::shell;
+use crate::command::terminal::CTRL_C;
 
 const COLUMNS: u16 = 60;
 

@@ -7,7 +7,7 @@ use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::Peer;
 use serde_json::Value;
 
-use crate::records::shell;
+use crate::command::records::shell;
 
 const LIMIT: Duration = Duration::from_secs(60);
 

@@ -2,8 +2,8 @@
 
 use millrace_tests::certs::Authority;
 
-use crate::listeners::Secured;
-use crate::{millrace, user};
+use crate::command::listeners::Secured;
+use crate::command::{millrace, user};
 
 #[test]
 fn who_is_not_let_in_learns_why_and_what_to_do() -> anyhow::Result<()> {

@@ -7,7 +7,7 @@ use millrace_tests::raw::{Batch, Codec, Conn, FetchPart, ProducePart, fill, key,
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use crate::{KEPT, limited_broker, survives};
+use crate::hostile::{KEPT, limited_broker, survives};
 
 const TOPIC: &str = "target";
 const TIMESTAMP: i64 = 1_700_000_000_000;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use millrace_tests::raw::{Batch, Conn, FetchPart, ProducePart};
 
-use crate::KEPT;
+use crate::hostile::KEPT;
 
 /// Pause between two round trips.
 const PACE: Duration = Duration::from_millis(10);

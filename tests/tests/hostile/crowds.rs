@@ -7,8 +7,8 @@ use millrace_tests::harness::{Broker, Peer, Spec, proc, program};
 use millrace_tests::raw::calls::{FETCH_VERSION, fetch_body};
 use millrace_tests::raw::{Batch, Conn, FetchPart, ProducePart, fill, frame, key};
 
-use crate::guarded::{Secure, guarded, secure, serves, speaks};
-use crate::{KEPT, limited, limited_broker, survives, survives_beside};
+use crate::hostile::guarded::{Secure, guarded, secure, serves, speaks};
+use crate::hostile::{KEPT, limited, limited_broker, survives, survives_beside};
 
 #[test]
 fn five_thousand_connections() {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use millrace_tests::raw::{Batch, Conn, ProducePart, Writer, calls, frame, key};
 
-use crate::{limited_broker, survives};
+use crate::hostile::{limited_broker, survives};
 
 /// A broken connection is closed, or its request answered, within this time.
 const PATIENCE: Duration = Duration::from_secs(20);

@@ -9,8 +9,8 @@ use millrace_tests::harness::proc;
 use millrace_tests::raw::{frame, key};
 use rustls::HandshakeKind;
 
-use crate::guarded::{guarded, secure, serves, speaks};
-use crate::{limited, survives_beside};
+use crate::hostile::guarded::{guarded, secure, serves, speaks};
+use crate::hostile::{limited, survives_beside};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 /// Kinds of TLS records.

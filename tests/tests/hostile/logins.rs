@@ -7,8 +7,8 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use millrace_tests::raw::{Conn, frame, key};
 
-use crate::guarded::{guarded, serves};
-use crate::{limited, survives_beside};
+use crate::hostile::guarded::{guarded, serves};
+use crate::hostile::{limited, survives_beside};
 
 const HANDSHAKE: i16 = 17;
 const AUTHENTICATE: i16 = 36;

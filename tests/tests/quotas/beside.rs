@@ -9,7 +9,7 @@ use millrace_tests::harness::proc::wait_for;
 use millrace_tests::harness::{Broker, Peer, Spec};
 use millrace_tests::raw::Conn;
 
-use crate::{GREEDY, MIB, TOPIC, connect, create, name, near, read, set, together};
+use crate::quotas::{GREEDY, MIB, TOPIC, connect, create, name, near, read, set, together};
 
 /// MiB a second, for writers and readers.
 const RATE: f64 = 2.0;
@@ -111,7 +111,7 @@ fn clients_are_told_and_held_as_by_kafka() -> anyhow::Result<()> {
         near("waited, of what was told", seen.waited.as_secs_f64(), seen.told.as_secs_f64(), 0.1);
         assert!(seen.other < seen.told / ROUNDS / 2, "another connection waited too: {seen:?}");
         let [(within, none), (beyond, wait)] = seen.topics;
-        assert_eq!((within, none, beyond), (0, 0, crate::QUOTA_EXCEEDED), "{seen:?}");
+        assert_eq!((within, none, beyond), (0, 0, crate::quotas::QUOTA_EXCEEDED), "{seen:?}");
         assert!((100..=1_000).contains(&wait), "{seen:?}");
     }
     Ok(())

@@ -6,7 +6,7 @@ use millrace_tests::bench::load::ready_batch;
 use millrace_tests::harness::{Broker, Peer, free_port, metrics, proc};
 use millrace_tests::raw::{AclRule, Conn, FetchPart, ProducePart};
 
-use crate::broker::spec;
+use crate::sasl::broker::spec;
 
 const LIMIT: Duration = Duration::from_secs(10);
 const DENIED: i16 = 29;

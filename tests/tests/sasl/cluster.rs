@@ -7,7 +7,7 @@ use millrace_tests::cluster::{Cluster, NewTopic, Plan};
 use millrace_tests::harness::{Peer, free_port};
 use millrace_tests::raw::ProducePart;
 
-use crate::broker::{SCRAM, kcat};
+use crate::sasl::broker::{SCRAM, kcat};
 
 const LIMIT: Duration = Duration::from_secs(60);
 const USER: &str = "SCRAM-SHA-512=[name=broker,password=between-us]";

@@ -14,8 +14,8 @@ use millrace_tests::harness::{Broker, Peer, Spec, kafka_tool, proc};
 use millrace_tests::raw::Conn;
 use ring::{digest, hmac, pbkdf2};
 
-use crate::broker::{SCRAM, java_config, spec, users};
-use crate::requests::metadata;
+use crate::sasl::broker::{SCRAM, java_config, spec, users};
+use crate::sasl::requests::metadata;
 
 const LIMIT: Duration = Duration::from_secs(60);
 const SECRET: &str = "the-secret-of-all-brokers";

@@ -11,7 +11,7 @@ use kafka_protocol::protocol::StrBytes;
 use millrace_tests::harness::{Broker, cache_dir, free_port, kafka_tool, metrics, msk_tool, proc, repo_root};
 use millrace_tests::raw::Conn;
 
-use crate::broker::spec;
+use crate::sasl::broker::spec;
 
 const LIMIT: Duration = Duration::from_secs(30);
 const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";

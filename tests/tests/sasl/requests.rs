@@ -9,7 +9,7 @@ use kafka_protocol::protocol::StrBytes;
 use millrace_tests::harness::{Broker, Peer};
 use millrace_tests::raw::Conn;
 
-use crate::broker::spec;
+use crate::sasl::broker::spec;
 
 const UNSUPPORTED_MECHANISM: i16 = 33;
 const ILLEGAL_STATE: i16 = 34;

@@ -8,7 +8,7 @@ use kafka_protocol::protocol::StrBytes;
 use millrace_tests::harness::{Broker, Peer, free_port, metrics, millrace_binary};
 use millrace_tests::raw::Conn;
 
-use crate::broker::{PLAIN, spec};
+use crate::sasl::broker::{PLAIN, spec};
 
 /// A part of each secret here.
 const HUSH: &str = "hush";

@@ -5,7 +5,7 @@ use std::process::Command;
 use millrace_tests::harness::{Broker, Peer, Spec, kafka_tool, program};
 use millrace_tests::raw::Conn;
 
-use crate::broker::{kcat_with, spec};
+use crate::sasl::broker::{kcat_with, spec};
 
 pub const MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
 const CLASSES: &str = "org.apache.kafka.common.security.oauthbearer";

@@ -14,8 +14,8 @@ use millrace_tests::harness::{Broker, Peer, Spec, free_port, proc};
 use millrace_tests::raw::calls::{FETCH_VERSION, fetch_answer, fetch_body};
 use millrace_tests::raw::{AclRule, Conn, FetchPart, ProducePart, key};
 
-use crate::clients::Client;
-use crate::{LIMIT, expiry};
+use crate::tls::clients::Client;
+use crate::tls::{LIMIT, expiry};
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 /// Until when an open connection may still have a right that was taken away.

@@ -1,5 +1,4 @@
 //! TLS for clients and between brokers, with certificates that the tests make.
-#![allow(clippy::unwrap_used)]
 
 mod change;
 mod clients;

@@ -1,6 +1,5 @@
 //! What operators do to a cluster that works, with the clients and commands that they use: racks, new brokers and
 //! drained ones, other controllers, disks that break, records deleted early.
-#![allow(clippy::unwrap_used)]
 
 mod brokers;
 mod configurations;

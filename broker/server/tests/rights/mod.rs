@@ -1,7 +1,6 @@
 //! Every API that is served, as four clients: one that has not said who it is, one without rights, one that has every
 //! right but those that it needs, and one that has these alone. What is needed stands in the API table; an API that is
 //! added there without a case for each of its rights in `cases.rs` fails the test.
-#![allow(clippy::unwrap_used)]
 
 mod cases;
 

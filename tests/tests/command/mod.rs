@@ -1,6 +1,5 @@
 //! `millrace` as operators of secured clusters run it: with the `client.properties` that their applications have. The tests
 //! about one broker can be tried against Apache Kafka with `PEER=kafka`.
-#![allow(clippy::unwrap_used)]
 
 mod access;
 mod chapter;

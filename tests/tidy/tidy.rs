@@ -51,7 +51,7 @@ const CLOCKS: [&str; 7] =
     ["SystemTime::now", "Instant::now", "rand::rng(", "thread_rng", "OsRng", "getrandom", "Uuid::new_v4"];
 
 fn root() -> PathBuf {
-    PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/..")).canonicalize().unwrap()
+    PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../..")).canonicalize().unwrap()
 }
 
 fn files(dir: &Path, ends: &[&str], out: &mut Vec<PathBuf>) {

@@ -1,6 +1,5 @@
 //! Client quotas, set with Kafka's own tool: clients over their quota are slowed down by the broker whatever they do, and
 //! others notice nothing. `PEER=kafka` tries the test itself.
-#![allow(clippy::unwrap_used)]
 
 mod beside;
 

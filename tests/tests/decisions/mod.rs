@@ -1,6 +1,5 @@
 //! What the access rules allow, side by side with Apache Kafka: both brokers get the same random rules, and the same
 //! requests of the same clients. Every verdict must agree.
-#![allow(clippy::unwrap_used)]
 
 mod probes;
 mod rules;

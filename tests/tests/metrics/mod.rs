@@ -1,7 +1,6 @@
 //! What a broker tells Prometheus: the page that lists it is true, lag is what a consumer would see, dashboards made for
 //! Kafka and Amazon MSK find their series, a scrape is cheap, and a collector of OpenTelemetry gets it all. And what it
 //! shows of its use of the CPU.
-#![allow(clippy::unwrap_used)]
 
 mod collector;
 mod cost;

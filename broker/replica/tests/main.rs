@@ -1,0 +1,13 @@
+//! Integration tests of replication.
+#![allow(clippy::unwrap_used)]
+
+mod cluster;
+mod common;
+mod concurrency;
+mod dirs;
+mod fetchers;
+mod on_disk;
+mod partition;
+mod replication;
+mod succession;
+mod survival;

@@ -1,0 +1,7 @@
+//! Integration tests of the broker process and its API handlers.
+#![allow(clippy::unwrap_used)]
+
+mod readme;
+mod rights;
+mod roles;
+mod start;

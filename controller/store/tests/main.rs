@@ -1,0 +1,9 @@
+//! Integration tests of the store.
+#![allow(clippy::unwrap_used)]
+
+mod common;
+mod conformance;
+mod faults;
+mod model;
+mod page_cache;
+mod space;

@@ -1,0 +1,20 @@
+//! End-to-end tests: real broker processes, sockets, disks and clients.
+#![allow(clippy::unwrap_used)]
+
+mod access;
+mod chaos;
+mod clients;
+mod cluster;
+mod command;
+mod crash;
+mod decisions;
+mod full_disk;
+mod hostile;
+mod metadata;
+mod metrics;
+mod operations;
+mod quotas;
+mod sasl;
+mod tls;
+mod topics;
+mod upgrade;
