@@ -10,7 +10,7 @@ use rustix::process::Signal;
 
 use super::logs::{LogScan, Problem};
 use super::spec::{Peer, Spec};
-use super::{kafka, proc, repo_root};
+use super::{kafka, proc};
 use crate::raw::Conn;
 
 /// How long a broker may take to answer Metadata; a JVM on a busy machine needs most of it.
@@ -207,19 +207,27 @@ impl Drop for Broker {
     }
 }
 
-/// Where the release binary is; `MILLRACE_BROKER` names another.
+/// The broker under test; `MILLRACE_BROKER` names another.
 pub fn millrace_binary() -> PathBuf {
     std::env::var_os("MILLRACE_BROKER").map_or_else(|| program("millrace-broker"), PathBuf::from)
 }
 
-/// Where a program of the release build is.
+/// The path of a workspace binary, built with the same profile as the caller. `MILLRACE_BIN` names another directory.
 pub fn program(name: &str) -> PathBuf {
-    repo_root().join("target/release").join(name)
+    if let Some(dir) = std::env::var_os("MILLRACE_BIN") {
+        return Path::new(&dir).join(name);
+    }
+    let mut dir = std::env::current_exe().expect("/proc is mounted");
+    dir.pop();
+    if dir.ends_with("deps") {
+        dir.pop();
+    }
+    dir.join(name)
 }
 
 fn millrace_command(spec: &Spec) -> anyhow::Result<Vec<String>> {
     let binary = spec.binary.clone().unwrap_or_else(millrace_binary);
-    anyhow::ensure!(binary.exists(), "{} is missing: cargo build --release -p millrace-broker", binary.display());
+    anyhow::ensure!(binary.exists(), "{} is missing: `make t` builds it", binary.display());
     let mut command = vec![binary.display().to_string()];
     let mut push = |key: &str, value: &str| command.extend(["--override".to_owned(), format!("{key}={value}")]);
     if spec.setting("listeners").is_none() {

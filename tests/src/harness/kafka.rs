@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use anyhow::Context;
 
 use super::spec::Spec;
-use super::{cache_dir, repo_root};
+use super::{cache_dir, repo_root, require};
 
 const VERSION: &str = "4.3.1";
 /// Of `software.amazon.msk:aws-msk-iam-auth`; `suites/msk/pom.xml` and `suites/lib.sh` name the same.
@@ -43,6 +43,8 @@ pub fn msk_jars() -> anyhow::Result<PathBuf> {
 
 /// The jars that a Maven file names, in a folder of the cache; `mark` is one of them.
 fn fetched(pom: &str, folder: &str, mark: &str) -> anyhow::Result<PathBuf> {
+    require::program("java");
+    require::program("mvn");
     // Tests that begin together would fill the same folder, and take it away from each other.
     fs::create_dir_all(cache_dir())?;
     let turn = fs::File::create(cache_dir().join("maven.lock"))?;

@@ -5,15 +5,18 @@ mod broker;
 mod kafka;
 pub use kafka::{jars as kafka_jars, msk_jars, msk_tool, tool as kafka_tool};
 mod logs;
+mod ports;
 pub mod proc;
+pub mod require;
 mod spec;
 
 pub use broker::{Broker, Launch, millrace_binary, program};
 pub use logs::{LogScan, Problem};
+pub use ports::free_port;
 pub use spec::{Dir, Peer, Spec};
 
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::PathBuf;
 
 /// The folder that holds what was fetched or built for the tests and may be reused: jars, virtual
@@ -58,22 +61,4 @@ fn http(port: u16, what: &str, accept: &str, body: &str) -> anyhow::Result<(u16,
     let (head, page) = answer.split_once("\r\n\r\n").unwrap_or((&answer, ""));
     let status = head.split(' ').nth(1).unwrap_or_default().parse()?;
     Ok((status, page.to_owned()))
-}
-
-/// A port that nobody listens on now. Ports are taken below the ephemeral range, so that an outgoing
-/// connection of another test cannot occupy one between this call and the start of the broker.
-pub fn free_port() -> anyhow::Result<u16> {
-    use std::sync::atomic::{AtomicU32, Ordering};
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    const FIRST: u32 = 20_000;
-    const COUNT: u32 = 10_000;
-    let start = std::process::id().wrapping_mul(37);
-    for _ in 0..COUNT {
-        let step = NEXT.fetch_add(1, Ordering::Relaxed);
-        let port = (FIRST + (start.wrapping_add(step)) % COUNT) as u16;
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return Ok(port);
-        }
-    }
-    anyhow::bail!("no free port between {FIRST} and {}", FIRST + COUNT)
 }
