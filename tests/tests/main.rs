@@ -6,6 +6,7 @@ mod chaos;
 mod clients;
 mod cluster;
 mod command;
+mod compat;
 mod crash;
 mod decisions;
 mod full_disk;
