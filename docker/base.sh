@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes a base image of Debian's packages, for machines that can pull none: base.sh [NAME]. Needs root. What it made is kept
+# Makes a base image of Debian's packages, for machines that can pull none: base.sh [NAME] [PACKAGE,…]. Needs root. What it made is kept
 # in $MILLRACE_CACHE.
 set -euo pipefail
 here=$(dirname "$0")
@@ -7,7 +7,7 @@ here=$(dirname "$0")
 name=${1:-millrace-base}
 release=bookworm
 # What root.sh takes from it; and what makes it a machine, on which the Debian package is tried.
-packages=busybox,ca-certificates,netcat-openbsd,openssl,adduser,systemd
+packages=${2:-busybox,ca-certificates,netcat-openbsd,openssl,adduser,systemd}
 archive=${MILLRACE_CACHE:-$HOME/.cache/millrace}/base-$release-$(echo "$packages" | cksum | cut -d ' ' -f 1).tar
 
 if [ ! -e "$archive" ]; then

@@ -6,4 +6,5 @@ mod conformance;
 mod faults;
 mod model;
 mod page_cache;
+mod rocksdb_build;
 mod space;

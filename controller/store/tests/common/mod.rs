@@ -1,5 +1,4 @@
 //! What the tests of both stores share: batches, an observer, and a store that can crash and be opened again.
-#![allow(dead_code, clippy::unwrap_used)]
 
 use std::path::Path;
 use std::sync::Arc;
