@@ -3,10 +3,11 @@
 
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
+
+use crate::harness::require;
 
 /// Signs certificates; its own one is in `file`.
 pub struct Authority {
@@ -89,6 +90,6 @@ impl Authority {
 }
 
 fn openssl(args: &[&str]) {
-    let out = Command::new("openssl").args(args).output().unwrap();
+    let out = require::command("openssl").args(args).output().unwrap();
     assert!(out.status.success(), "openssl {args:?}: {}", String::from_utf8_lossy(&out.stderr));
 }

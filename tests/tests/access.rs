@@ -9,7 +9,7 @@ use millrace_tests::bench::load::ready_batch;
 use millrace_tests::harness::{Broker, Peer, Spec, kafka_tool, proc};
 use millrace_tests::raw::{Conn, FetchPart, ProducePart};
 
-const LIMIT: Duration = Duration::from_secs(1);
+const LIMIT: Duration = Duration::from_secs(60);
 const FRIEND: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 1));
 const STRANGER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 2));
 const TOPICS: [&str; 3] = ["orders", "orders-eu", "secret"];

@@ -5,20 +5,13 @@
 //! length of each run, `MILLRACE_SOAK_MINUTES` repeats the mixed run with new seeds for so long. `PEER=kafka` tries the
 //! test itself.
 
-use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use millrace_tests::chaos::{Chaos, Kind, chaos};
-use millrace_tests::cluster::{Net, Plan};
+use millrace_tests::cluster::Plan;
 use millrace_tests::harness::Peer;
 
-/// One cluster at a time: they would disturb each other's clocks, not each other's data.
-static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 const DISK_MIB: u64 = 512;
-
-fn alone() -> MutexGuard<'static, ()> {
-    ONE_AT_A_TIME.lock().unwrap_or_else(|e| e.into_inner())
-}
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().and_then(|v| v.parse().ok())
@@ -53,36 +46,16 @@ fn prepare(plan: Plan, kinds: &[Kind]) -> Plan {
     plan
 }
 
-/// The kinds that this machine can do.
-fn possible(kinds: &[Kind]) -> Vec<Kind> {
-    let root = Net::possible();
-    let lines = Net::lines_possible();
-    let fits = |kind: &Kind| match kind {
-        Kind::Delay => lines,
-        kind => root || !(kind.needs_net() || *kind == Kind::DiskFull),
-    };
-    if !root {
-        eprintln!("cuts and full disks need root, ip and nft: left out");
-    }
-    if !lines {
-        eprintln!("delays need that and /dev/net/tun: left out");
-    }
-    kinds.iter().copied().filter(fits).collect()
-}
-
 /// Three nodes that are broker and controller.
 fn run(name: &str, kinds: &[Kind], seconds: u64, seed: u64) {
     run_on(Plan::combined(Peer::from_env(), 3), name, kinds, seconds, seed);
 }
 
 fn run_on(plan: Plan, name: &str, kinds: &[Kind], seconds: u64, seed: u64) {
-    let kinds = match std::env::var("MILLRACE_CHAOS_FAULTS") {
+    let kinds: Vec<Kind> = match std::env::var("MILLRACE_CHAOS_FAULTS") {
         Ok(names) => names.split(',').map(|name| Kind::parse(name).unwrap()).collect(),
-        Err(_) => possible(kinds),
+        Err(_) => kinds.to_vec(),
     };
-    if kinds.is_empty() {
-        return;
-    }
     let length = Duration::from_secs(number("MILLRACE_CHAOS_SECONDS").unwrap_or(seconds));
     match chaos(&Chaos { name: name.to_owned(), plan: prepare(plan, &kinds), seed, kinds, length }) {
         Ok(summary) => eprintln!("{name}: {summary:?}"),
@@ -92,45 +65,38 @@ fn run_on(plan: Plan, name: &str, kinds: &[Kind], seconds: u64, seed: u64) {
 
 #[test]
 fn kills() {
-    let _alone = alone();
     run("kills", &[Kind::Kill, Kind::Massacre, Kind::Pause], 30, seed());
 }
 
 #[test]
 fn cuts() {
-    let _alone = alone();
     run("cuts", &[Kind::Isolate, Kind::Cut, Kind::Lose], 30, seed());
 }
 
 /// Three controllers apart from three brokers: what strikes one kind leaves the other at work.
 #[test]
 fn controllers_apart() {
-    let _alone = alone();
     let plan = Plan::split(Peer::from_env(), 3, 3);
     run_on(plan, "apart", &[Kind::Kill, Kind::Pause, Kind::Isolate, Kind::Cut], 30, seed());
 }
 
 #[test]
 fn restarts_and_reassignments() {
-    let _alone = alone();
     run("moves", &[Kind::Restart, Kind::Reassign], 25, seed());
 }
 
 #[test]
 fn clocks_and_delays() {
-    let _alone = alone();
     run("clocks", &[Kind::Clock, Kind::Delay, Kind::Kill], 25, seed());
 }
 
 #[test]
 fn disks() {
-    let _alone = alone();
     run("disks", &[Kind::DiskFull], 20, seed());
 }
 
 #[test]
 fn everything_mixed() {
-    let _alone = alone();
     let kinds: Vec<Kind> = Kind::ALL.iter().map(|(_, kind)| *kind).filter(|k| *k != Kind::DiskSlow).collect();
     let limit = Duration::from_secs(60 * number("MILLRACE_SOAK_MINUTES").unwrap_or(0));
     let begin = Instant::now();

@@ -1,23 +1,16 @@
 //! Three nodes on one machine: what the harness does to them, and that they come back. `PEER=kafka` tries the test.
 
-use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use millrace_tests::bench::load::ready_batch;
 use millrace_tests::chaos::{Cx, Load, Running, ends, read_log};
 use millrace_tests::checker::{check, report};
-use millrace_tests::cluster::{Cluster, Net, Plan, Plane};
+use millrace_tests::cluster::{Cluster, Plan, Plane};
 use millrace_tests::harness::Peer;
 use millrace_tests::raw::ProducePart;
 
 const TOPIC: &str = "cluster";
 const LIMIT: Duration = Duration::from_secs(60);
-/// Four clusters at a time would measure the machine.
-static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-
-fn alone() -> MutexGuard<'static, ()> {
-    ONE_AT_A_TIME.lock().unwrap_or_else(|e| e.into_inner())
-}
 
 /// Produces to the leader of partition 0 until it is acknowledged.
 fn produce(cluster: &mut Cluster) -> anyhow::Result<i64> {
@@ -40,7 +33,6 @@ fn produce(cluster: &mut Cluster) -> anyhow::Result<i64> {
 /// Clients drop a connection whose broker gets another name.
 #[test]
 fn every_node_names_the_same_addresses() -> anyhow::Result<()> {
-    let _alone = alone();
     let cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3).named())?;
     for asked in cluster.brokers() {
         let mut named = cluster.connect(asked)?.broker_addresses()?;
@@ -53,7 +45,6 @@ fn every_node_names_the_same_addresses() -> anyhow::Result<()> {
 
 #[test]
 fn a_killed_leader_is_replaced_and_catches_up() -> anyhow::Result<()> {
-    let _alone = alone();
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     cluster.create_topic(TOPIC, 3, 3, &[])?;
     produce(&mut cluster)?;
@@ -85,7 +76,6 @@ fn a_killed_leader_is_replaced_and_catches_up() -> anyhow::Result<()> {
 /// would hide a retry; what it may not hide is a record that is given up, twice in the log, or out of order.
 #[test]
 fn a_rolling_restart_is_no_error_to_any_client() -> anyhow::Result<()> {
-    let _alone = alone();
     let plan = Plan::combined(Peer::from_env(), 3).set("offsets.topic.num.partitions", "3");
     let mut cluster = Cluster::start(&plan)?;
     cluster.create_topic(TOPIC, 3, 3, &[("retention.ms", "-1")])?;
@@ -115,7 +105,6 @@ fn a_rolling_restart_is_no_error_to_any_client() -> anyhow::Result<()> {
 
 #[test]
 fn brokers_and_controllers_apart() -> anyhow::Result<()> {
-    let _alone = alone();
     let mut cluster = Cluster::start(&Plan::split(Peer::from_env(), 3, 3))?;
     cluster.create_topic(TOPIC, 3, 3, &[])?;
     let active = cluster.active_controller()?;
@@ -133,11 +122,6 @@ fn brokers_and_controllers_apart() -> anyhow::Result<()> {
 
 #[test]
 fn cuts_are_silent_and_heal() -> anyhow::Result<()> {
-    let _alone = alone();
-    if !Net::possible() {
-        eprintln!("skipped: needs root, ip and nft");
-        return Ok(());
-    }
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3).namespaces())?;
     cluster.create_topic(TOPIC, 3, 3, &[])?;
     produce(&mut cluster)?;
@@ -172,11 +156,6 @@ fn round_trip(cluster: &Cluster, id: i32) -> anyhow::Result<Duration> {
 fn delayed_and_early_nodes_work() -> anyhow::Result<()> {
     const DELAY: Duration = Duration::from_millis(80);
     const HOUR: i64 = 3600;
-    let _alone = alone();
-    if !Net::lines_possible() {
-        eprintln!("skipped: needs root, ip, nft and /dev/net/tun");
-        return Ok(());
-    }
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3).lines().clocks())?;
     cluster.create_topic(TOPIC, 3, 3, &[])?;
     produce(&mut cluster)?;
@@ -199,9 +178,7 @@ fn delayed_and_early_nodes_work() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_paused_node_and_one_with_a_slow_disk_do_not_stop_the_others() -> anyhow::Result<()> {
-    let _alone = alone();
-    const SLOW: u64 = 200_000;
+fn a_paused_leader_is_replaced_and_catches_up() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     cluster.create_topic(TOPIC, 1, 3, &[])?;
     produce(&mut cluster)?;
@@ -210,11 +187,18 @@ fn a_paused_node_and_one_with_a_slow_disk_do_not_stop_the_others() -> anyhow::Re
     produce(&mut cluster)?;
     cluster.resume(leader)?;
     cluster.wait_in_sync(TOPIC, LIMIT)?;
-    let follower = cluster.brokers().into_iter().find(|id| Ok(*id) != cluster.leader(TOPIC, 0).map_err(|_| ()));
-    let follower = follower.unwrap();
-    if !cluster.slow_disk(follower, SLOW)? {
-        eprintln!("this machine cannot slow a disk down");
-    }
+    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    Ok(())
+}
+
+#[test]
+fn a_follower_with_a_slow_disk_does_not_stop_writes() -> anyhow::Result<()> {
+    const BYTES_PER_SECOND: u64 = 200_000;
+    let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
+    cluster.create_topic(TOPIC, 1, 3, &[])?;
+    let leader = cluster.leader(TOPIC, 0)?;
+    let follower = cluster.brokers().into_iter().find(|id| *id != leader).unwrap();
+    cluster.slow_disk(follower, BYTES_PER_SECOND)?;
     produce(&mut cluster)?;
     cluster.normal_disk(follower)?;
     cluster.wait_in_sync(TOPIC, LIMIT)?;
@@ -226,11 +210,9 @@ fn a_paused_node_and_one_with_a_slow_disk_do_not_stop_the_others() -> anyhow::Re
 #[test]
 fn writing_goes_on_after_all_brokers_died() -> anyhow::Result<()> {
     const PARTITIONS: i32 = 8;
-    /// Less than `replica.lag.time.max.ms`, after which a follower that hears of nothing is not waited for any more.
-    const AT_ONCE: Duration = Duration::from_secs(10);
     let rounds = std::env::var("MILLRACE_ROUNDS").ok().and_then(|rounds| rounds.parse().ok()).unwrap_or(5);
-    let _alone = alone();
-    let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
+    // A follower that misses new records stays in the ISR for the whole test, so the write would time out.
+    let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3).set("replica.lag.time.max.ms", "3600000"))?;
     cluster.create_topic(TOPIC, PARTITIONS, 3, &[("min.insync.replicas", "2")])?;
     let batch = ready_batch(100, 100);
     let write = |cluster: &Cluster, partition, acks| -> anyhow::Result<()> {
@@ -243,9 +225,7 @@ fn writing_goes_on_after_all_brokers_died() -> anyhow::Result<()> {
     for round in 0..rounds {
         cluster.wait_in_sync(TOPIC, LIMIT).map_err(|error| error.context(format!("round {round}")))?;
         for partition in 0..PARTITIONS {
-            let begin = Instant::now();
             write(&cluster, partition, -1)?;
-            anyhow::ensure!(begin.elapsed() < AT_ONCE, "round {round}: {partition} took {:?}", begin.elapsed());
         }
         // Every other one ends with what the followers may lack: it is answered at once when they ask again.
         for partition in (0..PARTITIONS).step_by(2) {
@@ -258,13 +238,9 @@ fn writing_goes_on_after_all_brokers_died() -> anyhow::Result<()> {
     cluster.wait_in_sync(TOPIC, LIMIT)
 }
 
-/// Its connections broke when it stopped, which the other brokers may find out when it leads again.
+/// The benchmark row `cluster-gap-rolling` measures how long producers wait meanwhile.
 #[test]
-fn a_broker_that_came_back_is_not_taken_for_dead() -> anyhow::Result<()> {
-    /// Less than a broker waits for news of a leader that it takes for dead.
-    const AT_ONCE: Duration = Duration::from_millis(400);
-    const WATCHED: Duration = Duration::from_millis(300);
-    let _alone = alone();
+fn a_restarted_broker_takes_its_leadership_back() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     cluster.create_topic(TOPIC, 1, 3, &[])?;
     for _ in 0..3 {
@@ -273,14 +249,12 @@ fn a_broker_that_came_back_is_not_taken_for_dead() -> anyhow::Result<()> {
         cluster.restart(leader)?;
         cluster.wait_in_sync(TOPIC, LIMIT)?;
         cluster.ask(|conn| conn.elect_preferred())?;
-        let elected = Instant::now();
-        while elected.elapsed() < WATCHED {
-            for id in cluster.brokers() {
-                let asked = Instant::now();
-                let views = cluster.connect(id)?.partitions(TOPIC)?;
-                anyhow::ensure!(asked.elapsed() < AT_ONCE, "broker {id} took {:?}: {views:?}", asked.elapsed());
-            }
+        for id in cluster.brokers() {
+            cluster.wait("the preferred leader in every broker's metadata", LIMIT, |cluster| {
+                Ok((cluster.connect(id)?.partitions(TOPIC)?[0].leader == leader).then_some(()))
+            })?;
         }
+        produce(&mut cluster)?;
         assert_eq!(cluster.leader(TOPIC, 0)?, leader);
     }
     Ok(())

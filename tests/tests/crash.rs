@@ -3,7 +3,6 @@
 //! `MILLRACE_CRASH_ROUNDS` and `MILLRACE_CRASH_SEED` choose length and moments.
 
 use std::sync::atomic::Ordering;
-use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use millrace_tests::chaos::{Cx, Load, Running, ends, read_log};
@@ -17,16 +16,9 @@ use rand::{Rng, SeedableRng};
 const TOPIC: &str = "crash";
 const PARTITIONS: i32 = 4;
 const LIMIT: Duration = Duration::from_secs(30);
-/// What the broker promises.
-const STOP_LIMIT: Duration = Duration::from_secs(2);
-static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 fn number(name: &str, default: u64) -> u64 {
     std::env::var(name).ok().and_then(|v| v.parse().ok()).unwrap_or(default)
-}
-
-fn alone() -> MutexGuard<'static, ()> {
-    ONE_AT_A_TIME.lock().unwrap_or_else(|e| e.into_inner())
 }
 
 /// A broker with clients at work.
@@ -51,36 +43,30 @@ fn judge(spec: &Spec, running: Running) -> anyhow::Result<History> {
     Ok(history)
 }
 
+/// The benchmark rows `partitions-*` measure how long a stop takes.
 #[test]
-fn a_stop_under_load_takes_no_time_and_loses_nothing() -> anyhow::Result<()> {
+fn a_stop_under_load_waits_for_no_fetch_and_loses_nothing() -> anyhow::Result<()> {
     const STOPS: usize = 3;
-    let _alone = alone();
     let (mut broker, running) = at_work()?;
     let spec = broker.spec.clone();
     Conn::open(spec.port)?.create_and_wait("quiet", 1, &[])?;
-    let mut fastest = Duration::MAX;
     for _ in 0..STOPS {
-        // Nothing comes that would answer it.
+        // No record arrives for this fetch, and its wait outlasts the test.
         let mut parked = Conn::open(spec.port)?;
         let part = FetchPart { topic: "quiet", partition: 0, offset: 0, max_bytes: 1 << 20 };
-        parked.send(key::FETCH, FETCH_VERSION, &fetch_body(&part, 60_000, 1))?;
+        parked.send(key::FETCH, FETCH_VERSION, &fetch_body(&part, 3_600_000, 1))?;
         running.wait_progress(LIMIT)?;
         // It ends with 0 and without a complaint, or this fails.
-        let took = broker.stop()?;
-        eprintln!("stopped after {took:?}");
-        fastest = fastest.min(took);
+        broker.stop()?;
         broker = Broker::start(&spec)?;
         running.wait_progress(LIMIT)?;
     }
     judge(&spec, running)?;
-    // The machine may stand still once.
-    assert!(fastest < STOP_LIMIT, "it took {fastest:?} to stop");
     broker.stop().map(|_| ())
 }
 
 #[test]
 fn nothing_acknowledged_is_lost() -> anyhow::Result<()> {
-    let _alone = alone();
     let rounds = number("MILLRACE_CRASH_ROUNDS", 20);
     let seed = number("MILLRACE_CRASH_SEED", rand::random_range(0..1_000_000));
     eprintln!("MILLRACE_CRASH_SEED={seed} MILLRACE_CRASH_ROUNDS={rounds}");

@@ -1,12 +1,13 @@
 //! A disk that is really full: a small tmpfs as data directory. Producers get an error that tells them to try
 //! again, consumers still read, and when there is space again everything goes on without a restart.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use millrace_tests::bench::load::{next_offset, ready_batch};
+use millrace_tests::cluster::Ramdisk;
 use millrace_tests::harness::{Broker, Dir, Peer, Spec, proc};
 use millrace_tests::raw::{Conn, FetchPart, ProducePart};
 
@@ -17,28 +18,6 @@ const BATCH: usize = 128 << 10;
 /// LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT, NOT_ENOUGH_REPLICAS (before and after the
 /// append), KAFKA_STORAGE_ERROR: clients try again after these.
 const RETRIABLE: [i16; 6] = [5, 6, 7, 19, 20, 56];
-
-/// A mounted tmpfs; unmounted when dropped.
-struct Disk(PathBuf);
-
-impl Disk {
-    fn mount(path: &Path, mib: u64) -> Disk {
-        fs::create_dir_all(path).unwrap();
-        let done = Command::new("mount")
-            .args(["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"])
-            .arg(path)
-            .status()
-            .unwrap();
-        assert!(done.success(), "a tmpfs could not be mounted (needs root)");
-        Disk(path.to_owned())
-    }
-}
-
-impl Drop for Disk {
-    fn drop(&mut self) {
-        let _ = Command::new("umount").arg("-l").arg(&self.0).status();
-    }
-}
 
 /// Reads the partition from its start; returns where it ends and how many batch bytes were read.
 fn read_all(port: u16) -> anyhow::Result<(i64, u64)> {
@@ -59,13 +38,13 @@ fn read_all(port: u16) -> anyhow::Result<(i64, u64)> {
 #[test]
 fn producers_wait_consumers_read_and_space_brings_it_back() -> anyhow::Result<()> {
     let home = Dir::temp()?;
-    let disk = Disk::mount(&home.path().join("disk"), DISK_MIB);
-    let spec = Spec::new(Peer::from_env())?.set("log.dirs", &disk.0.join("data").display().to_string());
+    let disk = Ramdisk::mount(&home.path().join("disk"), DISK_MIB)?;
+    let spec = Spec::new(Peer::from_env())?.set("log.dirs", &disk.path().join("data").display().to_string());
     let spec = spec.expect_log("space").expect_log("os error 28").expect_log("full");
     let mut broker = Broker::start(&spec)?;
     let mut conn = Conn::open(broker.port())?;
     conn.create_and_wait(TOPIC, 1, &[])?;
-    let filler = disk.0.join("filler");
+    let filler = disk.path().join("filler");
     fs::write(&filler, vec![1u8; FILLER_BYTES])?;
 
     let batch = ready_batch(BATCH, 1024);
@@ -114,8 +93,8 @@ fn deleting_a_topic_lets_the_producers_of_another_go_on() -> anyhow::Result<()> 
     const MIB: u64 = 640;
     const GONE: &str = "gone";
     let home = Dir::temp()?;
-    let disk = Disk::mount(&home.path().join("disk"), MIB);
-    let spec = Spec::new(Peer::from_env())?.set("log.dirs", &disk.0.join("data").display().to_string());
+    let disk = Ramdisk::mount(&home.path().join("disk"), MIB)?;
+    let spec = Spec::new(Peer::from_env())?.set("log.dirs", &disk.path().join("data").display().to_string());
     let broker = Broker::start(&spec.expect_log("space").expect_log("full"))?;
     let mut conn = Conn::open(broker.port())?;
     let batch = ready_batch(BATCH, 1024);
@@ -148,4 +127,43 @@ fn deleting_a_topic_lets_the_producers_of_another_go_on() -> anyhow::Result<()> 
     assert!(bytes >= kept + written, "{bytes} bytes are left of {}", kept + written);
     broker.stop()?;
     Ok(())
+}
+
+/// Every file below `dir`, with its contents.
+fn contents(dir: &Path) -> anyhow::Result<BTreeMap<PathBuf, Vec<u8>>> {
+    let mut files = BTreeMap::new();
+    for entry in fs::read_dir(dir)? {
+        let path = entry?.path();
+        if path.is_dir() {
+            files.append(&mut contents(&path)?);
+        } else {
+            files.insert(path.clone(), fs::read(path)?);
+        }
+    }
+    Ok(files)
+}
+
+#[test]
+fn a_start_on_a_full_disk_fails_and_changes_nothing() -> anyhow::Result<()> {
+    let home = Dir::temp()?;
+    let disk = Ramdisk::mount(&home.path().join("disk"), 128)?;
+    let [used, new] = ["used", "new"].map(|name| disk.path().join(name));
+    // Two stores leave less free space on this disk than their reserves.
+    let spec = |data: &Path| {
+        anyhow::Ok(Spec::new(Peer::Millrace)?.set("log.dirs", &data.display().to_string()).expect_log("disk full"))
+    };
+    Broker::start(&spec(&used)?)?.stop()?;
+    let before = contents(&used)?;
+    disk.fill()?;
+    for data in [&used, &new] {
+        let mut broker = Broker::spawn(&spec(data)?)?;
+        assert_eq!(broker.wait_exit(Duration::from_secs(60))?.code(), Some(1));
+        let log = broker.log_text();
+        for text in [&data.display().to_string(), "no space left", "free some space", "log.dirs"] {
+            assert!(log.contains(text), "{text:?} is not in {log}");
+        }
+    }
+    assert!(contents(&used)? == before, "the failed start changed the directory");
+    disk.free()?;
+    [used, new].iter().try_for_each(|data| Broker::start(&spec(data)?)?.stop().map(drop))
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use millrace_tests::bench::load::ready_batch;
-use millrace_tests::cluster::{Net, Ramdisk};
+use millrace_tests::cluster::Ramdisk;
 use millrace_tests::harness::{Broker, Peer, Spec, proc};
 use millrace_tests::raw::{Conn, FetchPart, ProducePart};
 
@@ -121,10 +121,6 @@ fn without_its_metadata_a_node_does_not_begin_anew() -> anyhow::Result<()> {
 fn changes_wait_for_room_and_nothing_else_does() -> anyhow::Result<()> {
     const DISK_MIB: u64 = 64;
     const GROUP: &str = "readers";
-    if !Net::possible() {
-        eprintln!("skipped: a small disk needs root");
-        return Ok(());
-    }
     let spec = Spec::new(Peer::Millrace)?;
     let disk = Ramdisk::mount(&spec.dir.path().join("small"), DISK_MIB)?;
     let spec = apart(&spec, "small/metadata", "data")

@@ -1,11 +1,10 @@
 //! Topics that are deleted and made again, and committed offsets, while brokers of a cluster come and go.
 
-use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use millrace_tests::bench::load::ready_batch;
-use millrace_tests::cluster::{Cluster, Plan};
+use millrace_tests::cluster::{Cluster, Plan, failover};
 use millrace_tests::harness::Peer;
 use millrace_tests::raw::ProducePart;
 
@@ -13,11 +12,6 @@ const LIMIT: Duration = Duration::from_secs(60);
 const PARTITIONS: i32 = 3;
 /// Bytes of a batch, which has one record.
 const BATCH: usize = 100;
-static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-
-fn alone() -> MutexGuard<'static, ()> {
-    ONE_AT_A_TIME.lock().unwrap_or_else(|e| e.into_inner())
-}
 
 /// Appends `batches` to every partition.
 fn fill(cluster: &mut Cluster, topic: &str, batches: usize) -> anyhow::Result<()> {
@@ -70,7 +64,6 @@ fn only_new(cluster: &mut Cluster, topic: &str) -> anyhow::Result<()> {
 
 #[test]
 fn a_topic_that_comes_back_under_its_name_has_nothing_of_the_old_one() -> anyhow::Result<()> {
-    let _alone = alone();
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     for (order, away) in
         ["away for both", "away for the deletion", "away for the creation", "all restart"].into_iter().zip([1, 2, 0, 1])
@@ -143,7 +136,6 @@ fn create(cluster: &mut Cluster, topic: &str) -> anyhow::Result<()> {
 
 #[test]
 fn committed_offsets_do_not_go_back_when_their_coordinator_is_killed() -> anyhow::Result<()> {
-    let _alone = alone();
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     let topic = "committed";
     cluster.create_topic(topic, 1, 3, &[])?;
@@ -175,39 +167,10 @@ fn committed_offsets_do_not_go_back_when_their_coordinator_is_killed() -> anyhow
     Ok(())
 }
 
-/// A coordinator answers from what its followers have, so that they must reach it before it can answer.
+/// The benchmark row `cluster-crash` measures how long this takes.
 #[test]
-fn committed_offsets_are_there_soon_after_all_nodes_were_killed() -> anyhow::Result<()> {
-    /// Brokers that take no connections before they have read the offsets need more than this.
-    const SOON: Duration = Duration::from_secs(9);
-    /// One within that time is enough: the machine may have other work.
-    const ATTEMPTS: usize = 3;
-    let _alone = alone();
+fn committed_offsets_survive_a_kill_of_all_nodes() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
-    let (topic, group) = ("crashed", "still-there");
-    let coordinator = |cluster: &Cluster| cluster.ask(|conn| conn.coordinator(group));
-    cluster.create_topic(topic, 1, 3, &[])?;
-    let mut took = Vec::new();
-    for offset in 1..=ATTEMPTS as i64 {
-        cluster.wait("an acknowledged commit", LIMIT, |cluster| {
-            let done = coordinator(cluster).and_then(|id| cluster.connect(id)?.commit(group, topic, offset));
-            Ok(matches!(done, Ok(0)).then_some(()))
-        })?;
-        let ids = cluster.ids();
-        ids.iter().try_for_each(|id| cluster.kill9(*id))?;
-        let begin = Instant::now();
-        ids.iter().try_for_each(|id| cluster.spawn(*id))?;
-        let found = cluster.wait("the committed offset", LIMIT, |cluster| {
-            let found = coordinator(cluster).and_then(|id| cluster.connect(id)?.committed(group, topic, 0));
-            Ok(found.ok().filter(|(error, _)| *error == 0))
-        })?;
-        took.push(begin.elapsed());
-        ensure!(found.1 == offset, "{offset} was acknowledged, {} is left", found.1);
-        if took.iter().any(|took| *took < SOON) {
-            eprintln!("offset {offset} after {took:?}");
-            return Ok(());
-        }
-        cluster.wait_in_sync("__consumer_offsets", LIMIT)?;
-    }
-    bail!("the offset was there after {took:?} only")
+    cluster.create_topic("crashed", 1, 3, &[])?;
+    failover::recover_committed_offset(&mut cluster, "crashed").map(drop)
 }

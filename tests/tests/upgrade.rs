@@ -1,6 +1,6 @@
-//! A rolling upgrade under load: an earlier commit's program to this one, node by node, and back again while both
-//! versions still run together; then the level is raised that only this one knows, and there is no way back.
-//! `tests/previous.sh` builds the older program, `MILLRACE_PREVIOUS_BROKER` names it.
+//! A rolling upgrade under load from the broker that `MILLRACE_PREVIOUS_BROKER` names; `make upgrade` runs it.
+//! One node is also rolled back. If this version adds a `millrace.version` level, the cluster must reject that level
+//! until the last node is upgraded, and the previous broker must refuse to start once it is finalized.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,19 +8,20 @@ use std::time::Duration;
 use millrace_tests::chaos::{Cx, Load, Running, ends, read_log};
 use millrace_tests::checker::{check, report};
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::Peer;
+use millrace_tests::harness::{Peer, millrace_binary};
 use millrace_tests::raw::Conn;
 
 const TOPIC: &str = "upgrade";
 const PARTITIONS: i32 = 4;
 const LIMIT: Duration = Duration::from_secs(90);
-/// Millrace's own feature, which gates its own records.
+/// Gates Millrace's own metadata records.
 const FEATURE: &str = "millrace.version";
 const INVALID_UPDATE_VERSION: i16 = 95;
 
 fn previous() -> anyhow::Result<PathBuf> {
     let path = PathBuf::from(std::env::var_os("MILLRACE_PREVIOUS_BROKER").unwrap_or_default());
-    anyhow::ensure!(path.is_file(), "MILLRACE_PREVIOUS_BROKER={path:?} is no program; `make upgrade` builds one");
+    anyhow::ensure!(path.is_file(), "MILLRACE_PREVIOUS_BROKER={path:?} is not a file; `make upgrade` builds one");
+    anyhow::ensure!(path.canonicalize()? != millrace_binary().canonicalize()?, "{path:?} is the broker under test");
     Ok(path)
 }
 
@@ -28,7 +29,7 @@ fn reach(cluster: &Cluster, id: i32) -> anyhow::Result<Conn> {
     cluster.connect(if id < 0 { cluster.brokers()[0] } else { id })
 }
 
-/// Raises the level as far as this software knows it; `None` if that is done.
+/// Finalizes the highest level that node `id` supports. Returns the error message if the cluster rejects it.
 fn raise(cluster: &Cluster, id: i32) -> anyhow::Result<Option<String>> {
     let mut conn = cluster.connect(id)?;
     let level = conn.levels()?.highest(FEATURE);
@@ -49,7 +50,7 @@ fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
     running.wait_progress(LIMIT)?;
     let ids = cluster.ids();
     let before = cluster.connect(ids[0])?.levels()?;
-    // The first goes up, back and up again: a mixed cluster must let an upgrade be taken back.
+    // The first node is upgraded, rolled back and upgraded again.
     let steps = [(ids[0], None), (ids[0], Some(&previous)), (ids[0], None), (ids[1], None), (ids[2], None)];
     for (id, binary) in steps {
         eprintln!("node {id} to {}", binary.map_or("this version", |_| "the previous version"));
@@ -58,16 +59,16 @@ fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
         cluster.wait_in_sync(TOPIC, LIMIT)?;
         running.wait_progress(LIMIT)?;
         let levels = cluster.connect(id)?.levels()?;
-        assert_eq!(levels.finalized, before.finalized, "nobody said so");
+        assert_eq!(levels.finalized, before.finalized, "a restart changed the finalized levels");
         if levels.highest(FEATURE) > before.highest(FEATURE) && id != ids[2] {
-            let why = raise(&cluster, id)?.expect("a level that a node does not support");
+            let why = raise(&cluster, id)?.expect("finalized a level that the previous version does not support");
             eprintln!("refused: {why}");
         }
     }
     let known = cluster.connect(ids[0])?.levels()?.highest(FEATURE);
     assert_eq!(raise(&cluster, ids[0])?, None);
     for id in &ids {
-        cluster.wait("the level everywhere", LIMIT, |cluster| {
+        cluster.wait("the finalized level on every node", LIMIT, |cluster| {
             Ok((cluster.connect(*id)?.levels()?.now(FEATURE) == known).then_some(()))
         })?;
     }

@@ -138,7 +138,8 @@ mod tests {
         assert_eq!(read("42"), Ok(Place::Offset(42)));
         assert_eq!(read("@1769846400000"), Ok(Place::Time(1_769_846_400_000)));
         assert_eq!(read("2026-01-31T08:00:00Z"), Ok(Place::Time(1_769_846_400_000)));
-        assert!(matches!(read("10m"), Ok(Place::Time(at)) if (now_ms() - 600_000 - at).abs() < 5_000));
+        let before = now_ms();
+        assert!(matches!(read("10m"), Ok(Place::Time(at)) if (before..=now_ms()).contains(&(at + 600_000))));
         assert!(["-1", "soon", "5x", "m", "2026-01-31"].iter().all(|text| read(text).is_err()));
     }
 

@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::common::{LONG, NODE, append, cx, produced, read};
 use millrace_metadata::config::TopicConfig;
@@ -151,7 +150,7 @@ async fn retention_shortens_the_log_and_stays_after_a_restart() {
     old.committed(last, LONG).await.unwrap();
     running.stores[0].roll().unwrap();
     let accepted = young.append_as_leader(produced(100, 900_000, (-1, -1, -1)), cx(-1)).unwrap();
-    accepted.ack.within(Duration::from_secs(10)).await.unwrap();
+    accepted.ack.within(LONG).await.unwrap();
     assert_eq!(running.manager.apply_retention(900_500), 1);
     assert_eq!((old.log_start_offset(), old.log_end_offset(), old.size_bytes()), (100, 100, 0));
     assert_eq!(young.log_start_offset(), 0);

@@ -126,6 +126,26 @@ mod tests {
     }
 
     #[test]
+    fn a_replica_that_fetches_whenever_allowed_sustains_the_rate() {
+        const ROUND_TRIP_MS: i64 = 5;
+        for rate in [100_000, 4 << 20, 200 << 20] {
+            for batch_bytes in [1_000, 1 << 20] {
+                let (throttle, mut now_ms, mut sent) = (Throttle::default(), 0, 0);
+                while now_ms < 60_000 {
+                    // A response holds whole batches, and at least one.
+                    let bytes = (throttle.slice(rate, now_ms) / batch_bytes).max(1) * batch_bytes;
+                    throttle.record(bytes, rate, now_ms);
+                    sent += bytes as u64;
+                    now_ms += ROUND_TRIP_MS;
+                    now_ms += throttle.wait_ms(rate, now_ms) as i64;
+                }
+                let sustained = sent * 1000 / now_ms as u64;
+                assert!(sustained.abs_diff(rate) < rate / 100, "{sustained} of {rate} B/s, batches of {batch_bytes}");
+            }
+        }
+    }
+
+    #[test]
     fn no_more_than_a_second_is_saved_up() {
         let throttle = Throttle::saving(1000);
         throttle.wait_ms(1_000, 1_000_000);

@@ -10,6 +10,9 @@ use socket2::{Domain, Socket, Type};
 
 /// Longest wait for anything, on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// A session that outlasts every wait in these tests.
+const LONG_SESSION: &str = "broker.session.timeout.ms=3600000";
+
 /// Ports that nobody else gets as long as this lives: their sockets are bound, and do not listen.
 struct Ports<const N: usize> {
     numbers: [u16; N],
@@ -69,23 +72,21 @@ impl Node {
         rustix::process::kill_process(rustix::process::Pid::from_child(&self.child), signal).unwrap();
     }
 
-    /// Whether it ended well, and how long that took.
-    fn ended(&mut self) -> (bool, Duration) {
+    /// Waits for the process to exit and returns whether it succeeded.
+    fn ended(&mut self) -> bool {
         let since = Instant::now();
         loop {
             if let Some(status) = self.child.try_wait().unwrap() {
-                return (status.success(), since.elapsed());
+                return status.success();
             }
             assert!(since.elapsed() < PATIENCE, "it does not end:\n{}", self.log());
             std::thread::sleep(Duration::from_millis(5));
         }
     }
 
-    fn stop(&mut self) -> Duration {
+    fn stop(&mut self) {
         self.signal(rustix::process::Signal::TERM);
-        let (well, took) = self.ended();
-        assert!(well, "{}", self.log());
-        took
+        assert!(self.ended(), "{}", self.log());
     }
 }
 
@@ -125,9 +126,11 @@ fn a_broker_waits_for_its_controllers_and_says_so() {
     let mut waiting = Node::spawn(dir.path(), "b1", &broker(1, port, control));
     waiting.wait_for(&format!("waiting for a controller: 127.0.0.1:{control}"));
     assert!(!waiting.says("ready"), "{}", waiting.log());
-    let mut gives_up = Node::spawn(dir.path(), "b2", &broker(2, other, control));
+    // SIGTERM must interrupt the wait: the registration timeout outlasts the test.
+    let limit = lines(&["initial.broker.registration.timeout.ms=3600000"]);
+    let mut gives_up = Node::spawn(dir.path(), "b2", &[broker(2, other, control), limit].concat());
     gives_up.wait_for("waiting for a controller");
-    assert!(gives_up.stop() < Duration::from_secs(2));
+    gives_up.stop();
     // The controller comes at last.
     let mut controller = Node::spawn(dir.path(), "c", &controller(9, control));
     controller.wait_for("ready");
@@ -145,10 +148,9 @@ fn a_broker_gives_up_when_its_registration_may_take_no_longer() {
     let ports = Ports::reserve();
     let [port, control] = ports.numbers;
     let limit = lines(&["initial.broker.registration.timeout.ms=700"]);
-    let mut lonely = Node::spawn(dir.path(), "b", &[broker(1, port, control), limit].concat());
     let begun = Instant::now();
-    let (well, _) = lonely.ended();
-    assert!(!well && begun.elapsed() >= Duration::from_millis(700), "{}", lonely.log());
+    let mut lonely = Node::spawn(dir.path(), "b", &[broker(1, port, control), limit].concat());
+    assert!(!lonely.ended() && begun.elapsed() >= Duration::from_millis(700), "{}", lonely.log());
     assert!(lonely.says("not registered within 700 ms"), "{}", lonely.log());
     assert!(lonely.says("initial.broker.registration.timeout.ms"), "{}", lonely.log());
 }
@@ -157,33 +159,29 @@ fn a_broker_gives_up_when_its_registration_may_take_no_longer() {
 fn a_dead_broker_is_missed_at_once_and_comes_back_at_once() {
     let dir = tempfile::tempdir().unwrap();
     let ports = Ports::reserve();
-    let [one, two, control] = ports.numbers;
-    // Whoever only misses its reports does so after a minute.
-    let patient = [controller(9, control), lines(&["broker.session.timeout.ms=60000"])].concat();
+    let [one, two, three, control] = ports.numbers;
+    let patient = [controller(9, control), lines(&[LONG_SESSION])].concat();
     let mut controller = Node::spawn(dir.path(), "c", &patient);
     let mut first = Node::spawn(dir.path(), "b1", &broker(1, one, control));
     let mut second = Node::spawn(dir.path(), "b2", &broker(2, two, control));
     first.wait_for("ready: 127.0.0.1");
     second.wait_for("ready: 127.0.0.1");
-    let killed = Instant::now();
     second.signal(rustix::process::Signal::KILL);
+    // Neither fencing nor the new registration waits for the session to expire.
     controller.wait_for("the broker is fenced broker=2");
-    let took = killed.elapsed();
-    println!("fenced {took:?} after the kill");
-    assert!(took < Duration::from_secs(2), "only its silence was noticed");
     assert!(controller.says("its connection broke"), "{}", controller.log());
-    let again = Instant::now();
     let mut second = Node::spawn(dir.path(), "b2", &broker(2, two, control));
     second.wait_for("2 brokers");
-    assert!(again.elapsed() < Duration::from_millis(2500), "it waited for its old session");
-    // The controller goes and comes: nobody has to be restarted.
+    // Brokers reconnect to a restarted controller. A paused broker shows when the initial sessions have expired.
+    let mut paused = Node::spawn(dir.path(), "b3", &broker(3, three, control));
+    paused.wait_for("ready: 127.0.0.1");
     controller.stop();
+    paused.signal(rustix::process::Signal::STOP);
     let brief = [self::controller(9, control), lines(&["broker.session.timeout.ms=9000"])].concat();
     let mut controller = Node::spawn(dir.path(), "c", &brief);
-    controller.wait_for("this node is the active controller");
-    // Longer than a session.
-    std::thread::sleep(Duration::from_millis(9500));
-    assert!(!controller.says("is fenced"), "{}", controller.log());
+    controller.wait_for("the broker is fenced broker=3");
+    assert!(controller.says("its session ran out"), "{}", controller.log());
+    assert_eq!(controller.log().matches("is fenced").count(), 1, "{}", controller.log());
     first.stop();
     second.stop();
     assert!(first.says("what this broker led is led elsewhere"), "{}", first.log());
@@ -194,14 +192,14 @@ fn strangers_and_doubles_are_refused_with_a_remedy() {
     let dir = tempfile::tempdir().unwrap();
     let ports = Ports::reserve();
     let [one, two, three, home, abroad] = ports.numbers;
-    let mut here = Node::spawn(dir.path(), "c1", &controller(9, home));
+    let mut here = Node::spawn(dir.path(), "c1", &[controller(9, home), lines(&[LONG_SESSION])].concat());
     let mut there = Node::spawn(dir.path(), "c2", &controller(9, abroad));
     here.wait_for("ready");
     there.wait_for("ready");
     let mut first = Node::spawn(dir.path(), "b1", &broker(1, one, home));
     first.wait_for("ready: 127.0.0.1");
     let mut double = Node::spawn(dir.path(), "other", &broker(1, two, home));
-    assert!(!double.ended().0);
+    assert!(!double.ended());
     assert!(
         double.says("Another broker with id 1 is alive. Stop the other broker, or give this one"),
         "{}",
@@ -209,6 +207,6 @@ fn strangers_and_doubles_are_refused_with_a_remedy() {
     );
     first.stop();
     let mut moved = Node::spawn(dir.path(), "b1", &broker(1, three, abroad));
-    assert!(!moved.ended().0);
+    assert!(!moved.ended());
     assert!(moved.says("controller.quorum.bootstrap.servers"), "{}", moved.log());
 }

@@ -1,6 +1,6 @@
 //! Runs the program: every way in which it may refuse to start, and the way in which it starts and stops.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, Read};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
@@ -75,8 +75,7 @@ impl Broker {
         Broker { child, line: line.trim_end().to_owned() }
     }
 
-    /// Returns how long it took.
-    fn stop(mut self) -> Duration {
+    fn stop(mut self) {
         let pid = rustix::process::Pid::from_child(&self.child);
         rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
         let asked = Instant::now();
@@ -88,7 +87,6 @@ impl Broker {
             std::thread::sleep(Duration::from_millis(5));
         };
         assert!(status.success(), "{status}");
-        asked.elapsed()
     }
 }
 
@@ -277,62 +275,8 @@ fn a_directory_without_the_right_to_write_is_refused_and_left_alone() {
     Broker::start(in_dir(&used, &[])).stop();
 }
 
-/// A mounted tmpfs of some MiB; unmounted when dropped.
-struct Disk(PathBuf);
-
-impl Disk {
-    /// None without the right to mount.
-    fn mount(path: &Path, mib: u32) -> Option<Disk> {
-        std::fs::create_dir_all(path).unwrap();
-        let mount = Command::new("mount")
-            .args(["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"])
-            .arg(path)
-            .stderr(Stdio::null())
-            .status();
-        mount.is_ok_and(|s| s.success()).then(|| Disk(path.to_owned()))
-    }
-
-    /// Writes a file until nothing fits any more.
-    fn fill(&self) -> PathBuf {
-        let path = self.0.join("filler");
-        let mut file = std::fs::File::create(&path).unwrap();
-        while file.write_all(&[1; 4096]).is_ok() {}
-        path
-    }
-}
-
-impl Drop for Disk {
-    fn drop(&mut self) {
-        let _ = Command::new("umount").arg("-l").arg(&self.0).status();
-    }
-}
-
 #[test]
-fn a_full_disk_is_refused_and_left_alone() {
-    // `tests/sweep.sh` knows by its name whose it is, should this process be killed.
-    let prefix = format!("millrace-test-{}-", std::process::id());
-    let home = tempfile::Builder::new().prefix(&prefix).tempdir().unwrap();
-    let Some(disk) = Disk::mount(&home.path().join("disk"), 128) else {
-        assert!(!rustix::process::geteuid().is_root(), "root can mount");
-        return;
-    };
-    let (used, new) = (disk.0.join("used"), disk.0.join("new"));
-    Broker::start(in_dir(&used, &[])).stop();
-    let before = contents(&used);
-    let filler = disk.fill();
-    for data in [&used, &new] {
-        let path = data.display().to_string();
-        refuses(in_dir(data, &[]), &[&path, "no space left", "free some space", "log.dirs"]);
-    }
-    assert_eq!(contents(&used), before);
-    std::fs::remove_file(filler).unwrap();
-    for data in [&used, &new] {
-        Broker::start(in_dir(data, &[])).stop();
-    }
-}
-
-#[test]
-fn it_starts_says_where_and_stops_soon() {
+fn it_prints_its_address_and_keeps_its_cluster_id_across_restarts() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let broker = Broker::start(in_dir(&data, &[]));
@@ -346,7 +290,7 @@ fn it_starts_says_where_and_stops_soon() {
     broker.stop();
     let again = Broker::start(in_dir(&data, &[]));
     assert!(again.line.contains(&cluster), "{}", again.line);
-    assert!(again.stop() < Duration::from_secs(2), "it takes its time to stop");
+    again.stop();
 }
 
 #[test]

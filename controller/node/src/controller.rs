@@ -527,4 +527,10 @@ impl Controller {
     pub(crate) fn first_log_index(&self) -> u64 {
         self.raft.metrics().borrow_watched().purged.as_ref().map_or(0, |id| id.index() + 1)
     }
+
+    /// Leaves the failure detector as the only trigger of elections.
+    #[cfg(test)]
+    pub(crate) fn disable_election_timeout(&self) {
+        self.raft.runtime_config().elect(false);
+    }
 }

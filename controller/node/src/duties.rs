@@ -168,7 +168,7 @@ mod tests {
 
     #[test]
     fn the_dead_come_before_the_silent_and_both_before_the_rest() {
-        let presence = Arc::new(Presence::new(Steady::new(), 200));
+        let presence = Arc::new(Presence::new(Steady::frozen(), 200));
         let mut sessions = Sessions::new(3000);
         for (broker, last_heard_ms) in [(1, 0), (2, 500)] {
             sessions.heard(broker, Session { broker_epoch: 10, last_heard_ms, applied: 0 });

@@ -157,6 +157,13 @@ mod tests {
 
     const LATE: i64 = 1_000_000;
 
+    impl Steady {
+        /// A clock that reads 0 throughout a test, because it starts tomorrow.
+        pub fn frozen() -> Steady {
+            Steady(Instant::now() + std::time::Duration::from_secs(86_400))
+        }
+    }
+
     #[test]
     fn a_broken_connection_makes_a_suspect_and_a_new_one_clears_it() {
         let clock = Steady::new();

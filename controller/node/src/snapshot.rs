@@ -99,7 +99,6 @@ pub fn apply(image: &mut Image, records: Vec<pb::Record>) -> io::Result<()> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use millrace_metadata::{ConfigResource, ResourceKind};
     use millrace_store::MemoryKv;

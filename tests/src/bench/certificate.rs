@@ -1,7 +1,6 @@
 //! A certificate that both brokers can show, and what the light client makes of it.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::Context;
@@ -10,6 +9,8 @@ use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore, version};
+
+use crate::harness::require;
 
 pub const PASSWORD: &str = "bench-secret";
 
@@ -49,7 +50,7 @@ impl Certificate {
 }
 
 fn openssl(args: &[&str]) -> anyhow::Result<()> {
-    let out = Command::new("openssl").args(args).output().context("openssl")?;
+    let out = require::command("openssl").args(args).output().context("openssl")?;
     anyhow::ensure!(out.status.success(), "openssl {}: {}", args[0], String::from_utf8_lossy(&out.stderr));
     Ok(())
 }

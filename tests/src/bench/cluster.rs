@@ -9,7 +9,7 @@ use super::load::{self, Load, PARTITIONS, Route};
 use super::scenarios::{Bench, Row};
 use super::{GB, MIB, Meter, Variant, fill_page_cache, latency};
 use crate::cluster::failover::{self, Blow};
-use crate::cluster::{Cluster, NewTopic, Plan};
+use crate::cluster::{Cluster, NewTopic, Plan, java_producer};
 use crate::harness::{Peer, proc};
 
 pub(super) const TOPIC: &str = "bench";
@@ -22,13 +22,15 @@ const CONNECTIONS: usize = 2;
 const LIMIT: Duration = Duration::from_secs(120);
 
 /// Names for the command line, and what they measure.
-pub const ROWS: [Row; 12] = [
+pub const ROWS: [Row; 14] = [
     ("cluster-idle", Bench::cluster_idle),
     ("cluster-stream", Bench::cluster_stream),
     ("cluster-latency", Bench::cluster_latency),
     ("cluster-3000", Bench::cluster_3000),
     ("cluster-catch-up", Bench::cluster_catch_up),
     ("cluster-drain", Bench::cluster_drain),
+    ("cluster-crash", Bench::cluster_crash),
+    ("cluster-gap-java", Bench::java_gaps),
     ("cluster-gap-leader", |bench, variant| bench.gaps(variant, Blow::KillLeader, 20)),
     ("cluster-gap-controller", |bench, variant| bench.gaps(variant, Blow::KillController, 10)),
     ("cluster-gap-both", |bench, variant| bench.gaps(variant, Blow::KillBoth, 10)),
@@ -225,6 +227,21 @@ impl Bench {
                 gap.errors.iter().take(5).for_each(|e| eprintln!("    {e}"));
             }
         }
+        Ok(())
+    }
+
+    fn java_gaps(&mut self, variant: Variant) -> anyhow::Result<()> {
+        let mut cluster = Cluster::start(&self.plan(variant))?;
+        cluster.create_topic(TOPIC, 1, FACTOR, variant.topic_configs())?;
+        for gap in java_producer::kill_leaders(&mut cluster, TOPIC, 3)? {
+            self.add("longest gap between acks, leader killed, Java producer, s", variant, gap.as_secs_f64());
+        }
+        Ok(())
+    }
+
+    fn cluster_crash(&mut self, variant: Variant) -> anyhow::Result<()> {
+        let took = failover::recover_committed_offset(&mut self.start_cluster(variant)?, TOPIC)?;
+        self.add("3 nodes, all killed, exec until committed offsets are served, s", variant, took.as_secs_f64());
         Ok(())
     }
 }

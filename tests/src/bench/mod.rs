@@ -6,6 +6,7 @@ pub mod door;
 pub mod drain;
 pub mod latency;
 pub mod load;
+pub mod operations;
 pub mod report;
 pub mod rights;
 pub mod scenarios;

@@ -113,7 +113,8 @@ pub fn strike(cluster: &mut Cluster, topic: &str, fault: &Fault, before: &[Struc
         Fault::Delay(_, millis) => cluster.delay(id, Duration::from_millis(*millis))?,
         Fault::Clock(_, seconds) => cluster.set_clock(id, *seconds)?,
         Fault::DiskSlow(_, rate) => {
-            return Ok(cluster.slow_disk(id, *rate)?.then(|| Struck { fault: fault.clone(), nodes: vec![id] }));
+            cluster.slow_disk(id, *rate)?;
+            return Ok(Some(Struck { fault: fault.clone(), nodes: vec![id] }));
         }
         Fault::Cut { to, plane, both, .. } => {
             let ids = cluster.ids();

@@ -8,6 +8,8 @@ use std::process::Command;
 
 use anyhow::Context;
 
+use crate::harness::require;
+
 /// A mounted tmpfs; unmounted when dropped.
 pub struct Ramdisk {
     path: PathBuf,
@@ -16,6 +18,7 @@ pub struct Ramdisk {
 impl Ramdisk {
     /// Needs root.
     pub fn mount(path: &Path, mib: u64) -> anyhow::Result<Ramdisk> {
+        require::root();
         fs::create_dir_all(path)?;
         let done = Command::new("mount")
             .args(["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"])
@@ -82,19 +85,17 @@ pub struct BreakableDisk {
 }
 
 impl BreakableDisk {
-    /// `None`, which is said, without the right to mount. Root can, given loop devices and `mkfs.ext4`: anything else is
-    /// an error, so that no test is passed over in silence.
-    pub fn mount(path: &Path, mib: u64) -> anyhow::Result<Option<BreakableDisk>> {
+    /// Needs root, loop devices and `mkfs.ext4`.
+    pub fn mount(path: &Path, mib: u64) -> anyhow::Result<BreakableDisk> {
+        require::root();
+        require::program("mkfs.ext4");
+        require::that(fs::exists("/dev/loop-control")?, "loop devices");
         fs::create_dir_all(path)?;
         let file = path.with_extension("image");
         fs::File::create(&file)?.set_len(mib << 20)?;
         let disk = BreakableDisk { path: path.to_owned(), file };
-        if disk.mount_new()? {
-            return Ok(Some(disk));
-        }
-        anyhow::ensure!(!rustix::process::geteuid().is_root(), "{} could not be mounted", disk.file.display());
-        eprintln!("skipped: it takes root to mount a file system");
-        Ok(None)
+        anyhow::ensure!(disk.mount_new()?, "failed to mount {}", disk.file.display());
+        Ok(disk)
     }
 
     fn mount_new(&self) -> anyhow::Result<bool> {
@@ -120,6 +121,10 @@ impl BreakableDisk {
     pub fn replace(&self) -> anyhow::Result<()> {
         let done = Command::new("umount").arg(&self.path).status()?;
         anyhow::ensure!(done.success(), "{} could not be unmounted", self.path.display());
+        // Another test's mount namespace may still hold the failed file system, and `mount` would reuse its loop device.
+        let size = fs::metadata(&self.file)?.len();
+        fs::remove_file(&self.file)?;
+        fs::File::create(&self.file)?.set_len(size)?;
         anyhow::ensure!(self.mount_new()?, "{} could not be mounted again", self.path.display());
         Ok(())
     }

@@ -100,6 +100,25 @@ pub fn gap(cluster: &mut Cluster, topic: &str, blow: Blow) -> anyhow::Result<Gap
     Ok(Gap { longest: each.iter().copied().max().unwrap_or_default(), each, errors })
 }
 
+/// Commits an offset, kills and restarts every node, and returns how long it took until the offset was served again.
+pub fn recover_committed_offset(cluster: &mut Cluster, topic: &str) -> anyhow::Result<Duration> {
+    const GROUP: &str = "recovered";
+    const OFFSET: i64 = 7;
+    let coordinator = |cluster: &Cluster| cluster.connect(cluster.ask(|conn| conn.coordinator(GROUP))?);
+    cluster.wait("an acknowledged commit", LIMIT, |cluster| {
+        Ok(coordinator(cluster).and_then(|mut conn| conn.commit(GROUP, topic, OFFSET)).ok().filter(|error| *error == 0))
+    })?;
+    cluster.ids().into_iter().try_for_each(|id| cluster.kill9(id))?;
+    let start = Instant::now();
+    cluster.ids().into_iter().try_for_each(|id| cluster.spawn(id))?;
+    let (_, offset) = cluster.wait("the committed offset", LIMIT, |cluster| {
+        let found = coordinator(cluster).and_then(|mut conn| conn.committed(GROUP, topic, 0));
+        Ok(found.ok().filter(|(error, _)| *error == 0))
+    })?;
+    anyhow::ensure!(offset == OFFSET, "committed offset {OFFSET}, but the coordinator returned {offset}");
+    Ok(start.elapsed())
+}
+
 /// Brings leader and active controller where the blow wants them, and names the node that it meets.
 fn arrange(cluster: &mut Cluster, topic: &str, blow: Blow) -> anyhow::Result<i32> {
     cluster.wait_in_sync(topic, LIMIT)?;

@@ -7,6 +7,7 @@ mod clock;
 mod disk;
 pub mod failover;
 pub mod features;
+pub mod java_producer;
 mod line;
 mod net;
 mod plan;
@@ -24,7 +25,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use rustix::process::Signal;
 
-use crate::harness::{Broker, Dir, Peer, Spec, proc};
+use crate::harness::{Broker, Dir, Peer, Spec, proc, require};
 use crate::raw::Conn;
 
 /// How long a whole cluster may take to form; three JVMs on two cores need most of it.
@@ -237,11 +238,12 @@ impl Cluster {
 
     /// Lets the process write only so many bytes per second until [`Cluster::normal_disk`]. `false` if this machine
     /// cannot do it.
-    pub fn slow_disk(&mut self, id: i32, bytes_per_second: u64) -> anyhow::Result<bool> {
+    pub fn slow_disk(&mut self, id: i32, bytes_per_second: u64) -> anyhow::Result<()> {
         let pid = self.process(id)?.pid();
         let node = self.node_mut(id)?;
         node.slow = SlowDisk::throttle(pid, node.spec.dir.path(), bytes_per_second)?;
-        Ok(node.slow.is_some())
+        require::that(node.slow.is_some(), "a cgroup that throttles writes to the test directory's device");
+        Ok(())
     }
 
     pub fn normal_disk(&mut self, id: i32) -> anyhow::Result<()> {

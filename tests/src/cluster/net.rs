@@ -18,6 +18,7 @@ use std::time::Duration;
 use anyhow::Context;
 
 use super::line::Line;
+use crate::harness::require;
 
 /// What is cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,21 +45,12 @@ pub struct Net {
 }
 
 impl Net {
-    /// Whether this machine lets us make namespaces and rules.
-    pub fn possible() -> bool {
-        rustix::process::geteuid().is_root()
-            && ["ip", "nft"].iter().all(|tool| run(&[tool, "-V"]).is_ok())
-            && run(&["ip", "netns", "list"]).is_ok()
-    }
-
-    /// Whether what nodes send can be delayed, too.
-    pub fn lines_possible() -> bool {
-        Net::possible() && fs::exists("/dev/net/tun").unwrap_or(false)
-    }
-
     /// With `lines`, what nodes send can be delayed.
     pub fn build(nodes: &[i32], lines: bool) -> anyhow::Result<Net> {
         static BUILT: AtomicU32 = AtomicU32::new(0);
+        require::root();
+        ["ip", "nft"].into_iter().for_each(require::program);
+        require::that(!lines || fs::exists("/dev/net/tun")?, "/dev/net/tun");
         sweep();
         let number = BUILT.fetch_add(1, Ordering::Relaxed);
         let tag = format!("{}x{number}", std::process::id());

@@ -193,13 +193,6 @@ impl Plan {
         self
     }
 
-    /// Namespaces if this machine can make them.
-    #[must_use]
-    pub fn namespaces_if_possible(mut self) -> Plan {
-        self.namespaces = Net::possible();
-        self
-    }
-
     /// The data of each node on a tmpfs of this size, which can be filled; needs root.
     #[must_use]
     pub fn ramdisk(mut self, mib: u64) -> Plan {

@@ -15,9 +15,8 @@ use crate::raw::Conn;
 
 /// How long a broker may take to answer Metadata; a JVM on a busy machine needs most of it.
 const START_LIMIT: Duration = Duration::from_secs(90);
-/// Millrace promises 2 s; the rest is allowance for a busy machine.
-const STOP_LIMIT: Duration = Duration::from_secs(10);
-const KAFKA_STOP_LIMIT: Duration = Duration::from_secs(60);
+/// Only a hang reaches this limit.
+const STOP_LIMIT: Duration = Duration::from_secs(60);
 
 /// How a start went.
 #[derive(Clone, Copy, Debug)]
@@ -189,8 +188,7 @@ impl Broker {
 
     fn end(&mut self, signal: Signal) -> anyhow::Result<ExitStatus> {
         proc::signal(self.child.id(), signal)?;
-        let limit = if self.spec.peer == Peer::Kafka { KAFKA_STOP_LIMIT } else { STOP_LIMIT };
-        self.wait_exit(limit).with_context(|| format!("after {signal:?}\n{}", self.log_text()))
+        self.wait_exit(STOP_LIMIT).with_context(|| format!("after {signal:?}\n{}", self.log_text()))
     }
 }
 

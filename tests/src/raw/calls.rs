@@ -182,6 +182,16 @@ impl Conn {
         topics.first().copied().context("no topic in the answer")
     }
 
+    /// Creates the topics `t0`, `t1` and so on, one request each, and returns their names.
+    pub fn create_numbered_topics(&mut self, count: usize, partitions: i32) -> anyhow::Result<Vec<String>> {
+        let names: Vec<String> = (0..count).map(|number| format!("t{number}")).collect();
+        for name in &names {
+            let error = self.create_topic(name, partitions, &[])?;
+            anyhow::ensure!(error == 0, "create {name}: error {error}");
+        }
+        Ok(names)
+    }
+
     /// Creates a topic and waits until every partition has a leader.
     pub fn create_and_wait(&mut self, name: &str, partitions: i32, configs: &[(&str, &str)]) -> anyhow::Result<()> {
         const LIMIT: std::time::Duration = std::time::Duration::from_secs(120);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Peer, program};
+use millrace_tests::harness::{Peer, program, require};
 use serde_json::Value;
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -101,6 +101,7 @@ fn run(cluster: &mut Cluster, home: &Path, line: &str) -> anyhow::Result<()> {
 
 fn try_out(cluster: &mut Cluster, example: &Example) -> anyhow::Result<()> {
     let home = tempfile::tempdir()?;
+    require::program("kcat");
     // Whoever types kcat in an example has said before where the cluster is.
     let settings = home.path().join(".config");
     std::fs::create_dir_all(&settings)?;

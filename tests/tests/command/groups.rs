@@ -1,8 +1,8 @@
 //! Groups: how far they are behind, and other places to go on at. `PEER=kafka` tries it against Apache Kafka.
 
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
-use millrace_tests::harness::{Broker, Peer, Spec, proc};
+use millrace_tests::harness::{Broker, Peer, Spec, proc, require};
 use millrace_tests::raw::{Batch, Conn, ProducePart};
 use serde_json::{Value, json};
 
@@ -70,7 +70,7 @@ fn members_are_seen_and_stand_in_the_way() -> anyhow::Result<()> {
     let home = tempfile::tempdir()?;
     let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
     assert_eq!(person.told("topic create orders --partitions 2").0, 0);
-    let mut reader = Command::new("kcat")
+    let mut reader = require::command("kcat")
         .args(["-b", &broker.addr(), "-X", "client.id=till", "-G", "billing", "orders"])
         .stdout(Stdio::null())
         .stderr(Stdio::null())

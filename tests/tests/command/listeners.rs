@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use millrace_tests::certs::Authority;
-use millrace_tests::harness::{Broker, Peer, Spec, free_port, kafka_tool};
+use millrace_tests::harness::{Broker, Peer, Spec, free_port, kafka_tool, require};
 
 use crate::command::{PLAIN, millrace, user};
 
@@ -83,7 +83,7 @@ fn every_listener_lets_its_clients_in() -> anyhow::Result<()> {
     let at = Secured::start()?;
     let (trust, duke) = (at.trust(), at.authority.issue("duke"));
     let p12 = format!("{duke}.p12");
-    let made = std::process::Command::new("openssl")
+    let made = require::command("openssl")
         .args(["pkcs12", "-export", "-in", &duke, "-passout", "pass:changeit", "-out", &p12])
         .status()?;
     assert!(made.success());

@@ -12,8 +12,6 @@ use serde_json::Value;
 use crate::command::records::{command, shell};
 
 const LIMIT: Duration = Duration::from_secs(60);
-/// Shorter than the group waits for a member that says nothing.
-const AT_ONCE: Duration = Duration::from_secs(15);
 
 #[test]
 fn a_group_goes_on_where_it_stopped_whoever_reads() -> anyhow::Result<()> {
@@ -73,13 +71,18 @@ fn partitions_are_shared_and_given_back_at_ctrl_c() -> anyhow::Result<()> {
         run(round);
         Ok((seen("ours") > 0 && seen("theirs") > 0).then_some(()))
     })?;
+    let members = || {
+        let groups: Value = serde_json::from_str(&run("millrace group describe g -o json")).unwrap();
+        groups[0]["members"].as_array().unwrap().len()
+    };
+    assert_eq!(members(), 2);
     signal(ours.id(), Signal::INT)?;
     assert_eq!(ours.wait()?.code(), Some(130));
-    // The other one gets everything without waiting for the end of a session.
-    let (before, written) = (seen("theirs"), std::time::Instant::now());
+    // The member left the group before it exited, so the other one need not wait for a session timeout.
+    assert_eq!(members(), 1);
+    let before = seen("theirs");
     run(round);
-    wait_for("the other member to read everything", AT_ONCE, || Ok((seen("theirs") >= before + 4).then_some(())))?;
-    assert!(written.elapsed() < AT_ONCE);
+    wait_for("the other member to read everything", LIMIT, || Ok((seen("theirs") >= before + 4).then_some(())))?;
     theirs.kill()?;
     theirs.wait()?;
     broker.stop().map(|_| ())

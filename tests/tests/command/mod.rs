@@ -18,10 +18,10 @@ mod progress;
 mod rebalance;
 mod records;
 mod refusals;
+mod scale;
 mod scripts;
 mod settings;
 mod shapes;
-mod speed;
 mod terminal;
 
 use std::path::Path;

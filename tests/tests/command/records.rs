@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::proc::{signal, wait_for};
-use millrace_tests::harness::{Broker, Peer, Spec, program};
+use millrace_tests::harness::{Broker, Peer, Spec, program, require};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -22,6 +22,9 @@ pub fn shell(home: &Path, address: &str, line: &str) -> String {
 }
 
 pub fn command(home: &Path, address: &str, line: &str) -> Command {
+    if line.contains("kcat") {
+        require::program("kcat");
+    }
     let folder = program("millrace").parent().unwrap().canonicalize().unwrap();
     let path = format!("{}:{}", folder.display(), std::env::var("PATH").unwrap());
     let mut command = Command::new("bash");

@@ -1,12 +1,12 @@
 //! What is printed of several nodes, of records, and where numbers are others on each machine; as `formats.rs` has it for all
 //! else.
 
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use expect_test::expect_file;
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Broker, Peer, Spec, proc};
+use millrace_tests::harness::{Broker, Peer, Spec, proc, require};
 use regex::Regex;
 
 use crate::command::formats::{is_asked, steady, told};
@@ -82,7 +82,7 @@ fn answers_about_records_and_with_other_numbers() -> anyhow::Result<()> {
         records += &format!("$ millrace {args}\n{}\n", person.told(&args).1);
     }
     expect_file!["formats/records.txt"].assert_eq(&steady(&records, broker.port()));
-    let mut reader = Command::new("kcat")
+    let mut reader = require::command("kcat")
         .args([
             "-b",
             &broker.addr(),

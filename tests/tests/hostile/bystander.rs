@@ -1,9 +1,9 @@
-//! An ordinary client that works while others misbehave.
+//! An ordinary client that works while others misbehave. The benchmark row `bystander` measures its latency.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use millrace_tests::raw::{Batch, Conn, FetchPart, ProducePart};
 
@@ -11,16 +11,14 @@ use crate::hostile::KEPT;
 
 /// Pause between two round trips.
 const PACE: Duration = Duration::from_millis(10);
-/// Round trips that are made even if the others are done sooner: fewer say nothing about what is usual.
-const AT_LEAST: usize = 20;
-/// Most of the round trips (append with fsync, then read) are at most this slow.
-const USUAL: Duration = Duration::from_millis(400);
+/// The client makes this many round trips even if the others finish sooner.
+const MIN_ROUND_TRIPS: i64 = 20;
 const TOPIC: &str = "bystander";
 const PARTITION: i32 = 0;
 
 pub struct Bystander {
     stop: Arc<AtomicBool>,
-    thread: JoinHandle<Vec<Duration>>,
+    thread: JoinHandle<()>,
 }
 
 impl Bystander {
@@ -30,30 +28,18 @@ impl Bystander {
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = stop.clone();
         let thread = std::thread::spawn(move || {
-            let mut took = Vec::new();
-            while !stopped.load(Ordering::Relaxed) || took.len() < AT_LEAST {
-                let start = Instant::now();
-                round_trip(&mut conn, took.len() as i64);
-                took.push(start.elapsed());
+            for offset in (0..).take_while(|offset| *offset < MIN_ROUND_TRIPS || !stopped.load(Ordering::Relaxed)) {
+                round_trip(&mut conn, offset);
                 std::thread::sleep(PACE);
             }
-            took
         });
         Bystander { stop, thread }
     }
 
-    /// Stops; fails if a round trip failed or the slow ones are more than one in twenty.
+    /// Stops; fails if a round trip failed.
     pub fn finish(self) {
         self.stop.store(true, Ordering::Relaxed);
-        let mut took = self.thread.join().expect("the bystander was disturbed");
-        took.sort();
-        let usual = took[took.len() * 95 / 100];
-        eprintln!(
-            "bystander: {} round trips, 19 of 20 within {usual:?}, all within {:?}",
-            took.len(),
-            took[took.len() - 1]
-        );
-        assert!(usual < USUAL, "19 of 20 round trips of another client took up to {usual:?} ({} in all)", took.len());
+        self.thread.join().expect("a round trip of the bystander failed");
     }
 }
 

@@ -2,10 +2,10 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use millrace_tests::harness::proc;
+use millrace_tests::harness::{proc, require};
 use millrace_tests::raw::{frame, key};
 use rustls::HandshakeKind;
 
@@ -139,7 +139,7 @@ fn a_handshake_without_end_is_ended() {
 fn nobody_negotiates_again() {
     let (spec, doors) = guarded();
     survives_beside(limited(spec.set("connections.max.idle.ms", "4000")), doors.friend(), |broker| {
-        let mut client = Command::new("openssl");
+        let mut client = require::command("openssl");
         // Cargo's leads to the library that the tests are linked with.
         client.env_remove("LD_LIBRARY_PATH");
         client.args(["s_client", "-tls1_2", "-connect", &format!("127.0.0.1:{}", doors.ssl)]);

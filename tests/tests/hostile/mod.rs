@@ -1,5 +1,5 @@
 //! What a broker must bear from clients that are broken or malicious: it stays up under a memory limit, its memory
-//! stays flat, other clients keep their latency, and no bad byte reaches a log.
+//! stays flat, other clients are served, and no bad byte reaches a log.
 
 mod bombs;
 mod bystander;

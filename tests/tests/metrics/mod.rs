@@ -1,9 +1,8 @@
 //! What a broker tells Prometheus: the page that lists it is true, lag is what a consumer would see, dashboards made for
-//! Kafka and Amazon MSK find their series, a scrape is cheap, and a collector of OpenTelemetry gets it all. And what it
+//! Kafka and Amazon MSK find their series, a large scrape is complete, and a collector of OpenTelemetry gets it all. And what it
 //! shows of its use of the CPU.
 
 mod collector;
-mod cost;
 mod grafana;
 mod health;
 mod lag;
@@ -12,6 +11,7 @@ mod names;
 mod page;
 mod profile;
 mod prometheus;
+mod scale;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

@@ -1,9 +1,8 @@
 //! `/debug/pprof` shows what a broker under load does with the CPU.
 
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use millrace_tests::harness::{http_get, proc};
+use millrace_tests::harness::{http_get, proc, require};
 use millrace_tests::raw::Conn;
 
 use super::{LIMIT, produce, start};
@@ -22,20 +21,19 @@ fn a_profile_of_a_busy_broker_names_its_functions() {
         });
         let graph = || {
             let (status, page) = http_get(http, "/debug/pprof?seconds=1", "*/*")?;
-            assert_eq!(status, 200, "{page}");
-            assert!(page.starts_with("<svg") && page.trim_end().ends_with("</svg>"));
-            Ok(page.contains("server::net::connection::").then_some(()))
+            anyhow::ensure!(status == 200 && page.starts_with("<svg") && page.trim_end().ends_with("</svg>"), "{page}");
+            Ok(page.contains("::net::connection::").then_some(()))
         };
-        proc::wait_for("a flame graph with connections", LIMIT, graph).unwrap();
         // As in its manual: the path is its own.
         let top = || {
             let address = format!("http://127.0.0.1:{http}/debug/pprof/profile?seconds=1");
-            let output = Command::new("go").args(["tool", "pprof", "-top", "-cum", &address]).output()?;
+            let output = require::command("go").args(["tool", "pprof", "-top", "-cum", &address]).output()?;
             let text = String::from_utf8_lossy(&output.stdout).into_owned();
             anyhow::ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-            Ok((text.contains("Type: cpu") && text.contains("server::net::connection::")).then_some(()))
+            Ok((text.contains("Type: cpu") && text.contains("::net::connection::")).then_some(()))
         };
-        let named = proc::wait_for("a profile with connections", LIMIT, top);
+        let named = proc::wait_for("a flame graph with connections", LIMIT, graph)
+            .and_then(|()| proc::wait_for("a profile with connections", LIMIT, top));
         done.store(true, Ordering::Relaxed);
         named.unwrap();
     });

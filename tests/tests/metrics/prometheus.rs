@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Peer, free_port, http_get, proc, repo_root};
+use millrace_tests::harness::{Peer, free_port, http_get, proc, repo_root, require};
 use millrace_tests::raw::FetchPart;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -57,7 +57,7 @@ impl Prometheus {
         );
         let file = dir.path().join("config");
         fs::write(&file, config).unwrap();
-        let child = Command::new("prometheus")
+        let child = require::command("prometheus")
             .arg(format!("--config.file={}", file.display()))
             .arg(format!("--storage.tsdb.path={}", dir.path().join("data").display()))
             .arg(format!("--web.listen-address=127.0.0.1:{port}"))
@@ -89,7 +89,7 @@ impl Prometheus {
 }
 
 fn promtool(args: &[&str]) {
-    let output = Command::new("promtool").args(args).current_dir(repo_root()).output().unwrap();
+    let output = require::command("promtool").args(args).current_dir(repo_root()).output().unwrap();
     let text = [output.stdout, output.stderr].concat();
     assert!(output.status.success(), "promtool {args:?}:\n{}", String::from_utf8_lossy(&text));
 }

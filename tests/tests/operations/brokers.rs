@@ -4,7 +4,7 @@ use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::Peer;
 
 use super::steady::Steady;
-use super::{LIMIT, TOPIC, alone, millrace};
+use super::{LIMIT, TOPIC, millrace};
 
 const NEW: i32 = 4;
 const PARTITIONS: i32 = 6;
@@ -20,7 +20,6 @@ fn placed(cluster: &Cluster) -> anyhow::Result<(Vec<i32>, Vec<i32>)> {
 
 #[test]
 fn a_broker_joins_is_drained_and_leaves() -> anyhow::Result<()> {
-    let _alone = alone();
     let plan = Plan::combined(Peer::Millrace, 3).broker(NEW);
     let mut cluster = plan.lay_out()?;
     (1..=3).try_for_each(|id| cluster.spawn(id))?;

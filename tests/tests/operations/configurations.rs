@@ -9,7 +9,7 @@ use millrace_tests::harness::Peer;
 use serde_json::Value;
 
 use super::steady::Steady;
-use super::{LIMIT, TOPIC, alone, millrace};
+use super::{LIMIT, TOPIC, millrace};
 
 /// Three restarts and what lies between them, on a machine that is busy.
 const ROLLING: Duration = Duration::from_secs(180);
@@ -32,7 +32,6 @@ fn partitions(cluster: &mut Cluster, topic: &str) -> anyhow::Result<usize> {
 
 #[test]
 fn a_revision_rolls_through_a_cluster_at_work_and_back() -> anyhow::Result<()> {
-    let _alone = alone();
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3))?;
     cluster.create_topic(TOPIC, 6, 3, &[("min.insync.replicas", "2")])?;
     let steady = Steady::start(&cluster, TOPIC)?;
@@ -69,7 +68,6 @@ fn a_revision_rolls_through_a_cluster_at_work_and_back() -> anyhow::Result<()> {
 
 #[test]
 fn a_revision_that_one_broker_does_not_start_with_is_taken_back() -> anyhow::Result<()> {
-    let _alone = alone();
     // Only together with this broker's own file the revision makes no sense.
     let plan = Plan::combined(Peer::Millrace, 3).set_on(3, "group.min.session.timeout.ms", "20000");
     let mut cluster = Cluster::start(&plan)?;
@@ -102,7 +100,6 @@ fn begun() -> anyhow::Result<(Cluster, Steady)> {
 
 #[test]
 fn a_rolling_change_is_paused_and_taken_back() -> anyhow::Result<()> {
-    let _alone = alone();
     let (mut cluster, steady) = begun()?;
     let steps = |cluster: &Cluster, state: &str| {
         let told = asked(cluster, &["operation", "describe", "1"])?;
@@ -132,7 +129,6 @@ fn a_rolling_change_is_paused_and_taken_back() -> anyhow::Result<()> {
 
 #[test]
 fn the_next_controller_goes_on_where_the_last_one_was() -> anyhow::Result<()> {
-    let _alone = alone();
     let (mut cluster, steady) = begun()?;
     let state = |cluster: &Cluster| asked(cluster, &["operation", "describe", "1"]);
     cluster.wait("the first broker's turn", LIMIT, |cluster| {

@@ -8,7 +8,7 @@ use millrace_tests::harness::Peer;
 use uuid::Uuid;
 
 use super::steady::Steady;
-use super::{LIMIT, TOPIC, alone, millrace};
+use super::{LIMIT, TOPIC, millrace};
 
 const LOST: i32 = 103;
 const NEW: i32 = 104;
@@ -34,7 +34,6 @@ fn ids(voters: &[(i32, Uuid)]) -> Vec<i32> {
 
 #[test]
 fn a_lost_controller_is_replaced() -> anyhow::Result<()> {
-    let _alone = alone();
     let plan = Plan::split(Peer::Millrace, 3, 3).controller(NEW);
     let plan = plan.set_on(NEW, "controller.quorum.auto.join.enable", "true");
     let mut cluster = plan.lay_out()?;
@@ -66,7 +65,6 @@ fn a_lost_controller_is_replaced() -> anyhow::Result<()> {
 
 #[test]
 fn an_operator_gives_a_new_controller_its_vote() -> anyhow::Result<()> {
-    let _alone = alone();
     let mut cluster = Plan::split(Peer::Millrace, 1, 1).controller(NEW).lay_out()?;
     [101, 1].iter().try_for_each(|id| cluster.spawn(*id))?;
     cluster.wait_whole(LIMIT)?;

@@ -11,7 +11,7 @@ use rdkafka::message::Message;
 use rdkafka::{Offset, TopicPartitionList};
 
 use super::steady::{client, next};
-use super::{LIMIT, TOPIC, alone};
+use super::{LIMIT, TOPIC};
 
 const OFFSETS: &str = "__consumer_offsets";
 
@@ -35,7 +35,6 @@ fn read(consumer: &BaseConsumer) -> anyhow::Result<(i32, i64)> {
 /// With Apache Kafka 4.3.1 partition 1 may never be read (confluentinc/librdkafka#5586).
 #[test]
 fn librdkafka_finds_committed_offsets_where_the_coordinator_went() -> anyhow::Result<()> {
-    let _alone = alone();
     let plan = Plan::combined(Peer::from_env(), 3).set("offsets.topic.num.partitions", "1");
     let mut cluster = Cluster::start(&plan)?;
     cluster.create_topic(TOPIC, 2, 3, &[])?;

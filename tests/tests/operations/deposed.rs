@@ -7,11 +7,11 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderP
 use kafka_protocol::messages::{BrokerId, FetchRequest, OffsetForLeaderEpochRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use millrace_tests::bench::load::ready_batch;
-use millrace_tests::cluster::{Cluster, Net, PartitionView, Plan, Plane};
+use millrace_tests::cluster::{Cluster, PartitionView, Plan, Plane};
 use millrace_tests::harness::Peer;
 use millrace_tests::raw::{Conn, ProducePart};
 
-use super::{LIMIT, TOPIC, alone};
+use super::{LIMIT, TOPIC};
 
 const PARTITIONS: i32 = 6;
 const RECORDS: usize = 10;
@@ -132,11 +132,6 @@ fn depose(cluster: &mut Cluster, controller: bool) -> anyhow::Result<()> {
 
 #[test]
 fn a_deposed_leader_takes_nobody_s_place_in_the_log_away() -> anyhow::Result<()> {
-    if !Net::possible() {
-        eprintln!("cuts need root, ip and nft: left out");
-        return Ok(());
-    }
-    let _alone = alone();
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3).namespaces())?;
     cluster.create_topic(TOPIC, PARTITIONS, 3, &[])?;
     // With the active controller in the same process, which does not know either that it was replaced, and without.
@@ -190,18 +185,14 @@ enum Away {
 
 #[test]
 fn a_deposed_coordinator_shows_no_offset_that_was_overtaken() -> anyhow::Result<()> {
-    let _alone = alone();
     let plan = Plan::combined(Peer::Millrace, 3).set("offsets.topic.num.partitions", "1");
-    let cuts = Net::possible();
-    let mut cluster = Cluster::start(&if cuts { plan.namespaces() } else { plan })?;
+    let mut cluster = Cluster::start(&plan.namespaces())?;
     cluster.create_topic(TOPIC, 1, 3, &[])?;
     cluster.wait("a coordinator", LIMIT, |cluster| Ok(cluster.ask(|conn| conn.coordinator(GROUP)).ok()))?;
     cluster.wait_in_sync(OFFSETS, LIMIT)?;
     overtake(&mut cluster, 10, Away::Paused)?;
-    if cuts {
-        overtake(&mut cluster, 20, Away::CutOff(Plane::Controllers))?;
-        overtake(&mut cluster, 30, Away::CutOff(Plane::All))?;
-    }
+    overtake(&mut cluster, 20, Away::CutOff(Plane::Controllers))?;
+    overtake(&mut cluster, 30, Away::CutOff(Plane::All))?;
     assert_eq!(cluster.alarms(), Vec::<String>::new());
     Ok(())
 }

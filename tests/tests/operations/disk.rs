@@ -1,12 +1,12 @@
 //! A disk of a broker breaks or fills up while the broker leads.
 
 use millrace_tests::bench::load::ready_batch;
-use millrace_tests::cluster::{BreakableDisk, Net, NewTopic, Plan};
+use millrace_tests::cluster::{BreakableDisk, NewTopic, Plan};
 use millrace_tests::harness::Peer;
 use millrace_tests::raw::ProducePart;
 
 use super::steady::Steady;
-use super::{LIMIT, TOPIC, alone};
+use super::{LIMIT, TOPIC};
 
 const BROKEN: i32 = 1;
 const DISK_MIB: u64 = 256;
@@ -14,12 +14,9 @@ const PARTITIONS: usize = 8;
 
 #[test]
 fn a_broken_disk_takes_only_its_replicas() -> anyhow::Result<()> {
-    let _alone = alone();
     let mut cluster = Plan::combined(Peer::Millrace, 3).lay_out()?;
     let dir = cluster.spec(BROKEN).dir.path().to_owned();
-    let Some(disk) = BreakableDisk::mount(&dir.join("disk"), DISK_MIB)? else {
-        return Ok(());
-    };
+    let disk = BreakableDisk::mount(&dir.join("disk"), DISK_MIB)?;
     let (kept, broken) = (dir.join("kept"), disk.path().join("data"));
     let spec = cluster.spec(BROKEN).clone().set("log.dirs", &format!("{},{}", kept.display(), broken.display()));
     *cluster.spec_mut(BROKEN)? = spec;
@@ -60,11 +57,6 @@ fn a_leader_without_room_hands_over_until_there_is_some() -> anyhow::Result<()> 
     const BATCH: usize = 256 << 10;
     /// Too little for the log store, which keeps a reserve.
     const LEFT_MIB: u64 = 20;
-    let _alone = alone();
-    if !Net::possible() {
-        eprintln!("skipped: a small disk needs root");
-        return Ok(());
-    }
     // Whoever waited until a full replica lags for too long would wait longer than this test does.
     let plan = Plan::combined(Peer::Millrace, 3).ramdisk(DISK_MIB).set("replica.lag.time.max.ms", "200000");
     let mut cluster = plan.lay_out()?;
@@ -108,11 +100,6 @@ fn a_leader_without_room_hands_over_until_there_is_some() -> anyhow::Result<()> 
 #[test]
 fn a_controller_without_room_gives_up_its_place() -> anyhow::Result<()> {
     const SMALL_MIB: u64 = 64;
-    let _alone = alone();
-    if !Net::possible() {
-        eprintln!("skipped: a small disk needs root");
-        return Ok(());
-    }
     let mut cluster = Plan::combined(Peer::Millrace, 3).ramdisk(SMALL_MIB).lay_out()?;
     for id in cluster.ids() {
         let place = |name: &str| cluster.spec(id).dir.path().join(name).display().to_string();

@@ -6,7 +6,7 @@ use millrace_tests::raw::{Batch, ProducePart};
 use serde_json::Value;
 
 use super::steady::Steady;
-use super::{LIMIT, TOPIC, alone, millrace};
+use super::{LIMIT, TOPIC, millrace};
 
 const LEAVING: i32 = 3;
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
@@ -21,7 +21,6 @@ fn held(cluster: &Cluster) -> anyhow::Result<Vec<u64>> {
 
 #[test]
 fn a_directory_that_is_added_takes_new_partitions() -> anyhow::Result<()> {
-    let _alone = alone();
     let mut cluster = Plan::combined(Peer::Millrace, 3).lay_out()?;
     let home = cluster.spec(LEAVING).dir.path().to_owned();
     let (first, second) = (home.join("a").display().to_string(), home.join("b").display().to_string());
@@ -42,7 +41,6 @@ fn a_directory_that_is_added_takes_new_partitions() -> anyhow::Result<()> {
 
 #[test]
 fn a_directory_is_emptied_and_then_its_broker() -> anyhow::Result<()> {
-    let _alone = alone();
     let mut cluster = Plan::combined(Peer::Millrace, 3).lay_out()?;
     let home = cluster.spec(LEAVING).dir.path().to_owned();
     let (first, second) = (home.join("a").display().to_string(), home.join("b").display().to_string());

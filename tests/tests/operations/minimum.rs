@@ -12,7 +12,7 @@ use millrace_tests::harness::Peer;
 use millrace_tests::raw::calls::{PRODUCE_VERSION, produce_answer, produce_body};
 use millrace_tests::raw::{Conn, FetchPart, ProducePart, ProduceResult, key, producer_fields};
 
-use super::{LIMIT, TOPIC, alone};
+use super::{LIMIT, TOPIC};
 
 const LEADER: i32 = 1;
 const FOLLOWER: i32 = 2;
@@ -33,7 +33,6 @@ fn readable(conn: &mut Conn, offset: i64) -> anyhow::Result<bool> {
 
 #[test]
 fn nothing_is_acknowledged_without_enough_replicas() -> anyhow::Result<()> {
-    let _alone = alone();
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     let assignment = vec![vec![LEADER, FOLLOWER]];
     let configs = vec![("min.insync.replicas", "2")];

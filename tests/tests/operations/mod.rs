@@ -18,7 +18,6 @@ mod steady;
 mod throttle;
 
 use std::process::Command;
-use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use millrace_tests::cluster::Cluster;
@@ -26,12 +25,6 @@ use millrace_tests::harness;
 
 const TOPIC: &str = "operations";
 const LIMIT: Duration = Duration::from_secs(90);
-/// Several clusters at a time would measure the machine.
-static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-
-fn alone() -> MutexGuard<'static, ()> {
-    ONE_AT_A_TIME.lock().unwrap_or_else(|e| e.into_inner())
-}
 
 /// Runs `millrace` and returns what it printed; fails if it fails.
 fn millrace(cluster: &Cluster, args: &[&str]) -> anyhow::Result<String> {

@@ -11,7 +11,7 @@ use rdkafka::consumer::{BaseConsumer, Consumer, ConsumerContext};
 use rdkafka::message::Message;
 use rdkafka::{ClientContext, Offset, Statistics, TopicPartitionList};
 
-use super::{LIMIT, TOPIC, alone, steady};
+use super::{LIMIT, TOPIC, steady};
 
 const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 const LEADER: i32 = 1;
@@ -56,7 +56,6 @@ fn read(consumer: &BaseConsumer<Source>, next: &mut i64, end: i64, broker: i32) 
 
 #[test]
 fn a_consumer_reads_in_its_rack_and_elsewhere_when_that_fails() -> anyhow::Result<()> {
-    let _alone = alone();
     let plan = (1..=3)
         .fold(Plan::combined(Peer::from_env(), 3), |plan, id| plan.set_on(id, "broker.rack", &format!("rack-{id}")));
     let mut cluster = Cluster::start(&plan.set("replica.selector.class", RACK_AWARE))?;

@@ -8,7 +8,7 @@ use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::Peer;
 use millrace_tests::raw::ProducePart;
 
-use super::{LIMIT, TOPIC, alone};
+use super::{LIMIT, TOPIC};
 
 const REQUEST_TIMED_OUT: i16 = 7;
 
@@ -25,7 +25,6 @@ fn delete(cluster: &Cluster, leader: i32, offset: i64, timeout_ms: i32) -> anyho
 
 #[test]
 fn deleted_records_are_gone_everywhere() -> anyhow::Result<()> {
-    let _alone = alone();
     // A paused broker shall count as alive for the whole test.
     let plan = Plan::combined(Peer::from_env(), 3).set("broker.session.timeout.ms", "60000");
     let mut cluster = Cluster::start(&plan)?;

@@ -6,7 +6,7 @@ use millrace_tests::cluster::BreakableDisk;
 use millrace_tests::harness::{Broker, Dir, Peer, Spec};
 use millrace_tests::raw::{Batch, Conn, ProducePart};
 
-use super::{LIMIT, TOPIC, alone};
+use super::{LIMIT, TOPIC};
 
 const DISK_MIB: u64 = 256;
 
@@ -37,12 +37,9 @@ fn topics_that_ask_for_what_flush_policy_rules_out_are_named() -> anyhow::Result
 
 #[test]
 fn a_broker_without_a_disk_ends_with_an_error() -> anyhow::Result<()> {
-    let _alone = alone();
     // It outlives the disk that is mounted in it.
     let home = Dir::temp()?;
-    let Some(disk) = BreakableDisk::mount(&home.path().join("disk"), DISK_MIB)? else {
-        return Ok(());
-    };
+    let disk = BreakableDisk::mount(&home.path().join("disk"), DISK_MIB)?;
     // The controller in this process would notice too.
     let (data, metadata) = (disk.path().join("data"), home.path().join("metadata"));
     let spec = Spec::new(Peer::Millrace)?

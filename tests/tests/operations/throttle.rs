@@ -11,7 +11,7 @@ use millrace_tests::cluster::{Cluster, NewTopic, Plan};
 use millrace_tests::harness::Peer;
 use millrace_tests::raw::ProducePart;
 
-use super::{LIMIT, TOPIC, alone};
+use super::{LIMIT, TOPIC};
 
 const TOPIC_RESOURCE: i8 = 2;
 const BROKER_RESOURCE: i8 = 4;
@@ -80,7 +80,6 @@ fn start(batches: u64) -> anyhow::Result<(Cluster, u64)> {
 #[test]
 fn a_follower_keeps_to_a_low_rate_beside_idle_partitions() -> anyhow::Result<()> {
     const LOW: u64 = 256 << 10;
-    let _alone = alone();
     let (mut cluster, held) = start(5)?;
     let assignment = vec![vec![SOURCE, TARGET]];
     cluster.create(&NewTopic { name: "idle", partitions: 1, replicas: 2, assignment, configs: Vec::new() })?;
@@ -98,7 +97,6 @@ fn a_follower_keeps_to_a_low_rate_beside_idle_partitions() -> anyhow::Result<()>
 
 #[test]
 fn a_throttled_replica_moves_at_the_rate() -> anyhow::Result<()> {
-    let _alone = alone();
     let (mut cluster, held) = start(BATCHES)?;
     let least = Duration::from_secs_f64((held - FREE) as f64 / RATE as f64);
     let rate = RATE.to_string();
@@ -107,13 +105,12 @@ fn a_throttled_replica_moves_at_the_rate() -> anyhow::Result<()> {
         ("follower.replication.throttled.rate", "follower.replication.throttled.replicas", TARGET),
     ];
     for (rate_key, list_key, broker) in sides {
+        // A rate applies only to listed replicas: at one byte per second this copy would never finish.
+        alter(&cluster, (BROKER_RESOURCE, &broker.to_string()), &[(rate_key, Some("1"))])?;
+        copy(&mut cluster)?;
         alter(&cluster, (BROKER_RESOURCE, &broker.to_string()), &[(rate_key, Some(&rate))])?;
-        // The rate alone holds nobody back.
-        let free = copy(&mut cluster)?;
-        assert!(free < least, "{rate_key} without a list: {free:?}, at the rate it is {least:?}");
         alter(&cluster, (TOPIC_RESOURCE, TOPIC), &[(list_key, Some(&format!("0:{broker}")))])?;
         let throttled = copy(&mut cluster)?;
-        eprintln!("{rate_key}: {held} bytes in {throttled:?}, {free:?} without");
         assert!(throttled >= least, "{rate_key}: {held} bytes in {throttled:?}, at least {least:?}");
         alter(&cluster, (TOPIC_RESOURCE, TOPIC), &[(list_key, None)])?;
         alter(&cluster, (BROKER_RESOURCE, &broker.to_string()), &[(rate_key, None)])?;

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use millrace_tests::bench::load::ready_batch;
-use millrace_tests::harness::{Broker, Peer, free_port, metrics, proc};
+use millrace_tests::harness::{Broker, free_port, metrics, proc, require};
 use millrace_tests::raw::{AclRule, Conn, FetchPart, ProducePart};
 
 use crate::sasl::broker::spec;
 
-const LIMIT: Duration = Duration::from_secs(10);
+const LIMIT: Duration = Duration::from_secs(60);
 const DENIED: i16 = 29;
 
 fn rule(principal: &'static str, operation: i8, permission: i8) -> AclRule {
@@ -19,9 +19,7 @@ fn rule(principal: &'static str, operation: i8, permission: i8) -> AclRule {
 fn refusals_are_told_with_their_reason() -> anyhow::Result<()> {
     const LINES: usize = 200;
     let (spec, port) = spec()?;
-    if spec.peer == Peer::Kafka {
-        return Ok(());
-    }
+    require::millrace(spec.peer);
     let http = free_port()?;
     let spec = spec
         .set("http.listeners", &format!("127.0.0.1:{http}"))

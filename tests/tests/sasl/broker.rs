@@ -2,13 +2,13 @@
 
 use std::io::Write;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use millrace_tests::harness::{Broker, Peer, Spec, free_port, kafka_tool, proc};
+use millrace_tests::harness::{Broker, Peer, Spec, free_port, kafka_tool, proc, require};
 use millrace_tests::raw::Conn;
 
-const LIMIT: Duration = Duration::from_secs(10);
+const LIMIT: Duration = Duration::from_secs(60);
 pub const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 pub const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
 
@@ -47,7 +47,7 @@ pub fn kcat(port: u16, (mechanism, user, password): (&str, &str, &str), args: &[
 
 /// As [`kcat`], with these options of librdkafka.
 pub fn kcat_with(port: u16, options: &[&str], args: &[&str]) -> (bool, String) {
-    let mut command = Command::new("kcat");
+    let mut command = require::command("kcat");
     // Cargo leads programs to the librdkafka of these tests, which knows PLAIN alone.
     command.env_remove("LD_LIBRARY_PATH");
     command.args(["-b", &format!("127.0.0.1:{port}"), "-m", "5", "-X", "security.protocol=SASL_PLAINTEXT"]);

@@ -48,7 +48,7 @@ fn brokers_log_in_to_each_other() -> anyhow::Result<()> {
     // Each write needs both followers; sessions end meanwhile.
     let begin = std::time::Instant::now();
     let mut written = 0;
-    while begin.elapsed() < Duration::from_secs(6) {
+    while begin.elapsed() < Duration::from_secs(6) || (written <= 10 && begin.elapsed() < LIMIT) {
         let batch = ready_batch(100, 100);
         for id in cluster.brokers() {
             let part = ProducePart { topic: "t", partition: 0, batch: &batch };

@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest};
 use kafka_protocol::protocol::StrBytes;
-use millrace_tests::harness::{Broker, cache_dir, free_port, kafka_tool, metrics, msk_tool, proc, repo_root};
+use millrace_tests::harness::{
+    Broker, cache_dir, free_port, kafka_jars, kafka_tool, metrics, msk_jars, msk_tool, proc, repo_root, require,
+};
 use millrace_tests::raw::Conn;
 
 use crate::sasl::broker::spec;
@@ -38,6 +40,7 @@ struct Cluster {
     http: u16,
     keys: PathBuf,
     client: String,
+    franz_go: PathBuf,
 }
 
 /// Written whole, and for its owner alone.
@@ -58,6 +61,10 @@ fn write_keys(path: &Path, keys: &[((&str, &str), &str, Option<&str>)]) -> anyho
 }
 
 fn start(more: &[(&str, &str)]) -> anyhow::Result<Cluster> {
+    kafka_jars()?;
+    msk_jars()?;
+    let franz_go = build_franz_go()?;
+    require::loopback_only();
     let (mut spec, port) = spec()?;
     let (http, keys) = (free_port()?, spec.dir.path().join("keys.json"));
     write_keys(&keys, &[(ALICE, "alice", None), (BOB, "bob", Some(BOBS_POLICY))])?;
@@ -71,7 +78,7 @@ fn start(more: &[(&str, &str)]) -> anyhow::Result<Cluster> {
         spec = spec.set(key, value);
     }
     let broker = Broker::start(&spec)?;
-    Ok(Cluster { broker, port, http, keys, client: client.display().to_string() })
+    Ok(Cluster { broker, port, http, keys, client: client.display().to_string(), franz_go })
 }
 
 impl Cluster {
@@ -85,7 +92,7 @@ impl Cluster {
 
     /// Runs the program on franz-go; what it printed, also on failure.
     fn go(&self, (id, secret): (&str, &str), args: &[&str]) -> anyhow::Result<Result<String, String>> {
-        let mut command = Command::new(franz_go()?);
+        let mut command = Command::new(&self.franz_go);
         command.args(args).env("AWS_REGION", "eu-west-1");
         let out = command.env("AWS_ACCESS_KEY_ID", id).env("AWS_SECRET_ACCESS_KEY", secret).output()?;
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
@@ -110,10 +117,11 @@ impl Cluster {
     }
 }
 
-/// Compiled once.
-fn franz_go() -> anyhow::Result<PathBuf> {
-    static BUILD: std::sync::Mutex<()> = std::sync::Mutex::new(());
-    let _alone = BUILD.lock();
+/// Once the modules are cached, this needs no network.
+fn build_franz_go() -> anyhow::Result<PathBuf> {
+    require::program("go");
+    let lock = std::fs::File::create(cache_dir().join("msk-client.lock"))?;
+    lock.lock()?;
     let (program, source) = (cache_dir().join("bin/msk-client"), repo_root().join("tests/suites/msk"));
     let mut command = Command::new("bash");
     command.arg(repo_root().join("tests/retry.sh")).args(["go", "build", "-o"]).arg(&program).arg(".");

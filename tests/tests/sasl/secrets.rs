@@ -5,7 +5,7 @@ use std::process::Command;
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::protocol::StrBytes;
-use millrace_tests::harness::{Broker, Peer, free_port, metrics, millrace_binary};
+use millrace_tests::harness::{Broker, free_port, metrics, millrace_binary, require};
 use millrace_tests::raw::Conn;
 
 use crate::sasl::broker::{PLAIN, spec};
@@ -30,9 +30,7 @@ fn settings(conn: &mut Conn, node: &str) -> anyhow::Result<String> {
 #[test]
 fn secrets_are_told_nobody() -> anyhow::Result<()> {
     let (spec, port) = spec()?;
-    if spec.peer == Peer::Kafka {
-        return Ok(());
-    }
+    require::millrace(spec.peer);
     let http = free_port()?;
     let users = format!("{PLAIN} required username=\"own\" password=\"hush-own\" user_paul=\"hush-paul\";");
     let mut spec = spec

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use millrace_tests::harness::{Broker, Peer, Spec, kafka_tool, program};
+use millrace_tests::harness::{Broker, Peer, Spec, kafka_tool, program, require};
 use millrace_tests::raw::Conn;
 
 use crate::sasl::broker::{kcat_with, spec};
@@ -57,10 +57,8 @@ fn a_signed_token_is_enough_and_another_one_is_not() -> anyhow::Result<()> {
         std::fs::write(&path, text).map(|()| format!("file://{}", path.display()))
     };
     let url = file("keys.json", KEYS)?;
-    if Peer::from_env() == Peer::Kafka {
-        // Its virtual machine would have to be allowed to read the file.
-        return Ok(());
-    }
+    // Its virtual machine would have to be allowed to read the file.
+    require::millrace(Peer::from_env());
     let keys = [("sasl.oauthbearer.jwks.endpoint.url", url.as_str())];
     let (broker, port) = oauth("OAuthBearerValidatorCallbackHandler", &keys)?;
     Conn::open(broker.port())?.create_and_wait("orders", 1, &[])?;

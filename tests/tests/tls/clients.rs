@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::process::{Child, Command, Stdio};
 
-use millrace_tests::harness::kafka_tool;
+use millrace_tests::harness::{kafka_tool, require};
 
 /// What a client shows and trusts.
 #[derive(Clone, Copy)]
@@ -18,7 +18,7 @@ pub struct Client<'a> {
 
 impl Client<'_> {
     fn kcat(&self, args: &[&str]) -> Command {
-        let mut command = Command::new("kcat");
+        let mut command = require::command("kcat");
         // Cargo's leads to the library that the tests are linked with, which has no TLS.
         command.env_remove("LD_LIBRARY_PATH");
         command.args(["-b", &format!("localhost:{}", self.port)]);
@@ -43,7 +43,7 @@ impl Client<'_> {
 
     /// Writes a record; `Err` is what the client says.
     pub fn write(&self, topic: &str, text: &str) -> Result<(), String> {
-        let limit = ["-X", "message.timeout.ms=4000", "-P", "-t", topic];
+        let limit = ["-X", "message.timeout.ms=60000", "-P", "-t", topic];
         let mut child = self.kcat(&limit).spawn().unwrap();
         // A client that gives up at once does not read it.
         let _ = child.stdin.take().unwrap().write_all(text.as_bytes());

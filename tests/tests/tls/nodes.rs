@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use millrace_tests::certs::Authority;
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Peer, free_port, program};
+use millrace_tests::harness::{Peer, free_port, program, require};
 use millrace_tests::raw::{Reader, Writer, frame, key};
 
 use super::LIMIT;
@@ -54,7 +54,7 @@ fn address(cluster: &Cluster, id: i32, listener: &str) -> String {
 }
 
 fn s_client(address: &str, shows: &str) -> Command {
-    let mut command = Command::new("openssl");
+    let mut command = require::command("openssl");
     command.args(["s_client", "-connect", address, "-cert", shows, "-key", shows]);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
     command

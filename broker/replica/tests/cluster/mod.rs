@@ -1,6 +1,5 @@
 //! Replica managers on in-memory stores as a cluster in one thread, with a controller of the plainest kind. Every step
 //! is made by hand.
-#![allow(dead_code, clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,4 @@
 //! A replica manager on in-memory stores.
-#![allow(dead_code, clippy::unwrap_used)]
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -35,6 +35,27 @@ fn connections_of_a_user_are_counted_together_and_those_of_others_apart() {
 }
 
 #[test]
+fn connections_that_obey_the_throttle_time_sustain_the_quota_together() {
+    for (key, rate, units) in
+        [(QuotaKey::ProducerByteRate, 1e6, 16_384.0), (QuotaKey::ConsumerByteRate, 1e6, 500_000.0)]
+    {
+        for connections in [1, 4] {
+            let quotas = quotas(&[(user("alice"), key, rate)]);
+            let mut ready_ms = vec![0; connections];
+            let mut used = 0.0;
+            while let Some(now_ms) = ready_ms.iter_mut().min().filter(|ms| **ms < 300_000) {
+                let meters = quotas.meters(&Remembered::default(), "alice", "", || *now_ms).unwrap();
+                let meter = if key == QuotaKey::ProducerByteRate { meters.produced() } else { meters.consumed() };
+                *now_ms += meter.unwrap().take(units, *now_ms).max(1) as i64;
+                used += units;
+            }
+            let sustained = used / 300.0;
+            assert!((sustained - rate).abs() < rate / 100.0, "{key:?}, {connections} connections: {sustained} B/s");
+        }
+    }
+}
+
+#[test]
 fn changes_hold_for_open_connections_and_what_was_used_still_counts() {
     let key = QuotaKey::ProducerByteRate;
     let quotas = quotas(&[(user("alice"), key, 1000.0)]);

@@ -121,3 +121,23 @@ async fn first_byte(stream: &TcpStream) -> Result<(), HandshakeError> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_handshake_timeout_shrinks_while_a_client_waits_for_a_permit() {
+        let handshakes = Handshakes::default();
+        let held = handshakes.places.acquire_many(MOST as u32).await.unwrap();
+        assert_eq!(handshakes.patience(), PATIENCE);
+        let mut waiting = std::pin::pin!(handshakes.place());
+        assert!((&mut waiting).now_or_never().is_none());
+        assert_eq!(handshakes.patience(), PATIENCE_UNDER_PRESSURE);
+        drop(held);
+        assert!(waiting.await.is_ok());
+        assert_eq!(handshakes.patience(), PATIENCE);
+    }
+}

@@ -198,7 +198,7 @@ mod tests {
         drop(brokers);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn new_connections_are_paced() {
         let window = Duration::from_millis(40);
         let gate = Gate::with_window(ConnLimits { per_second: 3, ..ConnLimits::default() }, window);
@@ -207,7 +207,7 @@ mod tests {
         for _ in 0..7 {
             held.push((gate.room(0).await, gate.admit(ip(1)).unwrap()));
         }
-        assert!(began.elapsed() >= window, "the fourth and the seventh wait: {:?}", began.elapsed());
+        assert_eq!(began.elapsed(), 2 * window, "the fourth and the seventh wait");
     }
 
     #[tokio::test]

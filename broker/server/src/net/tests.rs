@@ -160,7 +160,7 @@ async fn read_answer<R: tokio::io::AsyncRead + Unpin>(peer: &mut R) -> Vec<u8> {
     body
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn answers_come_in_the_order_of_requests() {
     let mut link = link(64 * KIB);
     let burst = [
@@ -220,7 +220,7 @@ async fn a_muted_connection_is_always_read_again() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_flood_of_small_requests_is_answered_in_full() {
     let link = link(16 * KIB);
     let (mut read, mut write) = tokio::io::split(link.peer);
@@ -238,7 +238,7 @@ async fn a_flood_of_small_requests_is_answered_in_full() {
     assert!(matches!(link.end.await.unwrap(), End::Eof));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn large_frames_pass_and_their_memory_is_returned() {
     let link = link(64 * KIB);
     let (mut read, mut write) = tokio::io::split(link.peer);
@@ -277,7 +277,7 @@ async fn a_client_that_does_not_read_is_held_back_and_then_forgotten() {
     assert_eq!(link.shared.service.answers.waiting(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_serial_request_waits_for_those_before_it() {
     let mut link = link(64 * KIB);
     let burst =
@@ -290,7 +290,7 @@ async fn a_serial_request_waits_for_those_before_it() {
     assert_eq!(beside.load(Ordering::SeqCst), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_close_comes_after_the_answers_before_it() {
     let mut link = link(64 * KIB);
     let burst = [request(key::SLOW, b"kept"), request(key::CLOSE, b""), request(key::ECHO, b"lost")].concat();
@@ -300,7 +300,7 @@ async fn a_close_comes_after_the_answers_before_it() {
     assert!(matches!(link.end.await.unwrap(), End::Refused(_)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_panic_ends_its_connection_and_nothing_else() {
     for api in [key::PANIC_AT_ONCE, key::PANIC_LATER] {
         let mut link = link(64 * KIB);
@@ -311,7 +311,7 @@ async fn a_panic_ends_its_connection_and_nothing_else() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn impossible_sizes_close_the_connection() {
     for size in [-1i32, 0, i32::MIN, i32::MAX, 33 * 1024 * 1024] {
         let mut link = link(64 * KIB);
@@ -489,7 +489,7 @@ async fn a_listener_has_limits_of_its_own() {
     read_answer(&mut second).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_last_answer_is_written_before_the_end() {
     let mut link = link(64 * KIB);
     let burst = [request(key::SLOW, b"first"), request(key::LAST, b"second"), request(key::ECHO, b"third")].concat();
@@ -519,7 +519,7 @@ async fn who_does_not_say_who_it_is_gets_little_time_and_room() {
     assert!(matches!(long.end.await.unwrap(), End::Refused(why) if why.contains("8192")));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn who_is_to_look_elsewhere_gets_all_answers_first() {
     let mut link = link(64 * KIB);
     let burst = [request(key::SLOW, b"first"), request(key::PART, b"second"), request(key::SLOW, b"third")].concat();

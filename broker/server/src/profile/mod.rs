@@ -48,36 +48,35 @@ mod tests {
     use std::hint::black_box;
 
     use prost::Message;
+    use rustix::time::{ClockId, clock_gettime};
 
     use super::sampler::Busy;
     use super::*;
 
-    /// Keeps a CPU busy for so long.
+    /// Consumes this much CPU time, which is what drives the sampler.
     #[inline(never)]
     fn busy_with_sums(long: Duration) -> u64 {
-        let (began, mut sum) = (std::time::Instant::now(), 0u64);
-        while began.elapsed() < long {
+        let cpu_time = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
+        let (began, mut sum) = (cpu_time(), 0u64);
+        while cpu_time() - began < long {
             sum = (0..100_000u64).fold(sum, |sum, n| black_box(sum.wrapping_mul(31) ^ n));
         }
         sum
     }
 
-    fn of_sums() -> Profile {
-        let sampler = Sampler::start(Duration::from_secs(1)).unwrap();
-        assert!(matches!(Sampler::start(Duration::from_secs(1)), Err(Busy::Profiled)), "one at a time");
-        black_box(busy_with_sums(Duration::from_millis(200)));
-        Profile::of(sampler)
-    }
-
     #[test]
     fn who_uses_the_cpu_is_named_in_both_forms() {
-        // A busy machine may give all of the time to others.
-        let of_interest = |profile: &Profile| profile.flame_graph().contains("::busy_with_sums");
-        let profile = (0..50).map(|_| of_sums()).find(of_interest).unwrap();
+        let sampler = Sampler::start(Duration::from_secs(1)).unwrap();
+        assert!(matches!(Sampler::start(Duration::from_secs(1)), Err(Busy::Profiled)), "one at a time");
+        black_box(busy_with_sums(Duration::from_millis(500)));
+        let profile = Profile::of(sampler);
+        assert!(profile.flame_graph().contains("::busy_with_sums"));
 
         let file = pprof::File::decode(profile.pprof().as_slice()).unwrap();
         let text = |number: i64| file.string_table[number as usize].as_str();
         let busy = file.function.iter().find(|f| text(f.name).ends_with("busy_with_sums")).unwrap();
+        // Only the release profile has line tables.
+        #[cfg(not(debug_assertions))]
         assert!(text(busy.filename).ends_with("profile/mod.rs"));
         let within = |id: &u64| file.location[*id as usize - 1].line.iter().any(|line| line.function_id == busy.id);
         let samples = file.sample.iter().filter(|sample| sample.location_id.iter().any(within));

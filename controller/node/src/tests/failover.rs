@@ -1,4 +1,4 @@
-//! How long the quorum is without an active controller, and that it never is without need.
+//! When the quorum replaces its active controller, and when it must not.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -46,15 +46,13 @@ fn rounds() -> usize {
     std::env::var("MILLRACE_ROUNDS").ok().and_then(|n| n.parse().ok()).unwrap_or(5)
 }
 
-/// Kills the active controller over and over, with writers at the others. Prints how long it took until a survivor had
-/// a new command decided; nothing acknowledged is ever missing.
+/// Kills the active controller repeatedly while the others write. Every acknowledged write survives.
 #[test]
-fn a_killed_leader_is_replaced_at_once_and_nothing_is_lost() {
+fn a_killed_leader_is_replaced_and_nothing_is_lost() {
     for count in [3, 5] {
         let mut processes = machines(count);
         start_all(&mut processes);
         let mut load = Load::new();
-        let mut gaps: Vec<Duration> = Vec::new();
         for round in 0..rounds() {
             let at = wait_for("a leader", || leader(&processes));
             for (n, process) in processes.iter().enumerate().filter(|(n, _)| *n != at) {
@@ -64,11 +62,9 @@ fn a_killed_leader_is_replaced_at_once_and_nothing_is_lost() {
             let before = load.count();
             wait_for("acknowledged facts", || (load.count() > before + ACKNOWLEDGED).then_some(()));
             processes[at].kill();
-            let begin = Instant::now();
             let survivor = processes.iter().find(|p| p.runs()).unwrap();
             let controller = survivor.controller().clone();
             let decided = survivor.run(async { write_fact(&controller, &format!("after-{round}")).await });
-            gaps.push(begin.elapsed());
             assert!(decided);
             drop(controller);
             load.stop.store(true, Ordering::Relaxed);
@@ -85,68 +81,37 @@ fn a_killed_leader_is_replaced_at_once_and_nothing_is_lost() {
             }
             load = Load { stop: Arc::default(), acknowledged: load.acknowledged };
         }
-        gaps.sort_unstable();
-        println!("{count} voters, killed leader: median {:?}, worst {:?}", gaps[gaps.len() / 2], gaps[gaps.len() - 1]);
-        // Generous: other work may share the machine.
-        assert!(gaps[gaps.len() / 2] < Duration::from_secs(3));
         processes.iter_mut().for_each(Process::kill);
     }
 }
 
-/// The longest time that a thread was not run although it wanted to, until `stop`.
-fn longest_stall(stop: &AtomicBool) -> Duration {
-    const NAP: Duration = Duration::from_millis(10);
-    let mut longest = Duration::ZERO;
-    while !stop.load(Ordering::Relaxed) {
-        let begin = Instant::now();
-        std::thread::sleep(NAP);
-        longest = longest.max(begin.elapsed().saturating_sub(NAP));
-    }
-    longest
-}
-
-/// Five seconds of work on two processors that are busy anyway; returns how long the machine stood still at most.
-fn work_hard(processes: &[Process]) -> Duration {
-    let load = Load::new();
-    processes.iter().for_each(|p| load.through(p, &format!("slow{}", p.id())));
-    let stall = std::thread::scope(|scope| {
-        for _ in 0..2 {
-            scope.spawn(|| {
-                while !load.stop.load(Ordering::Relaxed) {
-                    std::hint::spin_loop();
-                }
-            });
-        }
-        let stall = scope.spawn(|| longest_stall(&load.stop));
-        std::thread::sleep(Duration::from_secs(5));
-        load.stop.store(true, Ordering::Relaxed);
-        stall.join().unwrap()
-    });
-    wait_for("an acknowledged fact", || (load.count() > 0).then_some(()));
-    stall
-}
-
-/// Slow disks and busy processors are no reason for an election. A machine that stands still as a whole is one: then
-/// nothing was learnt, and it is tried again.
 #[test]
-fn stalls_cause_no_election() {
-    const STILL: Duration = Duration::from_millis(400);
-    const ATTEMPTS: usize = 10;
+fn a_killed_leader_is_replaced_without_an_election_timeout() {
     let mut processes = machines(3);
     start_all(&mut processes);
-    for process in &processes {
-        process.delay_ms.store(250, Ordering::Relaxed);
+    let at = wait_for("a leader", || leader(&processes));
+    processes.iter().for_each(|p| p.controller().disable_election_timeout());
+    processes[at].kill();
+    let next = &processes[wait_for("another leader", || leader(&processes))];
+    assert!(next.run(write_fact(next.controller(), "after")));
+    processes.iter_mut().filter(|p| p.runs()).for_each(Process::kill);
+}
+
+/// Every sync takes longer than the heartbeat interval, and together they take longer than the fetch timeout.
+#[test]
+fn slow_disks_cause_no_election() {
+    const SYNC_MS: u64 = 250;
+    const FETCH_TIMEOUT_MS: u64 = 12_000;
+    let mut processes = machines(3);
+    processes.iter_mut().for_each(|p| p.options.fetch_timeout_ms = FETCH_TIMEOUT_MS);
+    start_all(&mut processes);
+    let at = wait_for("a leader", || leader(&processes));
+    let epoch = processes[at].controller().quorum().epoch;
+    processes.iter().for_each(|p| p.delay_ms.store(SYNC_MS, Ordering::Relaxed));
+    for (n, process) in (0..=FETCH_TIMEOUT_MS / SYNC_MS).zip(processes.iter().cycle()) {
+        assert!(process.run(write_fact(process.controller(), &format!("slow-{n}"))), "write {n}");
     }
-    let calm = (0..ATTEMPTS).any(|_| {
-        let at = wait_for("a leader", || leader(&processes));
-        let epoch = processes[at].controller().quorum().epoch;
-        let stall = work_hard(&processes);
-        let controller = processes[at].controller();
-        let calm = controller.leads() && controller.quorum().epoch == epoch;
-        assert!(calm || stall > STILL, "there was an election, and the longest stall was {stall:?}");
-        calm
-    });
-    assert!(calm, "the machine stood still in each of {ATTEMPTS} attempts");
+    assert_eq!((leader(&processes), processes[at].controller().quorum().epoch), (Some(at), epoch));
     processes.iter_mut().for_each(Process::kill);
 }
 
@@ -167,9 +132,10 @@ fn a_silent_leader_keeps_its_place_for_as_long_as_the_setting_says() {
     start_all(&mut processes);
     let at = wait_for("a leader", || leader(&processes));
     let controller = processes[at].controller().clone();
+    // Every follower hears from the leader after this instant, so a slow machine cannot violate the lower bound.
+    let begin = Instant::now();
     assert!(processes[at].run(write_fact(&controller, "before")));
     processes.iter().for_each(|p| wait_for("the fact everywhere", || has_fact(p, "before").then_some(())));
-    let begin = Instant::now();
     let stalled = stall(&processes[at]);
     wait_for("another leader", || leader(&processes).filter(|now| *now != at));
     // Half of it is the lease, five eighths of the other half pass in any case.

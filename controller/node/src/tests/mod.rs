@@ -23,8 +23,12 @@ use parking_lot::RwLock;
 use crate::compact::RECORDS_MAX;
 use crate::{Controller, ControllerOptions, StartError};
 
+/// A timeout that outlasts every test.
+const NEVER_MS: u32 = 3_600_000;
+
+/// The brokers of these tests send one heartbeat only, so their sessions must not expire.
 fn options() -> ControllerOptions {
-    ControllerOptions { seed: 7, ..ControllerOptions::new(1, "memory") }
+    ControllerOptions { seed: 7, broker_session_timeout_ms: NEVER_MS.into(), ..ControllerOptions::new(1, "memory") }
 }
 
 async fn start(kv: &Arc<MemoryKv>) -> Controller {
@@ -219,16 +223,14 @@ async fn the_quorum_is_this_node() {
     controller.shutdown().await;
 }
 
-/// Prints how long it takes on a real disk; the bound is generous, because other work may share the machine.
 #[tokio::test(flavor = "multi_thread")]
-async fn starts_fast_on_a_disk() {
+async fn a_single_voter_leads_without_waiting_for_an_election_timeout() {
     let dir = tempfile::tempdir().unwrap();
+    let options =
+        ControllerOptions { dir: dir.path().join("metadata"), fetch_timeout_ms: NEVER_MS.into(), ..options() };
     for round in ["fresh", "again", "third"] {
-        let begin = Instant::now();
-        let controller = Controller::start(ControllerOptions::new(1, dir.path().join("metadata"))).await.unwrap();
-        let took = begin.elapsed();
-        println!("start, {round}: {took:?}");
-        assert!(took.as_secs() < 5);
+        let controller = Controller::start(options.clone()).await.unwrap();
+        assert!(process::write_fact(&controller, round).await, "{round}");
         controller.shutdown().await;
     }
 }

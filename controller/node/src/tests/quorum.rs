@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use millrace_store::MemoryKv;
 
-use super::join;
+use super::{NEVER_MS, join};
 use crate::{Controller, ControllerOptions, StartError, VoterAddress};
 
 /// Far beyond what an election takes.
@@ -43,6 +43,7 @@ pub(super) fn several(count: i32, snapshot_after: usize) -> Vec<Node> {
             voters: voters.clone(),
             listener: Some(Arc::new(listener)),
             seed: voter.node_id as u64,
+            broker_session_timeout_ms: NEVER_MS.into(),
             ..ControllerOptions::new(voter.node_id, "memory")
         },
         snapshot_after,

@@ -144,10 +144,8 @@ async fn a_torn_tail_costs_nothing_that_was_synced_and_leaves_no_gap() {
 
 const CHILD: &str = "MILLRACE_TEST_RAFT_LOG";
 
-/// Not a test by itself: the process that the next test kills.
-#[tokio::test(flavor = "multi_thread")]
-async fn child_that_appends() {
-    let Ok(dir) = std::env::var(CHILD) else { return };
+/// The body of the child process.
+async fn append_until_killed(dir: String) {
     let mut log = Log::open(Arc::new(KvStore::open(&dir).unwrap())).unwrap();
     let state = log.get_log_state().await.unwrap();
     for index in state.last_log_id.map_or(0, |id| id.index() + 1).. {
@@ -158,10 +156,13 @@ async fn child_that_appends() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_process_keeps_what_it_reported() {
+    if let Ok(dir) = std::env::var(CHILD) {
+        return append_until_killed(dir).await;
+    }
     let dir = tempfile::tempdir().unwrap();
     for round in 0..5u64 {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "tests::suite::child_that_appends", "--nocapture"])
+            .args(["--exact", "tests::suite::a_killed_process_keeps_what_it_reported", "--nocapture"])
             .env(CHILD, dir.path())
             .stdout(Stdio::piped())
             .spawn()

@@ -169,18 +169,15 @@ async fn a_silent_follower_leaves_the_in_sync_set_and_comes_back() {
     let end = pair.produce(0, 100);
     pair.committed(0, end).await;
     fetching.abort();
-    // A task that is being ended may still fetch once: the follower is silent when it lacks something.
-    let mut ends = (0, 0);
-    let silent = async {
-        loop {
-            ends = (pair.produce(0, 100), pair.produce(1, 100));
-            let lag = Duration::from_secs(2);
-            if tokio::time::timeout(lag, pair.in_sync(1)).await.is_ok() {
-                return;
-            }
+    // An aborted task may still fetch until it drops its clone of `follower`.
+    let stopped = async {
+        while Arc::strong_count(&pair.follower.suspects) > 1 {
+            sleep(Duration::from_millis(1)).await;
         }
     };
-    tokio::time::timeout(LONG, silent).await.unwrap();
+    tokio::time::timeout(LONG, stopped).await.unwrap();
+    let ends = (pair.produce(0, 100), pair.produce(1, 100));
+    pair.in_sync(1).await;
     pair.committed(0, ends.0).await;
     pair.committed(1, ends.1).await;
     let fetching = tokio::spawn(pair.follower.clone().run());
