@@ -13,8 +13,11 @@ if ! command -v cargo-deny > /dev/null; then
 fi
 cargo=${CARGO:-cargo}
 $cargo deny check bans licenses sources
+printf 'licenses\tpass\t\n'
+# The database is not a package, so a machine that reaches only package registries cannot install it.
 if $cargo deny fetch 2> /dev/null; then
   $cargo deny check advisories
+  printf 'advisories\tpass\t\n'
 else
-  echo "the advisory database could not be fetched: advisories were not checked"
+  printf 'advisories\tskip\tthe advisory database is unreachable\n'
 fi

@@ -159,3 +159,5 @@ image_tests() {
   check docker.image.as_kafka_with_certificates as_kafka_with_certificates
   check docker.image.for_developers for_developers
 }
+
+smoke_tests() { check docker.smoke for_developers; }

@@ -24,6 +24,9 @@ installed() {
   on dpkg -i /debs/old.deb
   wait_for 30 is_up
   on millrace topic create orders --partitions 1
+  on sh -c 'echo hello | millrace produce orders'
+  [ "$(on timeout 60 millrace consume orders)" = hello ]
+  on grep 'Fast CRC32 supported: Supported' /var/lib/millrace/data/store/db/LOG
   [ "$(on stat -c '%U %a' /etc/millrace/server.properties)" = "root 640" ]
   on systemd-analyze verify --man=no millrace.service
   on test -s /usr/share/man/man1/millrace.1.gz

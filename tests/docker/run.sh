@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Images, compose files, the Debian package and the chart, with a real Docker engine: run.sh [image] [cluster] [walk]
-# [package] [chart]. Starts an engine if none runs, and skips where there can be none. Needs the release build.
+# [package] [chart] [smoke] [newcomer]. Starts an engine if none runs, and skips where there can be none.
+# Uses the binaries in MILLRACE_BIN, or the release build.
 set -uo pipefail
 cd "$(dirname "$0")/../.."
 # `sweep.sh` knows the name.
@@ -15,6 +16,7 @@ image=$project-broker
 . tests/docker/walk.sh
 . tests/docker/package.sh
 . tests/docker/chart.sh
+. tests/docker/newcomer.sh
 
 clean() {
   docker ps -aq --filter "label=$project" | xargs -r docker rm -fv
@@ -29,9 +31,9 @@ end() {
 }
 
 if ! engine; then
-  say docker skip "$no_engine"
-  echo "docker: 0 passed, 0 failed, 1 skipped"
+  if [ -n "${CI:-}" ]; then say docker fail "$no_engine"; else say docker skip "$no_engine"; fi
   rm -rf "$work"
+  [ -z "${CI:-}" ]
   exit
 fi
 trap end EXIT
@@ -45,7 +47,7 @@ prepare() {
 
 # Without the package, whose tool may have to be compiled first for minutes.
 parts=${*:-image cluster walk chart}
-check docker.build prepare
+[ "$parts" = newcomer ] || check docker.build prepare
 for part in $parts; do "${part}_tests"; done
 passed=$(grep -c "$(printf '\tpass\t')" "$work/results")
 failed=$(grep -c "$(printf '\tfail\t')" "$work/results")

@@ -3,7 +3,7 @@
 set -uo pipefail
 . "$(dirname "$0")/lib.sh"
 dir=$(crate rdkafka 0.39.0) || exit 1
-cd "$dir" && export CARGO_TARGET_DIR=$CACHE/target
+cd "$dir" && export CARGO_TARGET_DIR=$CACHE/target CARGO_PROFILE_DEV_DEBUG=0 CFLAGS="-O0 -g0" CXXFLAGS="-O0 -g0"
 [ "${1:-}" = build ] && { fetch cargo test --no-run --test 'test_*'; exit; }
 skip=
 # Brokers of a cluster are 1 to 3: one test would wait a minute for an answer of broker 0.

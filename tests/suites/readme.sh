@@ -21,7 +21,7 @@ tool kafka-acls.sh org.apache.kafka.tools.AclCommand
 cat > "$BIN/millrace-broker" << END
 #!/usr/bin/env bash
 said=\$(mktemp ready.XXXX)
-"$(realpath "$HERE/../../target/release/millrace-broker")" "\$@" > "\$said" &
+"$(realpath "$MILLRACE_BROKER")" "\$@" > "\$said" &
 until grep ready "\$said"; do kill -0 \$! || exit 1; sleep 0.05; done
 END
 chmod +x "$BIN/millrace-broker"

@@ -91,6 +91,7 @@ fn sources() -> Vec<(String, String, String)> {
 /// Code that is compiled into the product: no comment lines, nothing after the first test module, no test files.
 fn code_of(name: &str, text: &str) -> String {
     if name.contains("/tests/")
+        || name.starts_with("tests/tidy/")
         || name.contains("/tests.rs")
         || name.contains("/benches/")
         || name.contains("/examples/")
@@ -350,6 +351,21 @@ fn every_room_tells_its_purpose() {
     settle("readme", findings);
 }
 
+/// Cargo does not discover tests beside a `tests/main.rs`, so an undeclared file would never run.
+#[test]
+fn every_integration_test_is_declared() {
+    let mut findings = BTreeSet::new();
+    for (name, _, _) in sources() {
+        let Some((package, path)) = name.split_once("/tests/") else { continue };
+        let Ok(main) = fs::read_to_string(root().join(package).join("tests/main.rs")) else { continue };
+        let module = path.split(['/', '.']).next().unwrap();
+        if module != "main" && !main.contains(&format!("mod {module};")) {
+            findings.insert(format!("{package}/tests/{module}: is not declared in main.rs"));
+        }
+    }
+    settle("declared", findings.into_iter().collect());
+}
+
 #[test]
 fn no_registry_is_named() {
     // Put together here, so that this file does not name one.
@@ -363,6 +379,7 @@ fn no_registry_is_named() {
         ["repo.maven.apache", "org"],
         ["repo1.maven", "org"],
         ["deb.debian", "org"],
+        ["conda.anaconda", "org"],
     ]
     .iter()
     .map(|p| p.join("."))

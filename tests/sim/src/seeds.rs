@@ -9,8 +9,8 @@ use std::time::Instant;
 use crate::plan::Plan;
 use crate::run::{Failure, Stats, run, run_plan, shrink};
 
-/// Seeds of one run of the tests: about a minute on two cores.
-const SEEDS: u64 = 4_000;
+/// Seeds of `make test`. `make test-full` runs 4,000 with optimization.
+const SEEDS: u64 = 200;
 
 /// Seeds that once found something wrong.
 const KEPT: &[u64] = &[67, 106, 832, 2177, 2213, 3658, 4497, 20_601, 28_179];

@@ -1,8 +1,10 @@
 //! Runs the client suites against Millrace or Apache Kafka.
 
+use std::time::Instant;
+
 use clap::Parser;
 use millrace_tests::harness::Peer;
-use millrace_tests::suites::{Mode, SUITES};
+use millrace_tests::suites::{Mode, Row, SUITES, Verdict};
 
 /// Runs client suites, all of them or the named ones, against one broker or a cluster of three.
 #[derive(Parser)]
@@ -25,39 +27,39 @@ struct Args {
     /// Builds the suites and runs none.
     #[arg(long)]
     build: bool,
+    /// Prints a row for every test, not only for failures.
+    #[arg(long)]
+    rows: bool,
 }
 
 fn main() -> anyhow::Result<()> {
-    let Args { names, peer, record, cluster, chaos, build } = Args::parse();
+    let Args { names, peer, record, cluster, chaos, build, rows: all_rows } = Args::parse();
     let peer = if peer.is_some() { Peer::Kafka } else { Peer::Millrace };
     let mode = Mode { peer, record, cluster, chaos };
     let chosen =
         SUITES.iter().filter(|s| s.fits(mode)).filter(|s| names.is_empty() || names.iter().any(|n| n == s.name));
-    let (mut passed, mut failed) = (0, 0);
+    let mut failed = false;
     for suite in chosen {
-        // Whoever has to end this program can say where it was.
-        println!("suite {} begins", suite.name);
-        let outcome = suite.build().and_then(|()| if build { Ok(None) } else { suite.run(mode).map(Some) });
-        match outcome {
-            Ok(None) => {}
-            Ok(Some(outcome)) => {
-                outcome.failed.iter().for_each(|line| println!("{line}"));
-                println!(
-                    "{}: {} passed, {} failed, {:.0} s",
-                    suite.name,
-                    outcome.passed,
-                    outcome.failed.len(),
-                    outcome.took.as_secs_f64()
-                );
-                passed += outcome.passed;
-                failed += outcome.failed.len();
-            }
-            Err(e) => {
-                println!("{}\tfail\t{e:#}", suite.name);
-                failed += 1;
-            }
+        if build {
+            suite.build()?;
+            continue;
         }
+        let start = Instant::now();
+        let rows = suite.build().and_then(|()| suite.run(mode));
+        let rows = rows.unwrap_or_else(|error| vec![Row::failure(suite.name, format!("{error:#}"))]);
+        rows.iter().filter(|row| all_rows || row.verdict == Verdict::Fail).for_each(|row| println!("{row}"));
+        let count = |verdict| rows.iter().filter(|row| row.verdict == verdict).count();
+        println!(
+            "{}: {} passed, {} failed, {} skipped, {} expected failures, {} not judged, {} s",
+            suite.name,
+            count(Verdict::Pass),
+            count(Verdict::Fail),
+            count(Verdict::Skip),
+            count(Verdict::ExpectedFailure),
+            count(Verdict::NotJudged),
+            start.elapsed().as_secs()
+        );
+        failed |= count(Verdict::Fail) > 0;
     }
-    println!("suites: {passed} passed, {failed} failed");
-    std::process::exit(i32::from(failed > 0));
+    std::process::exit(i32::from(failed));
 }

@@ -22,7 +22,7 @@ import org.apache.kafka.common.protocol.ApiKeys;
  *
  *     java conformance.Main SUBJECT_PORT REFERENCE_PORT APIS_FILE DIFFERENCES_FILE [NAME_REGEX]
  *
- * Prints `name TAB pass|fail TAB detail` for each case and `N passed, M failed`; exit status 1 if one failed.
+ * Prints `name TAB pass|xfail|fail TAB detail` for each case; exit status 1 if one failed.
  */
 public final class Main {
     /** A served API and the versions that are tried. */
@@ -50,16 +50,15 @@ public final class Main {
         for (Future<List<Runner.Line>> f : running) f.get().forEach(tally::take);
         if (args.length <= 4)
             for (String row : differences.unused()) tally.take(new Runner.Line("differences", "this row is not needed: " + row));
-        System.out.println(tally.passed + " passed, " + tally.failed + " failed");
         System.out.flush();
         System.exit(tally.failed == 0 ? 0 : 1);
     }
 
     private static final class Tally {
-        int passed, failed;
+        int failed;
 
         void take(Runner.Line line) {
-            if (line.failure() == null) passed++; else failed++;
+            if (line.failure() != null) failed++;
             System.out.println(line);
         }
     }

@@ -23,9 +23,14 @@ import org.apache.kafka.common.protocol.ApiMessage;
 
 /** Runs all cases of one API on both brokers, one after the other but for those that wait for an answer in vain. */
 final class Runner {
-    /** One finished case; `failure` is null when it passed. */
-    record Line(String name, String failure) {
+    /** One finished case; `failure` is null when it passed or had only accepted differences. */
+    record Line(String name, String failure, boolean differs) {
+        Line(String name, String failure) {
+            this(name, failure, false);
+        }
+
         @Override public String toString() {
+            if (failure == null && differs) return name + "\txfail\t";
             return name + "\t" + (failure == null ? "pass\t" : "fail\t" + failure.replaceAll("[\t\n\r]+", " "));
         }
     }
@@ -174,10 +179,11 @@ final class Runner {
             JsonNode right = send(reference, own, t, v, twist), left = s.get();
             if (right.path("kind").asText().equals("unspeakable")) return null;
             List<String> found = new ArrayList<>();
-            for (String d : Compare.differences(left, right)) if (!differences.accepts(name, d)) found.add(d);
+            var all = Compare.differences(left, right);
+            for (String d : all) if (!differences.accepts(name, d)) found.add(d);
             String after = t.after() == null ? null : after(t, own);
             if (after != null && !differences.accepts(name, after)) found.add(after);
-            return new Line(name, found.isEmpty() ? null : String.join(" | ", found));
+            return new Line(name, found.isEmpty() ? null : String.join(" | ", found), !all.isEmpty() || after != null);
         } catch (ExecutionException e) {
             return new Line(name, String.valueOf(e.getCause()));
         } catch (Exception e) {

@@ -1,16 +1,19 @@
 //! The suites of other people's clients: a broker, or a cluster of three, is started for each, a script runs it and
 //! prints `name TAB pass|fail|skip TAB detail`, and the lines are compared with a checked-in list.
 
+mod verdict;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use anyhow::Context;
 
 use crate::cluster::{Cluster, Plan};
-use crate::harness::{Broker, Peer, Spec, cache_dir, free_port, kafka_jars, msk_jars, repo_root};
+use crate::harness::{Broker, Peer, Spec, cache_dir, free_port, kafka_jars, millrace_binary, msk_jars, repo_root};
+use verdict::{EITHER, Line, all_passing, compare, parse};
+pub use verdict::{Row, Verdict};
 
 /// What the suites run against, and what is done with the results.
 #[derive(Clone, Copy, Debug)]
@@ -57,22 +60,6 @@ pub const SUITES: [Suite; 11] = [
     Suite { reference: true, single: true, ..plain("conformance") },
 ];
 
-/// The expected result of a test that a fast or slow machine decides.
-const EITHER: &str = "either";
-
-/// How a suite went.
-pub struct Outcome {
-    pub passed: usize,
-    pub failed: Vec<String>,
-    pub took: Duration,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Line {
-    result: String,
-    detail: String,
-}
-
 impl Suite {
     fn script(&self) -> PathBuf {
         repo_root().join(format!("tests/suites/{}.sh", self.name))
@@ -103,32 +90,25 @@ impl Suite {
     }
 
     /// Runs the suite against a fresh broker or cluster.
-    pub fn run(&self, mode: Mode) -> anyhow::Result<Outcome> {
-        let start = Instant::now();
+    pub fn run(&self, mode: Mode) -> anyhow::Result<Vec<Row>> {
         let reference = self.reference.then(|| Broker::start(&Spec::new(Peer::Kafka)?)).transpose()?;
         let mut served = self.serve(mode)?;
         let lines = self.lines(&served, mode, reference.as_ref())?;
-        let mut failed = if mode.record {
+        if mode.record {
             self.write(&lines, mode)?;
-            Vec::new()
-        } else if self.reference {
-            // The conformance run has its own list of accepted differences.
-            lines
-                .iter()
-                .filter(|(_, l)| l.result != "pass")
-                .map(|(name, l)| format!("{name}\t{}\t{}", l.result, l.detail))
-                .collect()
-        } else {
-            let list = fs::read_to_string(self.expected_file(mode)).context("no list of expected results")?;
-            compare(&lines, &parse(&list))
-        };
-        failed.extend(served.problems().into_iter().map(|p| format!("{}.log\tfail\t{p}", self.name)));
-        if let Err(e) = served.stop()
-            && failed.is_empty()
-        {
-            failed.push(format!("{}.stop\tfail\t{}", self.name, format!("{e:#}").replace('\n', " ")));
         }
-        Ok(Outcome { passed: lines.len() - failed.len().min(lines.len()), failed, took: start.elapsed() })
+        let expected = if self.reference {
+            // The conformance run has its own list of accepted differences.
+            all_passing(&lines)
+        } else {
+            parse(&fs::read_to_string(self.expected_file(mode)).context("no list of expected results")?)
+        };
+        let mut rows = compare(&lines, &expected);
+        rows.extend(served.problems().into_iter().map(|line| Row::failure(format!("{}.log", self.name), line)));
+        if let Err(error) = served.stop() {
+            rows.push(Row::failure(format!("{}.stop", self.name), format!("{error:#}")));
+        }
+        Ok(rows)
     }
 
     fn serve(&self, mode: Mode) -> anyhow::Result<Served> {
@@ -172,6 +152,7 @@ impl Suite {
             .arg(self.script())
             .env("BROKERS", served.bootstrap())
             .env("DIR", served.dir())
+            .env("MILLRACE_BROKER", millrace_binary())
             .env("RAW_LOG", &raw)
             .stdin(Stdio::null())
             .stderr(Stdio::inherit());
@@ -267,60 +248,4 @@ fn last(text: &str) -> &str {
         at += 1;
     }
     &text[at..]
-}
-
-/// A name that appears more than once passes when all of its lines do.
-fn parse(text: &str) -> BTreeMap<String, Line> {
-    let mut out: BTreeMap<String, Line> = BTreeMap::new();
-    for line in text.lines().filter(|l| !l.starts_with('#')) {
-        let mut cells = line.splitn(3, '\t');
-        let (Some(name), Some(result)) = (cells.next(), cells.next()) else {
-            continue;
-        };
-        let new = Line { result: result.to_owned(), detail: cells.next().unwrap_or("").to_owned() };
-        let worse = out.get(name).is_none_or(|old| old.result == "pass");
-        if worse {
-            out.insert(name.to_owned(), new);
-        }
-    }
-    out
-}
-
-/// A change of any result is a finding, a new skip as much as a failure.
-fn compare(got: &BTreeMap<String, Line>, expected: &BTreeMap<String, Line>) -> Vec<String> {
-    let mut out = Vec::new();
-    for (name, line) in got {
-        match expected.get(name) {
-            Some(e) if e.result == line.result => {}
-            // A test whose own text makes its result a matter of timing; it still has to run.
-            Some(e) if e.result == EITHER && line.result != "skip" => {}
-            Some(e) => out.push(format!("{name}\t{} instead of {}\t{}", line.result, e.result, line.detail)),
-            None => out.push(format!("{name}\t{}, not in the list\t{}", line.result, line.detail)),
-        }
-    }
-    out.extend(expected.keys().filter(|name| !got.contains_key(*name)).map(|name| format!("{name}\tdid not run\t")));
-    out
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn any_change_is_a_finding() {
-        let expected = parse("a\tpass\t\nb\tskip\tlater\nc\tpass\t\n");
-        assert!(compare(&expected, &expected).is_empty());
-        assert!(compare(&parse("a\tfail\t\n"), &parse("a\teither\ttiming\n")).is_empty());
-        assert_eq!(compare(&parse("a\tskip\t\n"), &parse("a\teither\ttiming\n")).len(), 1);
-        let got = parse("a\tskip\t\nb\tskip\t\nd\tpass\t\n");
-        assert_eq!(
-            compare(&got, &expected),
-            ["a\tskip instead of pass\t", "d\tpass, not in the list\t", "c\tdid not run\t"]
-        );
-    }
-
-    #[test]
-    fn a_doubled_name_passes_only_as_a_whole() {
-        assert_eq!(parse("a\tpass\t\na\tfail\tx\na\tpass\t\n")["a"].result, "fail");
-    }
 }

@@ -1,0 +1,65 @@
+"""Runs a test tier for the Makefile: runner quick|full [STAGE…]. Prints each stage's duration and the counts."""
+
+import os
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import stages
+from commands import stop_all
+from results import Result, failed, summary
+
+TIERS = {"quick": (stages.QUICK, "target/debug"), "full": (stages.FULL, "target/release")}
+
+
+def select(tier: dict[str, stages.Stage], names: list[str]) -> list[str]:
+    wanted = set(names or tier)
+    if unknown := wanted - set(tier):
+        sys.exit(f"error: unknown part {', '.join(sorted(unknown))}; PARTS takes: {' '.join(tier)}")
+    if wanted - stages.STANDALONE:
+        wanted.add("build")
+    return [name for name in tier if name in wanted]
+
+
+def run_stages(tier: dict[str, stages.Stage], names: list[str]) -> list[Result]:
+    results: list[Result] = []
+    started = os.environ.get("TEST_STARTED")
+    seconds = {"prerequisites": time.time() - float(started)} if started else {}
+    for name in names:
+        print(f"== {name}", flush=True)
+        start = time.monotonic()
+        found = tier[name]()
+        seconds[name] = time.monotonic() - start
+        results += found
+        if name in stages.GATES and failed(found):
+            print(f"{name} failed, so no later stage ran")
+            break
+    print()
+    for name, duration in [*seconds.items(), ("total", sum(seconds.values()))]:
+        print(f"{name:<14}{int(duration // 60):>3} min {int(duration % 60):>2} s")
+    return results
+
+
+def main() -> int:
+    tier, binaries = TIERS[sys.argv[1]]
+    names = select(tier, sys.argv[2:])
+    os.environ["MILLRACE_BIN"] = str(Path(binaries).resolve())
+    os.environ.pop("MILLRACE_ALLOW_SKIPS", None)
+    if not os.environ.get("CI"):
+        os.environ["MILLRACE_ALLOW_SKIPS"] = "1"
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        results = run_stages(tier, names)
+    except KeyboardInterrupt:
+        stop_all()
+        return 128 + signal.SIGINT
+    finally:
+        subprocess.run(["bash", "tests/sweep.sh"], check=False)
+    print(f"\n{summary(results)}")
+    return int(failed(results))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,89 @@
+"""The stages of the two tiers, in the order in which they run."""
+
+import os
+import subprocess
+from collections.abc import Callable
+from pathlib import Path
+
+import suites
+from commands import CARGO, check, failure, nextest, rows
+from results import Result, failed
+
+Stage = Callable[[], list[Result]]
+MAKE = ["make", "--no-print-directory"]
+UPGRADE = "test(/^upgrade::/)"
+
+
+def scripts(suffix: str) -> list[str]:
+    exempt = Path("tests/lint.exceptions").read_text().splitlines()
+    found = (path for top in ("docker", "tests", "tools") for path in Path(top).rglob(f"*{suffix}"))
+    return sorted(str(path) for path in found if str(path) not in exempt and "target" not in path.parts)
+
+
+def lint() -> list[Result]:
+    python = scripts(".py")
+    sources = [path for path in python if not Path(path).name.startswith("test_")]
+    results = [
+        *check("rustfmt", [*CARGO, "fmt", "--all", "--check"]),
+        *check("shellcheck", ["shellcheck", "-x", ".ci/run", *scripts(".sh")]),
+        *check("ruff", ["ruff", "check", "-q", *python]),
+        *check("ruff format", ["ruff", "format", "-q", "--diff", *python]),
+        *check("mypy", ["mypy", "--strict", "--cache-dir", "target/mypy", *sources]),
+        *nextest("-p", "millrace-tidy"),
+        *rows("cargo-deny", ["bash", "tests/dependencies.sh"], "check"),
+    ]
+    if failed(results):
+        return results
+    results += check("clippy", [*CARGO, "clippy", "--workspace", "--all-targets", "--", "-D", "warnings"])
+    return results
+
+
+def build() -> list[Result]:
+    results = check("build", [*MAKE, "test-binaries"])
+    return results if failed(results) else check("build", ["bash", "tools/target-cache.sh", "save", "debug"])
+
+
+def upgrade() -> list[Result]:
+    previous = subprocess.run(["bash", "tests/previous.sh"], stdout=subprocess.PIPE, text=True, check=False)
+    if previous.returncode:
+        return [failure("build of the previous release", previous.returncode)]
+    os.environ["MILLRACE_PREVIOUS_BROKER"] = previous.stdout.strip()
+    return nextest("--workspace", "--ignore-default-filter", "-E", UPGRADE)
+
+
+def simulation() -> list[Result]:
+    """Unoptimized, these seeds take ten times as long."""
+    os.environ.setdefault("SIM_SEEDS", "4000")
+    return nextest("--release", "-p", "millrace-sim", "--ignore-default-filter", "-E", "test(/^(seeds|mistakes)::/)")
+
+
+def docker(*parts: str) -> Stage:
+    return lambda: rows("docker", ["bash", "tests/docker/run.sh", *parts])
+
+
+QUICK: dict[str, Stage] = {
+    "lint": lint,
+    "tooling": lambda: rows("tooling", ["python3", "tests/runner/test_tooling.py"]),
+    "build": build,
+    "rust": lambda: nextest("--workspace", "-E", "not package(millrace-tidy)"),
+    "suites": lambda: suites.run_suites(suites.QUICK),
+    "docker": docker("smoke", "chart"),
+}
+
+FULL: dict[str, Stage] = {
+    "build": lambda: check("build", [*MAKE, "binaries", "test-binaries"]),
+    "rust": lambda: nextest("--workspace", "--ignore-default-filter", "-E", f"binary(e2e) - default() - {UPGRADE}"),
+    "simulation": simulation,
+    "suites": lambda: suites.run_suites(suites.FULL),
+    "upgrade": upgrade,
+    "docker": docker("image", "cluster", "walk"),
+    "package": docker("package"),
+    "install": lambda: rows("install", ["bash", "tests/install.sh"]),
+    "newcomer": docker("newcomer"),
+    "fuzz": lambda: check("fuzz", [*MAKE, "fuzz"]),
+}
+
+# These use nothing that the stage `build` compiles.
+STANDALONE = {"lint", "tooling", "simulation", "install", "newcomer", "fuzz"}
+# A failure in one of these ends the run.
+GATES = {"lint", "build"}

@@ -1,0 +1,68 @@
+"""Runs the client suites and the conformance run, and assigns each run to a tier."""
+
+import os
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+
+from commands import check, missing, rows, run
+from results import Result, failed
+
+PROGRAM = "target/debug/suites"
+CONCURRENT_RUNS = 3
+JAVA = ("javac", "mvn")
+PREREQUISITES = {
+    "conformance": JAVA,
+    "kafka_go": ("go",),
+    "kafkajs": ("node", "npm"),
+    "kcat": ("kcat",),
+    "kgo": ("go",),
+    "python": (),
+    "rdkafka": (),
+    "readme": (*JAVA, "kcat", "openssl"),
+    "rskafka": ("cmake",),
+    "secured": (*JAVA, "go", "kcat", "node", "npm", "openssl"),
+    "tools": JAVA,
+}
+# These load AWS libraries, which must not reach anything but loopback.
+AWS_CLIENTS = ("readme", "secured")
+ON_CLUSTER = ("tools", "python", "rskafka", "kafkajs", "kafka_go", "kcat")
+# Longest first. Several of rdkafka's tests assume a single broker.
+QUICK = ["kgo --cluster", "conformance", "readme", "secured", "rdkafka", *(f"{name} --cluster" for name in ON_CLUSTER)]
+FULL = ["kgo --cluster --chaos", "kgo", "rdkafka --cluster", *ON_CLUSTER]
+
+
+def network_namespace() -> list[str]:
+    """A command prefix that gives a suite its own loopback and no other network. Empty if the kernel refuses."""
+    prefix = ["unshare", "-n" if os.geteuid() == 0 else "-rn", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
+    return prefix if run([*prefix, "true"], lambda _: None) == 0 else []
+
+
+def category(name: str) -> str:
+    return "generated" if name == "conformance" else "own"
+
+
+def run_suites(runs: list[str]) -> list[Result]:
+    """Builds each suite with network access, then runs it without. SUITES in the environment selects suites."""
+    selected = os.environ.get("SUITES", "").split() or list(PREREQUISITES)
+    results = [Result("check", name, "fail", "is not a suite") for name in selected if name not in PREREQUISITES]
+    namespace = network_namespace()
+    ready = []
+    for name, *flags in (entry.split() for entry in runs):
+        if name not in selected:
+            continue
+        absent = [program for program in PREREQUISITES[name] if not shutil.which(program)]
+        if name in AWS_CLIENTS and not namespace:
+            absent.append("a network namespace")
+        if absent:
+            results += missing(category(name), f"suite {name}", ", ".join(absent))
+        elif failed(built := check(f"build of suite {name}", [PROGRAM, "--build", name])):
+            results += built
+        else:
+            ready.append([name, *flags])
+
+    def run_suite(arguments: list[str]) -> list[Result]:
+        return rows(" ".join(arguments), [*namespace, PROGRAM, "--rows", *arguments], category(arguments[0]))
+
+    # Not a `with` block: on an interrupt it would wait for the running suites.
+    pool = ThreadPoolExecutor(CONCURRENT_RUNS)
+    return results + [result for suite in pool.map(run_suite, ready) for result in suite]

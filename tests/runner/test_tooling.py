@@ -1,0 +1,103 @@
+"""Tests of the runner's counting and of the checks before a build. Prints one row per test."""
+
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+import traceback
+from pathlib import Path
+from unittest import mock
+
+import suites
+from commands import missing, rows
+from results import SKIP_MARKER, Result, from_junit, from_row, summary
+
+
+def outcomes(results):
+    return [result.outcome for result in results]
+
+
+def test_a_skipped_rust_test_is_not_a_pass():
+    assert f'"{SKIP_MARKER}"' in Path("tests/src/harness/require.rs").read_text()
+    skip = f"<testcase><system-out>test a ... {SKIP_MARKER}needs root\n</system-out></testcase>"
+    results = from_junit(f"<s><testcase/>{skip}<testcase><failure/></testcase><testcase><error/></testcase></s>")
+    assert outcomes(results) == ["pass", "skip", "fail", "fail"]
+    assert results[1].detail == "needs root"
+
+
+def test_categories_are_counted_separately():
+    lines = ["kcat.a\tpass\t", "kcat.b\tskip\t", "kgo.a\tpass\t", "kgo.b\txfail\t", "kgo.c\teither\t", "kgo.d\tfail\t"]
+    text = summary([*(from_row(line, "own") for line in lines), Result("generated", "a", "pass")])
+    assert re.search(r"outside suites +1 +1 +0 +1 +1\n", text), text
+    assert text.endswith("\n1 passed, 1 failed, 1 skipped"), text
+
+
+def test_a_command_that_dies_or_reports_nothing_fails():
+    assert outcomes(rows("a", ["true"])) == ["fail"]
+    assert outcomes(rows("a", ["sh", "-c", r"printf 'a\tpass\t\n'; exit 1"])) == ["pass", "fail"]
+
+
+def test_a_missing_prerequisite_fails_only_in_ci():
+    for ci, outcome in [("", "skip"), ("true", "fail")]:
+        with mock.patch.dict(os.environ, CI=ci):
+            assert outcomes(missing("own", "a", "b")) == [outcome]
+
+
+def test_every_suite_run_belongs_to_one_tier():
+    lists = Path("tests/suites/expected").rglob("*.tsv")
+    runs = [path.stem + (" --cluster" if path.parent.name == "cluster" else "") for path in lists]
+    assert sorted(suites.QUICK + suites.FULL) == sorted([*runs, "conformance", "kgo --cluster --chaos"])
+    assert sorted(run.split()[0] for run in suites.QUICK) == sorted(suites.PREREQUISITES)
+
+
+def build_deps(**changes):
+    """Runs the script as an ordinary user on a PATH of fake programs. None removes a program."""
+    programs = {"uname": "echo Linux", "id": "echo 1000", "rustc": "echo rustc 1.100.0", "apt-get": 'echo "$@" >&2'}
+    programs |= {"cargo": "", "g++": "", "python3": ""} | changes
+    with tempfile.TemporaryDirectory() as path:
+        for name in ("bash", "cut", "dirname", "env", "sed", "sort"):
+            Path(path, name).symlink_to(shutil.which(name))
+        for name, body in programs.items():
+            if body is not None:
+                Path(path, name).write_text(f"#!/bin/sh\n{body}\n")
+                Path(path, name).chmod(0o755)
+        env = {"PATH": path, "HOME": path, "LIBCLANG_PATH": path}
+        done = subprocess.run(["bash", "tools/build-deps.sh"], env=env, input="", capture_output=True, text=True)
+    return done.returncode, done.stderr
+
+
+def test_present_packages_need_no_root():
+    assert build_deps() == (0, "")
+
+
+def test_an_unsupported_system_or_rust_is_named():
+    for changes, message in [
+        ({"uname": "echo Darwin"}, "only on Linux, and this is Darwin"),
+        ({"cargo": None, "rustc": None}, "none was found"),
+        ({"rustc": "exit 1"}, "none was found"),
+        ({"rustc": "echo rustc 1.63.0"}, "this is 1.63.0"),
+    ]:
+        status, text = build_deps(**changes)
+        assert status == 1 and message in text, text
+
+
+def test_missing_packages_are_installed_or_named():
+    for changes, expected in [
+        ({}, 1),
+        ({"sudo": "exit 1"}, 1),
+        ({"sudo": '[ "$1" = -n ] || exec "$@"'}, 0),
+        ({"id": "echo 0"}, 0),
+    ]:
+        status, text = build_deps(**changes, **{"g++": None})
+        assert status == expected and "install -y --no-install-recommends g++\n" in text, text
+
+
+if __name__ == "__main__":
+    for name, test in list(globals().items()):
+        if name.startswith("test_"):
+            try:
+                test()
+                print(f"tooling.{name}\tpass\t")
+            except AssertionError:
+                print(f"{traceback.format_exc()}tooling.{name}\tfail\t")
