@@ -65,7 +65,7 @@ deb: binaries
 
 # Rust tests of both tiers whose names contain a word of FILTER, in all crates or in CRATE.
 t: test-binaries
-	$(NEXTEST) $(if $(FILTER),--ignore-default-filter) $(if $(CRATE),-E 'package(millrace-$(CRATE))') $(FILTER)
+	$(NEXTEST) $(if $(FILTER),--ignore-default-filter) -E '$(if $(CRATE),package(millrace-$(CRATE)),all()) - test(/^upgrade::/)' $(FILTER)
 
 # PARTS selects stages of either tier.
 test: deps

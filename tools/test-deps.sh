@@ -36,5 +36,6 @@ fi
 linters=$(python_env ruff==0.14.4 mypy==1.18.2 "$RATTLER")
 ln -sf "$linters"/bin/{ruff,mypy} "$bin"
 for component in clippy:clippy fmt:rustfmt; do
-  cargo "${component%:*}" --version > /dev/null 2>&1 || rustup component add "${component#*:}"
+  cargo "${component%:*}" --version > /dev/null 2>&1 || rustup component add "${component#*:}" ||
+    die "the tests need ${component#*:}; install it for your Rust toolchain"
 done

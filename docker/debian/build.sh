@@ -2,7 +2,9 @@
 # Makes the Debian package from the programs in target/release: build.sh [FILE] [VERSION].
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-command -v cargo-deb > /dev/null || bash tests/retry.sh cargo install --quiet --locked --debug cargo-deb
+tools=${MILLRACE_CACHE:-$HOME/.cache/millrace}/tools
+PATH=$PATH:$tools/bin
+command -v cargo-deb > /dev/null || bash tests/retry.sh cargo install --quiet --locked --debug --root "$tools" cargo-deb
 out=target/debian
 rm -rf "$out/pages"
 mkdir -p "$out/pages"

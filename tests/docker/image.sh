@@ -157,7 +157,6 @@ image_tests() {
   check docker.image.as_kafka_with_a_file as_kafka_with_a_file
   check docker.image.as_kafka_with_users as_kafka_with_users
   check docker.image.as_kafka_with_certificates as_kafka_with_certificates
-  check docker.image.for_developers for_developers
 }
 
 smoke_tests() { check docker.smoke for_developers; }

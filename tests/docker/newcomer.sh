@@ -51,10 +51,10 @@ as_ordinary_user() {
 }
 
 with_sudo() {
-  in_bare root env PATH=/usr/sbin:/usr/bin apt-get install -qq -y sudo libclang-dev- libclang-14-dev-
+  in_bare root env PATH=/usr/sbin:/usr/bin apt-get install -qq -y sudo g++-
   in_bare root sh -c 'echo "dev ALL=NOPASSWD: ALL" > /etc/sudoers.d/dev'
   round_trip dev sudo
-  grep 'Installing libclang-dev' "$work/run.log"
+  grep 'Installing g++' "$work/run.log"
 }
 
 newcomer_tests() {

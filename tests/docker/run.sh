@@ -30,7 +30,12 @@ end() {
   [ -n "${KEEP-}" ] && echo "kept: $work" >&2 || rm -rf "$work"
 }
 
-if ! engine; then
+base_image() {
+  no_engine="only root can build the base image; run 'docker pull debian:bookworm-slim'"
+  [ "$(id -u)" = 0 ] || docker image inspect debian:bookworm-slim > /dev/null 2>&1 || docker image inspect millrace-base > /dev/null 2>&1
+}
+
+if ! engine || ! base_image; then
   if [ -n "${CI:-}" ]; then say docker fail "$no_engine"; else say docker skip "$no_engine"; fi
   rm -rf "$work"
   [ -z "${CI:-}" ]

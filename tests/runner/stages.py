@@ -54,7 +54,8 @@ def upgrade() -> list[Result]:
 def simulation() -> list[Result]:
     """Unoptimized, these seeds take ten times as long."""
     os.environ.setdefault("SIM_SEEDS", "4000")
-    return nextest("--release", "-p", "millrace-sim", "--ignore-default-filter", "-E", "test(/^(seeds|mistakes)::/)")
+    tests = "test(=seeds::seeds) | not default()"
+    return nextest("--release", "-p", "millrace-sim", "--ignore-default-filter", "-E", tests)
 
 
 def docker(*parts: str) -> Stage:

@@ -45,6 +45,8 @@ def run_suites(runs: list[str]) -> list[Result]:
     """Builds each suite with network access, then runs it without. SUITES in the environment selects suites."""
     selected = os.environ.get("SUITES", "").split() or list(PREREQUISITES)
     results = [Result("check", name, "fail", "is not a suite") for name in selected if name not in PREREQUISITES]
+    if not any(entry.split()[0] in selected for entry in runs):
+        return [*results, Result("check", "SUITES", "fail", "selects no suite of this tier")]
     namespace = network_namespace()
     ready = []
     for name, *flags in (entry.split() for entry in runs):

@@ -51,6 +51,11 @@ def test_every_suite_run_belongs_to_one_tier():
     assert sorted(run.split()[0] for run in suites.QUICK) == sorted(suites.PREREQUISITES)
 
 
+def test_an_empty_selection_of_suites_fails():
+    with mock.patch.dict(os.environ, SUITES="conformance"):
+        assert outcomes(suites.run_suites(suites.FULL)) == ["fail"]
+
+
 def build_deps(**changes):
     """Runs the script as an ordinary user on a PATH of fake programs. None removes a program."""
     programs = {"uname": "echo Linux", "id": "echo 1000", "rustc": "echo rustc 1.100.0", "apt-get": 'echo "$@" >&2'}

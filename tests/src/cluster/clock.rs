@@ -47,7 +47,7 @@ fn library() -> anyhow::Result<PathBuf> {
     if !library.exists() {
         fs::create_dir_all(cache_dir())?;
         let part = library.with_extension(std::process::id().to_string());
-        let source = part.with_extension("c");
+        let source = part.with_added_extension("c");
         fs::write(&source, SOURCE)?;
         let done = Command::new("cc").args(["-O2", "-shared", "-fPIC", "-o"]).arg(&part).arg(&source).status();
         fs::remove_file(&source)?;

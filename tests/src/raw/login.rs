@@ -47,7 +47,8 @@ impl Conn {
 
     /// Whether the broker closes the connection soon, after `most` more bytes at most.
     pub fn closes_after(&self, most: usize) -> bool {
-        const SOON: Duration = Duration::from_secs(10);
+        // Below the 30 s after which the broker closes any unauthenticated connection.
+        const SOON: Duration = Duration::from_secs(25);
         let mut rest = Vec::new();
         let set = self.stream().set_read_timeout(Some(SOON));
         let ended = self.stream().take(most as u64 + 1).read_to_end(&mut rest);

@@ -5,7 +5,8 @@ use std::net::TcpStream;
 use std::process::Stdio;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use millrace_tests::harness::{proc, require};
+use millrace_tests::cluster::Clock;
+use millrace_tests::harness::require;
 use millrace_tests::raw::{frame, key};
 use rustls::HandshakeKind;
 
@@ -158,18 +159,18 @@ fn nobody_negotiates_again() {
 /// A client that resumes a session shows no certificate: the one of its first handshake counts, as long as it is valid.
 #[test]
 fn a_session_does_not_outlive_its_certificate() {
-    const LIVES: Duration = Duration::from_secs(8);
-    let (spec, doors) = guarded();
+    const LIFETIME: Duration = Duration::from_secs(1800);
+    let (mut spec, doors) = guarded();
+    let clock = Clock::new(spec.dir.path()).unwrap();
+    spec.env.extend(clock.env());
     survives_beside(limited(spec), doors.friend(), |broker| {
-        let since_1970 = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-        let end = Duration::from_secs((since_1970() + LIVES).as_secs());
+        let end = SystemTime::now().duration_since(UNIX_EPOCH).unwrap() + LIFETIME;
         let config = doors.client(Some(&doors.authority.issue_until("brief", end)));
         speaks(&mut secure(doors.ssl, &config)).unwrap();
         let mut again = secure(doors.ssl, &config);
         speaks(&mut again).unwrap();
         assert_eq!(again.conn.handshake_kind(), Some(HandshakeKind::Resumed));
-        let is_over = || Ok((since_1970() > end + Duration::from_secs(1)).then_some(()));
-        proc::wait_for("the end of the certificate", LIVES * 2, is_over).unwrap();
+        clock.set(LIFETIME.as_secs() as i64 + 1).unwrap();
         let mut late = secure(doors.ssl, &config);
         assert!(speaks(&mut late).is_err(), "it is over, and the client still in");
         assert_eq!(late.conn.handshake_kind(), Some(HandshakeKind::Resumed));

@@ -9,7 +9,7 @@ mod guarded;
 mod handshakes;
 mod logins;
 
-use millrace_tests::harness::{Broker, Peer, Spec, proc};
+use millrace_tests::harness::{Broker, Peer, Spec, proc, require};
 use millrace_tests::raw::Conn;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -20,19 +20,15 @@ const GROWTH: u64 = 160 << 20;
 
 /// For topics: records are stamped with an old time, and retention would take them away after half a minute.
 const KEPT: (&str, &str) = ("retention.ms", "-1");
-/// Sockets of this process, which runs several of these tests at the same time.
+/// Sockets of a test process.
 const OPEN_FILES: u64 = 18_000;
 
-/// Raised once for all tests: the limit is the process's, and one test must not take from another.
 fn raise_open_files() {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     if current.is_none_or(|now| now >= OPEN_FILES) {
         return;
     }
-    assert!(
-        maximum.is_none_or(|most| most >= OPEN_FILES),
-        "the hard limit of open files is {maximum:?}, the tests need {OPEN_FILES}"
-    );
+    require::that(maximum.is_none_or(|most| most >= OPEN_FILES), &format!("a hard limit of {OPEN_FILES} open files"));
     setrlimit(Resource::Nofile, Rlimit { current: Some(OPEN_FILES), maximum }).unwrap();
 }
 
