@@ -8,6 +8,7 @@ mod cluster;
 mod command;
 mod compat;
 mod crash;
+mod damage;
 mod decisions;
 mod full_disk;
 mod hostile;

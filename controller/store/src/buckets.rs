@@ -27,8 +27,12 @@ pub(crate) struct Catalogue {
 }
 
 impl Catalogue {
+    pub(crate) fn empty() -> Catalogue {
+        Catalogue { next_merged: MERGED, ..Catalogue::default() }
+    }
+
     pub(crate) fn load(engine: &Engine) -> Result<Catalogue, StoreError> {
-        let mut catalogue = Catalogue { next_merged: MERGED, ..Catalogue::default() };
+        let mut catalogue = Catalogue::empty();
         let bad = || corrupt(engine.path(), "a bucket or checkpoint row has an unknown shape");
         if let Some(row) = engine.get_meta(CHECKPOINT_KEY)? {
             catalogue.checkpoint = Checkpoint::decode(&row).ok_or_else(bad)?;

@@ -23,36 +23,45 @@ pub(crate) fn refused(path: &Path, what: impl Into<String>) -> StoreError {
     StoreError::Refused { path: path.display().to_string(), what: what.into() }
 }
 
-/// Makes the directory if need be, locks it and checks its format; takes the clean-shutdown mark away.
+fn unwritable(path: &Path, error: &io::Error) -> StoreError {
+    refused(
+        path,
+        format!("cannot be written ({error}); give the broker's user the right to, or choose another directory"),
+    )
+}
+
+/// Creates the directory if needed, locks it and checks its format.
 pub(crate) fn claim(path: &Path) -> Result<Directory, StoreError> {
-    let unwritable = |e: io::Error| {
-        refused(
-            path,
-            format!("cannot be written ({e}); give the broker's user the right to, or choose another directory"),
-        )
-    };
-    for sub in ["", "journal", "ingest", "db", "files"] {
-        std::fs::create_dir_all(path.join(sub)).map_err(unwritable)?;
-    }
+    let unwritable = |error: io::Error| unwritable(path, &error);
+    std::fs::create_dir_all(path).map_err(unwritable)?;
     let lock_path = path.join("LOCK");
     let lock = OpenOptions::new().create(true).truncate(false).write(true).open(lock_path).map_err(unwritable)?;
     // SAFETY: the descriptor is open for the duration of the call.
     if unsafe { libc::flock(lock.as_raw_fd(), libc::LOCK_EX | libc::LOCK_NB) } != 0 {
         return Err(refused(path, "is in use by another process; stop it, or choose another directory"));
     }
-    check_format(path, &unwritable)?;
-    let clean = match std::fs::remove_file(path.join("CLEAN")) {
-        Ok(()) => true,
-        Err(e) if e.kind() == io::ErrorKind::NotFound => false,
-        Err(e) => return Err(unwritable(e)),
-    };
-    for leftover in std::fs::read_dir(path.join("ingest")).map_err(unwritable)?.flatten() {
-        std::fs::remove_file(leftover.path()).map_err(unwritable)?;
-    }
-    Ok(Directory { _lock: lock, clean })
+    check_format(path)?;
+    Ok(Directory { _lock: lock, clean: path.join("CLEAN").exists() })
 }
 
-fn check_format(path: &Path, unwritable: &dyn Fn(io::Error) -> StoreError) -> Result<(), StoreError> {
+/// Prepares a claimed directory for writing, and removes the clean-shutdown mark.
+pub(crate) fn prepare(path: &Path) -> Result<(), StoreError> {
+    let prepare = || {
+        for sub in ["journal", "ingest", "db", "files"] {
+            std::fs::create_dir_all(path.join(sub))?;
+        }
+        if !path.join("FORMAT").exists() {
+            write_durably(path, "FORMAT", &format!("{FORMAT_PREFIX}{FORMAT}\n"))?;
+        }
+        if path.join("CLEAN").exists() {
+            std::fs::remove_file(path.join("CLEAN"))?;
+        }
+        std::fs::read_dir(path.join("ingest"))?.flatten().try_for_each(|leftover| std::fs::remove_file(leftover.path()))
+    };
+    prepare().map_err(|error| unwritable(path, &error))
+}
+
+fn check_format(path: &Path) -> Result<(), StoreError> {
     let file = path.join("FORMAT");
     match std::fs::read_to_string(&file) {
         Ok(text) => match text.trim().strip_prefix(FORMAT_PREFIX).and_then(|n| n.parse::<u32>().ok()) {
@@ -63,10 +72,8 @@ fn check_format(path: &Path, unwritable: &dyn Fn(io::Error) -> StoreError) -> Re
             )),
             _ => Err(refused(&file, "not a format that Millrace knows; is this the data directory of something else?")),
         },
-        Err(e) if e.kind() == io::ErrorKind::NotFound => {
-            write_durably(path, "FORMAT", &format!("{FORMAT_PREFIX}{FORMAT}\n")).map_err(unwritable)
-        }
-        Err(e) => Err(unwritable(e)),
+        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(e) => Err(unwritable(path, &e)),
     }
 }
 

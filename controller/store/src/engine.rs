@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use rocksdb::{
     BlockBasedOptions, BoundColumnFamily, Cache, ColumnFamilyDescriptor, DBCompressionType, DBRecoveryMode,
-    DBWithThreadMode, MultiThreaded, Options, ReadOptions, WriteBatch, WriteOptions,
+    DBWithThreadMode, ErrorKind, MultiThreaded, Options, ReadOptions, WriteBatch,
 };
 
-use crate::api::{Kv, KvBatch, KvOp, StoreError};
-use crate::journal::io::{DiskIo, JournalIo};
+use crate::api::{KvBatch, KvOp, StoreError};
 use crate::options::MAX_OPEN_FILES;
 use crate::stats::EngineStats;
+use crate::sync_ledger::SyncLedger;
 
 pub(crate) type Db = DBWithThreadMode<MultiThreaded>;
 
@@ -35,9 +35,11 @@ pub(crate) struct Engine {
     pub data_options: Options,
     path: PathBuf,
     caches: [Cache; 2],
+    /// `None` if the database is read-only.
+    ledger: Option<SyncLedger>,
 }
 
-fn base_options(write_buffer: usize) -> Options {
+pub(crate) fn base_options(write_buffer: usize) -> Options {
     // Options known by string only come first: what is set later keeps its references.
     let strings = "avoid_flush_during_shutdown=true;avoid_flush_during_recovery=true;\
                    skip_checking_sst_file_sizes_on_db_open=true";
@@ -45,6 +47,7 @@ fn base_options(write_buffer: usize) -> Options {
     o.create_if_missing(true);
     o.create_missing_column_families(true);
     o.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
+    o.set_track_and_verify_wals_in_manifest(true);
     o.set_max_total_wal_size(4 * write_buffer as u64);
     o.set_bytes_per_sync(1 << 20);
     o.set_max_background_jobs(2);
@@ -63,7 +66,7 @@ fn base_options(write_buffer: usize) -> Options {
     o
 }
 
-fn state_options(o: &mut Options, write_buffer: usize, cache: &Cache) {
+pub(crate) fn state_options(o: &mut Options, write_buffer: usize, cache: &Cache) {
     let mut table = BlockBasedOptions::default();
     table.set_block_size(STATE_BLOCK);
     table.set_block_cache(cache);
@@ -101,17 +104,18 @@ fn data_options(cache: &Cache) -> Options {
 }
 
 impl Engine {
-    /// Opens or creates the database; also returns the names of its column families.
-    pub(crate) fn open(path: &Path) -> Result<(Engine, Vec<String>), StoreError> {
+    /// Opens or creates the database, and returns the names of its column families. Without a `ledger` it opens an
+    /// existing database read-only and changes no file.
+    pub(crate) fn open(path: &Path, ledger: Option<SyncLedger>) -> Result<(Engine, Vec<String>), StoreError> {
         let base = base_options(STATE_WRITE_BUFFER);
         let cache = Cache::new_lru_cache(STATE_CACHE);
         let blocks = Cache::new_lru_cache(DATA_CACHE);
         let data = data_options(&blocks);
         let mut names = match path.join("CURRENT").exists() {
-            true => Db::list_cf(&base, path).map_err(|e| refused(path, &e))?,
+            true => Db::list_cf(&base, path).map_err(|e| open_failed(path, &e))?,
             false => vec!["default".into()],
         };
-        if !names.iter().any(|name| name.starts_with("d.")) {
+        if ledger.is_some() && !names.iter().any(|name| name.starts_with("d.")) {
             // There never was any data: the first start makes these, or the one after it if that was cut off.
             let missing = [META, ROWS].map(String::from).into_iter().filter(|name| !names.contains(name));
             names.extend(missing.collect::<Vec<_>>());
@@ -123,8 +127,12 @@ impl Engine {
             }
             ColumnFamilyDescriptor::new(name, o)
         });
-        let db = Db::open_cf_descriptors(&base, path, families).map_err(|e| refused(path, &e))?;
-        Ok((Engine { db, data_options: data, path: path.to_owned(), caches: [cache, blocks] }, names))
+        let db = match ledger {
+            Some(_) => Db::open_cf_descriptors(&base, path, families),
+            None => Db::open_cf_descriptors_read_only(&base, path, families, false),
+        };
+        let db = db.map_err(|e| open_failed(path, &e))?;
+        Ok((Engine { db, data_options: data, path: path.to_owned(), caches: [cache, blocks], ledger }, names))
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -163,9 +171,8 @@ impl Engine {
     }
 
     pub(crate) fn write(&self, batch: WriteBatch, sync: bool) -> Result<(), StoreError> {
-        let mut options = WriteOptions::default();
-        options.set_sync(sync);
-        self.db.write_opt(batch, &options).map_err(|e| write_failed(&self.path, &e))
+        let ledger = self.ledger.as_ref().ok_or(StoreError::Closed)?;
+        ledger.write(&self.db, batch, sync).map_err(|e| write_failed(&self.path, &e))
     }
 
     pub(crate) fn add_ops(&self, batch: &mut WriteBatch, ops: KvBatch) -> Result<(), StoreError> {
@@ -182,7 +189,7 @@ impl Engine {
     }
 }
 
-fn scan_rows(
+pub(crate) fn scan_rows(
     path: &Path,
     mut rows: rocksdb::DBRawIteratorWithThreadMode<'_, Db>,
     from: &[u8],
@@ -221,104 +228,14 @@ pub(crate) fn corrupt(path: &Path, what: impl Into<String>) -> StoreError {
     StoreError::Corrupt { path: path.display().to_string(), what: what.into() }
 }
 
-fn refused(path: &Path, error: &rocksdb::Error) -> StoreError {
+pub(crate) fn open_failed(path: &Path, error: &rocksdb::Error) -> StoreError {
+    if error.kind() == ErrorKind::Corruption || error.as_ref().contains("No such file or directory") {
+        return corrupt(path, format!("RocksDB is damaged: {error}"));
+    }
     let what = if is_no_space(error) {
         "no space left to open the database; free some space, or choose another directory".to_owned()
     } else {
         format!("cannot open the database: {error}")
     };
     StoreError::Refused { path: path.display().to_string(), what }
-}
-
-/// Small store of its own, for the Raft log and the like.
-///
-/// RocksDB takes a damaged place in its log for the torn end that a crash leaves, and drops what follows. After an orderly
-/// close there is no such end: the number of the last change stands in a file until the next start has found it.
-pub struct KvStore {
-    db: Db,
-    path: PathBuf,
-}
-
-const CLOSED: &str = "CLOSED";
-
-/// A memtable of this size holds what the Raft log has between snapshots.
-const KV_WRITE_BUFFER: usize = 2 << 20;
-const KV_CACHE: usize = 2 << 20;
-/// Free bytes below which the small store takes no more: RocksDB does not recover well from a full disk.
-const KV_RESERVE: u64 = 8 << 20;
-
-impl KvStore {
-    /// Opens or creates the store in directory `path`; refused if another process has it open.
-    pub fn open(path: impl AsRef<Path>) -> Result<KvStore, StoreError> {
-        let path = path.as_ref();
-        std::fs::create_dir_all(path)
-            .map_err(|e| StoreError::Refused { path: path.display().to_string(), what: e.to_string() })?;
-        let mut o = base_options(KV_WRITE_BUFFER);
-        state_options(&mut o, KV_WRITE_BUFFER, &Cache::new_lru_cache(KV_CACHE));
-        o.set_max_open_files(64);
-        let mark = path.join(CLOSED);
-        let last = std::fs::read_to_string(&mark).ok().and_then(|text| text.parse::<u64>().ok());
-        if let Some(last) = last {
-            // Only read, or the store would go on behind what it lost, and what is restored would not fit any more.
-            let found =
-                Db::open_for_read_only(&o, path, false).map_err(|e| refused(path, &e))?.latest_sequence_number();
-            if found < last {
-                return Err(corrupt(path, format!("it is damaged: of {last} changes only {found} can be read")));
-            }
-        }
-        let db = Db::open(&o, path).map_err(|e| refused(path, &e))?;
-        match std::fs::remove_file(mark) {
-            Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
-                Err(StoreError::Refused { path: path.display().to_string(), what: e.to_string() })
-            }
-            _ => Ok(KvStore { db, path: path.to_owned() }),
-        }
-    }
-}
-
-impl Drop for KvStore {
-    fn drop(&mut self) {
-        if self.db.flush_wal(true).is_ok() {
-            // Without it the next start takes what there is, as after a crash.
-            let _ = std::fs::write(self.path.join(CLOSED), self.db.latest_sequence_number().to_string());
-        }
-    }
-}
-
-impl Kv for KvStore {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        self.db.get(key).map_err(|e| read_failed(&self.path, &e))
-    }
-
-    fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &[u8]) -> bool) -> Result<(), StoreError> {
-        if from >= to {
-            return Ok(());
-        }
-        let mut options = ReadOptions::default();
-        options.set_iterate_upper_bound(to);
-        scan_rows(&self.path, self.db.raw_iterator_opt(options), from, &mut |k, v| Ok(visit(k, v)))
-    }
-
-    /// After [`StoreError::Full`] nothing was done, and it can be tried again.
-    fn write(&self, batch: KvBatch, durable: bool) -> Result<(), StoreError> {
-        let (_, free) = DiskIo.space(&self.path).unwrap_or((0, u64::MAX));
-        if free < KV_RESERVE {
-            return Err(StoreError::Full { path: self.path.display().to_string(), free, needed: KV_RESERVE });
-        }
-        let mut out = WriteBatch::default();
-        for op in batch.ops {
-            match op {
-                KvOp::Put(key, value) => out.put(key, value),
-                KvOp::Delete(key) => out.delete(key),
-                KvOp::DeleteRange(from, to) if from < to => out.delete_range(from, to),
-                KvOp::DeleteRange(..) => {}
-            }
-        }
-        let mut options = WriteOptions::default();
-        options.set_sync(durable);
-        // Whatever the reason, also for lack of room that was there a moment ago: what became of the write is unknown.
-        self.db
-            .write_opt(out, &options)
-            .map_err(|e| StoreError::Poisoned { path: self.path.display().to_string(), what: e.to_string() })
-    }
 }

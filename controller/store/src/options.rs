@@ -24,6 +24,7 @@ pub(crate) const MAX_OPEN_FILES: i32 = 384;
 #[derive(Clone)]
 pub struct StoreOptions {
     pub flush: FlushPolicy,
+    pub expect: Expect,
     /// Bytes of one journal segment. A full segment becomes one file in RocksDB, and its batches stay in memory
     /// until then.
     pub segment_bytes: u64,
@@ -46,10 +47,22 @@ pub struct StoreOptions {
     pub io: Arc<dyn JournalIo>,
 }
 
+/// What the directory must hold for the store to open.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Expect {
+    /// A store with everything that it synced.
+    Intact,
+    /// The same, or no store yet.
+    IntactOrNew,
+    /// Anything that RocksDB can open. Whatever follows damaged data is discarded.
+    Loss,
+}
+
 impl Default for StoreOptions {
     fn default() -> Self {
         StoreOptions {
             flush: FlushPolicy::Sync,
+            expect: Expect::IntactOrNew,
             segment_bytes: 16 << 20,
             segments: 4,
             first_segment_bytes: 1 << 20,

@@ -1,13 +1,13 @@
 //! Opens what a directory holds: rows first, then the journal from the checkpoint on.
 
 use std::collections::HashMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
-use crate::api::{Batch, FlushPolicy, PlogId, StoreError};
+use crate::api::{Batch, PlogId, StoreError};
 use crate::buckets::{Catalogue, Changes};
 use crate::core::Core;
 use crate::directory::refused;
@@ -16,10 +16,12 @@ use crate::extent::Head;
 use crate::handle::stored_bytes;
 use crate::journal::commit::Committer;
 use crate::journal::frame::{Entry, Kind};
-use crate::journal::io::JournalFile;
-use crate::journal::pool::{Segment, SegmentFile};
-use crate::journal::replay::{self, Chain};
+use crate::journal::pool::Segment;
+use crate::journal::replay;
+use crate::journal::scan::{self, Scan};
+use crate::options::Expect;
 use crate::plog::Log;
+use crate::sync_mark::SyncMark;
 use crate::upkeep;
 
 /// Logs as of the checkpoint.
@@ -66,53 +68,32 @@ pub(crate) fn reconcile_buckets(
     }
 }
 
-struct Found {
-    path: PathBuf,
-    file: Arc<dyn JournalFile>,
-    number: u64,
-    first_group: u64,
-    incarnation: u64,
-}
-
-/// Replays the journal into memory and returns the committer, ready to run.
-pub(crate) fn journal(core: &Arc<Core>, engine: &Engine) -> Result<Committer, StoreError> {
+/// Applies the scanned journal to memory and returns the committer, ready to run.
+pub(crate) fn journal(core: &Arc<Core>, engine: &Engine, scan: Scan) -> Result<Committer, StoreError> {
     let dir = core.path.join("journal");
     let io_error = |e: std::io::Error| refused(&dir, format!("cannot read the journal: {e}"));
-    let checkpoint = core.catalogue().checkpoint;
-    let (mut found, spare) = segments(core, &dir).map_err(io_error)?;
-    found.sort_unstable_by_key(|f| f.number);
-    let mut next_segment = found.last().map_or(0, |f| f.number + 1).max(checkpoint.next_segment);
-    let mut chain = Chain { next_group: checkpoint.next_group, incarnation: 0 };
-    let mut used: Vec<Segment> = Vec::new();
-    let mut free = spare;
-    for f in found {
-        let synced = core.options.flush == FlushPolicy::Sync;
-        let newer = f.number >= checkpoint.next_segment && f.incarnation >= chain.incarnation;
-        if synced && newer && f.first_group > chain.next_group {
-            // Groups are written one after the other, each synced before the next: this is damage, not a torn end.
-            let (path, from, to) = (f.path.display(), chain.next_group, f.first_group);
-            tracing::error!(%path, from, to, "the journal is damaged: groups before this segment cannot be read");
-        }
-        let source = core.pool.adopt(&f.path, f.file);
-        if f.number < checkpoint.next_segment || f.first_group != chain.next_group {
+    let (mut used, mut free) = (Vec::new(), Vec::new());
+    for scanned in scan.files {
+        let source = core.pool.adopt(&scanned.path, scanned.file);
+        let Some(header) = scanned.header.filter(|_| scanned.position > 0) else {
             free.push(source);
             continue;
-        }
-        let file = source.file.clone();
-        let mut segment = Segment::empty(source, f.number, chain.next_group);
-        let replayed = replay::replay(&file, f.number, &mut chain, &mut |entry, body| {
-            apply(core, &mut segment, entry, body);
-        });
-        segment.position = replayed.map_err(io_error)?;
-        segment.next_group = chain.next_group;
-        if segment.position == 0 {
-            free.push(segment.source);
-        } else {
-            used.push(segment);
-        }
+        };
+        let mut segment = Segment::empty(source, header.segment, scanned.next_group);
+        segment.position = scanned.position;
+        scanned.frames.into_iter().for_each(|(entry, body)| apply(core, &mut segment, entry, body));
+        used.push(segment);
     }
-    let incarnation = checkpoint.incarnation.max(chain.incarnation) + 1;
+    let (incarnation, mut next_segment) = (scan.incarnation + 1, scan.next_segment);
+    if scan.synced_group < scan.next_group {
+        scan::sync_segments(&core.path).map_err(io_error)?;
+    }
     settle(core, engine, incarnation)?;
+    let words = scan::mark(scan.next_group, incarnation, core.options.flush);
+    let mark = SyncMark::create(&core.path.join(scan::JOURNAL_MARK), words)?;
+    if core.options.expect == Expect::Loss {
+        mark.sync().map_err(io_error)?;
+    }
     let active = match used.pop() {
         // Continues where the last group ended: what may lie behind it has a lower incarnation.
         Some(segment) => segment,
@@ -122,7 +103,7 @@ pub(crate) fn journal(core: &Arc<Core>, engine: &Engine) -> Result<Committer, St
                 Some(at) => free.swap_remove(at),
                 None => core.pool.create_first(core.options.first_segment_bytes).map_err(|e| first_failed(&dir, &e))?,
             };
-            Segment::empty(file, next_segment - 1, chain.next_group)
+            Segment::empty(file, next_segment - 1, scan.next_group)
         }
     };
     free.into_iter().for_each(|file| core.pool.release(file));
@@ -131,7 +112,8 @@ pub(crate) fn journal(core: &Arc<Core>, engine: &Engine) -> Result<Committer, St
     Ok(Committer {
         core: core.clone(),
         active: Some(active),
-        group: chain.next_group,
+        group: scan.next_group,
+        mark,
         next_segment,
         incarnation,
         open_block,
@@ -140,30 +122,6 @@ pub(crate) fn journal(core: &Arc<Core>, engine: &Engine) -> Result<Committer, St
 
 fn first_failed(dir: &Path, error: &std::io::Error) -> StoreError {
     refused(dir, format!("cannot make the journal ({error}); free some space, or choose another directory"))
-}
-
-/// Segment files that start with a group, and those that do not.
-fn segments(core: &Core, dir: &Path) -> std::io::Result<(Vec<Found>, Vec<SegmentFile>)> {
-    let mut found = Vec::new();
-    let mut spare = Vec::new();
-    for entry in std::fs::read_dir(dir)? {
-        let path = entry?.path();
-        if path.extension().is_none_or(|e| e != "seg") {
-            continue;
-        }
-        let file: Arc<dyn JournalFile> = core.options.io.open(&path)?.into();
-        match replay::first_header(&*file)? {
-            Some(header) => found.push(Found {
-                path,
-                file,
-                number: header.segment,
-                first_group: header.group,
-                incarnation: header.incarnation,
-            }),
-            None => spare.push(core.pool.adopt(&path, file)),
-        }
-    }
-    Ok((found, spare))
 }
 
 /// Does again what a journal frame says.

@@ -10,21 +10,22 @@ use std::time::Duration;
 use parking_lot::{Mutex, RwLock};
 
 use crate::api::{Derive, FlushPolicy, Kv, LogStore, Observer, Plog, PlogId, RetentionClass, StoreError, Usage};
-use crate::buckets::Catalogue;
 use crate::core::{Core, Status};
 use crate::directory::{self, Directory, refused};
-use crate::engine::Engine;
+use crate::engine::{Engine, corrupt};
 use crate::handle::Handle;
 use crate::ingest;
+use crate::inspect::{DB_MARK, Inspection, inspect};
 use crate::journal::commit::{Op, Queue, Stop};
 use crate::journal::pool::Pool;
-use crate::options::{MIN_SEGMENT, StoreOptions};
+use crate::options::{Expect, MIN_SEGMENT, StoreOptions};
 use crate::plog::Log;
 use crate::recover;
 use crate::remains::Remains;
 use crate::rows::{Rows, Shared};
 use crate::space;
 use crate::stats::{Stats, StoreStats};
+use crate::sync_ledger::SyncLedger;
 
 /// How often whoever waits for the store's threads looks whether they have met a failure or a full disk.
 const POLL: Duration = Duration::from_millis(50);
@@ -49,7 +50,7 @@ struct Running {
 ///
 /// # Errors
 /// [`StoreError::Refused`] if the directory is locked, unwritable or of a newer format; [`StoreError::Corrupt`] if
-/// rows are damaged.
+/// synced data is damaged or missing, in which case the stored data is unchanged.
 pub fn open_log_store(
     path: impl AsRef<Path>,
     options: StoreOptions,
@@ -63,11 +64,16 @@ impl RocksLogStore {
         options.segment_bytes = options.segment_bytes.max(MIN_SEGMENT).next_multiple_of(MIN_SEGMENT);
         options.first_segment_bytes = options.first_segment_bytes.max(MIN_SEGMENT).next_multiple_of(MIN_SEGMENT);
         let path: PathBuf = path.to_owned();
+        if options.expect == Expect::Intact && !path.exists() {
+            return Err(corrupt(&path, "the store was used before, but this directory is missing"));
+        }
         let directory = directory::claim(&path)?;
         let clean = directory.clean;
-        let (engine, families) = Engine::open(&path.join("db"))?;
+        let Inspection { ledger, mut catalogue, journal } = inspect(&path, &options)?;
+        directory::prepare(&path)?;
+        let ledger = SyncLedger::start(&path.join(DB_MARK), &ledger)?;
+        let (engine, families) = Engine::open(&path.join("db"), Some(ledger))?;
         let engine = Arc::new(engine);
-        let mut catalogue = Catalogue::load(&engine)?;
         recover::reconcile_buckets(&engine, &mut catalogue, &families)?;
         let stats = Stats::default();
         let core = Arc::new(Core {
@@ -85,7 +91,7 @@ impl RocksLogStore {
             path,
             options,
         });
-        let committer = recover::journal(&core, &engine)?;
+        let committer = recover::journal(&core, &engine, journal)?;
         let ingest_core = core.clone();
         let running = Running {
             committer: spawn(&core, "store-commit", move || committer.run())?,

@@ -49,6 +49,15 @@ fn write_groups(s: &Real, n: i64, size: usize) {
     }
 }
 
+/// Writes groups and crashes as if their syncs had not completed: the mark does not cover them.
+fn write_unacknowledged(s: &mut Real, n: i64, size: usize) {
+    let path = s.path().join("SYNCED_JOURNAL");
+    let mark = fs::read(&path).unwrap();
+    write_groups(s, n, size);
+    s.crash();
+    fs::write(path, mark).unwrap();
+}
+
 fn end_of(s: &Real) -> i64 {
     let (log, _) = open(s, 1);
     let end = log.bounds().end;
@@ -66,8 +75,8 @@ fn a_torn_last_group_is_forgotten_and_nothing_before_it() {
     for size in [9_001, 9_002] {
         for damage in 0..6u64 {
             let mut s = Real::new();
-            write_groups(&s, 10, size);
-            s.crash();
+            write_groups(&s, 9, size);
+            write_unacknowledged(&mut s, 1, size);
             let (file, starts) = groups(&s);
             let start = *starts.last().unwrap();
             if damage < 3 {
@@ -123,8 +132,8 @@ fn a_hole_hides_what_lies_behind_it_for_good() {
     let mut s = Real::new();
     // Two blocks each with its header, so that writing one leaves the next as it is.
     let size = 2 * ALIGN - 64 - 56;
-    write_groups(&s, 8, size);
-    s.crash();
+    write_groups(&s, 5, size);
+    write_unacknowledged(&mut s, 3, size);
     let (file, starts) = groups(&s);
     assert!(starts.iter().all(|at| at % 4_096 == 0));
     // Group 6 is torn; 7 and 8 are intact, but were never acknowledged if 6 was not.
@@ -521,6 +530,7 @@ fn a_first_start_that_was_cut_off_is_made_up_for() {
     s.close();
     let db = s.path().join("db");
     fs::remove_dir_all(&db).unwrap();
+    ["SYNCED_DB", "SYNCED_JOURNAL"].iter().for_each(|mark| fs::remove_file(s.path().join(mark)).unwrap());
     let mut options = rocksdb::Options::default();
     options.create_if_missing(true);
     drop(rocksdb::DB::open(&options, &db).unwrap());

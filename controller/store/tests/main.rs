@@ -3,6 +3,7 @@
 
 mod common;
 mod conformance;
+mod damage;
 mod faults;
 mod model;
 mod page_cache;

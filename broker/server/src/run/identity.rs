@@ -291,7 +291,7 @@ fn agree(found: &[Found], wanted: Option<&str>) -> Result<Option<String>, StartE
 }
 
 /// Writes the identity so that a crash leaves either nothing or all of it.
-fn format(place: &Place, cluster_id: &str, node_id: NodeId, id: DirId) -> Result<(), StartError> {
+pub(super) fn format(place: &Place, cluster_id: &str, node_id: NodeId, id: DirId) -> Result<(), StartError> {
     let path = &place.path;
     let text = format!("version={FORMAT}\ncluster.id={cluster_id}\nnode.id={node_id}\ndirectory.id={id}\n");
     let write = || -> std::io::Result<()> {

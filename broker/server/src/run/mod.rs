@@ -3,6 +3,7 @@
 mod access_keys;
 pub mod args;
 mod controller;
+mod damage;
 mod endpoints;
 mod error;
 pub mod files;

@@ -28,6 +28,7 @@ use tokio::task::JoinHandle;
 
 use super::StartError;
 use super::access_keys::KeyFile;
+use super::damage;
 use super::endpoints::{self, ToControllers};
 use super::fitness::Fitness;
 use super::full_dirs::FullDirs;
@@ -177,15 +178,17 @@ async fn open_base(
     let config = live.current();
     let access_keys = KeyFile::open(config.sasl.access_keys.as_deref())?;
     let open = || tokio::task::block_in_place(|| stores::open(&claimed.dirs, &config));
-    let (controller, opened) = if claimed.cluster_id.is_some() || options::is_alone(&config) {
+    let (controller, attempts) = if claimed.cluster_id.is_some() || options::is_alone(&config) {
         // In this order: opening blocks this task.
         let (link, stores) = tokio::join!(reach(&config, &claimed, way), async { open() });
-        (link?, stores?)
+        (link?, stores)
     } else {
-        (reach(&config, &claimed, way).await?, open()?)
+        (reach(&config, &claimed, way).await?, open())
     };
-    let data = claimed.format(controller.cluster_id())?;
-    let Opened { dirs, clean } = opened;
+    // A directory that has an identity must have a store, so a new one is formatted only after its store has opened.
+    stores::check_new(&claimed.dirs, &attempts)?;
+    let mut data = claimed.format(controller.cluster_id())?;
+    let Opened { dirs, clean } = stores::recover(attempts, &mut data, &controller, &config).await?;
     let node_id = config.node_id;
     let replicas = tokio::task::spawn_blocking(move || ReplicaManager::start(ReplicaOptions { node_id, dirs })).await;
     let replicas = Arc::new(replicas.map_err(|error| StartError::part("partitions", error))?);
@@ -246,6 +249,7 @@ async fn serve(
     let registration = options::registration(&config, &data, &bound);
     let (member, mut membership) = member(&base, registration, (served_seen.clone(), agreed));
     within(base.limit, member.register(!base.clean)).await?;
+    data.dirs.iter().try_for_each(damage::withdraw_acceptance)?;
     let mut tasks = Tasks(vec![tokio::spawn(follower.run(base.controller.images())), tokio::spawn(member.stay())]);
     membership.joined(&base.controller, &served_seen).await;
     if let Some(topics) = flush::overruled(config.flush_policy, &metadata.images.borrow()) {

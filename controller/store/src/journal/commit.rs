@@ -10,11 +10,13 @@ use parking_lot::{Condvar, Mutex};
 
 use super::frame::{Entry, Header, Kind};
 use super::pool::{Segment, SegmentFile, Touched};
+use super::scan;
 use super::writer::{GroupWriter, padded_len};
 use crate::api::{Batch, FlushPolicy, PlogId, StoreError};
 use crate::core::Core;
 use crate::options::{GROUP_BYTES, GROUP_FRAMES, TAIL_ENTRY_COST};
 use crate::plog::Log;
+use crate::sync_mark::SyncMark;
 
 pub(crate) type Done = Sender<Result<(), StoreError>>;
 
@@ -186,6 +188,7 @@ pub(crate) struct Committer {
     /// The segment that is written; none only while waiting for the next.
     pub active: Option<Segment>,
     pub group: u64,
+    pub mark: SyncMark,
     pub next_segment: u64,
     pub incarnation: u64,
     /// What the active segment's last block holds.
@@ -215,6 +218,10 @@ impl Committer {
                     return;
                 }
             }
+        }
+        let clean = self.core.queue.state.lock().stop == Some(Stop::Drain);
+        if clean && self.core.options.flush == FlushPolicy::Os && scan::sync_segments(&self.core.path).is_ok() {
+            self.mark.set(scan::mark(self.group, self.incarnation, FlushPolicy::Os));
         }
         // Stopped: at once, or while waiting for a segment.
         fail_waiters(group, &StoreError::Closed);
@@ -258,6 +265,7 @@ impl Committer {
             let written = Instant::now();
             if sync {
                 file.sync()?;
+                self.mark.set(scan::mark(self.group + 1, self.incarnation, FlushPolicy::Sync));
             }
             self.core.stats.group(frames, bytes, writer.len(), written - started, written.elapsed());
             self.group += 1;

@@ -5,4 +5,5 @@ pub(crate) mod frame;
 pub mod io;
 pub(crate) mod pool;
 pub(crate) mod replay;
+pub(crate) mod scan;
 pub(crate) mod writer;

@@ -11,11 +11,32 @@ use super::io::{ALIGN, AlignedBuf, JournalFile};
 /// Read ahead by this many bytes.
 const PIECE: u64 = 4 << 20;
 
-/// The header that a segment file starts with, if it has ever been written to.
-pub(crate) fn first_header(file: &dyn JournalFile) -> io::Result<Option<Header>> {
-    let mut block = AlignedBuf::new(ALIGN);
-    file.read_at(block.as_mut_slice(), 0)?;
-    Ok(Header::decode(block.as_slice()))
+/// The group header at `position`, if there is a valid one.
+pub(crate) fn header_at(file: &dyn JournalFile, position: u64) -> io::Result<Option<Header>> {
+    if position >= file.size() {
+        return Ok(None);
+    }
+    let (mut block, within) = (AlignedBuf::new(ALIGN), position % ALIGN as u64);
+    file.read_at(block.as_mut_slice(), position - within)?;
+    Ok(Header::decode(&block.as_slice()[within as usize..]))
+}
+
+/// The header of the group that follows the unreadable one at `position`, if the unreadable one's header is intact.
+///
+/// This looks at one place only. A search would cost a whole segment per start, and could take a record's bytes in a
+/// recycled segment for a header.
+pub(crate) fn successor(
+    file: &dyn JournalFile,
+    segment: u64,
+    position: u64,
+    chain: Chain,
+) -> io::Result<Option<Header>> {
+    let is = |header: &Header, group| header.segment == segment && header.group == group;
+    let Some(unreadable) = header_at(file, position)?.filter(|header| is(header, chain.next_group)) else {
+        return Ok(None);
+    };
+    let next = header_at(file, position + unreadable.group_len().next_multiple_of(GROUP_ALIGN))?;
+    Ok(next.filter(|header| is(header, chain.next_group + 1)))
 }
 
 /// Where the chain of groups has got to.

@@ -1,0 +1,105 @@
+//! A small key-value store with its own RocksDB, for the Raft log.
+
+use std::path::{Path, PathBuf};
+
+use rocksdb::{Cache, ReadOptions, WriteBatch};
+
+use crate::api::{Kv, KvBatch, KvOp, StoreError};
+use crate::engine::{Db, base_options, corrupt, open_failed, read_failed, scan_rows, state_options};
+use crate::journal::io::{DiskIo, JournalIo};
+use crate::sync_ledger::{LedgerState, SyncLedger};
+
+/// Keys that start with two `0xff` bytes are reserved.
+pub struct KvStore {
+    db: Db,
+    ledger: SyncLedger,
+    path: PathBuf,
+}
+
+const MARK: &str = "SYNCED";
+/// Earlier releases wrote RocksDB's sequence number here on a clean close.
+const CLOSED: &str = "CLOSED";
+
+/// A memtable of this size holds what the Raft log has between snapshots.
+const KV_WRITE_BUFFER: usize = 2 << 20;
+const KV_CACHE: usize = 2 << 20;
+/// Free bytes below which the small store takes no more: RocksDB does not recover well from a full disk.
+const KV_RESERVE: u64 = 8 << 20;
+
+impl KvStore {
+    /// Opens or creates the store in directory `path`; refused if another process has it open.
+    ///
+    /// # Errors
+    /// [`StoreError::Corrupt`] if a synced write is gone. The directory is then unchanged.
+    pub fn open(path: impl AsRef<Path>) -> Result<KvStore, StoreError> {
+        let path = path.as_ref();
+        std::fs::create_dir_all(path)
+            .map_err(|e| StoreError::Refused { path: path.display().to_string(), what: e.to_string() })?;
+        let mut o = base_options(KV_WRITE_BUFFER);
+        state_options(&mut o, KV_WRITE_BUFFER, &Cache::new_lru_cache(KV_CACHE));
+        o.set_max_open_files(64);
+        let marked = LedgerState::marked(&path.join(MARK));
+        let closed = std::fs::read_to_string(path.join(CLOSED)).ok().and_then(|text| text.parse::<u64>().ok());
+        // Read-only: a writable open would continue after the damage, and a restored file would no longer fit.
+        let open = || Db::open_for_read_only(&o, path, false).map_err(|e| open_failed(path, &e));
+        let stored = path.join("CURRENT").exists().then(open).transpose()?;
+        let state = LedgerState::check(stored.as_ref(), marked).map_err(|e| read_failed(path, &e))?;
+        if let Some(loss) = state.loss() {
+            return Err(corrupt(path, loss));
+        }
+        let found = stored.map_or(0, |db| db.latest_sequence_number());
+        if let Some(last) = closed.filter(|last| found < *last) {
+            return Err(corrupt(
+                path,
+                format!("RocksDB has only {found} of {last} writes: a file is damaged or missing"),
+            ));
+        }
+        let db = Db::open(&o, path).map_err(|e| open_failed(path, &e))?;
+        // A leftover is still a lower bound.
+        let _ = std::fs::remove_file(path.join(CLOSED));
+        Ok(KvStore { db, ledger: SyncLedger::start(&path.join(MARK), &state)?, path: path.to_owned() })
+    }
+}
+
+impl Drop for KvStore {
+    fn drop(&mut self) {
+        // Extends the ledger over the unsynced writes. After a failure the next start treats this as a crash.
+        let _ = self.write(KvBatch::default(), true);
+    }
+}
+
+impl Kv for KvStore {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        self.db.get(key).map_err(|e| read_failed(&self.path, &e))
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &[u8]) -> bool) -> Result<(), StoreError> {
+        if from >= to {
+            return Ok(());
+        }
+        let mut options = ReadOptions::default();
+        options.set_iterate_upper_bound(to);
+        scan_rows(&self.path, self.db.raw_iterator_opt(options), from, &mut |k, v| Ok(visit(k, v)))
+    }
+
+    /// After [`StoreError::Full`] nothing was done, and it can be tried again.
+    fn write(&self, batch: KvBatch, durable: bool) -> Result<(), StoreError> {
+        let (_, free) = DiskIo.space(&self.path).unwrap_or((0, u64::MAX));
+        if free < KV_RESERVE {
+            return Err(StoreError::Full { path: self.path.display().to_string(), free, needed: KV_RESERVE });
+        }
+        let mut out = WriteBatch::default();
+        for op in batch.ops {
+            match op {
+                KvOp::Put(key, value) => out.put(key, value),
+                KvOp::Delete(key) => out.delete(key),
+                KvOp::DeleteRange(from, to) if from < to => out.delete_range(from, to),
+                KvOp::DeleteRange(..) => {}
+            }
+        }
+        // Whatever the reason, also for lack of room that was there a moment ago: what became of the write is unknown.
+        self.ledger
+            .write(&self.db, out, durable)
+            .map_err(|e| StoreError::Poisoned { path: self.path.display().to_string(), what: e.to_string() })
+    }
+}

@@ -1,0 +1,211 @@
+//! Damages every file of a store in every way. The store must either have everything that it synced, or say so.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use millrace_store::*;
+
+use crate::common::*;
+
+/// Paths relative to the store, with their contents.
+type Files = BTreeMap<PathBuf, Vec<u8>>;
+
+const BATCH_BYTES: usize = 20_000;
+const RUNS: i64 = 3;
+const BATCHES_PER_RUN: i64 = 21;
+
+fn read_files(root: &Path) -> Files {
+    let (mut files, mut dirs) = (Files::new(), vec![root.to_owned()]);
+    while let Some(dir) = dirs.pop() {
+        for path in fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
+            if path.is_dir() {
+                dirs.push(path);
+            } else if !path.ends_with("LOCK") {
+                files.insert(path.strip_prefix(root).unwrap().to_owned(), fs::read(&path).unwrap());
+            }
+        }
+    }
+    files
+}
+
+fn write_files(files: &Files) -> tempfile::TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    for (path, bytes) in files {
+        fs::create_dir_all(dir.path().join(path).parent().unwrap()).unwrap();
+        fs::write(dir.path().join(path), bytes).unwrap();
+    }
+    dir
+}
+
+/// Every damaged variant of `intact`. `stale` is the same directory at an earlier time.
+fn damages(intact: &Files, stale: &Files) -> impl Iterator<Item = (String, Files)> {
+    let mut changes: Vec<(String, &Path, Option<Vec<u8>>)> = Vec::new();
+    // RocksDB reads neither its info log nor its options, and `files` has only second links.
+    let unread = |path: &Path| ["LOG", "OPTIONS", "files/"].iter().any(|name| path.to_str().unwrap().contains(name));
+    for (path, bytes) in intact.iter().filter(|(path, _)| !unread(path)) {
+        changes.push(("missing".into(), path, None));
+        changes.extend(
+            stale.get(path).filter(|old| *old != bytes).map(|old| ("stale".into(), &**path, Some(old.clone()))),
+        );
+        let Some(last) = bytes.iter().rposition(|byte| *byte != 0) else { continue };
+        for at in [last.min(9), last / 3, last] {
+            let (mut flipped, mut zeroed) = (bytes.clone(), bytes.clone());
+            flipped[at] ^= 1;
+            zeroed[at / ALIGN * ALIGN..].iter_mut().take(ALIGN).for_each(|byte| *byte = 0);
+            changes.push((format!("bit flipped at {at}"), path, Some(flipped)));
+            changes.push((format!("block zeroed at {at}"), path, Some(zeroed)));
+            changes.push((format!("truncated to {at}"), path, Some(bytes[..at].to_vec())));
+        }
+    }
+    changes.extend(["db", "journal"].map(|dir| ("missing".into(), Path::new(dir), None)));
+    changes.into_iter().map(|(how, path, bytes)| {
+        let mut files = intact.clone();
+        files.retain(|file, _| !file.starts_with(path));
+        files.extend(bytes.map(|bytes| (path.to_owned(), bytes)));
+        (format!("{}: {how}", path.display()), files)
+    })
+}
+
+fn put(kv: &dyn Kv, key: i64) {
+    let mut rows = KvBatch::default();
+    rows.put([b"k".as_slice(), &key.to_be_bytes()].concat(), [1; 100]);
+    kv.write(rows, true).unwrap();
+}
+
+fn count(kv: &dyn Kv) -> Result<i64, StoreError> {
+    let mut rows = 0;
+    let visit = &mut |_: &[u8], _: &[u8]| {
+        rows += 1;
+        true
+    };
+    kv.scan(b"k", b"l", visit)?;
+    Ok(rows)
+}
+
+/// A store after three runs, with SSTs, journal segments and a WAL per run; and its state during the last run.
+fn log_store(end: fn(&mut Real)) -> (Files, Files) {
+    let (mut s, mut stale) = (Real::new(), Files::new());
+    for run in 0..RUNS {
+        let watch = Watch::new();
+        let log = s.store().open(1, DAY, watch.clone()).unwrap();
+        for offset in run * BATCHES_PER_RUN..(run + 1) * BATCHES_PER_RUN {
+            log.append(batch(offset, 1, BATCH_BYTES)).unwrap();
+            watch.wait_durable(offset + 1);
+            put(&*s.store().rows(), offset);
+            if offset % BATCHES_PER_RUN == 5 {
+                s.ingest();
+            }
+        }
+        end(&mut s);
+        if run < RUNS - 1 {
+            stale = read_files(s.path());
+            s.reopen();
+        }
+    }
+    (read_files(s.path()), stale)
+}
+
+fn open(path: &Path, expect: Expect) -> Result<Arc<RocksLogStore>, StoreError> {
+    open_log_store(path, StoreOptions { expect, ..StoreOptions::small() }, Arc::new(LargestBase))
+}
+
+fn assert_no_silent_loss(end: fn(&mut Real)) {
+    const END: i64 = RUNS * BATCHES_PER_RUN;
+    let (intact, stale) = log_store(end);
+    let mut refusals = 0;
+    for (what, files) in damages(&intact, &stale) {
+        let dir = write_files(&files);
+        match open(dir.path(), Expect::Intact) {
+            Ok(store) => {
+                let log = store.open(1, DAY, Watch::new()).unwrap();
+                assert_eq!((log.bounds().end, count(&*store.rows()).unwrap()), (END, END), "{what}");
+                for offset in 0..END {
+                    match log.read(spec(offset, offset + 1)) {
+                        Ok(chunk) => assert!(chunk.batches == [batch(offset, 1, BATCH_BYTES).bytes], "{what}"),
+                        Err(error) => assert!(what.contains(".sst"), "{what}: {error}"),
+                    }
+                }
+            }
+            Err(error) => {
+                assert!(matches!(error, StoreError::Corrupt { .. }) || what.starts_with("FORMAT"), "{what}: {error:?}");
+                assert!(read_files(dir.path()) == files, "{what}: the failed open changed a file");
+                refusals += 1;
+            }
+        }
+    }
+    assert!(refusals > 50, "only {refusals} damages were detected at open");
+}
+
+#[test]
+fn damage_after_a_crash_is_never_silent() {
+    assert_no_silent_loss(Real::crash);
+}
+
+#[test]
+fn damage_after_a_clean_close_is_never_silent() {
+    assert_no_silent_loss(Real::close);
+}
+
+#[test]
+fn damage_to_the_raft_store_is_never_silent() {
+    const ROWS_PER_RUN: i64 = 50;
+    let (dir, mut stale, mut crashed) = (tempfile::tempdir().unwrap(), Files::new(), Files::new());
+    for run in 0..RUNS {
+        let kv = KvStore::open(dir.path()).unwrap();
+        for row in 0..ROWS_PER_RUN {
+            put(&kv, run * ROWS_PER_RUN + row);
+            stale = std::mem::replace(&mut crashed, read_files(dir.path()));
+        }
+    }
+    for intact in [crashed, read_files(dir.path())] {
+        for (what, files) in damages(&intact, &stale) {
+            let dir = write_files(&files);
+            match KvStore::open(dir.path()) {
+                Ok(kv) => assert_eq!(count(&kv).unwrap(), RUNS * ROWS_PER_RUN, "{what}"),
+                Err(error) => {
+                    assert!(read_files(dir.path()) == files, "{what}: the failed open changed a file: {error}")
+                }
+            }
+        }
+    }
+}
+
+/// Flips a bit in the batch at `offset`, which must still be in the journal.
+fn flip_in_journal(files: &mut Files, offset: i64) {
+    let head = batch(offset, 1, BATCH_BYTES).bytes.slice(..64);
+    for (_, bytes) in files.iter_mut().filter(|(path, _)| path.starts_with("journal")) {
+        if let Some(at) = bytes.windows(head.len()).position(|window| window == head) {
+            bytes[at + 100] ^= 1;
+        }
+    }
+}
+
+/// A power cut can lose the mark's last updates, and earlier releases wrote no mark.
+#[test]
+fn a_later_group_reveals_damage_without_the_mark() {
+    let (mut files, _) = log_store(Real::crash);
+    files.remove(Path::new("SYNCED_JOURNAL")).unwrap();
+    assert!(open(write_files(&files).path(), Expect::Intact).is_ok());
+    flip_in_journal(&mut files, RUNS * BATCHES_PER_RUN - 2);
+    assert!(matches!(open(write_files(&files).path(), Expect::Intact), Err(StoreError::Corrupt { .. })));
+}
+
+#[test]
+fn an_accepted_loss_in_the_journal_leaves_a_prefix_and_an_intact_store() {
+    let (intact, stale) = log_store(Real::crash);
+    for (what, files) in damages(&intact, &stale).filter(|(what, _)| what.starts_with("journal")) {
+        let dir = write_files(&files);
+        let store = open(dir.path(), Expect::Loss).unwrap_or_else(|error| panic!("{what}: {error}"));
+        let watch = Watch::new();
+        let log = store.open(1, DAY, watch.clone()).unwrap();
+        let end = log.bounds().end;
+        log.append(batch(end, 1, BATCH_BYTES)).unwrap();
+        watch.wait_durable(end + 1);
+        store.roll().unwrap();
+        drop((log, store));
+        let store = open(dir.path(), Expect::Intact).unwrap_or_else(|error| panic!("{what}, second open: {error}"));
+        assert_eq!(bases(&*store.open(1, DAY, Watch::new()).unwrap(), 0), (0..=end).collect::<Vec<_>>(), "{what}");
+    }
+}
