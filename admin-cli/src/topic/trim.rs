@@ -101,6 +101,17 @@ impl Verb for Trim {
             let what = format!("topic {} has no partition {missing}", self.topic);
             return Err(Error::failed(what, "`millrace topic describe` shows those that there are."));
         }
+        let highest = bounds.0.values().map(|(_, end)| *end).max().unwrap_or_default();
+        if let Place::Offset(offset) = self.before
+            && offset > highest
+        {
+            let what =
+                format!("offset {offset} is beyond the end of every partition; the highest end offset is {highest}");
+            return Err(Error::failed(
+                what,
+                format!("Use --before @{offset} for a timestamp, or --before end to delete everything."),
+            ));
+        }
         let cuts = bounds.find(session, &metadata, self.before).await?;
         let part = |((_, partition), (begin, end)): (&(String, i32), &(i64, i64))| Part {
             partition: *partition,
@@ -114,7 +125,9 @@ impl Verb for Trim {
             return Ok(trimmed);
         }
         let (records, topic) = (trimmed.records(), &self.topic);
-        self.consent.ask(&format!("{records} record(s) of {topic} will be gone, the oldest of each partition."))?;
+        let everything = trimmed.partitions.iter().all(|part| part.begin == part.end);
+        let which = if everything { "which leaves these partitions empty" } else { "the oldest of each partition" };
+        self.consent.ask(&format!("{records} record(s) of {topic} will be gone, {which}."))?;
         let leaders = metadata.topics.iter().flat_map(|topic| &topic.partitions);
         let leaders: BTreeMap<i32, i32> = leaders.map(|p| (p.partition_index, p.leader_id.0)).collect();
         for broker in metadata.brokers.iter().map(Broker::from) {

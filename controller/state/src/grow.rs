@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use millrace_metadata::command::{MorePartitions, TopicResult};
 use millrace_metadata::limits::PARTITIONS_PER_REQUEST_MAX;
+use millrace_metadata::names::CONSUMER_OFFSETS;
 use millrace_metadata::{ApiError, ErrorCode, PartitionImage, Record, TopicImage};
 
 use crate::create::{place, validate_assignment};
@@ -43,6 +44,11 @@ fn one(
     }
     if wanted.count < have {
         return invalid(format!("Topic has {have} partition(s); {} would not be more.", wanted.count));
+    }
+    if wanted.name == CONSUMER_OFFSETS {
+        let why =
+            "A group's partition follows from the partition count, so more partitions would hide committed offsets.";
+        return invalid(format!("{CONSUMER_OFFSETS} keeps its {have} partition(s). {why}"));
     }
     let more = wanted.count - have;
     if let Some(assignments) = &wanted.assignments

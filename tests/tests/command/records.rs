@@ -36,6 +36,19 @@ pub fn command(home: &Path, address: &str, line: &str) -> Command {
 }
 
 #[test]
+fn commands_that_would_lose_data_by_mistake_are_refused() -> anyhow::Result<()> {
+    let broker = Broker::start(&Spec::new(Peer::Millrace)?)?;
+    let run = |line: &str| shell(broker.spec.dir.path(), &broker.addr(), line);
+    run("millrace topic create t; seq 20 | millrace produce t; millrace consume t --group g --count 4");
+    let refused = run("! millrace topic trim t --before 1798183596032 --yes 2>&1");
+    assert!(refused.contains("the highest end offset is 20") && refused.contains("@1798183596032"), "{refused}");
+    let refused = run("! millrace topic alter __consumer_offsets -p 60 --yes 2>&1");
+    assert!(refused.contains("would hide committed offsets"), "{refused}");
+    assert_eq!(run("millrace consume t --group g").lines().count(), 16);
+    broker.stop().map(drop)
+}
+
+#[test]
 fn other_clients_read_what_is_written_and_the_other_way_round() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
     let home = tempfile::tempdir()?;
