@@ -56,6 +56,13 @@ impl Authority {
         self.sign(name, named(name, hosts))
     }
 
+    /// The same, with a key usage that lacks `digitalSignature`.
+    pub fn issue_for_encryption(&self, name: &str) -> String {
+        let mut params = named(name, &["localhost", "127.0.0.1"]);
+        params.key_usages = vec![rcgen::KeyUsagePurpose::KeyEncipherment];
+        self.sign(name, params)
+    }
+
     /// The same, of which the time is over.
     pub fn issue_expired(&self, name: &str) -> String {
         let mut params = named(name, &["localhost", "127.0.0.1"]);

@@ -169,7 +169,7 @@ fn told(grounds: Grounds<'_>) -> (&'static str, Option<Rule>) {
         Grounds::NotAllowed => ("no_rule_allows", None),
         Grounds::Uncovered => ("no_rule_covers", None),
         // Only a broker has access keys, and only its tests an authorizer that denies everything.
-        Grounds::Policy(_) | Grounds::NoKey | Grounds::Nobody => ("policy", None),
+        Grounds::Policy(_) | Grounds::NoKey | Grounds::NoPolicy | Grounds::Nobody => ("policy", None),
     }
 }
 

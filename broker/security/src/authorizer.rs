@@ -129,6 +129,8 @@ pub enum Grounds<'a> {
     Policy(bool),
     /// The access key is not there any more.
     NoKey,
+    /// The access key file uses policies, the user has none, and no authorizer is configured.
+    NoPolicy,
 }
 
 impl Grounds<'_> {
@@ -136,7 +138,12 @@ impl Grounds<'_> {
     pub fn allow(&self) -> bool {
         match self {
             Grounds::Unguarded | Grounds::SuperUser | Grounds::Allowed(_) | Grounds::Open => true,
-            Grounds::Denied(_) | Grounds::NotAllowed | Grounds::Uncovered | Grounds::Nobody | Grounds::NoKey => false,
+            Grounds::Denied(_)
+            | Grounds::NotAllowed
+            | Grounds::Uncovered
+            | Grounds::Nobody
+            | Grounds::NoKey
+            | Grounds::NoPolicy => false,
             Grounds::Policy(allows) => *allows,
         }
     }
@@ -158,6 +165,7 @@ impl fmt::Display for Grounds<'_> {
             Grounds::Nobody => f.write_str("nobody may"),
             Grounds::Policy(true) => f.write_str("the policy beside the access key allows it"),
             Grounds::Policy(false) => f.write_str("the policy beside the access key does not allow it"),
+            Grounds::NoPolicy => f.write_str("the user has no IAM policy, and no authorizer is configured"),
             Grounds::NoKey => f.write_str("the access key is not there any more"),
         }
     }
@@ -184,7 +192,7 @@ impl Authorizer {
     }
 
     /// Lets the policies of these owners of access keys decide what they may do, whatever the rules and `super.users` say.
-    /// Who has no policy is under the rules as everybody, and who has no key any more may do nothing.
+    /// ACLs decide for a user without a policy. A user without a key may do nothing.
     #[must_use]
     pub fn with_access_keys(self, access_keys: Option<Arc<AccessKeys>>) -> Self {
         Self { access_keys, ..self }
@@ -195,6 +203,7 @@ impl Authorizer {
         let (keys, owner) = (self.access_keys.as_ref()?, subject.principal.as_iam()?);
         match ask(keys, owner) {
             Ruling::Open => None,
+            Ruling::NoPolicy => (!self.has_rules()).then_some(Grounds::NoPolicy),
             Ruling::Gone => Some(Grounds::NoKey),
             Ruling::Policy(allows) => Some(Grounds::Policy(allows)),
         }

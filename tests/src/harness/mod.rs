@@ -55,7 +55,7 @@ fn http(port: u16, what: &str, accept: &str, body: &str) -> anyhow::Result<(u16,
     let mut stream = TcpStream::connect(("127.0.0.1", port))?;
     // The earlier version of the protocol has no pieces that would have to be put together.
     let length = body.len();
-    write!(stream, "{what} HTTP/1.0\r\nhost: x\r\naccept: {accept}\r\ncontent-length: {length}\r\n\r\n{body}")?;
+    write!(stream, "{what} HTTP/1.0\r\nhost: localhost\r\naccept: {accept}\r\ncontent-length: {length}\r\n\r\n{body}")?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer)?;
     let (head, page) = answer.split_once("\r\n\r\n").unwrap_or((&answer, ""));

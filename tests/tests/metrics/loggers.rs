@@ -1,9 +1,12 @@
 //! Levels of the log change while a node runs, also where no client of Kafka's can ask for it.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Peer, free_port, http_get, http_put};
 
-use super::LIMIT;
+use super::{LIMIT, start};
 
 #[test]
 fn a_controller_alone_says_more_when_it_is_asked_to() {
@@ -26,4 +29,30 @@ fn a_controller_alone_says_more_when_it_is_asked_to() {
     assert_eq!(level(), "ERROR");
     assert_eq!(put("openraft", "LOUD").0, 400);
     assert_eq!(put("kafka", "INFO").0, 404);
+}
+
+#[test]
+fn debug_routes_refuse_proxies_and_foreign_pages() {
+    let (broker, http) = start(&[]);
+    let status = |headers: &str| {
+        let mut stream = TcpStream::connect(("127.0.0.1", http)).unwrap();
+        write!(stream, "PUT /debug/loggers/root HTTP/1.0\r\n{headers}\r\ncontent-length: 4\r\n\r\nINFO").unwrap();
+        let mut head = [0; 12];
+        stream.read_exact(&mut head).unwrap();
+        String::from_utf8_lossy(&head[9..]).into_owned()
+    };
+    for headers in ["host: localhost:9644", "host: 127.0.0.1", "host: [::1]:9644", "sec-fetch-site: none"] {
+        assert_eq!(status(headers), "200", "{headers}");
+    }
+    for headers in [
+        "host: other.example",
+        "host: localhost.other.example",
+        "origin: http://other.example",
+        "sec-fetch-site: cross-site",
+        "x-forwarded-for: 192.0.2.1",
+        "forwarded: for=192.0.2.1",
+    ] {
+        assert_eq!(status(headers), "403", "{headers}");
+    }
+    broker.stop().unwrap();
 }

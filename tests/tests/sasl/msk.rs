@@ -110,7 +110,17 @@ impl Cluster {
     }
 
     fn authenticate(&self, token: &str) -> anyhow::Result<SaslAuthenticateResponse> {
+        Self::authenticate_on(&mut Conn::open(self.port)?, token)
+    }
+
+    /// An open connection that authenticated with this key; `None` if the broker rejects the key.
+    fn connect(&self, key: (&str, &str)) -> anyhow::Result<Option<Conn>> {
+        let token = self.go(key, &["token", &format!("127.0.0.1:{}", self.port)])?.unwrap();
         let mut conn = Conn::open(self.port)?;
+        Ok((Self::authenticate_on(&mut conn, &token)?.error_code == 0).then_some(conn))
+    }
+
+    fn authenticate_on(conn: &mut Conn, token: &str) -> anyhow::Result<SaslAuthenticateResponse> {
         let mechanism = StrBytes::from_static_str("AWS_MSK_IAM");
         conn.request(1, &SaslHandshakeRequest::default().with_mechanism(mechanism))?;
         conn.request(2, &SaslAuthenticateRequest::default().with_auth_bytes(token.as_bytes().to_vec().into()))
@@ -207,8 +217,40 @@ fn policies_decide_and_keys_change_while_clients_work() -> anyhow::Result<()> {
     assert_eq!(cluster.java(BOB, TOPICS, &["--list"])?.trim(), "bobs");
 
     let new = (BOB.0, "another secret");
-    write_keys(&cluster.keys, &[(new, "bob", None)])?;
-    proc::wait_for("the new keys", LIMIT, || Ok(cluster.writes(new, "orders")?.ok()))?;
+    write_keys(&cluster.keys, &[(new, "bob", Some(BOBS_POLICY))])?;
+    proc::wait_for("the new keys", LIMIT, || Ok(cluster.writes(new, "bobs")?.ok()))?;
     assert!(cluster.writes(BOB, "bobs")?.is_err() && cluster.writes(ALICE, "orders")?.is_err());
     cluster.broker.stop().map(|_| ())
+}
+
+#[test]
+fn removing_the_key_that_has_the_policy_grants_nothing() -> anyhow::Result<()> {
+    const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
+    let cluster = start(&[])?;
+    let second = ("AKIABOB2", "second");
+    write_keys(&cluster.keys, &[(second, "bob", None)])?;
+    let mut conn = proc::wait_for("the second key", LIMIT, || cluster.connect(second))?;
+    assert_eq!(conn.create_topic("orders", 1, &[])?, TOPIC_AUTHORIZATION_FAILED);
+    cluster.broker.stop().map(drop)
+}
+
+#[test]
+fn a_connection_ends_with_its_key_or_its_right_to_connect() -> anyhow::Result<()> {
+    let cluster = start(&[])?;
+    let no_connect = BOBS_POLICY.replace("\"kafka-cluster:Connect\", ", "");
+    let (other, rotated) = (("AKIABOB2", "second"), (BOB.0, "rotated"));
+    let revocations = [(other, BOBS_POLICY), (rotated, BOBS_POLICY), (BOB, no_connect.as_str())];
+    for (round, (key, policy)) in revocations.into_iter().enumerate() {
+        let id = format!("AKIACAROL{round}");
+        let carol = ((id.as_str(), "secret"), "carol", Some(BOBS_POLICY));
+        write_keys(&cluster.keys, &[(BOB, "bob", Some(BOBS_POLICY)), carol])?;
+        let mut unaffected = proc::wait_for("the new file", LIMIT, || cluster.connect(carol.0))?;
+        let mut revoked = cluster.connect(BOB)?.unwrap();
+        revoked.broker_count()?;
+        write_keys(&cluster.keys, &[(key, "bob", Some(policy)), carol])?;
+        proc::wait_for("the revocation", LIMIT, || Ok(cluster.connect(BOB)?.is_none().then_some(())))?;
+        assert!(revoked.broker_count().is_err(), "round {round}: the connection is still served");
+        unaffected.broker_count()?;
+    }
+    cluster.broker.stop().map(drop)
 }

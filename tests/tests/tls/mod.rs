@@ -80,6 +80,28 @@ fn certificates_decide_who_a_client_is() {
 }
 
 #[test]
+fn a_listener_prefix_applies_in_any_case() {
+    let (spec, [none, ..], authority) = secured();
+    let broker = Broker::start(&spec.set("listener.name.NONE.ssl.client.auth", "required")).unwrap();
+    let client = |shows| Client { port: none, trusts: &authority.file, shows, user: None };
+    let duke = authority.issue("duke");
+    client(Some(&duke)).write("t", "hello").unwrap();
+    client(None).write("t", "no").unwrap_err();
+    broker.stop().unwrap();
+}
+
+#[test]
+fn a_client_certificate_must_be_for_signatures() {
+    let (spec, [.., required], authority) = secured();
+    let broker = Broker::start(&spec).unwrap();
+    let (duke, encrypting) = (authority.issue("duke"), authority.issue_for_encryption("encrypting"));
+    let client = |shows| Client { port: required, trusts: &authority.file, shows: Some(shows), user: None };
+    client(&duke).write("t", "hello").unwrap();
+    client(&encrypting).write("t", "no").unwrap_err();
+    broker.stop().unwrap();
+}
+
+#[test]
 fn who_speaks_something_else_is_told_in_the_log() {
     let (spec, [none, ..], _) = secured();
     let broker = Broker::start(&spec).unwrap();

@@ -3,14 +3,14 @@
 //! ```json
 //! {
 //!   "ClusterArn": "arn:aws:kafka:eu-west-1:123456789012:cluster/orders/9f0c1b52-2",
-//!   "AccessKeys": [
-//!     {"UserName": "alice", "AccessKeyId": "AKIA…", "SecretAccessKey": "…", "PolicyDocument": {"Statement": […]}}
-//!   ]
+//!   "AccessKeys": [{"UserName": "alice", "AccessKeyId": "AKIA…", "SecretAccessKey": "…"}],
+//!   "Users": [{"UserName": "alice", "PolicyDocument": {"Statement": […]}}]
 //! }
 //! ```
-//! Only keys are needed. A user can have several, so that one can replace another, and a policy is its user's, whichever
-//! key it stands with.
+//! Only `AccessKeys` is required. A user can have several keys, for rotation. A `PolicyDocument` beside a key also belongs
+//! to the user, but disappears with that key. `ClusterArn` turns policies on: a user without one then needs an ACL.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
@@ -51,6 +51,8 @@ struct Table {
     users: BTreeMap<Arc<str>, Option<Policy>>,
     /// Hosts that requests may be signed for; empty: any.
     hosts: Vec<Pattern>,
+    /// The file has `ClusterArn`.
+    uses_policies: bool,
 }
 
 struct Key {
@@ -73,6 +75,11 @@ impl Signer {
         Self(hmac::Key::new(hmac::HMAC_SHA256, format!("{BEFORE_SECRETS}{secret}").as_bytes()))
     }
 
+    /// Tells two secrets apart.
+    fn fingerprint(&self) -> hmac::Tag {
+        hmac::sign(&self.0, b"fingerprint")
+    }
+
     /// The key for these words, each of which signs the next (Signature Version 4).
     pub fn derived(&self, words: &[&str]) -> hmac::Key {
         let next =
@@ -81,13 +88,58 @@ impl Signer {
     }
 }
 
+/// The access key that a connection authenticated with.
+pub struct KeyUse {
+    keys: Arc<AccessKeys>,
+    id: String,
+    user: Arc<str>,
+    fingerprint: hmac::Tag,
+    /// The [`AccessKeys::turn`] at which the key was last found valid.
+    valid_at: Cell<Option<u64>>,
+}
+
+impl fmt::Debug for KeyUse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("KeyUse").field(&self.id).finish()
+    }
+}
+
+impl KeyUse {
+    pub(crate) fn new(keys: &Arc<AccessKeys>, id: &str, user: Arc<str>, signer: &Signer) -> KeyUse {
+        KeyUse {
+            keys: keys.clone(),
+            id: id.to_owned(),
+            user,
+            fingerprint: signer.fingerprint(),
+            valid_at: Cell::new(None),
+        }
+    }
+
+    pub(crate) fn user(&self) -> &str {
+        &self.user
+    }
+
+    /// Whether the key would still authenticate the user. One atomic load unless the file has changed.
+    pub(crate) fn is_valid(&self) -> bool {
+        let turn = Some(self.keys.turn());
+        if self.valid_at.get() != turn {
+            let (user, signer) = self.keys.find(&self.id);
+            let same = user.as_ref() == Some(&self.user) && signer.fingerprint().as_ref() == self.fingerprint.as_ref();
+            self.valid_at.set(turn.filter(|_| same && self.keys.lets_in(&self.user)));
+        }
+        self.valid_at.get() == turn
+    }
+}
+
 /// What the file says about a user and something that it wants to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ruling {
     /// The user has no key any more.
     Gone,
-    /// The user has no policy: access rules decide.
+    /// The file uses no policies: the authorizer decides, and allows everything if none is configured.
     Open,
+    /// The file uses policies, and the user has none: only an ACL authorizer can allow anything.
+    NoPolicy,
     /// The user's policy decides.
     Policy(bool),
 }
@@ -151,8 +203,10 @@ impl AccessKeys {
     }
 
     fn rule(&self, user: &str, ask: impl FnOnce(&Policy) -> bool) -> Ruling {
-        match self.table.load().users.get(user) {
+        let table = self.table.load();
+        match table.users.get(user) {
             None => Ruling::Gone,
+            Some(None) if table.uses_policies => Ruling::NoPolicy,
             Some(None) => Ruling::Open,
             Some(Some(policy)) => Ruling::Policy(ask(policy)),
         }
@@ -168,14 +222,14 @@ fn table(text: &str) -> Result<Table, KeysError> {
 }
 
 fn read(value: &Value) -> Result<Table, String> {
-    let file = Object::read(value, "the file", &["ClusterArn", "Hosts", "AccessKeys"])?;
+    let file = Object::read(value, "the file", &["ClusterArn", "Hosts", "AccessKeys", "Users"])?;
     let resources = match file.optional("ClusterArn")? {
         Some(arn) => Some(Resources::of(arn).ok_or_else(|| {
             format!("{} is not arn:aws:kafka:<region>:<account>:cluster/<name>/<id>", file.place("ClusterArn"))
         })?),
         None => None,
     };
-    let mut table = Table::default();
+    let mut table = Table { uses_policies: resources.is_some(), ..Table::default() };
     if file.get("Hosts").is_some() {
         table.hosts = file.texts("Hosts")?.into_iter().map(|host| Pattern::new(&host.to_ascii_lowercase())).collect();
     }
@@ -183,6 +237,12 @@ fn read(value: &Value) -> Result<Table, String> {
     let keys = keys.ok_or_else(|| format!("{} is no list", file.place("AccessKeys")))?;
     for (i, key) in keys.iter().enumerate() {
         table.add(key, format!("AccessKeys[{i}]"), resources.as_ref())?;
+    }
+    let users =
+        file.get("Users").map(|users| users.as_array().ok_or_else(|| format!("{} is no list", file.place("Users"))));
+    for (i, user) in users.transpose()?.into_iter().flatten().enumerate() {
+        let user = Object::read(user, format!("Users[{i}]"), &["UserName", "PolicyDocument"])?;
+        table.add_user(&user, resources.as_ref())?;
     }
     let owners: BTreeSet<Arc<str>> = table.keys.values().map(|key| key.user.clone()).collect();
     table.users.retain(|user, _| owners.contains(user));
@@ -209,10 +269,16 @@ impl Table {
             return Err(format!("{} is the same as another one", key.place("AccessKeyId")));
         }
         if active {
-            self.keys.insert(id.to_owned(), Key { user: user.clone(), signer: Signer::new(secret) });
+            self.keys.insert(id.to_owned(), Key { user, signer: Signer::new(secret) });
         }
-        if let Some(document) = key.get("PolicyDocument") {
-            let place = key.place("PolicyDocument");
+        self.add_user(&key, resources)
+    }
+
+    /// Adds the user that `entry` names, and its policy if `entry` has one.
+    fn add_user(&mut self, entry: &Object<'_>, resources: Option<&Resources>) -> Result<(), String> {
+        let user: Arc<str> = entry.text("UserName")?.into();
+        if let Some(document) = entry.get("PolicyDocument") {
+            let place = entry.place("PolicyDocument");
             let resources = resources.ok_or_else(|| {
                 format!("{place} needs ClusterArn at the top of the file: the name that policies have for this cluster")
             })?;

@@ -16,5 +16,5 @@ mod reader;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use keys::Ruling;
 pub use keys::{AccessKeys, KeysError};
+pub(crate) use keys::{KeyUse, Ruling};

@@ -98,6 +98,10 @@ impl Statement {
         };
         let mut rights = Vec::new();
         for action in statement.texts("Action")? {
+            if action != "*" && !action.split_once(':').is_some_and(|(service, name)| is_word(service) && is_word(name))
+            {
+                return Err(format!("{}: {action:?} is not of the form service:Action", statement.place("Action")));
+            }
             let known = actions::rights(action);
             rights.extend(known.ok_or_else(|| format!("{}: there is no {action}", statement.place("Action")))?);
         }
@@ -105,6 +109,9 @@ impl Statement {
         for resource in statement.texts("Resource")? {
             if resource.contains("${") {
                 return Err(format!("{}: variables are not available; write the names", statement.place("Resource")));
+            }
+            if resource != "*" && !is_arn(resource) {
+                return Err(format!("{}: {resource:?} is neither an ARN nor *", statement.place("Resource")));
             }
             let pattern = Pattern::new(resource);
             for (kind, beginning) in &resources.0 {
@@ -117,4 +124,13 @@ impl Statement {
     fn is_about(&self, right: Right, name: &str) -> bool {
         self.rights.contains(&right) && self.names.iter().any(|(kind, pattern)| *kind == right.0 && pattern.fits(name))
     }
+}
+
+fn is_word(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-*?".contains(c))
+}
+
+/// `arn:partition:service:region:account:resource`; a wildcard may stand for several of these fields.
+fn is_arn(text: &str) -> bool {
+    text.starts_with("arn:") && (text.contains('*') || text.split(':').count() >= 6)
 }

@@ -117,7 +117,7 @@ fn policies_stand_over_access_rules_and_who_has_no_key_may_nothing() {
     let reads = |authorizer: &Authorizer, who: &str| may(authorizer, who, Operation::Read, ResourceKind::Topic);
     let who = ["IAM:alice", "IAM:bob", "IAM:eve", "User:alice"];
     assert_eq!(who.map(|who| reads(&strict, who)), [true, true, false, false]);
-    assert_eq!(who.map(|who| reads(&open, who)), [true, true, false, true]);
+    assert_eq!(who.map(|who| reads(&open, who)), [true, false, false, true]);
     assert!(!may(&open, "IAM:alice", Operation::Delete, ResourceKind::Group));
     keys.replace("{\"AccessKeys\": []}").unwrap();
     assert_eq!(who.map(|who| reads(&open, who)), [false, false, false, true]);
@@ -131,6 +131,19 @@ fn keys_can_replace_each_other() {
     assert_eq!((both.find("1").0.as_deref(), both.find("2").0.as_deref()), (None, Some("alice")));
     let none = read(&[key("1", "Inactive")]);
     assert_eq!(none.decide("alice", Operation::Read, ResourceKind::Topic, "x"), Ruling::Gone);
+}
+
+#[test]
+fn a_policy_under_users_outlives_each_key() {
+    let key = json!({"UserName": "alice", "AccessKeyId": "2", "SecretAccessKey": "s"});
+    let user = json!({"UserName": "alice", "PolicyDocument": amazons_example()});
+    let reads = |file: Value| {
+        AccessKeys::read(&file.to_string()).unwrap().decide("alice", Operation::Read, ResourceKind::Topic, "x")
+    };
+    assert_eq!(reads(json!({"ClusterArn": CLUSTER, "AccessKeys": [key], "Users": [user]})), Ruling::Policy(true));
+    assert_eq!(reads(json!({"ClusterArn": CLUSTER, "AccessKeys": [], "Users": [user]})), Ruling::Gone);
+    assert_eq!(reads(json!({"ClusterArn": CLUSTER, "AccessKeys": [key]})), Ruling::NoPolicy);
+    assert_eq!(reads(json!({"AccessKeys": [key]})), Ruling::Open);
 }
 
 #[test]
@@ -160,6 +173,10 @@ fn what_would_not_be_honoured_is_refused_and_no_secret_told() {
         (policy("Effect", json!("allow")), "neither Allow nor Deny"),
         (policy("Action", json!("kafka-cluster:ReadDate")), "there is no kafka-cluster:ReadDate"),
         (policy("Resource", json!("arn:aws:kafka:*:*:topic/*/*/${aws:username}")), "variables are not available"),
+        (policy("Action", json!("WriteData")), "is not of the form service:Action"),
+        (policy("Action", json!("kafka-cluster :WriteData")), "is not of the form service:Action"),
+        (policy("Resource", json!("topic/payroll")), "neither an ARN nor *"),
+        (policy("Resource", json!("arn:aws:kafka:topic/payroll")), "neither an ARN nor *"),
         (policy("Resource", json!([])), "neither a text nor a list"),
         (file(&amazons_example()).to_string().replace(CLUSTER, "arn:aws:kafka:r:a:cluster/x"), "ClusterArn is not arn"),
         (file(&amazons_example()).to_string().replace("\"ClusterArn\"", "\"Hosts\""), "needs ClusterArn"),

@@ -6,6 +6,7 @@ use super::oauth::OauthServer;
 use super::plain::PlainServer;
 use super::scram::ScramServer;
 use super::step::{Failure, Step};
+use crate::iam::KeyUse;
 
 /// The server's side of a mechanism.
 #[derive(Debug)]
@@ -24,6 +25,15 @@ impl Exchange {
     /// Whether the client logs in with a delegation token, as far as it has said how.
     pub fn is_by_token(&self) -> bool {
         matches!(self, Exchange::Scram(scram) if scram.is_by_token())
+    }
+
+    /// The access key that authenticated the client, if one did.
+    pub(super) fn take_access_key(&mut self) -> Option<KeyUse> {
+        match self {
+            Exchange::Plain(_) | Exchange::Scram(_) => None,
+            Exchange::Oauth(oauth) => oauth.key.take(),
+            Exchange::Iam(iam) => iam.key.take(),
+        }
     }
 
     /// Takes the client's next token in.

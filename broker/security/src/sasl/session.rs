@@ -22,7 +22,7 @@ use super::oauth::{Issuers, OauthServer, TokenRules};
 use super::plain::{PlainServer, PlainUsers};
 use super::scram::ScramServer;
 use super::step::{Failure, Step};
-use crate::iam::AccessKeys;
+use crate::iam::{AccessKeys, KeyUse};
 use crate::principal::Principal;
 
 /// Shortest time between two log-ins of a connection (`KafkaChannel.MIN_REAUTH_INTERVAL_ONE_SECOND_NANOS`).
@@ -112,6 +112,8 @@ pub struct Session {
     identity: Option<(Mechanism, Principal)>,
     /// Whether the last log-in was with a delegation token.
     by_token: bool,
+    /// The session ends when this key is revoked.
+    access_key: Option<KeyUse>,
     expires: Option<Instant>,
     renewed: Option<Instant>,
 }
@@ -133,7 +135,15 @@ enum Phase {
 impl Session {
     /// Of a client that just connected.
     pub fn new(entrance: Arc<Entrance>) -> Self {
-        Self { entrance, phase: Phase::Start, identity: None, by_token: false, expires: None, renewed: None }
+        Self {
+            entrance,
+            phase: Phase::Start,
+            identity: None,
+            by_token: false,
+            access_key: None,
+            expires: None,
+            renewed: None,
+        }
     }
 
     /// Whether the next frame is a token without a header, as clients from before SaslAuthenticate send them.
@@ -157,6 +167,9 @@ impl Session {
             (Phase::In, Call::Handshake | Call::Authenticate) => Admission::Served,
             (Phase::In, _) if self.expires.is_some_and(|at| now > at) => {
                 Admission::Closed("the session expired, and the client did not authenticate again")
+            }
+            (Phase::In, _) if self.access_key.as_ref().is_some_and(|key| !key.is_valid()) => {
+                Admission::Closed("the access key was revoked, or its user lost kafka-cluster:Connect")
             }
             (Phase::In, _) => Admission::Served,
             (Phase::Out, _) => Admission::Closed("a request after authentication failed"),
@@ -236,6 +249,7 @@ impl Session {
             _ => exchange.step(token),
         };
         self.by_token = exchange.is_by_token();
+        self.access_key = exchange.take_access_key();
         match step {
             Ok(Step::Challenge(token)) => Ok(Welcome { token, user: None, lifetime_ms: 0 }),
             Ok(Step::Done { last, user, lifetime }) => self.let_in(mechanism, (last, user), lifetime, now),

@@ -64,7 +64,6 @@ fn escaped(value: &str) -> String {
         let is_outside = at < lead || at >= lead + inner.len();
         match c {
             '\0' => text.push_str("\\00"),
-            '#' if at > 0 => text.push(c),
             _ if is_outside || ",=+<>#;\"\\".contains(c) => text.extend(['\\', c]),
             _ => text.push(c),
         }

@@ -190,7 +190,7 @@ fn names_are_written_as_java_does() {
         (DnType::OrganizationalUnitName, utf8("#hash")),
         (DnType::CommonName, utf8(r#"a"b<c>d;e\f"#)),
     ]);
-    assert_eq!(name.name(), r#"CN=a\"b\<c\>d\;e\\f,OU=\#hash,O=x\=y#z"#);
+    assert_eq!(name.name(), r#"CN=a\"b\<c\>d\;e\\f,OU=\#hash,O=x\=y\#z"#);
 }
 
 #[test]

@@ -130,6 +130,11 @@ impl Settings {
     }
 
     fn set(&mut self, key: String, value: String, source: Source) {
+        // Listener names are case-insensitive, and their settings are looked up in lower case.
+        let key = match key.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.')) {
+            Some((listener, setting)) => format!("listener.name.{}.{setting}", listener.to_ascii_lowercase()),
+            None => key,
+        };
         self.values.insert(key, Setting { value, source });
     }
 

@@ -6,7 +6,8 @@ use std::net::IpAddr;
 
 use axum::Router;
 use axum::extract::{ConnectInfo, Request};
-use axum::http::StatusCode;
+use axum::http::uri::Authority;
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -27,15 +28,29 @@ pub fn routes() -> Router<Shown> {
 }
 
 async fn neighbours_only(ConnectInfo(Caller(peer)): ConnectInfo<Caller>, request: Request, next: Next) -> Response {
-    if is_here(peer.ip()) {
+    if is_here(peer.ip()) && is_direct(request.headers()) {
         next.run(request).await
     } else {
-        (StatusCode::FORBIDDEN, "only for programs on the broker's own machine\n").into_response()
+        (StatusCode::FORBIDDEN, "only for direct requests to localhost from the broker's own machine\n").into_response()
     }
 }
 
 fn is_here(peer: IpAddr) -> bool {
     peer.to_canonical().is_loopback()
+}
+
+/// Local proxies, and browsers that show a foreign page, also connect from loopback. Their headers give them away.
+fn is_direct(headers: &HeaderMap) -> bool {
+    let is_loopback = |host: &HeaderValue| {
+        let Ok(authority) = Authority::try_from(host.as_bytes()) else { return false };
+        let host = authority.host().trim_matches(['[', ']']);
+        host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(is_here)
+    };
+    let is_relayed =
+        |name: &str| name.starts_with("x-forwarded-") || ["forwarded", "origin", "via", "x-real-ip"].contains(&name);
+    headers.get_all(header::HOST).iter().all(is_loopback)
+        && !headers.keys().any(|name| is_relayed(name.as_str()))
+        && headers.get("sec-fetch-site").is_none_or(|site| site == "none" || site == "same-origin")
 }
 
 /// What the allocator holds, in bytes.

@@ -26,7 +26,7 @@ use subtle::ConstantTimeEq;
 
 use self::request::Request;
 use super::step::{Failure, Step};
-use crate::iam::AccessKeys;
+use crate::iam::{AccessKeys, KeyUse};
 use crate::principal::Principal;
 
 /// The only version of the messages.
@@ -39,6 +39,8 @@ pub struct IamServer {
     /// The time since 1970, asked for when the token is there: who began long ago must not win time by that.
     clock: fn() -> Duration,
     id: String,
+    /// Set on success.
+    pub(super) key: Option<KeyUse>,
 }
 
 impl fmt::Debug for IamServer {
@@ -51,7 +53,7 @@ impl IamServer {
     /// Waits for the client's token, which must then be valid; `clock` tells the time since 1970. `id`: what the client is
     /// told that its request is called.
     pub fn new(keys: Arc<AccessKeys>, clock: fn() -> Duration, id: String) -> Self {
-        Self { keys: Some(keys), clock, id }
+        Self { keys: Some(keys), clock, id, key: None }
     }
 
     pub(super) fn step(&mut self, token: &[u8]) -> Result<Step, Failure> {
@@ -61,14 +63,14 @@ impl IamServer {
     fn check(&mut self, token: &[u8], now: Duration) -> Result<Step, Failure> {
         let keys = self.keys.take().ok_or_else(|| Failure::hidden("a token after the last one"))?;
         let request = Request::read(token).map_err(Failure::hidden)?;
-        let user = signer(&keys, &request, now)?;
+        let user = Principal::iam(self.key.insert(signer(&keys, &request, now)?).user());
         let answer = json!({ "version": VERSION, "request-id": self.id });
         Ok(Step::Done { last: answer.to_string().into_bytes(), user, lifetime: None })
     }
 }
 
 /// Who signed the request. What depends on the request alone is checked, and told, before anything that depends on a key.
-fn signer(keys: &AccessKeys, request: &Request, now: Duration) -> Result<Principal, Failure> {
+fn signer(keys: &Arc<AccessKeys>, request: &Request, now: Duration) -> Result<KeyUse, Failure> {
     let failed = |failure: Failure| Err(failure.of(&request.key_id));
     if !request.is_valid(now) {
         return failed(Failure::told(
@@ -87,12 +89,12 @@ fn signer(keys: &AccessKeys, request: &Request, now: Duration) -> Result<Princip
     if !keys.lets_in(&user) {
         return failed(Failure::told("Access denied: the policy of this user does not allow kafka-cluster:Connect"));
     }
-    Ok(Principal::iam(&*user))
+    Ok(KeyUse::new(keys, &request.key_id, user, &key))
 }
 
 /// Who signed the request that is a client's token of OAUTHBEARER: Amazon has libraries that make one for clients without
 /// this mechanism.
-pub(super) fn signer_of_bearer(keys: &AccessKeys, token: &str, now: Duration) -> Result<Principal, &'static str> {
+pub(super) fn signer_of_bearer(keys: &Arc<AccessKeys>, token: &str, now: Duration) -> Result<KeyUse, &'static str> {
     signer(keys, &Request::read_url(token)?, now).map_err(|failure| failure.why)
 }
 

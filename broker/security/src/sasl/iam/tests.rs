@@ -58,7 +58,10 @@ fn real_clients_are_let_in() {
 fn requests_come_as_tokens_of_other_clients_too() {
     for token in BEARERS {
         let signed_at = Request::read_url(token).unwrap().signed_at;
-        let asked = |keys: &str, token: &str, at| signer_of_bearer(&AccessKeys::read(keys).unwrap(), token, at);
+        let asked = |keys: &str, token: &str, at| {
+            signer_of_bearer(&Arc::new(AccessKeys::read(keys).unwrap()), token, at)
+                .map(|key| Principal::iam(key.user()))
+        };
         assert_eq!(asked(KEYS, token, signed_at), Ok(Principal::iam("alice")));
         assert!(asked(KEYS, token, signed_at + Duration::from_secs(900)).is_err());
         assert!(asked(&KEYS.replace("land", "lands"), token, signed_at).is_err());

@@ -156,7 +156,8 @@ fn keys(text: &str) -> Result<Vec<Key>, KeyError> {
 
 /// `None` for keys that check no signatures, and for those of other kinds.
 fn read(key: &Map<String, Value>) -> Option<Key> {
-    if text(key, "use").is_some_and(|purpose| purpose != "sig") {
+    let verifies = |operations: &Value| operations.as_array().is_some_and(|all| all.iter().any(|op| op == "verify"));
+    if text(key, "use").is_some_and(|purpose| purpose != "sig") || !key.get("key_ops").is_none_or(verifies) {
         return None;
     }
     let bytes = |name: &str| URL_SAFE_NO_PAD.decode(text(key, name)?).ok();

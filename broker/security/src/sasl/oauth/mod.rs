@@ -20,7 +20,7 @@ pub use token::{Rejected, TokenRules};
 use super::iam::signer_of_bearer;
 use super::scram::unescaped;
 use super::step::{Failure, Step};
-use crate::iam::AccessKeys;
+use crate::iam::{AccessKeys, KeyUse};
 use crate::principal::Principal;
 
 /// Parts the message.
@@ -38,11 +38,17 @@ pub struct Issuers {
 }
 
 impl Issuers {
-    /// Whose token it is, and how long it lasts if that ends the session.
-    fn check(&self, token: &str, now: Duration) -> Result<(Principal, Option<Duration>), Rejected> {
+    /// Whose token it is, and how long it lasts if that ends the session. Sets `key` for a signed request.
+    fn check(
+        &self,
+        token: &str,
+        now: Duration,
+        key: &mut Option<KeyUse>,
+    ) -> Result<(Principal, Option<Duration>), Rejected> {
         match (&self.access_keys, &self.rules) {
             (Some(keys), _) if !token.contains('.') => {
-                Ok((signer_of_bearer(keys, token, now).map_err(Rejected)?, None))
+                let key = key.insert(signer_of_bearer(keys, token, now).map_err(Rejected)?);
+                Ok((Principal::iam(key.user()), None))
             }
             (_, Some(rules)) => {
                 let holder = rules.check(token, now)?;
@@ -59,6 +65,8 @@ pub struct OauthServer {
     /// The time since 1970, asked for when the token is there: who began long ago must not win time by that.
     clock: fn() -> Duration,
     state: State,
+    /// Set if the token was a signed request.
+    pub(super) key: Option<KeyUse>,
 }
 
 enum State {
@@ -77,7 +85,7 @@ impl fmt::Debug for OauthServer {
 impl OauthServer {
     /// Waits for the client's token, which must then be valid; `clock` tells the time since 1970.
     pub fn new(issuers: Issuers, clock: fn() -> Duration) -> Self {
-        Self { issuers, clock, state: State::First }
+        Self { issuers, clock, state: State::First, key: None }
     }
 
     pub(super) fn step(&mut self, message: &[u8]) -> Result<Step, Failure> {
@@ -91,7 +99,7 @@ impl OauthServer {
     fn first(&mut self, message: &[u8]) -> Result<Step, Failure> {
         let parsed = std::str::from_utf8(message).ok().and_then(read);
         let (authzid, token) = parsed.ok_or_else(|| Failure::hidden("no client first message"))?;
-        match self.issuers.check(token, (self.clock)()) {
+        match self.issuers.check(token, (self.clock)(), &mut self.key) {
             Ok((user, _)) if authzid.as_ref().is_some_and(|authzid| authzid != user.name()) => {
                 Err(Failure::told(super::scram::OTHER_AUTHZID).of(user.name()))
             }

@@ -32,7 +32,7 @@ fn rules(keys: Option<&str>) -> TokenRules {
     TokenRules {
         keys: keys.map(|keys| KeySet::read(keys).unwrap()),
         issuer: None,
-        audiences: Vec::new(),
+        audiences: keys.map(|_| "kafka".to_owned()).into_iter().collect(),
         user_claim: "sub".to_owned(),
         skew: Duration::from_secs(30),
     }
@@ -89,6 +89,21 @@ fn issuer_and_audience_count_where_they_are_set() {
 }
 
 #[test]
+fn a_token_with_an_audience_needs_the_setting() {
+    let rejected = TokenRules { audiences: Vec::new(), ..rules(Some(KEYS)) }.check(RS256, at(1)).unwrap_err();
+    assert!(rejected.0.contains("sasl.oauthbearer.expected.audience"));
+}
+
+#[test]
+fn a_key_verifies_only_if_its_operations_say_so() {
+    let with = |operations: &str| KeySet::read(&KEYS.replace("\"kty\"", &format!("\"key_ops\":{operations},\"kty\"")));
+    assert!(with(r#"["sign","verify"]"#).is_ok());
+    for operations in [r#"["encrypt"]"#, "[]", "null"] {
+        assert_eq!(with(operations).unwrap_err(), KeyError::Empty, "{operations}");
+    }
+}
+
+#[test]
 fn unsecured_tokens_need_a_user_and_an_end() {
     let open = rules(None);
     assert_eq!(open.check(&unsecured("{\"sub\":\"bob\",\"exp\":1000000001.5}"), at(0)).unwrap().user, "bob");
@@ -112,7 +127,7 @@ fn key_sets() {
     assert!(keys.replace("nothing").is_err());
     let (sender, missed) = std::sync::mpsc::channel();
     keys.on_missing(move |id| sender.send(id.to_owned()).unwrap());
-    let rules = TokenRules { keys: Some(keys), ..rules(None) };
+    let rules = TokenRules { keys: Some(keys), ..rules(Some(KEYS)) };
     assert!(rules.check(RS256, at(1)).is_ok(), "the former keys stay");
     let other = URL_SAFE_NO_PAD.encode("{\"alg\":\"RS256\",\"kid\":\"new\"}");
     assert!(rules.check(&format!("{other}{}", &RS256[RS256.find('.').unwrap()..]), at(1)).is_err());

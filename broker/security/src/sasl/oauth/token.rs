@@ -16,7 +16,7 @@ pub struct TokenRules {
     pub keys: Option<KeySet>,
     /// `iss`, if it matters.
     pub issuer: Option<String>,
-    /// `aud` must name one of these; empty: whatever.
+    /// `aud` must name one of these. If there are none, a signed token must have no `aud` (RFC 7519, 4.1.3).
     pub audiences: Vec<String>,
     /// The claim that names the user.
     pub user_claim: String,
@@ -75,6 +75,9 @@ impl TokenRules {
         }
         if self.issuer.as_deref().is_some_and(|issuer| text(claims, "iss") != Some(issuer)) {
             return Err(Rejected("the token is of another issuer"));
+        }
+        if self.audiences.is_empty() && self.keys.is_some() && claims.contains_key("aud") {
+            return Err(Rejected("the token has an audience, and sasl.oauthbearer.expected.audience is not set"));
         }
         if !self.audiences.is_empty() && !self.is_for_us(claims.get("aud")) {
             return Err(Rejected("the token is for another audience"));
