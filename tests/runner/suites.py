@@ -65,6 +65,10 @@ def run_suites(runs: list[str]) -> list[Result]:
     def run_suite(arguments: list[str]) -> list[Result]:
         return rows(" ".join(arguments), [*namespace, PROGRAM, "--rows", *arguments], category(arguments[0]))
 
+    # The conformance run takes 8 s without a response for silence, so no other suite may starve its brokers.
+    if ["conformance"] in ready:
+        ready.remove(["conformance"])
+        results += run_suite(["conformance"])
     # Not a `with` block: on an interrupt it would wait for the running suites.
     pool = ThreadPoolExecutor(CONCURRENT_RUNS)
     return results + [result for suite in pool.map(run_suite, ready) for result in suite]

@@ -60,6 +60,13 @@ pub const SUITES: [Suite; 11] = [
     Suite { reference: true, single: true, ..plain("conformance") },
 ];
 
+/// Apache Kafka without the optimizing JIT compiler, which would take a core for most of a short run.
+fn start_reference() -> anyhow::Result<Broker> {
+    let mut spec = Spec::new(Peer::Kafka)?;
+    spec.env.push(("JAVA_TOOL_OPTIONS".to_owned(), "-XX:TieredStopAtLevel=1".to_owned()));
+    Broker::start(&spec)
+}
+
 impl Suite {
     fn script(&self) -> PathBuf {
         repo_root().join(format!("tests/suites/{}.sh", self.name))
@@ -91,7 +98,7 @@ impl Suite {
 
     /// Runs the suite against a fresh broker or cluster.
     pub fn run(&self, mode: Mode) -> anyhow::Result<Vec<Row>> {
-        let reference = self.reference.then(|| Broker::start(&Spec::new(Peer::Kafka)?)).transpose()?;
+        let reference = self.reference.then(start_reference).transpose()?;
         let mut served = self.serve(mode)?;
         let lines = self.lines(&served, mode, reference.as_ref())?;
         if mode.record {

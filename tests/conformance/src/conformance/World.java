@@ -27,7 +27,8 @@ final class World {
     /** `RUN` in the environment keeps the names of several runs against one broker apart. */
     static final String RUN = System.getenv().getOrDefault("RUN", "");
     static final String BASE = "base" + RUN;
-    private static final int SETTLE_MS = 20_000;
+    /** Only a hang reaches this limit. */
+    private static final int SETTLE_MS = 180_000;
     final String label;
     final InetSocketAddress address;
     /** The same on both brokers, so that records are alike; recent, so that no retention applies. */
