@@ -28,6 +28,7 @@ async fn ten_clients_create_topics_one_after_the_other() {
     let image = controller.images().borrow().clone();
     assert!(image.index - before < (CLIENTS * TOPICS) as u64, "no entry was shared");
     assert_eq!(image.topic_count(), CLIENTS * TOPICS);
+    Arc::into_inner(controller).unwrap().shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

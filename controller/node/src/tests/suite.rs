@@ -14,9 +14,10 @@ use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::vote::RaftLeaderId;
 use openraft::{RaftLogReader, StorageError};
 use tempfile::TempDir;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use crate::compact::Growth;
+use crate::lease::Lease;
 use crate::log::Log;
 use crate::machine::{Machine, Outlet};
 use crate::raft::{Entry, LeaderId, LogId, Types, Vote};
@@ -39,12 +40,16 @@ impl StoreBuilder<Types, Log, Machine> for Memory {
     }
 }
 
-struct Disk;
+/// Collects a receiver per store, which resolves once the store is closed.
+#[derive(Clone, Default)]
+struct Disk(Arc<parking_lot::Mutex<Vec<oneshot::Receiver<()>>>>);
 
 impl StoreBuilder<Types, Log, Machine, TempDir> for Disk {
     async fn build(&self) -> Result<(TempDir, Log, Machine), StorageError<Types>> {
         let dir = tempfile::tempdir().unwrap();
-        let (log, machine) = pair(Arc::new(KvStore::open(dir.path()).unwrap()));
+        let (kv, closed) = Lease::on(Arc::new(KvStore::open(dir.path()).unwrap()));
+        self.0.lock().push(closed);
+        let (log, machine) = pair(kv);
         Ok((dir, log, machine))
     }
 }
@@ -56,7 +61,11 @@ async fn in_memory() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn on_disk() {
-    Suite::test_all(Disk).await.unwrap();
+    let disk = Disk::default();
+    Suite::test_all(disk.clone()).await.unwrap();
+    // A writer thread that closes RocksDB while the process exits aborts the process.
+    let stores = std::mem::take(&mut *disk.0.lock());
+    futures::future::try_join_all(stores).await.unwrap();
 }
 
 fn entry(index: u64) -> Entry {
@@ -70,7 +79,7 @@ async fn append(log: &mut Log, index: u64) {
     is_flushed.await.unwrap().unwrap();
 }
 
-fn openraft_flush() -> (IOFlushed<Types>, tokio::sync::oneshot::Receiver<std::io::Result<()>>) {
+fn openraft_flush() -> (IOFlushed<Types>, oneshot::Receiver<std::io::Result<()>>) {
     use openraft::type_config::TypeConfigExt;
     let (sender, receiver) = Types::oneshot();
     (IOFlushed::signal(sender), receiver)
@@ -140,6 +149,8 @@ async fn a_torn_tail_costs_nothing_that_was_synced_and_leaves_no_gap() {
             assert!(next < ENTRIES, "{cut} bytes less");
         }
     }
+    drop(log);
+    wait_until_closed(dir.path());
 }
 
 const CHILD: &str = "MILLRACE_TEST_RAFT_LOG";
