@@ -31,7 +31,14 @@ elif ! has cargo-nextest; then
 fi
 # Debian 12's Go is too old for franz-go.
 if ! printf '%s\n' go1.26 "$(go env GOVERSION 2> /dev/null)" | sort -V -C; then
-  if go=$(conda_package go); then ln -sf "$go/go/bin/go" "$bin"; else echo "The Go clients need Go 1.26." >&2; fi
+  if go=$(conda_package go); then
+    # With cgo, this build calls conda's C compiler, which is not installed.
+    rm -f "$bin/go"
+    printf '#!/usr/bin/env bash\nCGO_ENABLED=0 exec %q "$@"\n' "$go/go/bin/go" > "$bin/go"
+    chmod +x "$bin/go"
+  else
+    echo "The Go clients need Go 1.26." >&2
+  fi
 fi
 linters=$(python_env ruff==0.14.4 mypy==1.18.2 "$RATTLER")
 ln -sf "$linters"/bin/{ruff,mypy} "$bin"
