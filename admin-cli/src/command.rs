@@ -5,8 +5,8 @@ use clap::{ArgMatches, Args, Parser};
 use crate::access::Access;
 use crate::frame::{Cx, Exit, Format, Output, noun};
 use crate::{
-    acl, api_versions, bench, broker, cluster, completion, config, configuration, consume, context, doctor, group,
-    leader, operation, produce, quota, reassign, rebalance, reference, topic, user,
+    acl, api_versions, backup, bench, broker, cluster, completion, config, configuration, consume, context, doctor,
+    group, leader, operation, produce, quota, reassign, rebalance, reference, storage, topic, user,
 };
 
 const HEADING: &str = "Output";
@@ -60,6 +60,8 @@ noun! {
         Rebalance(rebalance::Rebalance),
         Configuration(configuration::Configuration),
         Operation(operation::Operation),
+        Backup(backup::Backup),
+        Storage(storage::Storage),
         Context(context::Context),
     }
 }
@@ -104,7 +106,7 @@ mod tests {
 
     /// Verbs that only look.
     const LOOK: &str = "list describe explain get diff test plan status history brokers controllers features log-dirs \
-                        doctor api-versions completion reference";
+                        doctor api-versions completion reference verify dump";
 
     #[test]
     fn every_change_can_be_tried() {

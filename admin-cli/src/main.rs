@@ -4,6 +4,7 @@
 mod access;
 mod acl;
 mod api_versions;
+mod backup;
 mod bench;
 mod broker;
 mod calls;
@@ -26,6 +27,7 @@ mod rebalance;
 mod records;
 mod reference;
 mod scripts;
+mod storage;
 mod topic;
 mod user;
 

@@ -59,6 +59,12 @@ def main(path, out):
     else:
         raise AssertionError("two controllers were accepted")
 
+    pod = objects(chart, {"config": {"super.users": "User:ops"}})["StatefulSet/events-brokers"]["spec"]["template"]
+    variables = {each["name"]: each.get("value") for each in pod["spec"]["containers"][0]["env"]}
+    assert variables["KAFKA_SUPER_USERS"] == "User:admin;User:millrace-node@events;User:ops", variables
+    assert variables["KAFKA_SSL_PRINCIPAL_MAPPING_RULES"].startswith("RULE:^CN=events(,.*)?$/millrace-node@events/,")
+    assert variables["MILLRACE_BOOTSTRAP_SERVER"] == "events.streams.svc:9092", variables
+
     found = objects(chart, {})
     admin = {name: base64.b64decode(text).decode() for name, text in found["Secret/events-admin"]["data"].items()}
     password = admin["admin.scram"].split("password=")[1].rstrip("]")

@@ -1,14 +1,13 @@
 //! A disk that is really full: a small tmpfs as data directory. Producers get an error that tells them to try
 //! again, consumers still read, and when there is space again everything goes on without a restart.
 
-use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use millrace_tests::bench::load::{next_offset, ready_batch};
 use millrace_tests::cluster::Ramdisk;
-use millrace_tests::harness::{Broker, Dir, Peer, Spec, proc};
+use millrace_tests::harness::{Broker, Dir, Peer, Spec, proc, program};
 use millrace_tests::raw::{Conn, FetchPart, ProducePart};
 
 const TOPIC: &str = "full";
@@ -129,41 +128,50 @@ fn deleting_a_topic_lets_the_producers_of_another_go_on() -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Every file below `dir`, with its contents.
-fn contents(dir: &Path) -> anyhow::Result<BTreeMap<PathBuf, Vec<u8>>> {
-    let mut files = BTreeMap::new();
-    for entry in fs::read_dir(dir)? {
-        let path = entry?.path();
-        if path.is_dir() {
-            files.append(&mut contents(&path)?);
-        } else {
-            files.insert(path.clone(), fs::read(path)?);
-        }
-    }
-    Ok(files)
-}
-
 #[test]
-fn a_start_on_a_full_disk_fails_and_changes_nothing() -> anyhow::Result<()> {
+fn a_full_disk_shows_in_doctor_takes_commits_and_allows_a_restart() -> anyhow::Result<()> {
     let home = Dir::temp()?;
-    let disk = Ramdisk::mount(&home.path().join("disk"), 128)?;
-    let [used, new] = ["used", "new"].map(|name| disk.path().join(name));
-    // Two stores leave less free space on this disk than their reserves.
-    let spec = |data: &Path| {
-        anyhow::Ok(Spec::new(Peer::Millrace)?.set("log.dirs", &data.display().to_string()).expect_log("disk full"))
+    let disk = Ramdisk::mount(&home.path().join("disk"), 384)?;
+    let spec = |name: &str| {
+        let spec = Spec::new(Peer::Millrace)?.set("log.dirs", &disk.path().join(name).display().to_string());
+        anyhow::Ok(spec.expect_log("space").expect_log("os error 28").expect_log("full"))
     };
-    Broker::start(&spec(&used)?)?.stop()?;
-    let before = contents(&used)?;
-    disk.fill()?;
-    for data in [&used, &new] {
-        let mut broker = Broker::spawn(&spec(data)?)?;
-        assert_eq!(broker.wait_exit(Duration::from_secs(60))?.code(), Some(1));
-        let log = broker.log_text();
-        for text in [&data.display().to_string(), "no space left", "free some space", "log.dirs"] {
-            assert!(log.contains(text), "{text:?} is not in {log}");
-        }
+    let (used, limit) = (spec("used")?, Duration::from_secs(60));
+    let commit = |broker: &Broker, offset| {
+        proc::wait_for("a commit", limit, || {
+            let mut conn = Conn::open(broker.port())?;
+            Ok((conn.coordinator("g").is_ok() && conn.commit("g", TOPIC, offset)? == 0).then_some(()))
+        })
+    };
+    let broker = Broker::start(&used)?;
+    let (mut conn, batch) = (Conn::open(broker.port())?, ready_batch(BATCH, 1024));
+    conn.create_and_wait(TOPIC, 1, &[])?;
+    commit(&broker, 1)?;
+    let mut accepted = 0;
+    while conn.produce(&ProducePart { topic: TOPIC, partition: 0, batch: &batch }, -1)?.error == 0 {
+        accepted += (BATCH / 1024) as i64;
     }
-    assert!(contents(&used)? == before, "the failed start changed the directory");
-    disk.free()?;
-    [used, new].iter().try_for_each(|data| Broker::start(&spec(data)?)?.stop().map(drop))
+    commit(&broker, 2)?;
+    proc::wait_for("doctor to report the disk", limit, || {
+        let done = Command::new(program("millrace")).args(["--bootstrap-server", &broker.addr(), "doctor"]).output()?;
+        let reported = String::from_utf8(done.stdout)?.contains("the disk is full");
+        Ok((reported && done.status.code() == Some(6)).then_some(()))
+    })?;
+    broker.kill9()?;
+
+    // Another program takes the last free byte.
+    disk.fill()?;
+    let mut new = Broker::spawn(&spec("new")?)?;
+    assert_eq!(new.wait_exit(limit)?.code(), Some(1));
+    assert!(["no space left", "free some space", "log.dirs"].iter().all(|text| new.log_text().contains(text)));
+    let broker = Broker::start(&used)?;
+    assert_eq!(read_all(broker.port())?.0, accepted);
+    assert_eq!(Conn::open(broker.port())?.delete_topic(TOPIC)?, 0);
+    Conn::open(broker.port())?.create_and_wait(TOPIC, 1, &[])?;
+    proc::wait_for("room for a record", limit, || {
+        let result =
+            Conn::open(broker.port())?.produce(&ProducePart { topic: TOPIC, partition: 0, batch: &batch }, -1)?;
+        Ok((result.error == 0).then_some(()))
+    })?;
+    broker.stop().map(drop)
 }

@@ -6,7 +6,7 @@ use millrace_metadata::acl::{Acl, Pattern, PatternFilter};
 use super::list::Which;
 use super::rule::{Changed, Rule, pattern};
 use crate::calls::acls;
-use crate::frame::{Consent, Cx, DryRun, Error, Example, Verb, example};
+use crate::frame::{Consent, Cx, DryRun, Error, Example, Verb, example, listed};
 
 /// Remove access rules.
 ///
@@ -44,8 +44,7 @@ impl Verb for Remove {
         let pattern = self.pattern.map_or(PatternFilter::Any, PatternFilter::Only);
         let mut doomed = acls::find(session, &self.which.filter(pattern)).await?;
         if !self.only.dry_run && !doomed.is_empty() {
-            let lines = doomed.iter().map(|acl| format!("\n  {}", sentence(acl)));
-            self.consent.ask(&format!("These access rules will be gone:{}", lines.collect::<String>()))?;
+            self.consent.ask(&format!("These access rules will be gone:{}", listed(doomed.iter().map(sentence))))?;
             doomed = acls::remove(session, &doomed).await?;
         }
         let rules = doomed.iter().map(Rule::from).collect();

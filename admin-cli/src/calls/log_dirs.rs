@@ -2,7 +2,7 @@
 
 use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::DescribeLogDirsRequest;
-use millrace_wire::own::{BrokerClock, Tagged};
+use millrace_wire::own::{BrokerClock, BrokerFault, BrokerFaults, Tagged};
 
 use super::offsets::Key;
 use crate::access::{Broker, Session};
@@ -42,6 +42,13 @@ pub async fn clock(session: &mut Session, broker: &Broker) -> Result<Option<i64>
     let request = DescribeLogDirsRequest::default().with_topics(Some(Vec::new()));
     let (answer, _) = session.broker(broker).await?.negotiate(&request).await?;
     Ok(BrokerClock::among(&answer.unknown_tagged_fields).map(|clock| clock.now_ms))
+}
+
+/// What a broker reports about its storage and settings. Apache Kafka reports nothing.
+pub async fn faults(session: &mut Session, broker: &Broker) -> Result<Vec<BrokerFault>, Error> {
+    let request = DescribeLogDirsRequest::default().with_topics(Some(Vec::new()));
+    let (answer, _) = session.broker(broker).await?.negotiate(&request).await?;
+    Ok(BrokerFaults::among(&answer.unknown_tagged_fields).unwrap_or_default().faults)
 }
 
 /// Asks one broker.

@@ -19,7 +19,8 @@ use crate::calls::{name_of, topics};
 use crate::frame::{Cx, Error, Example, Progress, Silent, Stop, Verb, example, is_saved, unread};
 use crate::records::{Bounds, Place, Portion, Reader, View, between};
 use member::Member;
-use show::{Printer, Show};
+use show::Printer;
+pub use show::Show;
 
 /// Between two heartbeats to the group, and two commits.
 const BEAT_EVERY: Duration = Duration::from_secs(1);

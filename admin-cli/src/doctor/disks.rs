@@ -1,10 +1,10 @@
-//! Data directories that failed, and disks that are full or soon will be.
+//! Faults that brokers report, data directories that failed, and disks that are full or soon will be.
 
 use super::finding::{Finding, Severity};
 use crate::access::{Broker, Session};
 use crate::calls::brokers::Cluster;
 use crate::calls::growth::Growth;
-use crate::calls::log_dirs::{Dir, log_dirs};
+use crate::calls::log_dirs::{Dir, faults, log_dirs};
 use crate::frame::Error;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
@@ -16,12 +16,21 @@ const URGENT_PERCENT: i64 = 5;
 const SOON_PERCENT: i64 = 10;
 
 pub async fn check(session: &mut Session, cluster: &Cluster, brokers: &[Broker]) -> Result<Vec<Finding>, Error> {
-    let mut dirs = Vec::new();
+    let (mut dirs, mut findings) = (Vec::new(), Vec::new());
     for broker in brokers {
         dirs.extend(log_dirs(session, broker).await?);
+        findings.extend(faults(session, broker).await?.into_iter().map(|fault| {
+            let severity = if fault.is_problem { Severity::Problem } else { Severity::Warning };
+            Finding::new(severity, format!("broker {}: {}", broker.id, fault.what), fault.remedy)
+        }));
     }
-    let growth = Growth::look(session, &cluster.metadata, brokers).await?;
-    Ok(dirs.iter().filter_map(|dir| judge(dir, &growth)).collect())
+    let growth = match Growth::look(session, &cluster.metadata, brokers).await {
+        // A damaged partition cannot be searched by time.
+        Err(_) if !findings.is_empty() => return Ok(findings),
+        growth => growth?,
+    };
+    findings.extend(dirs.iter().filter_map(|dir| judge(dir, &growth)));
+    Ok(findings)
 }
 
 fn judge(dir: &Dir, growth: &Growth) -> Option<Finding> {

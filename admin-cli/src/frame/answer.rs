@@ -10,7 +10,7 @@ use serde::Serialize;
 use tokio::io::Interest;
 use tokio::net::unix::pipe::Sender;
 
-use super::table::{Cell, Look, Row, table, visible};
+use super::table::{Cell, Look, Row, table, visible, visible_lines};
 use super::{Error, Exit};
 
 /// What a verb tells. Its JSON is an interface: names in `snake_case`, numbers as numbers, times in milliseconds since
@@ -186,7 +186,7 @@ pub fn is_saved() -> bool {
 
 /// Says on standard error what went wrong, and returns what the exit code should say.
 pub fn complain(error: &Error) -> Exit {
-    eprintln!("millrace: {error}");
+    eprintln!("millrace: {}", visible_lines(&error.to_string()));
     error.exit()
 }
 

@@ -6,6 +6,7 @@ use clap::Args;
 
 use super::Error;
 use super::prompt::ask;
+use super::table::visible_lines;
 
 /// For verbs that change something.
 #[derive(Debug, Clone, Copy, Args)]
@@ -43,7 +44,7 @@ impl Consent {
                 "Nobody can be asked here: repeat the command with --yes if that is wanted.",
             ));
         }
-        eprintln!("{loss}");
+        eprintln!("{}", visible_lines(loss));
         match &*ask("Go on? [y/N]")?.trim().to_lowercase() {
             "y" | "yes" => Ok(()),
             _ => Err(Error::failed("nothing was changed", "")),

@@ -6,6 +6,7 @@ use millrace_metadata::ErrorCode;
 use millrace_wire::ClientError;
 
 use super::Exit;
+use super::table::visible;
 
 /// Why a command failed.
 #[derive(Debug)]
@@ -68,7 +69,7 @@ impl Error {
             Error::Unreachable { servers, reason } => format!("cannot reach a broker at {servers}: {reason}"),
             Error::Unfit { server, why, .. } => format!("{server}: {why}"),
             Error::Call(error) | Error::Unknown(error) => error.to_string(),
-            Error::Refused { subject, code, message } => format!("{subject}: {message} ({})", code.name()),
+            Error::Refused { subject, code, message } => visible(format!("{subject}: {message} ({})", code.name())),
             Error::Usage { what, .. } | Error::Failed { what, .. } => what.clone(),
             Error::Interrupted => "interrupted".to_owned(),
         }

@@ -21,6 +21,6 @@ pub use exit::Exit;
 pub use interrupt::{Interrupts, Stop};
 pub use progress::Progress;
 pub use prompt::ask_secret;
-pub use table::{Cell, Columns, Row, list};
+pub use table::{Cell, Columns, Row, list, listed, visible};
 pub(crate) use verb::noun;
 pub use verb::{Noun, Verb};

@@ -2,6 +2,7 @@
 
 use comfy_table::presets::NOTHING;
 use comfy_table::{CellAlignment, Color, ContentArrangement, Table};
+use millrace_metadata::names::escape_controls;
 use serde::Serialize;
 
 /// How things are shown to a person.
@@ -157,10 +158,17 @@ numbers!(i16 i32 i64 u16 u32 u64 usize);
 /// The text with its control characters spelled out. Every client chooses the ids of itself and its group, and must not
 /// steer an operator's terminal with them, or add lines to an answer.
 pub fn visible(text: String) -> String {
-    if !text.contains(char::is_control) {
-        return text;
-    }
-    text.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() }).collect()
+    escape_controls(&text).into_owned()
+}
+
+/// One indented line for each item, whatever characters it has.
+pub fn listed<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+    items.into_iter().map(|item| format!("\n  {}", visible(item.to_string()))).collect()
+}
+
+/// Like [`visible`], but keeps the line breaks that [`listed`] makes.
+pub fn visible_lines(text: &str) -> String {
+    text.split("\n  ").map(escape_controls).collect::<Vec<_>>().join("\n  ")
 }
 
 /// Numbers or words separated by commas.

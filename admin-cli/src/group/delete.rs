@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::READ;
 use crate::calls::coordinator::coordinator;
 use crate::calls::groups::{committed, group, group_id};
-use crate::frame::{Answer, Consent, Cx, DryRun, Each, Error, Example, Page, Verb, check, example};
+use crate::frame::{Answer, Consent, Cx, DryRun, Each, Error, Example, Page, Verb, check, example, listed};
 
 /// Delete groups with all that they have committed.
 #[derive(Debug, Args)]
@@ -62,9 +62,8 @@ impl Verb for Delete {
             doomed.push((coordinator, Deleted { name, dry_run: self.only.dry_run, partitions }));
         }
         if !self.only.dry_run {
-            let lines = doomed.iter().map(|(_, one)| format!("\n  {}: {} partition(s)", one.name, one.partitions));
-            self.consent
-                .ask(&format!("These groups will forget how far they have read:{}", lines.collect::<String>()))?;
+            let lines = doomed.iter().map(|(_, one)| format!("{}: {} partition(s)", one.name, one.partitions));
+            self.consent.ask(&format!("These groups will forget how far they have read:{}", listed(lines)))?;
         }
         let mut deleted = Vec::new();
         for (coordinator, one) in doomed {

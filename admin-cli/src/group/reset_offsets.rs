@@ -16,7 +16,7 @@ use crate::calls::groups::{committed, group, group_id};
 use crate::calls::moment::moment;
 use crate::calls::offsets::{BEGIN, END, Offsets, offsets};
 use crate::calls::{name_of, topics};
-use crate::frame::{Answer, Columns, Consent, Cx, DryRun, Error, Example, Page, Row, Verb, check, example};
+use crate::frame::{Answer, Columns, Consent, Cx, DryRun, Error, Example, Page, Row, Verb, check, example, visible};
 
 /// Have a group go on at other offsets.
 ///
@@ -159,7 +159,11 @@ impl Verb for ResetOffsets {
                 let before = one.before.map_or_else(|| "nothing".to_owned(), |before| before.to_string());
                 format!("\n  {}: {} instead of {before}", one.name(), one.offset)
             });
-            let loss = format!("Group {} will forget how far it has read:{}", self.group, lines.collect::<String>());
+            let loss = format!(
+                "Group {} will forget how far it has read:{}",
+                visible(self.group.clone()),
+                lines.collect::<String>()
+            );
             self.consent.ask(&loss)?;
             commit(session, &coordinator, &self.group, &moved).await?;
         }

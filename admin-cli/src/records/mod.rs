@@ -7,7 +7,7 @@ mod place;
 mod reader;
 mod writer;
 
-pub use batch::{Author, Codec, Record, batch};
+pub use batch::{Author, Codec, Record, batch, batches};
 pub use json::Line;
 pub use keys::partition_of;
 pub use place::{Bounds, Place, between};

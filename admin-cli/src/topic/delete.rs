@@ -11,7 +11,7 @@ use crate::access::Session;
 use crate::calls::lifecycle::delete;
 use crate::calls::name_of;
 use crate::calls::offsets::{BEGIN, END, offsets};
-use crate::frame::{Answer, Consent, Cx, DryRun, Each, Error, Example, Page, Verb, check, example};
+use crate::frame::{Answer, Consent, Cx, DryRun, Each, Error, Example, Page, Verb, check, example, listed};
 
 /// Delete topics with all their records.
 #[derive(Debug, Args)]
@@ -90,8 +90,11 @@ impl Verb for Delete {
         if self.only.dry_run || doomed.is_empty() {
             return Ok(Each(doomed));
         }
-        let lines: String = doomed.iter().map(|topic| format!("  {}: {}\n", topic.name, topic.size())).collect();
-        self.consent.ask(&format!("These topics will be gone with all their records:\n{}", lines.trim_end()))?;
+        let lines = doomed.iter().map(|topic| match topic.name.as_str() {
+            "__consumer_offsets" => format!("{}: the committed offsets of every consumer group", topic.name),
+            name => format!("{name}: {}", topic.size()),
+        });
+        self.consent.ask(&format!("These topics will be gone with all their records:{}", listed(lines)))?;
         let names: Vec<String> = doomed.iter().map(|topic| topic.name.clone()).collect();
         for (name, error) in delete(cx.cluster().await?, &names).await? {
             cx.complain(&error);

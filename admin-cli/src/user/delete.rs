@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::list::Listed;
 use crate::calls::users::{delete, users};
-use crate::frame::{Answer, Consent, Cx, DryRun, Each, Error, Example, Page, Verb, example};
+use crate::frame::{Answer, Consent, Cx, DryRun, Each, Error, Example, Page, Verb, example, visible};
 
 /// Delete users who log in with SCRAM.
 ///
@@ -54,7 +54,7 @@ impl Verb for Delete {
         }
         if !self.only.dry_run {
             let names: Vec<&str> = found.keys().map(String::as_str).collect();
-            self.consent.ask(&format!("Nobody will be able to log in any more as {}.", names.join(", ")))?;
+            self.consent.ask(&format!("Nobody will be able to log in any more as {}.", visible(names.join(", "))))?;
         }
         let mut deleted = Vec::new();
         for (name, credentials) in found {

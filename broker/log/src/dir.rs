@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use millrace_metadata::DirId;
-use millrace_store::{Kv, LogStore, StoreError, Usage};
+use millrace_store::{Kv, LogStore, StoreError, StoreFiles, Usage};
 use parking_lot::{Mutex, MutexGuard};
 
 /// A directory as it was found at start.
@@ -92,6 +92,11 @@ impl LogDir {
     /// The store, to be closed at the end even if the directory has failed meanwhile.
     pub(crate) fn opened_store(&self) -> Option<&Arc<dyn LogStore>> {
         self.store.as_ref()
+    }
+
+    /// File operations, also of a store that has failed.
+    pub fn files(&self) -> Option<&dyn StoreFiles> {
+        self.store.as_ref()?.files()
     }
 
     /// The small rows of the directory.

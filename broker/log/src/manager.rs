@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::{DirId, TopicId};
@@ -43,10 +44,11 @@ pub struct Wanted {
 pub struct LogManager {
     dirs: Vec<Arc<LogDir>>,
     slots: Mutex<BTreeMap<PartitionKey, Slot>>,
+    changes: AtomicU64,
 }
 
-/// Told nothing: for logs that are opened only to be deleted.
-struct Nobody;
+/// An observer that ignores progress.
+pub struct Nobody;
 
 impl Observer for Nobody {
     fn durable(&self, _end: i64) {}
@@ -73,7 +75,7 @@ impl LogManager {
         for slot in slots.values() {
             slot.dir.count(1);
         }
-        let manager = LogManager { dirs, slots: Mutex::new(slots) };
+        let manager = LogManager { dirs, slots: Mutex::new(slots), changes: AtomicU64::new(0) };
         for slot in stale {
             manager.discard(&slot);
         }
@@ -119,6 +121,7 @@ impl LogManager {
             match self.allocate(dir, places.iter().map(|at| wanted[*at].key), Role::Current, generation) {
                 Ok(ids) => {
                     dir.count(ids.len());
+                    self.changes.fetch_add(1, Ordering::Relaxed);
                     for (at, plog) in places.into_iter().zip(ids) {
                         let slot = Slot { dir: dir.clone(), plog, generation };
                         slots.insert(wanted[at].key, slot.clone());
@@ -191,17 +194,24 @@ impl LogManager {
         self.discard(&slot);
     }
 
-    /// Removes the logs of partitions that `keep` does not know any more; returns how many there were.
-    pub fn remove_strays(&self, keep: &dyn Fn(PartitionKey) -> bool) -> usize {
-        let strays: Vec<PartitionKey> = self.slots.lock().keys().filter(|key| !keep(**key)).copied().collect();
-        for key in &strays {
-            tracing::info!(topic = %key.0, partition = key.1, "deleting the log of a partition that no longer exists here");
-            self.remove(*key);
-        }
-        strays.len()
+    /// Every log, sorted by partition.
+    pub fn slots(&self) -> Vec<(PartitionKey, Slot)> {
+        self.slots.lock().iter().map(|(key, slot)| (*key, slot.clone())).collect()
+    }
+
+    /// Rises whenever a log is created, moved or removed.
+    pub fn changes(&self) -> u64 {
+        self.changes.load(Ordering::Relaxed)
+    }
+
+    /// Whether the log in `slot`, which must not be open, holds no records.
+    pub fn is_empty(&self, slot: &Slot) -> bool {
+        let open = || slot.dir.store()?.open(slot.plog, RetentionClass::Forever, Arc::new(Nobody));
+        open().is_ok_and(|plog| plog.bounds().bytes == 0)
     }
 
     pub(crate) fn discard(&self, slot: &Slot) {
+        self.changes.fetch_add(1, Ordering::Relaxed);
         let remove = || {
             // First, as it takes no space: a full disk may be why the log is deleted. A row without a log is cleared at
             // the next start.
@@ -210,6 +220,7 @@ impl LogManager {
             rows::delete_assignment(&mut batch, slot.plog);
             rows::delete_state(&mut batch, slot.plog);
             rows::delete_high_watermark(&mut batch, slot.plog);
+            rows::delete_first_gap(&mut batch, slot.plog);
             slot.dir.rows()?.write(batch, false)
         };
         if let Err(error) = remove() {
@@ -296,7 +307,8 @@ impl Slot {
         Slot { dir, plog, generation }
     }
 
-    pub(crate) fn generation(&self) -> u64 {
+    /// Of two logs of one partition, the one with the higher generation is current.
+    pub fn generation(&self) -> u64 {
         self.generation
     }
 

@@ -205,7 +205,7 @@ impl PartitionLog {
         }
         let bytes = records.len();
         batch::patch(&mut records, base_offset, cx.leader_epoch);
-        let last_offset = append(&*place.plog, state, records.freeze())?;
+        let last_offset = append(&*place.plog, state, records.freeze(), cx.origin)?;
         inner.end = last_offset + 1;
         let log_append_time = validated.log_append_time;
         Ok(Appended { base_offset, last_offset, log_append_time, log_start_offset, bytes })
@@ -227,6 +227,8 @@ impl PartitionLog {
         let Inner { end, state: Some(state), .. } = &mut *inner else {
             return Err(StoreError::Closed);
         };
+        // Only coordinators' topics are compacted.
+        let origin = if self.config.load().cleanup_policy.compact { Origin::Coordinator } else { Origin::Client };
         let mut bytes = 0;
         let mut stopped = None;
         while !records.is_empty() {
@@ -234,7 +236,7 @@ impl PartitionLog {
                 Ok(None) => break,
                 Ok(Some(batch)) => {
                     let size = batch.len();
-                    match append(&*place.plog, state, batch) {
+                    match append(&*place.plog, state, batch, origin) {
                         Ok(last) => *end = last + 1,
                         Err(error) => stopped = Some(error),
                     }
@@ -522,16 +524,20 @@ fn replicated(
 }
 
 /// Queues a batch that carries its offsets, and takes it into the state. Returns its last offset.
-fn append(plog: &dyn Plog, state: &mut LogState, bytes: Bytes) -> Result<i64, AppendError> {
+fn append(plog: &dyn Plog, state: &mut LogState, bytes: Bytes, origin: Origin) -> Result<i64, AppendError> {
     let view = BatchView::new(&bytes).ok_or(AppendError::Corrupt("the batch is smaller than its header"))?;
     let last_offset = view.last_offset();
-    plog.append(Batch {
+    let batch = Batch {
         base_offset: view.base_offset(),
         last_offset,
         leader_epoch: view.leader_epoch(),
         max_timestamp: view.max_timestamp().max(NO_TIMESTAMP),
         bytes: bytes.clone(),
-    })?;
+    };
+    match origin {
+        Origin::Client => plog.append(batch)?,
+        Origin::Coordinator => plog.append_from_reserve(batch)?,
+    }
     state.take(view);
     Ok(last_offset)
 }

@@ -6,6 +6,7 @@
 //! 0x12 plog:u64                 → version:u8 topic:16 partition:i32 role:u8 generation:u64   whose log it is
 //! 0x13                          → next plog:u64
 //! 0x14 plog:u64                 → high watermark:i64   a hint: what was committed at least
+//! 0x15 plog:u64                 → offset:i64   where the first records are missing after an offline repair
 //! ```
 //!
 //! All numbers are big-endian, so that the rows of one log lie side by side.
@@ -21,6 +22,7 @@ const PRODUCER: u8 = 0x11;
 const ASSIGNMENT: u8 = 0x12;
 const NEXT_PLOG: u8 = 0x13;
 const HIGH_WATERMARK: u8 = 0x14;
+const FIRST_GAP: u8 = 0x15;
 
 const VERSION: u8 = 1;
 
@@ -217,6 +219,24 @@ pub fn put_high_watermark(out: &mut KvBatch, plog: PlogId, high_watermark: i64) 
 
 pub fn delete_high_watermark(out: &mut KvBatch, plog: PlogId) {
     out.delete(key(HIGH_WATERMARK, plog));
+}
+
+pub fn put_first_gap(out: &mut KvBatch, plog: PlogId, offset: i64) {
+    out.put(key(FIRST_GAP, plog), offset.to_be_bytes());
+}
+
+pub fn delete_first_gap(out: &mut KvBatch, plog: PlogId) {
+    out.delete(key(FIRST_GAP, plog));
+}
+
+pub fn scan_first_gaps(rows: &dyn Kv) -> Result<Vec<(PlogId, i64)>, StoreError> {
+    let mut gaps = Vec::new();
+    rows.scan(&[FIRST_GAP], &[FIRST_GAP + 1], &mut |key, value| {
+        let gap = key.last_chunk().zip(value.first_chunk());
+        gaps.extend(gap.map(|(plog, offset)| (u64::from_be_bytes(*plog), i64::from_be_bytes(*offset))));
+        true
+    })?;
+    Ok(gaps)
 }
 
 pub fn get_next_plog(rows: &dyn Kv) -> Result<PlogId, StoreError> {

@@ -50,6 +50,8 @@ pub struct ReplicaFetchPartition {
     pub leader_epoch: i32,
     pub log_start: i64,
     pub max_bytes: usize,
+    /// The high watermark, sent only after refusing to truncate below it.
+    pub committed: Option<i64>,
 }
 
 /// The leader's answer.
@@ -107,6 +109,7 @@ struct Following {
     asked: bool,
     paused_until: Option<i64>,
     failures: u32,
+    committed: Option<i64>,
 }
 
 impl Inner {
@@ -234,6 +237,7 @@ impl Fetcher {
             asked: false,
             paused_until: None,
             failures: 0,
+            committed: None,
         };
         inner.following.insert(key, following);
         inner.due.insert(key);
@@ -377,13 +381,17 @@ impl Fetcher {
         match outcome {
             Ok(Outcome::Idle) => following.failures = 0,
             Ok(Outcome::Moved(end)) => {
-                following.failures = 0;
+                (following.failures, following.committed) = (0, None);
                 following.offset = end.offset;
                 following.last_epoch = end.epoch;
                 inner.due.insert(key);
                 inner.unsynced.push(key);
             }
             Ok(Outcome::Retry) | Err(FollowError::Stale) => inner.pause(key, now_ms, longest_ms),
+            Err(FollowError::LeaderLacksCommitted { to, .. }) => {
+                following.committed = Some(to + 1);
+                inner.pause(key, now_ms, longest_ms);
+            }
             Err(error) => {
                 let (topic, index) = (following.partition.topic().clone(), key.1);
                 if following.failures == 0 {
@@ -417,6 +425,7 @@ impl Following {
             leader_epoch: self.leader_epoch,
             log_start: self.partition.log_start_offset(),
             max_bytes,
+            committed: self.committed,
         }
     }
 }

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use millrace_log::{AppendError, EpochEnd, FollowerAppended};
 use millrace_store::StoreError;
 
+use crate::conflicts::Side;
 use crate::partition::Partition;
 use crate::progress::{Reporter, Role};
 use crate::state::PartitionState;
@@ -37,6 +38,9 @@ pub enum FollowError {
     /// The replica does not follow at this epoch any more: the answer is of no use.
     #[error("the partition is not followed at this leader epoch any more")]
     Stale,
+    /// The leader lacks committed records although no election was unclean. Nothing was truncated.
+    #[error("the leader lacks committed offsets {from} to {to}")]
+    LeaderLacksCommitted { from: i64, to: i64 },
     /// Nothing of this batch was kept.
     #[error(transparent)]
     Append(AppendError),
@@ -136,9 +140,13 @@ impl Partition {
             own => own.end.min(end),
         };
         let (topic, partition) = (self.topic(), self.index());
-        if to < self.high_watermark() {
-            let high_watermark = self.high_watermark();
-            tracing::warn!(%topic, partition, to, high_watermark, "the leader lacks committed records; they are cut off");
+        let high_watermark = self.high_watermark();
+        if to < high_watermark {
+            if high_watermark > log_start && self.log().epoch_of(high_watermark - 1)? >= state.unclean_epoch {
+                self.shared().conflicts.record(self.key(), leader_epoch, Side::Follower, to..high_watermark);
+                return Err(FollowError::LeaderLacksCommitted { from: to, to: high_watermark - 1 });
+            }
+            tracing::warn!(%topic, partition, to, high_watermark, "truncating committed records after an unclean election");
         } else if to < end {
             tracing::info!(%topic, partition, from = end, to, leader_epoch, "cutting off what the leader does not have");
         }
@@ -163,6 +171,20 @@ impl Partition {
             self.after_cut();
         }
         Ok(self.follower_end()?)
+    }
+
+    /// A follower, whose last batch has `last_epoch`, refuses to truncate below `high_watermark`. If this leader does
+    /// lack those records, it records a [`crate::Conflict`] and should give up its leadership.
+    pub fn follower_has_committed(&self, leader_epoch: i32, last_epoch: i32, high_watermark: i64) {
+        let state = self.locked_state();
+        if !self.is_leader() || state.leader_epoch != leader_epoch || last_epoch < state.unclean_epoch {
+            return;
+        }
+        let Some(own) = self.log().try_end_offset_for_epoch(leader_epoch, last_epoch) else { return };
+        // Once this leader has committed other records at those offsets, only the operator can choose a history.
+        if (self.high_watermark()..high_watermark).contains(&own.end) {
+            self.shared().conflicts.record(self.key(), leader_epoch, Side::Leader, own.end..high_watermark);
+        }
     }
 
     fn after_cut(&self) {

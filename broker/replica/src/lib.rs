@@ -1,6 +1,7 @@
 //! Partitions as this broker holds them: who leads, what is committed, who waits for which offset. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod conflicts;
 mod dirs;
 mod error;
 mod feed;
@@ -13,12 +14,14 @@ mod manager;
 mod partition;
 mod progress;
 mod read;
+mod reconcile;
 mod remotes;
 mod shared;
 mod state;
 mod traffic;
 mod waiter;
 
+pub use conflicts::{Conflict, Side};
 pub use dirs::{DirReport, ReplicaReport};
 pub use error::{AppendError, CommitError, DeleteRecordsError, MoveError, PartitionError, ReadError};
 pub use feed::{Feed, Subscriber};

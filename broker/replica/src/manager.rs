@@ -11,11 +11,13 @@ use millrace_metadata::{DirId, Image, NodeId, PartitionImage, ResourceKind, Topi
 use millrace_store::StoreError;
 use parking_lot::{Mutex, RwLock};
 
+use crate::conflicts::Conflict;
 use crate::dirs::Moves;
 use crate::error::PartitionError;
 use crate::fetchers::Fetchers;
 use crate::partition::{OpenLog, Partition};
 use crate::progress::{Progress, Reporter};
+use crate::reconcile;
 use crate::shared::Shared;
 use crate::state::PartitionState;
 use crate::traffic::{HostedTopic, Traffic};
@@ -38,6 +40,8 @@ pub struct ReplicaManager {
     /// Leaderships in that image that were not taken up, as they seemed to be meant for an earlier run.
     held_back: AtomicBool,
     moves: Moves,
+    /// Logs that the first image neither knew nor had deleted.
+    unknown: Mutex<Vec<PartitionKey>>,
 }
 
 #[derive(Default)]
@@ -78,6 +82,7 @@ impl ReplicaManager {
             applied: Mutex::new(None),
             held_back: AtomicBool::new(false),
             moves: Moves::default(),
+            unknown: Mutex::default(),
         }
     }
 
@@ -102,8 +107,19 @@ impl ReplicaManager {
         &self.moves
     }
 
-    pub(crate) fn logs(&self) -> &LogManager {
+    pub fn logs(&self) -> &LogManager {
         &self.shared.logs
+    }
+
+    /// Logs that are kept but not served, because the metadata neither knows nor has deleted their partitions.
+    pub fn unknown_logs(&self) -> Vec<(PartitionKey, Slot)> {
+        let unknown =
+            self.unknown.lock().clone().into_iter().filter(|key| self.partition_by_id(&key.0, key.1).is_err());
+        unknown.filter_map(|key| Some((key, self.logs().slot(key)?))).collect()
+    }
+
+    pub fn conflicts(&self) -> Vec<Conflict> {
+        self.shared.conflicts.list()
     }
 
     /// A partition by topic name.
@@ -144,7 +160,7 @@ impl ReplicaManager {
 
     /// Brings the replicas in step with the metadata: makes and opens logs, deletes those of partitions that are gone
     /// or went elsewhere, follows leaders and settings. Idempotent; to be called from one task, where it may wait for
-    /// the disk. The first call also deletes what belongs to no partition of `image`.
+    /// the disk. The first call also deletes the logs of topics that were deleted meanwhile.
     pub fn apply(&self, image: &Arc<Image>, configs: Configs<'_>) {
         let mut applied = self.applied.lock();
         let brokers_changed = self.shared.set_brokers(image);
@@ -161,11 +177,8 @@ impl ReplicaManager {
         let (created, changed) = (changes.created.iter(), changes.changed.iter().map(|(_, now)| now));
         let topics: Vec<&Arc<TopicImage>> = created.chain(changed).collect();
         if first {
-            let keep = |key: PartitionKey| {
-                let topic = image.topic_by_id(&key.0);
-                topic.and_then(|t| t.partition(key.1)).is_some_and(|p| self.hosts(p))
-            };
-            self.logs().remove_strays(&keep);
+            *self.unknown.lock() = reconcile::remove_deleted_logs(self.logs(), image, self.node_id);
+            reconcile::truncate_at_gaps(self.logs(), image, self.node_id);
         }
         for topic in &topics {
             self.remove_moved_away(topic);

@@ -127,6 +127,9 @@ impl Partition {
         if role != Role::Leading {
             self.leading.store(false, Ordering::Release);
         }
+        if next.leader >= 0 && next.leader != state.leader {
+            self.shared.conflicts.resolve(&self.key());
+        }
         if next.leader_epoch != state.leader_epoch {
             self.progress.begin_epoch(self.log.end());
             self.leader_epoch.store(next.leader_epoch, Ordering::Release);
@@ -171,6 +174,7 @@ impl Partition {
         let state = self.state.write();
         self.leading.store(false, Ordering::Release);
         self.progress.step_down(Role::Idle);
+        self.shared.conflicts.resolve(&self.key());
         drop(state);
     }
 

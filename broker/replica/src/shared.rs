@@ -9,6 +9,8 @@ use millrace_metadata::{Image, NodeId};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
+use crate::conflicts::Conflicts;
+
 /// Kafka's settings of replication.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicationSettings {
@@ -83,6 +85,7 @@ pub(crate) struct Shared {
     /// The latest time that any call brought.
     now_ms: AtomicI64,
     pub isr: IsrQueue,
+    pub conflicts: Conflicts,
 }
 
 impl Shared {
@@ -95,6 +98,7 @@ impl Shared {
             own_epoch: AtomicI64::new(-1),
             now_ms: AtomicI64::new(0),
             isr: IsrQueue::default(),
+            conflicts: Conflicts::default(),
         })
     }
 

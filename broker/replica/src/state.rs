@@ -12,6 +12,8 @@ pub struct PartitionState {
     /// The in-sync set that the controller has decided on.
     pub isr: Nodes,
     pub replicas: Nodes,
+    /// See [`PartitionImage::unclean_epoch`].
+    pub unclean_epoch: i32,
 }
 
 impl PartitionState {
@@ -22,11 +24,12 @@ impl PartitionState {
             partition_epoch: image.partition_epoch,
             isr: image.isr.clone(),
             replicas: image.replicas.clone(),
+            unclean_epoch: image.unclean_epoch,
         }
     }
 
     pub(crate) fn none() -> PartitionState {
         let (isr, replicas) = (Nodes::new(), Nodes::new());
-        PartitionState { leader: -1, leader_epoch: -1, partition_epoch: -1, isr, replicas }
+        PartitionState { leader: -1, leader_epoch: -1, partition_epoch: -1, isr, replicas, unclean_epoch: -1 }
     }
 }

@@ -392,13 +392,30 @@ async fn left_behind(brokers: i32, start: i64) -> Cluster {
     c
 }
 
+fn unclean_election(leader: i32) -> PartitionDelta {
+    let (isr, leader) = (Some(vec![leader].into()), Some(leader));
+    PartitionDelta { isr, leader, recovering: Some(true), ..PartitionDelta::default() }
+}
+
+#[tokio::test]
+async fn without_an_unclean_election_a_follower_keeps_committed_records() {
+    let mut c = left_behind(2, 0).await;
+    let committed = c.contents(1);
+    c.restart(2);
+    c.change(PartitionDelta { recovering: None, ..unclean_election(2) });
+    c.apply_all();
+    c.fetch(1, true);
+    assert_eq!(c.contents(1), committed);
+    let conflicts = c.node(1).manager.conflicts();
+    assert_eq!(conflicts.iter().map(|one| one.offsets.clone()).collect::<Vec<_>>(), vec![1..6; 1]);
+}
+
 #[tokio::test]
 async fn after_an_unclean_election_a_follower_goes_back_below_its_log_start() {
     let mut c = left_behind(2, 4).await;
     c.kill(1);
     c.restart(2);
-    let delta = PartitionDelta { isr: Some(vec![2].into()), leader: Some(2), ..PartitionDelta::default() };
-    c.change(delta);
+    c.change(unclean_election(2));
     c.apply(2);
     c.append(2, 2000, -1).unwrap();
     c.settle();
@@ -421,7 +438,7 @@ async fn a_follower_without_batches_goes_back_to_a_leader_that_began_earlier() {
         assert_eq!((c.p(2).log_start_offset(), c.p(2).log_end_offset()), (6, 6));
         c.kill(1);
         c.restart(3);
-        c.change(PartitionDelta { isr: Some(vec![3].into()), leader: Some(3), ..PartitionDelta::default() });
+        c.change(unclean_election(3));
         c.apply(2);
         c.apply(3);
         for value in 0..written {

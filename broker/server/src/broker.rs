@@ -22,6 +22,7 @@ use crate::metrics::Metrics;
 use crate::net::AnswerMemory;
 use crate::run::logging::Loggers;
 use crate::sessions::FetchSessions;
+use crate::storage::{Backups, StorageHealth};
 use crate::telemetry::Tracer;
 use crate::throttle::Throttles;
 use crate::tls::TlsListeners;
@@ -76,6 +77,10 @@ pub struct Broker {
     pub answers: AnswerMemory,
     /// Turns for batches that take long to check, so that they leave time for everything else.
     pub long_checks: Arc<Semaphore>,
+    /// Faults of the data directories.
+    pub storage: Arc<StorageHealth>,
+    /// The snapshot of a running backup.
+    pub backups: Backups,
     /// Certificates of the listeners.
     pub tls: Arc<TlsListeners>,
 }

@@ -27,6 +27,9 @@ pub const FIRST_VERSION: i16 = 17;
 /// Last version that this codec speaks.
 pub const LAST_VERSION: i16 = 18;
 
+/// The replica id of a broker that reads committed batches from any replica to repair its own. It needs `ClusterAction`.
+pub const REPAIR_REPLICA_ID: i32 = -20_000;
+
 /// Bytes that a partition of a request takes.
 const PARTITION_BYTES: usize = 37;
 /// Bytes that a request takes without partitions, about.
@@ -78,6 +81,8 @@ pub struct FollowedPartition {
     pub log_start: i64,
     /// Most bytes that it takes of this partition.
     pub max_bytes: i32,
+    /// Its high watermark (KIP-1166, version 18). Sent only when the leader lacks records below it.
+    pub high_watermark: Option<i64>,
 }
 
 impl FollowerFetch<'_> {
@@ -126,7 +131,12 @@ impl FollowedPartition {
         buf.put_i32(self.last_fetched_epoch);
         buf.put_i64(self.log_start);
         buf.put_i32(self.max_bytes);
-        buf.put_u8(0);
+        buf.put_u8(self.high_watermark.is_some().into());
+        if let Some(high_watermark) = self.high_watermark {
+            // Tagged field 1, 8 bytes.
+            buf.put_slice(&[1, 8]);
+            buf.put_i64(high_watermark);
+        }
     }
 }
 

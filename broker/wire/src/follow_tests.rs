@@ -19,6 +19,7 @@ fn arb_wanted() -> impl Strategy<Value = Vec<FollowedPartition>> {
         for (topic_id, partitions) in topics {
             all.extend(partitions.into_iter().map(
                 |(index, leader_epoch, offset, last_fetched_epoch, log_start, max_bytes)| FollowedPartition {
+                    high_watermark: None,
                     topic_id,
                     index,
                     leader_epoch,
@@ -151,6 +152,7 @@ proptest! {
                 last_fetched_epoch: p.last_fetched_epoch,
                 log_start: p.log_start_offset,
                 max_bytes: p.partition_max_bytes,
+                high_watermark: None,
             }));
         }
         prop_assert_eq!(&seen, &partitions);

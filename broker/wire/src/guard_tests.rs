@@ -131,7 +131,8 @@ requests!(
     DescribeConfigurationsRequest,
     AlterConfigurationsRequest,
     DescribeOperationsRequest,
-    AlterOperationsRequest
+    AlterOperationsRequest,
+    BackupRequest
 );
 
 proptest::proptest! {

@@ -336,3 +336,8 @@ pub struct HeartbeatState {
     pub fenced: bool,
     pub should_shutdown: bool,
 }
+
+impl Command {
+    /// Changes nothing. Its reply arrives once the local image has everything that was committed before it.
+    pub const BARRIER: Command = Command::CreateTopics { topics: Vec::new(), validate_only: true };
+}

@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use rpds::RedBlackTreeMapSync;
+use rpds::{QueueSync, RedBlackTreeMapSync};
 
 use crate::acl::Acl;
 use crate::configuration::Configurations;
 use crate::delegation::DelegationTokens;
 use crate::ids::{DirId, IncarnationId, NO_NODE, NodeId, TopicId};
+use crate::limits::DELETED_TOPICS_KEPT;
 use crate::operation::{Holder, Operations};
 use crate::quota::{ClientQuota, Quotas};
 use crate::record::{
@@ -71,6 +72,8 @@ pub struct PartitionImage {
     pub leader_epoch: i32,
     pub partition_epoch: i32,
     pub recovering: bool,
+    /// No later leader epoch began with an unclean election, so every leader has what was committed from this one on.
+    pub unclean_epoch: i32,
 }
 
 impl PartitionImage {
@@ -99,6 +102,11 @@ impl PartitionImage {
         self.dirs.get(at).copied()
     }
 
+    /// Whether a replica other than `node` is known to have every committed record.
+    pub fn is_complete_without(&self, node: NodeId) -> bool {
+        self.isr.iter().chain(&self.elr).any(|replica| *replica != node)
+    }
+
     /// The partition after this change; see [`PartitionDelta`] for the epochs.
     pub fn change(&mut self, delta: &PartitionDelta) {
         let set = |field: &mut Nodes, value: &Option<Nodes>| {
@@ -121,6 +129,9 @@ impl PartitionImage {
         if let Some(leader) = delta.leader {
             self.leader = leader;
             self.leader_epoch = self.leader_epoch.wrapping_add(1);
+            if self.recovering {
+                self.unclean_epoch = self.leader_epoch;
+            }
         }
         self.partition_epoch = self.partition_epoch.wrapping_add(1);
     }
@@ -174,6 +185,7 @@ pub struct Image {
     configurations: Arc<Configurations>,
     operations: Arc<Operations>,
     drained: Arc<BTreeSet<Holder>>,
+    deleted_topics: QueueSync<TopicId>,
 }
 
 impl Image {
@@ -421,7 +433,16 @@ impl Image {
         }
     }
 
+    /// The ids of the last [`DELETED_TOPICS_KEPT`] deleted topics, oldest first.
+    pub fn deleted_topics(&self) -> impl Iterator<Item = &TopicId> {
+        self.deleted_topics.iter()
+    }
+
     fn remove_topic(&mut self, id: &TopicId) {
+        self.deleted_topics.enqueue_mut(*id);
+        if self.deleted_topics.len() > DELETED_TOPICS_KEPT {
+            self.deleted_topics.dequeue_mut();
+        }
         if let Some(topic) = self.topics.get(id).cloned() {
             self.partition_count -= topic.partitions.len();
             self.topics.remove_mut(id);

@@ -22,7 +22,7 @@ fn config(topic: &str, value: Option<&str>) -> Record {
 #[test]
 fn a_partition_and_its_records_are_small() {
     // Three replicas lie within the value itself; their directories beyond the first take 16 bytes each.
-    assert!(size_of::<PartitionImage>() <= 136, "{}", size_of::<PartitionImage>());
+    assert!(size_of::<PartitionImage>() <= 144, "{}", size_of::<PartitionImage>());
     // A restart of a broker changes each of its partitions twice, and those records stay in memory for followers.
     assert!(size_of::<PartitionDelta>() <= 128, "{}", size_of::<PartitionDelta>());
     assert!(size_of::<Record>() <= 48, "{}", size_of::<Record>());
@@ -65,12 +65,13 @@ fn changes_count_epochs() {
 fn facts_about_nothing_change_nothing() {
     let mut image = Image::at(3, 1);
     topic(&mut image, "a", 1, 1);
-    let before = image.clone();
     let gone = TopicId([9; 16]);
+    image.apply(&Record::RemoveTopic { id: gone });
+    assert_eq!(image.deleted_topics().collect::<Vec<_>>(), [&gone]);
+    let before = image.clone();
     let delta = Box::new(PartitionDelta { leader: Some(1), ..Default::default() });
     let partition = Box::new(PartitionImage::new(&[1], &[]));
     for record in [
-        Record::RemoveTopic { id: gone },
         Record::PartitionChange { topic: gone, index: 0, delta: delta.clone() },
         Record::PartitionChange { topic: TopicId([1; 16]), index: 7, delta: delta.clone() },
         Record::PartitionChange { topic: TopicId([1; 16]), index: -1, delta },

@@ -54,3 +54,5 @@ pub const REPLICATION_FACTOR_MAX: i16 = i16::MAX;
 pub const DIRS_PER_BROKER_MAX: usize = 1024;
 /// Elections that one periodic sweep does (`ReplicationControlManager.MAX_ELECTIONS_PER_IMBALANCE`).
 pub const ELECTIONS_PER_SWEEP_MAX: usize = 1000;
+/// Deleted topics whose ids the metadata keeps, so that a broker that was offline deletes their logs.
+pub const DELETED_TOPICS_KEPT: usize = 20_000;

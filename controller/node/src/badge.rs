@@ -1,4 +1,4 @@
-//! Who sent a call, where the listener of the controllers has TLS. A node speaks for itself alone.
+//! The peer of a connection to the controller listener. A node may act only under its own id.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -8,24 +8,48 @@ use millrace_metadata::{ApiError, Command, ErrorCode, NodeId};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tonic::{Request, Status};
 
+use crate::secure::Caller;
+
+/// The ids under which a peer may act.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NodeIds {
+    /// The id that it gave in its greeting.
+    Declared(NodeId),
+    /// An anonymous peer with `ClusterAction`.
+    Any,
+    /// An anonymous peer without `ClusterAction`: the known nodes at its address.
+    AtAddress(Arc<[NodeId]>),
+}
+
 /// A node that was let in; goes with each call of its connection.
 #[derive(Debug, Clone)]
 pub struct Badge {
-    pub node: NodeId,
+    pub nodes: NodeIds,
+    /// The user that SASL authenticated.
+    pub user: Option<Arc<str>>,
     pub address: IpAddr,
     pub certificate: Option<Arc<CertificateDer<'static>>>,
 }
 
 impl Badge {
-    /// That of whoever sent the request; `None` where the listener has no TLS, and nobody can tell.
+    /// That of whoever sent the request; `None` on a listener without TLS, SASL or authorizer.
     pub fn of<T>(request: &Request<T>) -> Option<Badge> {
         request.extensions().get().cloned()
     }
 
-    fn speaks_for(&self, node: NodeId) -> Result<(), String> {
-        match self.node == node {
-            true => Ok(()),
-            false => Err(format!("Node {} cannot speak for node {node}.", self.node)),
+    pub fn caller<'a>(&'a self, node: NodeId, hosts: &'a [String]) -> Caller<'a> {
+        let (certificate, user) = (self.certificate.as_deref(), self.user.as_deref());
+        Caller { node, hosts, certificate, user, address: self.address }
+    }
+
+    pub fn speaks_for(&self, node: NodeId) -> Result<(), String> {
+        match &self.nodes {
+            NodeIds::Declared(own) if *own != node => Err(format!("Node {own} cannot speak for node {node}.")),
+            NodeIds::AtAddress(known) if !known.contains(&node) => Err(format!(
+                "Node {node} is not registered, and User:ANONYMOUS from {} lacks ClusterAction; use SSL or SASL on the controller listener, see docs/security.md.",
+                self.address
+            )),
+            NodeIds::Declared(_) | NodeIds::AtAddress(_) | NodeIds::Any => Ok(()),
         }
     }
 
@@ -83,7 +107,8 @@ mod tests {
 
     #[test]
     fn a_node_speaks_for_itself_and_for_clients() {
-        let badge = Badge { node: 2, address: Ipv4Addr::LOCALHOST.into(), certificate: None };
+        let badge =
+            Badge { nodes: NodeIds::Declared(2), user: None, address: Ipv4Addr::LOCALHOST.into(), certificate: None };
         let beat = |id| Command::BrokerHeartbeat(Heartbeat::new(id, 7, 0));
         assert!(badge.may_say(&beat(2)).is_ok() && badge.may_say(&beat(1)).is_err());
         let report = |broker| {

@@ -9,7 +9,7 @@ use millrace_metadata::features::{self, Feature, too_new};
 use millrace_metadata::record::ControllerRegistration;
 use millrace_metadata::{ApiError, Command, DirId, Image, Record, Reply};
 use millrace_state::{Sessions, bootstrap, first_users};
-use millrace_store::{Kv, KvStore};
+use millrace_store::{Kv, KvStore, StoreError};
 use openraft::Config;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -20,6 +20,7 @@ use tokio::task::JoinHandle;
 use crate::active::Active;
 use crate::attach::Attach;
 use crate::attend::Reception;
+use crate::backup::import_metadata;
 use crate::census::{Census, stay_registered};
 use crate::change::{Change, Kind, NewVoter, VoterId, change};
 use crate::compact::{ENTRIES_KEPT, Growth, RECORDS_MAX};
@@ -43,6 +44,7 @@ use crate::pulse::Pulse;
 use crate::quorum::{QuorumInfo, quorum_info};
 use crate::raft::{Peer, Raft, raft_id};
 use crate::server::{Serving, serve};
+use crate::set_aside::set_aside;
 use crate::standing::{Standing, died, follow, watch_quorum};
 use crate::timing::Timing;
 use crate::watch::{Teller, WATCHERS_MAX};
@@ -110,6 +112,8 @@ fn raft_config(timing: Timing) -> Result<Config, StartError> {
         api_channel_size: Some(RAFT_QUEUE),
         notification_channel_size: Some(RAFT_QUEUE),
         enable_pre_vote: Some(true),
+        // A follower whose directory was replaced by an older copy catches up instead of stopping replication.
+        allow_log_reversion: Some(true),
         // A leader that restarts may have lost what it applied: it must be elected again.
         enable_leader_restore: Some(false),
         // At least the lease and one election: a leader without a quorum must stop renewing leases.
@@ -130,17 +134,30 @@ impl Controller {
             // Nothing is left where the metadata may be moved to.
             return Err(options.missing());
         }
-        let opened = tokio::task::spawn_blocking(move || KvStore::open(dir)).await;
-        let kv = opened.map_err(|e| StartError::Raft(e.to_string()))??;
+        let open = async |dir| {
+            tokio::task::spawn_blocking(move || KvStore::open(dir)).await.map_err(|e| StartError::Raft(e.to_string()))
+        };
+        let kv = match open(dir.clone()).await? {
+            // With fewer than three controllers the others cannot elect a leader.
+            Err(damage @ StoreError::Corrupt { .. }) if addresses(&options).len() >= 3 => {
+                set_aside(&options, &damage.into()).await?;
+                open(dir).await??
+            }
+            opened => opened?,
+        };
         Controller::start_on(Arc::new(kv), options, RECORDS_MAX).await
     }
 
     /// As [`Controller::start`], on a store that is open already.
     pub(crate) async fn start_on(
         kv: Arc<dyn Kv>,
-        options: ControllerOptions,
+        mut options: ControllerOptions,
         snapshot_after: usize,
     ) -> Result<Controller, StartError> {
+        let restored = options.restored.as_deref().map(import_metadata).transpose()?;
+        if let Some([Record::ClusterId { id }, ..]) = restored.as_deref() {
+            options.cluster_id.get_or_insert_with(|| id.clone());
+        }
         let for_open = options.clone();
         let (kv, closed) = Lease::on(kv);
         let store = Arc::clone(&kv);
@@ -149,9 +166,9 @@ impl Controller {
         let entry = enter(&store, &options, &mut opened).await?;
         drop(store);
         let others = if options.is_alone() { Vec::new() } else { addresses(&options) };
-        let users = first_users(&options.first_users, rand::random());
+        let first = restored.unwrap_or_else(|| first_records(&opened.identity, &options));
         let (controller, hopeless) = Controller::assemble(opened, options, closed).await?;
-        match controller.form(entry, &others, users, hopeless).await {
+        match controller.form(entry, &others, first, hopeless).await {
             Ok(()) => Ok(controller),
             Err(error) => {
                 controller.shutdown().await;
@@ -256,16 +273,13 @@ impl Controller {
         &self,
         entry: Entry,
         others: &[Address],
-        users: Vec<Record>,
+        first: Vec<Record>,
         hopeless: oneshot::Receiver<StartError>,
     ) -> Result<(), StartError> {
         let alone = campaign(&self.raft, entry).await?;
         if alone {
             self.check_alone(others).await?;
         }
-        let me = registration(&self.identity, self.features);
-        let mut first = bootstrap(&self.identity.cluster_id, self.features, Some(me));
-        first.extend(users);
         let founding = found(self.raft.clone(), self.images.clone(), first);
         tokio::select! {
             // Founding ends when the image has the first records, as it must for being ready.
@@ -422,6 +436,14 @@ async fn enter(kv: &Arc<dyn Kv>, options: &ControllerOptions, opened: &mut Opene
     let agreed = agree(kv, options, identity, listener).await?;
     identity.cluster_id = agreed.cluster_id;
     Ok(agreed.members.map_or(Entry::Wait, Entry::Begin))
+}
+
+/// The records that a new cluster begins with.
+fn first_records(identity: &Identity, options: &ControllerOptions) -> Vec<Record> {
+    let features = options.defaults.features;
+    let mut records = bootstrap(&identity.cluster_id, features, Some(registration(identity, features)));
+    records.extend(first_users(&options.first_users, rand::random()));
+    records
 }
 
 /// What this controller tells of itself.

@@ -10,6 +10,7 @@ use millrace_metadata::command::Heartbeat;
 use millrace_metadata::features::too_early;
 use millrace_metadata::limits::{ELECTIONS_PER_SWEEP_MAX, RECORDS_PER_DECISION_MAX};
 use millrace_metadata::{ApiError, Command, ErrorCode, Image, NodeId, Record, Reply};
+use millrace_rpc::{encoded_len, record_to_pb};
 use millrace_state::{
     Cx, Defaults, Draft, Member, Session, Sessions, advance_operation, balance_leaders, decide_into, elect_unclean,
     remove_expired_tokens,
@@ -24,6 +25,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::census::Census;
 use crate::contacts::Contacts;
 use crate::duties::{Duties, Duty, LOOK_MS, probe};
+use crate::network::MESSAGE_MAX;
 use crate::news::lines;
 use crate::options::Clock;
 use crate::presence::{Presence, Steady};
@@ -33,8 +35,10 @@ use crate::raft::{Applied, Proposal, Raft, RaftId, controller_id};
 const COMMANDS_MAX: usize = 1024;
 /// Commands of one entry …
 const GROUP_MAX: usize = 256;
-/// … and bytes of settings, after which no further command comes: with the largest one it is still one message.
-const GROUP_BYTES: usize = 8 << 20;
+/// … and bytes of their records, after which no further command is added.
+const GROUP_BYTES: usize = 1 << 20;
+/// Bytes of one entry. Raft cannot split an entry, and sends it together with up to 4 MiB of others.
+const ENTRY_BYTES_MAX: usize = MESSAGE_MAX - (8 << 20);
 /// A controller that did not look for longer than this cannot tell silence from its own sleep.
 const STALL_MS: i64 = 1000;
 
@@ -194,18 +198,25 @@ impl Decider {
         let mut draft = Draft::new((*image).clone()).hearing(&self.sessions);
         let mut answers: Answers = Vec::new();
         let mut next = Some(first);
-        let mut asked = false;
+        let (mut asked, mut bytes) = (false, 0);
         while let Some(ask) = next {
             asked |= !matches!(ask.command, Command::BrokerHeartbeat(_));
+            let before = draft.len();
             let reply = self.decide(&mut draft, &ask.command, &ask.quorum);
+            bytes += encoded_bytes(&draft.records()[before..]);
             answers.push((ask.answer, reply));
-            let room =
-                answers.len() < GROUP_MAX && draft.len() < RECORDS_PER_DECISION_MAX && draft.text_bytes() < GROUP_BYTES;
+            let room = answers.len() < GROUP_MAX && draft.len() < RECORDS_PER_DECISION_MAX && bytes < GROUP_BYTES;
             next = if room { self.asks.try_recv().ok() } else { None };
         }
         let agreed = match draft.is_empty() && asked {
             // That all is as wanted already only those know who would have heard of another leader's changes.
             true => is_sure(&self.raft).await.then_some(()).ok_or(ErrorCode::NotController.into()),
+            false if bytes > ENTRY_BYTES_MAX => Err(ApiError::new(
+                ErrorCode::PolicyViolation,
+                format!(
+                    "The change takes {bytes} bytes of metadata; the limit is {ENTRY_BYTES_MAX}. Split the request."
+                ),
+            )),
             false => self.agree(&image, draft, asked).await,
         };
         for (answer, reply) in answers {
@@ -307,6 +318,12 @@ impl Decider {
             self.decide(draft, &Command::FenceBroker { broker, broker_epoch: epoch }, &[]);
         }
     }
+}
+
+fn encoded_bytes(records: &[Record]) -> usize {
+    /// The tag and length in front of each record.
+    const FRAMING: usize = 6;
+    records.iter().map(|record| encoded_len(&record_to_pb(record)) + FRAMING).sum()
 }
 
 fn is_unclean_election(record: &Record) -> bool {

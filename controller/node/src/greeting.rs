@@ -1,4 +1,4 @@
-//! The first words on a connection with TLS (`greeting.proto`): the node that connects says who it is, once, and hears
+//! The first words on a connection with TLS or SASL (`greeting.proto`): the node that connects says who it is, once, and hears
 //! whether it may come in.
 
 use std::io;
@@ -6,8 +6,13 @@ use std::io;
 use millrace_rpc::Message;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-/// Longest message in bytes: an id and a name, or a sentence.
-const LONGEST: usize = 2048;
+/// Longest message in bytes: an id, a host and a SASL token, or a sentence.
+const LONGEST: usize = 4096;
+
+/// A connection with or without TLS.
+pub trait Transport: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Transport for T {}
 
 /// Sends one message.
 pub async fn say<S: AsyncWrite + Unpin>(stream: &mut S, message: &impl Message) -> io::Result<()> {
@@ -37,7 +42,7 @@ mod tests {
     #[tokio::test]
     async fn what_follows_a_greeting_is_left_alone() {
         let (mut near, mut far) = tokio::io::duplex(4096);
-        let hello = pb::Hello { node_id: 3, host: "node3".to_owned() };
+        let hello = pb::Hello { node_id: 3, host: "node3".to_owned(), ..Default::default() };
         say(&mut near, &hello).await.unwrap();
         near.write_all(b"PRI").await.unwrap();
         assert_eq!(hear::<pb::Hello>(&mut far).await.unwrap(), hello);

@@ -122,7 +122,7 @@ impl RaftNetworkV2<Types> for Connection {
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         let sent = request.entries.last().map(|e| e.log_id).or(request.prev_log_id);
         let (sent_ms, end) = (self.contacts.now_ms(), self.log.last_id());
-        let limit = if request.entries.is_empty() { option.soft_ttl() } else { option.soft_ttl().max(APPEND_WAIT) };
+        let limit = if request.entries.is_empty() { option.hard_ttl() } else { option.soft_ttl().max(APPEND_WAIT) };
         let (client, request) = self.parts(append_to_pb(&request))?;
         let answer = appended_from_pb(within(limit, client.append(request)).await?).map_err(malformed)?;
         let whole = sent >= end && matches!(answer, AppendEntriesResponse::Success);

@@ -12,10 +12,10 @@ use tokio::sync::watch;
 
 use crate::contacts::Places;
 use crate::dial::Dialer;
-use crate::door::Door;
+use crate::door::{Door, Security};
 use crate::duties::DutyOptions;
 use crate::raft::Raft;
-use crate::secure::NodeTls;
+use crate::secure::{NodeAuthorizer, NodeSasl, NodeTls};
 use crate::timing::FETCH_TIMEOUT_MS;
 use crate::whereabouts::Whereabouts;
 
@@ -40,7 +40,7 @@ pub struct ControllerOptions {
     /// The cluster to belong to; a random id on the first start if it is not given.
     pub cluster_id: Option<String>,
     /// The node was part of a cluster before. If it has no others to ask it must find its metadata: begun anew, the
-    /// cluster would know no topic, and brokers delete what belongs to none.
+    /// cluster would know no topic.
     pub continues: bool,
     pub defaults: Defaults,
     /// SCRAM users that a new cluster begins with; no others are made of them.
@@ -58,6 +58,10 @@ pub struct ControllerOptions {
     pub listener: Option<Arc<std::net::TcpListener>>,
     /// The listener's TLS, also for connections to other controllers; `None`: plain text.
     pub tls: Option<Arc<dyn NodeTls>>,
+    pub sasl: Option<Arc<dyn NodeSasl>>,
+    pub authorizer: Option<Arc<dyn NodeAuthorizer>>,
+    /// The output of [`crate::export_metadata`]. A new cluster begins with this metadata.
+    pub restored: Option<Arc<[u8]>>,
     /// `controller.quorum.fetch.timeout.ms`: after so much silence of the leader a voter campaigns, at the latest.
     pub fetch_timeout_ms: u64,
     /// After so much silence a broker is fenced.
@@ -81,7 +85,7 @@ impl ControllerOptions {
 
     /// Whether there must be metadata already.
     pub(crate) fn must_find(&self) -> bool {
-        self.continues && self.is_alone()
+        self.continues && self.restored.is_none() && self.is_alone()
     }
 
     /// Host and port at which others reach this controller, if it has any.
@@ -98,13 +102,17 @@ impl ControllerOptions {
 
     /// Who comes in at the listener; `None`: everybody, in plain text.
     pub(crate) fn door(&self, quorum: Option<(Raft, watch::Receiver<Arc<Image>>)>) -> Option<Arc<Door>> {
-        let whereabouts = Whereabouts { places: self.places(), quorum };
-        self.tls.clone().map(|tls| Arc::new(Door::new(tls, whereabouts)))
+        let security = Security { tls: self.tls.clone(), sasl: self.sasl.clone(), authorizer: self.authorizer.clone() };
+        let is_open = security.tls.is_none() && security.sasl.is_none() && security.authorizer.is_none();
+        let bootstrap = self.bootstrap.iter().map(|(host, _)| host.clone()).collect();
+        let alone = self.is_alone().then_some(self.node_id);
+        (!is_open)
+            .then(|| Arc::new(Door::new(security, Whereabouts { places: self.places(), quorum, bootstrap, alone })))
     }
 
     fn dialer(&self) -> Dialer {
         let host = self.place().map(|(host, _)| host).unwrap_or_default();
-        Dialer::new(self.tls.clone(), self.node_id, host)
+        Dialer::new(self.tls.clone(), self.node_id, host).with_sasl(self.sasl.clone())
     }
 
     pub(crate) fn missing(&self) -> StartError {
@@ -127,6 +135,9 @@ impl ControllerOptions {
             advertised: None,
             listener: None,
             tls: None,
+            sasl: None,
+            authorizer: None,
+            restored: None,
             fetch_timeout_ms: FETCH_TIMEOUT_MS,
             broker_session_timeout_ms: 3000,
             duties: DutyOptions::default(),
@@ -150,7 +161,7 @@ pub enum StartError {
     )]
     WrongNode { dir: String, found: NodeId, wanted: NodeId },
     #[error(
-        "{dir}: there is no metadata, but this node belongs to a cluster; set metadata.log.dir to where it was, or restore it from a backup (without it every topic would be unknown, and its data be deleted; to begin anew, choose empty directories)"
+        "{dir}: there is no metadata, but this node belongs to a cluster; set metadata.log.dir to where it was, or restore it from a backup (without it every topic would be unknown; to begin anew, choose empty directories)"
     )]
     Missing { dir: String },
     #[error(

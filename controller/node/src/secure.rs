@@ -1,4 +1,4 @@
-//! What TLS between nodes takes. Whoever starts the controller provides it: certificates, and who a certificate stands for.
+//! TLS, SASL and authorization on the controller listener. The program that starts the controller implements them.
 
 use std::fmt;
 use std::io;
@@ -38,6 +38,41 @@ pub struct Caller<'a> {
     pub hosts: &'a [String],
     /// What it showed, if it was asked for a certificate and had one.
     pub certificate: Option<&'a CertificateDer<'static>>,
+    /// The user that SASL authenticated.
+    pub user: Option<&'a str>,
     /// Where the connection comes from.
     pub address: IpAddr,
+}
+
+/// One side of a SASL exchange.
+pub trait SaslExchange: Send {
+    /// Takes the other side's token; the client begins with an empty one.
+    ///
+    /// # Errors
+    /// Why authentication failed, without secrets.
+    fn step(&mut self, token: &[u8]) -> Result<SaslStep, String>;
+}
+
+#[derive(Debug)]
+pub enum SaslStep {
+    /// Send this token and wait for the response.
+    Continue(Vec<u8>),
+    /// The exchange is complete. A server still sends `token`, and knows the user.
+    Done { token: Vec<u8>, user: String },
+}
+
+/// SASL on the controller listener.
+pub trait NodeSasl: fmt::Debug + Send + Sync {
+    /// The mechanism and exchange for an outgoing connection.
+    fn client(&self) -> io::Result<(String, Box<dyn SaslExchange>)>;
+
+    /// The exchange for an incoming connection. SCRAM users come from `image`.
+    fn server(&self, mechanism: &str, image: &Image) -> Result<Box<dyn SaslExchange>, String>;
+}
+
+/// The authorizer, as the controller listener uses it.
+pub trait NodeAuthorizer: fmt::Debug + Send + Sync {
+    /// # Errors
+    /// The caller lacks `ClusterAction`; the text names the remedy.
+    fn authorize(&self, caller: &Caller<'_>, image: &Image) -> Result<(), String>;
 }

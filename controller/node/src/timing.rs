@@ -4,14 +4,14 @@ use std::time::Duration;
 
 /// Unless `controller.quorum.fetch.timeout.ms` says otherwise.
 pub const FETCH_TIMEOUT_MS: u64 = 1600;
-/// Heartbeats are not rarer than this, however patient the others are: they tell new controllers who leads.
-const HEARTBEAT_MAX_MS: u64 = 150;
+/// Heartbeats are not rarer than this, because they tell new controllers who leads.
+const HEARTBEAT_MAX_MS: u64 = 1000;
 
 /// A voter that hears nothing of the leader waits until the lease is over, and then for a random part of the election
 /// timeout. Raft has one timeout for both this and the wait between two campaigns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timing {
-    /// How often a leader shows that it is there.
+    /// The heartbeat interval. openraft also uses it as the timeout, so it bounds the round trip between controllers.
     pub heartbeat_ms: u64,
     /// The random part is between these; the longer one is the lease too.
     pub election_ms: (u64, u64),
@@ -40,7 +40,8 @@ mod tests {
         let usual = Timing::of_fetch_timeout(FETCH_TIMEOUT_MS);
         assert_eq!(usual, Timing { heartbeat_ms: 150, election_ms: (500, 800) });
         assert_eq!(Timing::of_fetch_timeout(500), Timing { heartbeat_ms: 46, election_ms: (156, 250) });
-        assert_eq!(Timing::of_fetch_timeout(60_000), Timing { heartbeat_ms: 150, election_ms: (18_750, 30_000) });
+        assert_eq!(Timing::of_fetch_timeout(60_000), Timing { heartbeat_ms: 1000, election_ms: (18_750, 30_000) });
+        assert_eq!(Timing::of_fetch_timeout(5000).heartbeat_ms, 468);
         assert_eq!(usual.lease(), Duration::from_millis(800));
     }
 }

@@ -238,6 +238,7 @@ fn partition_to_pb(p: &PartitionImage) -> pb::Partition {
         leader_epoch: p.leader_epoch,
         partition_epoch: p.partition_epoch,
         recovering: p.recovering,
+        unclean_epoch: Some(p.unclean_epoch).filter(|epoch| *epoch != p.leader_epoch),
     }
 }
 
@@ -254,6 +255,7 @@ fn partition_from_pb(p: pb::Partition) -> Result<PartitionImage, DecodeError> {
         leader_epoch: p.leader_epoch,
         partition_epoch: p.partition_epoch,
         recovering: p.recovering,
+        unclean_epoch: p.unclean_epoch.unwrap_or(p.leader_epoch),
     })
 }
 

@@ -80,6 +80,7 @@ fn partition() -> impl Strategy<Value = PartitionImage> {
             leader_epoch: epoch,
             partition_epoch,
             recovering: r,
+            unclean_epoch: if r { epoch } else { epoch / 2 },
         },
     )
 }

@@ -11,15 +11,13 @@ use crate::{Defaults, Sessions};
 pub struct Draft {
     image: Image,
     records: Vec<Record>,
-    /// Bytes of the settings in them, which are what can be large.
-    text: usize,
     /// Directories whose disks are full, as far as their brokers have said so.
     full: BTreeSet<DirId>,
 }
 
 impl Draft {
     pub fn new(image: Image) -> Draft {
-        Draft { image, records: Vec::new(), text: 0, full: BTreeSet::new() }
+        Draft { image, records: Vec::new(), full: BTreeSet::new() }
     }
 
     /// With what brokers said of their disks: full ones are led from only where there is no other.
@@ -45,9 +43,8 @@ impl Draft {
         self.records.len()
     }
 
-    /// Bytes of the settings that the records hold.
-    pub fn text_bytes(&self) -> usize {
-        self.text
+    pub fn records(&self) -> &[Record] {
+        &self.records
     }
 
     pub fn is_empty(&self) -> bool {
@@ -60,9 +57,6 @@ impl Draft {
 
     pub(crate) fn push(&mut self, record: Record) {
         self.image.apply(&record);
-        if let Record::Config(change) = &record {
-            self.text += change.key.len() + change.value.as_ref().map_or(0, String::len);
-        }
         self.records.push(record);
     }
 

@@ -22,6 +22,7 @@ pub fn records(image: &Image) -> impl Iterator<Item = Record> + '_ {
         .chain([counters, ids])
         .chain(image.controllers().map(|c| Record::RegisterController(Box::new((**c).clone()))))
         .chain(brokers(image))
+        .chain(image.deleted_topics().map(|id| Record::RemoveTopic { id: *id }))
         .chain(topics(image))
         .chain(configs(image))
         .chain(image.acls().iter().map(|acl| Record::Acl(Box::new((**acl).clone()))))

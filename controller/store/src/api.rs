@@ -3,6 +3,8 @@
 //! unsynced writes on a crash) and one conformance suite that both pass.
 
 use std::fmt;
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -125,6 +127,58 @@ pub struct ReadSpec {
     pub copy: bool,
 }
 
+/// Batches of one extent that fail their checksum or cannot be read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Damage {
+    pub log: PlogId,
+    pub file: PathBuf,
+    /// In offset order; never empty.
+    pub batches: Vec<BatchMeta>,
+    pub cause: String,
+}
+
+impl Damage {
+    /// From the first to the last damaged offset.
+    pub fn offsets(&self) -> RangeInclusive<i64> {
+        self.batches.first().map_or(0, |b| b.base_offset)..=self.batches.last().map_or(0, |b| b.last_offset)
+    }
+}
+
+/// A store directory that is removed on drop.
+#[derive(Debug)]
+pub struct Snapshot(pub(crate) PathBuf);
+
+impl Snapshot {
+    pub fn path(&self) -> &std::path::Path {
+        &self.0
+    }
+}
+
+impl Drop for Snapshot {
+    fn drop(&mut self) {
+        // The next open removes a leftover.
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}
+
+/// A log and an offset in it.
+pub type ScrubPosition = (PlogId, i64);
+
+/// Operations on a store's files. The in-memory store has none.
+pub trait StoreFiles: Send + Sync {
+    /// What reads and [`StoreFiles::scrub`] have found and is not repaired yet. Never blocks.
+    fn damage(&self) -> Vec<Damage>;
+    /// Rewrites the damaged extent, taking unreadable batches from `copies`, whose checksums the caller has verified.
+    /// Succeeds without copies if the batches have been deleted or are readable again.
+    fn repair(&self, damage: &Damage, copies: &[Bytes]) -> Result<(), StoreError>;
+    /// Verifies about `max_bytes` from `from` on. Returns the bytes read, and where to continue unless that was all.
+    fn scrub(&self, from: ScrubPosition, max_bytes: u64) -> Result<(u64, Option<ScrubPosition>), StoreError>;
+    /// Set once RocksDB's own rows have failed a checksum. The next open verifies them and refuses the store.
+    fn index_damage(&self) -> Option<StoreError>;
+    /// Creates a consistent copy of all durable data from hard links. At most one exists at a time.
+    fn snapshot(&self) -> Result<Snapshot, StoreError>;
+}
+
 /// Told about a log's progress by the committer thread. Calls are short and never block.
 pub trait Observer: Send + Sync {
     /// Every append below `end` is durable. Called at most once per commit group, never with a lower `end` than before
@@ -144,6 +198,10 @@ pub trait Plog: Send + Sync {
     fn bounds(&self) -> Bounds;
     /// Queues a batch. `base_offset` must be at or after the log's end (gaps are allowed: compaction, replication).
     fn append(&self, batch: Batch) -> Result<(), StoreError>;
+    /// Like [`Plog::append`], but may use a quarter of the reserve on a full disk. For offset commits.
+    fn append_from_reserve(&self, batch: Batch) -> Result<(), StoreError> {
+        self.append(batch)
+    }
     /// Removes every batch whose last offset is at or above `to`; returns when that is durable.
     fn truncate(&self, to: i64) -> Result<(), StoreError>;
     /// Moves the log start up; offsets below it are never served again, their space returns later. With `offset`
@@ -199,6 +257,9 @@ pub trait LogStore: Send + Sync {
     fn stats(&self) -> StoreStats;
     /// Makes everything durable, leaves the clean-shutdown mark and stops. Later calls answer `Closed`.
     fn close(&self) -> Result<(), StoreError>;
+    fn files(&self) -> Option<&dyn StoreFiles> {
+        None
+    }
 }
 
 /// See [`LogStore::usage`].

@@ -9,6 +9,7 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use crate::api::{Derive, PlogId, StoreError};
 use crate::buckets::Catalogue;
+use crate::damage::DamagedExtents;
 use crate::engine::Engine;
 use crate::journal::commit::Queue;
 use crate::journal::pool::Pool;
@@ -33,6 +34,7 @@ pub(crate) struct Core {
     /// Logs whose rows in RocksDB lag behind their state in memory.
     pub dirty: Mutex<Vec<Arc<Log>>>,
     pub remains: Remains,
+    pub damaged: DamagedExtents,
     pub status: Status,
     pub stats: Stats,
 }
@@ -87,6 +89,12 @@ impl Core {
         let free = self.free().saturating_sub(self.options.reserve_bytes);
         self.pool.set_ceiling(free);
         free.saturating_sub(self.stats.tail.load(Ordering::Relaxed))
+    }
+
+    /// Whether `bytes` more fit into the quarter of the reserve that ingestion may use.
+    pub(crate) fn fits_reserve(&self, bytes: u64) -> bool {
+        let untouchable = self.options.reserve_bytes / 4 * 3;
+        untouchable + self.stats.tail.load(Ordering::Relaxed) + bytes <= self.free() && !self.pool.is_blocked()
     }
 
     /// Whether writers wait for space, or for the thread that gives it back.

@@ -6,6 +6,9 @@ use std::os::fd::AsRawFd;
 use std::path::Path;
 
 use crate::api::StoreError;
+use crate::engine::{VERIFY_MARK, corrupt};
+
+pub(crate) const SNAPSHOT_DIR: &str = "snapshot";
 
 /// Format of the directory that this code writes. Older ones are read or converted, newer ones refused.
 const FORMAT: u32 = 1;
@@ -36,12 +39,24 @@ pub(crate) fn claim(path: &Path) -> Result<Directory, StoreError> {
     std::fs::create_dir_all(path).map_err(unwritable)?;
     let lock_path = path.join("LOCK");
     let lock = OpenOptions::new().create(true).truncate(false).write(true).open(lock_path).map_err(unwritable)?;
-    // SAFETY: the descriptor is open for the duration of the call.
-    if unsafe { libc::flock(lock.as_raw_fd(), libc::LOCK_EX | libc::LOCK_NB) } != 0 {
-        return Err(refused(path, "is in use by another process; stop it, or choose another directory"));
-    }
+    lock_directory(path, &lock)?;
     check_format(path)?;
     Ok(Directory { _lock: lock, clean: path.join("CLEAN").exists() })
+}
+
+/// Locks an existing directory against brokers without changing it.
+pub(crate) fn claim_read_only(path: &Path) -> Result<Option<File>, StoreError> {
+    let lock = File::open(path.join("LOCK")).ok();
+    lock.iter().try_for_each(|lock| lock_directory(path, lock))?;
+    Ok(lock)
+}
+
+fn lock_directory(path: &Path, lock: &File) -> Result<(), StoreError> {
+    // SAFETY: the descriptor is open for the duration of the call.
+    match unsafe { libc::flock(lock.as_raw_fd(), libc::LOCK_EX | libc::LOCK_NB) } {
+        0 => Ok(()),
+        _ => Err(refused(path, "is in use by another process; stop it, or choose another directory")),
+    }
 }
 
 /// Prepares a claimed directory for writing, and removes the clean-shutdown mark.
@@ -53,28 +68,44 @@ pub(crate) fn prepare(path: &Path) -> Result<(), StoreError> {
         if !path.join("FORMAT").exists() {
             write_durably(path, "FORMAT", &format!("{FORMAT_PREFIX}{FORMAT}\n"))?;
         }
-        if path.join("CLEAN").exists() {
-            std::fs::remove_file(path.join("CLEAN"))?;
+        ["CLEAN", VERIFY_MARK]
+            .map(|mark| path.join(mark))
+            .iter()
+            .filter(|p| p.exists())
+            .try_for_each(std::fs::remove_file)?;
+        if path.join(SNAPSHOT_DIR).exists() {
+            std::fs::remove_dir_all(path.join(SNAPSHOT_DIR))?;
         }
         std::fs::read_dir(path.join("ingest"))?.flatten().try_for_each(|leftover| std::fs::remove_file(leftover.path()))
     };
     prepare().map_err(|error| unwritable(path, &error))
 }
 
-fn check_format(path: &Path) -> Result<(), StoreError> {
+pub(crate) fn check_format(path: &Path) -> Result<(), StoreError> {
     let file = path.join("FORMAT");
-    match std::fs::read_to_string(&file) {
-        Ok(text) => match text.trim().strip_prefix(FORMAT_PREFIX).and_then(|n| n.parse::<u32>().ok()) {
+    match std::fs::read(&file) {
+        Ok(text) => match String::from_utf8_lossy(&text)
+            .trim()
+            .strip_prefix(FORMAT_PREFIX)
+            .and_then(|n| n.parse::<u32>().ok())
+        {
             Some(FORMAT) => Ok(()),
             Some(n) if n > FORMAT => Err(refused(
                 &file,
                 format!("the data has format {n}, this version reads up to {FORMAT}; use a newer version of Millrace"),
             )),
+            // Only a store that was used has a journal beside this file.
+            _ if path.join("journal").is_dir() => Err(corrupt(&file, "the file is damaged")),
             _ => Err(refused(&file, "not a format that Millrace knows; is this the data directory of something else?")),
         },
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(e) => Err(unwritable(path, &e)),
     }
+}
+
+/// Gives a snapshot the marks of a store that was closed cleanly.
+pub(crate) fn mark_snapshot(path: &Path) -> io::Result<()> {
+    write_durably(path, "FORMAT", &format!("{FORMAT_PREFIX}{FORMAT}\n")).and_then(|()| leave_clean_mark(path))
 }
 
 /// Marks that everything was written before the store was closed.

@@ -1,7 +1,7 @@
 //! RocksDB: how it is opened, its column families, and what its errors mean.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use rocksdb::{
     BlockBasedOptions, BoundColumnFamily, Cache, ColumnFamilyDescriptor, DBCompressionType, DBRecoveryMode,
@@ -9,6 +9,7 @@ use rocksdb::{
 };
 
 use crate::api::{KvBatch, KvOp, StoreError};
+use crate::extent::FileId;
 use crate::options::MAX_OPEN_FILES;
 use crate::stats::EngineStats;
 use crate::sync_ledger::SyncLedger;
@@ -17,6 +18,8 @@ pub(crate) type Db = DBWithThreadMode<MultiThreaded>;
 
 pub(crate) const META: &str = "meta";
 pub(crate) const ROWS: &str = "rows";
+/// Beside `db`: makes the next open verify all of `meta` and `rows`.
+pub(crate) const VERIFY_MARK: &str = "VERIFY";
 /// Data blocks close at this size; a larger batch has a block of its own. Small enough that a batch of 16 KiB is not
 /// read together with its neighbours, which belong to other logs; large enough to keep the index of a file small.
 const DATA_BLOCK: usize = 16 << 10;
@@ -37,6 +40,16 @@ pub(crate) struct Engine {
     caches: [Cache; 2],
     /// `None` if the database is read-only.
     ledger: Option<SyncLedger>,
+    /// The first checksum failure in `meta` or `rows`.
+    pub index_damage: OnceLock<StoreError>,
+}
+
+pub(crate) enum Access {
+    Write(SyncLedger),
+    /// Changes no file.
+    Read,
+    /// Like `Read`, but skips damaged WAL records and missing files.
+    Salvage,
 }
 
 pub(crate) fn base_options(write_buffer: usize) -> Options {
@@ -82,7 +95,7 @@ pub(crate) fn state_options(o: &mut Options, write_buffer: usize, cache: &Cache)
     o.set_max_bytes_for_level_base(32 << 20);
 }
 
-fn data_options(cache: &Cache) -> Options {
+pub(crate) fn data_options(cache: &Cache) -> Options {
     let mut table = BlockBasedOptions::default();
     table.set_block_size(DATA_BLOCK);
     // The page cache holds the data. This one is there because RocksDB hands out the memory of a block only if the
@@ -104,10 +117,19 @@ fn data_options(cache: &Cache) -> Options {
 }
 
 impl Engine {
-    /// Opens or creates the database, and returns the names of its column families. Without a `ledger` it opens an
-    /// existing database read-only and changes no file.
-    pub(crate) fn open(path: &Path, ledger: Option<SyncLedger>) -> Result<(Engine, Vec<String>), StoreError> {
-        let base = base_options(STATE_WRITE_BUFFER);
+    /// Opens the database, and returns the names of its column families. Only [`Access::Write`] creates it.
+    pub(crate) fn open(path: &Path, access: Access) -> Result<(Engine, Vec<String>), StoreError> {
+        let mut base = base_options(STATE_WRITE_BUFFER);
+        let ledger = match access {
+            Access::Write(ledger) => Some(ledger),
+            Access::Read => None,
+            Access::Salvage => {
+                base.set_wal_recovery_mode(DBRecoveryMode::SkipAnyCorruptedRecord);
+                base.set_track_and_verify_wals_in_manifest(false);
+                base.set_paranoid_checks(false);
+                None
+            }
+        };
         let cache = Cache::new_lru_cache(STATE_CACHE);
         let blocks = Cache::new_lru_cache(DATA_CACHE);
         let data = data_options(&blocks);
@@ -132,7 +154,8 @@ impl Engine {
             None => Db::open_cf_descriptors_read_only(&base, path, families, false),
         };
         let db = db.map_err(|e| open_failed(path, &e))?;
-        Ok((Engine { db, data_options: data, path: path.to_owned(), caches: [cache, blocks], ledger }, names))
+        let (path, index_damage) = (path.to_owned(), OnceLock::new());
+        Ok((Engine { db, data_options: data, path, caches: [cache, blocks], ledger, index_damage }, names))
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -159,20 +182,50 @@ impl Engine {
         self.db.cf_handle(name).ok_or_else(|| corrupt(&self.path, format!("column family {name} is missing")))
     }
 
+    pub(crate) fn get(&self, family: &str, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        self.db.get_cf(&self.family(family)?, key).map_err(|e| self.note(&e, read_failed))
+    }
+
     pub(crate) fn get_meta(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        self.db.get_cf(&self.family(META)?, key).map_err(|e| read_failed(&self.path, &e))
+        self.get(META, key)
     }
 
     /// Visits the rows of `family` in `[from, to)` until `visit` returns false.
     pub(crate) fn scan(&self, family: &str, from: &[u8], to: &[u8], visit: &mut Visit<'_>) -> Result<(), StoreError> {
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(to);
-        scan_rows(&self.path, self.db.raw_iterator_cf_opt(&self.family(family)?, options), from, visit)
+        let rows = self.db.raw_iterator_cf_opt(&self.family(family)?, options);
+        scan_rows(rows, from, visit, |e| self.note(e, read_failed))
+    }
+
+    /// Reads all of `rows`, and `meta` up to key `meta_end`, to verify their checksums.
+    pub(crate) fn verify_index(&self, meta_end: &[u8]) -> Result<(), StoreError> {
+        self.scan(ROWS, &[], &[0xff], &mut |_, _| Ok(true))?;
+        self.scan(META, &[], meta_end, &mut |_, _| Ok(true))
     }
 
     pub(crate) fn write(&self, batch: WriteBatch, sync: bool) -> Result<(), StoreError> {
         let ledger = self.ledger.as_ref().ok_or(StoreError::Closed)?;
-        ledger.write(&self.db, batch, sync).map_err(|e| write_failed(&self.path, &e))
+        // A checksum failure in a compaction surfaces here.
+        ledger.write(&self.db, batch, sync).map_err(|e| self.note(&e, write_failed))
+    }
+
+    /// Converts an error of `meta` or `rows`, and records it if it is a checksum failure.
+    fn note(&self, error: &rocksdb::Error, convert: fn(&Path, &rocksdb::Error) -> StoreError) -> StoreError {
+        if error.kind() == ErrorKind::Corruption && self.ledger.is_some() && self.index_damage.get().is_none() {
+            // Without the mark a restart would not find the damage, so it is not requested.
+            if std::fs::write(self.path.with_file_name(VERIFY_MARK), "").is_ok() {
+                self.index_damage.get_or_init(|| read_failed(&self.path, error));
+            }
+        }
+        convert(&self.path, error)
+    }
+
+    /// The path of a data file, or of the database if the manifest lacks the file.
+    pub(crate) fn path_of(&self, (bucket, file): FileId) -> PathBuf {
+        let (files, family) = (self.db.live_files().unwrap_or_default(), bucket.name());
+        let found = files.iter().find(|sst| sst.column_family_name == family && file_number(sst) == Some(file));
+        found.map_or_else(|| self.path.clone(), |sst| self.path.join(sst.name.trim_start_matches('/')))
     }
 
     pub(crate) fn add_ops(&self, batch: &mut WriteBatch, ops: KvBatch) -> Result<(), StoreError> {
@@ -189,11 +242,16 @@ impl Engine {
     }
 }
 
+/// The number that the keys of a data file start with.
+pub(crate) fn file_number(sst: &rocksdb::LiveFile) -> Option<u64> {
+    sst.start_key.as_deref().and_then(<[u8]>::first_chunk).map(|bytes| u64::from_be_bytes(*bytes))
+}
+
 pub(crate) fn scan_rows(
-    path: &Path,
     mut rows: rocksdb::DBRawIteratorWithThreadMode<'_, Db>,
     from: &[u8],
     visit: &mut Visit<'_>,
+    failed: impl FnOnce(&rocksdb::Error) -> StoreError,
 ) -> Result<(), StoreError> {
     rows.seek(from);
     while let Some((key, value)) = rows.item() {
@@ -202,7 +260,7 @@ pub(crate) fn scan_rows(
         }
         rows.next();
     }
-    rows.status().map_err(|e| read_failed(path, &e))
+    rows.status().map_err(|e| failed(&e))
 }
 
 /// Whether an operation failed for lack of space.

@@ -40,6 +40,37 @@ impl Handle {
         if state.deleted { Err(StoreError::Closed) } else { Ok(state) }
     }
 
+    fn append_within(&self, batch: Batch, may_use_reserve: bool) -> Result<(), StoreError> {
+        let len = batch.bytes.len() as u64;
+        let need = padded_len(1, len);
+        // A batch larger than a segment needs room for one of its own as well.
+        let own_segment = if self.core.pool.fits(need) { 0 } else { need };
+        let full = self.core.status.is_full();
+        if full || !self.core.pool.has_room(len + own_segment) {
+            self.core.status.check()?;
+            if !full {
+                self.core.pool.look_now();
+            }
+            if !(may_use_reserve && own_segment == 0 && self.core.fits_reserve(len)) {
+                return Err(self.core.full(len + own_segment));
+            }
+        }
+        if own_segment > 0 {
+            self.core.status.check()?;
+            self.core.pool.reserve(own_segment)?;
+        }
+        let mut state = self.writable()?;
+        if batch.base_offset < state.end || batch.last_offset < batch.base_offset {
+            return Err(runs::misplaced(self.log.id, &batch, state.end));
+        }
+        // Queued while the state is locked, so that the journal has a log's changes in the order of its memory.
+        let no = state.next_no;
+        self.queue(Op::Append { log: self.log.clone(), no, batch: batch.clone() })?;
+        state.push(batch, self.log.is_copy());
+        self.core.stats.tail.fetch_add(len, Ordering::Relaxed);
+        Ok(())
+    }
+
     /// Reads stored batches and then the tail.
     fn read_all(&self, spec: &ReadSpec) -> Result<Option<ReadChunk>, StoreError> {
         let engine = self.core.engine()?;
@@ -65,6 +96,10 @@ impl Handle {
                 Stored::Exhausted if range.1 == stored_end => from = stored_end,
                 Stored::Full | Stored::Exhausted => return Ok(Some(chunk)),
                 Stored::Moved => return Ok(None),
+                Stored::Failed(offset, error) => {
+                    self.core.damaged.examine(&engine, self.log.id, (offset, from))?;
+                    return if chunk.batches.is_empty() { Err(error) } else { Ok(Some(chunk)) };
+                }
             }
         }
     }
@@ -127,31 +162,11 @@ impl Plog for Handle {
     }
 
     fn append(&self, batch: Batch) -> Result<(), StoreError> {
-        let len = batch.bytes.len() as u64;
-        if self.core.status.is_full() {
-            return Err(self.core.full(len));
-        }
-        self.core.status.check()?;
-        let need = padded_len(1, len);
-        // A batch larger than a segment needs room for one of its own as well.
-        let own_segment = if self.core.pool.fits(need) { 0 } else { need };
-        if !self.core.pool.has_room(len + own_segment) {
-            self.core.pool.look_now();
-            return Err(self.core.full(len + own_segment));
-        }
-        if own_segment > 0 {
-            self.core.pool.reserve(own_segment)?;
-        }
-        let mut state = self.writable()?;
-        if batch.base_offset < state.end || batch.last_offset < batch.base_offset {
-            return Err(runs::misplaced(self.log.id, &batch, state.end));
-        }
-        // Queued while the state is locked, so that the journal has a log's changes in the order of its memory.
-        let no = state.next_no;
-        self.queue(Op::Append { log: self.log.clone(), no, batch: batch.clone() })?;
-        state.push(batch, self.log.is_copy());
-        self.core.stats.tail.fetch_add(len, Ordering::Relaxed);
-        Ok(())
+        self.append_within(batch, false)
+    }
+
+    fn append_from_reserve(&self, batch: Batch) -> Result<(), StoreError> {
+        self.append_within(batch, true)
     }
 
     fn truncate(&self, to: i64) -> Result<(), StoreError> {
@@ -261,6 +276,7 @@ impl Plog for Handle {
                 return Ok(chunk);
             }
         }
+        self.core.damaged.examine(&*self.core.engine()?, self.log.id, (spec.from, spec.from))?;
         Err(corrupt(&self.core.path, format!("batches of log {} from offset {} are missing", self.log.id, spec.from)))
     }
 

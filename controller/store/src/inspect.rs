@@ -4,18 +4,24 @@
 //! grow with the stored bytes; their checksums are verified on read.
 
 use std::collections::HashSet;
+use std::io::ErrorKind;
 use std::path::Path;
+
+use rocksdb::LiveFile;
 
 use crate::api::StoreError;
 use crate::buckets::Catalogue;
 use crate::directory::refused;
-use crate::engine::{Engine, META, corrupt, read_failed};
+use crate::engine::{Access, Engine, META, VERIFY_MARK, corrupt, file_number, read_failed};
 use crate::journal::scan::{self, Scan};
 use crate::options::{Expect, StoreOptions};
 use crate::sync_ledger::LedgerState;
 
 /// The [`crate::sync_ledger`]'s mark. It lies outside `db`, so that it outlives that directory.
 pub(crate) const DB_MARK: &str = "SYNCED_DB";
+
+/// Up to this size, the SSTs of `meta` and `rows` are verified at every open.
+const QUICK_VERIFY_BYTES: usize = 2 << 20;
 
 /// What recovery continues from.
 pub(crate) struct Inspection {
@@ -25,55 +31,68 @@ pub(crate) struct Inspection {
 }
 
 /// # Errors
-/// [`StoreError::Corrupt`] if data is lost, unless the options expect that and recovery can continue without it.
+/// [`StoreError::Corrupt`] if data is lost.
 pub(crate) fn inspect(path: &Path, options: &StoreOptions) -> Result<Inspection, StoreError> {
-    let lost = |error: StoreError| match options.expect {
-        Expect::Intact | Expect::IntactOrNew => Err(error),
-        Expect::Loss => {
-            tracing::error!(%error, "accepting the loss of data");
-            Ok(())
-        }
-    };
-    let db = path.join("db");
-    let marked = LedgerState::marked(&path.join(DB_MARK));
-    let exists =
-        db.join("CURRENT").try_exists().map_err(|error| refused(&db, format!("cannot read the database: {error}")))?;
-    let engine = exists.then(|| Engine::open(&db, None)).transpose()?.map(|(engine, _)| engine);
-    if engine.is_none() && (marked > 0 || options.expect != Expect::IntactOrNew) {
-        lost(corrupt(&db.join("CURRENT"), "the store was used before, but this file is missing"))?;
-    }
-    let ledger = LedgerState::check(engine.as_ref().map(|e| &e.db), marked).map_err(|e| read_failed(&db, &e))?;
-    if let Some(loss) = ledger.loss() {
-        lost(corrupt(&db, loss))?;
-    }
+    let engine = open_existing(path, Access::Read, options.expect)?;
+    let ledger = check_ledger(path, engine.as_ref())?;
     // A first start that was interrupted leaves a database without column families.
     let catalogue = match engine.filter(|engine| engine.family(META).is_ok()) {
-        Some(engine) => Catalogue::load(&engine).and_then(|catalogue| check_files(&engine, catalogue))?,
+        Some(engine) => {
+            let catalogue = Catalogue::load(&engine)?;
+            let files = engine.db.live_files().map_err(|e| read_failed(engine.path(), &e))?;
+            files.iter().try_for_each(|sst| check_size(&engine, sst))?;
+            check_manifest(&engine, &catalogue, &files)?;
+            let index = files.iter().filter(|sst| !sst.column_family_name.starts_with("d."));
+            let index_bytes: usize = index.map(|sst| sst.size).sum();
+            if (1..=QUICK_VERIFY_BYTES).contains(&index_bytes) || path.join(VERIFY_MARK).exists() {
+                engine.verify_index(&[0xff])?;
+            }
+            catalogue
+        }
         None => Catalogue::empty(),
     };
     let mut journal = scan::scan(path, options, catalogue.checkpoint)?;
-    journal.loss.take().map_or(Ok(()), lost)?;
-    Ok(Inspection { ledger, catalogue, journal })
+    journal.loss.take().map_or(Ok(Inspection { ledger, catalogue, journal }), Err)
 }
 
-/// Every SST in the manifest has its size, and every data file with live batches is in the manifest.
-fn check_files(engine: &Engine, catalogue: Catalogue) -> Result<Catalogue, StoreError> {
-    let mut present = HashSet::new();
-    for sst in engine.db.live_files().map_err(|e| read_failed(engine.path(), &e))? {
-        let path = engine.path().join(sst.name.trim_start_matches('/'));
-        let size = std::fs::metadata(&path).map_err(|error| corrupt(&path, error.to_string()))?.len();
-        if size != sst.size as u64 {
-            return Err(corrupt(&path, format!("the file has {size} bytes instead of {}", sst.size)));
-        }
-        let number = sst.start_key.as_deref().and_then(<[u8]>::first_chunk).map(|bytes| u64::from_be_bytes(*bytes));
-        present.insert((sst.column_family_name, number));
+/// `None` if the store is new.
+pub(crate) fn open_existing(path: &Path, access: Access, expect: Expect) -> Result<Option<Engine>, StoreError> {
+    let (db, current) = (path.join("db"), path.join("db/CURRENT"));
+    if current.try_exists().map_err(|error| refused(&db, format!("cannot read the database: {error}")))? {
+        return Ok(Some(Engine::open(&db, access)?.0));
     }
+    if expect == Expect::Intact || LedgerState::marked(&path.join(DB_MARK)) > 0 {
+        return Err(corrupt(&current, "the store was used before, but this file is missing"));
+    }
+    Ok(None)
+}
+
+pub(crate) fn check_ledger(path: &Path, engine: Option<&Engine>) -> Result<LedgerState, StoreError> {
+    let (db, marked) = (path.join("db"), LedgerState::marked(&path.join(DB_MARK)));
+    let ledger = LedgerState::check(engine.map(|e| &e.db), marked).map_err(|e| read_failed(&db, &e))?;
+    ledger.loss().map_or(Ok(ledger), |loss| Err(corrupt(&db, loss)))
+}
+
+fn check_size(engine: &Engine, sst: &LiveFile) -> Result<(), StoreError> {
+    let path = engine.path().join(sst.name.trim_start_matches('/'));
+    match std::fs::metadata(&path).map(|file| file.len()) {
+        Ok(size) if size == sst.size as u64 => Ok(()),
+        Ok(size) => Err(corrupt(&path, format!("the file has {size} bytes instead of {}", sst.size))),
+        Err(error) if error.kind() == ErrorKind::NotFound => Err(corrupt(&path, "the file is missing")),
+        Err(error) => Err(refused(&path, error.to_string())),
+    }
+}
+
+/// Every data file with live batches is in the manifest.
+pub(crate) fn check_manifest(engine: &Engine, catalogue: &Catalogue, files: &[LiveFile]) -> Result<(), StoreError> {
+    let present: HashSet<_> = files.iter().map(|sst| (sst.column_family_name.as_str(), file_number(sst))).collect();
     for (bucket, row) in &catalogue.buckets {
+        let name = bucket.name();
         let mut live = row.files.iter().filter(|(_, share)| share.live > 0).map(|(number, _)| *number);
-        if let Some(number) = live.find(|number| !present.contains(&(bucket.name(), Some(*number)))) {
-            let what = format!("the MANIFEST file is damaged: it lacks data file {number} of {}", bucket.name());
+        if let Some(number) = live.find(|number| !present.contains(&(&name, Some(*number)))) {
+            let what = format!("the MANIFEST file is damaged: it lacks data file {number} of {name}");
             return Err(corrupt(engine.path(), what));
         }
     }
-    Ok(catalogue)
+    Ok(())
 }

@@ -35,30 +35,44 @@ impl KvStore {
         let path = path.as_ref();
         std::fs::create_dir_all(path)
             .map_err(|e| StoreError::Refused { path: path.display().to_string(), what: e.to_string() })?;
-        let mut o = base_options(KV_WRITE_BUFFER);
-        state_options(&mut o, KV_WRITE_BUFFER, &Cache::new_lru_cache(KV_CACHE));
-        o.set_max_open_files(64);
-        let marked = LedgerState::marked(&path.join(MARK));
-        let closed = std::fs::read_to_string(path.join(CLOSED)).ok().and_then(|text| text.parse::<u64>().ok());
-        // Read-only: a writable open would continue after the damage, and a restored file would no longer fit.
-        let open = || Db::open_for_read_only(&o, path, false).map_err(|e| open_failed(path, &e));
-        let stored = path.join("CURRENT").exists().then(open).transpose()?;
-        let state = LedgerState::check(stored.as_ref(), marked).map_err(|e| read_failed(path, &e))?;
-        if let Some(loss) = state.loss() {
-            return Err(corrupt(path, loss));
-        }
-        let found = stored.map_or(0, |db| db.latest_sequence_number());
-        if let Some(last) = closed.filter(|last| found < *last) {
-            return Err(corrupt(
-                path,
-                format!("RocksDB has only {found} of {last} writes: a file is damaged or missing"),
-            ));
-        }
+        let (o, state) = (options(), inspect(path)?);
         let db = Db::open(&o, path).map_err(|e| open_failed(path, &e))?;
         // A leftover is still a lower bound.
         let _ = std::fs::remove_file(path.join(CLOSED));
         Ok(KvStore { db, ledger: SyncLedger::start(&path.join(MARK), &state)?, path: path.to_owned() })
     }
+
+    /// Checks, without changing a file, that the store in `path` has every synced write and valid checksums.
+    pub fn verify(path: impl AsRef<Path>) -> Result<(), StoreError> {
+        inspect(path.as_ref()).map(drop)
+    }
+}
+
+fn options() -> rocksdb::Options {
+    let mut options = base_options(KV_WRITE_BUFFER);
+    state_options(&mut options, KV_WRITE_BUFFER, &Cache::new_lru_cache(KV_CACHE));
+    options.set_max_open_files(64);
+    options
+}
+
+/// Opens the database read-only: a writable open would continue after damage, and a restored file would no longer fit.
+fn inspect(path: &Path) -> Result<LedgerState, StoreError> {
+    let marked = LedgerState::marked(&path.join(MARK));
+    let closed = std::fs::read_to_string(path.join(CLOSED)).ok().and_then(|text| text.parse::<u64>().ok());
+    let open = || Db::open_for_read_only(&options(), path, false).map_err(|e| open_failed(path, &e));
+    let stored = path.join("CURRENT").exists().then(open).transpose()?;
+    let state = LedgerState::check(stored.as_ref(), marked).map_err(|e| read_failed(path, &e))?;
+    if let Some(loss) = state.loss() {
+        return Err(corrupt(path, loss));
+    }
+    let found = stored.as_ref().map_or(0, Db::latest_sequence_number);
+    if let Some(last) = closed.filter(|last| found < *last) {
+        return Err(corrupt(path, format!("RocksDB has only {found} of {last} writes: a file is damaged or missing")));
+    }
+    if let Some(db) = stored {
+        scan_rows(db.raw_iterator(), &[], &mut |_, _| Ok(true), |e| read_failed(path, e))?;
+    }
+    Ok(state)
 }
 
 impl Drop for KvStore {
@@ -79,7 +93,7 @@ impl Kv for KvStore {
         }
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(to);
-        scan_rows(&self.path, self.db.raw_iterator_opt(options), from, &mut |k, v| Ok(visit(k, v)))
+        scan_rows(self.db.raw_iterator_opt(options), from, &mut |k, v| Ok(visit(k, v)), |e| read_failed(&self.path, e))
     }
 
     /// After [`StoreError::Full`] nothing was done, and it can be tried again.

@@ -54,8 +54,6 @@ pub enum Expect {
     Intact,
     /// The same, or no store yet.
     IntactOrNew,
-    /// Anything that RocksDB can open. Whatever follows damaged data is discarded.
-    Loss,
 }
 
 impl Default for StoreOptions {

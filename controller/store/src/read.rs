@@ -20,7 +20,6 @@ const ITERATE_FROM: usize = 4;
 const COPY_BELOW: usize = 12 << 10;
 
 /// How a read of stored batches ended.
-#[derive(PartialEq, Eq)]
 pub(crate) enum Stored {
     /// The answer is complete.
     Full,
@@ -28,6 +27,8 @@ pub(crate) enum Stored {
     Exhausted,
     /// A file went away in between (its batches have moved): ask again.
     Moved,
+    /// The batch that contains this offset, or a later one of its extent, is unreadable. Those before it were taken.
+    Failed(i64, StoreError),
 }
 
 /// Adds the stored batches of `log` from offset `from` on, below `until`, to `chunk`.
@@ -60,15 +61,17 @@ pub(crate) fn read(
         Ok(complete)
     })?;
     for (row, first, next) in &wanted {
-        if !fetch(engine, log, row, &row.batches[*first..*next], chunk)? {
-            return Ok(Stored::Moved);
+        match fetch(engine, log, row, &row.batches[*first..*next], chunk) {
+            Ok(true) => {}
+            Ok(false) => return Ok(Stored::Moved),
+            Err(error) => return Ok(Stored::Failed(row.batches[*first].last_offset, error)),
         }
     }
     Ok(end)
 }
 
 /// Reads `batches` of one extent; false if they are not there any more.
-fn fetch(
+pub(crate) fn fetch(
     engine: &Arc<Engine>,
     log: PlogId,
     row: &ExtentRow,

@@ -19,7 +19,6 @@ use crate::journal::frame::{Entry, Kind};
 use crate::journal::pool::Segment;
 use crate::journal::replay;
 use crate::journal::scan::{self, Scan};
-use crate::options::Expect;
 use crate::plog::Log;
 use crate::sync_mark::SyncMark;
 use crate::upkeep;
@@ -91,9 +90,6 @@ pub(crate) fn journal(core: &Arc<Core>, engine: &Engine, scan: Scan) -> Result<C
     settle(core, engine, incarnation)?;
     let words = scan::mark(scan.next_group, incarnation, core.options.flush);
     let mark = SyncMark::create(&core.path.join(scan::JOURNAL_MARK), words)?;
-    if core.options.expect == Expect::Loss {
-        mark.sync().map_err(io_error)?;
-    }
     let active = match used.pop() {
         // Continues where the last group ended: what may lie behind it has a lower incarnation.
         Some(segment) => segment,

@@ -42,16 +42,18 @@ impl Remains {
 
     /// Gives the file at `path`, which RocksDB is about to take, its second name. Where that cannot be, the file goes whole:
     /// on file systems that have no links or do not tell how many there are.
-    pub(crate) fn keep(&self, file: FileId, path: &Path) {
+    /// Returns whether the file system has hard links.
+    pub(crate) fn keep(&self, file: FileId, path: &Path) -> bool {
         let name = self.name(file);
         self.files.lock().retain(|removed| *removed != name);
         // There is one if a crash undid that the file was taken.
         let _ = fs::remove_file(&name);
-        let counted = fs::hard_link(path, &name).and_then(|()| fs::metadata(&name)).map(|m| m.nlink() == 2);
-        if !matches!(counted, Ok(true)) {
+        let linked = fs::hard_link(path, &name).is_ok();
+        if !fs::metadata(&name).is_ok_and(|m| m.nlink() == 2) {
             tracing::debug!(path = %name.display(), "a data file has no second name");
             let _ = fs::remove_file(name);
         }
+        linked
     }
 
     /// RocksDB has been told to remove the file, or could not take it.

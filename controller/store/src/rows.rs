@@ -7,15 +7,14 @@ use rocksdb::WriteBatch;
 
 use crate::api::{Kv, KvBatch, StoreError};
 use crate::core::Core;
-use crate::engine::{ROWS, read_failed};
+use crate::engine::ROWS;
 
 /// Rows of an open store. `C` is how the store is held.
 pub(crate) struct Rows<C>(pub C);
 
 impl<C: Deref<Target = Arc<Core>> + Send + Sync> Kv for Rows<C> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        let engine = self.0.engine()?;
-        engine.db.get_cf(&engine.family(ROWS)?, key).map_err(|e| read_failed(engine.path(), &e))
+        self.0.engine()?.get(ROWS, key)
     }
 
     fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &[u8]) -> bool) -> Result<(), StoreError> {

@@ -183,10 +183,8 @@ fn merge(
     let pacing = Pacing::per_mib(&core.pool, step);
     let copied = copy(engine, pacing, sources, &extents, (file, &path))
         .and_then(|()| sst::ingest(core, engine, (bucket, file), &path));
-    if let Err(error) = copied {
-        remove_leftover(&path)?;
-        return Err(error);
-    }
+    remove_leftover(&path)?;
+    copied?;
     let mut contents = Vec::with_capacity(extents.len());
     for (log, last, row) in extents {
         changes.bucket(catalogue, row.bucket).release(row.file, row.bytes());

@@ -95,9 +95,9 @@ impl<'a> SstFile<'a> {
 /// with the next synced write of RocksDB at the latest.
 pub(crate) fn ingest(core: &Core, engine: &Engine, (bucket, file): FileId, path: &Path) -> Result<(), StoreError> {
     remove(engine, (bucket, file))?;
-    core.remains.keep((bucket, file), path);
     let mut options = IngestExternalFileOptions::default();
-    options.set_move_files(true);
+    // RocksDB falls back to a copy only after some of the errors that link(2) reports.
+    options.set_move_files(core.remains.keep((bucket, file), path));
     options.set_snapshot_consistency(false);
     let family = engine.family(&bucket.name())?;
     let taken = engine.db.ingest_external_file_cf_opts(&family, &options, vec![path]);

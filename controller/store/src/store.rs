@@ -7,12 +7,18 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
+use rocksdb::checkpoint::Checkpoint;
 
-use crate::api::{Derive, FlushPolicy, Kv, LogStore, Observer, Plog, PlogId, RetentionClass, StoreError, Usage};
+use crate::api::{
+    Damage, Derive, FlushPolicy, Kv, LogStore, Observer, Plog, PlogId, RetentionClass, ScrubPosition, Snapshot,
+    StoreError, StoreFiles, Usage,
+};
 use crate::core::{Core, Status};
-use crate::directory::{self, Directory, refused};
-use crate::engine::{Engine, corrupt};
+use crate::damage::DamagedExtents;
+use crate::directory::{self, Directory, SNAPSHOT_DIR, refused};
+use crate::engine::{Access, Engine, corrupt};
 use crate::handle::Handle;
 use crate::ingest;
 use crate::inspect::{DB_MARK, Inspection, inspect};
@@ -20,12 +26,13 @@ use crate::journal::commit::{Op, Queue, Stop};
 use crate::journal::pool::Pool;
 use crate::options::{Expect, MIN_SEGMENT, StoreOptions};
 use crate::plog::Log;
-use crate::recover;
+use crate::registration::RegistrationMark;
 use crate::remains::Remains;
 use crate::rows::{Rows, Shared};
 use crate::space;
 use crate::stats::{Stats, StoreStats};
 use crate::sync_ledger::SyncLedger;
+use crate::{recover, repair, scrub};
 
 /// How often whoever waits for the store's threads looks whether they have met a failure or a full disk.
 const POLL: Duration = Duration::from_millis(50);
@@ -37,6 +44,7 @@ pub struct RocksLogStore {
     core: Arc<Core>,
     running: Mutex<Option<Running>>,
     clean: bool,
+    registration: RegistrationMark,
 }
 
 struct Running {
@@ -72,7 +80,7 @@ impl RocksLogStore {
         let Inspection { ledger, mut catalogue, journal } = inspect(&path, &options)?;
         directory::prepare(&path)?;
         let ledger = SyncLedger::start(&path.join(DB_MARK), &ledger)?;
-        let (engine, families) = Engine::open(&path.join("db"), Some(ledger))?;
+        let (engine, families) = Engine::open(&path.join("db"), Access::Write(ledger))?;
         let engine = Arc::new(engine);
         recover::reconcile_buckets(&engine, &mut catalogue, &families)?;
         let stats = Stats::default();
@@ -86,19 +94,26 @@ impl RocksLogStore {
             cutting: Mutex::default(),
             dirty: Mutex::default(),
             remains: Remains::new(path.join("files")),
+            damaged: DamagedExtents::default(),
             status: Status::default(),
             stats,
             path,
             options,
         });
+        let previous_run = journal.incarnation;
         let committer = recover::journal(&core, &engine, journal)?;
+        let registration = RegistrationMark::open(&core.path, previous_run, committer.incarnation)?;
         let ingest_core = core.clone();
         let running = Running {
             committer: spawn(&core, "store-commit", move || committer.run())?,
             ingester: spawn(&core, "store-ingest", move || ingest::run(&ingest_core))?,
             directory,
         };
-        Ok(RocksLogStore { core, running: Mutex::new(Some(running)), clean })
+        Ok(RocksLogStore { core, running: Mutex::new(Some(running)), clean, registration })
+    }
+
+    pub fn registration(&self) -> &RegistrationMark {
+        &self.registration
     }
 
     /// Whether the last use of the directory ended with [`LogStore::close`].
@@ -276,6 +291,10 @@ impl LogStore for RocksLogStore {
         stats
     }
 
+    fn files(&self) -> Option<&dyn StoreFiles> {
+        Some(self)
+    }
+
     fn close(&self) -> Result<(), StoreError> {
         if self.running.lock().is_none() {
             return Err(StoreError::Closed);
@@ -287,5 +306,38 @@ impl LogStore for RocksLogStore {
                 Err(error)
             }
         }
+    }
+}
+
+impl StoreFiles for RocksLogStore {
+    fn damage(&self) -> Vec<Damage> {
+        self.core.damaged.list()
+    }
+
+    fn repair(&self, damage: &Damage, copies: &[Bytes]) -> Result<(), StoreError> {
+        repair::repair(&self.core, damage, copies).map(|()| self.core.damaged.remove(damage))
+    }
+
+    fn scrub(&self, from: ScrubPosition, max_bytes: u64) -> Result<(u64, Option<ScrubPosition>), StoreError> {
+        scrub::scrub(&self.core, from, max_bytes)
+    }
+
+    fn index_damage(&self) -> Option<StoreError> {
+        self.core.engine().ok()?.index_damage.get().cloned()
+    }
+
+    fn snapshot(&self) -> Result<Snapshot, StoreError> {
+        // With the journal ingested, RocksDB alone is a complete store.
+        self.roll()?;
+        let (engine, path) = (self.core.engine()?, self.core.path.join(SNAPSHOT_DIR));
+        let failed = |error: &dyn std::fmt::Display| refused(&path, format!("failed to create a snapshot: {error}"));
+        std::fs::create_dir(&path).map_err(|e| failed(&e))?;
+        let snapshot = Snapshot(path.clone());
+        directory::mark_snapshot(&path).map_err(|e| failed(&e))?;
+        self.registration.mark_snapshot(&path)?;
+        // Data files and extent rows agree only between changes of the catalogue.
+        let _catalogue = self.core.catalogue();
+        Checkpoint::new(&engine.db).and_then(|db| db.create_checkpoint(path.join("db"))).map_err(|e| failed(&e))?;
+        Ok(snapshot)
     }
 }

@@ -75,9 +75,8 @@ pub(crate) struct SyncLedger {
 }
 
 impl SyncLedger {
-    /// If `state` has a loss, the first write closes the gap.
     pub(crate) fn start(mark: &Path, state: &LedgerState) -> Result<SyncLedger, StoreError> {
-        let first = if state.missing.is_some() { 1 } else { state.last + 1 };
+        let first = state.last + 1;
         Ok(SyncLedger { mark: SyncMark::create(mark, [state.last, 0, 0])?, first, last: Mutex::new(state.last) })
     }
 

@@ -26,9 +26,7 @@ impl SyncMark {
     pub(crate) fn read(path: &Path) -> Option<Words> {
         let mut bytes = [0; WORDS_BYTES + 4];
         File::open(path).ok()?.read_exact_at(&mut bytes, 0).ok()?;
-        let (chunks, _) = bytes.as_chunks();
-        let words = std::array::from_fn(|index| u64::from_le_bytes(chunks[index]));
-        (encode(words) == bytes).then_some(words)
+        decode(&bytes)
     }
 
     pub(crate) fn create(path: &Path, words: Words) -> Result<SyncMark, StoreError> {
@@ -40,7 +38,6 @@ impl SyncMark {
         create().map_err(|error: io::Error| refused(path, format!("failed to write {}: {error}", path.display())))
     }
 
-    /// Needed only after lowering the mark.
     pub(crate) fn sync(&self) -> io::Result<()> {
         self.0.sync_data()
     }
@@ -49,6 +46,11 @@ impl SyncMark {
         // After a failure the previous value is still a lower bound.
         let _ = self.0.write_all_at(&encode(words), 0);
     }
+}
+
+pub(crate) fn decode(bytes: &[u8]) -> Option<Words> {
+    let words = bytes.as_chunks().0.first_chunk()?.map(u64::from_le_bytes);
+    (encode(words) == bytes).then_some(words)
 }
 
 fn encode(words: Words) -> [u8; WORDS_BYTES + 4] {

@@ -75,7 +75,7 @@ fn reads_cross_from_store_to_tail(s: &mut dyn Subject) {
     assert_eq!(log.index(0, 100).unwrap().iter().map(|m| m.base_offset).collect::<Vec<_>>(), all);
     assert_eq!(log.tail().len(), 3);
     for (b, base) in log.read(spec(0, i64::MAX)).unwrap().batches.iter().zip(all) {
-        assert_eq!(*b, batch(base, 1, b.len()).bytes);
+        assert_eq!(*b, batch(base, if base < 20 { 1 } else { 2 }, b.len()).bytes);
     }
 }
 

@@ -172,10 +172,10 @@ fn damage_to_the_raft_store_is_never_silent() {
     }
 }
 
-/// Flips a bit in the batch at `offset`, which must still be in the journal.
-fn flip_in_journal(files: &mut Files, offset: i64) {
+/// Flips a bit in each copy of the batch at `offset` in `dir`.
+fn flip_batch(files: &mut Files, dir: &str, offset: i64) {
     let head = batch(offset, 1, BATCH_BYTES).bytes.slice(..64);
-    for (_, bytes) in files.iter_mut().filter(|(path, _)| path.starts_with("journal")) {
+    for (_, bytes) in files.iter_mut().filter(|(path, _)| path.starts_with(dir)) {
         if let Some(at) = bytes.windows(head.len()).position(|window| window == head) {
             bytes[at + 100] ^= 1;
         }
@@ -188,24 +188,84 @@ fn a_later_group_reveals_damage_without_the_mark() {
     let (mut files, _) = log_store(Real::crash);
     files.remove(Path::new("SYNCED_JOURNAL")).unwrap();
     assert!(open(write_files(&files).path(), Expect::Intact).is_ok());
-    flip_in_journal(&mut files, RUNS * BATCHES_PER_RUN - 2);
+    flip_batch(&mut files, "journal", RUNS * BATCHES_PER_RUN - 2);
     assert!(matches!(open(write_files(&files).path(), Expect::Intact), Err(StoreError::Corrupt { .. })));
 }
 
+/// The offsets of the batches that an offline reader returns, each checked against what was written.
+fn salvage(store: &OfflineStore) -> Vec<i64> {
+    let batches = store.logs.get(&1).into_iter().flat_map(|log| &log.batches);
+    let read = batches.filter_map(|stored| Some((stored.meta.base_offset, store.read(1, stored).ok()?)));
+    read.inspect(|(offset, bytes)| assert!(*bytes == batch(*offset, 1, BATCH_BYTES).bytes)).map(|(at, _)| at).collect()
+}
+
 #[test]
-fn an_accepted_loss_in_the_journal_leaves_a_prefix_and_an_intact_store() {
+fn an_offline_reader_reports_every_loss_and_changes_nothing() {
+    const END: i64 = RUNS * BATCHES_PER_RUN;
     let (intact, stale) = log_store(Real::crash);
-    for (what, files) in damages(&intact, &stale).filter(|(what, _)| what.starts_with("journal")) {
+    for (what, files) in damages(&intact, &stale) {
         let dir = write_files(&files);
-        let store = open(dir.path(), Expect::Loss).unwrap_or_else(|error| panic!("{what}: {error}"));
-        let watch = Watch::new();
-        let log = store.open(1, DAY, watch.clone()).unwrap();
-        let end = log.bounds().end;
-        log.append(batch(end, 1, BATCH_BYTES)).unwrap();
-        watch.wait_durable(end + 1);
-        store.roll().unwrap();
-        drop((log, store));
-        let store = open(dir.path(), Expect::Intact).unwrap_or_else(|error| panic!("{what}, second open: {error}"));
-        assert_eq!(bases(&*store.open(1, DAY, Watch::new()).unwrap(), 0), (0..=end).collect::<Vec<_>>(), "{what}");
+        let store = match OfflineStore::open(dir.path()) {
+            // A changed digit is a newer format.
+            Err(StoreError::Refused { .. }) if what.starts_with("FORMAT") => continue,
+            opened => opened.unwrap_or_else(|error| panic!("{what}: {error}")),
+        };
+        let (readable, listed) = (salvage(&store), store.logs.get(&1).map_or(0, |log| log.batches.len()));
+        let whole = readable == (0..END).collect::<Vec<_>>();
+        assert!(whole || !store.problems.is_empty() || listed == END as usize, "{what}: {readable:?}");
+        // The data is in the journal and the SSTs. Every other file can be rebuilt from them.
+        let has_data = what.starts_with("journal") || what.starts_with("db:") || what.contains(".sst");
+        assert!(whole || has_data, "{what}: {readable:?}");
+        assert!(!what.contains(".seg: bit") || readable.len() + 1 >= END as usize, "{what}: {readable:?}");
+        drop(store);
+        assert!(read_files(dir.path()) == files, "{what}: reading changed a file");
     }
+}
+
+#[test]
+fn the_scrubber_finds_a_damaged_batch_and_a_copy_repairs_it() {
+    const DAMAGED: i64 = 3;
+    let (mut files, _) = log_store(Real::close);
+    flip_batch(&mut files, "db", DAMAGED);
+    let dir = write_files(&files);
+    let store = open(dir.path(), Expect::Intact).unwrap();
+    let scrub = |store: &RocksLogStore| {
+        assert_eq!(store.files().unwrap().scrub((0, 0), u64::MAX).unwrap().1, None);
+        store.files().unwrap().damage()
+    };
+    let [damage] = &scrub(&store)[..] else { panic!("expected one damaged extent") };
+    assert!(damage.offsets().contains(&DAMAGED) && damage.file.exists(), "{damage:?}");
+
+    let repair = |copies: Vec<Batch>| {
+        store.files().unwrap().repair(damage, &copies.into_iter().map(|copy| copy.bytes).collect::<Vec<_>>())
+    };
+    assert!(repair(Vec::new()).is_err());
+    assert!(repair(damage.offsets().map(|offset| batch(offset, 2, BATCH_BYTES)).collect()).is_err());
+    repair(damage.offsets().map(|offset| batch(offset, 1, BATCH_BYTES)).collect()).unwrap();
+    assert!(scrub(&store).is_empty());
+    drop(store);
+    let store = open(dir.path(), Expect::Intact).unwrap();
+    let all: Vec<_> = (0..RUNS * BATCHES_PER_RUN).collect();
+    assert_eq!(bases(&*store.open(1, DAY, Watch::new()).unwrap(), 0), all);
+}
+
+#[test]
+fn a_snapshot_is_a_store_with_everything_durable_before_it() {
+    let s = Real::new();
+    let watch = Watch::new();
+    let log = s.store().open(1, DAY, watch.clone()).unwrap();
+    let append = |offsets: std::ops::Range<i64>| {
+        offsets.clone().for_each(|offset| log.append(batch(offset, 1, BATCH_BYTES)).unwrap());
+        watch.wait_durable(offsets.end);
+    };
+    append(0..10);
+    s.ingest();
+    append(10..15);
+    let snapshot = s.store().files().unwrap().snapshot().unwrap();
+    append(15..20);
+    log.delete().unwrap();
+    s.reclaim();
+    let copy = write_files(&read_files(snapshot.path()));
+    let restored = open(copy.path(), Expect::Intact).unwrap();
+    assert_eq!(bases(&*restored.open(1, DAY, Watch::new()).unwrap(), 0), (0..15).collect::<Vec<_>>());
 }

@@ -343,7 +343,7 @@ fn directories_that_must_not_be_opened_are_refused_unchanged() {
     let again = || open_log_store(s.path(), StoreOptions::small(), Arc::new(LargestBase)).map(|_| ());
     assert!(refusal(again()).contains("newer version"));
     fs::write(&format, "something else").unwrap();
-    assert!(refusal(again()).contains("FORMAT"));
+    assert!(matches!(again(), Err(StoreError::Corrupt { path, .. }) if path.ends_with("FORMAT")));
     fs::write(&format, before).unwrap();
     let file = s.path().join("a-file");
     fs::write(&file, "").unwrap();

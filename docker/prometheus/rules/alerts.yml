@@ -75,6 +75,24 @@ groups:
         annotations:
           summary: '{{ $value }} data directories of {{ $labels.instance }} failed'
           description: The broker's log has the first error. Replace the disk and start the broker again; it copies what it lacks.
+      - alert: MillraceStorageDamaged
+        expr: millrace_storage_fault{kind=~"damaged|diverged"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.file }} of {{ $labels.instance }} lacks offsets {{ $labels.offsets }} of {{ $labels.replica }}'
+          description: The broker copies them from another replica if one has them. Otherwise `millrace doctor` names the remedy; see docs/recovery.md.
+      - alert: MillraceStorageRepaired
+        expr: increase(millrace_storage_repaired_batches_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} repaired damaged records from another replica'
+          description: Nothing was lost. The broker's log names the file. Check the disk.
+      - alert: MillraceStorageSetAside
+        expr: millrace_storage_fault{kind=~"set_aside|unknown_log"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} keeps data in {{ $labels.file }} that it does not serve'
+          description: It is damaged, or unknown to the metadata. `millrace doctor` says how to delete it; see docs/recovery.md.
 
   - name: millrace-resources
     rules:

@@ -125,7 +125,8 @@ static DECODERS: &[Decoder] = decoders!(
     DescribeConfigurationsRequest,
     AlterConfigurationsRequest,
     DescribeOperationsRequest,
-    AlterOperationsRequest
+    AlterOperationsRequest,
+    BackupRequest
 );
 
 fn plant() {

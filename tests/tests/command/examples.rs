@@ -20,7 +20,9 @@ const CLEAN: [&str; 3] = [
     "millrace user list -o name | xargs -r millrace user delete --yes",
 ];
 /// Beginnings of examples for one node that Apache Kafka cannot do, with the reason.
-const NOT_IN_KAFKA: [(&str, &str); 2] = [
+const NOT_IN_KAFKA: [(&str, &str); 4] = [
+    ("millrace backup", "it has no snapshots"),
+    ("millrace storage", "its data directories have another format"),
     ("millrace configuration", "it has settings of single brokers, and no revisions"),
     ("millrace operation", "what takes long is done by its clients"),
 ];

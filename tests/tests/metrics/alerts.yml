@@ -75,6 +75,9 @@ tests:
       - {series: 'millrace_active_controllers{instance="a"}', values: 1x500}
       - {series: 'millrace_offline_log_dirs{instance="a"}', values: 1x500}
       - {series: 'millrace_offline_replicas{instance="a"}', values: 1x500}
+      - {series: 'millrace_storage_fault{instance="a", kind="damaged"}', values: 1x500}
+      - {series: 'millrace_storage_fault{instance="a", kind="set_aside"}', values: 1x500}
+      - {series: 'millrace_storage_repaired_batches_total{instance="a"}', values: 0+1x500}
       - {series: 'millrace_disk_full{instance="a", dir="/d"}', values: 1x500}
       - {series: 'millrace_disk_bytes{instance="a", dir="/d"}', values: 1000x500}
       - {series: 'millrace_disk_free_bytes{instance="a", dir="/d"}', values: 500-1x500}
@@ -94,6 +97,9 @@ tests:
           - {labels: '{alertname="MillraceMemoryHigh"}', value: 1}
           - {labels: '{alertname="MillraceOfflineLogDirs"}', value: 1}
           - {labels: '{alertname="MillraceOfflineReplicas"}', value: 1}
+          - {labels: '{alertname="MillraceStorageDamaged"}', value: 1}
+          - {labels: '{alertname="MillraceStorageRepaired"}', value: 1}
+          - {labels: '{alertname="MillraceStorageSetAside"}', value: 1}
           - {labels: '{alertname="MillraceWorkersBusy"}', value: 1}
 
   - name: clients cause trouble or have it

@@ -25,7 +25,9 @@ fn busy() -> (Broker, u16) {
         .set("http.listeners", &format!("127.0.0.1:{http}"))
         .set("ssl.keystore.type", "PEM")
         .set("ssl.keystore.location", &authority.issue("broker"));
-    let broker = Broker::start(&spec).unwrap();
+    std::fs::create_dir_all(spec.data_dir().join("store.damaged-1")).unwrap();
+    let broker = Broker::start(&spec.expect_log("store.damaged-1")).unwrap();
+    proc::wait_for("a fault", LIMIT, || Ok(metrics(http)?.contains("millrace_storage_fault").then_some(()))).unwrap();
     let mut conn = Conn::open(broker.port()).unwrap();
     conn.create_and_wait("t", 1, &[]).unwrap();
     conn.coordinator("g").unwrap();

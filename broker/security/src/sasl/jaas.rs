@@ -1,4 +1,4 @@
-//! `sasl.jaas.config`: one login module with its options (`JaasConfig.java`).
+//! JAAS configuration: one login module in `sasl.jaas.config` (`JaasConfig.java`), or sections of them in a file.
 //!
 //! ```text
 //! org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="…" user_alice="…";
@@ -31,6 +31,11 @@ pub enum Module {
 }
 
 impl Module {
+    fn named(class: &str) -> Option<Module> {
+        let known = [(PLAIN, Module::Plain), (SCRAM, Module::Scram), (OAUTH, Module::Oauth), (IAM, Module::Iam)];
+        known.into_iter().find(|(name, _)| *name == class).map(|(_, module)| module)
+    }
+
     /// Whether it is the one for this mechanism.
     pub fn serves(self, mechanism: Mechanism) -> bool {
         match mechanism {
@@ -67,34 +72,20 @@ impl Entry {
     /// Another module, an option that nothing here knows, or no such text. None quotes a value: it may be a password.
     pub fn read(text: &str) -> Result<Entry, String> {
         let mut tokens = tokens(text)?.into_iter();
-        let module = match tokens.next() {
-            Some(Token::Word(name)) if name == PLAIN => Module::Plain,
-            Some(Token::Word(name)) if name == SCRAM => Module::Scram,
-            Some(Token::Word(name)) if name == OAUTH => Module::Oauth,
-            Some(Token::Word(name)) if name == IAM => Module::Iam,
-            Some(Token::Word(name)) => {
-                return Err(format!(
-                    "the login module {name} is not available; {PLAIN}, {SCRAM}, {OAUTH} and {IAM} are there"
-                ));
-            }
-            _ => return Err("it begins with no login module".to_owned()),
-        };
-        match tokens.next() {
-            Some(Token::Word(flag)) if FLAGS.contains(&flag.to_ascii_lowercase().as_str()) => {}
-            _ => return Err(format!("after the login module comes one of {}", FLAGS.join(", "))),
-        }
-        let options = options(&mut tokens)?;
+        let Some(Token::Word(name)) = tokens.next() else { return Err("it begins with no login module".to_owned()) };
+        let module = Module::named(&name).ok_or_else(|| {
+            format!("the login module {name} is not available; {PLAIN}, {SCRAM}, {OAUTH} and {IAM} are there")
+        })?;
+        let entry = Entry { module, options: options(&mut tokens)? };
         if tokens.next().is_some() {
             return Err("it has more than one login module".to_owned());
         }
-        let entry = Entry { module, options };
-        entry.check()?;
-        Ok(entry)
+        entry.check().map(|()| entry)
     }
 
     fn check(&self) -> Result<(), String> {
         let known = |key: &str| {
-            let own = key == "username" || key == "password";
+            let own = ["username", "password", "serviceName", "debug"].contains(&key);
             match self.module {
                 Module::Plain => own || key.starts_with(USER),
                 Module::Scram => own,
@@ -126,8 +117,101 @@ impl Entry {
     }
 }
 
-/// `name=value` up to the semicolon.
+/// The sections of a JAAS file (`sun.security.provider.ConfigFile`), without the modules that are not available.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct JaasFile(BTreeMap<String, Vec<Entry>>);
+
+impl JaasFile {
+    /// `${name}` in a value is replaced from `system_properties`.
+    ///
+    /// # Errors
+    /// The syntax is wrong, or a property is undefined. No error quotes a value.
+    pub fn read(text: &str, system_properties: &BTreeMap<String, String>) -> Result<JaasFile, String> {
+        let (mut tokens, mut sections) = (tokens(text)?.into_iter(), BTreeMap::new());
+        while let Some(first) = tokens.next() {
+            let (Token::Word(name), Some(Token::Sign('{'))) = (first, tokens.next()) else {
+                return Err("a section must begin with `Name {`".to_owned());
+            };
+            let entries = section(&mut tokens, system_properties).map_err(|why| format!("section {name}: {why}"))?;
+            if sections.insert(name.clone(), entries).is_some() {
+                return Err(format!("section {name} appears twice"));
+            }
+        }
+        Ok(JaasFile(sections))
+    }
+
+    /// Adds a server section with PLAIN and SCRAM modules, for one listener or all. `own` is a PLAIN user too.
+    pub fn add_server(&mut self, listener: Option<&str>, own: Option<&Credentials>, users: &[Credentials]) {
+        let mut options = BTreeMap::new();
+        if let Some(Credentials { user, password }) = own {
+            options.extend([("username".to_owned(), Secret::new(user)), ("password".to_owned(), password.clone())]);
+        }
+        let scram = Entry { module: Module::Scram, options: options.clone() };
+        options.extend(own.into_iter().chain(users).map(|one| (format!("{USER}{}", one.user), one.password.clone())));
+        self.0.insert(server_section(listener), vec![Entry { module: Module::Plain, options }, scram]);
+    }
+
+    /// The module for a listener's mechanism: from the section `<listener>.KafkaServer` if there is one, else from
+    /// `KafkaServer` (`JaasContext.java`). Among modules of one class, the first value of each option counts.
+    ///
+    /// # Errors
+    /// The module has an option that is not available.
+    pub fn server_entry(&self, listener: &str, mechanism: Mechanism) -> Result<Option<Entry>, String> {
+        let section = [Some(listener), None].into_iter().find_map(|name| self.0.get_key_value(&server_section(name)));
+        let Some((name, entries)) = section else { return Ok(None) };
+        let merged =
+            entries.iter().filter(|entry| entry.module.serves(mechanism)).cloned().reduce(|first, mut later| {
+                later.options.extend(first.options);
+                later
+            });
+        merged.iter().try_for_each(Entry::check).map_err(|why| format!("JAAS section {name}: {why}"))?;
+        Ok(merged)
+    }
+}
+
+fn server_section(listener: Option<&str>) -> String {
+    listener.map_or_else(|| "KafkaServer".to_owned(), |name| format!("{}.KafkaServer", name.to_ascii_lowercase()))
+}
+
+/// The modules up to `};`.
+fn section(
+    tokens: &mut impl Iterator<Item = Token>,
+    properties: &BTreeMap<String, String>,
+) -> Result<Vec<Entry>, String> {
+    let mut entries = Vec::new();
+    loop {
+        match tokens.next() {
+            Some(Token::Word(class)) => {
+                let expand = |(key, value): (String, Secret)| match expand(value.expose(), properties) {
+                    Some(value) => Ok((key, Secret::new(value))),
+                    None => Err(format!("the option {key} names an undefined system property; set it with -D")),
+                };
+                let options = options(tokens)?;
+                if let Some(module) = Module::named(&class) {
+                    entries.push(Entry { module, options: options.into_iter().map(expand).collect::<Result<_, _>>()? });
+                }
+            }
+            Some(Token::Sign('}')) if matches!(tokens.next(), Some(Token::Sign(';'))) => return Ok(entries),
+            _ => return Err("it does not end with `};`".to_owned()),
+        }
+    }
+}
+
+fn expand(mut text: &str, properties: &BTreeMap<String, String>) -> Option<String> {
+    let mut expanded = String::new();
+    while let Some((before, (name, after))) = text.split_once("${").and_then(|(a, b)| Some((a, b.split_once('}')?))) {
+        expanded += before;
+        expanded += if name == "/" { name } else { properties.get(name)? };
+        text = after;
+    }
+    Some(expanded + text)
+}
+
+/// A module's control flag, then `name=value` up to the semicolon.
 fn options(tokens: &mut impl Iterator<Item = Token>) -> Result<BTreeMap<String, Secret>, String> {
+    if !matches!(tokens.next(), Some(Token::Word(flag)) if FLAGS.contains(&flag.to_ascii_lowercase().as_str())) {
+        return Err(format!("after the login module comes one of {}", FLAGS.join(", ")));
+    }
     let mut options = BTreeMap::new();
     loop {
         match tokens.next() {
@@ -156,10 +240,11 @@ fn tokens(text: &str) -> Result<Vec<Token>, String> {
     while let Some(first) = rest.chars().next() {
         if first.is_whitespace() {
             rest = &rest[first.len_utf8()..];
-        } else if rest.starts_with("//") {
-            rest = rest.split_once('\n').map_or("", |(_, behind)| behind);
         } else if let Some(comment) = rest.strip_prefix("/*") {
             rest = comment.split_once("*/").map_or("", |(_, behind)| behind);
+        } else if first == '/' {
+            // One slash is enough for `StreamTokenizer`.
+            rest = rest.split_once(['\n', '\r']).map_or("", |(_, behind)| behind);
         } else if first == '"' || first == '\'' {
             let (word, behind) = quoted(&rest[1..], first)?;
             tokens.push(Token::Word(word));
@@ -177,21 +262,30 @@ fn tokens(text: &str) -> Result<Vec<Token>, String> {
 }
 
 fn is_word(c: char) -> bool {
-    c.is_ascii_alphanumeric() || "-_$.".contains(c) || c >= '\u{a0}'
+    c.is_ascii_alphanumeric() || "-_$.*".contains(c) || c >= '\u{a0}'
 }
 
 /// The text up to the closing quote, and what follows it.
 fn quoted(text: &str, quote: char) -> Result<(String, &str), String> {
     let mut word = String::new();
-    let mut chars = text.char_indices();
+    let mut chars = text.char_indices().peekable();
     while let Some((at, c)) = chars.next() {
         match c {
             _ if c == quote => return Ok((word, &text[at + 1..])),
-            '\n' => break,
+            '\n' | '\r' => break,
             '\\' => match chars.next() {
                 Some((_, 'n')) => word.push('\n'),
                 Some((_, 't')) => word.push('\t'),
                 Some((_, 'r')) => word.push('\r'),
+                Some((_, 'a')) => word.push('\x07'),
+                Some((_, 'b')) => word.push('\x08'),
+                Some((_, 'f')) => word.push('\x0c'),
+                Some((_, 'v')) => word.push('\x0b'),
+                Some((_, first @ '0'..='7')) => {
+                    let more = std::iter::from_fn(|| chars.next_if(|(_, c)| c.is_digit(8)).map(|(_, c)| c));
+                    let digits = [first].into_iter().chain(more.take(if first <= '3' { 2 } else { 1 }));
+                    word.push(char::from(digits.fold(0, |code, digit| code * 8 + (digit as u8 - b'0'))));
+                }
                 Some((_, other)) => word.push(other),
                 None => break,
             },
@@ -218,6 +312,29 @@ mod tests {
         assert_eq!(entry.users(), PlainUsers::new(users));
         let entry = Entry::read(&format!("// ours\n{SCRAM} Required; /* done */")).unwrap();
         assert_eq!((entry.module, entry.own()), (Module::Scram, None));
+    }
+
+    #[test]
+    fn files_follow_javas_grammar_and_kafkas_choice_of_section() {
+        let text = format!(
+            "Client {{ org.apache.zookeeper.server.auth.DigestLoginModule required password=\"${{unset}}\"; }};\r\
+             KafkaServer {{ {PLAIN} required user_ann=\"n}}e//w\" // text\r user_bob='\\101${{p}}';\n\
+               {SCRAM} optional username=b password=c; {PLAIN} required user_ann=later user_cy=d; }};\n\
+             // KafkaServer {{ {PLAIN} required user_ann=\"revoked\"; }};\n\
+             /* KafkaServer {{ }}; */ inner.KafkaServer {{ {PLAIN} required user_node=e; }};"
+        );
+        let file = JaasFile::read(&text, &BTreeMap::from([("p".to_owned(), "B".to_owned())])).unwrap();
+        let users = |listener| file.server_entry(listener, Mechanism::Plain).unwrap().unwrap().users();
+        let expected =
+            |all: &[(&str, &str)]| PlainUsers::new(all.iter().map(|(u, p)| ((*u).to_owned(), Secret::new(*p))));
+        assert_eq!(users("OUTER"), expected(&[("ann", "n}e//w"), ("bob", "AB"), ("cy", "d")]));
+        assert_eq!(users("INNER"), expected(&[("node", "e")]));
+        let scram = Mechanism::from_name("SCRAM-SHA-256").unwrap();
+        assert_eq!(file.server_entry("OUTER", scram).unwrap().unwrap().own().unwrap().user, "b");
+        assert_eq!(file.server_entry("INNER", scram), Ok(None));
+        for bad in ["A { }; A { };", "A { }", "A", &format!("A {{ {PLAIN} required password=\"hush${{x}}\"; }};")] {
+            assert!(!JaasFile::read(bad, &BTreeMap::new()).unwrap_err().contains("hush"), "{bad}");
+        }
     }
 
     #[test]

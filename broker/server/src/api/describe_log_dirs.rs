@@ -9,7 +9,7 @@ use millrace_wire::kp::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use millrace_wire::kp::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
-use millrace_wire::own::{BrokerClock, Tagged};
+use millrace_wire::own::{BrokerClock, BrokerFault, BrokerFaults, Tagged};
 
 use super::convert::{text, topic_name};
 use super::{Answer, Cx};
@@ -28,11 +28,22 @@ pub fn handle(
         let wanted = wanted(&request);
         let clock = BrokerClock { now_ms: cx.broker.clock.now_ms() };
         let mut response = DescribeLogDirsResponse::default().with_unknown_tagged_fields(clock.tagged());
+        let faults = faults(&cx);
+        if !faults.is_empty() {
+            response.unknown_tagged_fields.extend(BrokerFaults { faults }.tagged());
+        }
         for dir in cx.broker.replicas.describe_dirs().await {
             response.results.push(report(cx.version(), &dir, wanted.as_ref()));
         }
         Answer::Send(response)
     }
+}
+
+fn faults(cx: &Cx) -> Vec<BrokerFault> {
+    let (storage, config) = (cx.broker.storage.faults(), cx.broker.config.current());
+    let storage = storage.iter().map(|fault| (fault.kind.is_problem(), fault.what(), fault.remedy.clone()));
+    let security = config.unenforced.iter().map(|setting| (false, setting.what(), setting.remedy()));
+    storage.chain(security).map(|(is_problem, what, remedy)| BrokerFault { is_problem, what, remedy }).collect()
 }
 
 /// Partitions that were asked for by name, `None` for all.

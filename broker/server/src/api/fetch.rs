@@ -10,6 +10,7 @@ use millrace_metadata::image::{Image, TopicImage};
 use millrace_replica::{Feed, Isolation, Partition};
 use millrace_security::{Granted, Operation};
 use millrace_wire::fetch::{EpochEnd, FetchPartition, FetchResponse, FetchTopic, Leader, NodeEndpoint};
+use millrace_wire::follow::REPAIR_REPLICA_ID;
 use millrace_wire::kp::messages::FetchRequest;
 use tokio::time::Instant;
 
@@ -52,6 +53,9 @@ pub fn handle(cx: Cx, request: FetchRequest) -> impl Future<Output = Answer<Fetc
         hold: Hold::default(),
         rack: rack(&cx, &request, replica),
     };
+    if is_broker && opened.is_ok() {
+        note_committed(&cx, &request);
+    }
     drop(request);
     if is_broker {
         cx.waive();
@@ -67,6 +71,24 @@ pub fn handle(cx: Cx, request: FetchRequest) -> impl Future<Output = Answer<Fetc
                     None => Answer::Send(response),
                     Some(why) => Answer::Last(response, why),
                 }
+            }
+        }
+    }
+}
+
+/// A follower sends its high watermark only if this leader lacks records below it.
+fn note_committed(cx: &Cx, request: &FetchRequest) {
+    for topic in &request.topics {
+        for told in topic.partitions.iter().filter(|told| (0..i64::MAX).contains(&told.high_watermark)) {
+            let image = cx.broker.image();
+            let granted = image.topic_by_id(&topic_id(topic.topic_id)).zip(cx.cluster(Operation::ClusterAction));
+            let found = granted.map(|(topic, right)| cx.partition_of(&right.map(|_| &**topic), told.partition));
+            if let Some(Ok(partition)) = found {
+                partition.follower_has_committed(
+                    told.current_leader_epoch,
+                    told.last_fetched_epoch,
+                    told.high_watermark,
+                );
             }
         }
     }
@@ -172,7 +194,7 @@ fn limits(cx: &Cx, request: &FetchRequest, replica: i32) -> Limits {
             let broker_epoch = request.replica_state.replica_epoch;
             Who::Replica { id, broker_epoch, now_ms: cx.broker.clock.steady_ms() }
         }
-        CONSUMER if cx.version() >= RACKS => Who::ConsumerAnywhere,
+        CONSUMER | REPAIR_REPLICA_ID if cx.version() >= RACKS => Who::ConsumerAnywhere,
         _ => Who::Consumer,
     };
     let max_bytes = request.max_bytes.max(0).min(cx.broker.config.current().fetch_max_bytes) as usize;
@@ -381,7 +403,7 @@ fn resolve<'a>(
         }
     };
     let granted = match how.replica {
-        consumer if consumer < 0 => cx.topic(Operation::Read, name)?,
+        consumer if consumer < 0 && consumer != REPAIR_REPLICA_ID => cx.topic(Operation::Read, name)?,
         _ => cx.cluster(Operation::ClusterAction).ok_or(ErrorCode::TopicAuthorizationFailed)?.map(|_| name),
     };
     let known = image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)?;

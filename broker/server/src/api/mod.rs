@@ -23,6 +23,7 @@ pub mod alter_partition_reassignments;
 pub mod alter_replica_log_dirs;
 pub mod alter_user_scram_credentials;
 pub mod api_versions;
+mod backup;
 pub mod codes;
 mod convert;
 pub mod create_acls;

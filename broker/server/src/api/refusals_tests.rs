@@ -132,6 +132,7 @@ fn of_operations() {
     check(&AlterConfigurationsRequest::default(), alter_configurations::refuse);
     check(&DescribeOperationsRequest::default(), describe_operations::refuse);
     check(&AlterOperationsRequest::default(), alter_operations::refuse);
+    check(&BackupRequest::default(), backup::refuse);
 }
 
 #[test]

@@ -201,6 +201,7 @@ rows! {
     AlterConfigurationsRequest => alter_configurations, 0..=0, Authenticated, Rule::Cluster(Operation::AlterConfigs), LIGHT;
     DescribeOperationsRequest => describe_operations, 0..=0, Authenticated, Rule::Cluster(Operation::Describe), LIGHT;
     AlterOperationsRequest => alter_operations, 0..=0, Authenticated, Rule::Cluster(Operation::Alter), LIGHT;
+    BackupRequest => backup, 0..=0, Authenticated, Rule::Cluster(Operation::ClusterAction), LIGHT;
 }
 
 /// `MetadataRequest` without its last seven letters.

@@ -36,6 +36,7 @@ throttled!(
     AlterPartitionReassignmentsResponse,
     AlterReplicaLogDirsResponse,
     AlterUserScramCredentialsResponse,
+    BackupResponse,
     ApiVersionsResponse,
     CreateAclsResponse,
     CreateDelegationTokenResponse,

@@ -13,8 +13,8 @@ use super::reader::Reader;
 use super::replication::replication;
 use super::sasl::sasl;
 use super::settings::Settings;
-use super::tls;
 use super::typed::{self, BrokerConfig, FlushPolicy};
+use super::{tls, unenforced};
 
 const PROTOCOL: &str = "security.inter.broker.protocol";
 
@@ -23,7 +23,7 @@ const PROTOCOL: &str = "security.inter.broker.protocol";
 pub fn build(settings: &Settings, dynamic: Lookup<'_>) -> Result<BrokerConfig, ConfigError> {
     let set = |key: &str| dynamic(key).or_else(|| settings.own(key).map(|s| s.value.clone()));
     let value = |key: &str| set(key).or_else(|| fallback(key, &set).value);
-    let read = Reader { value: &value };
+    let read = Reader { value: &value, jaas: settings.jaas() };
     assemble(settings, &read, &set).map_err(ConfigError::Together)
 }
 
@@ -33,8 +33,14 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         read.list("controller.listener.names").iter().map(|n| n.to_ascii_uppercase()).collect();
     let roles = quorum::roles(read);
     let quorum = quorum::quorum(read, node_id, roles)?;
-    let Endpoints { clients: listeners, advertised, controllers: controller_listeners, controllers_advertised, secure } =
-        endpoints(settings, read, &controllers, roles)?;
+    let Endpoints {
+        clients: listeners,
+        advertised,
+        controllers: controller_listeners,
+        controllers_advertised,
+        secure,
+        controller_sasl,
+    } = endpoints(settings, read, &controllers, roles)?;
     quorum::reachable(&quorum, roles, &controller_listeners)?;
     ranges(read)?;
     let topic_defaults = BrokerDefaults::from_broker(set);
@@ -44,6 +50,8 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         set(key).map_or(Ok(()), |value| flush::check(flush_policy, key, &value))?;
     }
     let log_dirs = log_dirs(read);
+    let protocols = listeners.iter().chain(&controller_listeners).map(|listener| listener.protocol);
+    let protocols: Vec<Protocol> = if roles.broker { protocols.collect() } else { Vec::new() };
     let between = inter_broker(settings, read, &listeners)?;
     let alone = roles.controller && quorum.voters.len() <= 1 && quorum.bootstrap.is_empty();
     if !settings.first_users().is_empty() && !roles.controller {
@@ -64,7 +72,14 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         log_dirs,
         controllers_listener: controllers.into_iter().next().unwrap_or_default(),
         tls: tls::tls(read, &secure),
-        sasl: sasl(read, &listeners, (&between, alone))?,
+        sasl: sasl(
+            read,
+            &listeners,
+            (&between, alone),
+            controller_sasl.as_deref().map(|name| (name, roles.controller)),
+        )?,
+        unenforced: unenforced::find(settings, read, &protocols),
+        scrub_rate: read.number("log.scrub.bytes.per.second"),
         delegation: typed::delegation(read),
         first_users: settings.first_users().to_vec(),
         inter_broker_listener: between,
@@ -128,6 +143,8 @@ struct Endpoints {
     controllers_advertised: Vec<Listener>,
     /// Names and protocols of those with TLS, also where another node has the listener.
     secure: Vec<(String, Protocol)>,
+    /// The name of the controller listener, if it has SASL.
+    controller_sasl: Option<String>,
 }
 
 fn endpoints(
@@ -159,16 +176,11 @@ fn endpoints(
     let (controller, clients): (Vec<_>, Vec<_>) = all.iter().cloned().partition(is_controller);
     quorum::listeners(controllers, &controller, &clients, roles).map_err(|(key, why)| named(key, why))?;
     let of_controllers = controllers.first().and_then(|name| Some((name.clone(), *map.get(name)?)));
-    if let Some((name, _)) = of_controllers.iter().find(|(_, protocol)| protocol.has_sasl()) {
-        let why = format!(
-            "{name} is the listener of the controllers, where nodes show certificates and have no passwords; map it to SSL"
-        );
-        return Err(named(map_key, why));
-    }
+    let controller_sasl = of_controllers.clone().filter(|(_, protocol)| protocol.has_sasl()).map(|(name, _)| name);
     let secure = clients.iter().map(|listener| (listener.name.clone(), listener.protocol)).chain(of_controllers);
     let secure = secure.filter(|(_, protocol)| protocol.has_tls()).collect();
     let (controllers_advertised, advertised) = advertised.into_iter().partition(is_controller);
-    Ok(Endpoints { clients, advertised, controllers: controller, controllers_advertised, secure })
+    Ok(Endpoints { clients, advertised, controllers: controller, controllers_advertised, secure, controller_sasl })
 }
 
 /// The listener through which brokers reach each other.

@@ -197,6 +197,9 @@ fn check_broker(change: &ConfigChange, live: &LiveConfig) -> Result<(), ApiError
     }
     let (values, set) = after(change, before, &default_of)?;
     for key in &set {
+        if broker::of_listener(key).is_some_and(|(listener, _)| listener.contains(char::is_uppercase)) {
+            return Err(invalid_config(format!("{key} would have no effect; write the listener's name in lower case")));
+        }
         if let Some(value) = values.get(key) {
             config::validate_broker(key, value, one_broker)?;
         }

@@ -3,14 +3,18 @@
 
 use std::ffi::OsString;
 
+use super::bitnami;
 use super::error::ConfigError;
 
 const PREFIX: &str = "KAFKA_";
+/// Bitnami's prefix.
+const CFG_PREFIX: &str = "KAFKA_CFG_";
 
 /// Variables of the official image and of Kafka's scripts that are no settings.
 const NOT_SETTINGS: &[&str] = &[
     "KAFKA_CLUSTERS",
     "KAFKA_DEBUG",
+    "KAFKA_ENABLE_KRAFT",
     "KAFKA_GC_LOG_OPTS",
     "KAFKA_HEAP_OPTS",
     "KAFKA_HOME",
@@ -51,14 +55,15 @@ pub struct EnvSetting {
     pub value: String,
 }
 
-/// Finds the settings among the variables, sorted by variable.
+/// Finds the settings among the variables, sorted by variable. `KAFKA_X` follows `KAFKA_CFG_X`, and so wins.
 pub fn settings(variables: impl Iterator<Item = (String, String)>) -> Vec<EnvSetting> {
     let mut found: Vec<EnvSetting> = variables
-        .filter(|(name, _)| is_setting(name))
+        .filter(|(name, _)| is_setting(name) && !bitnami::is_own_variable(name))
+        .filter(|(name, value)| !(name.starts_with(CFG_PREFIX) && value.is_empty()))
         .filter(|(name, value)| !is_service_link(name, value))
         .map(|(variable, value)| EnvSetting { key: key_of(&variable), variable, value })
         .collect();
-    found.sort_by(|a, b| a.variable.cmp(&b.variable));
+    found.sort_by_key(|setting| (!setting.variable.starts_with(CFG_PREFIX), setting.variable.clone()));
     found
 }
 
@@ -67,8 +72,44 @@ fn is_setting(variable: &str) -> bool {
 }
 
 fn key_of(variable: &str) -> String {
-    let name = variable.strip_prefix(PREFIX).unwrap_or(variable);
+    let name = match variable {
+        "KAFKA_TLS_CLIENT_AUTH" => "SSL_CLIENT_AUTH",
+        _ => variable.strip_prefix(CFG_PREFIX).or(variable.strip_prefix(PREFIX)).unwrap_or(variable),
+    };
     name.to_lowercase().replace('_', ".").replace("...", "-").replace("..", "_")
+}
+
+/// Whether ignoring this unknown setting could open the broker or delete data early. Clients' settings, which often
+/// share the environment, do not count.
+pub fn must_be_understood(key: &str) -> bool {
+    const PREFIXES: [&str; 10] = [
+        "allow.everyone",
+        "authoriz",
+        "listener",
+        "log.retention",
+        "principal.",
+        "sasl.",
+        "security.",
+        "ssl.",
+        "super.",
+        "tls.",
+    ];
+    const OF_CLIENTS: [&str; 12] = [
+        "sasl.client.",
+        "sasl.mechanisms",
+        "sasl.password",
+        "sasl.user",
+        "security.protocol",
+        "ssl.ca",
+        "ssl.cert",
+        "ssl.check.",
+        "ssl.key.location",
+        "ssl.keyfile",
+        "tls.ca",
+        "tls.skip",
+    ];
+    let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| key.starts_with(prefix));
+    begins(&PREFIXES) && !begins(&OF_CLIENTS) && key != "sasl.mechanism"
 }
 
 /// Kubernetes describes a service called "kafka" to every container in such variables.

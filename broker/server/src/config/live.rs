@@ -150,7 +150,10 @@ impl LiveConfig {
             let ahead = parts.live.get(key).filter(|_| !dynamics.broker.contains_key(key));
             ahead.cloned().or_else(|| dynamic_value(&dynamics, key))
         };
-        build(&settings, &value).map(|_| ())
+        match build(&settings, &value)?.unenforced.iter().find(|setting| setting.leaves_open()) {
+            Some(setting) => Err(ConfigError::Together(format!("{}. {}", setting.what(), setting.remedy()))),
+            None => Ok(()),
+        }
     }
 
     /// Refuses a topic's setting that this broker would have to pass over; what the setting means by itself is checked

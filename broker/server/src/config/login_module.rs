@@ -54,5 +54,6 @@ pub fn entry(read: &Reader<'_>, listener: &str, mechanism: Mechanism) -> Result<
             return Err(format!("{key}: its login module is not the one for {mechanism}"));
         }
     }
-    Ok(None)
+    let file = read.jaas.map(Result::as_ref).transpose().map_err(Clone::clone)?;
+    file.map_or(Ok(None), |file| file.server_entry(listener, mechanism))
 }

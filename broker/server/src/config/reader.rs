@@ -1,10 +1,13 @@
 //! From the text of a setting to its value.
 
 use millrace_metadata::config::{list_items, parse_bool};
+use millrace_security::sasl::jaas::JaasFile;
 
 /// Typed access to effective values; every value passed its check before, so that a fallback is never used.
 pub(super) struct Reader<'a> {
     pub value: &'a dyn Fn(&str) -> Option<String>,
+    /// Login modules for listeners without `sasl.jaas.config`. An error counts only if a listener needs them.
+    pub jaas: Option<&'a Result<JaasFile, String>>,
 }
 
 impl Reader<'_> {

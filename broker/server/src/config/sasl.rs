@@ -14,6 +14,7 @@ use super::tokens::{TokenConfig, tokens};
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const REAUTH: &str = "connections.max.reauth.ms";
 const BETWEEN: &str = "sasl.mechanism.inter.broker.protocol";
+const TO_CONTROLLERS: &str = "sasl.mechanism.controller.protocol";
 
 /// Settings of this file that a single listener can have for itself, under `listener.name.<name>.`; all but the first
 /// also for one mechanism, under `listener.name.<name>.<mechanism>.`.
@@ -29,6 +30,8 @@ pub struct SaslConfig {
     pub listeners: BTreeMap<String, SaslListener>,
     /// How this broker logs in to others; `None` where they do not ask, or this node has none.
     pub between_brokers: Option<(Mechanism, Credentials)>,
+    /// Set if the controller listener has SASL.
+    pub controller: Option<ControllerSasl>,
     /// Pause before a failure is answered.
     pub failure_delay_ms: u64,
     /// Longest frame of a client that has not said who it is.
@@ -37,6 +40,17 @@ pub struct SaslConfig {
     pub access_keys: Option<PathBuf>,
     /// Whether others than this machine may log in where nothing is encrypted (`allow.sasl.without.tls`).
     pub readable: bool,
+}
+
+/// The controller listener.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ControllerSasl {
+    /// How this node authenticates to controllers.
+    pub mechanism: Mechanism,
+    pub credentials: Credentials,
+    /// What this node's controller accepts.
+    pub enabled: Vec<Mechanism>,
+    pub plain: PlainUsers,
 }
 
 /// One listener.
@@ -51,10 +65,12 @@ pub struct SaslListener {
 }
 
 /// Reads what the listeners need. `between` names the one between brokers, `alone` says that there are no others.
+/// `controller` names the controller listener if it has SASL, and says whether this node listens on it.
 pub(super) fn sasl(
     read: &Reader<'_>,
     listeners: &[Listener],
     (between, alone): (&str, bool),
+    controller: Option<(&str, bool)>,
 ) -> Result<SaslConfig, String> {
     let with_sasl = || listeners.iter().filter(|listener| listener.protocol.has_sasl());
     let each = with_sasl().map(|l| Ok((l.name.clone(), listener(read, &l.name)?)));
@@ -66,6 +82,7 @@ pub(super) fn sasl(
             Some(listener) => between_brokers(read, &listener.name, alone)?,
             None => None,
         },
+        controller: controller.map(|(name, listens)| controller_listener(read, name, listens)).transpose()?,
         failure_delay_ms: read.number("connection.failed.authentication.delay.ms"),
         max_receive_bytes: read.number("sasl.server.max.receive.size"),
         readable: read.flag("allow.sasl.without.tls"),
@@ -110,6 +127,32 @@ fn listener(read: &Reader<'_>, name: &str) -> Result<SaslListener, String> {
         false => None,
     };
     Ok(SaslListener { mechanisms, plain, lifetimes, tokens })
+}
+
+fn controller_listener(read: &Reader<'_>, name: &str, listens: bool) -> Result<ControllerSasl, String> {
+    let with_password =
+        |text: &str| Mechanism::from_name(text).filter(|m| matches!(m, Mechanism::Plain | Mechanism::Scram(_)));
+    let text = read.text(TO_CONTROLLERS);
+    let mechanism = with_password(&text).ok_or_else(|| {
+        format!("{TO_CONTROLLERS}={text}: listener {name} uses SASL; choose PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")
+    })?;
+    let key = |mechanism| names(name, Some(mechanism), JAAS).swap_remove(0);
+    let credentials = entry(read, name, mechanism)?.and_then(|entry| entry.own()).ok_or_else(|| {
+        format!(
+            "listener {name} uses SASL, and this node has no credentials; add username and password to {}",
+            key(mechanism)
+        )
+    })?;
+    let (_, enabled) = strongest(read, names(name, None, MECHANISMS)).unwrap_or_default();
+    let enabled: Vec<Mechanism> = list_items(&enabled).into_iter().filter_map(with_password).collect();
+    let plain = entry(read, name, Mechanism::Plain)?.map(|entry| entry.users()).unwrap_or_default();
+    if listens && !enabled.contains(&mechanism) {
+        return Err(format!("{TO_CONTROLLERS}={text}: add it to {MECHANISMS} for listener {name}"));
+    }
+    if listens && mechanism == Mechanism::Plain && plain.is_empty() {
+        return Err(format!("listener {name} has no PLAIN users; name them in {}, as user_node=\"…\"", key(mechanism)));
+    }
+    Ok(ControllerSasl { mechanism, credentials, enabled, plain })
 }
 
 fn access_keys(read: &Reader<'_>, listeners: &BTreeMap<String, SaslListener>) -> Result<Option<PathBuf>, String> {

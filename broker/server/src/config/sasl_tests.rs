@@ -56,7 +56,7 @@ fn what_is_missing_or_not_available_is_named() {
         "listeners=PLAINTEXT://:1,C://:2",
         "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,C:SASL_PLAINTEXT",
     ];
-    assert!(build(&controllers).unwrap_err().contains("map it to SSL"));
+    assert!(build(&controllers).unwrap_err().contains("sasl.mechanism.controller.protocol"));
 }
 
 #[test]

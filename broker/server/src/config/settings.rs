@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 
 use millrace_metadata::config::{self, ConfigDef, Support, broker, nearest, properties};
 use millrace_metadata::scram::ScramUser;
+use millrace_security::sasl::jaas::JaasFile;
 use millrace_security::tls::TLS_SETTINGS;
 
 use super::environment::{self, EnvSetting};
 use super::error::ConfigError;
 use super::listeners::OF_LISTENERS;
-use super::{first_users, sasl, tokens};
+use super::{bitnami, first_users, jaas_file, sasl, tokens};
 
 /// Where a value comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +23,8 @@ pub enum Source {
     },
     Environment(String),
     Override,
+    /// A default of the container image.
+    Image,
     /// A revision of a configuration of the cluster, as `name:number`.
     Revision(String),
 }
@@ -33,6 +36,7 @@ impl std::fmt::Display for Source {
             Source::File { path, line } => write!(f, "{} line {line}", path.display()),
             Source::Environment(name) => write!(f, "environment variable {name}"),
             Source::Override => f.write_str("--override"),
+            Source::Image => f.write_str("default of the image"),
             Source::Revision(id) => write!(f, "configuration {id}"),
         }
     }
@@ -51,6 +55,9 @@ pub struct Settings {
     values: BTreeMap<String, Setting>,
     /// See [`Settings::with_first_users`].
     first_users: Vec<ScramUser>,
+    /// From a JAAS file or from Bitnami's variables.
+    jaas: Option<Result<JaasFile, String>>,
+    cluster_id: Option<String>,
 }
 
 impl Settings {
@@ -64,7 +71,8 @@ impl Settings {
         if let Some(path) = file {
             settings.read_file(path)?;
         }
-        for EnvSetting { variable, key, value } in environment::settings(variables) {
+        let variables: BTreeMap<String, String> = variables.collect();
+        for EnvSetting { variable, key, value } in environment::settings(variables.clone().into_iter()) {
             settings.set(key, value, Source::Environment(variable));
         }
         for text in overrides {
@@ -76,7 +84,62 @@ impl Settings {
         }
         settings.check()?;
         settings.share_node_id();
+        settings.read_users(&variables).map_err(ConfigError::Together)?;
+        settings.cluster_id =
+            bitnami::CLUSTER_ID.iter().find_map(|name| variables.get(*name).filter(|id| !id.is_empty())).cloned();
         Ok(settings)
+    }
+
+    fn read_users(&mut self, variables: &BTreeMap<String, String>) -> Result<(), String> {
+        self.jaas = variables.get("KAFKA_OPTS").and_then(|options| jaas_file::read(options));
+        let Some(users) = bitnami::Users::read(variables)? else { return Ok(()) };
+        self.set_default("sasl.enabled.mechanisms", bitnami::MECHANISMS, Source::Default);
+        if self.value("process.roles").contains("controller") {
+            let enabled = self.iter().filter(|(key, _)| key.ends_with("sasl.enabled.mechanisms"));
+            self.first_users = users.scram_users(&enabled.map(|(_, set)| set.value.as_str()).collect::<String>());
+        }
+        let modules = users.login_modules(&config::list_items(self.value("controller.listener.names")));
+        self.jaas.get_or_insert(Ok(modules));
+        Ok(())
+    }
+
+    /// Adds the container image's defaults, which rank below the file and the environment.
+    #[must_use]
+    pub fn with_container_defaults(mut self) -> Settings {
+        if self.value("process.roles").trim() != "controller" && self.own("listeners").is_none() {
+            self.set_default("advertised.listeners", "PLAINTEXT://localhost:9092", Source::Image);
+            let everywhere = |item: &str| match item.split_once("://").zip(item.rsplit_once(':')) {
+                Some(((name, _), (_, port))) => format!("{name}://0.0.0.0:{port}"),
+                None => item.to_owned(),
+            };
+            let listeners: Vec<_> =
+                config::list_items(self.value("advertised.listeners")).into_iter().map(everywhere).collect();
+            self.set_default("listeners", &listeners.join(","), Source::Image);
+        }
+        // Who can reach the container is decided outside of it.
+        self.set_default("allow.sasl.without.tls", "true", Source::Image);
+        if self.own("log.dir").is_none() {
+            self.set_default("log.dirs", "/var/lib/kafka/data", Source::Image);
+        }
+        self
+    }
+
+    fn set_default(&mut self, key: &str, value: &str, source: Source) {
+        self.values.entry(key.to_owned()).or_insert_with(|| Setting { value: value.to_owned(), source });
+    }
+
+    /// What was set, or the default.
+    fn value(&self, key: &str) -> &str {
+        self.own(key).map(|set| set.value.as_str()).or_else(|| broker::find(key)?.default).unwrap_or_default()
+    }
+
+    pub(super) fn jaas(&self) -> Option<&Result<JaasFile, String>> {
+        self.jaas.as_ref()
+    }
+
+    /// The cluster id from Bitnami's variables.
+    pub fn cluster_id(&self) -> Option<&str> {
+        self.cluster_id.as_deref()
     }
 
     /// With the SCRAM users that a new cluster begins with, from the arguments of `--add-scram`.
@@ -86,7 +149,7 @@ impl Settings {
     pub fn with_first_users(mut self, arguments: &[String]) -> Result<Settings, ConfigError> {
         let named = |why| ConfigError::Together(format!("--add-scram: {why}"));
         let users = arguments.iter().map(|argument| first_users::read(argument, rand::random()).map_err(named));
-        self.first_users = users.collect::<Result<_, _>>()?;
+        self.first_users.extend(users.collect::<Result<Vec<_>, _>>()?);
         Ok(self)
     }
 
@@ -178,10 +241,7 @@ impl Settings {
     }
 
     fn names_listener(&self, name: &str) -> bool {
-        let value = |key: &str| {
-            let set = self.own(key).map(|set| set.value.as_str());
-            set.or_else(|| broker::find(key)?.default).unwrap_or_default()
-        };
+        let value = |key: &str| self.value(key);
         let named = |item: &str| item.split_once("://").is_some_and(|(own, _)| own.trim().eq_ignore_ascii_case(name));
         // A broker alone has no listener of controllers, and connects to theirs.
         let is_theirs = |own: &str| own.eq_ignore_ascii_case(name);
@@ -195,7 +255,9 @@ impl Settings {
             let Some(def) = definition(key) else {
                 // Other programs have variables that begin in the same way: Kafka passes over them, and here a warning names
                 // them.
-                if broker::is_passed_over(key) || is_unknown_variable(key, setting) {
+                if broker::is_passed_over(key)
+                    || (is_unknown_variable(key, setting) && !environment::must_be_understood(key))
+                {
                     continue;
                 }
                 return Err(ConfigError::Unknown { key: key.to_owned(), from, hint: hint(key) });
@@ -242,13 +304,25 @@ mod tests {
 
     #[test]
     fn unknown_variables_are_named_and_passed_over() {
-        let variables = [("KAFKA_LOG_RETENTION_HOUR", "1"), ("KAFKA_NUM_PARTITIONS", "3")];
+        let variables = [("KAFKA_NUM_PARTITION", "1"), ("KAFKA_NUM_PARTITIONS", "3")];
         let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let settings = Settings::gather(None, variables.into_iter(), &[]).unwrap();
         let told = settings.unknown_variables();
-        assert_eq!(told, ["environment variable KAFKA_LOG_RETENTION_HOUR; did you mean log.retention.hours?"]);
+        assert_eq!(told, ["environment variable KAFKA_NUM_PARTITION; did you mean num.partitions?"]);
         assert!(settings.without_effect().is_empty());
         assert!(gather(&["log.retention.hour=1"]).is_err());
+    }
+
+    #[test]
+    fn unknown_security_and_retention_variables_stop_the_start() {
+        let with = |name: &str| Settings::gather(None, [(name.to_owned(), "1".to_owned())].into_iter(), &[]);
+        for name in ["KAFKA_LOG_RETENTION_HOUR", "KAFKA_CFG_AUTHORIZER_CLASS", "KAFKA_TLS_TYPE", "KAFKA_SUPER_USER"] {
+            assert!(with(name).unwrap_err().to_string().contains(name), "{name}");
+        }
+        for name in ["KAFKA_SASL_USERNAME", "KAFKA_SASL_MECHANISM", "KAFKA_SECURITY_PROTOCOL", "KAFKA_SSL_CA_LOCATION"]
+        {
+            assert!(with(name).is_ok(), "{name}");
+        }
     }
 
     #[test]

@@ -168,7 +168,7 @@ fn the_listener_of_the_controllers_may_have_tls() {
         assert!(LiveConfig::new(node("PLAINTEXT", more)).unwrap().current().tls.is_empty());
         for sasl in ["SASL_SSL", "SASL_PLAINTEXT"] {
             let refused = LiveConfig::new(node(sasl, more)).unwrap_err().to_string();
-            assert!(refused.contains("map it to SSL"), "{refused}");
+            assert!(refused.contains("sasl.mechanism.controller.protocol"), "{refused}");
         }
     }
 }

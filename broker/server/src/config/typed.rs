@@ -65,6 +65,9 @@ pub struct BrokerConfig {
     pub telemetry: TelemetryConfig,
     pub flush_policy: FlushPolicy,
     pub memory_limit: u64,
+    /// Bytes per second and directory; 0 turns scrubbing off.
+    pub scrub_rate: u64,
+    pub unenforced: Vec<super::Unenforced>,
     pub network: NetworkConfig,
     pub sasl: SaslConfig,
     pub delegation: DelegationConfig,

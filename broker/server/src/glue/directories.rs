@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millrace_controller::ControllerLink;
+use millrace_log::PartitionKey;
 use millrace_metadata::command::{Command, DirAssignment, Reply};
 use millrace_metadata::{DirId, Image, NodeId, TopicId};
 use millrace_replica::{Partition, ReplicaManager};
@@ -29,13 +30,16 @@ pub struct Directories {
     replicas: Arc<ReplicaManager>,
     images: watch::Receiver<Arc<Image>>,
     epoch: watch::Receiver<i64>,
+    /// Replicas that must not lead or be in the ISR. They are reported in [`DirId::LOST`].
+    withdrawn: watch::Receiver<BTreeSet<PartitionKey>>,
     /// Whether what leaves drained directories found room elsewhere when that was last looked at.
     room: bool,
 }
 
 impl Directories {
-    pub fn of(broker: &Broker) -> Self {
+    pub fn of(broker: &Broker, withdrawn: watch::Receiver<BTreeSet<PartitionKey>>) -> Self {
         Self {
+            withdrawn,
             node_id: broker.node_id,
             controller: broker.controller.clone(),
             replicas: broker.replicas.clone(),
@@ -62,6 +66,7 @@ impl Directories {
             let one = self.replicas.dirs().len() <= 1;
             tokio::select! {
                 changed = self.images.changed() => if changed.is_err() { return },
+                Ok(()) = self.withdrawn.changed() => continue,
                 () = tokio::time::sleep(LOOK), if !one => continue,
             }
             tokio::time::sleep(GATHER).await;
@@ -86,7 +91,7 @@ impl Directories {
             return Vec::new();
         }
         let mut dirs: BTreeMap<DirId, Vec<(TopicId, i32)>> = BTreeMap::new();
-        let mut count = 0;
+        let (mut count, withdrawn) = (0, self.withdrawn.borrow());
         // One that failed by itself stays where it is known to be. With its directory it is told once more: that the directory
         // failed takes out only the replicas that are known to be in it.
         let offline: BTreeSet<DirId> =
@@ -95,7 +100,7 @@ impl Directories {
         for partition in self.replicas.partitions().into_iter().filter(told) {
             let key = (partition.topic_id(), partition.index());
             let known = image.topic_by_id(&key.0).and_then(|topic| topic.partition(key.1)?.dir_of(self.node_id));
-            let (dir, _) = partition.dir();
+            let dir = if withdrawn.contains(&key) { DirId::LOST } else { partition.dir().0 };
             if known.is_some_and(|known| known != dir) && count < BATCH {
                 dirs.entry(dir).or_default().push(key);
                 count += 1;

@@ -1,6 +1,7 @@
 //! Data directories: their space, the journal that writes wait for, and RocksDB behind it.
 
 use std::path::Path;
+use std::sync::atomic::Ordering;
 
 use millrace_replica::LogDir;
 use millrace_store::{LATENCY_BUCKETS_US, Latency, StoreStats};
@@ -8,6 +9,7 @@ use millrace_store::{LATENCY_BUCKETS_US, Latency, StoreStats};
 use super::page::{Page, Spread};
 use super::series::{Level, Series};
 use crate::broker::Broker;
+use crate::storage::Fault;
 
 const MICROS: f64 = 1e6;
 
@@ -23,6 +25,16 @@ const TOTAL: Series =
 const FREE: Series = Series::gauge("millrace_disk_free_bytes", "What is free of it.");
 const FULL: Series =
     Series::gauge("millrace_disk_full", "1 if a data directory takes no more writes because its disk is full.");
+const FAULT: Series = Series::gauge(
+    "millrace_storage_fault",
+    "1 for each fault of a data directory that needs attention. `millrace doctor` gives the remedy.",
+);
+const REPAIRED: Series = Series::counter(
+    "millrace_storage_repaired_batches_total",
+    "Damaged record batches that were replaced with copies from another replica.",
+);
+const SCRUBBED: Series =
+    Series::counter("millrace_storage_scrubbed_bytes_total", "Bytes whose checksums were verified in the background.");
 const TAIL: Series = Series::gauge(
     "millrace_tail_memory_bytes",
     "Memory of record batches that are in the journal and not yet in RocksDB.",
@@ -113,6 +125,15 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) {
     page.one(&LOG_BYTES, dirs.iter().map(|dir| dir.stats.tail_bytes + dir.stats.bucket_live_bytes).sum::<u64>());
     page.one(&OFFLINE, all.len() - dirs.len());
     page.one(&TAIL, dirs.iter().map(|dir| dir.stats.tail_bytes).sum::<u64>());
+    page.one(&REPAIRED, broker.storage.repaired_batches.load(Ordering::Relaxed));
+    page.one(&SCRUBBED, broker.storage.scrubbed_bytes.load(Ordering::Relaxed));
+    let mut faults = broker.storage.faults().to_vec();
+    faults.dedup_by(|a, b| (a.kind, &a.file, &a.partition, &a.offsets) == (b.kind, &b.file, &b.partition, &b.offsets));
+    page.many(&FAULT, |out| {
+        for Fault { kind, file, partition, offsets, .. } in &faults {
+            out.put(&[("kind", kind.label()), ("file", file), ("replica", partition), ("offsets", offsets)], 1u64);
+        }
+    });
     let mut each = |series: &Series, value: &dyn Fn(&Dir) -> u64| {
         page.many(series, |out| dirs.iter().for_each(|dir| out.put(&[("dir", &dir.path)], value(dir))));
     };

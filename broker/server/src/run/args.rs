@@ -39,4 +39,12 @@ pub struct Args {
     /// Prints every setting with its effective value and where that comes from, and exits
     #[arg(long)]
     pub print_config: bool,
+
+    /// Applies the container image's defaults to what is not set
+    #[arg(long, hide = true)]
+    pub container: bool,
+
+    /// Runs `millrace storage`, which cannot read RocksDB itself
+    #[arg(long, hide = true, value_name = "JSON")]
+    pub storage_tool: Option<String>,
 }

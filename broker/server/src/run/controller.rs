@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use super::endpoints::{self, ToControllers};
 use super::identity::{self, DataDirs};
 use super::logging::Loggers;
-use super::{StartError, options};
+use super::{StartError, ballast, options};
 use crate::config::LiveConfig;
 use crate::http::Pages;
 use crate::metrics::{Ground, Scraper};
@@ -56,6 +56,7 @@ pub async fn start(
     let controller = controller.map_err(|error| part(&error))?;
     let link = Arc::new(ControllerLink::local(controller));
     let data = claimed.format(link.cluster_id())?;
+    tasks.spawn(ballast::keep(data.paths()));
     tasks.spawn(follow_settings(live.clone(), link.images()));
     let ground = Ground { tls, metadata_dir: data.metadata_path() };
     pages.show(Scraper::new(live.clone(), link.clone(), ground, None));

@@ -1,44 +1,29 @@
 //! A damaged store at startup: whether other brokers can replace it, and what the operator can do if not.
 //! `docs/recovery.md` describes the behaviour.
 
-use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use millrace_controller::ControllerLink;
 use millrace_metadata::{Command, DirId, Image, NodeId, PartitionImage};
 
 use super::StartError;
 use super::identity::{self, DataDir};
+use crate::storage::layout;
 
-/// Subdirectory of a data directory that holds its logs.
-pub const STORE: &str = "store";
-/// The operator creates this file in a data directory to start with what is readable.
-const ACCEPT_LOSS: &str = "accept-data-loss";
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+const LOG_EVERY: Duration = Duration::from_secs(5);
 const MAX_NAMED_PARTITIONS: usize = 10;
-
-pub fn loss_is_accepted(dir: &DataDir) -> bool {
-    dir.place.path.join(ACCEPT_LOSS).exists()
-}
-
-/// The acceptance holds for one start. Call this after the broker has registered as unclean.
-pub fn withdraw_acceptance(dir: &DataDir) -> Result<(), StartError> {
-    let path = dir.place.path.join(ACCEPT_LOSS);
-    match std::fs::remove_file(&path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(StartError::path(&path, format!("failed to remove the file: {error}")))
-        }
-        _ => Ok(()),
-    }
-}
 
 /// An image that has everything the active controller had committed when this was called.
 pub async fn current_image(controller: &ControllerLink) -> Arc<Image> {
-    // The command changes nothing; its response waits for the local image.
-    while let Err(error) = controller.submit(Command::CreateTopics { topics: Vec::new(), validate_only: true }).await {
-        tracing::info!("a data directory is damaged; waiting for an active controller: {}", error.message);
+    let mut logged = Instant::now();
+    while let Err(error) = controller.submit(Command::BARRIER).await {
+        if logged.elapsed() > LOG_EVERY {
+            logged = Instant::now();
+            tracing::info!("waiting for the controllers to register this broker: {}", error.message);
+        }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
     controller.images().borrow().clone()
@@ -48,8 +33,7 @@ pub async fn current_image(controller: &ControllerLink) -> Arc<Image> {
 /// every committed record.
 pub fn partitions_at_risk(image: &Image, node: NodeId, intact: &[DirId]) -> Vec<String> {
     let at_risk = |partition: &PartitionImage| {
-        partition.dir_of(node).is_some_and(|dir| !intact.contains(&dir))
-            && partition.isr.iter().chain(&partition.elr).all(|replica| *replica == node)
+        partition.dir_of(node).is_some_and(|dir| !intact.contains(&dir)) && !partition.is_complete_without(node)
     };
     let mut names = Vec::new();
     for topic in image.topics() {
@@ -61,45 +45,28 @@ pub fn partitions_at_risk(image: &Image, node: NodeId, intact: &[DirId]) -> Vec<
     names
 }
 
-pub fn remedy(dir: &DataDir, at_risk: &[String]) -> String {
+/// `repair_flags` follow the `millrace storage repair` command.
+pub fn remedy(dir: &DataDir, at_risk: &[String], repair_flags: &str) -> String {
     let mut named = at_risk[..at_risk.len().min(MAX_NAMED_PARTITIONS)].join(", ");
     if at_risk.len() > MAX_NAMED_PARTITIONS {
         named += &format!(" and {} more", at_risk.len() - MAX_NAMED_PARTITIONS);
     }
-    let last_resort = match loss_is_accepted(dir) {
-        false => format!(
-            "create the file {} to continue without the lost records",
-            dir.place.path.join(ACCEPT_LOSS).display()
-        ),
-        true => {
-            format!("{ACCEPT_LOSS} cannot repair this damage: move {STORE} elsewhere to start with empty partitions")
-        }
-    };
+    let dir = dir.place.path.display();
     format!(
-        "No other broker is known to have all records of {named}, so the data is left unchanged. Restore it from a backup, or run `millrace leader elect TOPIC --unclean` if a topic has other replicas. As a last resort, {last_resort}; see docs/recovery.md"
+        "No other broker is known to have all records of {named}, so the data is left unchanged. `millrace storage verify {dir}` lists the lost offsets. Restore a backup, or run `millrace leader elect TOPIC --unclean` if a topic has other replicas. As a last resort, `millrace storage repair {dir}{repair_flags}` continues without the lost records; see docs/recovery.md"
     )
 }
 
-/// Gives the directory a new id. The controller then treats it as a replaced disk: its replicas leave the ISR and ELR,
-/// and are not elected as last known leaders while other replicas exist.
-pub fn replace_id(dir: &mut DataDir, cluster_id: &str, node: NodeId) -> Result<(), StartError> {
-    dir.id = DirId::from_random(rand::random());
-    identity::format(&dir.place, cluster_id, node, dir.id)
-}
-
-/// Replaces the directory's id and renames its store. Returns the store's new path, unless it is missing.
+/// Gives the directory a new id and renames its store. Returns the store's new path, unless it is missing.
+///
+/// The controller treats a new id as a replaced disk: its replicas leave the ISR and ELR, and are not elected as last
+/// known leaders while other replicas exist.
 pub fn set_aside(dir: &mut DataDir, cluster_id: &str, node: NodeId) -> Result<Option<PathBuf>, StartError> {
     // The id comes first: no empty store may ever exist under the old one.
-    replace_id(dir, cluster_id, node)?;
-    let store = dir.place.path.join(STORE);
-    if !store.exists() {
-        return Ok(None);
-    }
-    let mut candidates = (1..).map(|number: u32| store.with_extension(format!("damaged-{number}")));
-    let kept = candidates.find(|path| !path.exists()).unwrap_or_default();
-    std::fs::rename(&store, &kept)
-        .map_err(|error| StartError::path(&store, format!("failed to rename the damaged store: {error}")))?;
-    Ok(Some(kept))
+    dir.id = DirId::from_random(rand::random());
+    identity::format(&dir.place, cluster_id, node, dir.id)?;
+    layout::set_store_aside(&dir.place.path)
+        .map_err(|error| StartError::path(&dir.place.path, format!("failed to rename the damaged store: {error}")))
 }
 
 #[cfg(test)]

@@ -1,14 +1,16 @@
 //! Sockets of the listeners, and the addresses that are registered with the controller.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
-use millrace_controller::NodeTls;
+use millrace_controller::{NodeAuthorizer, NodeSasl, NodeTls};
 use millrace_metadata::record::Endpoint;
 use millrace_security::tls::{Proof, TlsError};
 
 use super::StartError;
 use crate::config::BrokerConfig;
 use crate::config::listeners::{Listener, Protocol, is_this_machine};
+use crate::controller_security::{ControllerAuthorizer, ControllerLogin};
 use crate::net::{BindError, BoundListener, ListenerSpec, NetOptions};
 use crate::tls::{NodeCertificates, TlsListeners};
 
@@ -73,16 +75,26 @@ pub struct ToControllers {
     pub socket: Option<std::net::TcpListener>,
     /// `None`: plain text.
     pub tls: Option<Arc<dyn NodeTls>>,
+    pub sasl: Option<Arc<dyn NodeSasl>>,
+    pub authorizer: Option<Arc<dyn NodeAuthorizer>>,
 }
 
 impl ToControllers {
     /// Binds the listener, and says who can come in there besides nodes.
     pub fn open(config: &BrokerConfig, tls: &TlsListeners) -> Result<Self, StartError> {
         let socket = bind_controller(config)?;
+        if let Some((listener, address)) =
+            config.controller_listener().zip(socket.as_ref().and_then(|s| s.local_addr().ok()))
+        {
+            check_unencrypted(config, listener, &[address])?;
+        }
         warn_of_strangers(config, tls);
         let tls = tls.get(&config.controllers_listener).cloned();
-        let tls = tls.map(|tls| Arc::new(NodeCertificates::new(tls, config.access.clone())) as Arc<dyn NodeTls>);
-        Ok(Self { socket, tls })
+        let authorizer =
+            config.access.clone().map(|policy| Arc::new(ControllerAuthorizer::new(policy, tls.clone())) as _);
+        let sasl = config.sasl.controller.clone().map(|sasl| ControllerLogin::new(sasl, config.first_users.clone()));
+        let tls = tls.map(|tls| Arc::new(NodeCertificates::new(tls)) as _);
+        Ok(Self { socket, tls, sasl: sasl.map(|sasl| Arc::new(sasl) as _), authorizer })
     }
 }
 
@@ -141,14 +153,15 @@ pub fn shown(config: &BrokerConfig, bound: &[BoundListener]) -> String {
     config.listeners.iter().zip(bound).map(one).collect::<Vec<_>>().join(", ")
 }
 
-/// Says where the way to this node's controller is open to others than nodes, though clients have TLS.
+/// Warns if the controller listener authenticates nobody although the node has other security settings.
 fn warn_of_strangers(config: &BrokerConfig, tls: &TlsListeners) {
-    let Some(listener) = config.controller_listener() else { return };
+    let Some(listener) = config.controller_listener().filter(|listener| !listener.protocol.has_sasl()) else { return };
     let name = listener.name.as_str();
+    let is_secured = tls.iter().next().is_some() || !config.sasl.listeners.is_empty() || config.access.is_some();
     match tls.get(name).map(|tls| tls.context().proof()) {
-        None if tls.iter().next().is_some() && !is_this_machine(&listener.host) => tracing::warn!(
+        None if is_secured && !is_this_machine(&listener.host) => tracing::warn!(
             listener = name,
-            "the controllers speak plain text, and whoever reaches them is taken for a node; map their listener to SSL in listener.security.protocol.map, or keep it in a network that you trust"
+            "the controllers speak plain text and authenticate nobody; map their listener to SSL or SASL_SSL in listener.security.protocol.map, or keep it in a network that you trust"
         ),
         Some(Proof::NotAsked) => tracing::warn!(
             listener = name,
@@ -168,21 +181,22 @@ fn warn_of_strangers(config: &BrokerConfig, tls: &TlsListeners) {
 /// # Errors
 /// There is such a listener.
 pub fn refuse_readers(config: &BrokerConfig, bound: &[BoundListener]) -> Result<(), StartError> {
-    let unencrypted = |(listener, _): &(&Listener, &BoundListener)| listener.protocol == Protocol::SaslPlaintext;
-    for (listener, bound) in config.listeners.iter().zip(bound).filter(unencrypted) {
-        let open = bound.local_addrs().into_iter().find(|addr| !addr.ip().to_canonical().is_loopback());
-        let Some(address) = open else { continue };
-        if config.sasl.readable {
-            tracing::warn!(
-                listener = listener.name,
-                "SASL_PLAINTEXT encrypts nothing: who is between {address} and its clients reads all data, and with PLAIN the passwords"
-            );
-        } else {
-            let why = format!(
-                "other machines can connect to {address}, and SASL_PLAINTEXT encrypts nothing: who is on the way reads all data, and with PLAIN the passwords; use SASL_SSL, or set allow.sasl.without.tls=true for a network that you trust"
-            );
-            return Err(StartError::Listener { listener: listener.name.clone(), why });
-        }
+    let mut listeners = config.listeners.iter().zip(bound);
+    listeners.try_for_each(|(listener, bound)| check_unencrypted(config, listener, &bound.local_addrs()))
+}
+
+fn check_unencrypted(config: &BrokerConfig, listener: &Listener, addresses: &[SocketAddr]) -> Result<(), StartError> {
+    let open = addresses.iter().find(|address| !address.ip().to_canonical().is_loopback());
+    let Some(address) = open.filter(|_| listener.protocol == Protocol::SaslPlaintext) else { return Ok(()) };
+    if !config.sasl.readable {
+        let why = format!(
+            "other machines can connect to {address}, and SASL_PLAINTEXT encrypts nothing: who is on the way reads all data, and with PLAIN the passwords; use SASL_SSL, or set allow.sasl.without.tls=true for a network that you trust"
+        );
+        return Err(StartError::Listener { listener: listener.name.clone(), why });
     }
+    tracing::warn!(
+        listener = listener.name,
+        "SASL_PLAINTEXT encrypts nothing: who is between {address} and its clients reads all data, and with PLAIN the passwords"
+    );
     Ok(())
 }

@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use super::lifecycle::{Membership, Standing};
 use crate::http::Check;
+use crate::storage::StorageHealth;
 
 /// How long an answer waits for what is nearly done: each new leadership takes a moment.
 const PATIENCE: Duration = Duration::from_millis(500);
@@ -45,8 +46,11 @@ impl Fitness {
     }
 
     /// For `/readyz`.
-    pub fn check(self) -> Check {
-        Arc::new(move || self.clone().look().boxed())
+    pub fn check(self, storage: Arc<StorageHealth>) -> Check {
+        Arc::new(move || {
+            let (intact, fitness) = (storage.check(), self.clone());
+            async move { intact.and(fitness.look().await) }.boxed()
+        })
     }
 
     /// Silence of the controllers is no reason: all brokers would fall out of use at once, which can do without them.
@@ -107,7 +111,7 @@ mod tests {
         let (serving, served) = watch::channel(0);
         let (begun, caught_up, groups_here) = (Instant::now(), Arc::default(), groups.clone());
         let fitness = Fitness { node: 1, begun, caught_up, standing: standings, images, served, groups: groups_here };
-        let check = fitness.check();
+        let check = fitness.check(Arc::default());
         assert_eq!(check().await, Ok(()));
         standing.send_replace(Standing::Fenced);
         assert!(check().await.unwrap_err().contains("does not let this broker take part"));

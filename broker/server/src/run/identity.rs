@@ -19,12 +19,12 @@ use millrace_metadata::config::properties;
 use millrace_metadata::{DirId, NodeId};
 use rustix::fs::{FlockOperation, flock};
 
-use super::StartError;
+use super::{StartError, ballast};
 use crate::config::BrokerConfig;
+use crate::storage::layout::{IDENTITY, METADATA, RESTORED_METADATA, STORE};
 
 /// Format of data directories that this version reads and writes.
 const FORMAT: u32 = 1;
-const IDENTITY: &str = "millrace.properties";
 const LOCK: &str = ".lock";
 /// Free bytes without which no start is tried: the metadata log keeps half of it in reserve, and a database that is
 /// opened on a full disk leaves half-written files behind.
@@ -87,6 +87,10 @@ pub struct DataDirs {
 }
 
 impl DataDirs {
+    pub fn paths(&self) -> Vec<PathBuf> {
+        self.dirs.iter().chain(&self.metadata).map(|dir| dir.place.path.clone()).collect()
+    }
+
     /// Where the metadata log is, if it has a directory of its own.
     pub fn metadata_path(&self) -> Option<PathBuf> {
         self.metadata.as_ref().map(|dir| dir.place.path.clone())
@@ -127,6 +131,9 @@ pub fn claim(
         let identity = read(&place)?;
         if let Some(identity) = &identity {
             check_node(&place, identity, node_id)?;
+        }
+        if ballast::free_bytes(&place.path).is_ok_and(|free| free < LEAST_FREE) {
+            ballast::release(&place.path);
         }
         found.push((place, lock, identity));
     }
@@ -177,6 +184,11 @@ impl Claimed {
                 Some(_) => {}
                 None => format(place, cluster_id, node_id, *id)?,
             }
+            // The controllers have the metadata now.
+            let restored = place.path.join(RESTORED_METADATA);
+            if restored.exists() {
+                std::fs::remove_file(restored).map_err(|e| unusable(place, &e, "written to"))?;
+            }
         }
         Ok(DataDirs { cluster_id: cluster_id.to_owned(), dirs, metadata })
     }
@@ -199,8 +211,7 @@ fn lock(place: &Place) -> Result<File, StartError> {
 
 fn check_space(place: &Place) -> Result<(), StartError> {
     let Place { path, setting, .. } = place;
-    let volume = rustix::fs::statvfs(path).map_err(|e| unusable(place, &e.into(), "examined"))?;
-    let free = volume.f_bavail.saturating_mul(volume.f_frsize);
+    let free = ballast::free_bytes(path).map_err(|e| unusable(place, &e, "examined"))?;
     if free >= LEAST_FREE {
         return Ok(());
     }
@@ -240,7 +251,9 @@ fn read(place: &Place) -> Result<Option<Identity>, StartError> {
     };
     let entries = properties::parse(&text).map_err(bad)?;
     let value = |key: &str| entries.iter().rev().find(|e| e.key == key).map(|e| e.value.trim());
-    let damaged = || bad("it is damaged; restore it from a backup of the directory".to_owned());
+    let damaged = || {
+        bad("it is damaged; restore it from a backup, or delete it to register the directory as a new disk".to_owned())
+    };
     let version: u32 = value("version").and_then(|v| v.parse().ok()).ok_or_else(damaged)?;
     if version > FORMAT {
         return Err(StartError::path(
@@ -288,6 +301,41 @@ fn agree(found: &[Found], wanted: Option<&str>) -> Result<Option<String>, StartE
         }
     }
     Ok(agreed.map(|(id, _)| id))
+}
+
+/// A stopped node's directory, locked until dropped.
+pub struct Stopped {
+    place: Place,
+    _lock: Option<File>,
+}
+
+impl Stopped {
+    /// Changes no file.
+    pub fn claim(path: &Path) -> Result<Stopped, StartError> {
+        if ![IDENTITY, STORE, METADATA].iter().any(|name| path.join(name).exists()) {
+            let why = format!("there is no {IDENTITY}; name one directory of log.dirs or metadata.log.dir");
+            return Err(StartError::path(path, why));
+        }
+        let lock = File::open(path.join(LOCK)).ok();
+        if lock.as_ref().is_some_and(|file| flock(file, FlockOperation::NonBlockingLockExclusive).is_err()) {
+            return Err(StartError::path(path, "a node is using this directory; stop it first".to_owned()));
+        }
+        Ok(Stopped {
+            place: Place { path: path.to_owned(), setting: "log.dirs", data: true, metadata: false },
+            _lock: lock,
+        })
+    }
+
+    /// Fails if the identity file is damaged.
+    pub fn check(&self) -> Result<(), StartError> {
+        read(&self.place).map(drop)
+    }
+
+    /// Makes the controller treat the directory as a replaced disk.
+    pub fn replace_id(&self) -> Result<(), StartError> {
+        let new = |old: Identity| format(&self.place, &old.cluster_id, old.node_id, DirId::from_random(rand::random()));
+        read(&self.place)?.map_or(Ok(()), new)
+    }
 }
 
 /// Writes the identity so that a crash leaves either nothing or all of it.

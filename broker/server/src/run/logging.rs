@@ -3,11 +3,15 @@
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 
+use millrace_metadata::names::escape_controls;
 use parking_lot::Mutex;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
+use tracing::field::Field;
 use tracing::level_filters::LevelFilter;
+use tracing_subscriber::field::MakeExt;
 use tracing_subscriber::filter::Targets;
+use tracing_subscriber::fmt::format::{Writer, debug_fn};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
@@ -32,6 +36,7 @@ const LOGGERS: &[&str] = &[
     "millrace_broker::metrics",
     "millrace_broker::net",
     "millrace_broker::run",
+    "millrace_broker::storage",
     "millrace_broker::tls",
     "millrace_broker::token_keys",
     "millrace_controller",
@@ -78,6 +83,17 @@ pub fn as_line(message: String, json: bool) -> String {
     serde_json::json!({"timestamp": timestamp, "level": "INFO", "message": message, "target": target}).to_string()
 }
 
+/// Writes a field with its control characters escaped, so that text from a client cannot forge a log line.
+fn escaped(out: &mut Writer<'_>, field: &Field, value: &dyn std::fmt::Debug) -> std::fmt::Result {
+    match field.name() {
+        "message" => {}
+        // Where a library's `log` call came from.
+        name if name.starts_with("log.") => return Ok(()),
+        name => write!(out, "{name}=")?,
+    }
+    out.write_str(&escape_controls(&format!("{value:?}")))
+}
+
 /// The level names that exist.
 pub fn level_names() -> impl Iterator<Item = &'static str> {
     LEVELS.iter().map(|(name, _)| *name)
@@ -119,7 +135,9 @@ impl Loggers {
         let output = fmt::layer().with_writer(std::io::stderr);
         let output = match json {
             true => output.json().flatten_event(true).boxed(),
-            false => output.with_ansi(std::io::stderr().is_terminal()).boxed(),
+            false => {
+                output.with_ansi(std::io::stderr().is_terminal()).fmt_fields(debug_fn(escaped).delimited(" ")).boxed()
+            }
         };
         // A second installation, as in tests, keeps the first one's output.
         if tracing_subscriber::registry().with(filter).with(output).try_init().is_ok() {

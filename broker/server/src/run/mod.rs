@@ -2,6 +2,7 @@
 
 mod access_keys;
 pub mod args;
+mod ballast;
 mod controller;
 mod damage;
 mod endpoints;
@@ -16,7 +17,12 @@ pub mod logging;
 pub mod node;
 mod options;
 pub mod program;
+mod registration;
+mod repair;
+mod scrub;
 pub mod start;
+mod storage_monitor;
+mod storage_tool;
 mod stores;
 
 pub use error::StartError;

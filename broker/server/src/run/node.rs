@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use super::StartError;
 use super::controller::{self, ControllerNode};
+use super::identity;
 use super::logging::Loggers;
 use super::start::{self, Running};
-use crate::config::{LiveConfig, Settings};
+use crate::config::{BrokerConfig, ConfigError, LiveConfig, Settings};
+use crate::storage::layout::IDENTITY;
 
 /// A node that runs.
 pub enum Node {
@@ -18,18 +20,31 @@ pub enum Node {
 /// Starts the node with the roles that `process.roles` gives it; returns when it takes part.
 pub async fn start(settings: Settings, cluster_id: Option<String>, loggers: Arc<Loggers>) -> Result<Node, StartError> {
     let live = Arc::new(LiveConfig::new(settings)?);
-    warn_without_effect(&live);
     let config = live.current();
+    refuse_open_start(&config)?;
+    warn_without_effect(&live);
     if config.roles.broker {
         return Ok(Node::Broker(Box::new(start::start(live, cluster_id, loggers).await?)));
     }
     Ok(Node::Controller(Box::new(controller::start(live, cluster_id, loggers).await?)))
 }
 
+/// A node that has run before only warns, so that a rolling upgrade does not stop at it.
+fn refuse_open_start(config: &BrokerConfig) -> Result<(), ConfigError> {
+    let is_new = || !identity::places(config).iter().any(|place| place.path.join(IDENTITY).exists());
+    match config.unenforced.iter().find(|setting| setting.leaves_open() && setting.is_local && is_new()) {
+        Some(setting) => Err(ConfigError::Together(format!("{}. {}", setting.what(), setting.remedy()))),
+        None => Ok(()),
+    }
+}
+
 fn warn_without_effect(live: &LiveConfig) {
     let unused = live.settings().without_effect();
     if !unused.is_empty() {
         tracing::warn!("settings that are known and have no effect here: {}", unused.join(", "));
+    }
+    for setting in &live.current().unenforced {
+        tracing::warn!("{}. {}", setting.what(), setting.remedy());
     }
     for variable in live.settings().unknown_variables() {
         tracing::warn!("there is no setting for {variable}");

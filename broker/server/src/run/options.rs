@@ -22,10 +22,9 @@ use crate::broker::Broker;
 use crate::clock::Clock;
 use crate::config::{BrokerConfig, GroupsConfig, ListenerLimits, LiveConfig, SaslListener};
 use crate::net::{BoundListener, ConnLimits, NetOptions, Server, Times};
+use crate::storage::layout::{METADATA, RESTORED_METADATA};
 use crate::token_keys::TokenKeys;
 
-/// Directory of the metadata log inside `metadata.log.dir`.
-const METADATA: &str = "__cluster_metadata";
 /// A connection that is never closed for idleness outlives this only if the broker does.
 const IDLE_NEVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
@@ -125,6 +124,9 @@ pub fn controller_options(config: &BrokerConfig, claimed: &Claimed, way: ToContr
         advertised: endpoints::advertised_controller(config),
         listener: way.socket.map(Arc::new),
         tls: way.tls,
+        sasl: way.sasl,
+        authorizer: way.authorizer,
+        restored: std::fs::read(config.metadata_dir.join(RESTORED_METADATA)).ok().map(Arc::from),
         fetch_timeout_ms: config.quorum_fetch_timeout_ms,
         broker_session_timeout_ms: i64::from(config.session_timeout_ms),
         duties: DutyOptions {
@@ -150,7 +152,7 @@ fn first_users(config: &BrokerConfig, claimed: &Claimed) -> Vec<ScramUser> {
 pub fn remote_options(config: &BrokerConfig, cluster_id: Option<String>, way: ToControllers) -> RemoteOptions {
     let voters = config.quorum_voters.iter().map(|voter| (voter.host.clone(), voter.port));
     let servers = config.quorum_bootstrap.iter().cloned().chain(voters).collect();
-    let dialer = Dialer::new(way.tls, config.node_id, endpoints::between_brokers(config));
+    let dialer = Dialer::new(way.tls, config.node_id, endpoints::between_brokers(config)).with_sasl(way.sasl);
     RemoteOptions { servers, cluster_id, features: features::TABLE, dialer }
 }
 
@@ -161,10 +163,15 @@ pub fn is_alone(config: &BrokerConfig) -> bool {
 }
 
 /// What this broker tells the controller of itself.
-pub fn registration(config: &BrokerConfig, data: &DataDirs, bound: &[BoundListener]) -> BrokerRegistration {
+pub fn registration(
+    config: &BrokerConfig,
+    data: &DataDirs,
+    bound: &[BoundListener],
+    incarnation: IncarnationId,
+) -> BrokerRegistration {
     BrokerRegistration {
         id: config.node_id,
-        incarnation: IncarnationId::from_random(rand::random()),
+        incarnation,
         endpoints: endpoints::registered(config, bound),
         rack: config.rack.clone(),
         dirs: data.dirs.iter().map(|dir| dir.id).collect(),

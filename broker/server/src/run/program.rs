@@ -12,9 +12,9 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::StartError;
 use super::args::Args;
-use super::files;
 use super::logging::{Loggers, ROOT, as_line};
 use super::node::start;
+use super::{files, storage_tool};
 use crate::config::{ConfigError, LiveConfig, Settings, print, readable};
 use crate::revisions::OwnCopy;
 
@@ -114,8 +114,13 @@ pub fn settings(
 }
 
 fn run(program: Program, args: Args) -> Result<End, StartError> {
+    if let Some(request) = &args.storage_tool {
+        return storage_tool::run(request).map(|()| End::Stopped);
+    }
     let variables = readable(std::env::vars_os())?;
     let settings = settings(program, args.file.as_deref(), &variables, &args.overrides)?;
+    let settings = if args.container { settings.with_container_defaults() } else { settings };
+    let cluster_id = args.cluster_id.or_else(|| settings.cluster_id().map(str::to_owned));
     let settings = settings.with_first_users(&args.add_scram)?;
     let own = LiveConfig::new(settings.clone())?.current();
     let mut copy = OwnCopy::read(&own)?;
@@ -129,7 +134,7 @@ fn run(program: Program, args: Args) -> Result<End, StartError> {
     copy.begin()?;
     let limit = copy.is_trial().then_some(TRIAL_LIMIT);
     let result = copy.over(settings).map_err(StartError::from);
-    let result = result.and_then(|settings| attend(settings, args.cluster_id, loggers, limit));
+    let result = result.and_then(|settings| attend(settings, cluster_id, loggers, limit));
     let Err(error) = result else { return result };
     // Whether it took part with the new revision stands in the file.
     let mut copy = OwnCopy::read(&own)?;
@@ -205,7 +210,12 @@ async fn serve(
     tokio::select! {
         stopped = running.stop() => {
             tracing::info!("stopped");
-            stopped.map(|()| end)
+            match stopped {
+                // A damaged store may fail to close; the next start deals with it.
+                Err(error) if end == End::Again => tracing::warn!(%error, "restarting after an unclean stop"),
+                stopped => stopped?,
+            }
+            Ok(end)
         }
         _ = terminate.recv() => Ok(End::Stopped),
         _ = interrupt.recv() => Ok(End::Stopped),

@@ -28,7 +28,6 @@ use tokio::task::JoinHandle;
 
 use super::StartError;
 use super::access_keys::KeyFile;
-use super::damage;
 use super::endpoints::{self, ToControllers};
 use super::fitness::Fitness;
 use super::full_dirs::FullDirs;
@@ -36,8 +35,10 @@ use super::identity::{self, Claimed, DataDirs};
 use super::images::Follower;
 use super::lifecycle::{Member, Membership, Standing, Timing};
 use super::logging::Loggers;
-use super::options;
+use super::registration::Recorder;
+use super::storage_monitor::{StorageMonitor, write_partition_lists};
 use super::stores::{self, Opened};
+use super::{ballast, options, scrub};
 use crate::assurance::Agreed;
 use crate::broker::Broker;
 use crate::clock::Clock;
@@ -49,6 +50,7 @@ use crate::metrics::{Ground, Metrics, Scraper, Serving};
 use crate::net::{AnswerMemory, BoundListener, NetOptions, Server};
 use crate::revisions;
 use crate::sessions::FetchSessions;
+use crate::storage::Backups;
 use crate::telemetry::{Export, Identity};
 use crate::tls::{self, TlsListeners};
 use crate::token_keys::TokenKeys;
@@ -60,6 +62,9 @@ const ANSWERS_SHARE: usize = 4;
 /// Longest wait for committed offsets to be read; what is not read by then is answered with
 /// `COORDINATOR_LOAD_IN_PROGRESS`.
 const GROUPS_WAIT: Duration = Duration::from_secs(10);
+
+/// How often the state of the data directories is checked.
+const LOOK: Duration = Duration::from_millis(500);
 
 /// A broker that serves clients.
 pub struct Running {
@@ -145,9 +150,9 @@ pub async fn start(
     let claimed = identity::claim(identity::places(&config), config.node_id, cluster_id.as_deref(), &mut rand::random)?;
     // Also while it waits for the controllers: what keeps it from them may be a certificate.
     let mut certificates = Tasks(vec![tokio::spawn(tls::watch(tls.clone(), live.clone()))]);
-    let (mut base, data) = within(limit, open_base(live, claimed, way)).await?;
+    let (mut base, data, recorder) = within(limit, open_base(live, claimed, way)).await?;
     (base.limit, base.tls, base.keys) = (limit, tls, keys);
-    let mut running = serve(base, data, (bound, pages), net, loggers).await?;
+    let mut running = serve(base, (data, recorder), (bound, pages), net, loggers).await?;
     running.tasks.0.append(&mut certificates.0);
     Ok(running)
 }
@@ -174,7 +179,7 @@ async fn open_base(
     live: Arc<LiveConfig>,
     claimed: Claimed,
     way: ToControllers,
-) -> Result<(Foundation, DataDirs), StartError> {
+) -> Result<(Foundation, DataDirs, Recorder), StartError> {
     let config = live.current();
     let access_keys = KeyFile::open(config.sasl.access_keys.as_deref())?;
     let open = || tokio::task::block_in_place(|| stores::open(&claimed.dirs, &config));
@@ -188,7 +193,7 @@ async fn open_base(
     // A directory that has an identity must have a store, so a new one is formatted only after its store has opened.
     stores::check_new(&claimed.dirs, &attempts)?;
     let mut data = claimed.format(controller.cluster_id())?;
-    let Opened { dirs, clean } = stores::recover(attempts, &mut data, &controller, &config).await?;
+    let Opened { dirs, clean, recorder } = stores::recover(attempts, &mut data, &controller, &config).await?;
     let node_id = config.node_id;
     let replicas = tokio::task::spawn_blocking(move || ReplicaManager::start(ReplicaOptions { node_id, dirs })).await;
     let replicas = Arc::new(replicas.map_err(|error| StartError::part("partitions", error))?);
@@ -213,13 +218,14 @@ async fn open_base(
             keys: TokenKeys::default(),
         },
         data,
+        recorder,
     ))
 }
 
 /// Joins the cluster, and accepts connections.
 async fn serve(
     mut base: Foundation,
-    data: DataDirs,
+    (data, recorder): (DataDirs, Recorder),
     (bound, pages): (Vec<BoundListener>, Pages),
     mut net: NetOptions,
     loggers: Arc<Loggers>,
@@ -246,10 +252,9 @@ async fn serve(
     };
     let agreed = Agreed::nothing();
     let metadata = Metadata { images: images_seen, served: served_seen.clone(), agreed: agreed.subscribe() };
-    let registration = options::registration(&config, &data, &bound);
+    let registration = options::registration(&config, &data, &bound, recorder.incarnation);
     let (member, mut membership) = member(&base, registration, (served_seen.clone(), agreed));
     within(base.limit, member.register(!base.clean)).await?;
-    data.dirs.iter().try_for_each(damage::withdraw_acceptance)?;
     let mut tasks = Tasks(vec![tokio::spawn(follower.run(base.controller.images())), tokio::spawn(member.stay())]);
     membership.joined(&base.controller, &served_seen).await;
     if let Some(topics) = flush::overruled(config.flush_policy, &metadata.images.borrow()) {
@@ -261,10 +266,11 @@ async fn serve(
     tasks.0.extend([
         tokio::spawn(options::maintain(base.replicas.clone(), base.live.clone(), broker.clock)),
         tokio::spawn(Replication::of(&broker).run()),
-        tokio::spawn(Directories::of(&broker).run()),
+        tokio::spawn(recorder.follow(base.controller.images())),
         tokio::spawn(keys.refresh()),
         tokio::spawn(options::follow_settings(base.live.clone(), server.clone())),
     ]);
+    tasks.0.extend(storage_tasks(&broker, &data));
     tasks.0.extend(access_keys.map(|file| tokio::spawn(file.follow())));
     let ground = Ground { tls: base.tls.clone(), metadata_dir: data.metadata_path() };
     let serving = Serving { broker: broker.clone(), server: server.clone() };
@@ -277,10 +283,23 @@ async fn serve(
     };
     tasks.0.push(tokio::spawn(export.run()));
     let metadata = (base.controller.images(), served_seen);
-    pages.readiness().begin(Fitness::of((config.node_id, &membership), metadata, groups.clone()).check());
+    pages
+        .readiness()
+        .begin(Fitness::of((config.node_id, &membership), metadata, groups.clone()).check(broker.storage.clone()));
     let (restart, restarting) = watch::channel(false);
     tasks.0.push(tokio::spawn(revisions::Follower::new(&broker, restart)?.run()));
     Ok(Running { broker, server, pages, groups, tasks, membership, addresses, data, restart: restarting })
+}
+
+fn storage_tasks(broker: &Arc<Broker>, data: &DataDirs) -> Vec<JoinHandle<()>> {
+    let (withdraw, withdrawn) = watch::channel(Default::default());
+    let mut tasks = vec![
+        tokio::spawn(Directories::of(broker, withdrawn).run()),
+        tokio::spawn(StorageMonitor::new(broker.clone(), &data.paths()).run(withdraw)),
+        tokio::spawn(ballast::keep(data.paths())),
+    ];
+    tasks.extend(broker.replicas.dirs().iter().map(|dir| tokio::spawn(scrub::scrub(broker.clone(), dir.clone()))));
+    tasks
 }
 
 /// The two sides of this broker's membership.
@@ -369,6 +388,8 @@ fn assemble(
         answers: AnswerMemory::new(answers),
         long_checks: Arc::new(Semaphore::new(half_of_the_cores())),
         authorizer: base.authorizer.clone(),
+        storage: Arc::default(),
+        backups: Backups::default(),
         tls: base.tls.clone(),
         quotas: base.quotas.clone(),
         tokens: base.tokens.clone(),
@@ -412,18 +433,34 @@ impl Running {
         }
     }
 
-    /// Returns when this broker must start again, because the cluster's configuration wants it.
+    /// Returns when this broker must start again: the cluster's configuration wants it, or a store's index is damaged,
+    /// which only a start can repair.
     pub async fn must_restart(&self) {
-        if self.restart.clone().wait_for(|restart| *restart).await.is_err() {
-            std::future::pending::<()>().await;
+        let mut restart = self.restart.clone();
+        let index_damaged = async {
+            loop {
+                match self.index_damage() {
+                    Some(error) => {
+                        return tracing::error!(%error, "a store's index is damaged; restarting to replace it");
+                    }
+                    None => tokio::time::sleep(LOOK).await,
+                }
+            }
+        };
+        tokio::select! {
+            true = async { restart.wait_for(|restart| *restart).await.is_ok() } => {}
+            () = index_damaged => {}
         }
     }
 
+    fn index_damage(&self) -> Option<millrace_store::StoreError> {
+        self.broker.replicas.dirs().iter().find_map(|dir| dir.files()?.index_damage())
+    }
+
     async fn directories_failed(&self) -> String {
-        const LOOK: Duration = Duration::from_millis(500);
         loop {
             let dirs = self.broker.replicas.dirs();
-            if dirs.iter().all(|dir| dir.is_offline()) {
+            if dirs.iter().all(|dir| dir.is_offline()) && self.index_damage().is_none() {
                 let why = |dir: &Arc<millrace_replica::LogDir>| dir.failure().map(|e| e.to_string());
                 return dirs.iter().filter_map(why).collect::<Vec<_>>().join("; ");
             }
@@ -446,8 +483,12 @@ impl Running {
             // Cancelled is what it shall be.
             drop(task.await);
         }
-        let replicas = self.broker.replicas.clone();
-        let closed = tokio::task::spawn_blocking(move || replicas.close()).await;
+        let broker = self.broker.clone();
+        let close = move || {
+            write_partition_lists(&broker);
+            broker.replicas.close()
+        };
+        let closed = tokio::task::spawn_blocking(close).await;
         let controller = self.broker.controller.clone();
         drop((self.broker, self.server));
         // A connection that would not end may still hold the broker. What the controller answered is durable anyway.

@@ -4,13 +4,16 @@ use std::sync::Arc;
 
 use millrace_controller::ControllerLink;
 use millrace_log::LogDerive;
+use millrace_metadata::{DirId, Image};
 use millrace_replica::DirSetup;
 use millrace_store::{Expect, FlushPolicy, LogStore, RocksLogStore, StoreError, StoreOptions, open_log_store};
 
 use super::StartError;
-use super::damage::{self, STORE};
+use super::damage;
 use super::identity::{DataDir, DataDirs};
+use super::registration::{self, Older, Recorder};
 use crate::config::{self, BrokerConfig};
+use crate::storage::layout::{self, STORE};
 
 /// Share of `memory.limit` for data that is durable in the journal and not yet moved into the store.
 const TAIL_SHARE: u64 = 2;
@@ -18,6 +21,8 @@ const TAIL_SHARE: u64 = 2;
 const SEGMENTS: u64 = 4;
 /// Smallest and largest journal segment, in bytes.
 const SEGMENT_BYTES: (u64, u64) = (4 << 20, 32 << 20);
+
+const ACCEPT_STALE: &str = " --accept-stale";
 
 /// The result of opening one directory's store.
 pub type Attempt = Result<Arc<RocksLogStore>, StoreError>;
@@ -27,16 +32,13 @@ pub struct Opened {
     pub dirs: Vec<DirSetup>,
     /// Nothing that was acknowledged can be missing: all were closed in good order, or every write was synced first.
     pub clean: bool,
+    pub recorder: Recorder,
 }
 
 /// Opens all stores in parallel. Blocks on the disks.
 pub fn open(data: &[DataDir], config: &BrokerConfig) -> Vec<Attempt> {
     let open_one = |dir: &DataDir| {
-        let expect = match dir.cluster_id {
-            None => Expect::IntactOrNew,
-            Some(_) if damage::loss_is_accepted(dir) => Expect::Loss,
-            Some(_) => Expect::Intact,
-        };
+        let expect = if dir.cluster_id.is_none() { Expect::IntactOrNew } else { Expect::Intact };
         open_store(dir, StoreOptions { expect, ..options(config, data.len()) })
     };
     std::thread::scope(|scope| {
@@ -46,7 +48,8 @@ pub fn open(data: &[DataDir], config: &BrokerConfig) -> Vec<Attempt> {
 }
 
 fn open_store(dir: &DataDir, options: StoreOptions) -> Attempt {
-    open_log_store(dir.place.path.join(STORE), options, Arc::new(LogDerive))
+    let opened = open_log_store(dir.place.path.join(STORE), options, Arc::new(LogDerive));
+    opened.inspect(|_| layout::note_store(&dir.place.path))
 }
 
 /// Fails if the store of a directory without an identity did not open.
@@ -65,21 +68,25 @@ pub async fn recover(
     controller: &ControllerLink,
     config: &BrokerConfig,
 ) -> Result<Opened, StartError> {
+    let image = match data.dirs.iter().any(|dir| dir.cluster_id.is_some()) {
+        true => damage::current_image(controller).await,
+        false => controller.images().borrow().clone(),
+    };
+    let stale = reject_stale(&mut attempts, &data.dirs, &image, config)?;
     let synced = config.flush_policy == config::FlushPolicy::Sync;
     let is_clean = |(dir, attempt): (&DataDir, &Attempt)| {
-        let closed = |store: &Arc<RocksLogStore>| synced || dir.cluster_id.is_none() || store.was_clean();
-        attempt.as_ref().is_ok_and(closed) && !damage::loss_is_accepted(dir)
+        attempt.as_ref().is_ok_and(|store| synced || dir.cluster_id.is_none() || store.was_clean())
     };
     let clean = data.dirs.iter().zip(&attempts).all(is_clean);
     if attempts.iter().any(|attempt| matches!(attempt, Err(StoreError::Corrupt { .. }))) {
         let intact = data.dirs.iter().zip(&attempts).filter(|(_, attempt)| attempt.is_ok()).map(|(dir, _)| dir.id);
-        let intact: Vec<_> = intact.collect();
-        let at_risk = damage::partitions_at_risk(&*damage::current_image(controller).await, config.node_id, &intact);
+        let at_risk = damage::partitions_at_risk(&image, config.node_id, &intact.collect::<Vec<_>>());
         let options = options(config, attempts.len());
         for (dir, attempt) in data.dirs.iter_mut().zip(&mut attempts) {
             let Err(StoreError::Corrupt { path, what }) = attempt else { continue };
             if !at_risk.is_empty() {
-                *what = format!("{path}: {what}. {}", damage::remedy(dir, &at_risk));
+                let flags = if stale.contains(&dir.id) { ACCEPT_STALE } else { "" };
+                *what = format!("{path}: {what}. {}", damage::remedy(dir, &at_risk, flags));
                 *path = dir.place.path.display().to_string();
                 continue;
             }
@@ -92,11 +99,8 @@ pub async fn recover(
             *attempt = tokio::task::block_in_place(|| open_store(dir, options.clone()));
         }
     }
-    for (dir, _) in
-        data.dirs.iter_mut().zip(&attempts).filter(|(dir, attempt)| attempt.is_ok() && damage::loss_is_accepted(dir))
-    {
-        damage::replace_id(dir, &data.cluster_id, config.node_id)?;
-    }
+    let stores = attempts.iter().flatten().cloned().collect();
+    let recorder = tokio::task::block_in_place(|| Recorder::announce(stores, &image))?;
     let healthy = attempts.iter().any(Result::is_ok);
     let mut dirs = Vec::with_capacity(attempts.len());
     for (dir, attempt) in data.dirs.iter().zip(attempts) {
@@ -110,7 +114,41 @@ pub async fn recover(
         };
         dirs.push(DirSetup { path: dir.place.path.clone(), id: dir.id, store });
     }
-    Ok(Opened { dirs, clean })
+    Ok(Opened { dirs, clean, recorder })
+}
+
+/// Treats stores that are older than the broker's last registration as damaged, and returns their directories.
+///
+/// # Errors
+/// The metadata is older than a store.
+fn reject_stale(
+    attempts: &mut [Attempt],
+    dirs: &[DataDir],
+    image: &Image,
+    config: &BrokerConfig,
+) -> Result<Vec<DirId>, StartError> {
+    let mut stale = Vec::new();
+    for (dir, attempt) in dirs.iter().zip(attempts) {
+        let Some(stored) = attempt.as_ref().ok().and_then(|store| store.registration().previous()) else { continue };
+        let path = &dir.place.path;
+        match registration::compare(stored, (config.node_id, dir.id), image) {
+            None => {}
+            Some(Older::Store) => {
+                let what = "the store is an older copy: this broker has run since it was last written".to_owned();
+                *attempt = Err(StoreError::Corrupt { path: path.join(STORE).display().to_string(), what });
+                stale.push(dir.id);
+            }
+            Some(Older::Metadata) => {
+                let why = format!(
+                    "the cluster's metadata is an older copy: this directory has seen index {} of it. Restore the newer metadata, or run `millrace storage repair {}{ACCEPT_STALE}` to continue with the older one; see docs/recovery.md",
+                    stored.index,
+                    path.display()
+                );
+                return Err(StartError::path(path, why));
+            }
+        }
+    }
+    Ok(stale)
 }
 
 fn options(config: &BrokerConfig, dirs: usize) -> StoreOptions {

@@ -393,6 +393,12 @@ fn of_operations() -> Vec<Case> {
     vec![
         case(0, DescribeConfigurationsRequest::default(), &[cluster(DescribeConfigs)], NO_CLUSTER),
         case(0, gone, &[cluster(AlterConfigs)], NO_CLUSTER),
+        case(
+            0,
+            BackupRequest { action: backup_action::END, ..Default::default() },
+            &[cluster(ClusterAction)],
+            NO_CLUSTER,
+        ),
         case(0, DescribeOperationsRequest::default(), &[cluster(Describe)], NO_CLUSTER),
         case(0, ended, &[cluster(Alter)], NO_CLUSTER),
     ]

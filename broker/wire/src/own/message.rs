@@ -95,6 +95,7 @@ apis! {
     AlterConfigurationsRequest => AlterConfigurationsResponse, FIRST_KEY + 1;
     DescribeOperationsRequest => DescribeOperationsResponse, FIRST_KEY + 2;
     AlterOperationsRequest => AlterOperationsResponse, FIRST_KEY + 3;
+    BackupRequest => BackupResponse, FIRST_KEY + 4;
 }
 
 structure! {
@@ -125,7 +126,27 @@ structure! {
     }
 }
 
-/// Far from the tags that Kafka gives out. No message has two of these fields.
+structure! {
+    /// A fault that a broker reports about itself.
+    BrokerFault {
+        /// False for a warning.
+        is_problem: bool,
+        /// What is wrong.
+        what: String,
+        /// What the operator can do.
+        remedy: String,
+    }
+}
+
+structure! {
+    /// A tagged field of Kafka's DescribeLogDirs.
+    BrokerFaults {
+        /// Problems first.
+        faults: Vec<BrokerFault>,
+    }
+}
+
+/// Far from the tags that Kafka assigns.
 const TAG: i32 = FIRST_KEY as i32;
 
 /// Something that stands in a message of Kafka's, as a tagged field that other clients pass over.
@@ -137,16 +158,27 @@ pub trait Tagged: Sized {
     fn among(tagged: &BTreeMap<i32, Bytes>) -> Option<Self>;
 }
 
-impl<T: Value> Tagged for T {
-    fn tagged(&self) -> BTreeMap<i32, Bytes> {
-        let mut bytes = BytesMut::new();
-        self.put(&mut bytes);
-        BTreeMap::from([(TAG, bytes.freeze())])
-    }
+macro_rules! tagged {
+    ($($name:ident: $tag:expr;)*) => {
+        $(impl Tagged for $name {
+            fn tagged(&self) -> BTreeMap<i32, Bytes> {
+                let mut bytes = BytesMut::new();
+                self.put(&mut bytes);
+                BTreeMap::from([($tag, bytes.freeze())])
+            }
 
-    fn among(tagged: &BTreeMap<i32, Bytes>) -> Option<Self> {
-        T::get(&mut tagged.get(&TAG)?.clone()).ok()
-    }
+            fn among(tagged: &BTreeMap<i32, Bytes>) -> Option<Self> {
+                Self::get(&mut tagged.get(&$tag)?.clone()).ok()
+            }
+        })*
+    };
+}
+
+tagged! {
+    GroupRebalance: TAG;
+    BrokerClock: TAG;
+    BrokerFaults: TAG + 1;
+    SettingOrigin: TAG;
 }
 
 structure! {
@@ -393,5 +425,59 @@ structure! {
         error_message: Option<String>,
         /// The operation; 0 if none was needed.
         id: i64,
+    }
+}
+
+/// Values of [`BackupRequest::action`].
+pub mod backup_action {
+    /// Takes a snapshot of every data directory, and lists its files.
+    pub const BEGIN: i8 = 0;
+    /// Adds the cluster's current metadata to the snapshot, and lists that file.
+    pub const ADD_METADATA: i8 = 1;
+    /// Returns a part of a file.
+    pub const READ: i8 = 2;
+    /// Releases the snapshot.
+    pub const END: i8 = 3;
+}
+
+structure! {
+    /// One step of copying a broker's data.
+    BackupRequest {
+        /// One of [`backup_action`].
+        action: i8,
+        /// From the response to `BEGIN`.
+        snapshot: i64,
+        /// For `READ`: a listed file.
+        file: String,
+        /// For `READ`: the first byte.
+        position: i64,
+    }
+}
+
+structure! {
+    /// A file of a snapshot.
+    BackupFile {
+        /// `N/PATH` for a file of the Nth data directory, from 0.
+        name: String,
+        /// In bytes.
+        size: i64,
+    }
+}
+
+structure! {
+    /// The response to [`BackupRequest`].
+    BackupResponse {
+        /// How long the connection is not read.
+        throttle_time_ms: i32,
+        /// Kafka's error code, or 0.
+        error_code: i16,
+        /// What is wrong.
+        error_message: Option<String>,
+        /// Identifies the snapshot.
+        snapshot: i64,
+        /// The files that this step added.
+        files: Vec<BackupFile>,
+        /// For `READ`: at most 1 MiB, and empty at the end of the file.
+        data: Bytes,
     }
 }

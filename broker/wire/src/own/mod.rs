@@ -27,7 +27,7 @@ pub const fn slot(api_key: i16) -> Option<usize> {
 
 /// The name of one of Millrace's own APIs.
 pub fn name(api_key: i16) -> Option<&'static str> {
-    let names = ["DescribeConfigurations", "AlterConfigurations", "DescribeOperations", "AlterOperations"];
+    let names = ["DescribeConfigurations", "AlterConfigurations", "DescribeOperations", "AlterOperations", "Backup"];
     names.get(usize::try_from(api_key.checked_sub(FIRST_KEY)?).ok()?).copied()
 }
 
@@ -46,6 +46,7 @@ pub(crate) static SCHEMAS: &[Schema] = &[
     schema(FIRST_KEY + 1, AlterConfigurationsRequest::FIELDS),
     schema(FIRST_KEY + 2, DescribeOperationsRequest::FIELDS),
     schema(FIRST_KEY + 3, AlterOperationsRequest::FIELDS),
+    schema(FIRST_KEY + 4, BackupRequest::FIELDS),
 ];
 
 #[cfg(test)]
@@ -65,6 +66,7 @@ mod tests {
             AlterConfigurationsRequest::KEY,
             DescribeOperationsRequest::KEY,
             AlterOperationsRequest::KEY,
+            BackupRequest::KEY,
         ];
         assert!(SCHEMAS.iter().map(|schema| schema.api_key).eq(keys));
     }

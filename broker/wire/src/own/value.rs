@@ -1,7 +1,7 @@
 //! How fields are written and read, and the shape that the walk over a request follows: all three from one declaration.
 
 use anyhow::{Result, bail, ensure};
-use bytes::Buf;
+use bytes::{Buf, Bytes};
 
 use crate::kp::protocol::buf::{ByteBuf, ByteBufMut};
 use crate::schema::{Field, Kind, LAST};
@@ -114,6 +114,23 @@ impl Value for String {
 
     fn get<B: ByteBuf>(buf: &mut B) -> Result<Self> {
         Option::<String>::get(buf)?.ok_or_else(|| anyhow::anyhow!("a string is null that must not be"))
+    }
+}
+
+/// Only responses have bytes, so their shape is never walked.
+impl Value for Bytes {
+    const KIND: Kind = Kind::String;
+    const ARRAY: Kind = Kind::Strings;
+
+    fn put<B: ByteBufMut>(&self, buf: &mut B) {
+        put_uvarint(buf, self.len() as u32 + 1);
+        buf.put_slice(self);
+    }
+
+    fn get<B: ByteBuf>(buf: &mut B) -> Result<Self> {
+        let length = get_length(buf)?.saturating_sub(1);
+        ensure!(length <= buf.remaining(), "the message ends inside bytes");
+        Ok(buf.get_bytes(length))
     }
 }
 

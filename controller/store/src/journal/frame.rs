@@ -15,7 +15,7 @@
 //! Directory entry: log u64 | base i64 | last i64 | max timestamp i64 | leader epoch i32 | body bytes u32 |
 //! body checksum u32 | kind u8 | class u8 | checksum kind u8 | zero u8 | end i64.
 
-use crate::api::{PlogId, RetentionClass};
+use crate::api::{BatchMeta, PlogId, RetentionClass};
 
 pub(crate) const HEADER: usize = 64;
 pub(crate) const ENTRY: usize = 56;
@@ -26,9 +26,12 @@ const VERSION: u32 = 1;
 
 /// Offset of the magic byte and the checksum in a Kafka batch of format 2; the checksum covers what follows it.
 const BATCH_LENGTH_AT: usize = 8;
+const BATCH_EPOCH_AT: usize = 12;
 const BATCH_MAGIC_AT: usize = 16;
 const BATCH_CRC_AT: usize = 17;
 const BATCH_CRC_FROM: usize = 21;
+const BATCH_LAST_DELTA_AT: usize = 23;
+const BATCH_MAX_TIMESTAMP_AT: usize = 35;
 const BATCH_HEADER: usize = 61;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -173,6 +176,19 @@ pub(crate) fn body_intact(body: &[u8], entry: &Entry) -> bool {
     has_own_crc(body)
         && crc32c::crc32c(&body[..BATCH_CRC_FROM]) == entry.checksum
         && crc32c::crc32c(&body[BATCH_CRC_FROM..]) == u32::from_be_bytes(field(body, BATCH_CRC_AT))
+}
+
+/// Describes a Kafka batch from its header.
+pub(crate) fn batch_meta(body: &[u8]) -> Option<BatchMeta> {
+    has_own_crc(body).then_some(())?;
+    let base_offset = i64::from_be_bytes(field(body, 0));
+    Some(BatchMeta {
+        base_offset,
+        last_offset: base_offset.checked_add(i32::from_be_bytes(field(body, BATCH_LAST_DELTA_AT)).into())?,
+        leader_epoch: i32::from_be_bytes(field(body, BATCH_EPOCH_AT)),
+        max_timestamp: i64::from_be_bytes(field(body, BATCH_MAX_TIMESTAMP_AT)),
+        size: body.len() as u32,
+    })
 }
 
 fn has_own_crc(body: &[u8]) -> bool {

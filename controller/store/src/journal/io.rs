@@ -59,19 +59,21 @@ impl JournalIo for DiskIo {
     fn create(&self, path: &Path, size: u64, rest: Option<&dyn Fn()>) -> io::Result<Box<dyn JournalFile>> {
         let made = (|| {
             let (file, direct) = open_file(path, true)?;
+            // Not posix_fallocate: its fallback writes single bytes, which direct I/O rejects.
             // SAFETY: the descriptor is open for the duration of the call.
-            let code = unsafe { libc::posix_fallocate(file.as_raw_fd(), 0, size as libc::off_t) };
-            if code != 0 {
-                return Err(io::Error::from_raw_os_error(code));
+            let allocated = unsafe { libc::fallocate(file.as_raw_fd(), 0, 0, size as libc::off_t) } == 0;
+            let error = io::Error::last_os_error();
+            if !allocated && !matches!(error.raw_os_error(), Some(libc::EOPNOTSUPP | libc::ENOSYS | libc::EINVAL)) {
+                return Err(error);
             }
-            if let (Some(rest), true) = (rest, direct) {
+            if !allocated || (direct && rest.is_some()) {
                 let zeroes = AlignedBuf::new(ZERO_PIECE.min(size as usize));
                 let mut at = 0;
                 while at < size {
                     let n = (size - at).min(zeroes.len() as u64) as usize;
                     file.write_all_at(&zeroes.as_slice()[..n], at)?;
                     at += n as u64;
-                    rest();
+                    rest.inspect(|rest| rest());
                 }
             }
             file.sync_all()?;
@@ -88,9 +90,7 @@ impl JournalIo for DiskIo {
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn JournalFile>> {
-        let (file, _) = open_file(path, false)?;
-        let size = file.metadata()?.len() / ALIGN as u64 * ALIGN as u64;
-        Ok(Box::new(DiskFile { file, size }))
+        DiskFile::of(open_file(path, false)?.0)
     }
 
     fn space(&self, path: &Path) -> io::Result<(u64, u64)> {
@@ -104,6 +104,30 @@ impl JournalIo for DiskIo {
             stat.assume_init()
         };
         Ok((stat.f_blocks * stat.f_frsize, stat.f_bavail * stat.f_frsize))
+    }
+}
+
+/// Opens segments for reading only.
+pub(crate) struct ReadOnlyIo;
+
+impl JournalIo for ReadOnlyIo {
+    fn create(&self, _: &Path, _: u64, _: Option<&dyn Fn()>) -> io::Result<Box<dyn JournalFile>> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn open(&self, path: &Path) -> io::Result<Box<dyn JournalFile>> {
+        DiskFile::of(File::open(path)?)
+    }
+
+    fn space(&self, path: &Path) -> io::Result<(u64, u64)> {
+        DiskIo.space(path)
+    }
+}
+
+impl DiskFile {
+    fn of(file: File) -> io::Result<Box<dyn JournalFile>> {
+        let size = file.metadata()?.len() / ALIGN as u64 * ALIGN as u64;
+        Ok(Box::new(DiskFile { file, size }))
     }
 }
 

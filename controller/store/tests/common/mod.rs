@@ -16,7 +16,9 @@ pub fn batch(base: i64, count: i64, size: usize) -> Batch {
     bytes[..8.min(size)].copy_from_slice(&base.to_be_bytes()[..8.min(size)]);
     if size >= 61 && size.is_multiple_of(2) {
         bytes[8..12].copy_from_slice(&(size as u32 - 12).to_be_bytes());
+        bytes[12..16].copy_from_slice(&3i32.to_be_bytes());
         bytes[16] = 2;
+        bytes[23..27].copy_from_slice(&(count as i32 - 1).to_be_bytes());
         let crc = crc32c::crc32c(&bytes[21..]);
         bytes[17..21].copy_from_slice(&crc.to_be_bytes());
     }

@@ -137,9 +137,14 @@ spec:
               "ssl.truststore.type" "PEM"
               "ssl.truststore.location" "/etc/kafka/secrets/tls/ca.crt"
               "ssl.principal.mapping.rules" "RULE:^CN=([^,]+).*$/$1/,DEFAULT"
-              "authorizer.class.name" "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
-              "super.users" (printf "User:admin;User:%s" (include "millrace.name" $root)) }}
-            {{- range $key, $value := mergeOverwrite $common .settings $root.Values.config $values.config }}
+              "authorizer.class.name" "org.apache.kafka.metadata.authorizer.StandardAuthorizer" }}
+            {{- $all := mergeOverwrite $common .settings $root.Values.config $values.config }}
+            {{- /* The nodes get a principal that no SCRAM user has by accident. Values add to these two settings. */}}
+            {{- $nodes := printf "RULE:^CN=%s(,.*)?$/millrace-node@%s/" (include "millrace.name" $root) (include "millrace.name" $root) }}
+            {{- $_ := set $all "ssl.principal.mapping.rules" (printf "%s,%s" $nodes (get $all "ssl.principal.mapping.rules")) }}
+            {{- $superUsers := list "User:admin" (printf "User:millrace-node@%s" (include "millrace.name" $root)) (get $all "super.users") }}
+            {{- $_ := set $all "super.users" ($superUsers | compact | join ";") }}
+            {{- range $key, $value := $all }}
             - name: {{ include "millrace.variable" $key }}
               value: {{ $value | toString | quote }}
             {{- end }}
@@ -148,7 +153,7 @@ spec:
             - name: KAFKA_BROKER_RACK
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - name: MILLRACE_BOOTSTRAP_SERVER
-              value: "{{ include "millrace.name" $root }}:9092"
+              value: "{{ include "millrace.name" $root }}.{{ $root.Release.Namespace }}.svc:9092"
             - name: MILLRACE_COMMAND_CONFIG
               value: /etc/kafka/secrets/admin/admin.properties
             {{- end }}

@@ -119,6 +119,7 @@ async fn fetch(link: &mut FetchLink, wanted: &[Wanted]) -> Result<Vec<(Wanted, S
         last_fetched_epoch: NONE,
         log_start: NONE.into(),
         max_bytes: 1,
+        high_watermark: None,
     };
     let partitions: Vec<FollowedPartition> = wanted.iter().map(partition).collect();
     let request = FollowerFetch {

@@ -297,6 +297,7 @@ fn partitions(wanted: &ReplicaFetch) -> Vec<FollowedPartition> {
             last_fetched_epoch: partition.last_fetched_epoch,
             log_start: partition.log_start,
             max_bytes: i32::try_from(partition.max_bytes).unwrap_or(i32::MAX),
+            high_watermark: partition.committed,
         })
         .collect();
     partitions.sort_by_key(|partition| (partition.topic_id, partition.index));

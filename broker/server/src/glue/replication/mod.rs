@@ -2,6 +2,7 @@
 //! leads. What to ask and what to make of answers is decided in `millrace_replica`; here is what waits and sends.
 
 mod afar;
+mod copies;
 mod fetching;
 mod isr;
 mod link;
@@ -27,6 +28,7 @@ use crate::throttle::Throttles;
 use crate::tls::TlsListeners;
 
 pub use afar::{Afar, Sight, Wanted};
+pub use copies::fetch_copies;
 pub use meters::Meters;
 pub use suspects::Suspects;
 

@@ -19,6 +19,8 @@ pub static TABLE: &[ConfigDef] = &[
         "Addresses, host:port, for health and metrics over HTTP; empty for none.").high(),
     def("leader.replication.throttled.rate", Long, "9223372036854775807", Check::AtLeast(0),
         "Most bytes per second of outgoing replication for throttled replicas.").cluster_wide(),
+    def("log.scrub.bytes.per.second", Long, "8388608", Check::AtLeast(0),
+        "Rate at which each data directory is read in the background to verify its checksums; 0 turns this off.").cluster_wide(),
     def("logging.format", String, "text", Check::OneOf(&["json", "text"]),
         "How the log is written: lines for people, or JSON objects, one a line.").low(),
     def("memory.limit", Long, "268435456", Check::AtLeast(67_108_864),

@@ -76,7 +76,7 @@ pub static TABLE: &[ConfigDef] = &[
     def("sasl.login.retry.backoff.ms", Long, "100", Check::Any,
         "First pause between login attempts.").low().unused(),
     def("sasl.mechanism.controller.protocol", String, "GSSAPI", Check::Any,
-        "SASL mechanism towards the controllers.").high().unused(),
+        "SASL mechanism towards the controllers.").high(),
     def("sasl.mechanism.inter.broker.protocol", String, "GSSAPI", Check::Any,
         "SASL mechanism between brokers.").per_broker(),
     def("sasl.oauthbearer.assertion.algorithm", String, "RS256", Check::OneOfAnyCase(&["ES256", "RS256"]),

@@ -1,0 +1,15 @@
+//! `millrace backup`.
+
+mod create;
+mod manifest;
+mod restore;
+
+use crate::frame::noun;
+
+noun! {
+    /// Back up a running cluster, and restore its nodes.
+    Backup {
+        Create(create::Create),
+        Restore(restore::Restore),
+    }
+}

@@ -1,0 +1,151 @@
+//! `millrace backup restore`.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Write};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use indicatif::BinaryBytes;
+use serde::Serialize;
+
+use super::manifest::{self, Entry, METADATA, Manifest, broker_dir, io_error};
+use crate::frame::{Answer, Cx, DryRun, Error, Example, Page, Progress, Verb, example, list};
+
+/// The name under which a controller looks for the metadata.
+const RESTORED_METADATA: &str = "restored-metadata";
+const BUFFER_BYTES: usize = 1 << 20;
+
+/// Fill the empty data directories of a stopped node from a backup.
+///
+/// To restore a cluster, stop all its nodes, run this for each of them, controllers included, and start them. Run it as
+/// the user that runs the node. Every file's checksum is verified before anything is written.
+#[derive(Debug, Args)]
+pub struct Restore {
+    /// The directory that `millrace backup create` wrote
+    backup: PathBuf,
+    /// The node's log.dirs, in their order; for a node that is only a controller, its metadata directory
+    #[arg(required = true)]
+    directories: Vec<PathBuf>,
+    /// The broker's node.id; needed if the backup has several brokers
+    #[arg(long, value_name = "ID")]
+    node: Option<i32>,
+    /// The node is only a controller: restore the metadata alone
+    #[arg(long, conflicts_with = "node")]
+    controller: bool,
+    /// The node's metadata.log.dir, if it is not the first directory
+    #[arg(long, value_name = "DIRECTORY")]
+    metadata_dir: Option<PathBuf>,
+    #[command(flatten)]
+    only: DryRun,
+}
+
+#[derive(Debug, Serialize)]
+pub struct Restored {
+    dry_run: bool,
+    cluster_id: String,
+    /// Null for a controller.
+    node: Option<i32>,
+    directories: Vec<PathBuf>,
+    bytes: u64,
+}
+
+impl Answer for Restored {
+    fn page(&self, page: &mut Page) {
+        let node = self.node.map_or("a controller".to_owned(), |id| format!("node {id}"));
+        let done = if self.dry_run { "would be restored" } else { "restored" };
+        let (size, places) = (BinaryBytes(self.bytes), self.names().join(", "));
+        page.say(format_args!("{node} of cluster {} {done} to {places}: {size}", self.cluster_id));
+    }
+
+    fn names(&self) -> Vec<String> {
+        self.directories.iter().map(|dir| dir.display().to_string()).collect()
+    }
+}
+
+/// A file of the backup, with the directory and name that it gets.
+type Placed<'a> = (&'a Entry, &'a Path, &'a str);
+
+impl Restore {
+    fn node(&self, manifest: &Manifest) -> Result<Option<i32>, Error> {
+        match (self.node, manifest.brokers.as_slice()) {
+            _ if self.controller => Ok(None),
+            (None, [only]) => Ok(Some(*only)),
+            (Some(id), brokers) if brokers.contains(&id) => Ok(Some(id)),
+            (_, brokers) => Err(Error::usage(
+                format!("the backup has the brokers {}", list(brokers)),
+                "Choose one with --node, or use --controller.",
+            )),
+        }
+    }
+
+    fn place<'a>(&'a self, manifest: &'a Manifest, node: Option<i32>) -> Result<Vec<Placed<'a>>, Error> {
+        let of_node = |entry: &'a Entry| {
+            let (number, name) = entry.path.strip_prefix(&broker_dir(node?))?.split_once('/')?;
+            Some((entry, number.parse::<usize>().ok()?, name))
+        };
+        let files: Vec<_> = manifest.files.iter().filter_map(of_node).collect();
+        let count = files.iter().map(|(_, number, _)| number.saturating_add(1)).max().unwrap_or(1);
+        if count != self.directories.len() {
+            let what =
+                format!("the node has {count} data directories, and the command names {}", self.directories.len());
+            return Err(Error::usage(what, "Name one for each entry of log.dirs."));
+        }
+        let metadata_dir = self.metadata_dir.as_ref().unwrap_or(&self.directories[0]).as_path();
+        let metadata = manifest.files.iter().filter(|entry| entry.path == METADATA);
+        let data = files.into_iter().map(|(entry, number, name)| (entry, self.directories[number].as_path(), name));
+        // The metadata comes last: a node refuses to start from an interrupted restore.
+        Ok(data.chain(metadata.map(|entry| (entry, metadata_dir, RESTORED_METADATA))).collect())
+    }
+}
+
+impl Verb for Restore {
+    type Answer = Restored;
+
+    const EXAMPLES: &'static [Example] = &[
+        example("millrace backup restore monday data").given(&["millrace backup create monday"]),
+        example("millrace backup restore monday data --node 1 --dry-run").given(&["millrace backup create monday"]),
+    ];
+
+    async fn run(self, _: &mut Cx) -> Result<Restored, Error> {
+        let manifest = Manifest::read(&self.backup)?;
+        let node = self.node(&manifest)?;
+        let files = self.place(&manifest, node)?;
+        let targets = || self.directories.iter().chain(&self.metadata_dir);
+        targets().try_for_each(|dir| manifest::check_empty(dir))?;
+        let bytes = files.iter().map(|(entry, ..)| entry.bytes).sum();
+        let (mut progress, mut done) = (Progress::bytes(2 * bytes), 0);
+        for writes in if self.only.dry_run { &[false][..] } else { &[false, true] } {
+            for (entry, dir, name) in &files {
+                match writes {
+                    true => copy(&self.backup, entry, &mut manifest::create_file(dir, name)?)?,
+                    false => copy(&self.backup, entry, &mut io::sink())?,
+                }
+                done += entry.bytes;
+                progress.at(done);
+                // Lets Ctrl-C through.
+                tokio::task::yield_now().await;
+            }
+        }
+        targets().filter(|_| !self.only.dry_run).try_for_each(|dir| manifest::sync(dir))?;
+        let (dry_run, directories) = (self.only.dry_run, self.directories.clone());
+        Ok(Restored { dry_run, cluster_id: manifest.cluster_id.clone(), node, directories, bytes })
+    }
+}
+
+/// Copies a file of the backup and verifies its checksum.
+fn copy(backup: &Path, entry: &Entry, out: &mut dyn Write) -> Result<(), Error> {
+    let path = backup.join(&entry.path);
+    let mut input = BufReader::with_capacity(BUFFER_BYTES, File::open(&path).map_err(io_error(&path))?);
+    let (mut bytes, mut crc) = (0, 0);
+    while let chunk @ [_, ..] = input.fill_buf().map_err(io_error(&path))? {
+        out.write_all(chunk)
+            .map_err(|error| Error::failed(format!("failed to restore {}: {error}", entry.path), ""))?;
+        let length = chunk.len();
+        (bytes, crc) = (bytes + length as u64, crc32c::crc32c_append(crc, chunk));
+        input.consume(length);
+    }
+    match (bytes, crc) == (entry.bytes, entry.crc32c) {
+        true => Ok(()),
+        false => Err(Error::failed(format!("{} fails its checksum", path.display()), "Use another backup.")),
+    }
+}

@@ -1,0 +1,104 @@
+//! `millrace storage dump`.
+
+use std::path::PathBuf;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use clap::Args;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::{GIVEN, tool};
+use crate::consume::Show;
+use crate::frame::{Cx, Error, Example, Format, Silent, Verb, complain, emit, example};
+use crate::records::{Portion, batches};
+
+/// Print the batches or records of a stopped data directory, damaged or not.
+///
+/// Nothing is changed. Damage is reported on standard error, and the exit code is then 6.
+#[derive(Debug, Args)]
+pub struct Dump {
+    /// One directory of log.dirs
+    directory: PathBuf,
+    /// Only this topic
+    #[arg(long)]
+    topic: Option<String>,
+    /// Only this partition
+    #[arg(long, short)]
+    partition: Option<i32>,
+    /// Print the records, as `millrace consume` does, instead of one line per batch
+    #[arg(long)]
+    records: bool,
+    #[command(flatten)]
+    show: Show,
+}
+
+/// A batch, or only an error that concerns the whole store.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Line {
+    topic: String,
+    partition: i32,
+    base_offset: i64,
+    last_offset: i64,
+    leader_epoch: i32,
+    max_timestamp: i64,
+    bytes: u64,
+    #[serde(skip_serializing)]
+    log_start: i64,
+    #[serde(skip_serializing)]
+    error: Option<String>,
+    /// Base64.
+    #[serde(skip_serializing)]
+    data: Option<String>,
+}
+
+impl Line {
+    fn portion(self) -> Result<Portion, Error> {
+        let data =
+            STANDARD.decode(self.data.unwrap_or_default()).map_err(|error| Error::failed(error.to_string(), ""))?;
+        let mut records = Vec::new();
+        for batch in batches(data.into())?.iter().filter(|batch| !batch.is_control()) {
+            records.extend(batch.records(self.log_start)?);
+        }
+        Ok(Portion { of: (self.topic, self.partition), records, next_offset: self.last_offset + 1 })
+    }
+
+    fn place(&self) -> String {
+        format!("{}-{} offsets {}-{}", self.topic, self.partition, self.base_offset, self.last_offset)
+    }
+}
+
+impl Verb for Dump {
+    type Answer = Silent;
+
+    const EXAMPLES: &'static [Example] = &[
+        example("millrace storage dump data --topic orders").given(GIVEN),
+        example("millrace storage dump data --topic orders --records -o json > orders.json").given(GIVEN),
+    ];
+
+    async fn run(self, cx: &mut Cx) -> Result<Silent, Error> {
+        let (format, mut printer) = (cx.format(), self.show.printer(cx.format(), None)?);
+        let request =
+            json!({"action": "dump", "topic": self.topic, "partition": self.partition, "with_data": self.records});
+        tool::stream(&self.directory, request, &mut |line: Line| {
+            if let Some(error) = &line.error {
+                let place = if line.topic.is_empty() { String::new() } else { line.place() + ": " };
+                complain(&Error::failed(place + error, ""));
+                cx.unwell();
+                Ok(true)
+            } else if self.records {
+                Ok(printer.print(&line.portion()?)?.is_none())
+            } else if format == Format::Json {
+                emit(format!("{}\n", json!(line)).as_bytes())
+            } else {
+                let Line { leader_epoch, max_timestamp, bytes, .. } = line;
+                emit(
+                    format!("{} epoch {leader_epoch} timestamp {max_timestamp} bytes {bytes}\n", line.place())
+                        .as_bytes(),
+                )
+            }
+        })?;
+        Ok(Silent)
+    }
+}

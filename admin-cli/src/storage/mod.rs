@@ -1,0 +1,25 @@
+//! `millrace storage`.
+
+mod dump;
+mod repair;
+mod tool;
+mod verify;
+
+use crate::frame::noun;
+
+/// Gives the examples a stopped directory, `data`.
+const GIVEN: &[&str] = &[
+    "millrace topic create orders",
+    "echo hello | millrace produce orders",
+    "millrace backup create b",
+    "millrace backup restore b data",
+];
+
+noun! {
+    /// Check, read and repair the data directory of a stopped node.
+    Storage {
+        Verify(verify::Verify),
+        Dump(dump::Dump),
+        Repair(repair::Repair),
+    }
+}

@@ -1,0 +1,94 @@
+//! `millrace storage repair`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use indicatif::BinaryBytes;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::verify::Report;
+use super::{GIVEN, tool};
+use crate::frame::{Answer, Consent, Cx, DryRun, Error, Example, Page, Row, Verb, example, listed};
+
+/// Rebuild a stopped, damaged data directory from what is still readable.
+///
+/// Use it only if no replica and no backup has the records: a broker with intact replicas repairs itself. It lists the
+/// loss and asks first. It keeps the damaged store as store.damaged-N, so the disk needs room for a second copy.
+#[derive(Debug, Args)]
+pub struct Repair {
+    /// One directory of log.dirs
+    directory: PathBuf,
+    /// Let the broker start although this directory, or the cluster's metadata, is an older copy
+    #[arg(long)]
+    accept_stale: bool,
+    /// Delete the logs of partitions that the cluster's metadata does not know
+    #[arg(long)]
+    delete_unknown: bool,
+    #[command(flatten)]
+    consent: Consent,
+    #[command(flatten)]
+    only: DryRun,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Repaired {
+    dry_run: bool,
+    /// What is lost; empty if there was nothing to do.
+    losses: Vec<String>,
+    /// Where the damaged store is now.
+    kept: Option<PathBuf>,
+}
+
+impl Answer for Repaired {
+    fn page(&self, page: &mut Page) {
+        self.losses.iter().for_each(|loss| page.say(loss));
+        match (&self.kept, self.dry_run) {
+            _ if self.losses.is_empty() => page.say("nothing to repair"),
+            (_, true) => page.say("would be repaired with this loss"),
+            (Some(kept), false) => page.say(format_args!("repaired; the damaged store is kept in {}", kept.display())),
+            (None, false) => page.say("repaired"),
+        }
+    }
+
+    fn names(&self) -> Vec<String> {
+        self.losses.clone()
+    }
+}
+
+impl Verb for Repair {
+    type Answer = Repaired;
+
+    const EXAMPLES: &'static [Example] = &[
+        example("millrace storage repair data --dry-run").given(GIVEN),
+        example("millrace storage repair data --yes").given(GIVEN),
+    ];
+
+    async fn run(self, cx: &mut Cx) -> Result<Repaired, Error> {
+        let (report, Repair { accept_stale, delete_unknown, .. }) = (Report::of(&self.directory)?, &self);
+        for problem in &report.other_problems {
+            cx.complain(&Error::failed(problem, "This command cannot repair that; see docs/recovery.md."));
+        }
+        let mut losses = report.losses();
+        let rebuild = !losses.is_empty();
+        if !report.store_problems.is_empty() {
+            losses.push(
+                "records after the last readable one of each partition, whose offsets will be assigned again"
+                    .to_owned(),
+            );
+        }
+        if *accept_stale {
+            losses.push("everything that was written after the older copy was made".to_owned());
+        }
+        let unknown = report.partitions.iter().filter(|partition| partition.unknown && *delete_unknown);
+        losses
+            .extend(unknown.map(|one| format!("{}: {}, unknown to the metadata", one.name(), BinaryBytes(one.bytes))));
+        if self.only.dry_run || losses.is_empty() {
+            return Ok(Repaired { dry_run: self.only.dry_run, losses, kept: None });
+        }
+        self.consent.ask(&format!("The broker will continue without these:{}", listed(&losses)))?;
+        let request = json!({"action": "repair", "rebuild": rebuild, "accept_stale": accept_stale, "delete_unknown": delete_unknown});
+        Ok(Repaired { losses, ..tool::call(&self.directory, request)? })
+    }
+}

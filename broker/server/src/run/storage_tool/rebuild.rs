@@ -1,0 +1,74 @@
+//! Copies every readable batch into a new store, and sets the damaged one aside.
+
+use std::fs;
+use std::os::unix::fs::{MetadataExt, lchown};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use millrace_log::manager::Nobody;
+use millrace_log::{LogDerive, rows};
+use millrace_store::{Batch, BatchMeta, KvBatch, LogStore, StoreError, StoreOptions, open_log_store};
+
+use super::Failure;
+use super::survey::Survey;
+use crate::run::identity::Stopped;
+use crate::storage::layout::{self, STORE};
+
+/// Appends are queued in memory until a sync.
+const SYNC_BYTES: usize = 16 << 20;
+
+/// Returns where the damaged store is kept. An interrupted run can be repeated.
+pub fn rebuild(dir: &Path, claimed: &Stopped) -> Result<Option<PathBuf>, Failure> {
+    let store = dir.join(STORE);
+    let (partial, complete) = (store.with_extension("repairing"), store.with_extension("repaired"));
+    if store.exists() || !complete.exists() {
+        [&partial, &complete].into_iter().filter(|path| path.exists()).try_for_each(fs::remove_dir_all)?;
+        copy(&Survey::open(dir)?, &partial).inspect_err(|_| drop(fs::remove_dir_all(&partial)))?;
+        fs::rename(&partial, &complete)?;
+    }
+    claimed.replace_id()?;
+    let kept = layout::set_store_aside(dir)?;
+    fs::rename(&complete, &store)?;
+    fs::File::open(dir)?.sync_all()?;
+    Ok(kept)
+}
+
+fn copy(survey: &Survey, target: &Path) -> Result<(), StoreError> {
+    let store = open_log_store(target, StoreOptions::default(), Arc::new(LogDerive))?;
+    let (mut out, mut unsynced) = (KvBatch::default(), 0);
+    for (id, assignment) in &survey.assignments {
+        let Some(log) = survey.store.logs.get(id) else { continue };
+        let plog = store.open(*id, log.class, Arc::new(Nobody))?;
+        let mut first_gap = None;
+        for batch in &log.batches {
+            let Ok(bytes) = survey.store.read(*id, batch) else { continue };
+            let BatchMeta { base_offset, last_offset, leader_epoch, max_timestamp, .. } = batch.meta;
+            let end = plog.bounds().end.max(log.start);
+            first_gap = first_gap.or((base_offset > end).then_some(end));
+            unsynced += bytes.len();
+            plog.append(Batch { base_offset, last_offset, leader_epoch, max_timestamp, bytes })?;
+            if unsynced >= SYNC_BYTES {
+                unsynced = 0;
+                store.sync()?;
+            }
+        }
+        plog.set_log_start(log.start)?;
+        rows::put_assignment(&mut out, *id, assignment);
+        rows::put_next_plog(&mut out, id + 1);
+        first_gap.inspect(|offset| rows::put_first_gap(&mut out, *id, *offset));
+    }
+    store.rows().write(out, true)?;
+    store.close()
+}
+
+/// Gives `path` and everything in it the owner of `dir`, because a repair is often run as root.
+pub fn keep_owner(dir: &Path, path: &Path) -> std::io::Result<()> {
+    let (owner, found) = (dir.metadata()?, path.symlink_metadata()?);
+    if found.uid() != owner.uid() && found.uid() == 0 {
+        lchown(path, Some(owner.uid()), Some(owner.gid()))?;
+    }
+    if found.is_dir() {
+        fs::read_dir(path)?.try_for_each(|entry| keep_owner(dir, &entry?.path()))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,119 @@
+//! What a stopped data directory holds, and what it has lost.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use millrace_log::rows::{self, Assignment, Role};
+use millrace_store::{KvStore, OfflineStore, PlogId, StoreError, StoredLog};
+use serde::Serialize;
+
+use crate::storage::layout::{self, METADATA, STORE};
+use crate::storage::partition_list::{self, Entry};
+
+pub struct Survey {
+    pub store: OfflineStore,
+    pub assignments: BTreeMap<PlogId, Assignment>,
+    listed: BTreeMap<PlogId, Entry>,
+}
+
+#[derive(Default, Serialize)]
+pub struct Report {
+    /// Damage that a rebuild of the store removes.
+    store_problems: Vec<String>,
+    /// Damage to the metadata log or the identity file.
+    pub other_problems: Vec<String>,
+    partitions: Vec<Partition>,
+}
+
+#[derive(Serialize)]
+struct Partition {
+    /// The name, or else the topic id, or else `log-N`.
+    topic: String,
+    /// −1 if nothing says which partition the log belongs to. A rebuild drops such a log.
+    partition: i32,
+    unknown: bool,
+    start_offset: i64,
+    end_offset: i64,
+    bytes: u64,
+    lost: Vec<Lost>,
+}
+
+#[derive(Serialize)]
+struct Lost {
+    first_offset: i64,
+    last_offset: i64,
+    cause: String,
+}
+
+/// Reads every batch.
+pub fn report(dir: &Path) -> Result<Report, StoreError> {
+    let mut report = Report::default();
+    let has_metadata = dir.join(METADATA).exists();
+    if has_metadata {
+        report.other_problems.extend(KvStore::verify(dir.join(METADATA)).err().map(|error| error.to_string()));
+    }
+    if dir.join(STORE).exists() || !has_metadata || layout::had_store(dir) {
+        let survey = Survey::open(dir)?;
+        report.store_problems.extend(survey.store.problems.iter().map(ToString::to_string));
+        report.partitions.extend(survey.store.logs.iter().map(|(id, log)| survey.describe(*id, log)));
+        report.partitions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+    }
+    Ok(report)
+}
+
+impl Survey {
+    pub fn open(dir: &Path) -> Result<Survey, StoreError> {
+        let mut store = OfflineStore::open(&dir.join(STORE))?;
+        let listed: BTreeMap<_, _> = partition_list::read(dir).into_iter().map(|entry| (entry.log, entry)).collect();
+        let mut assignments: BTreeMap<_, _> = rows::scan_assignments(&store).unwrap_or_default().into_iter().collect();
+        if store.problems.is_empty() {
+            // Logs without a row were deleted.
+            store.logs.retain(|id, _| assignments.contains_key(id));
+        }
+        for Entry { log, generation, topic_id, partition, .. } in
+            listed.values().filter(|e| store.logs.contains_key(&e.log))
+        {
+            let Ok(topic) = topic_id.parse() else { continue };
+            let assignment = Assignment { topic, partition: *partition, role: Role::Current, generation: *generation };
+            assignments.entry(*log).or_insert(assignment);
+        }
+        // An unfinished move between directories is only a copy.
+        store.logs.retain(|id, _| assignments.get(id).is_none_or(|assignment| assignment.role == Role::Current));
+        Ok(Survey { store, assignments, listed })
+    }
+
+    /// See [`Partition`].
+    pub fn partition(&self, log: PlogId) -> (String, i32) {
+        let Some(assignment) = self.assignments.get(&log) else { return (format!("log-{log}"), -1) };
+        let name = self.listed.get(&log).and_then(|entry| entry.topic.clone());
+        (name.unwrap_or_else(|| assignment.topic.to_string()), assignment.partition)
+    }
+
+    fn describe(&self, id: PlogId, log: &StoredLog) -> Partition {
+        let (mut lost, mut bytes, mut next) = (Vec::<Lost>::new(), 0, log.start);
+        let mut lose = |first_offset: i64, last_offset: i64, cause: String| match lost.last_mut() {
+            _ if first_offset > last_offset => {}
+            Some(last) if last.last_offset + 1 == first_offset => last.last_offset = last_offset,
+            _ => lost.push(Lost { first_offset, last_offset, cause }),
+        };
+        // In a store without problems, a gap remains from an earlier repair.
+        let gap_is_loss = !self.store.problems.is_empty();
+        let missing = || "no file has a readable copy".to_owned();
+        for batch in &log.batches {
+            if gap_is_loss {
+                lose(next, batch.meta.base_offset - 1, missing());
+            }
+            match self.store.read(id, batch) {
+                Ok(read) => bytes += read.len() as u64,
+                Err(error) => lose(batch.meta.base_offset.max(log.start), batch.meta.last_offset, error.to_string()),
+            }
+            next = batch.meta.last_offset + 1;
+        }
+        if gap_is_loss {
+            lose(next, log.end - 1, missing());
+        }
+        let (topic, partition) = self.partition(id);
+        let unknown = self.listed.get(&id).is_some_and(|entry| entry.unknown);
+        Partition { topic, partition, unknown, start_offset: log.start, end_offset: log.end, bytes, lost }
+    }
+}

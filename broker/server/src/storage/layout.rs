@@ -1,0 +1,40 @@
+//! Names inside a data directory.
+
+use std::path::{Path, PathBuf};
+
+/// The node's and the directory's ids.
+pub const IDENTITY: &str = "millrace.properties";
+/// The logs.
+pub const STORE: &str = "store";
+/// The metadata log.
+pub const METADATA: &str = "__cluster_metadata";
+/// Metadata from `millrace backup restore`, until a controller has started with it.
+pub const RESTORED_METADATA: &str = "restored-metadata";
+const BROKER_MARK: &str = ".broker";
+const DAMAGED: &str = "damaged-";
+
+/// Renames the store of `dir` to `store.damaged-N`. Returns the new path, unless the store is missing.
+pub fn set_store_aside(dir: &Path) -> std::io::Result<Option<PathBuf>> {
+    let store = dir.join(STORE);
+    let mut names = (1..).map(|number: u32| store.with_extension(format!("{DAMAGED}{number}")));
+    let kept = names.find(|path| !path.exists()).filter(|_| store.exists());
+    kept.map(|kept| std::fs::rename(&store, &kept).map(|()| kept)).transpose()
+}
+
+/// The damaged stores and metadata logs that were set aside in `dir`.
+pub fn set_aside_in(dir: &Path) -> Vec<PathBuf> {
+    let paths = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    paths.filter(|path| path.extension().and_then(|e| e.to_str()).is_some_and(|e| e.starts_with(DAMAGED))).collect()
+}
+
+/// Records that `dir` is a broker's, so that the offline tools can tell a missing store from a controller's directory.
+pub fn note_store(dir: &Path) {
+    if !had_store(dir) {
+        // Without the mark, `millrace storage verify` does not report a missing store; a start still does.
+        drop(std::fs::write(dir.join(BROKER_MARK), ""));
+    }
+}
+
+pub fn had_store(dir: &Path) -> bool {
+    dir.join(BROKER_MARK).exists()
+}

@@ -1,0 +1,27 @@
+//! The metadata in a backup: an image as the records of one Raft entry, with which a new quorum begins.
+
+use millrace_metadata::{Image, IncarnationId, Record};
+use millrace_rpc::{decode, encode, pb, record_from_pb, record_to_pb};
+use millrace_state::snapshot_records;
+
+use crate::options::StartError;
+
+/// Encodes `image` for [`crate::ControllerOptions::restored`].
+pub fn export_metadata(image: &Image) -> Vec<u8> {
+    let records = snapshot_records(image).map(|mut record| {
+        // The new log begins at index 0, and restored stores carry the zero incarnation.
+        if let Record::RegisterBroker { registration, index, shutdown_at, .. } = &mut record {
+            (registration.incarnation, *index, *shutdown_at) = (IncarnationId([0; 16]), 0, 0);
+        }
+        if let Record::Counters { features_index, .. } = &mut record {
+            *features_index = 1;
+        }
+        record_to_pb(&record)
+    });
+    encode(&pb::Records { records: records.collect() })
+}
+
+pub fn import_metadata(bytes: &[u8]) -> Result<Vec<Record>, StartError> {
+    let records = decode::<pb::Records>(bytes).and_then(|all| all.records.into_iter().map(record_from_pb).collect());
+    records.map_err(|error| StartError::Unreadable { dir: "the restored backup".to_owned(), what: error.to_string() })
+}

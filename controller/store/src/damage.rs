@@ -1,0 +1,73 @@
+//! Tracks the extents in which a read has failed.
+
+use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
+
+use crate::api::{BatchMeta, Damage, PlogId, StoreError};
+use crate::engine::{Engine, corrupt, read_failed};
+use crate::extent::ExtentRow;
+use crate::upkeep;
+
+/// Further damaged extents are found again once these are repaired.
+const MAX_EXTENTS: usize = 256;
+
+/// By log and first damaged offset.
+#[derive(Default)]
+pub(crate) struct DamagedExtents(Mutex<BTreeMap<(PlogId, i64), Damage>>);
+
+impl DamagedExtents {
+    pub(crate) fn list(&self) -> Vec<Damage> {
+        self.0.lock().values().cloned().collect()
+    }
+
+    pub(crate) fn remove(&self, damage: &Damage) {
+        self.0.lock().remove(&(damage.log, *damage.offsets().start()));
+    }
+
+    /// Records the unreadable batches, from offset `from` on, of the extent that contains `offset`.
+    pub(crate) fn examine(&self, engine: &Engine, log: PlogId, (offset, from): (i64, i64)) -> Result<(), StoreError> {
+        let Some((last, row)) = extent_at(engine, log, offset)? else { return Ok(()) };
+        let first = row.batches.first().map_or(last, |batch| batch.base_offset);
+        {
+            let known = self.0.lock();
+            if known.len() >= MAX_EXTENTS || known.range((log, first)..=(log, last)).next().is_some() {
+                return Ok(());
+            }
+        }
+        let (mut batches, mut cause) = (Vec::new(), None);
+        for batch in row.batches.iter().filter(|batch| batch.last_offset >= from) {
+            if let Err(StoreError::Corrupt { what, .. }) = read_batch(engine, log, &row, batch) {
+                cause.get_or_insert(what);
+                batches.push(*batch);
+            }
+        }
+        // If the row has changed, its file was merged or deleted under this reader.
+        let unchanged = extent_at(engine, log, offset)?.is_some_and(|(_, now)| now == row);
+        if let Some(cause) = cause.filter(|_| unchanged) {
+            let damage = Damage { log, file: engine.path_of((row.bucket, row.file)), batches, cause };
+            self.0.lock().insert((log, *damage.offsets().start()), damage);
+        }
+        Ok(())
+    }
+}
+
+/// The extent that contains or follows `offset`, with its last offset.
+pub(crate) fn extent_at(engine: &Engine, log: PlogId, offset: i64) -> Result<Option<(i64, ExtentRow)>, StoreError> {
+    let mut found = None;
+    upkeep::extents(engine, log, offset, &mut |last, row| {
+        found = Some((last, row));
+        Ok(false)
+    })?;
+    Ok(found)
+}
+
+pub(crate) fn read_batch(
+    engine: &Engine,
+    log: PlogId,
+    row: &ExtentRow,
+    batch: &BatchMeta,
+) -> Result<Vec<u8>, StoreError> {
+    let value = engine.db.get_cf(&engine.family(&row.bucket.name())?, row.data_key(log, batch.last_offset));
+    value.map_err(|e| read_failed(engine.path(), &e))?.ok_or_else(|| corrupt(engine.path(), "the batch is missing"))
+}
