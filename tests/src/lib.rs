@@ -7,6 +7,7 @@ pub mod certs;
 pub mod chaos;
 pub mod checker;
 pub mod cluster;
+pub mod damage;
 pub mod harness;
 pub mod raw;
 pub mod suites;

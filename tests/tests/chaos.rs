@@ -96,6 +96,11 @@ fn disks() {
 }
 
 #[test]
+fn damaged_files() {
+    run("damage", &[Kind::Damage, Kind::Kill, Kind::Massacre], 60, seed());
+}
+
+#[test]
 fn everything_mixed() {
     let kinds: Vec<Kind> = Kind::ALL.iter().map(|(_, kind)| *kind).filter(|k| *k != Kind::DiskSlow).collect();
     let limit = Duration::from_secs(60 * number("MILLRACE_SOAK_MINUTES").unwrap_or(0));

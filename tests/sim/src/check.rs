@@ -241,11 +241,19 @@ impl Checker {
         }
     }
 
-    /// A broker lost its disk and gets an empty one. What nobody else is known to hold may be lost with it.
+    /// A broker lost its disk and gets an empty one.
     pub fn wiped(&mut self, id: NodeId, dir: DirId) {
         self.wiped.insert(id, dir);
         self.disks_lost = true;
         self.replicas.retain(|(node, _), _| *node != id);
+    }
+
+    pub fn has_unreported_disk_loss(&self) -> bool {
+        !self.wiped.is_empty()
+    }
+
+    /// What no other broker is known to hold may be lost with the disk of `id`.
+    pub fn excuse_lost_records(&mut self, id: NodeId) {
         for topic in self.image.topics_by_id() {
             for (index, p) in (0..).zip(&topic.partitions) {
                 let held = p.isr.iter().chain(&p.elr).any(|m| !self.wiped.contains_key(m));

@@ -14,6 +14,7 @@ use crate::world::{Event, World};
 #[derive(Debug)]
 pub enum Undo {
     Start(NodeId),
+    StartDamaged(NodeId),
     /// The controlled shutdown of this process took too long: it ends all the same.
     Stopped {
         node: NodeId,
@@ -48,11 +49,13 @@ impl World {
             }
             Fault::Wipe { node, down_ms } => {
                 self.crash_node(node, 0)?;
-                self.node(node).disk = MemoryDisk::new();
-                self.node(node).disks += 1;
-                let dir = self.node(node).dir_id();
-                self.check.wiped(node, dir);
+                self.replace_disk(node);
+                self.check.excuse_lost_records(node);
                 self.after(down_ms * 1000, Event::End(Undo::Start(node)));
+            }
+            Fault::Damage { node, down_ms } => {
+                self.crash_node(node, 0)?;
+                self.after(down_ms * 1000, Event::End(Undo::StartDamaged(node)));
             }
             Fault::Unregister { node } => self.ask_controller(Command::UnregisterBroker { broker: node })?,
             Fault::Stop { node, down_ms } => {
@@ -106,6 +109,25 @@ impl World {
         Ok(())
     }
 
+    fn replace_disk(&mut self, node: NodeId) {
+        self.node(node).disk = MemoryDisk::new();
+        self.node(node).disks += 1;
+        let dir = self.node(node).dir_id();
+        self.check.wiped(node, dir);
+    }
+
+    /// The broker sets its store aside if other replicas have everything, and then nothing may be lost. Otherwise it
+    /// refuses to start, and the operator restores the damaged file.
+    fn start_damaged(&mut self, node: NodeId) {
+        let image = self.controller.image().clone();
+        let mut held = image.topics().flat_map(|topic| &topic.partitions).filter(|p| p.replicas.contains(&node));
+        let replaceable = held.all(|partition| partition.is_complete_without(node));
+        if replaceable && self.node(node).process.is_none() && !self.check.has_unreported_disk_loss() {
+            self.replace_disk(node);
+        }
+        self.start_node(node);
+    }
+
     fn fill_disk(&mut self, node: NodeId, full: bool) {
         if let Some(process) = &self.node(node).process {
             process.store.set_full(full);
@@ -133,6 +155,7 @@ impl World {
     pub fn end(&mut self, undo: Undo) -> Result<(), Violation> {
         match undo {
             Undo::Start(node) => self.start_node(node),
+            Undo::StartDamaged(node) => self.start_damaged(node),
             Undo::Stopped { node, boot } => {
                 let same = self.node(node).boot == boot;
                 if same && self.node(node).process.as_ref().is_some_and(|p| p.stopping) {

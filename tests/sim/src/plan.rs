@@ -39,6 +39,11 @@ pub enum Fault {
         node: NodeId,
         down_ms: u64,
     },
+    /// The process dies, and finds its store damaged when it starts.
+    Damage {
+        node: NodeId,
+        down_ms: u64,
+    },
     /// An administrator takes the registration away, whether the broker is there or not.
     Unregister {
         node: NodeId,
@@ -219,7 +224,8 @@ fn fault(plan: &Plan, rng: &mut StdRng) -> Fault {
     let short = rng.random_range(50..800);
     let long = rng.random_range(100..3_500);
     match rng.random_range(0..100) {
-        0..20 => Fault::Crash { node, keep: *pick(&[0, 0, 1, 3, 100], rng), down_ms: long },
+        0..4 => Fault::Damage { node, down_ms: long },
+        4..20 => Fault::Crash { node, keep: *pick(&[0, 0, 1, 3, 100], rng), down_ms: long },
         20..22 => Fault::Wipe { node, down_ms: long },
         22..24 => Fault::Unregister { node },
         24..29 => Fault::Stop { node, down_ms: long },

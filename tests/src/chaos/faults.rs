@@ -2,7 +2,12 @@
 
 use std::time::Duration;
 
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+
 use crate::cluster::{Cluster, Plane};
+use crate::damage::{Damage, Way, remove_set_aside};
 
 /// How long a node may take to come back.
 const BACK_LIMIT: Duration = Duration::from_secs(90);
@@ -45,6 +50,8 @@ pub enum Fault {
     Delay(Which, u64),
     /// Seconds that the wall clock is set ahead.
     Clock(Which, i64),
+    /// Kills the node and damages one of its files, chosen by this seed.
+    Damage(Which, u64),
 }
 
 impl Fault {
@@ -99,6 +106,10 @@ pub fn strike(cluster: &mut Cluster, topic: &str, fault: &Fault, before: &[Struc
         }
         Fault::Kill(which) | Fault::Pause(which) | Fault::Isolate(which) | Fault::Lose(which, _) => *which,
         Fault::Cut { from, .. } => *from,
+        Fault::Damage(which, _) => {
+            [topic, OFFSETS_TOPIC].iter().try_for_each(|topic| cluster.wait_in_sync(topic, BACK_LIMIT))?;
+            *which
+        }
         Fault::DiskFull(which) | Fault::DiskSlow(which, _) | Fault::Delay(which, _) | Fault::Clock(which, _) => *which,
     };
     let Some(id) = well(cluster, topic, which) else {
@@ -106,6 +117,7 @@ pub fn strike(cluster: &mut Cluster, topic: &str, fault: &Fault, before: &[Struc
     };
     match fault {
         Fault::Kill(_) => cluster.kill9(id)?,
+        Fault::Damage(_, seed) => damage(cluster, id, *seed)?,
         Fault::Pause(_) => cluster.pause(id)?,
         Fault::Isolate(_) => cluster.isolate(id)?,
         Fault::Lose(_, percent) => cluster.lose(id, *percent)?,
@@ -129,6 +141,20 @@ pub fn strike(cluster: &mut Cluster, topic: &str, fault: &Fault, before: &[Struc
         Fault::KillMany { .. } | Fault::RollingRestart | Fault::Reassign(_) => {}
     }
     struck(vec![id])
+}
+
+fn damage(cluster: &mut Cluster, id: i32, seed: u64) -> anyhow::Result<()> {
+    cluster.kill9(id)?;
+    let (data, mut rng) = (cluster.spec(id).data_dir(), StdRng::seed_from_u64(seed));
+    remove_set_aside(&data)?;
+    let damages: Vec<_> = Damage::all().into_iter().filter(|damage| damage.way != Way::Stale).collect();
+    for damage in damages.choose_multiple(&mut rng, damages.len()) {
+        if let Some(done) = damage.inflict(&data, &data, &mut rng)? {
+            eprintln!("node {id}: {done}");
+            break;
+        }
+    }
+    Ok(())
 }
 
 fn kill_many(cluster: &mut Cluster, all: bool) -> anyhow::Result<Vec<i32>> {

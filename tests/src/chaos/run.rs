@@ -89,6 +89,9 @@ fn faults_and_verdict(chaos: &Chaos, cluster: &mut Cluster, story: &mut Story) -
         const EXPECTED: [&str; 4] = ["disk full", "no space left", "No space left", "os error 28"];
         alarms.retain(|line| !EXPECTED.iter().any(|part| line.contains(part)));
     }
+    if chaos.kinds.contains(&Kind::Damage) {
+        alarms.retain(|line| !["Check the disk", "Waiting for the other controllers"].iter().any(|p| line.contains(p)));
+    }
     anyhow::ensure!(alarms.is_empty(), "nodes printed:\n{}", alarms.join("\n"));
     Ok(Summary {
         rounds,

@@ -24,10 +24,11 @@ pub enum Kind {
     DiskSlow,
     Delay,
     Clock,
+    Damage,
 }
 
 impl Kind {
-    pub const ALL: [(&'static str, Kind); 12] = [
+    pub const ALL: [(&'static str, Kind); 13] = [
         ("kill", Kind::Kill),
         ("massacre", Kind::Massacre),
         ("pause", Kind::Pause),
@@ -40,6 +41,7 @@ impl Kind {
         ("slow", Kind::DiskSlow),
         ("delay", Kind::Delay),
         ("clock", Kind::Clock),
+        ("damage", Kind::Damage),
     ];
 
     pub fn parse(name: &str) -> anyhow::Result<Kind> {
@@ -115,6 +117,7 @@ impl Schedule {
             Kind::DiskFull => Fault::DiskFull(which),
             Kind::DiskSlow => Fault::DiskSlow(which, 1 << self.rng.random_range(16..21)),
             Kind::Delay => Fault::Delay(which, 1 << self.rng.random_range(1..10)),
+            Kind::Damage => Fault::Damage(which, self.rng.random()),
             Kind::Clock => {
                 // Less than an hour back: `message.timestamp.after.max.ms` refuses what comes from so far in the future.
                 const STEPS: [i64; 6] = [2, 90, 4_000, 90_000, -90, -3_000];
@@ -134,6 +137,8 @@ impl Iterator for Schedule {
             let kind = self.kinds[self.rng.random_range(0..self.kinds.len())];
             self.fault(kind)
         });
+        // Damage begins in a healthy cluster, so that intact replicas exist.
+        let second = second.filter(|fault| !matches!(fault, Fault::Damage(..)));
         let mut millis = |range: std::ops::Range<u64>| Duration::from_millis(self.rng.random_range(range));
         let (hold, rest) = (millis(200..6_000), millis(0..1_500));
         Some(Step { first, second, hold, rest, settle: self.rng.random_bool(0.7) })

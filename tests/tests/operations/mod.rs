@@ -10,6 +10,7 @@ mod disk;
 mod drained;
 mod java;
 mod minimum;
+mod quorum;
 mod rack;
 mod records;
 mod sequences;

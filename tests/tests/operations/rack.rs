@@ -34,7 +34,8 @@ impl ConsumerContext for Source {}
 fn produce(cluster: &Cluster, leader: i32) -> anyhow::Result<()> {
     let (mut conn, batch) = (cluster.connect(leader)?, ready_batch(100, 100));
     for _ in 0..BATCHES {
-        let done = conn.produce(&ProducePart { topic: TOPIC, partition: 0, batch: &batch }, -1)?;
+        let part = ProducePart { topic: TOPIC, partition: 0, batch: &batch };
+        let done = conn.produce(&part, -1).map_err(|error| error.context(cluster.logs()))?;
         anyhow::ensure!(done.error == 0, "produce: error {}", done.error);
     }
     Ok(())

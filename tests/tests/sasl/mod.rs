@@ -4,7 +4,9 @@
 mod audit;
 mod broker;
 mod cluster;
+mod controllers;
 mod delegation;
+mod environment;
 mod issuer;
 mod keys;
 mod msk;

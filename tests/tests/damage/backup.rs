@@ -1,0 +1,104 @@
+//! `millrace backup`.
+
+use std::fs;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use anyhow::Result;
+use millrace_tests::bench::load::ready_batch;
+use millrace_tests::cluster::{Cluster, Plan};
+use millrace_tests::harness::Peer;
+use millrace_tests::raw::ProducePart;
+
+use super::ledger::{Ledger, TOPIC, label};
+use super::{TIMEOUT, data, flip, millrace, plan, scratch, succeed};
+
+const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+
+/// Users, ACLs, topics and settings, as `millrace` prints them.
+fn metadata(cluster: &Cluster) -> Result<Vec<String>> {
+    let commands: [&[&str]; 4] =
+        [&["user", "list"], &["acl", "list"], &["topic", "list", "-o", "name"], &["config", "list", "topic", TOPIC]];
+    commands.iter().map(|args| succeed(cluster, args)).collect()
+}
+
+/// Takes a backup while a producer writes to another topic.
+fn back_up_under_load(cluster: &Cluster, backup: &str) -> Result<()> {
+    let (done, batch) = (AtomicBool::new(false), ready_batch(10_000, 100));
+    let mut conn = cluster.connect_patiently(cluster.leader("busy", 0)?)?;
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            for _ in (0..5_000).take_while(|_| !done.load(Ordering::Relaxed)) {
+                conn.produce(&ProducePart { topic: "busy", partition: 0, batch: &batch }, 1).unwrap();
+            }
+        });
+        let created = succeed(cluster, &["backup", "create", backup]);
+        done.store(true, Ordering::Relaxed);
+        created.map(drop)
+    })
+}
+
+fn restores_everything(plan: Plan) -> Result<()> {
+    let plan = plan.set("authorizer.class.name", AUTHORIZER).set("super.users", "User:ANONYMOUS");
+    let (mut cluster, mut ledger) = Ledger::start(&plan)?;
+    let brokers = cluster.brokers();
+    cluster.create_topic("busy", 1, brokers.len() as i16, &[])?;
+    let password = scratch(&cluster, brokers[0], "password");
+    fs::write(&password, "wonderland")?;
+    succeed(&cluster, &["user", "create", "ann", "--password-file", password.to_str().unwrap()])?;
+    succeed(&cluster, &["acl", "add", "ann", "read", "topic", TOPIC])?;
+    let expected = cluster.wait("the user and the ACL", TIMEOUT, |cluster| {
+        Ok(Some(metadata(cluster)?).filter(|lists| lists[..2].iter().all(|list| list.contains("ann"))))
+    })?;
+    let backup = scratch(&cluster, brokers[0], "backup").display().to_string();
+    back_up_under_load(&cluster, &backup)?;
+    succeed(&cluster, &["topic", "delete", TOPIC, "--yes"])?;
+
+    cluster.ids().into_iter().try_for_each(|id| cluster.kill9(id))?;
+    for id in cluster.ids() {
+        let (dir, node) = (data(&cluster, id), format!("--node={id}"));
+        let restore = ["backup", "restore", &backup, &dir, if brokers.contains(&id) { &node } else { "--controller" }];
+        assert!(millrace(&cluster, &restore)?.2.contains("is not empty"));
+        fs::remove_dir_all(&dir)?;
+        succeed(&cluster, &restore)?;
+        cluster.spawn(id)?;
+    }
+    cluster.wait_whole(TIMEOUT)?;
+    ledger.wait_served(&mut cluster)?;
+    [TOPIC, "busy"].iter().try_for_each(|topic| cluster.wait_in_sync(topic, TIMEOUT))?;
+    assert_eq!(metadata(&cluster)?, expected);
+    ledger.write_small(&mut cluster)?;
+    cluster.ids().into_iter().try_for_each(|id| cluster.restart(id))?;
+    ledger.wait_served(&mut cluster)?;
+    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    Ok(())
+}
+
+#[test]
+fn one_node_is_restored() -> Result<()> {
+    restores_everything(plan(1)?)
+}
+
+#[test]
+fn a_cluster_is_restored() -> Result<()> {
+    restores_everything(plan(3)?)
+}
+
+#[test]
+fn a_cluster_with_separate_controllers_is_restored() -> Result<()> {
+    let plan = Plan::split(Peer::Millrace, 3, 1).set("offsets.topic.num.partitions", "3");
+    restores_everything(plan.set("memory.limit", "67108864"))
+}
+
+#[test]
+fn a_damaged_or_incomplete_backup_is_refused_before_anything_is_written() -> Result<()> {
+    let (cluster, _) = Ledger::start(&plan(1)?)?;
+    let [backup, target] = ["backup", "target"].map(|name| scratch(&cluster, 1, name));
+    let restore = ["backup", "restore", backup.to_str().unwrap(), target.to_str().unwrap()];
+    succeed(&cluster, &["backup", "create", restore[2]])?;
+    flip(&backup.join("broker-1/0/store/db"), "sst", label(0, 4).as_bytes())?;
+    assert!(millrace(&cluster, &restore)?.2.contains("fails its checksum"));
+    fs::remove_file(backup.join("backup.json"))?;
+    assert!(millrace(&cluster, &restore)?.2.contains("backup.json"));
+    assert!(!target.exists());
+    Ok(())
+}

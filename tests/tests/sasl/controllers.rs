@@ -1,0 +1,104 @@
+//! Authentication and the authorizer on the controller listener.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use millrace_tests::cluster::{Cluster, Plan};
+use millrace_tests::harness::Peer;
+
+use crate::sasl::broker::{PLAIN, SCRAM};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+const STRANGER: i32 = 4;
+
+/// Starts all nodes but the stranger.
+fn start_members(plan: &Plan) -> Result<Cluster> {
+    let mut cluster = plan.lay_out()?;
+    cluster.ids().into_iter().filter(|id| *id != STRANGER).try_for_each(|id| cluster.spawn(id))?;
+    cluster.wait_whole(TIMEOUT)?;
+    Ok(cluster)
+}
+
+fn set(cluster: &mut Cluster, id: i32, key: &str, value: &str) -> Result<()> {
+    *cluster.spec_mut(id)? = cluster.spec(id).clone().set(key, value);
+    Ok(())
+}
+
+/// Starts the stranger, and expects that a controller logs `reason` and does not register it.
+fn expect_refusal(cluster: &mut Cluster, reason: &str) -> Result<()> {
+    cluster.spawn(STRANGER)?;
+    cluster.wait(reason, TIMEOUT, |cluster| {
+        cluster.reap()?;
+        let is_refusal = |line: &str| line.contains("refused") && line.contains(reason);
+        Ok((1..=3).any(|id| cluster.log_text(id).lines().any(is_refusal)).then_some(()))
+    })?;
+    assert!(!cluster.connect(1)?.brokers()?.contains(&STRANGER));
+    cluster.pid(STRANGER).map_or(Ok(()), |_| cluster.kill9(STRANGER))
+}
+
+fn nodes_authenticate(mechanism: &str, module: &str) -> Result<()> {
+    let key = format!("listener.name.controller.{}.sasl.jaas.config", mechanism.to_lowercase());
+    let login = |user: &str, password: &str| {
+        let users = if module == PLAIN { "user_node=\"between-us\" user_ann=\"ann\"" } else { "" };
+        format!("{module} required username=\"{user}\" password=\"{password}\" {users};")
+    };
+    let protocols = |controller: &str| format!("PLAINTEXT:PLAINTEXT,CONTROLLER:{controller}");
+    let plan = Plan::combined(Peer::Millrace, 3)
+        .broker(STRANGER)
+        .set("listener.security.protocol.map", &protocols("SASL_PLAINTEXT"))
+        .set("sasl.mechanism.controller.protocol", mechanism)
+        .set("listener.name.controller.sasl.enabled.mechanisms", mechanism)
+        .set(&key, &login("node", "between-us"))
+        .set("authorizer.class.name", AUTHORIZER)
+        .set("super.users", "User:node;User:ANONYMOUS");
+    let mut cluster = start_members(&plan)?;
+    cluster.create_topic("before", 1, 3, &[])?;
+    let active = cluster.active_controller()?;
+    cluster.kill9(active)?;
+    cluster.start_node(active)?;
+    cluster.create_topic("after", 1, 3, &[])?;
+
+    set(&mut cluster, STRANGER, &key, &login("node", "guess"))?;
+    expect_refusal(&mut cluster, "uthentication failed")?;
+    if module == PLAIN {
+        set(&mut cluster, STRANGER, &key, &login("ann", "ann"))?;
+        expect_refusal(&mut cluster, "User:ann may not do ClusterAction")?;
+    }
+    set(&mut cluster, STRANGER, "listener.security.protocol.map", &protocols("PLAINTEXT"))?;
+    expect_refusal(&mut cluster, "same protocol")?;
+    set(&mut cluster, STRANGER, "listener.security.protocol.map", &protocols("SASL_PLAINTEXT"))?;
+    set(&mut cluster, STRANGER, &key, &login("node", "between-us"))?;
+    cluster.start_node(STRANGER)?;
+    assert!(!cluster.log_texts().contains("between-us"));
+    Ok(())
+}
+
+#[test]
+fn nodes_authenticate_with_plain() -> Result<()> {
+    nodes_authenticate("PLAIN", PLAIN)
+}
+
+#[test]
+fn nodes_authenticate_with_scram() -> Result<()> {
+    nodes_authenticate("SCRAM-SHA-512", SCRAM)
+}
+
+/// The stranger shares the nodes' address, so only its id tells it apart.
+#[test]
+fn an_anonymous_stranger_is_refused_while_registered_nodes_keep_working() -> Result<()> {
+    let plan = Plan::combined(Peer::Millrace, 3).broker(STRANGER).broker(5);
+    let mut cluster = start_members(&plan)?;
+    for id in [1, 2, 3, 5] {
+        set(&mut cluster, id, "authorizer.class.name", AUTHORIZER)?;
+        set(&mut cluster, id, "super.users", "User:admin")?;
+        cluster.restart(id)?;
+    }
+    cluster.wait_whole(TIMEOUT)?;
+    assert!(cluster.log_texts().contains("accepted only because a known node has this address"));
+    cluster.spawn(STRANGER)?;
+    cluster
+        .wait("a refusal", TIMEOUT, |cluster| Ok(cluster.log_text(STRANGER).contains("ClusterAction").then_some(())))?;
+    assert_eq!(cluster.connect(1)?.brokers()?.len(), 4);
+    Ok(())
+}
