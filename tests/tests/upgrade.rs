@@ -95,3 +95,23 @@ fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
     );
     Ok(())
 }
+
+/// The previous version did not ask the authorizer on a plaintext controller listener.
+#[test]
+fn nodes_without_cluster_action_on_the_controller_listener_keep_working() -> anyhow::Result<()> {
+    let plan = Plan::split(Peer::Millrace, 2, 3).binary(&previous()?);
+    let mut cluster = Cluster::start(&plan)?;
+    for id in cluster.controllers() {
+        let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+        *cluster.spec_mut(id)? = cluster.spec(id).clone().set("authorizer.class.name", authorizer);
+        cluster.restart(id)?;
+    }
+    for id in cluster.ids() {
+        cluster.spec_mut(id)?.binary = None;
+        cluster.restart(id)?;
+        cluster.wait_whole(LIMIT)?;
+        cluster.create_topic(&format!("after-{id}"), 1, 2, &[])?;
+    }
+    assert!(cluster.log_texts().contains("accepted only because a known node has this address"));
+    Ok(())
+}

@@ -6,11 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::Result;
 use millrace_tests::bench::load::ready_batch;
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::Peer;
 use millrace_tests::raw::ProducePart;
 
 use super::ledger::{Ledger, TOPIC, label};
-use super::{TIMEOUT, data, flip, millrace, plan, scratch, succeed};
+use super::{TIMEOUT, data, flip, millrace, plan, scratch, split_plan, succeed};
 
 const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
@@ -85,8 +84,7 @@ fn a_cluster_is_restored() -> Result<()> {
 
 #[test]
 fn a_cluster_with_separate_controllers_is_restored() -> Result<()> {
-    let plan = Plan::split(Peer::Millrace, 3, 1).set("offsets.topic.num.partitions", "3");
-    restores_everything(plan.set("memory.limit", "67108864"))
+    restores_everything(split_plan())
 }
 
 #[test]

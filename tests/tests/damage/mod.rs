@@ -4,6 +4,7 @@ mod backup;
 mod file_systems;
 mod ledger;
 mod matrix;
+mod remedies;
 mod reports;
 mod tools;
 
@@ -21,10 +22,18 @@ const TIMEOUT: Duration = Duration::from_secs(25);
 const UNWELL: i32 = 6;
 
 /// Small journal segments, so that a few megabytes reach the SSTs.
+fn small(plan: Plan) -> Plan {
+    plan.set("memory.limit", "67108864").set("offsets.topic.num.partitions", "3")
+}
+
 fn plan(nodes: i32) -> Result<Plan> {
-    let plan = Plan::combined(Peer::Millrace, nodes).set("offsets.topic.num.partitions", "3");
     let http = |plan: Plan, id| Ok(plan.set_on(id, "http.listeners", &format!("127.0.0.1:{}", free_port()?)));
-    (1..=nodes).try_fold(plan.set("memory.limit", "67108864"), http)
+    (1..=nodes).try_fold(small(Plan::combined(Peer::Millrace, nodes)), http)
+}
+
+/// Brokers 1 to 3, and one controller.
+fn split_plan() -> Plan {
+    small(Plan::split(Peer::Millrace, 3, 1))
 }
 
 fn page(cluster: &Cluster, id: i32, path: &str) -> Result<(u16, String)> {

@@ -1,0 +1,90 @@
+//! The remedies of `docs/recovery.md` for damage that a cluster cannot repair by itself.
+
+use std::fs;
+
+use anyhow::Result;
+use millrace_tests::cluster::Cluster;
+
+use super::ledger::{LARGE_RECORDS, Ledger, PARTITIONS, TOPIC, label, read};
+use super::{TIMEOUT, UNWELL, data, flip, millrace, plan, scratch, split_plan, succeed};
+
+const IN_JOURNAL: usize = LARGE_RECORDS + 2;
+
+fn damage_journal(cluster: &Cluster, id: i32) -> Result<()> {
+    flip(&cluster.spec(id).data_dir().join("store/journal"), "seg", label(0, IN_JOURNAL).as_bytes()).map(drop)
+}
+
+fn elect_unclean(cluster: &Cluster) -> Result<()> {
+    [TOPIC, "__consumer_offsets"]
+        .iter()
+        .try_for_each(|topic| succeed(cluster, &["leader", "elect", topic, "--unclean", "--yes"]).map(drop))
+}
+
+#[test]
+fn two_damaged_nodes_of_three_are_repaired_from_the_third() -> Result<()> {
+    let (mut cluster, ledger) = Ledger::start(&plan(3)?)?;
+    (1..=3).try_for_each(|id| cluster.kill9(id))?;
+    (1..=2).try_for_each(|id| damage_journal(&cluster, id))?;
+    (1..=3).try_for_each(|id| cluster.spawn(id))?;
+    cluster.wait_whole(TIMEOUT)?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    ledger.wait_served(&mut cluster)
+}
+
+/// A separate controller keeps working while brokers are stopped.
+#[test]
+fn with_every_replica_damaged_nothing_is_served_until_one_is_salvaged() -> Result<()> {
+    let (mut cluster, ledger) = Ledger::start(&split_plan())?;
+    (1..=3).try_for_each(|id| cluster.kill9(id))?;
+    (1..=3).try_for_each(|id| damage_journal(&cluster, id))?;
+    (1..=3).try_for_each(|id| cluster.spawn(id))?;
+    cluster.wait("each broker to start or exit", TIMEOUT, |cluster| {
+        cluster.reap()?;
+        let settled = |id| cluster.pid(id).is_none() || cluster.log_text(id).contains(" ready: ");
+        Ok((1..=3).all(settled).then_some(()))
+    })?;
+    assert!(cluster.leader(TOPIC, 0).is_err(), "{}", cluster.logs());
+    assert_eq!(millrace(&cluster, &["doctor"])?.0, UNWELL);
+
+    let salvaged = (1..=3).find(|id| cluster.pid(*id).is_none()).unwrap_or(1);
+    let store = cluster.spec(salvaged).data_dir().join("store");
+    if cluster.pid(salvaged).is_some() {
+        cluster.stop(salvaged)?;
+        fs::remove_dir_all(&store)?;
+        fs::rename(store.with_extension("damaged-1"), &store)?;
+    }
+    succeed(&cluster, &["storage", "repair", &data(&cluster, salvaged), "--yes"])?;
+    let others: Vec<i32> = (1..=3).filter(|id| cluster.pid(*id).is_some()).collect();
+    cluster.start_node(salvaged)?;
+    others.iter().try_for_each(|id| cluster.stop(*id).map(drop))?;
+    elect_unclean(&cluster)?;
+    others.iter().try_for_each(|id| cluster.start_node(*id))?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    let found = cluster.wait("a readable partition", TIMEOUT, |c| Ok(read(c, c.leader(TOPIC, 0)?, 0).ok()))?;
+    assert_eq!(ledger.missing_from(&found, 0), [IN_JOURNAL as i64]);
+    Ok(())
+}
+
+#[test]
+fn a_damaged_directory_stays_offline_while_the_other_is_served() -> Result<()> {
+    let (mut cluster, ledger) = Ledger::start(&plan(1)?)?;
+    let (first, second) = (data(&cluster, 1), scratch(&cluster, 1, "second").display().to_string());
+    let one_directory = cluster.spec(1).clone();
+    let two_directories = one_directory.clone().set("log.dirs", &format!("{first},{second}"));
+    *cluster.spec_mut(1)? = two_directories.clone();
+    cluster.restart(1)?;
+    cluster.create_topic("elsewhere", 1, 1, &[])?;
+    cluster.stop(1)?;
+    let current = one_directory.data_dir().join("store/db/CURRENT");
+    let intact = fs::read(&current)?;
+    fs::remove_file(&current)?;
+    cluster.start_node(1)?;
+    cluster.wait("a leader in the intact directory", TIMEOUT, |cluster| Ok(cluster.leader("elsewhere", 0).ok()))?;
+    assert!((0..PARTITIONS).all(|partition| read(&cluster, 1, partition).is_err()));
+    assert_eq!(millrace(&cluster, &["doctor"])?.0, UNWELL);
+
+    cluster.stop(1)?;
+    fs::write(current, intact)?;
+    cluster.start_node(1)?;
+    ledger.wait_served(&mut cluster)
+}
