@@ -188,6 +188,10 @@ impl Decider {
         for broker in image.live_brokers() {
             let silence = silent.filter(|(id, _)| *id == broker.id && *id != me).map_or(Duration::ZERO, |(_, s)| s);
             self.sessions.presume(broker.id, broker.epoch, now_ms, silence);
+            // The first leader since this process started: probably the whole cluster was down.
+            if led_before == 0 && silent.is_none() {
+                self.sessions.suspect(broker.id);
+            }
         }
         self.duties.begin(now_ms);
         tracing::info!(term = self.led, "this node is the active controller");
@@ -315,6 +319,7 @@ impl Decider {
         if live {
             let why = if silent { "its session ran out" } else { "its connection broke" };
             tracing::info!(broker, why, "the broker is fenced");
+            self.presence.suspects().into_iter().for_each(|other| self.sessions.suspect(other));
             self.decide(draft, &Command::FenceBroker { broker, broker_epoch: epoch }, &[]);
         }
     }

@@ -134,6 +134,11 @@ impl Presence {
         Some((id, here.epoch))
     }
 
+    /// The brokers whose connections have broken and whose grace is not over yet.
+    pub fn suspects(&self) -> Vec<NodeId> {
+        self.brokers.lock().iter().filter(|(_, here)| here.suspect_ms.is_some()).map(|(id, _)| *id).collect()
+    }
+
     /// When the next grace is over, in ms of the steady clock.
     pub fn next_ms(&self) -> Option<i64> {
         self.brokers.lock().values().filter_map(|here| here.suspect_ms).min().map(|since| since + self.grace_ms)

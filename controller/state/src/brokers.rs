@@ -9,7 +9,7 @@ use millrace_metadata::{ApiError, BrokerImage, DirId, ErrorCode, Image, NodeId, 
 
 use crate::configs::settle_min_isr;
 use crate::elect::sweep;
-use crate::features::supports;
+use crate::features::{elr_enabled, supports};
 use crate::operations;
 use crate::{Cx, Defaults, Draft};
 
@@ -39,6 +39,9 @@ pub(crate) fn register(
         Some(b) => (b.epoch, b.fenced, b.in_controlled_shutdown),
         None => (next_epoch(draft.image()), true, false),
     };
+    if same.is_none() && existing.as_ref().is_some_and(|b| !b.fenced) {
+        fence_with_suspects(draft, id, cx);
+    }
     draft.push(Record::RegisterBroker {
         registration: Box::new(registration.clone()),
         epoch,
@@ -143,12 +146,26 @@ fn start_shutdown(draft: &mut Draft, broker: &BrokerImage, defaults: &Defaults) 
 }
 
 /// The controller heard nothing of the broker for too long.
-pub(crate) fn fence_command(draft: &mut Draft, id: NodeId, epoch: i64, defaults: &Defaults) -> Result<(), ApiError> {
+pub(crate) fn fence_command(draft: &mut Draft, id: NodeId, epoch: i64, cx: &Cx<'_>) -> Result<(), ApiError> {
     let broker = draft.broker_at(id, epoch)?.clone();
-    if !broker.fenced {
-        fence(draft, &broker, defaults);
+    if !broker.fenced && !fence_with_suspects(draft, id, cx) {
+        fence(draft, &broker, cx.defaults);
     }
     Ok(())
+}
+
+/// Fences brokers that crashed together in one change, and returns whether there were several. Fenced one by one, the
+/// first would leave a full ISR and miss the ELR, although it may have the only undamaged replica.
+fn fence_with_suspects(draft: &mut Draft, id: NodeId, cx: &Cx<'_>) -> bool {
+    let crashed = draft.image().brokers().filter(|b| !b.fenced && (b.id == id || cx.sessions.is_suspect(b.id)));
+    let (ids, records): (Vec<_>, Vec<_>) = crashed.map(|b| (b.id, change_broker(b, Some(true), None))).unzip();
+    if ids.len() < 2 || !elr_enabled(draft.image()) {
+        return false;
+    }
+    records.into_iter().for_each(|record| draft.push(record));
+    let concerned = |p: &PartitionImage| ids.iter().any(|id| p.isr.contains(id) || p.leader == *id);
+    sweep(draft, cx.defaults, concerned, |change| ids.iter().fold(change, |change, id| change.without(*id)));
+    true
 }
 
 /// Takes the broker's registration away.

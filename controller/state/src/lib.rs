@@ -131,7 +131,7 @@ pub fn decide_into(draft: &mut Draft, command: &Command, cx: &mut Cx<'_>) -> Rep
             Reply::UnregisterBroker(brokers::unregister(draft, *broker, cx.defaults))
         }
         Command::FenceBroker { broker, broker_epoch } => {
-            Reply::FenceBroker(brokers::fence_command(draft, *broker, *broker_epoch, cx.defaults))
+            Reply::FenceBroker(brokers::fence_command(draft, *broker, *broker_epoch, cx))
         }
         Command::AlterPartition { broker, broker_epoch, changes } => {
             Reply::AlterPartition(isr::alter(draft, *broker, *broker_epoch, changes, cx.defaults))

@@ -1,6 +1,6 @@
 //! When brokers were last heard of. Known to the active controller only, and rebuilt by a new one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use millrace_metadata::{DirId, NodeId};
@@ -23,6 +23,8 @@ pub struct Sessions {
     brokers: BTreeMap<NodeId, Session>,
     /// Brokers that were alive under the controller before this one, and were not heard of since.
     presumed: BTreeMap<NodeId, Session>,
+    /// Brokers that have probably crashed. They are fenced together with the next broker that has.
+    suspects: BTreeSet<NodeId>,
     /// Directories that are full, by the last word of their brokers; only of those that have one.
     full: BTreeMap<NodeId, Vec<DirId>>,
     timeout_ms: i64,
@@ -30,12 +32,22 @@ pub struct Sessions {
 
 impl Sessions {
     pub fn new(timeout_ms: i64) -> Sessions {
-        Sessions { brokers: BTreeMap::new(), presumed: BTreeMap::new(), full: BTreeMap::new(), timeout_ms }
+        Sessions { timeout_ms, ..Sessions::default() }
     }
 
     pub fn heard(&mut self, broker: NodeId, session: Session) {
         self.presumed.remove(&broker);
+        self.suspects.remove(&broker);
         self.brokers.insert(broker, session);
+    }
+
+    /// The broker has probably crashed. Its next heartbeat clears this.
+    pub fn suspect(&mut self, broker: NodeId) {
+        self.suspects.insert(broker);
+    }
+
+    pub(crate) fn is_suspect(&self, broker: NodeId) -> bool {
+        self.suspects.contains(&broker)
     }
 
     /// The broker said which of its directories are full.
@@ -77,6 +89,7 @@ impl Sessions {
     pub fn clear(&mut self) {
         self.brokers.clear();
         self.presumed.clear();
+        self.suspects.clear();
         self.full.clear();
     }
 

@@ -72,6 +72,10 @@ impl Controller {
         let brokers: Vec<(NodeId, i64)> = self.image().brokers().map(|b| (b.id, b.epoch)).collect();
         for (id, broker_epoch) in brokers {
             self.sessions.heard(id, Session { broker_epoch, last_heard_ms: now_ms, applied: 0 });
+            // Every other controller has just started, and suspects all brokers.
+            if self.term % 2 == 0 {
+                self.sessions.suspect(id);
+            }
         }
     }
 

@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::Result;
-use millrace_tests::cluster::Cluster;
+use millrace_tests::cluster::{Cluster, Plan};
 
 use super::ledger::{LARGE_RECORDS, Ledger, PARTITIONS, TOPIC, label, read};
 use super::{TIMEOUT, UNWELL, data, flip, millrace, plan, scratch, split_plan, succeed};
@@ -20,15 +20,32 @@ fn elect_unclean(cluster: &Cluster) -> Result<()> {
         .try_for_each(|topic| succeed(cluster, &["leader", "elect", topic, "--unclean", "--yes"]).map(drop))
 }
 
-#[test]
-fn two_damaged_nodes_of_three_are_repaired_from_the_third() -> Result<()> {
-    let (mut cluster, ledger) = Ledger::start(&plan(3)?)?;
-    (1..=3).try_for_each(|id| cluster.kill9(id))?;
+/// The intact node starts first, so it is the first to leave the ISR.
+fn two_of_three_are_repaired(plan: &Plan) -> Result<()> {
+    let (mut cluster, ledger) = Ledger::start(plan)?;
+    cluster.wait_in_sync("__consumer_offsets", TIMEOUT)?;
+    // Paused first, so that they fail at the same moment.
+    cluster.ids().into_iter().try_for_each(|id| cluster.pause(id))?;
+    cluster.ids().into_iter().try_for_each(|id| cluster.kill9(id))?;
     (1..=2).try_for_each(|id| damage_journal(&cluster, id))?;
-    (1..=3).try_for_each(|id| cluster.spawn(id))?;
+    cluster.ids().into_iter().filter(|id| *id > 2).try_for_each(|id| cluster.spawn(id))?;
+    if cluster.ids().len() > 3 {
+        cluster.wait_up(3)?;
+    }
+    (1..=2).try_for_each(|id| cluster.spawn(id))?;
     cluster.wait_whole(TIMEOUT)?;
     cluster.wait_in_sync(TOPIC, TIMEOUT)?;
     ledger.wait_served(&mut cluster)
+}
+
+#[test]
+fn two_damaged_nodes_are_repaired_from_the_third() -> Result<()> {
+    two_of_three_are_repaired(&plan(3)?)
+}
+
+#[test]
+fn two_damaged_brokers_are_repaired_from_the_third() -> Result<()> {
+    two_of_three_are_repaired(&split_plan())
 }
 
 /// A separate controller keeps working while brokers are stopped.

@@ -225,6 +225,16 @@ fn eligible_replicas_are_switched_off_only_while_all_is_in_sync() {
 }
 
 #[test]
+fn brokers_that_crashed_together_are_all_eligible() {
+    let mut cluster = Cluster::of(3);
+    cluster.assigned("a", &[1, 2, 3]);
+    (1..=3).for_each(|id| cluster.sessions.suspect(id));
+    cluster.fence(3);
+    let partition = cluster.partition("a");
+    assert_eq!((partition.leader, partition.isr.len(), &partition.elr[..]), (-1, 0, &[1, 2, 3][..]));
+}
+
+#[test]
 fn sessions_expire_one_at_a_time_longest_first() {
     let mut sessions = Sessions::new(100);
     let at = |last_heard_ms| Session { broker_epoch: 1, last_heard_ms, applied: 0 };
