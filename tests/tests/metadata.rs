@@ -89,7 +89,7 @@ fn new_data_directories_join_the_cluster_of_the_metadata() -> anyhow::Result<()>
     assert_eq!(Conn::open(first.port())?.create_topic(TOPIC, 1, &[])?, 0);
     first.stop()?;
     for data in ["new", "newer"] {
-        let broker = Broker::start(&apart(&spec, "metadata", data))?;
+        let broker = Broker::start(&apart(&spec, "metadata", data).expect_log("the only replica of kept-0"))?;
         assert_eq!(cluster(&broker), id);
         assert_eq!(Conn::open(broker.port())?.create_topic(TOPIC, 1, &[])?, EXISTS);
         broker.stop()?;

@@ -14,12 +14,13 @@ use serde::Serialize;
 use super::manifest::{self, Entry, FORMAT, METADATA, Manifest, broker_dir, io_error};
 use crate::access::{Aside, Broker};
 use crate::calls::brokers::{State, cluster};
-use crate::frame::{Answer, Cx, DryRun, Error, Example, Page, Progress, Verb, check, example};
+use crate::frame::{Answer, Cx, DryRun, Error, Example, Page, Progress, Verb, check, complain, example};
 
 /// Copy the records, committed offsets, topics, users, ACLs and settings of a running cluster into a directory.
 ///
 /// The backup holds everything that was acknowledged before the command began. It needs ClusterAction on the cluster,
 /// and every broker must be running. It contains all records and password hashes, so only its owner can read it.
+/// The exit code is 6 if a broker reports damaged records.
 #[derive(Debug, Args)]
 pub struct Create {
     /// A new or empty directory on this machine
@@ -75,6 +76,10 @@ impl Verb for Create {
         // Without a snapshot this only checks the permission.
         let ended = join_all(sources.iter_mut().map(|source| source.call(backup_action::END, "", 0))).await;
         let (files, mut bytes) = (copied?, None);
+        for damage in sources.iter().filter_map(|source| source.damage.as_ref()) {
+            complain(&Error::failed(format!("the backup includes damage: {damage}"), "Keep your earlier backups."));
+            cx.unwell();
+        }
         if dry_run {
             ended.into_iter().try_for_each(|ended| ended.map(drop))?;
         } else {
@@ -112,6 +117,8 @@ struct Source {
     broker: i32,
     connection: Aside,
     snapshot: i64,
+    /// What the broker knew to be damaged when the snapshot was taken.
+    damage: Option<String>,
     left: VecDeque<BackupFile>,
     /// The copy of the first file in `left`.
     open: Option<(File, Entry)>,
@@ -119,7 +126,7 @@ struct Source {
 
 impl Source {
     fn new(broker: i32, connection: Aside) -> Source {
-        Source { broker, connection, snapshot: 0, left: VecDeque::new(), open: None }
+        Source { broker, connection, snapshot: 0, damage: None, left: VecDeque::new(), open: None }
     }
 
     async fn call(&mut self, action: i8, file: &str, position: u64) -> Result<BackupResponse, Error> {
@@ -133,6 +140,7 @@ impl Source {
     async fn list(&mut self, action: i8) -> Result<(), Error> {
         let response = self.call(action, "", 0).await?;
         self.snapshot = response.snapshot;
+        self.damage = self.damage.take().or(response.error_message.filter(|text| !text.is_empty()));
         self.left.extend(response.files);
         Ok(())
     }

@@ -74,7 +74,7 @@ impl Verb for Dump {
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace storage dump data --topic orders").given(GIVEN),
-        example("millrace storage dump data --topic orders --records -o json > orders.json").given(GIVEN),
+        example("millrace storage dump data --topic orders --records -o json > orders.jsonl").given(GIVEN),
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Silent, Error> {

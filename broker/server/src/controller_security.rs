@@ -58,7 +58,7 @@ impl NodeAuthorizer for ControllerAuthorizer {
             true => {
                 "use SSL or SASL on the controller listener, or add an ACL for the nodes' hosts; see docs/security.md"
             }
-            false => "nodes belong into super.users",
+            false => "add the nodes to super.users",
         };
         Err(format!("{principal} may not do ClusterAction; {remedy}"))
     }
@@ -68,7 +68,7 @@ impl NodeAuthorizer for ControllerAuthorizer {
 #[derive(Debug)]
 pub struct ControllerLogin {
     config: ControllerSasl,
-    /// This node's own credentials, which are valid unless the metadata has a user of that name.
+    /// This node's own credentials, which a user of the same name in the metadata cannot lock out.
     own: Option<ScramUser>,
     /// From `--add-scram`; valid until this controller has metadata.
     first_users: Vec<ScramUser>,
@@ -101,11 +101,12 @@ impl NodeSasl for ControllerLogin {
             return Err("it does not use SASL; give all nodes the same protocol for the controller listener".to_owned());
         }
         let mut users = image.scram().clone();
-        for user in self.first_users.iter().filter(|_| image.cluster_id.is_empty()).chain(&self.own) {
+        for user in self.first_users.iter().filter(|_| image.cluster_id.is_empty()) {
             if users.credential(&user.name, user.mechanism).is_none() {
                 users.set(user);
             }
         }
+        self.own.iter().for_each(|own| users.set(own));
         let scram = Arc::new(ScramDirectory::new(rand::random()));
         scram.follow(&users);
         let mut session = Session::new(Arc::new(Entrance {

@@ -165,7 +165,7 @@ pub enum StartError {
     )]
     Missing { dir: String },
     #[error(
-        "{dir}: the metadata log cannot be read ({what}); correct the cause, or restore the directory from a backup; where other controllers have the metadata it may be removed, and comes back from them"
+        "{dir}: the metadata log cannot be read ({what}); correct the cause, or restore the directory from a backup; see docs/recovery.md"
     )]
     Unreadable { dir: String, what: String },
     #[error("the metadata log does not work: {0}")]

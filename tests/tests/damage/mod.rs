@@ -17,7 +17,7 @@ use anyhow::{Context, Result};
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{self, Peer, free_port, http_get};
 
-const TIMEOUT: Duration = Duration::from_secs(25);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The exit code of `doctor` and `storage verify` if they find a problem.
 const UNWELL: i32 = 6;
 

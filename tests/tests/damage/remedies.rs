@@ -63,7 +63,7 @@ fn with_every_replica_damaged_nothing_is_served_until_one_is_salvaged() -> Resul
     assert!(cluster.leader(TOPIC, 0).is_err(), "{}", cluster.logs());
     assert_eq!(millrace(&cluster, &["doctor"])?.0, UNWELL);
 
-    let salvaged = (1..=3).find(|id| cluster.pid(*id).is_none()).unwrap_or(1);
+    let salvaged = (1..=3).find(|id| cluster.pid(*id).is_none()).unwrap_or(cluster.leaders(TOPIC)?[0].replicas[2]);
     let store = cluster.spec(salvaged).data_dir().join("store");
     if cluster.pid(salvaged).is_some() {
         cluster.stop(salvaged)?;
@@ -71,11 +71,8 @@ fn with_every_replica_damaged_nothing_is_served_until_one_is_salvaged() -> Resul
         fs::rename(store.with_extension("damaged-1"), &store)?;
     }
     succeed(&cluster, &["storage", "repair", &data(&cluster, salvaged), "--yes"])?;
-    let others: Vec<i32> = (1..=3).filter(|id| cluster.pid(*id).is_some()).collect();
     cluster.start_node(salvaged)?;
-    others.iter().try_for_each(|id| cluster.stop(*id).map(drop))?;
-    elect_unclean(&cluster)?;
-    others.iter().try_for_each(|id| cluster.start_node(*id))?;
+    cluster.wait("an election", TIMEOUT, |cluster| Ok(elect_unclean(cluster).ok()))?;
     cluster.wait_in_sync(TOPIC, TIMEOUT)?;
     let found = cluster.wait("a readable partition", TIMEOUT, |c| Ok(read(c, c.leader(TOPIC, 0)?, 0).ok()))?;
     assert_eq!(ledger.missing_from(&found, 0), [IN_JOURNAL as i64]);
@@ -104,4 +101,40 @@ fn a_damaged_directory_stays_offline_while_the_other_is_served() -> Result<()> {
     fs::write(current, intact)?;
     cluster.start_node(1)?;
     ledger.wait_served(&mut cluster)
+}
+
+#[test]
+fn unreplicated_partitions_of_a_missing_directory_stay_offline() -> Result<()> {
+    let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let both = format!("{},{}", first.path().display(), second.path().display());
+    let mut cluster = Cluster::start(&plan(1)?.set("log.dirs", &both))?;
+    let mut ledger = Ledger::default();
+    cluster.create_topic(TOPIC, PARTITIONS, 1, &[("retention.ms", "-1")])?;
+    ledger.write_small(&mut cluster)?;
+    // The controller learns shortly afterwards which directory has each partition.
+    cluster.restart(1)?;
+    cluster.stop(1)?;
+    let (complete, unmounted) = (cluster.spec(1).clone(), scratch(&cluster, 1, "unmounted"));
+    let incomplete =
+        [first.path().display().to_string(), format!("{},{}", first.path().display(), unmounted.display())];
+    let mut log = String::new();
+    for dirs in incomplete {
+        *cluster.spec_mut(1)? = complete.clone().set("log.dirs", &dirs);
+        cluster.start_node(1)?;
+        log = cluster.wait("doctor to report the directory", TIMEOUT, |cluster| {
+            let (code, report, _) = millrace(cluster, &["doctor", "-o", "json"])?;
+            Ok(Some(report).filter(|report| code == UNWELL && report.contains("the only replica of")))
+        })?;
+        assert!(log.contains("orders-") && !ledger.is_served(&cluster)?, "{log}");
+        cluster.stop(1)?;
+    }
+    let without = std::mem::replace(cluster.spec_mut(1)?, complete);
+    cluster.start_node(1)?;
+    ledger.wait_served(&mut cluster)?;
+
+    cluster.stop(1)?;
+    let id = log.split("accept.lost.log.dirs=").nth(1).and_then(|rest| rest.split(';').next()).unwrap();
+    *cluster.spec_mut(1)? = without.set("accept.lost.log.dirs", id);
+    cluster.start_node(1)?;
+    ledger.write_small(&mut cluster)
 }

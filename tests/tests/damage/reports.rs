@@ -38,6 +38,8 @@ fn the_scrubber_finds_damage_that_nobody_reads_and_all_reports_name_it() -> Resu
         assert!([&name, "orders-1", "4-4"].iter().all(|part| report.contains(part)), "{report}");
         assert!(*report == metric || report.contains("millrace storage repair"), "{report}");
     }
+    let (code, _, why) = millrace(&cluster, &["backup", "create", scratch(&cluster, 1, "backup").to_str().unwrap()])?;
+    assert!(code == UNWELL && why.contains("orders-1"), "{why}");
     assert!(read(&cluster, 1, 1).is_err() && ledger.is_served_by(&cluster, 1, 0)?);
 
     fs::write(file, intact)?;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::Peer;
+use millrace_tests::harness::{Peer, program};
 
 use crate::sasl::broker::{PLAIN, SCRAM};
 
@@ -54,6 +54,12 @@ fn nodes_authenticate(mechanism: &str, module: &str) -> Result<()> {
         .set("super.users", "User:node;User:ANONYMOUS");
     let mut cluster = start_members(&plan)?;
     cluster.create_topic("before", 1, 3, &[])?;
+    // A user of the same name with another password does not lock the nodes out.
+    let file = cluster.spec(1).dir.path().join("password");
+    std::fs::write(&file, "other")?;
+    let mut create = std::process::Command::new(program("millrace"));
+    create.args(["-b", &cluster.bootstrap(), "user", "create", "node", "--password-file"]).arg(file);
+    assert!(create.output()?.status.success());
     let active = cluster.active_controller()?;
     cluster.kill9(active)?;
     cluster.start_node(active)?;

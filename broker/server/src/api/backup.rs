@@ -28,7 +28,11 @@ fn act(broker: &Broker, request: &BackupRequest) -> Result<BackupResponse, ApiEr
     let mut response = BackupResponse { snapshot: request.snapshot, ..Default::default() };
     let mut files = Vec::new();
     match request.action {
-        backup_action::BEGIN => (response.snapshot, files) = broker.backups.begin(broker.replicas.dirs())?,
+        backup_action::BEGIN => {
+            (response.snapshot, files) = broker.backups.begin(&broker.replicas, &broker.image())?;
+            // Without an error code, this is a warning.
+            response.error_message = broker.storage.check().err();
+        }
         backup_action::ADD_METADATA => {
             files = broker.backups.add(request.snapshot, "metadata", export_metadata(&broker.image()).into())?;
         }

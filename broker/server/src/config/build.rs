@@ -79,6 +79,7 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
             controller_sasl.as_deref().map(|name| (name, roles.controller)),
         )?,
         unenforced: unenforced::find(settings, read, &protocols),
+        accepted_lost_dirs: read.list("accept.lost.log.dirs"),
         scrub_rate: read.number("log.scrub.bytes.per.second"),
         delegation: typed::delegation(read),
         first_users: settings.first_users().to_vec(),

@@ -98,6 +98,12 @@ impl Settings {
             let enabled = self.iter().filter(|(key, _)| key.ends_with("sasl.enabled.mechanisms"));
             self.first_users = users.scram_users(&enabled.map(|(_, set)| set.value.as_str()).collect::<String>());
         }
+        // Clients' SCRAM credentials must not open a controller listener that uses another mechanism.
+        let mechanism = self.value("sasl.mechanism.controller.protocol").to_owned();
+        let listeners = self.value("controller.listener.names").to_lowercase();
+        for name in config::list_items(&listeners).into_iter().filter(|_| mechanism != "GSSAPI") {
+            self.set_default(&format!("listener.name.{name}.sasl.enabled.mechanisms"), &mechanism, Source::Default);
+        }
         let modules = users.login_modules(&config::list_items(self.value("controller.listener.names")));
         self.jaas.get_or_insert(Ok(modules));
         Ok(())

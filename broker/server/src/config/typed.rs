@@ -67,6 +67,8 @@ pub struct BrokerConfig {
     pub memory_limit: u64,
     /// Bytes per second and directory; 0 turns scrubbing off.
     pub scrub_rate: u64,
+    /// Directory ids.
+    pub accepted_lost_dirs: Vec<String>,
     pub unenforced: Vec<super::Unenforced>,
     pub network: NetworkConfig,
     pub sasl: SaslConfig,

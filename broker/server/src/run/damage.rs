@@ -1,15 +1,19 @@
 //! A damaged store at startup: whether other brokers can replace it, and what the operator can do if not.
 //! `docs/recovery.md` describes the behaviour.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use millrace_controller::ControllerLink;
 use millrace_metadata::{Command, DirId, Image, NodeId, PartitionImage};
+use millrace_replica::DirSetup;
+use millrace_store::StoreError;
 
 use super::StartError;
 use super::identity::{self, DataDir};
+use crate::config::BrokerConfig;
 use crate::storage::layout;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
@@ -45,12 +49,46 @@ pub fn partitions_at_risk(image: &Image, node: NodeId, intact: &[DirId]) -> Vec<
     names
 }
 
+/// The directories that have unreplicated partitions and are missing, as when a disk is not mounted. They count as
+/// offline, because their partitions would otherwise start again empty.
+pub fn missing_dirs(image: &Image, config: &BrokerConfig, present: &[DataDir]) -> Vec<DirSetup> {
+    let former = present.iter().flat_map(|dir| layout::former_ids(&dir.place.path));
+    let accepted: Vec<String> = former.chain(config.accepted_lost_dirs.iter().cloned()).collect();
+    let is_missing = |id: &DirId| {
+        ![DirId::UNASSIGNED, DirId::LOST].contains(id)
+            && present.iter().all(|dir| dir.id != *id)
+            && !accepted.contains(&id.to_string())
+    };
+    let mut missing = BTreeMap::<DirId, Vec<String>>::new();
+    for topic in image.topics() {
+        for (index, partition) in topic.partitions.iter().enumerate().filter(|(_, one)| one.replicas.len() == 1) {
+            if let Some(id) = partition.dir_of(config.node_id).filter(is_missing) {
+                missing.entry(id).or_default().push(format!("{}-{index}", topic.name));
+            }
+        }
+    }
+    let offline = |(id, partitions): (DirId, Vec<String>)| {
+        let what = format!(
+            "the directory with the only replica of {} is missing. Mount it and list it in log.dirs, or restore a backup. To continue without those records, start once with accept.lost.log.dirs={id}; see docs/recovery.md",
+            abbreviate(&partitions)
+        );
+        let path = format!("/missing/{id}");
+        DirSetup { path: PathBuf::from(&path), id, store: Err(StoreError::Corrupt { path, what }) }
+    };
+    missing.into_iter().map(offline).collect()
+}
+
+fn abbreviate(partitions: &[String]) -> String {
+    let named = partitions[..partitions.len().min(MAX_NAMED_PARTITIONS)].join(", ");
+    match partitions.len().saturating_sub(MAX_NAMED_PARTITIONS) {
+        0 => named,
+        more => format!("{named} and {more} more"),
+    }
+}
+
 /// `repair_flags` follow the `millrace storage repair` command.
 pub fn remedy(dir: &DataDir, at_risk: &[String], repair_flags: &str) -> String {
-    let mut named = at_risk[..at_risk.len().min(MAX_NAMED_PARTITIONS)].join(", ");
-    if at_risk.len() > MAX_NAMED_PARTITIONS {
-        named += &format!(" and {} more", at_risk.len() - MAX_NAMED_PARTITIONS);
-    }
+    let named = abbreviate(at_risk);
     let dir = dir.place.path.display();
     format!(
         "No other broker is known to have all records of {named}, so the data is left unchanged. `millrace storage verify {dir}` lists the lost offsets. Restore a backup, or run `millrace leader elect TOPIC --unclean` if a topic has other replicas. As a last resort, `millrace storage repair {dir}{repair_flags}` continues without the lost records; see docs/recovery.md"

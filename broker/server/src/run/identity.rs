@@ -21,7 +21,7 @@ use rustix::fs::{FlockOperation, flock};
 
 use super::{StartError, ballast};
 use crate::config::BrokerConfig;
-use crate::storage::layout::{IDENTITY, METADATA, RESTORED_METADATA, STORE};
+use crate::storage::layout::{IDENTITY, METADATA, RESTORED_METADATA, STORE, add_former_id};
 
 /// Format of data directories that this version reads and writes.
 const FORMAT: u32 = 1;
@@ -333,8 +333,9 @@ impl Stopped {
 
     /// Makes the controller treat the directory as a replaced disk.
     pub fn replace_id(&self) -> Result<(), StartError> {
-        let new = |old: Identity| format(&self.place, &old.cluster_id, old.node_id, DirId::from_random(rand::random()));
-        read(&self.place)?.map_or(Ok(()), new)
+        let Some(old) = read(&self.place)? else { return Ok(()) };
+        add_former_id(&self.place.path, old.directory_id).map_err(|e| unusable(&self.place, &e, "written to"))?;
+        format(&self.place, &old.cluster_id, old.node_id, DirId::from_random(rand::random()))
     }
 }
 

@@ -10,14 +10,14 @@ use millrace_metadata::config::TopicConfig;
 use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::scram::ScramUser;
 use millrace_metadata::{IncarnationId, features};
-use millrace_replica::{MaintenanceOptions, ReplicaManager};
+use millrace_replica::{LogDir, MaintenanceOptions, ReplicaManager};
 use millrace_security::iam::AccessKeys;
 use millrace_security::sasl::{Entrance, ScramDirectory};
 use millrace_state::Defaults;
 
 use super::endpoints::{self, ToControllers};
 use super::files;
-use super::identity::{Claimed, DataDirs};
+use super::identity::Claimed;
 use crate::broker::Broker;
 use crate::clock::Clock;
 use crate::config::{BrokerConfig, GroupsConfig, ListenerLimits, LiveConfig, SaslListener};
@@ -165,7 +165,7 @@ pub fn is_alone(config: &BrokerConfig) -> bool {
 /// What this broker tells the controller of itself.
 pub fn registration(
     config: &BrokerConfig,
-    data: &DataDirs,
+    dirs: &[Arc<LogDir>],
     bound: &[BoundListener],
     incarnation: IncarnationId,
 ) -> BrokerRegistration {
@@ -174,7 +174,7 @@ pub fn registration(
         incarnation,
         endpoints: endpoints::registered(config, bound),
         rack: config.rack.clone(),
-        dirs: data.dirs.iter().map(|dir| dir.id).collect(),
+        dirs: dirs.iter().map(|dir| dir.id()).collect(),
         features: features::ranges(features::TABLE),
     }
 }

@@ -252,7 +252,7 @@ async fn serve(
     };
     let agreed = Agreed::nothing();
     let metadata = Metadata { images: images_seen, served: served_seen.clone(), agreed: agreed.subscribe() };
-    let registration = options::registration(&config, &data, &bound, recorder.incarnation);
+    let registration = options::registration(&config, base.replicas.dirs(), &bound, recorder.incarnation);
     let (member, mut membership) = member(&base, registration, (served_seen.clone(), agreed));
     within(base.limit, member.register(!base.clean)).await?;
     let mut tasks = Tasks(vec![tokio::spawn(follower.run(base.controller.images())), tokio::spawn(member.stay())]);

@@ -12,8 +12,7 @@ use tokio::sync::watch;
 
 use super::repair::{self, Repairs, partition_name};
 use crate::broker::Broker;
-use crate::storage::partition_list::{self, Entry};
-use crate::storage::{Fault, FaultKind, layout};
+use crate::storage::{Fault, FaultKind, layout, partition_list};
 
 const INTERVAL: Duration = Duration::from_millis(500);
 /// Writing the partition lists takes at most one part in this many of the time.
@@ -39,11 +38,12 @@ impl StorageMonitor {
     pub async fn run(mut self, withdrawn: watch::Sender<BTreeSet<PartitionKey>>) {
         let (broker, mut repairs) = (self.broker.clone(), Repairs::default());
         loop {
-            let (mut faults, found);
-            let inspect = move || (self.inspect(), repair::find(&self.broker), self);
+            let (mut faults, found, empty);
+            let inspect = move || (self.inspect(), repair::find(&self.broker), self.empty_replacements(), self);
             let Ok(inspected) = tokio::task::spawn_blocking(inspect).await else { return };
-            (faults, found, self) = inspected;
+            (faults, found, empty, self) = inspected;
             let (damaged, mut leaving) = repairs.assess(&broker, &found);
+            leaving.extend(empty);
             let conflicts = broker.replicas.conflicts();
             leaving.extend(conflicts.iter().filter(|one| one.side == Side::Leader).map(|one| one.partition));
             faults.extend(conflicts.iter().take(MAX_PARTITIONS).filter_map(|one| diverged(&broker, one)));
@@ -53,6 +53,24 @@ impl StorageMonitor {
             repairs.run(&broker, &found, &leaving).await;
             tokio::time::sleep(INTERVAL).await;
         }
+    }
+
+    /// Replicas that an unclean election must not choose: they are empty only because their store was set aside, and
+    /// would make a salvaged replica truncate everything.
+    fn empty_replacements(&self) -> Vec<PartitionKey> {
+        let dirs = self.broker.replicas.dirs().iter().filter(|_| !self.set_aside.is_empty());
+        let replaced: Vec<_> = dirs.filter(|dir| layout::is_replacement(dir.path())).map(|dir| dir.id()).collect();
+        if replaced.is_empty() {
+            return Vec::new();
+        }
+        let (image, node) = (self.broker.image(), self.broker.node_id);
+        let awaits_election = |(topic, index): &PartitionKey| {
+            let known = image.topic_by_id(topic).and_then(|topic| topic.partition(*index));
+            known.is_some_and(|p| !p.has_leader() && !p.isr.contains(&node) && !p.elr.contains(&node))
+        };
+        let partitions = self.broker.replicas.partitions().into_iter();
+        let empty = partitions.filter(|one| one.log_end_offset() == 0 && replaced.contains(&one.dir().0));
+        empty.map(|one| (one.topic_id(), one.index())).filter(awaits_election).collect()
     }
 
     /// Blocks on the disk.
@@ -78,19 +96,9 @@ impl StorageMonitor {
 
 /// Blocks on the disk.
 pub fn write_partition_lists(broker: &Broker) {
-    let slots = broker.replicas.logs().slots();
-    // The controller's image is at least as new as the logs.
-    let image = broker.controller.images().borrow().clone();
-    let unknown: BTreeSet<_> = broker.replicas.unknown_logs().into_iter().map(|(key, _)| key).collect();
     for dir in broker.replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
-        let entries = slots.iter().filter(|(_, slot)| Arc::ptr_eq(&slot.dir, dir)).map(|(key, slot)| Entry {
-            log: slot.plog,
-            generation: slot.generation(),
-            topic_id: key.0.to_string(),
-            partition: key.1,
-            topic: image.topic_name(&key.0).map(str::to_owned),
-            unknown: unknown.contains(key),
-        });
+        let image = broker.controller.images().borrow().clone();
+        let entries = partition_list::of_dir(&broker.replicas, &image, dir);
         if let Err(error) = partition_list::write(dir.path(), entries) {
             tracing::debug!(dir = %dir.path().display(), %error, "failed to write the partition list");
         }

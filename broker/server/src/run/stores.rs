@@ -68,10 +68,8 @@ pub async fn recover(
     controller: &ControllerLink,
     config: &BrokerConfig,
 ) -> Result<Opened, StartError> {
-    let image = match data.dirs.iter().any(|dir| dir.cluster_id.is_some()) {
-        true => damage::current_image(controller).await,
-        false => controller.images().borrow().clone(),
-    };
+    let image = damage::current_image(controller).await;
+    let missing = damage::missing_dirs(&image, config, &data.dirs);
     let stale = reject_stale(&mut attempts, &data.dirs, &image, config)?;
     let synced = config.flush_policy == config::FlushPolicy::Sync;
     let is_clean = |(dir, attempt): (&DataDir, &Attempt)| {
@@ -97,6 +95,10 @@ pub async fn recover(
                 cleanup.unwrap_or_default()
             );
             *attempt = tokio::task::block_in_place(|| open_store(dir, options.clone()));
+            if attempt.is_ok() {
+                layout::mark_replacement(&dir.place.path)
+                    .map_err(|e| StartError::path(&dir.place.path, e.to_string()))?;
+            }
         }
     }
     let stores = attempts.iter().flatten().cloned().collect();
@@ -114,6 +116,7 @@ pub async fn recover(
         };
         dirs.push(DirSetup { path: dir.place.path.clone(), id: dir.id, store });
     }
+    dirs.extend(missing);
     Ok(Opened { dirs, clean, recorder })
 }
 

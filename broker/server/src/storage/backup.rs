@@ -5,16 +5,16 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use millrace_metadata::{ApiError, ErrorCode};
-use millrace_replica::LogDir;
+use millrace_metadata::{ApiError, ErrorCode, Image};
+use millrace_replica::ReplicaManager;
 use millrace_store::Snapshot;
 use parking_lot::Mutex;
 
 use super::layout::{IDENTITY, STORE};
+use super::partition_list;
 
 const CHUNK_BYTES: u64 = 1 << 20;
 /// A snapshot keeps deleted files on the disk, so an abandoned one is released.
@@ -45,18 +45,21 @@ fn storage_error(error: impl std::fmt::Display) -> ApiError {
 }
 
 impl Backups {
-    pub fn begin(&self, dirs: &[Arc<LogDir>]) -> Result<(i64, Listing), ApiError> {
+    pub fn begin(&self, replicas: &ReplicaManager, image: &Image) -> Result<(i64, Listing), ApiError> {
         let mut current = self.0.lock();
         if current.is_some() {
             let why = format!("Another backup is running. An abandoned one ends after {} s.", IDLE_TIMEOUT.as_secs());
             return Err(ApiError::new(ErrorCode::InvalidRequest, why));
         }
         let (mut files, mut snapshots) = (BTreeMap::new(), Vec::new());
-        for (number, dir) in dirs.iter().enumerate() {
+        for (number, dir) in replicas.dirs().iter().enumerate() {
             let store = dir.store().map_err(storage_error)?.files().ok_or(ErrorCode::KafkaStorageError)?;
             let snapshot = store.snapshot().map_err(storage_error)?;
             list(&dir.path().join(IDENTITY), format!("{number}/{IDENTITY}"), &mut files).map_err(storage_error)?;
             list(snapshot.path(), format!("{number}/{STORE}"), &mut files).map_err(storage_error)?;
+            let names = partition_list::encode(partition_list::of_dir(replicas, image, dir)).map_err(storage_error)?;
+            let (name, size) = (format!("{number}/{STORE}/{}", partition_list::FILE), names.len() as u64);
+            files.insert(name, (Content::Memory(names.into()), size));
             snapshots.push(snapshot);
         }
         let (id, listing) = (rand::random(), files.iter().map(|(name, (_, size))| (name.clone(), *size)).collect());

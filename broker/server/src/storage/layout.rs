@@ -1,6 +1,9 @@
 //! Names inside a data directory.
 
+use std::io::Write;
 use std::path::{Path, PathBuf};
+
+use millrace_metadata::DirId;
 
 /// The node's and the directory's ids.
 pub const IDENTITY: &str = "millrace.properties";
@@ -11,6 +14,9 @@ pub const METADATA: &str = "__cluster_metadata";
 /// Metadata from `millrace backup restore`, until a controller has started with it.
 pub const RESTORED_METADATA: &str = "restored-metadata";
 const BROKER_MARK: &str = ".broker";
+const FORMER_IDS: &str = ".former-ids";
+/// Inside a store that began empty in place of a damaged one.
+const REPLACEMENT_MARK: &str = "REPLACEMENT";
 const DAMAGED: &str = "damaged-";
 
 /// Renames the store of `dir` to `store.damaged-N`. Returns the new path, unless the store is missing.
@@ -37,4 +43,24 @@ pub fn note_store(dir: &Path) {
 
 pub fn had_store(dir: &Path) -> bool {
     dir.join(BROKER_MARK).exists()
+}
+
+pub fn mark_replacement(dir: &Path) -> std::io::Result<()> {
+    std::fs::write(dir.join(STORE).join(REPLACEMENT_MARK), "")
+}
+
+/// Whether the store began empty, and the damaged one that it replaced can still be salvaged.
+pub fn is_replacement(dir: &Path) -> bool {
+    dir.join(STORE).join(REPLACEMENT_MARK).exists() && !set_aside_in(dir).is_empty()
+}
+
+/// Records an id that `millrace storage repair` replaces, so that the broker does not miss that directory.
+pub fn add_former_id(dir: &Path, id: DirId) -> std::io::Result<()> {
+    let mut file = std::fs::File::options().create(true).append(true).open(dir.join(FORMER_IDS))?;
+    writeln!(file, "{id}")?;
+    file.sync_all()
+}
+
+pub fn former_ids(dir: &Path) -> Vec<String> {
+    std::fs::read_to_string(dir.join(FORMER_IDS)).unwrap_or_default().lines().map(str::to_owned).collect()
 }

@@ -88,7 +88,7 @@ fn dump(
     }
     match matched || (topic.is_none() && partition.is_none()) {
         true => Ok(()),
-        false => Err("the directory has no records of that partition; `millrace storage verify` lists them all".into()),
+        false => Err("no log in the directory has that name. `millrace storage verify` lists them; where it shows a topic id, pass that id as --topic".into()),
     }
 }
 

@@ -7,6 +7,8 @@ use crate::config::def::{Check, ConfigDef};
 
 #[rustfmt::skip]
 pub static TABLE: &[ConfigDef] = &[
+    def("accept.lost.log.dirs", List, "", Check::Distinct(true),
+        "Ids of missing data directories whose unreplicated partitions start again without their records.").low(),
     def("allow.everyone.if.no.acl.found", Bool, "false", Check::Any,
         "Whether everybody may use what no access rule covers; counts where an authorizer is set.").hidden(),
     def("allow.sasl.without.tls", Bool, "false", Check::Any,
