@@ -73,7 +73,7 @@ impl Controller {
         for (id, broker_epoch) in brokers {
             self.sessions.heard(id, Session { broker_epoch, last_heard_ms: now_ms, applied: 0 });
             // Every other controller has just started, and suspects all brokers.
-            if self.term % 2 == 0 {
+            if self.term.is_multiple_of(2) {
                 self.sessions.suspect(id);
             }
         }
