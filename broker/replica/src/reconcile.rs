@@ -5,12 +5,8 @@ use std::sync::Arc;
 
 use millrace_log::manager::Nobody;
 use millrace_log::{LogDir, LogManager, PartitionKey, rows};
-use millrace_metadata::{Image, NodeId, PartitionImage};
+use millrace_metadata::{Image, NodeId};
 use millrace_store::{KvBatch, StoreError};
-
-fn partition(image: &Image, (topic, index): PartitionKey) -> Option<&PartitionImage> {
-    image.topic_by_id(&topic)?.partition(index)
-}
 
 /// Deletes the logs of deleted topics and reassigned replicas. Returns the logs of which the metadata knows nothing.
 /// They are kept, because the metadata may be older than they are.
@@ -18,7 +14,7 @@ pub(crate) fn remove_deleted_logs(logs: &LogManager, image: &Image, node: NodeId
     let deleted: BTreeSet<_> = image.deleted_topics().collect();
     let mut unknown = Vec::new();
     for (key, slot) in logs.slots() {
-        match partition(image, key) {
+        match image.partition_by_id(key) {
             Some(known) if known.replicas.contains(&node) => {}
             None if !deleted.contains(&key.0) && !logs.is_empty(&slot) => unknown.push(key),
             Some(_) | None => {
@@ -48,7 +44,7 @@ fn truncate_in(dir: &Arc<LogDir>, logs: &LogManager, image: &Image, node: NodeId
     }
     let mut done = KvBatch::default();
     for (key, slot) in logs.slots().into_iter().filter(|(_, slot)| Arc::ptr_eq(&slot.dir, dir)) {
-        let (Some(gap), Some(known)) = (gaps.get(&slot.plog), partition(image, key)) else { continue };
+        let (Some(gap), Some(known)) = (gaps.get(&slot.plog), image.partition_by_id(key)) else { continue };
         let eligible = || known.isr.iter().chain(&known.elr);
         if eligible().next().is_some() && eligible().all(|replica| *replica != node) {
             logs.open_log(&slot, Arc::default(), Arc::new(Nobody))?.truncate(*gap)?;

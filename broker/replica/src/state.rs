@@ -24,7 +24,7 @@ impl PartitionState {
             partition_epoch: image.partition_epoch,
             isr: image.isr.clone(),
             replicas: image.replicas.clone(),
-            unclean_epoch: image.unclean_epoch,
+            unclean_epoch: image.unclean_epoch(),
         }
     }
 

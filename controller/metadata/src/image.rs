@@ -72,8 +72,8 @@ pub struct PartitionImage {
     pub leader_epoch: i32,
     pub partition_epoch: i32,
     pub recovering: bool,
-    /// No later leader epoch began with an unclean election, so every leader has what was committed from this one on.
-    pub unclean_epoch: i32,
+    /// Leader epochs since the last unclean election, saturating; see [`PartitionImage::unclean_epoch`].
+    pub clean_epochs: u16,
 }
 
 impl PartitionImage {
@@ -100,6 +100,11 @@ impl PartitionImage {
     pub fn dir_of(&self, node: NodeId) -> Option<DirId> {
         let at = self.replicas.iter().position(|r| *r == node)?;
         self.dirs.get(at).copied()
+    }
+
+    /// No later leader epoch began with an unclean election, so every leader has what was committed from this one on.
+    pub fn unclean_epoch(&self) -> i32 {
+        self.leader_epoch.wrapping_sub(self.clean_epochs.into())
     }
 
     /// Whether a replica other than `node` is known to have every committed record.
@@ -129,9 +134,7 @@ impl PartitionImage {
         if let Some(leader) = delta.leader {
             self.leader = leader;
             self.leader_epoch = self.leader_epoch.wrapping_add(1);
-            if self.recovering {
-                self.unclean_epoch = self.leader_epoch;
-            }
+            self.clean_epochs = if self.recovering { 0 } else { self.clean_epochs.saturating_add(1) };
         }
         self.partition_epoch = self.partition_epoch.wrapping_add(1);
     }
@@ -235,6 +238,10 @@ impl Image {
 
     pub fn partition(&self, topic: &str, index: i32) -> Option<&PartitionImage> {
         self.topic(topic)?.partition(index)
+    }
+
+    pub fn partition_by_id(&self, (topic, index): (TopicId, i32)) -> Option<&PartitionImage> {
+        self.topic_by_id(&topic)?.partition(index)
     }
 
     pub fn broker(&self, id: NodeId) -> Option<&Arc<BrokerImage>> {

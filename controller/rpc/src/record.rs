@@ -238,7 +238,7 @@ fn partition_to_pb(p: &PartitionImage) -> pb::Partition {
         leader_epoch: p.leader_epoch,
         partition_epoch: p.partition_epoch,
         recovering: p.recovering,
-        unclean_epoch: Some(p.unclean_epoch).filter(|epoch| *epoch != p.leader_epoch),
+        unclean_epoch: (p.clean_epochs > 0).then(|| p.unclean_epoch()),
     }
 }
 
@@ -255,7 +255,9 @@ fn partition_from_pb(p: pb::Partition) -> Result<PartitionImage, DecodeError> {
         leader_epoch: p.leader_epoch,
         partition_epoch: p.partition_epoch,
         recovering: p.recovering,
-        unclean_epoch: p.unclean_epoch.unwrap_or(p.leader_epoch),
+        clean_epochs: p
+            .unclean_epoch
+            .map_or(0, |epoch| p.leader_epoch.wrapping_sub(epoch).try_into().unwrap_or(u16::MAX)),
     })
 }
 

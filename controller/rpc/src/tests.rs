@@ -80,7 +80,7 @@ fn partition() -> impl Strategy<Value = PartitionImage> {
             leader_epoch: epoch,
             partition_epoch,
             recovering: r,
-            unclean_epoch: if r { epoch } else { epoch / 2 },
+            clean_epochs: if r { 0 } else { partition_epoch as u16 },
         },
     )
 }

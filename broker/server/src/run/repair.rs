@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use millrace_log::PartitionKey;
-use millrace_metadata::{DirId, Image, NodeId, PartitionImage};
+use millrace_metadata::{DirId, Image, NodeId};
 use millrace_replica::LogDir;
 use millrace_store::{Damage, StoreError};
 use tokio::time::Instant;
@@ -48,10 +48,6 @@ pub fn partition_name(image: &Image, (topic, index): PartitionKey) -> String {
     image.topic_name(&topic).map_or_else(|| format!("{topic}-{index}"), |name| format!("{name}-{index}"))
 }
 
-fn partition(image: &Image, (topic, index): PartitionKey) -> Option<&PartitionImage> {
-    image.topic_by_id(&topic)?.partition(index)
-}
-
 struct Attempts {
     first_seen: Instant,
     next: Instant,
@@ -71,7 +67,7 @@ impl Repairs {
         let (mut faults, mut withdrawn) = (Vec::new(), BTreeSet::new());
         for Found { key, damage, .. } in found {
             let attempts = self.0.entry(*key).or_insert(Attempts { first_seen: now, next: now, no_copy: false });
-            let Some(known) = partition(&image, *key) else { continue };
+            let Some(known) = image.partition_by_id(*key) else { continue };
             let hopeless = attempts.no_copy || known.replicas.len() == 1;
             if !hopeless && known.isr.iter().any(|replica| *replica != broker.node_id) {
                 withdrawn.insert(*key);
@@ -94,7 +90,7 @@ impl Repairs {
     pub async fn run(&mut self, broker: &Broker, found: &[Found], withdrawn: &BTreeSet<PartitionKey>) {
         let image = broker.image();
         for (key, attempts) in &mut self.0 {
-            let Some(known) = partition(&image, *key) else { continue };
+            let Some(known) = image.partition_by_id(*key) else { continue };
             let is_leaving = withdrawn.contains(key) && known.dir_of(broker.node_id) != Some(DirId::LOST);
             if Instant::now() < attempts.next || (is_leaving && attempts.first_seen.elapsed() < WITHDRAW_TIMEOUT) {
                 continue;

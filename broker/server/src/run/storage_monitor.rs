@@ -64,8 +64,8 @@ impl StorageMonitor {
             return Vec::new();
         }
         let (image, node) = (self.broker.image(), self.broker.node_id);
-        let awaits_election = |(topic, index): &PartitionKey| {
-            let known = image.topic_by_id(topic).and_then(|topic| topic.partition(*index));
+        let awaits_election = |key: &PartitionKey| {
+            let known = image.partition_by_id(*key);
             known.is_some_and(|p| !p.has_leader() && !p.isr.contains(&node) && !p.elr.contains(&node))
         };
         let partitions = self.broker.replicas.partitions().into_iter();
