@@ -1,5 +1,6 @@
 //! `millrace backup restore`.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -89,6 +90,13 @@ impl Restore {
             let what =
                 format!("the node has {count} data directories, and the command names {}", self.directories.len());
             return Err(Error::usage(what, "Name one for each entry of log.dirs."));
+        }
+        let mut seen = BTreeSet::new();
+        if let Some(twice) = self.directories.iter().find(|dir| !seen.insert(std::path::absolute(dir).ok())) {
+            return Err(Error::usage(
+                format!("{} is named twice", twice.display()),
+                "Name each entry of log.dirs once.",
+            ));
         }
         let metadata_dir = self.metadata_dir.as_ref().unwrap_or(&self.directories[0]).as_path();
         let metadata = manifest.files.iter().filter(|entry| entry.path == METADATA);

@@ -100,3 +100,26 @@ fn a_damaged_or_incomplete_backup_is_refused_before_anything_is_written() -> Res
     assert!(!target.exists());
     Ok(())
 }
+
+#[test]
+fn a_directory_that_is_named_twice_is_refused_before_anything_is_written() -> Result<()> {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let both = format!("{},{}", dirs[0].path().display(), dirs[1].path().display());
+    let cluster = Cluster::start(&plan(1)?.set("log.dirs", &both))?;
+    let [backup, target] = ["backup", "target"].map(|name| scratch(&cluster, 1, name).display().to_string());
+    succeed(&cluster, &["backup", "create", &backup])?;
+    let (_, _, why) = millrace(&cluster, &["backup", "restore", &backup, &target, &format!("{target}/")])?;
+    assert!(why.contains("is named twice") && !fs::exists(&target)?, "{why}");
+    Ok(())
+}
+
+/// Root can read every file, so a broken link stands for one of another user.
+#[test]
+fn unreadable_restored_metadata_stops_the_start() -> Result<()> {
+    let mut cluster = plan(1)?.lay_out()?;
+    let dir = cluster.spec(1).data_dir();
+    fs::create_dir_all(&dir)?;
+    std::os::unix::fs::symlink("nowhere", dir.join("restored-metadata"))?;
+    assert!(cluster.refused(1, TIMEOUT)?.contains("give the restored files to the user"));
+    Ok(())
+}

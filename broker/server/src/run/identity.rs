@@ -132,6 +132,12 @@ pub fn claim(
         if let Some(identity) = &identity {
             check_node(&place, identity, node_id)?;
         }
+        // A restore that ran as another user must not pass for a new, empty cluster.
+        let restored = place.path.join(RESTORED_METADATA);
+        if let Some(error) = File::open(&restored).err().filter(|_| restored.symlink_metadata().is_ok()) {
+            let why = format!("cannot be read ({error}); give the restored files to the user that runs the node");
+            return Err(StartError::path(&restored, why));
+        }
         if ballast::free_bytes(&place.path).is_ok_and(|free| free < LEAST_FREE) {
             ballast::release(&place.path);
         }
