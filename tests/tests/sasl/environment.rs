@@ -59,6 +59,23 @@ fn bitnamis_variables_secure_the_broker() -> Result<()> {
 }
 
 #[test]
+fn bitnamis_controller_listener_takes_only_the_controller_mechanism() -> Result<()> {
+    let variables = [
+        ("KAFKA_CFG_CONTROLLER_LISTENER_NAMES", "CONTROLLER"),
+        ("KAFKA_CFG_LISTENERS", "PLAINTEXT://127.0.0.1:1,CONTROLLER://127.0.0.1:2"),
+        ("KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP", "PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT"),
+        ("KAFKA_CFG_SASL_MECHANISM_CONTROLLER_PROTOCOL", "PLAIN"),
+        ("KAFKA_CONTROLLER_USER", "node"),
+        ("KAFKA_CONTROLLER_PASSWORD", "between-us"),
+    ];
+    let done = std::process::Command::new(program("millrace-broker")).envs(variables).arg("--print-config").output()?;
+    let printed = String::from_utf8([done.stdout, done.stderr].concat())?;
+    let line = printed.lines().find(|line| line.contains("listener.name.controller.sasl.enabled.mechanisms"));
+    assert!(line.is_some_and(|line| line.contains("PLAIN") && !line.contains("SCRAM")), "{printed}");
+    Ok(())
+}
+
+#[test]
 fn a_security_setting_that_cannot_be_honoured_stops_the_start() -> Result<()> {
     for (name, value, named) in [
         ("KAFKA_CFG_ALLOW_EVERYONE_IF_NO_ACL_FOUND", "false", "authorizer.class.name"),
