@@ -80,6 +80,21 @@ impl Prometheus {
         answer["data"]["result"].as_array().unwrap().clone()
     }
 
+    /// Waits until every rule group has completed an evaluation that began after this call.
+    fn wait_for_evaluation(&self) {
+        let times = || {
+            let rules: Value = serde_json::from_str(&http_get(self.port, "/api/v1/rules", "*/*").unwrap().1).unwrap();
+            let groups = rules["data"]["groups"].as_array().unwrap();
+            groups.iter().map(|group| group["lastEvaluation"].to_string()).collect::<Vec<_>>()
+        };
+        // The first one to complete may have begun earlier.
+        for _ in 0..2 {
+            let before = times();
+            let evaluated = || Ok(times().iter().zip(&before).all(|(now, then)| now != then).then_some(()));
+            proc::wait_for("an evaluation of the rules", LIMIT, evaluated).unwrap();
+        }
+    }
+
     /// Names of those that fire, without [`MACHINE`].
     fn alerts(&self) -> BTreeSet<String> {
         let firing = self.query("ALERTS{alertstate=\"firing\"}");
@@ -142,6 +157,8 @@ fn prometheus_sees_what_happens_to_a_cluster() {
     if let Err(error) = proc::wait_for("data for each panel", LIMIT, shown) {
         panic!("{error}; none for {without:#?}");
     }
+    // Before the first scrape, the rules see no active controller.
+    prometheus.wait_for_evaluation();
     assert_eq!(prometheus.alerts(), BTreeSet::new());
     assert_eq!(prometheus.query("millrace_cluster_topics").len(), 1, "only the active controller tells of the cluster");
 
