@@ -1,5 +1,6 @@
 //! Log-ins in every wrong order and with every kind of wrong token.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{
     ApiVersionsRequest, BrokerId, FetchRequest, MetadataRequest, SaslAuthenticateResponse, TopicName,
@@ -180,7 +181,13 @@ fn an_unknown_user_is_told_what_a_wrong_password_is() {
             (salt.to_owned(), iterations.to_owned(), is_refused(&mut conn, proof.as_bytes()))
         };
         let [known, stranger, again] = ["carol", "nobody", "nobody"].map(scram);
-        assert_eq!((known.0.len(), &known.1, &known.2), (stranger.0.len(), &stranger.1, &stranger.2));
+        assert_eq!((&known.1, &known.2), (&stranger.1, &stranger.2));
+        // Both are 130 random bits in base 36, as in Kafka. Leading zeros are dropped, so the length varies.
+        for salt in [&known.0, &stranger.0] {
+            let digits = BASE64_STANDARD.decode(salt).unwrap();
+            let is_base_36 = digits.iter().all(|digit| digit.is_ascii_digit() || digit.is_ascii_lowercase());
+            assert!(is_base_36 && (16..=26).contains(&digits.len()), "{salt}");
+        }
         assert_eq!(stranger, again, "what changes is made up");
         serves(broker, &doors);
     });
