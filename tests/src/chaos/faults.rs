@@ -55,11 +55,6 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Whether a process may end by itself because of it: Apache Kafka ends when its last disk is full.
-    fn may_end_a_process(&self) -> bool {
-        matches!(self, Fault::DiskFull(_))
-    }
-
     /// Whether a replica may be out of sync as long as it lasts, though every node is there.
     fn may_hold_replicas_back(&self) -> bool {
         matches!(self, Fault::Cut { .. } | Fault::Lose(..) | Fault::DiskFull(_) | Fault::DiskSlow(..))
@@ -121,7 +116,7 @@ pub fn strike(cluster: &mut Cluster, topic: &str, fault: &Fault, before: &[Struc
         Fault::Pause(_) => cluster.pause(id)?,
         Fault::Isolate(_) => cluster.isolate(id)?,
         Fault::Lose(_, percent) => cluster.lose(id, *percent)?,
-        Fault::DiskFull(_) => cluster.disk(id)?.fill()?,
+        Fault::DiskFull(_) => cluster.fill_disk(id)?,
         Fault::Delay(_, millis) => cluster.delay(id, Duration::from_millis(*millis))?,
         Fault::Clock(_, seconds) => cluster.set_clock(id, *seconds)?,
         Fault::DiskSlow(_, rate) => {
@@ -214,13 +209,8 @@ pub fn heal(cluster: &mut Cluster, topic: &str, struck: &[Struck]) -> anyhow::Re
     for id in cluster.ids() {
         cluster.resume(id)?;
         cluster.normal_disk(id)?;
-        if let Ok(disk) = cluster.disk(id) {
-            disk.free()?;
-        }
     }
-    let excused = struck.iter().any(|s| s.fault.may_end_a_process());
-    let ended = cluster.reap()?;
-    anyhow::ensure!(ended.is_empty() || excused, "nodes {ended:?} ended by themselves\n{}", cluster.logs());
+    cluster.free_disks()?;
     // All at once: some of them may need each other to start.
     let down: Vec<i32> = cluster.ids().into_iter().filter(|id| cluster.pid(*id).is_none()).collect();
     down.iter().try_for_each(|id| cluster.spawn(*id))?;

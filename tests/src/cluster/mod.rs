@@ -44,6 +44,8 @@ struct Node {
     process: Option<Broker>,
     paused: bool,
     cut_off: bool,
+    /// Its disk is full, so it may exit: a controller does when it cannot write the metadata log.
+    may_exit: bool,
     slow: Option<SlowDisk>,
 }
 
@@ -114,7 +116,7 @@ impl Cluster {
 
     /// Whether the node has a process that is neither paused nor cut off.
     pub fn is_well(&self, id: i32) -> bool {
-        self.nodes.get(&id).is_some_and(|n| n.process.is_some() && !n.paused && !n.cut_off)
+        self.nodes.get(&id).is_some_and(|n| n.process.is_some() && !n.paused && !n.cut_off && !n.may_exit)
     }
 
     fn node_mut(&mut self, id: i32) -> anyhow::Result<&mut Node> {
@@ -354,11 +356,27 @@ impl Cluster {
     pub fn fail_if_dead(&mut self) -> anyhow::Result<()> {
         for (id, node) in &mut self.nodes {
             if let Some(process) = &mut node.process
+                && !node.may_exit
                 && !process.is_running()
             {
                 anyhow::bail!("node {id} ended by itself\n{}", process.log_text());
             }
         }
+        Ok(())
+    }
+
+    /// Fills the disk of a node, which may then exit. Until [`Cluster::free_disks`], that fails no wait.
+    pub fn fill_disk(&mut self, id: i32) -> anyhow::Result<()> {
+        self.node_mut(id)?.may_exit = true;
+        self.disk(id)?.fill()
+    }
+
+    /// Undoes [`Cluster::fill_disk`]. Fails if a node exited whose disk was not full.
+    pub fn free_disks(&mut self) -> anyhow::Result<()> {
+        self.nodes.values().filter_map(|node| node.disk.as_ref()).try_for_each(Ramdisk::free)?;
+        self.fail_if_dead()?;
+        self.reap()?;
+        self.nodes.values_mut().for_each(|node| node.may_exit = false);
         Ok(())
     }
 

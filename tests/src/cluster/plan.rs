@@ -268,8 +268,17 @@ impl Plan {
             };
             let clock = self.clocks.then(|| Clock::new(spec.dir.path())).transpose()?;
             spec.env.extend(clock.iter().flat_map(Clock::env));
-            let node_state =
-                Node { spec, roles: node.roles, disk, clock, process: None, paused: false, cut_off: false, slow: None };
+            let node_state = Node {
+                spec,
+                roles: node.roles,
+                disk,
+                clock,
+                process: None,
+                paused: false,
+                cut_off: false,
+                may_exit: false,
+                slow: None,
+            };
             nodes.insert(node.id, node_state);
         }
         Ok(Cluster { nodes, net, peer: self.peer, alarms: Vec::new(), _dir: dir })
