@@ -14,7 +14,7 @@ const MAX_PARAMETERS: usize = 6;
 const ROOMS: [(&str, &[&str]); 14] = [
     ("controller/metadata", &[]),
     ("controller/state", &["metadata"]),
-    ("controller/store", &[]),
+    ("broker/store", &[]),
     ("controller/rpc", &["metadata"]),
     ("controller/node", &["metadata", "state", "store", "rpc"]),
     ("broker/wire", &[]),
@@ -157,7 +157,7 @@ fn wire_structs_and_rocksdb_stay_in_their_rooms() {
         {
             findings.push(format!("{name}: Kafka message structs outside the wire's rooms"));
         }
-        if !name.starts_with("controller/store/") && code.contains("rocksdb::") {
+        if !name.starts_with("broker/store/") && code.contains("rocksdb::") {
             findings.push(format!("{name}: RocksDB outside the store"));
         }
     }
