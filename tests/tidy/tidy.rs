@@ -2,6 +2,8 @@
 //! is no longer needed fails too, so the list can only shrink.
 #![allow(clippy::unwrap_used)]
 
+mod modules;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -144,6 +146,13 @@ fn crates_use_only_what_lies_below_them() {
         }
     }
     settle("graph", findings);
+}
+
+#[test]
+fn modules_have_no_import_cycles() {
+    let sources = sources();
+    let code: Vec<_> = sources.iter().map(|(name, _, code)| (name.as_str(), code.as_str())).collect();
+    settle("cycles", modules::cycles(&code));
 }
 
 #[test]
