@@ -8,32 +8,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millrace_kv::{Kv, KvBatch, StoreError};
 
 use crate::stats::StoreStats;
 
 /// Number of one partition log *incarnation*: a topic that is deleted and created again gets a new one, so that old
 /// rows can never be read under the new topic.
 pub type PlogId = u64;
-
-/// Storage failures, by what the caller can do about them.
-#[derive(Debug, Clone, thiserror::Error)]
-pub enum StoreError {
-    /// A write or sync failed. The directory is poisoned: nothing may be acknowledged from it until a restart.
-    #[error("{path}: {what}; the data directory takes no more writes until the broker is restarted")]
-    Poisoned { path: String, what: String },
-    /// No space: nothing of the refused write was kept; the same write may be tried again when there is room.
-    #[error("{path}: no space left ({free} bytes free, {needed} needed); free some space or lower retention")]
-    Full { path: String, free: u64, needed: u64 },
-    /// Stored bytes do not match their checksum or shape.
-    #[error("{path}: {what}")]
-    Corrupt { path: String, what: String },
-    /// Locked by another process, unwritable, or of a newer format: refused at open, nothing changed.
-    #[error("{path}: {what}")]
-    Refused { path: String, what: String },
-    /// The log was dropped or the store closed meanwhile.
-    #[error("the log is closed")]
-    Closed,
-}
 
 /// One record batch on its way into a log: the client's bytes with offsets and epoch already set.
 #[derive(Debug, Clone)]
@@ -270,48 +251,6 @@ pub struct Usage {
     pub used_by_store: u64,
     /// Memory that batches in the tail hold.
     pub tail_memory: u64,
-}
-
-/// Small ordered key-value store with atomic batches.
-pub trait Kv: Send + Sync {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError>;
-    /// Visits `[from, to)` in key order until `visit` returns false.
-    fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &[u8]) -> bool) -> Result<(), StoreError>;
-    /// Applies all of `batch` or nothing; with `durable` it is on the disk when this returns. Batches become durable
-    /// in the order of the calls.
-    fn write(&self, batch: KvBatch, durable: bool) -> Result<(), StoreError>;
-}
-
-/// Changes for [`Kv::write`], applied in order.
-#[derive(Debug, Default, Clone)]
-pub struct KvBatch {
-    pub ops: Vec<KvOp>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum KvOp {
-    Put(Vec<u8>, Vec<u8>),
-    Delete(Vec<u8>),
-    /// Deletes `[from, to)`.
-    DeleteRange(Vec<u8>, Vec<u8>),
-}
-
-impl KvBatch {
-    pub fn put(&mut self, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> &mut Self {
-        self.ops.push(KvOp::Put(key.into(), value.into()));
-        self
-    }
-    pub fn delete(&mut self, key: impl Into<Vec<u8>>) -> &mut Self {
-        self.ops.push(KvOp::Delete(key.into()));
-        self
-    }
-    pub fn delete_range(&mut self, from: impl Into<Vec<u8>>, to: impl Into<Vec<u8>>) -> &mut Self {
-        self.ops.push(KvOp::DeleteRange(from.into(), to.into()));
-        self
-    }
-    pub fn is_empty(&self) -> bool {
-        self.ops.is_empty()
-    }
 }
 
 /// When a write counts as durable (setting `flush.policy`).

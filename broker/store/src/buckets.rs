@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use millrace_kv::{StoreError, corrupt};
 use rocksdb::WriteBatch;
 
-use crate::api::{RetentionClass, StoreError};
-use crate::engine::{Engine, META, corrupt};
+use crate::api::RetentionClass;
+use crate::engine::{Engine, META};
 use crate::extent::{
     self, BucketId, BucketRow, CHECKPOINT_KEY, Checkpoint, ExtentRow, FileId, MERGED, Share, UNLISTED,
 };
@@ -86,7 +87,7 @@ impl Catalogue {
         let number = self.highest.get(&class).map_or(0, |n| n + 1);
         let id = BucketId { class, number };
         let made = engine.db.create_cf(id.name(), &engine.data_options);
-        made.map_err(|e| crate::engine::write_failed(engine.path(), &e))?;
+        made.map_err(|e| millrace_kv::rocks::write_failed(engine.path(), &e))?;
         self.highest.insert(class, number);
         self.buckets.insert(id, BucketRow::default());
         // Even an empty bucket has its row: a column family without one is taken for the trace of a crash.

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
+use millrace_kv::StoreError;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
-use crate::api::{Derive, PlogId, StoreError};
+use crate::api::{Derive, PlogId};
 use crate::buckets::Catalogue;
 use crate::damage::DamagedExtents;
 use crate::engine::Engine;

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use millrace_kv::rocks::read_failed;
+use millrace_kv::{StoreError, corrupt};
 use parking_lot::Mutex;
 
-use crate::api::{BatchMeta, Damage, PlogId, StoreError};
-use crate::engine::{Engine, corrupt, read_failed};
+use crate::api::{BatchMeta, Damage, PlogId};
+use crate::engine::Engine;
 use crate::extent::ExtentRow;
 use crate::upkeep;
 

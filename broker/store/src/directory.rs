@@ -5,8 +5,9 @@ use std::io::{self, Write};
 use std::os::fd::AsRawFd;
 use std::path::Path;
 
-use crate::api::StoreError;
-use crate::engine::{VERIFY_MARK, corrupt};
+use millrace_kv::{StoreError, corrupt, refused};
+
+use crate::engine::VERIFY_MARK;
 
 pub(crate) const SNAPSHOT_DIR: &str = "snapshot";
 
@@ -20,10 +21,6 @@ pub(crate) struct Directory {
     _lock: File,
     /// Whether the last use ended with [`leave_clean_mark`].
     pub clean: bool,
-}
-
-pub(crate) fn refused(path: &Path, what: impl Into<String>) -> StoreError {
-    StoreError::Refused { path: path.display().to_string(), what: what.into() }
 }
 
 fn unwritable(path: &Path, error: &io::Error) -> StoreError {

@@ -3,18 +3,17 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+use millrace_kv::corrupt;
+use millrace_kv::rocks::{Db, Visit, base_options, open_failed, read_failed, scan_rows, state_options, write_failed};
+use millrace_kv::sync_ledger::SyncLedger;
+use millrace_kv::{KvBatch, KvOp, StoreError};
 use rocksdb::{
-    BlockBasedOptions, BoundColumnFamily, Cache, ColumnFamilyDescriptor, DBCompressionType, DBRecoveryMode,
-    DBWithThreadMode, ErrorKind, MultiThreaded, Options, ReadOptions, WriteBatch,
+    BlockBasedOptions, BoundColumnFamily, Cache, ColumnFamilyDescriptor, DBCompressionType, DBRecoveryMode, ErrorKind,
+    Options, ReadOptions, WriteBatch,
 };
 
-use crate::api::{KvBatch, KvOp, StoreError};
 use crate::extent::FileId;
-use crate::options::MAX_OPEN_FILES;
 use crate::stats::EngineStats;
-use crate::sync_ledger::SyncLedger;
-
-pub(crate) type Db = DBWithThreadMode<MultiThreaded>;
 
 pub(crate) const META: &str = "meta";
 pub(crate) const ROWS: &str = "rows";
@@ -23,14 +22,10 @@ pub(crate) const VERIFY_MARK: &str = "VERIFY";
 /// Data blocks close at this size; a larger batch has a block of its own. Small enough that a batch of 16 KiB is not
 /// read together with its neighbours, which belong to other logs; large enough to keep the index of a file small.
 const DATA_BLOCK: usize = 16 << 10;
-const STATE_BLOCK: usize = 8 << 10;
 const STATE_CACHE: usize = 16 << 20;
 /// Blocks of batches that were just read, in bytes; those that are being sent come on top.
 const DATA_CACHE: usize = 4 << 20;
 const STATE_WRITE_BUFFER: usize = 4 << 20;
-
-/// Called with key and value of a row; whether to go on.
-pub(crate) type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> Result<bool, StoreError> + 'a;
 
 /// An open RocksDB of a log store.
 pub(crate) struct Engine {
@@ -50,49 +45,6 @@ pub(crate) enum Access {
     Read,
     /// Like `Read`, but skips damaged WAL records and missing files.
     Salvage,
-}
-
-pub(crate) fn base_options(write_buffer: usize) -> Options {
-    // Options known by string only come first: what is set later keeps its references.
-    let strings = "avoid_flush_during_shutdown=true;avoid_flush_during_recovery=true;\
-                   skip_checking_sst_file_sizes_on_db_open=true";
-    let mut o = Options::default().get_options_from_string(strings).unwrap_or_default();
-    o.create_if_missing(true);
-    o.create_missing_column_families(true);
-    o.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
-    o.set_track_and_verify_wals_in_manifest(true);
-    o.set_max_total_wal_size(4 * write_buffer as u64);
-    o.set_bytes_per_sync(1 << 20);
-    o.set_max_background_jobs(2);
-    o.set_max_subcompactions(1);
-    o.set_max_open_files(MAX_OPEN_FILES);
-    o.set_advise_random_on_open(false);
-    o.set_avoid_unnecessary_blocking_io(true);
-    o.set_skip_stats_update_on_db_open(true);
-    o.set_stats_dump_period_sec(0);
-    o.set_stats_persist_period_sec(0);
-    o.set_keep_log_file_num(3);
-    o.set_max_log_file_size(4 << 20);
-    o.set_enable_write_thread_adaptive_yield(false);
-    o.set_allow_concurrent_memtable_write(false);
-    o.set_max_manifest_file_size(16 << 20);
-    o
-}
-
-pub(crate) fn state_options(o: &mut Options, write_buffer: usize, cache: &Cache) {
-    let mut table = BlockBasedOptions::default();
-    table.set_block_size(STATE_BLOCK);
-    table.set_block_cache(cache);
-    table.set_bloom_filter(10.0, false);
-    table.set_cache_index_and_filter_blocks(true);
-    table.set_pin_l0_filter_and_index_blocks_in_cache(true);
-    o.set_block_based_table_factory(&table);
-    o.set_write_buffer_size(write_buffer);
-    o.set_max_write_buffer_number(2);
-    o.set_arena_block_size(64 << 10);
-    o.set_compression_type(DBCompressionType::Lz4);
-    o.set_target_file_size_base(8 << 20);
-    o.set_max_bytes_for_level_base(32 << 20);
 }
 
 pub(crate) fn data_options(cache: &Cache) -> Options {
@@ -245,55 +197,4 @@ impl Engine {
 /// The number that the keys of a data file start with.
 pub(crate) fn file_number(sst: &rocksdb::LiveFile) -> Option<u64> {
     sst.start_key.as_deref().and_then(<[u8]>::first_chunk).map(|bytes| u64::from_be_bytes(*bytes))
-}
-
-pub(crate) fn scan_rows(
-    mut rows: rocksdb::DBRawIteratorWithThreadMode<'_, Db>,
-    from: &[u8],
-    visit: &mut Visit<'_>,
-    failed: impl FnOnce(&rocksdb::Error) -> StoreError,
-) -> Result<(), StoreError> {
-    rows.seek(from);
-    while let Some((key, value)) = rows.item() {
-        if !visit(key, value)? {
-            return Ok(());
-        }
-        rows.next();
-    }
-    rows.status().map_err(|e| failed(&e))
-}
-
-/// Whether an operation failed for lack of space.
-pub(crate) fn is_no_space(error: &rocksdb::Error) -> bool {
-    let text = error.as_ref();
-    text.contains("No space left") || text.contains("NoSpace") || text.contains("Disk quota exceeded")
-}
-
-pub(crate) fn write_failed(path: &Path, error: &rocksdb::Error) -> StoreError {
-    let path = path.display().to_string();
-    if is_no_space(error) {
-        StoreError::Full { path, free: 0, needed: 0 }
-    } else {
-        StoreError::Poisoned { path, what: error.to_string() }
-    }
-}
-
-pub(crate) fn read_failed(path: &Path, error: &rocksdb::Error) -> StoreError {
-    corrupt(path, format!("cannot read: {error}"))
-}
-
-pub(crate) fn corrupt(path: &Path, what: impl Into<String>) -> StoreError {
-    StoreError::Corrupt { path: path.display().to_string(), what: what.into() }
-}
-
-pub(crate) fn open_failed(path: &Path, error: &rocksdb::Error) -> StoreError {
-    if error.kind() == ErrorKind::Corruption || error.as_ref().contains("No such file or directory") {
-        return corrupt(path, format!("RocksDB is damaged: {error}"));
-    }
-    let what = if is_no_space(error) {
-        "no space left to open the database; free some space, or choose another directory".to_owned()
-    } else {
-        format!("cannot open the database: {error}")
-    };
-    StoreError::Refused { path: path.display().to_string(), what }
 }

@@ -5,12 +5,11 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc;
 
 use bytes::Bytes;
+use millrace_kv::{StoreError, corrupt};
 
-use crate::api::{
-    Batch, BatchMeta, Bounds, Extent, Plog, PlogId, ReadChunk, ReadSpec, RetentionClass, StoreError, TailRead,
-};
+use crate::api::{Batch, BatchMeta, Bounds, Extent, Plog, PlogId, ReadChunk, ReadSpec, RetentionClass, TailRead};
 use crate::core::Core;
-use crate::engine::{Engine, corrupt};
+use crate::engine::Engine;
 use crate::journal::commit::Op;
 use crate::journal::writer::padded_len;
 use crate::page_cache;

@@ -6,8 +6,9 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use millrace_kv::{KvBatch, StoreError};
 
-use crate::api::{Batch, KvBatch, RetentionClass, StoreError};
+use crate::api::{Batch, RetentionClass};
 use crate::buckets::{Catalogue, Changes};
 use crate::core::Core;
 use crate::engine::Engine;

@@ -7,17 +7,17 @@ use std::collections::HashSet;
 use std::io::ErrorKind;
 use std::path::Path;
 
+use millrace_kv::rocks::read_failed;
+use millrace_kv::sync_ledger::LedgerState;
+use millrace_kv::{StoreError, corrupt, refused};
 use rocksdb::LiveFile;
 
-use crate::api::StoreError;
 use crate::buckets::Catalogue;
-use crate::directory::refused;
-use crate::engine::{Access, Engine, META, VERIFY_MARK, corrupt, file_number, read_failed};
+use crate::engine::{Access, Engine, META, VERIFY_MARK, file_number};
 use crate::journal::scan::{self, Scan};
 use crate::options::{Expect, StoreOptions};
-use crate::sync_ledger::LedgerState;
 
-/// The [`crate::sync_ledger`]'s mark. It lies outside `db`, so that it outlives that directory.
+/// The [`millrace_kv::sync_ledger`]'s mark. It lies outside `db`, so that it outlives that directory.
 pub(crate) const DB_MARK: &str = "SYNCED_DB";
 
 /// Up to this size, the SSTs of `meta` and `rows` are verified at every open.

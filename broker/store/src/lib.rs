@@ -14,7 +14,6 @@ mod handle;
 mod ingest;
 mod inspect;
 mod journal;
-mod kv;
 mod memory;
 mod offline;
 mod options;
@@ -33,16 +32,13 @@ mod space;
 mod sst;
 mod stats;
 mod store;
-mod sync_ledger;
-mod sync_mark;
 mod upkeep;
 
 pub use allocator::allocator_options;
 pub use api::*;
 pub use faults::{Faults, FaultyIo};
 pub use journal::io::{ALIGN, AlignedBuf, DiskIo, JournalFile, JournalIo};
-pub use kv::KvStore;
-pub use memory::{MemoryDisk, MemoryKv, MemoryStore};
+pub use memory::{MemoryDisk, MemoryStore};
 #[doc(hidden)]
 pub use offline::fuzz_segment;
 pub use offline::{OfflineStore, StoredBatch, StoredLog};
@@ -51,3 +47,10 @@ pub use process::end_process;
 pub use registration::{Registration, RegistrationMark, forget_registration};
 pub use stats::{EngineStats, LATENCY_BUCKETS_US, Latency, StoreStats};
 pub use store::{RocksLogStore, open_log_store};
+
+// They appear in this crate's traits.
+pub use millrace_kv::{Kv, KvBatch, KvOp, StoreError};
+
+// Former paths.
+#[doc(hidden)]
+pub use millrace_kv::{KvStore, MemoryKv};

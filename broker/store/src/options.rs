@@ -17,8 +17,6 @@ pub(crate) const MIN_SEGMENT: u64 = 64 << 10;
 /// Batches described by one extent row, and bytes that it spans (a larger batch has a row of its own).
 pub(crate) const EXTENT_BATCHES: usize = 1024;
 pub(crate) const EXTENT_BYTES: u64 = 4 << 20;
-/// Files that RocksDB keeps open, whatever the number of logs and the size of the data.
-pub(crate) const MAX_OPEN_FILES: i32 = 384;
 
 /// Settings of a log store; the defaults suit a broker with 400 MB.
 #[derive(Clone)]

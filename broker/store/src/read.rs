@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use millrace_kv::StoreError;
+use millrace_kv::rocks::read_failed;
 use rocksdb::{BoundColumnFamily, DBPinnableSlice, ReadOptions};
 
-use crate::api::{BatchMeta, PlogId, ReadChunk, StoreError};
-use crate::engine::{Engine, read_failed};
+use crate::api::{BatchMeta, PlogId, ReadChunk};
+use crate::engine::Engine;
 use crate::extent::{ExtentRow, data_key};
 use crate::page_cache;
 use crate::runs::ReadBudget;

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use millrace_kv::sync_mark::SyncMark;
+use millrace_kv::{StoreError, corrupt, refused};
 
-use crate::api::{Batch, PlogId, StoreError};
+use crate::api::{Batch, PlogId};
 use crate::buckets::{Catalogue, Changes};
 use crate::core::Core;
-use crate::directory::refused;
-use crate::engine::{Engine, META, corrupt};
+use crate::engine::{Engine, META};
 use crate::extent::Head;
 use crate::handle::stored_bytes;
 use crate::journal::commit::Committer;
@@ -20,7 +21,6 @@ use crate::journal::pool::Segment;
 use crate::journal::replay;
 use crate::journal::scan::{self, Scan};
 use crate::plog::Log;
-use crate::sync_mark::SyncMark;
 use crate::upkeep;
 
 /// Logs as of the checkpoint.
@@ -58,7 +58,7 @@ pub(crate) fn reconcile_buckets(
 ) -> Result<(), StoreError> {
     let known: Vec<String> = catalogue.buckets.keys().map(|id| id.name()).collect();
     for name in names.iter().filter(|n| n.starts_with("d.") && !known.contains(n)) {
-        engine.db.drop_cf(name).map_err(|e| crate::engine::write_failed(engine.path(), &e))?;
+        engine.db.drop_cf(name).map_err(|e| millrace_kv::rocks::write_failed(engine.path(), &e))?;
     }
     let gone = catalogue.buckets.keys().find(|id| engine.db.cf_handle(&id.name()).is_none());
     match gone {

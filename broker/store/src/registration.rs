@@ -9,8 +9,8 @@
 use std::io;
 use std::path::Path;
 
-use crate::api::StoreError;
-use crate::sync_mark::{SyncMark, Words};
+use millrace_kv::StoreError;
+use millrace_kv::sync_mark::{SyncMark, Words};
 
 const FILE: &str = "REGISTRATION";
 /// No run has this number.

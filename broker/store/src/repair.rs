@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use millrace_kv::StoreError;
 
-use crate::api::{BatchMeta, Damage, StoreError};
+use crate::api::{BatchMeta, Damage};
 use crate::buckets::Changes;
 use crate::core::Core;
 use crate::damage::{extent_at, read_batch};

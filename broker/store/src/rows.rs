@@ -3,9 +3,9 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
+use millrace_kv::{Kv, KvBatch, StoreError};
 use rocksdb::WriteBatch;
 
-use crate::api::{Kv, KvBatch, StoreError};
 use crate::core::Core;
 use crate::engine::ROWS;
 

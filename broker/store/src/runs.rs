@@ -1,6 +1,8 @@
 //! Rules about sorted runs of batches that the twin and the real store share, so that they cannot differ.
 
-use crate::api::{Batch, BatchMeta, Extent, PlogId, ReadSpec, StoreError};
+use millrace_kv::StoreError;
+
+use crate::api::{Batch, BatchMeta, Extent, PlogId, ReadSpec};
 
 /// A run in memory is shown to retention in extents of at most this many bytes …
 pub(crate) const TAIL_EXTENT_BYTES: u64 = 1 << 20;

@@ -1,8 +1,10 @@
 //! Reads stored batches only to verify their checksums.
 
-use crate::api::{ReadChunk, ScrubPosition, StoreError};
+use millrace_kv::{StoreError, corrupt};
+
+use crate::api::{ReadChunk, ScrubPosition};
 use crate::core::Core;
-use crate::engine::{META, corrupt};
+use crate::engine::META;
 use crate::extent::{ExtentRow, log_key};
 use crate::{page_cache, read};
 

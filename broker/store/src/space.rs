@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use millrace_kv::rocks::{read_failed, write_failed};
+use millrace_kv::{StoreError, corrupt};
 use rocksdb::ReadOptions;
 
-use crate::api::{PlogId, StoreError};
+use crate::api::PlogId;
 use crate::buckets::{Catalogue, Changes};
 use crate::core::Core;
-use crate::engine::{Engine, corrupt, read_failed, write_failed};
+use crate::engine::Engine;
 use crate::extent::{self, BucketId, BucketRow, ExtentRow, FileId, Share, data_key};
 use crate::ingest::remove_leftover;
 use crate::options::StoreOptions;

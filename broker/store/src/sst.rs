@@ -6,11 +6,12 @@ use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use millrace_kv::StoreError;
+use millrace_kv::rocks::write_failed;
 use rocksdb::{IngestExternalFileOptions, SstFileWriter};
 
-use crate::api::StoreError;
 use crate::core::Core;
-use crate::engine::{Engine, write_failed};
+use crate::engine::Engine;
 use crate::extent::{FileId, data_key};
 use crate::journal::pool::Pool;
 use crate::page_cache;

@@ -8,17 +8,19 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use bytes::Bytes;
+use millrace_kv::sync_ledger::SyncLedger;
+use millrace_kv::{Kv, StoreError, corrupt, refused};
 use parking_lot::{Mutex, RwLock};
 use rocksdb::checkpoint::Checkpoint;
 
 use crate::api::{
-    Damage, Derive, FlushPolicy, Kv, LogStore, Observer, Plog, PlogId, RetentionClass, ScrubPosition, Snapshot,
-    StoreError, StoreFiles, Usage,
+    Damage, Derive, FlushPolicy, LogStore, Observer, Plog, PlogId, RetentionClass, ScrubPosition, Snapshot, StoreFiles,
+    Usage,
 };
 use crate::core::{Core, Status};
 use crate::damage::DamagedExtents;
-use crate::directory::{self, Directory, SNAPSHOT_DIR, refused};
-use crate::engine::{Access, Engine, corrupt};
+use crate::directory::{self, Directory, SNAPSHOT_DIR};
+use crate::engine::{Access, Engine};
 use crate::handle::Handle;
 use crate::ingest;
 use crate::inspect::{DB_MARK, Inspection, inspect};
@@ -31,7 +33,6 @@ use crate::remains::Remains;
 use crate::rows::{Rows, Shared};
 use crate::space;
 use crate::stats::{Stats, StoreStats};
-use crate::sync_ledger::SyncLedger;
 use crate::{recover, repair, scrub};
 
 /// How often whoever waits for the store's threads looks whether they have met a failure or a full disk.

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::api::{PlogId, StoreError};
+use millrace_kv::{StoreError, corrupt};
+
+use crate::api::PlogId;
 use crate::buckets::{Catalogue, Changes};
 use crate::core::Core;
-use crate::engine::{Engine, META, corrupt};
+use crate::engine::{Engine, META};
 use crate::extent::{ExtentRow, Head, log_key};
 use crate::plog::Log;
 

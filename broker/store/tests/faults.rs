@@ -449,59 +449,6 @@ fn what_is_below_the_log_start_is_never_ingested() {
 }
 
 #[test]
-fn the_small_store_keeps_what_was_synced_and_its_lock() {
-    let dir = tempfile::tempdir().unwrap();
-    let kv = KvStore::open(dir.path().join("raft")).unwrap();
-    for i in 0..100u32 {
-        let mut b = KvBatch::default();
-        b.put(i.to_be_bytes(), vec![1; 100]);
-        kv.write(b, true).unwrap();
-    }
-    let mut b = KvBatch::default();
-    b.delete_range(10u32.to_be_bytes(), 20u32.to_be_bytes());
-    kv.write(b, true).unwrap();
-    assert!(matches!(KvStore::open(dir.path().join("raft")), Err(StoreError::Refused { .. })));
-    drop(kv);
-    let kv = KvStore::open(dir.path().join("raft")).unwrap();
-    let mut n = 0;
-    kv.scan(&[], &[0xff], &mut |_, _| {
-        n += 1;
-        true
-    })
-    .unwrap();
-    assert_eq!(n, 90);
-}
-
-#[test]
-fn the_small_store_misses_what_a_disk_lost_after_an_orderly_close() {
-    let dir = tempfile::tempdir().unwrap();
-    let open = || KvStore::open(dir.path());
-    let put = |kv: &KvStore, key: u32| {
-        let mut b = KvBatch::default();
-        b.put(key.to_be_bytes(), vec![1; 100]);
-        kv.write(b, key.is_multiple_of(2)).unwrap();
-    };
-    let kv = open().unwrap();
-    (0..100).for_each(|key| put(&kv, key));
-    drop(kv);
-    let files = std::fs::read_dir(dir.path()).unwrap().map(|file| file.unwrap().path());
-    let log = files.filter(|path| path.extension().is_some_and(|e| e == "log")).max().unwrap();
-    let whole = std::fs::read(&log).unwrap();
-    let mut damaged = whole.clone();
-    damaged[whole.len() / 2] ^= 1;
-    std::fs::write(&log, damaged).unwrap();
-    for _ in 0..2 {
-        assert!(matches!(open(), Err(StoreError::Corrupt { .. })), "it does not go on with half of it");
-    }
-    std::fs::write(&log, whole).unwrap();
-    let kv = open().unwrap();
-    assert!(kv.get(&99u32.to_be_bytes()).unwrap().is_some());
-    put(&kv, 100);
-    drop(kv);
-    assert!(open().unwrap().get(&100u32.to_be_bytes()).unwrap().is_some());
-}
-
-#[test]
 fn a_full_disk_does_not_hold_up_the_shutdown() {
     let (mut s, faults) = faulty();
     write_groups(&s, 5, 9_000);

@@ -7,5 +7,4 @@ mod damage;
 mod faults;
 mod model;
 mod page_cache;
-mod rocksdb_build;
 mod space;

@@ -6,17 +6,18 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 use std::time::Instant;
 
+use millrace_kv::StoreError;
+use millrace_kv::sync_mark::SyncMark;
 use parking_lot::{Condvar, Mutex};
 
 use super::frame::{Entry, Header, Kind};
 use super::pool::{Segment, SegmentFile, Touched};
 use super::scan;
 use super::writer::{GroupWriter, padded_len};
-use crate::api::{Batch, FlushPolicy, PlogId, StoreError};
+use crate::api::{Batch, FlushPolicy, PlogId};
 use crate::core::Core;
 use crate::options::{GROUP_BYTES, GROUP_FRAMES, TAIL_ENTRY_COST};
 use crate::plog::Log;
-use crate::sync_mark::SyncMark;
 
 pub(crate) type Done = Sender<Result<(), StoreError>>;
 

@@ -94,16 +94,7 @@ impl JournalIo for DiskIo {
     }
 
     fn space(&self, path: &Path) -> io::Result<(u64, u64)> {
-        let path = std::ffi::CString::new(path.as_os_str().as_encoded_bytes())?;
-        let mut stat = std::mem::MaybeUninit::<libc::statvfs>::uninit();
-        // SAFETY: `path` is a C string and `stat` has room for the answer, which is read only after success.
-        let stat = unsafe {
-            if libc::statvfs(path.as_ptr(), stat.as_mut_ptr()) != 0 {
-                return Err(io::Error::last_os_error());
-            }
-            stat.assume_init()
-        };
-        Ok((stat.f_blocks * stat.f_frsize, stat.f_bavail * stat.f_frsize))
+        millrace_kv::rocks::disk_space(path)
     }
 }
 

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use millrace_kv::StoreError;
 use parking_lot::{Condvar, Mutex};
 
 use super::io::{ALIGN, JournalFile, JournalIo};
-use crate::api::{PlogId, StoreError};
+use crate::api::PlogId;
 use crate::options::StoreOptions;
 use crate::plog::Log;
 

@@ -8,16 +8,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millrace_kv::sync_mark::{SyncMark, Words};
+use millrace_kv::{StoreError, corrupt, refused};
 
 use super::frame::{Entry, Header};
 use super::io::JournalFile;
 use super::replay::{self, Chain};
-use crate::api::{FlushPolicy, StoreError};
-use crate::directory::refused;
-use crate::engine::corrupt;
+use crate::api::FlushPolicy;
 use crate::extent::Checkpoint;
 use crate::options::StoreOptions;
-use crate::sync_mark::{SyncMark, Words};
 
 pub(crate) const JOURNAL_MARK: &str = "SYNCED_JOURNAL";
 

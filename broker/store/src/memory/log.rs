@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millrace_kv::StoreError;
 
 use super::{Committer, Shared, World};
-use crate::api::{
-    Batch, BatchMeta, Bounds, Extent, Plog, PlogId, ReadChunk, ReadSpec, RetentionClass, StoreError, TailRead,
-};
+use crate::api::{Batch, BatchMeta, Bounds, Extent, Plog, PlogId, ReadChunk, ReadSpec, RetentionClass, TailRead};
 use crate::runs::{self, ReadBudget};
 
 /// A queued change.

@@ -1,7 +1,6 @@
 //! In-memory twin of the log store, for tests: same rules, a disk that forgets what was not synced, and faults on
 //! demand. A [`MemoryDisk`] outlives the [`MemoryStore`]s that are opened on it, as a directory outlives a process.
 
-mod kv;
 mod log;
 
 use std::collections::BTreeMap;
@@ -9,11 +8,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 
+use millrace_kv::{Kv, KvBatch, MemoryKv, StoreError};
 use parking_lot::{Condvar, Mutex};
 
-pub use self::kv::MemoryKv;
 use self::log::{Effect, Image, MemoryPlog, Op};
-use crate::api::{Derive, Kv, KvBatch, LogStore, Observer, Plog, PlogId, RetentionClass, StoreError, Usage};
+use crate::api::{Derive, LogStore, Observer, Plog, PlogId, RetentionClass, Usage};
 use crate::stats::StoreStats;
 
 /// What survives a crash: the logs as of the last ingestion, the synced journal since, and the rows.

@@ -5,16 +5,16 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use bytes::Bytes;
+use millrace_kv::rocks::{Db, MAX_OPEN_FILES, read_failed};
+use millrace_kv::{StoreError, corrupt, refused};
 use rocksdb::{Cache, IngestExternalFileOptions, ReadOptions};
 use tempfile::TempDir;
 
 use super::{Logs, Source, StoredBatch, StoredLog};
-use crate::api::{PlogId, RetentionClass, StoreError};
-use crate::directory::refused;
-use crate::engine::{Db, corrupt, data_options, file_number, read_failed};
+use crate::api::{PlogId, RetentionClass};
+use crate::engine::{data_options, file_number};
 use crate::extent::{MERGED, data_key};
 use crate::journal::frame::batch_meta;
-use crate::options::MAX_OPEN_FILES;
 
 const CACHE_BYTES: usize = 4 << 20;
 

@@ -4,11 +4,10 @@ use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use millrace_kv::{StoreError, corrupt, refused};
 
 use super::{Logs, Source, StoredBatch, StoredLog};
-use crate::api::{BatchMeta, StoreError};
-use crate::directory::refused;
-use crate::engine::corrupt;
+use crate::api::BatchMeta;
 use crate::journal::frame::{self, ENTRY, Entry, GROUP_ALIGN, HEADER, Header, Kind};
 
 struct Group {
@@ -96,5 +95,5 @@ pub fn fuzz_segment(bytes: &[u8]) {
     let header = Header { segment: 0, group: 0, incarnation: 0, frames, body_len, directory_crc };
     let segment = [&header.encode()[..], bytes].concat().into();
     find_groups(file, &segment).iter().for_each(|group| apply_group(group, &mut logs));
-    std::hint::black_box((frame::batch_meta(bytes), crate::sync_mark::decode(bytes)));
+    std::hint::black_box((frame::batch_meta(bytes), millrace_kv::sync_mark::decode(bytes)));
 }

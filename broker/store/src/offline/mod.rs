@@ -12,11 +12,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millrace_kv::rocks::read_failed;
+use millrace_kv::{Kv, KvBatch, StoreError, corrupt};
 
-use crate::api::{BatchMeta, Kv, KvBatch, PlogId, RetentionClass, StoreError};
+use crate::api::{BatchMeta, PlogId, RetentionClass};
 use crate::buckets::Catalogue;
 use crate::damage::read_batch;
-use crate::engine::{Access, Engine, ROWS, corrupt, read_failed};
+use crate::engine::{Access, Engine, ROWS};
 use crate::extent::{Checkpoint, ExtentRow, FileId};
 use crate::journal::io::ReadOnlyIo;
 use crate::journal::scan;

@@ -13,18 +13,17 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 use parking_lot::Mutex;
-use rocksdb::{DBWithThreadMode, Direction, IteratorMode, MultiThreaded, WriteBatch, WriteOptions};
+use rocksdb::{Direction, IteratorMode, WriteBatch, WriteOptions};
 
-use crate::api::StoreError;
+use crate::error::StoreError;
+use crate::rocks::Db;
 use crate::sync_mark::SyncMark;
-
-type Db = DBWithThreadMode<MultiThreaded>;
 
 const PREFIX: [u8; 2] = [0xff, 0xff];
 
 /// What a database holds of its synced writes.
 #[derive(Debug, Default)]
-pub(crate) struct LedgerState {
+pub struct LedgerState {
     last: u64,
     /// The first range of writes that are gone.
     missing: Option<RangeInclusive<u64>>,
@@ -32,12 +31,12 @@ pub(crate) struct LedgerState {
 
 impl LedgerState {
     /// The highest number in the mark at `path`. Read it before opening the database.
-    pub(crate) fn marked(path: &Path) -> u64 {
+    pub fn marked(path: &Path) -> u64 {
         SyncMark::read(path).map_or(0, |[last, ..]| last)
     }
 
     /// Compares the rows of `db`, or of a missing database, with the mark.
-    pub(crate) fn check(db: Option<&Db>, marked: u64) -> Result<LedgerState, rocksdb::Error> {
+    pub fn check(db: Option<&Db>, marked: u64) -> Result<LedgerState, rocksdb::Error> {
         let mut state = LedgerState::default();
         for row in db.into_iter().flat_map(|db| db.iterator(IteratorMode::From(&PREFIX, Direction::Forward))) {
             let (key, value) = row?;
@@ -57,7 +56,7 @@ impl LedgerState {
     }
 
     /// Describes the loss, if there is one.
-    pub(crate) fn loss(&self) -> Option<String> {
+    pub fn loss(&self) -> Option<String> {
         let (first, last) = self.missing.clone()?.into_inner();
         Some(format!(
             "RocksDB lost synced writes {first} to {last} of {}: a *.log or MANIFEST file is damaged or missing",
@@ -67,7 +66,7 @@ impl LedgerState {
 }
 
 /// Numbers the synced writes of one run.
-pub(crate) struct SyncLedger {
+pub struct SyncLedger {
     mark: SyncMark,
     first: u64,
     /// Held across the write, so that the WAL has the numbers in order.
@@ -75,12 +74,12 @@ pub(crate) struct SyncLedger {
 }
 
 impl SyncLedger {
-    pub(crate) fn start(mark: &Path, state: &LedgerState) -> Result<SyncLedger, StoreError> {
+    pub fn start(mark: &Path, state: &LedgerState) -> Result<SyncLedger, StoreError> {
         let first = state.last + 1;
         Ok(SyncLedger { mark: SyncMark::create(mark, [state.last, 0, 0])?, first, last: Mutex::new(state.last) })
     }
 
-    pub(crate) fn write(&self, db: &Db, mut batch: WriteBatch, sync: bool) -> Result<(), rocksdb::Error> {
+    pub fn write(&self, db: &Db, mut batch: WriteBatch, sync: bool) -> Result<(), rocksdb::Error> {
         if !sync {
             return db.write(batch);
         }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::api::{Kv, KvBatch, KvOp, StoreError};
+use crate::api::{Kv, KvBatch, KvOp};
+use crate::error::StoreError;
 
 type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 

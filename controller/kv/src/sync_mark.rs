@@ -13,23 +13,22 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use crate::api::StoreError;
-use crate::directory::refused;
+use crate::error::{StoreError, refused};
 
-pub(crate) type Words = [u64; 3];
+pub type Words = [u64; 3];
 const WORDS_BYTES: usize = size_of::<Words>();
 
-pub(crate) struct SyncMark(File);
+pub struct SyncMark(File);
 
 impl SyncMark {
     /// `None` if the file is missing, as in directories of earlier releases, or unreadable.
-    pub(crate) fn read(path: &Path) -> Option<Words> {
+    pub fn read(path: &Path) -> Option<Words> {
         let mut bytes = [0; WORDS_BYTES + 4];
         File::open(path).ok()?.read_exact_at(&mut bytes, 0).ok()?;
         decode(&bytes)
     }
 
-    pub(crate) fn create(path: &Path, words: Words) -> Result<SyncMark, StoreError> {
+    pub fn create(path: &Path, words: Words) -> Result<SyncMark, StoreError> {
         let create = || {
             let file = OpenOptions::new().create(true).truncate(false).write(true).open(path)?;
             file.write_all_at(&encode(words), 0)?;
@@ -38,17 +37,17 @@ impl SyncMark {
         create().map_err(|error: io::Error| refused(path, format!("failed to write {}: {error}", path.display())))
     }
 
-    pub(crate) fn sync(&self) -> io::Result<()> {
+    pub fn sync(&self) -> io::Result<()> {
         self.0.sync_data()
     }
 
-    pub(crate) fn set(&self, words: Words) {
+    pub fn set(&self, words: Words) {
         // After a failure the previous value is still a lower bound.
         let _ = self.0.write_all_at(&encode(words), 0);
     }
 }
 
-pub(crate) fn decode(bytes: &[u8]) -> Option<Words> {
+pub fn decode(bytes: &[u8]) -> Option<Words> {
     let words = bytes.as_chunks().0.first_chunk()?.map(u64::from_le_bytes);
     (encode(words) == bytes).then_some(words)
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use millrace_store::KvStore;
+use millrace_kv::KvStore;
 
 /// RocksDB's info log starts with its build's properties and every option.
 fn info_log(dir: &Path) -> String {

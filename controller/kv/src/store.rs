@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use rocksdb::{Cache, ReadOptions, WriteBatch};
 
-use crate::api::{Kv, KvBatch, KvOp, StoreError};
-use crate::engine::{Db, base_options, corrupt, open_failed, read_failed, scan_rows, state_options};
-use crate::journal::io::{DiskIo, JournalIo};
+use crate::api::{Kv, KvBatch, KvOp};
+use crate::error::{StoreError, corrupt};
+use crate::rocks::{Db, base_options, disk_space, open_failed, read_failed, scan_rows, state_options};
 use crate::sync_ledger::{LedgerState, SyncLedger};
 
 /// Keys that start with two `0xff` bytes are reserved.
@@ -98,7 +98,7 @@ impl Kv for KvStore {
 
     /// After [`StoreError::Full`] nothing was done, and it can be tried again.
     fn write(&self, batch: KvBatch, durable: bool) -> Result<(), StoreError> {
-        let (_, free) = DiskIo.space(&self.path).unwrap_or((0, u64::MAX));
+        let (_, free) = disk_space(&self.path).unwrap_or((0, u64::MAX));
         if free < KV_RESERVE {
             return Err(StoreError::Full { path: self.path.display().to_string(), free, needed: KV_RESERVE });
         }

@@ -1,0 +1,115 @@
+//! RocksDB options, scans and error conversion that both stores use.
+
+use std::io;
+use std::path::Path;
+
+use rocksdb::{
+    BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, DBWithThreadMode, ErrorKind, MultiThreaded, Options,
+};
+
+use crate::error::{StoreError, corrupt};
+
+pub type Db = DBWithThreadMode<MultiThreaded>;
+
+const STATE_BLOCK: usize = 8 << 10;
+/// Files that RocksDB keeps open, whatever the number of logs and the size of the data.
+pub const MAX_OPEN_FILES: i32 = 384;
+
+/// Called with key and value of a row; whether to go on.
+pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> Result<bool, StoreError> + 'a;
+
+pub fn base_options(write_buffer: usize) -> Options {
+    // Options known by string only come first: what is set later keeps its references.
+    let strings = "avoid_flush_during_shutdown=true;avoid_flush_during_recovery=true;\
+                   skip_checking_sst_file_sizes_on_db_open=true";
+    let mut o = Options::default().get_options_from_string(strings).unwrap_or_default();
+    o.create_if_missing(true);
+    o.create_missing_column_families(true);
+    o.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
+    o.set_track_and_verify_wals_in_manifest(true);
+    o.set_max_total_wal_size(4 * write_buffer as u64);
+    o.set_bytes_per_sync(1 << 20);
+    o.set_max_background_jobs(2);
+    o.set_max_subcompactions(1);
+    o.set_max_open_files(MAX_OPEN_FILES);
+    o.set_advise_random_on_open(false);
+    o.set_avoid_unnecessary_blocking_io(true);
+    o.set_skip_stats_update_on_db_open(true);
+    o.set_stats_dump_period_sec(0);
+    o.set_stats_persist_period_sec(0);
+    o.set_keep_log_file_num(3);
+    o.set_max_log_file_size(4 << 20);
+    o.set_enable_write_thread_adaptive_yield(false);
+    o.set_allow_concurrent_memtable_write(false);
+    o.set_max_manifest_file_size(16 << 20);
+    o
+}
+
+pub fn state_options(o: &mut Options, write_buffer: usize, cache: &Cache) {
+    let mut table = BlockBasedOptions::default();
+    table.set_block_size(STATE_BLOCK);
+    table.set_block_cache(cache);
+    table.set_bloom_filter(10.0, false);
+    table.set_cache_index_and_filter_blocks(true);
+    table.set_pin_l0_filter_and_index_blocks_in_cache(true);
+    o.set_block_based_table_factory(&table);
+    o.set_write_buffer_size(write_buffer);
+    o.set_max_write_buffer_number(2);
+    o.set_arena_block_size(64 << 10);
+    o.set_compression_type(DBCompressionType::Lz4);
+    o.set_target_file_size_base(8 << 20);
+    o.set_max_bytes_for_level_base(32 << 20);
+}
+
+pub fn scan_rows(
+    mut rows: rocksdb::DBRawIteratorWithThreadMode<'_, Db>,
+    from: &[u8],
+    visit: &mut Visit<'_>,
+    failed: impl FnOnce(&rocksdb::Error) -> StoreError,
+) -> Result<(), StoreError> {
+    rows.seek(from);
+    while let Some((key, value)) = rows.item() {
+        if !visit(key, value)? {
+            return Ok(());
+        }
+        rows.next();
+    }
+    rows.status().map_err(|e| failed(&e))
+}
+
+/// Whether an operation failed for lack of space.
+fn is_no_space(error: &rocksdb::Error) -> bool {
+    let text = error.as_ref();
+    text.contains("No space left") || text.contains("NoSpace") || text.contains("Disk quota exceeded")
+}
+
+pub fn write_failed(path: &Path, error: &rocksdb::Error) -> StoreError {
+    let path = path.display().to_string();
+    if is_no_space(error) {
+        StoreError::Full { path, free: 0, needed: 0 }
+    } else {
+        StoreError::Poisoned { path, what: error.to_string() }
+    }
+}
+
+pub fn read_failed(path: &Path, error: &rocksdb::Error) -> StoreError {
+    corrupt(path, format!("cannot read: {error}"))
+}
+
+pub fn open_failed(path: &Path, error: &rocksdb::Error) -> StoreError {
+    if error.kind() == ErrorKind::Corruption || error.as_ref().contains("No such file or directory") {
+        return corrupt(path, format!("RocksDB is damaged: {error}"));
+    }
+    let what = if is_no_space(error) {
+        "no space left to open the database; free some space, or choose another directory".to_owned()
+    } else {
+        format!("cannot open the database: {error}")
+    };
+    StoreError::Refused { path: path.display().to_string(), what }
+}
+
+/// Total and available bytes of the file system that holds `path`.
+pub fn disk_space(path: &Path) -> io::Result<(u64, u64)> {
+    let stat = rustix::fs::statvfs(path)?;
+    Ok((stat.f_blocks * stat.f_frsize, stat.f_bavail * stat.f_frsize))
+}

@@ -1,0 +1,5 @@
+//! Integration tests of the key-value store.
+#![allow(clippy::unwrap_used)]
+
+mod durability;
+mod rocksdb_build;
