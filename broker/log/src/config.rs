@@ -4,42 +4,18 @@ use millrace_metadata::config::{CompressionType, TopicConfig};
 use millrace_store::RetentionClass;
 
 pub use millrace_metadata::config::TimestampType;
+pub use millrace_records::Compression;
 
-/// A codec with the level it compresses at, as `compression.type` and `compression.<codec>.level` say.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Compression {
-    None,
-    /// Level 1–9, or −1 for the library's default.
-    Gzip(i32),
-    Snappy,
-    /// Level 1–17.
-    Lz4(i32),
-    Zstd(i32),
-}
-
-impl Compression {
-    /// Id in the batch attributes.
-    pub fn id(self) -> u8 {
-        match self {
-            Compression::None => 0,
-            Compression::Gzip(_) => 1,
-            Compression::Snappy => 2,
-            Compression::Lz4(_) => 3,
-            Compression::Zstd(_) => 4,
-        }
-    }
-
-    /// The codec that batches of this topic are stored with; `None` keeps what the producer chose.
-    pub fn of_topic(config: &TopicConfig) -> Option<Compression> {
-        Some(match config.compression_type {
-            CompressionType::Producer => return None,
-            CompressionType::Uncompressed => Compression::None,
-            CompressionType::Gzip => Compression::Gzip(config.gzip_level),
-            CompressionType::Snappy => Compression::Snappy,
-            CompressionType::Lz4 => Compression::Lz4(config.lz4_level),
-            CompressionType::Zstd => Compression::Zstd(config.zstd_level),
-        })
-    }
+/// The codec that this topic stores batches with; `None` keeps the producer's.
+pub fn topic_compression(config: &TopicConfig) -> Option<Compression> {
+    Some(match config.compression_type {
+        CompressionType::Producer => return None,
+        CompressionType::Uncompressed => Compression::None,
+        CompressionType::Gzip => Compression::Gzip(config.gzip_level),
+        CompressionType::Snappy => Compression::Snappy,
+        CompressionType::Lz4 => Compression::Lz4(config.lz4_level),
+        CompressionType::Zstd => Compression::Zstd(config.zstd_level),
+    })
 }
 
 const HOUR_MS: i64 = 3_600_000;

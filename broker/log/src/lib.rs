@@ -1,8 +1,6 @@
 //! The partition log: record batches validated, numbered, stored and found again. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-pub mod batch;
-pub mod compress;
 pub mod config;
 pub mod dir;
 pub mod epochs;
@@ -11,10 +9,8 @@ pub mod manager;
 pub mod mover;
 pub mod partition_log;
 pub mod producer;
-pub mod record;
 mod retention;
 pub mod rows;
-mod snappy;
 pub mod state;
 #[cfg(test)]
 mod testing;
@@ -33,3 +29,5 @@ pub use producer::Producer;
 pub use state::LogDerive;
 pub use time_index::TimestampOffset;
 pub use validate::{Origin, ValidateSpec, Validated, validate};
+
+pub use millrace_records::{batch, compression as compress, record};

@@ -5,7 +5,6 @@ use millrace_store::{BatchMeta, Extent, ReadSpec};
 
 use crate::batch::BatchView;
 use crate::compress::StreamSource;
-use crate::config::TimestampType;
 use crate::error::LogError;
 use crate::partition_log::PartitionLog;
 use crate::record::{Malformed, SliceSource, Source, next_record};
@@ -135,9 +134,9 @@ fn first_at_or_after(batch: BatchView<'_>, start: i64, target: i64) -> Option<Ti
         for _ in 0..batch.count() {
             let (timestamp_delta, offset_delta) = source().ok()?;
             let offset = batch.base_offset() + i64::from(offset_delta);
-            let timestamp = match batch.timestamp_type() {
-                TimestampType::CreateTime => batch.base_timestamp().wrapping_add(timestamp_delta),
-                TimestampType::LogAppendTime => batch.max_timestamp(),
+            let timestamp = match batch.is_log_append_time() {
+                false => batch.base_timestamp().wrapping_add(timestamp_delta),
+                true => batch.max_timestamp(),
             };
             if timestamp >= target && offset >= start {
                 return Some(TimestampOffset { timestamp, offset, leader_epoch: batch.leader_epoch() });

@@ -6,7 +6,7 @@ use millrace_metadata::config::TopicConfig;
 
 use crate::batch::{self, BatchView, HEADER, LENGTH_PREFIX, MAGIC_V2, MIN_LENGTH_FIELD, NO_TIMESTAMP, UP_TO_MAGIC};
 use crate::compress::{self, StreamSource, expansion_budget};
-use crate::config::{Compression, TimestampType};
+use crate::config::{Compression, TimestampType, topic_compression};
 use crate::error::{AppendError, RecordError};
 use crate::record::{Malformed, SliceSource, Source, next_record};
 
@@ -72,7 +72,7 @@ fn check(
     let size = one_batch(records, spec.api_version)?;
     let view = header(&records[..size], spec)?;
     let (codec, control) = (view.codec(), view.is_control());
-    let target = Compression::of_topic(spec.config).filter(|to| to.id() != codec && !(control && codec == 0));
+    let target = topic_compression(spec.config).filter(|to| to.id() != codec && !(control && codec == 0));
     let most = if target.is_some() { most_recompressed } else { most };
     let found = match codec {
         0 if target.is_some() && view.payload().len() as u64 > most => return Ok(None),
@@ -97,7 +97,8 @@ fn check(
     if let Some(target) = target {
         *records = recompress(records, found.bytes, target, spec.config)?;
     }
-    batch::patch_timestamps(records, spec.config.message_timestamp_type, max_timestamp);
+    let stamped = spec.config.message_timestamp_type == TimestampType::LogAppendTime;
+    batch::patch_timestamps(records, stamped, max_timestamp);
     Ok(Some(Validated { record_count: found.count, max_timestamp, log_append_time }))
 }
 
@@ -170,7 +171,7 @@ fn header<'a>(bytes: &'a [u8], spec: ValidateSpec<'_>) -> Result<BatchView<'a>, 
         let (producer_id, epoch) = (view.producer_id(), view.producer_epoch());
         return Err(AppendError::InvalidProducerEpoch { producer_id, epoch, current: -1 });
     }
-    if view.timestamp_type() == TimestampType::LogAppendTime {
+    if view.is_log_append_time() {
         let records =
             vec![RecordError { index: 0, message: "producers may not set the timestamp type to LogAppendTime" }];
         return Err(AppendError::InvalidTimestamp { records });

@@ -154,7 +154,7 @@ fn log_append_time_is_stamped_and_sealed() {
         assert_eq!((found.max_timestamp, found.log_append_time), (NOW, NOW));
         let view = BatchView::new(&records).unwrap();
         assert!(view.crc_matches());
-        assert_eq!((view.timestamp_type(), view.max_timestamp()), (TimestampType::LogAppendTime, NOW));
+        assert_eq!((view.is_log_append_time(), view.max_timestamp()), (true, NOW));
     }
 }
 

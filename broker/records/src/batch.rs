@@ -15,8 +15,6 @@
 
 use bytes::BufMut;
 
-use crate::config::TimestampType;
-
 /// Bytes of the fixed header.
 pub const HEADER: usize = 61;
 /// Bytes before the part that the length field counts.
@@ -104,12 +102,8 @@ impl<'a> BatchView<'a> {
     pub fn codec(&self) -> u8 {
         (self.attributes() & CODEC_MASK) as u8
     }
-    pub fn timestamp_type(&self) -> TimestampType {
-        if self.attributes() & LOG_APPEND_TIME_BIT != 0 {
-            TimestampType::LogAppendTime
-        } else {
-            TimestampType::CreateTime
-        }
+    pub fn is_log_append_time(&self) -> bool {
+        self.attributes() & LOG_APPEND_TIME_BIT != 0
     }
     pub fn is_transactional(&self) -> bool {
         self.attributes() & TRANSACTIONAL_BIT != 0
@@ -185,17 +179,15 @@ pub fn patch(bytes: &mut [u8], base_offset: i64, leader_epoch: i32) {
 }
 
 /// Sets timestamp type and largest timestamp, and the checksum if that changed anything.
-pub fn patch_timestamps(bytes: &mut [u8], kind: TimestampType, max_timestamp: i64) {
+pub fn patch_timestamps(bytes: &mut [u8], log_append_time: bool, max_timestamp: i64) {
     let Some(view) = BatchView::new(bytes) else {
         return;
     };
-    if view.timestamp_type() == kind && view.max_timestamp() == max_timestamp {
+    if view.is_log_append_time() == log_append_time && view.max_timestamp() == max_timestamp {
         return;
     }
-    let attributes = match kind {
-        TimestampType::CreateTime => view.attributes() & !LOG_APPEND_TIME_BIT,
-        TimestampType::LogAppendTime => view.attributes() | LOG_APPEND_TIME_BIT,
-    };
+    let flag = if log_append_time { LOG_APPEND_TIME_BIT } else { 0 };
+    let attributes = (view.attributes() & !LOG_APPEND_TIME_BIT) | flag;
     bytes[AT_ATTRIBUTES..AT_ATTRIBUTES + 2].copy_from_slice(&attributes.to_be_bytes());
     bytes[AT_MAX_TIMESTAMP..AT_MAX_TIMESTAMP + 8].copy_from_slice(&max_timestamp.to_be_bytes());
     seal(bytes);

@@ -6,9 +6,33 @@ use std::io::{self, Read, Write};
 
 use bytes::BytesMut;
 
-use crate::config::Compression;
 use crate::record::{Malformed, Source};
 use crate::snappy;
+
+/// A codec with the level it compresses at, as `compression.type` and `compression.<codec>.level` say.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Compression {
+    None,
+    /// Level 1–9, or −1 for the library's default.
+    Gzip(i32),
+    Snappy,
+    /// Level 1–17.
+    Lz4(i32),
+    Zstd(i32),
+}
+
+impl Compression {
+    /// Id in the batch attributes.
+    pub fn id(self) -> u8 {
+        match self {
+            Compression::None => 0,
+            Compression::Gzip(_) => 1,
+            Compression::Snappy => 2,
+            Compression::Lz4(_) => 3,
+            Compression::Zstd(_) => 4,
+        }
+    }
+}
 
 /// What a compressed batch may expand to: this much for free, in bytes …
 pub const EXPANSION_BASE: u64 = 32 << 20;
