@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use bytes::{Bytes, BytesMut};
-use millrace_log::batch::{BatchView, HeaderFields};
-use millrace_log::compress::compress;
-use millrace_log::record::{Record, put_record};
 use millrace_log::{Compression, DirSetup, LeaderAppend, LogDerive, LogManager, Origin, PartitionLog};
 use millrace_metadata::DirId;
 use millrace_metadata::config::TopicConfig;
+use millrace_records::batch::{BatchHeader, BatchView};
+use millrace_records::compression::compress;
+use millrace_records::record::{Record, put_record};
 use millrace_store::{
     Batch, BatchMeta, Bounds, Extent, MemoryStore, Plog, PlogId, ReadChunk, ReadSpec, RetentionClass, StoreError,
     TailRead,
@@ -92,7 +92,7 @@ fn batch(bytes: usize, codec: Compression) -> BytesMut {
         put_record(&mut payload, record, &[]);
     }
     let payload = compress(codec, &payload).unwrap_or_default();
-    HeaderFields { attributes: i16::from(codec.id()), ..HeaderFields::plain(count, 1_000) }.batch(&payload)
+    BatchHeader { attributes: i16::from(codec.id()), ..BatchHeader::plain(count, 1_000) }.batch(&payload)
 }
 
 fn measure(total: usize, batch: &BytesMut, mut work: impl FnMut(BytesMut)) -> f64 {

@@ -1,6 +1,6 @@
 //! Which leader epoch wrote which offsets (KIP-101, KIP-279). Kafka: `LeaderEpochFileCache.java`.
 
-use crate::batch::NO_EPOCH;
+use millrace_records::batch::NO_LEADER_EPOCH;
 
 /// `epoch` wrote from `start` on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub struct EpochEnd {
 }
 
 impl EpochEnd {
-    pub const UNKNOWN: EpochEnd = EpochEnd { epoch: NO_EPOCH, end: -1 };
+    pub const UNKNOWN: EpochEnd = EpochEnd { epoch: NO_LEADER_EPOCH, end: -1 };
 }
 
 /// Epochs with their first offsets, both strictly rising.
@@ -65,7 +65,7 @@ impl Epochs {
 
     /// End of `epoch` in a log that ends at `log_end`.
     pub fn end_offset_for(&self, epoch: i32, log_end: i64) -> EpochEnd {
-        if epoch == NO_EPOCH {
+        if epoch == NO_LEADER_EPOCH {
             return EpochEnd::UNKNOWN;
         }
         let (Some(first), Some(last)) = (self.entries.first(), self.entries.last()) else {

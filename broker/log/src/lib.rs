@@ -17,8 +17,7 @@ mod testing;
 pub mod time_index;
 pub mod validate;
 
-pub use batch::BatchView;
-pub use config::{Compression, TimestampType};
+pub use config::TimestampType;
 pub use dir::{DirSetup, LogDir};
 pub use epochs::{EpochEnd, EpochStart};
 pub use error::{AppendError, LogError, RecordError};
@@ -30,4 +29,24 @@ pub use state::LogDerive;
 pub use time_index::TimestampOffset;
 pub use validate::{Origin, ValidateSpec, Validated, validate};
 
-pub use millrace_records::{batch, compression as compress, record};
+// Former paths.
+#[doc(hidden)]
+pub use {millrace_records::BatchView, millrace_records::Compression};
+#[doc(hidden)]
+pub mod batch {
+    pub use millrace_records::batch::{
+        BatchHeader as HeaderFields, HEADER_LEN as HEADER, HEADER_LEN_UP_TO_MAGIC as UP_TO_MAGIC,
+        LOG_OVERHEAD as LENGTH_PREFIX, NO_LEADER_EPOCH as NO_EPOCH, increment_sequence as add_sequence,
+        set_codec as patch_codec, set_max_timestamp as patch_timestamps, set_offset_and_epoch as patch,
+        update_crc as seal, *,
+    };
+}
+#[doc(hidden)]
+pub mod compress {
+    pub use millrace_records::compression::{decompression_limit as expansion_budget, *};
+}
+#[doc(hidden)]
+pub mod record {
+    pub use millrace_records::DecodeError as Malformed;
+    pub use millrace_records::record::{RecordInfo as RecordFacts, skip_record as next_record, *};
+}

@@ -6,9 +6,9 @@
 
 use std::sync::Arc;
 
+use millrace_records::batch::BatchView;
 use millrace_store::{Batch, KvBatch, Observer, Plog, ReadSpec, StoreError};
 
-use crate::batch::BatchView;
 use crate::dir::LogDir;
 use crate::manager::{LogManager, PartitionKey, Slot};
 use crate::partition_log::{PartitionLog, Place};

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use bytes::{Bytes, BytesMut};
 use millrace_metadata::config::TopicConfig;
+use millrace_records::batch::{self, BatchView, NO_TIMESTAMP};
 use millrace_store::{Batch, BatchMeta, Bounds, Extent, KvBatch, Plog, ReadChunk, ReadSpec, StoreError, TailRead};
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::batch::{self, BatchView, NO_TIMESTAMP};
 use crate::config::retention_class;
 use crate::dir::LogDir;
 use crate::epochs::EpochEnd;
@@ -204,7 +204,7 @@ impl PartitionLog {
             }
         }
         let bytes = records.len();
-        batch::patch(&mut records, base_offset, cx.leader_epoch);
+        batch::set_offset_and_epoch(&mut records, base_offset, cx.leader_epoch);
         let last_offset = append(&*place.plog, state, records.freeze(), cx.origin)?;
         inner.end = last_offset + 1;
         let log_append_time = validated.log_append_time;
@@ -248,7 +248,7 @@ impl PartitionLog {
                 break;
             }
         }
-        let epoch = state.epochs.latest().unwrap_or(batch::NO_EPOCH);
+        let epoch = state.epochs.latest().unwrap_or(batch::NO_LEADER_EPOCH);
         Ok(FollowerAppended { end: *end, bytes, epoch, stopped })
     }
 
@@ -322,7 +322,7 @@ impl PartitionLog {
     /// The epoch that wrote `offset`; −1 if unknown.
     pub fn epoch_of(&self, offset: i64) -> Result<i32, StoreError> {
         let mut inner = self.inner.lock();
-        Ok(self.state(&mut inner)?.epochs.epoch_of(offset).unwrap_or(batch::NO_EPOCH))
+        Ok(self.state(&mut inner)?.epochs.epoch_of(offset).unwrap_or(batch::NO_LEADER_EPOCH))
     }
 
     /// Epoch of the newest batch, `None` in a log that never had one.
@@ -337,14 +337,14 @@ impl PartitionLog {
         let mut inner = self.inner.lock();
         let (log_start, end) = (self.log_start(), inner.end);
         if end == 0 && inner.state.is_none() {
-            return Ok((0, batch::NO_EPOCH));
+            return Ok((0, batch::NO_LEADER_EPOCH));
         }
         let epochs = &mut self.state(&mut inner)?.epochs;
         // In a log whose batches were all deleted, the last entry may be the only trace of who wrote them.
         if log_start < end || end == 0 {
             epochs.truncate_end(end);
         }
-        Ok((end, epochs.latest().unwrap_or(batch::NO_EPOCH)))
+        Ok((end, epochs.latest().unwrap_or(batch::NO_LEADER_EPOCH)))
     }
 
     /// Notes that a new leader's epoch starts at the end of the log, before it takes its first batch. Not persisted
@@ -502,8 +502,8 @@ fn replicated(
     let Some(view) = BatchView::new(records) else {
         return Ok(None);
     };
-    let size = usize::try_from(view.length_field()).map_or(0, |n| n + batch::LENGTH_PREFIX);
-    if size < batch::HEADER {
+    let size = usize::try_from(view.length_field()).map_or(0, |n| n + batch::LOG_OVERHEAD);
+    if size < batch::HEADER_LEN {
         return Err(AppendError::Corrupt("a batch is smaller than its header"));
     }
     if size > records.len() || view.leader_epoch() > leader_epoch {

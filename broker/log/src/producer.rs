@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::batch::{BatchView, NO_PRODUCER_EPOCH, NO_SEQUENCE, NO_TIMESTAMP, add_sequence};
+use millrace_records::batch::{BatchView, NO_PRODUCER_EPOCH, NO_SEQUENCE, NO_TIMESTAMP, increment_sequence};
+
 use crate::error::AppendError;
 use crate::validate::Origin;
 
@@ -24,7 +25,7 @@ pub struct BatchMark {
 
 impl BatchMark {
     pub fn first_sequence(&self) -> i32 {
-        add_sequence(self.last_sequence, -self.offset_delta)
+        increment_sequence(self.last_sequence, -self.offset_delta)
     }
     pub fn first_offset(&self) -> i64 {
         self.last_offset - i64::from(self.offset_delta)
@@ -98,7 +99,7 @@ impl Producer {
         if origin == Origin::Client && self.epoch != NO_PRODUCER_EPOCH {
             let sequence = batch.base_sequence();
             let last = if epoch == self.epoch { self.last_sequence() } else { NO_SEQUENCE };
-            let expected = if last == NO_SEQUENCE { 0 } else { add_sequence(last, 1) };
+            let expected = if last == NO_SEQUENCE { 0 } else { increment_sequence(last, 1) };
             if sequence != expected {
                 return Err(AppendError::OutOfOrderSequence { producer_id, sequence, last });
             }
@@ -342,7 +343,7 @@ impl EndTxnMarker {
     const COMMIT: i16 = 1;
 
     fn read(batch: BatchView<'_>) -> Option<EndTxnMarker> {
-        let record = crate::record::Records::new(batch.payload(), batch.count().min(1)).next()?.ok()?;
+        let record = millrace_records::record::Records::new(batch.payload(), batch.count().min(1)).next()?.ok()?;
         let (_, kind) = record.key?.split_first_chunk::<2>()?;
         let kind = i16::from_be_bytes(*kind.first_chunk()?);
         if kind != Self::ABORT && kind != Self::COMMIT {
@@ -356,16 +357,16 @@ impl EndTxnMarker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::HeaderFields;
+    use millrace_records::batch::BatchHeader;
     use proptest::prelude::*;
 
     fn batch(epoch: i16, sequence: i32, count: i32, base_offset: i64) -> bytes::BytesMut {
-        let fields = HeaderFields {
+        let fields = BatchHeader {
             base_offset,
             producer_id: 7,
             producer_epoch: epoch,
             base_sequence: sequence,
-            ..HeaderFields::plain(count, 1000)
+            ..BatchHeader::plain(count, 1000)
         };
         fields.batch(&[])
     }
@@ -450,12 +451,12 @@ mod tests {
 
     #[test]
     fn a_transactional_batch_needs_an_open_transaction() {
-        let fields = HeaderFields {
+        let fields = BatchHeader {
             attributes: 0x10,
             producer_id: 7,
             producer_epoch: 0,
             base_sequence: 0,
-            ..HeaderFields::plain(1, 0)
+            ..BatchHeader::plain(1, 0)
         };
         let bytes = fields.batch(&[]);
         let view = BatchView::new(&bytes).unwrap();
@@ -511,10 +512,10 @@ mod tests {
             let mut epoch = 0;
             for (bump, back, count) in steps {
                 let last = p.get(7).map_or(NO_SEQUENCE, Producer::last_sequence);
-                let next = if last == NO_SEQUENCE { start } else { add_sequence(last, 1) };
+                let next = if last == NO_SEQUENCE { start } else { increment_sequence(last, 1) };
                 // Mostly the right sequence, sometimes one from before, sometimes a new epoch.
                 epoch += i16::from(bump == 2 && back == 0);
-                let sequence = if back < 6 { next } else { add_sequence(next, 6 - back) };
+                let sequence = if back < 6 { next } else { increment_sequence(next, 6 - back) };
                 let sequence = if bump == 2 && back == 0 { 0 } else { sequence };
                 let got = append(&mut p, epoch, sequence, count, at);
                 let want = model.append(epoch, sequence, count, at);

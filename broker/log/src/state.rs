@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use millrace_records::batch::BatchView;
 use millrace_store::{Derive, Kv, KvBatch, Plog, PlogId, ReadSpec, StoreError};
 
-use crate::batch::BatchView;
 use crate::epochs::Epochs;
 use crate::producer::{Producer, Producers};
 use crate::rows::{self, StateRow};

@@ -1,13 +1,14 @@
 //! Offsets by timestamp, exact to the record: extents and batch descriptions narrow the search to one batch, whose
 //! records are then walked. Kafka: `UnifiedLog.fetchOffsetByTimestamp`, `LogSegment.findOffsetByTimestamp`.
 
+use millrace_records::DecodeError;
+use millrace_records::batch::BatchView;
+use millrace_records::compression::StreamSource;
+use millrace_records::record::{SliceSource, Source, skip_record};
 use millrace_store::{BatchMeta, Extent, ReadSpec};
 
-use crate::batch::BatchView;
-use crate::compress::StreamSource;
 use crate::error::LogError;
 use crate::partition_log::PartitionLog;
-use crate::record::{Malformed, SliceSource, Source, next_record};
 
 /// Extents and batch descriptions that are looked at in one go.
 const CHUNK: usize = 1024;
@@ -130,22 +131,19 @@ impl PartitionLog {
 /// The first record of a stored batch at or after offset `start` with at least the timestamp `target`. A batch that
 /// cannot be read, which validation rules out, holds none.
 fn first_at_or_after(batch: BatchView<'_>, start: i64, target: i64) -> Option<TimestampOffset> {
-    let walk = |source: &mut dyn FnMut() -> Result<(i64, i32), Malformed>| {
+    let walk = |source: &mut dyn FnMut() -> Result<(i64, i32), DecodeError>| {
         for _ in 0..batch.count() {
             let (timestamp_delta, offset_delta) = source().ok()?;
             let offset = batch.base_offset() + i64::from(offset_delta);
-            let timestamp = match batch.is_log_append_time() {
-                false => batch.base_timestamp().wrapping_add(timestamp_delta),
-                true => batch.max_timestamp(),
-            };
+            let timestamp = batch.record_timestamp(timestamp_delta);
             if timestamp >= target && offset >= start {
                 return Some(TimestampOffset { timestamp, offset, leader_epoch: batch.leader_epoch() });
             }
         }
         None
     };
-    fn next<S: Source>(source: &mut S) -> Result<(i64, i32), Malformed> {
-        next_record(source).map(|r| (r.timestamp_delta, r.offset_delta))
+    fn next<S: Source>(source: &mut S) -> Result<(i64, i32), DecodeError> {
+        skip_record(source).map(|r| (r.timestamp_delta, r.offset_delta))
     }
     match batch.codec() {
         0 => {

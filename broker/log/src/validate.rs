@@ -3,12 +3,15 @@
 
 use bytes::BytesMut;
 use millrace_metadata::config::TopicConfig;
+use millrace_records::DecodeError;
+use millrace_records::batch::{
+    self, BatchView, HEADER_LEN, HEADER_LEN_UP_TO_MAGIC, LOG_OVERHEAD, MAGIC_V2, MIN_LENGTH_FIELD, NO_TIMESTAMP,
+};
+use millrace_records::compression::{self, StreamSource, decompression_limit};
+use millrace_records::record::{SliceSource, Source, skip_record};
 
-use crate::batch::{self, BatchView, HEADER, LENGTH_PREFIX, MAGIC_V2, MIN_LENGTH_FIELD, NO_TIMESTAMP, UP_TO_MAGIC};
-use crate::compress::{self, StreamSource, expansion_budget};
 use crate::config::{Compression, TimestampType, topic_compression};
 use crate::error::{AppendError, RecordError};
-use crate::record::{Malformed, SliceSource, Source, next_record};
 
 /// Record errors that are listed for one batch; the batch is refused as a whole anyway.
 pub const MAX_RECORD_ERRORS: usize = 1000;
@@ -78,7 +81,7 @@ fn check(
         0 if target.is_some() && view.payload().len() as u64 > most => return Ok(None),
         0 => walk(&mut SliceSource::new(view.payload()), view, spec)?,
         _ => {
-            let budget = expansion_budget(size, usize::try_from(spec.config.max_message_bytes).unwrap_or(0));
+            let budget = decompression_limit(size, usize::try_from(spec.config.max_message_bytes).unwrap_or(0));
             if view.count() as u64 > budget / SMALLEST_RECORD {
                 return Err(AppendError::ExpandsTooFar);
             }
@@ -98,7 +101,7 @@ fn check(
         *records = recompress(records, found.bytes, target, spec.config)?;
     }
     let stamped = spec.config.message_timestamp_type == TimestampType::LogAppendTime;
-    batch::patch_timestamps(records, stamped, max_timestamp);
+    batch::set_max_timestamp(records, stamped, max_timestamp);
     Ok(Some(Validated { record_count: found.count, max_timestamp, log_append_time }))
 }
 
@@ -107,7 +110,7 @@ fn check(
 pub fn one_batch(records: &[u8], api_version: i16) -> Result<usize, AppendError> {
     const NOT_ONE: &str = "Produce requests must have exactly one record batch per partition";
     let size = batch_size(records)?.ok_or_else(|| AppendError::invalid(NOT_ONE))?;
-    if records[UP_TO_MAGIC - 1] as i8 != MAGIC_V2 {
+    if records[HEADER_LEN_UP_TO_MAGIC - 1] as i8 != MAGIC_V2 {
         return Err(AppendError::invalid("Produce requests are only allowed to contain record batches with magic 2"));
     }
     let zstd = BatchView::new(&records[..size]).is_some_and(|batch| batch.codec() == ZSTD);
@@ -123,7 +126,7 @@ pub fn one_batch(records: &[u8], api_version: i16) -> Result<usize, AppendError>
 /// Size of the batch at the start of `bytes`, or `None` if there is no whole one.
 /// Kafka: `ByteBufferLogInputStream.nextBatchSize`.
 fn batch_size(bytes: &[u8]) -> Result<Option<usize>, AppendError> {
-    if bytes.len() < UP_TO_MAGIC {
+    if bytes.len() < HEADER_LEN_UP_TO_MAGIC {
         return Ok(None);
     }
     let mut length = [0; 4];
@@ -132,10 +135,10 @@ fn batch_size(bytes: &[u8]) -> Result<Option<usize>, AppendError> {
     if length < MIN_LENGTH_FIELD {
         return Err(AppendError::Corrupt("the batch's length is below the least possible"));
     }
-    if !(0..=MAGIC_V2).contains(&(bytes[UP_TO_MAGIC - 1] as i8)) {
+    if !(0..=MAGIC_V2).contains(&(bytes[HEADER_LEN_UP_TO_MAGIC - 1] as i8)) {
         return Err(AppendError::Corrupt("the batch has an unknown magic byte"));
     }
-    let size = LENGTH_PREFIX + length as usize;
+    let size = LOG_OVERHEAD + length as usize;
     Ok((size <= bytes.len()).then_some(size))
 }
 
@@ -208,7 +211,7 @@ fn walk<S: Source>(source: &mut S, view: BatchView<'_>, spec: ValidateSpec<'_>) 
     let mut errors = Vec::new();
     let mut bad_timestamp = false;
     for index in 0..count {
-        let record = next_record(source).map_err(malformed)?;
+        let record = skip_record(source).map_err(malformed)?;
         if record.offset_delta != index {
             return Err(AppendError::invalid("the offsets of the records do not count up from 0"));
         }
@@ -261,33 +264,33 @@ impl TimestampRange {
     }
 }
 
-fn malformed(error: Malformed) -> AppendError {
+fn malformed(error: DecodeError) -> AppendError {
     match error {
-        Malformed::Truncated => AppendError::invalid("the records end before their count is reached"),
-        Malformed::Varint => AppendError::invalid("a record holds a malformed number"),
-        Malformed::Size => AppendError::invalid("a record's size does not match its content"),
-        Malformed::NegativeLength => AppendError::invalid("a record holds a negative length"),
-        Malformed::Compression => AppendError::invalid("the compressed records are damaged"),
-        Malformed::Budget => AppendError::ExpandsTooFar,
+        DecodeError::Truncated => AppendError::invalid("the records end before their count is reached"),
+        DecodeError::Varint => AppendError::invalid("a record holds a malformed number"),
+        DecodeError::Size => AppendError::invalid("a record's size does not match its content"),
+        DecodeError::NegativeLength => AppendError::invalid("a record holds a negative length"),
+        DecodeError::Compression => AppendError::invalid("the compressed records are damaged"),
+        DecodeError::LimitExceeded => AppendError::ExpandsTooFar,
     }
 }
 
 /// The same batch in another codec; its records take `len` bytes. They stay as they are, and so do producer id, epoch and
 /// sequence.
 fn recompress(records: &[u8], len: u64, to: Compression, config: &TopicConfig) -> Result<BytesMut, AppendError> {
-    let (header, payload) = records.split_at(HEADER);
+    let (header, payload) = records.split_at(HEADER_LEN);
     let codec = BatchView::new(records).map_or(0, |view| view.codec());
     let limit = usize::try_from(config.max_message_bytes).unwrap_or(0);
     let mut out = BytesMut::with_capacity(records.len());
     out.extend_from_slice(header);
-    let most = limit.saturating_sub(HEADER);
-    compress::recompress((codec, payload), len, to, &mut out, most).map_err(|error| match error.kind() {
+    let most = limit.saturating_sub(HEADER_LEN);
+    compression::recompress((codec, payload), len, to, &mut out, most).map_err(|error| match error.kind() {
         // Kafka finds the size out afterwards.
         std::io::ErrorKind::FileTooLarge => AppendError::TooLarge { size: limit + 1, limit },
         _ => AppendError::invalid("the records could not be compressed"),
     })?;
     check_size(out.len(), config)?;
-    batch::patch_codec(&mut out, to.id());
+    batch::set_codec(&mut out, to.id());
     Ok(out)
 }
 

@@ -2,11 +2,11 @@
 
 use std::sync::{Arc, Barrier};
 
-use millrace_log::batch::HeaderFields;
-use millrace_log::record::{Record, put_record};
 use millrace_log::{DirSetup, LeaderAppend, LogDerive, LogDir, LogManager, Origin, PartitionKey, PartitionLog, Wanted};
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::{DirId, TopicId};
+use millrace_records::batch::BatchHeader;
+use millrace_records::record::{Record, put_record};
 use millrace_store::{MemoryDisk, MemoryStore, Observer, ReadSpec, StoreError};
 
 const LOGS: i32 = 8;
@@ -45,7 +45,7 @@ fn log_of(manager: &LogManager, partition: i32, index: u64) -> Arc<PartitionLog>
     let value = partition.to_be_bytes();
     put_record(&mut payload, Record { timestamp_delta: 0, offset_delta: 0, key: None, value: Some(&value) }, &[]);
     let cx = LeaderAppend { origin: Origin::Client, api_version: 9, now_ms: 1, leader_epoch: 0, after_gap: false };
-    log.append_as_leader(HeaderFields::plain(1, 1).batch(&payload), cx).unwrap();
+    log.append_as_leader(BatchHeader::plain(1, 1).batch(&payload), cx).unwrap();
     Arc::new(log)
 }
 

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use millrace_log::batch::{BatchView, HeaderFields};
-use millrace_log::record::{Record, put_record};
 use millrace_log::{
     Compression, DirSetup, LeaderAppend, LogDerive, LogManager, Origin, PartitionKey, PartitionLog, Producer, Wanted,
 };
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::{DirId, TopicId};
+use millrace_records::batch::{BatchHeader, BatchView};
+use millrace_records::record::{Record, put_record};
 use millrace_store::{LogStore, MemoryDisk, MemoryStore, Observer, ReadSpec, StoreError};
 use proptest::prelude::*;
 
@@ -41,12 +41,12 @@ fn batch(count: i32, timestamp: i64, producer: Option<(i64, i16, i32)>) -> Bytes
     }
     let (producer_id, producer_epoch, base_sequence) = producer.unwrap_or((-1, -1, -1));
     let max_timestamp = timestamp + i64::from(count) - 1;
-    let fields = HeaderFields {
+    let fields = BatchHeader {
         producer_id,
         producer_epoch,
         base_sequence,
         max_timestamp,
-        ..HeaderFields::plain(count, timestamp)
+        ..BatchHeader::plain(count, timestamp)
     };
     fields.batch(&payload)
 }
@@ -159,11 +159,11 @@ fn records_are_found_by_time_in_compressed_batches() {
         for (offset_delta, timestamp_delta) in [(0, 100), (1, 300), (2, 200)] {
             put_record(&mut payload, Record { timestamp_delta, offset_delta, key: None, value: Some(b"v") }, &[]);
         }
-        let payload = millrace_log::compress::compress(codec, &payload).unwrap();
+        let payload = millrace_records::compression::compress(codec, &payload).unwrap();
         let base_timestamp = i * 1000;
         let attributes = i16::from(codec.id());
         let fields =
-            HeaderFields { attributes, max_timestamp: base_timestamp + 300, ..HeaderFields::plain(3, base_timestamp) };
+            BatchHeader { attributes, max_timestamp: base_timestamp + 300, ..BatchHeader::plain(3, base_timestamp) };
         log.append_as_leader(fields.batch(&payload), cx(0)).unwrap();
     }
     for i in 0..5 {
@@ -281,7 +281,7 @@ impl World {
         let appended = self.log.append_as_leader(batch(count, timestamp, next), cx(self.epoch)).unwrap();
         assert_eq!(appended.base_offset, self.model.end());
         let mut bytes = batch(count, timestamp, next);
-        millrace_log::batch::patch(&mut bytes, appended.base_offset, self.epoch);
+        millrace_records::batch::set_offset_and_epoch(&mut bytes, appended.base_offset, self.epoch);
         self.model.batches.push(bytes.freeze());
         if next.is_some() {
             // A resend is recognised and changes nothing.

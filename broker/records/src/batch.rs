@@ -11,16 +11,15 @@
 //!   23    4 last offset delta      61    … records, compressed or not
 //! ```
 //!
-//! Base offset and leader epoch lie outside the checksum, so that a leader can set them without touching the rest.
+//! The CRC excludes base offset and leader epoch, so the leader assigns them without recomputing it.
 
-use bytes::BufMut;
+use bytes::{BufMut, BytesMut};
 
-/// Bytes of the fixed header.
-pub const HEADER: usize = 61;
-/// Bytes before the part that the length field counts.
-pub const LENGTH_PREFIX: usize = 12;
-/// Bytes up to and including the magic byte: the least that tells what follows.
-pub const UP_TO_MAGIC: usize = 17;
+pub const HEADER_LEN: usize = 61;
+/// Bytes of base offset and length field, which the length field does not count.
+pub const LOG_OVERHEAD: usize = 12;
+/// Bytes up to and including the magic byte: the minimum that identifies the format.
+pub const HEADER_LEN_UP_TO_MAGIC: usize = 17;
 /// Smallest value of the length field that any format allows (Kafka: `LegacyRecord.RECORD_OVERHEAD_V0`).
 pub const MIN_LENGTH_FIELD: i32 = 14;
 
@@ -31,7 +30,7 @@ pub const NO_TIMESTAMP: i64 = -1;
 pub const NO_PRODUCER_ID: i64 = -1;
 pub const NO_PRODUCER_EPOCH: i16 = -1;
 pub const NO_SEQUENCE: i32 = -1;
-pub const NO_EPOCH: i32 = -1;
+pub const NO_LEADER_EPOCH: i32 = -1;
 
 const AT_LENGTH: usize = 8;
 const AT_EPOCH: usize = 12;
@@ -52,16 +51,16 @@ const TRANSACTIONAL_BIT: i16 = 0x10;
 const CONTROL_BIT: i16 = 0x20;
 const DELETE_HORIZON_BIT: i16 = 0x40;
 
-/// Reads the header of a batch. The bytes are at least [`HEADER`] long.
+/// A borrowed batch of at least [`HEADER_LEN`] bytes, with accessors for its header.
 #[derive(Clone, Copy)]
 pub struct BatchView<'a> {
-    bytes: &'a [u8],
+    pub(crate) bytes: &'a [u8],
 }
 
 impl<'a> BatchView<'a> {
-    /// `None` when there are fewer bytes than a header has. Nothing else is checked.
+    /// `None` if `bytes` is shorter than a header. Checks nothing else.
     pub fn new(bytes: &'a [u8]) -> Option<BatchView<'a>> {
-        (bytes.len() >= HEADER).then_some(BatchView { bytes })
+        (bytes.len() >= HEADER_LEN).then_some(BatchView { bytes })
     }
 
     fn array<const N: usize>(&self, at: usize) -> [u8; N] {
@@ -82,9 +81,14 @@ impl<'a> BatchView<'a> {
     pub fn base_offset(&self) -> i64 {
         self.i64(0)
     }
-    /// The length field: bytes after it.
+    /// Bytes that follow the length field.
     pub fn length_field(&self) -> i32 {
         self.i32(AT_LENGTH)
+    }
+    /// Size of the whole batch in bytes according to its length field; `None` if that is less than a header.
+    pub fn size(&self) -> Option<usize> {
+        let size = usize::try_from(self.length_field()).ok()? + LOG_OVERHEAD;
+        (size >= HEADER_LEN).then_some(size)
     }
     pub fn leader_epoch(&self) -> i32 {
         self.i32(AT_EPOCH)
@@ -126,6 +130,11 @@ impl<'a> BatchView<'a> {
     pub fn max_timestamp(&self) -> i64 {
         self.i64(AT_MAX_TIMESTAMP)
     }
+    /// Timestamp of the record with this delta, in ms since 1970. With LogAppendTime all records share the batch's.
+    #[inline]
+    pub fn record_timestamp(&self, delta: i64) -> i64 {
+        if self.is_log_append_time() { self.max_timestamp() } else { self.base_timestamp().wrapping_add(delta) }
+    }
     pub fn producer_id(&self) -> i64 {
         self.i64(AT_PRODUCER_ID)
     }
@@ -142,15 +151,15 @@ impl<'a> BatchView<'a> {
     pub fn last_sequence(&self) -> i32 {
         match self.base_sequence() {
             NO_SEQUENCE => NO_SEQUENCE,
-            base => add_sequence(base, self.last_offset_delta()),
+            base => increment_sequence(base, self.last_offset_delta()),
         }
     }
     pub fn count(&self) -> i32 {
         self.i32(AT_COUNT)
     }
-    /// The records behind the header, compressed or not.
+    /// The records after the header, possibly compressed.
     pub fn payload(&self) -> &'a [u8] {
-        &self.bytes[HEADER..]
+        &self.bytes[HEADER_LEN..]
     }
     pub fn bytes(&self) -> &'a [u8] {
         self.bytes
@@ -164,22 +173,21 @@ impl<'a> BatchView<'a> {
 }
 
 /// `sequence + by` in the space 0..=2³¹−1 (Kafka: `DefaultRecordBatch.incrementSequence`).
-pub fn add_sequence(sequence: i32, by: i32) -> i32 {
+pub fn increment_sequence(sequence: i32, by: i32) -> i32 {
     (i64::from(sequence) + i64::from(by)).rem_euclid(1 << 31) as i32
 }
 
-/// Sets what the leader decides: offsets follow from `base_offset`. The checksum is not touched. `bytes` is a whole
-/// batch; shorter input is left alone.
-pub fn patch(bytes: &mut [u8], base_offset: i64, leader_epoch: i32) {
-    if bytes.len() < HEADER {
+/// Sets base offset and leader epoch, which the CRC does not cover. Ignores input shorter than a header.
+pub fn set_offset_and_epoch(bytes: &mut [u8], base_offset: i64, leader_epoch: i32) {
+    if bytes.len() < HEADER_LEN {
         return;
     }
     bytes[..8].copy_from_slice(&base_offset.to_be_bytes());
     bytes[AT_EPOCH..AT_EPOCH + 4].copy_from_slice(&leader_epoch.to_be_bytes());
 }
 
-/// Sets timestamp type and largest timestamp, and the checksum if that changed anything.
-pub fn patch_timestamps(bytes: &mut [u8], log_append_time: bool, max_timestamp: i64) {
+/// Sets timestamp type and max timestamp, and updates the CRC if either changed.
+pub fn set_max_timestamp(bytes: &mut [u8], log_append_time: bool, max_timestamp: i64) {
     let Some(view) = BatchView::new(bytes) else {
         return;
     };
@@ -190,33 +198,33 @@ pub fn patch_timestamps(bytes: &mut [u8], log_append_time: bool, max_timestamp: 
     let attributes = (view.attributes() & !LOG_APPEND_TIME_BIT) | flag;
     bytes[AT_ATTRIBUTES..AT_ATTRIBUTES + 2].copy_from_slice(&attributes.to_be_bytes());
     bytes[AT_MAX_TIMESTAMP..AT_MAX_TIMESTAMP + 8].copy_from_slice(&max_timestamp.to_be_bytes());
-    seal(bytes);
+    update_crc(bytes);
 }
 
-/// Sets codec, length and checksum after the payload was replaced.
-pub fn patch_codec(bytes: &mut [u8], codec: u8) {
+/// Sets codec, length and CRC after the payload was replaced.
+pub fn set_codec(bytes: &mut [u8], codec: u8) {
     let Some(view) = BatchView::new(bytes) else {
         return;
     };
     let attributes = (view.attributes() & !CODEC_MASK) | i16::from(codec);
     bytes[AT_ATTRIBUTES..AT_ATTRIBUTES + 2].copy_from_slice(&attributes.to_be_bytes());
-    let length = (bytes.len() - LENGTH_PREFIX) as i32;
+    let length = (bytes.len() - LOG_OVERHEAD) as i32;
     bytes[AT_LENGTH..AT_LENGTH + 4].copy_from_slice(&length.to_be_bytes());
-    seal(bytes);
+    update_crc(bytes);
 }
 
-/// Writes the checksum of a whole batch.
-pub fn seal(bytes: &mut [u8]) {
-    if bytes.len() < HEADER {
+/// Recomputes the CRC of a whole batch.
+pub fn update_crc(bytes: &mut [u8]) {
+    if bytes.len() < HEADER_LEN {
         return;
     }
     let crc = crc32c::crc32c(&bytes[AT_ATTRIBUTES..]);
     bytes[AT_CRC..AT_CRC + 4].copy_from_slice(&crc.to_be_bytes());
 }
 
-/// What a new header says; for batches that the broker itself writes, and for tests.
+/// The header fields of a new batch. [`crate::BatchBuilder`] derives them from the records.
 #[derive(Debug, Clone, Copy)]
-pub struct HeaderFields {
+pub struct BatchHeader {
     pub base_offset: i64,
     pub leader_epoch: i32,
     pub attributes: i16,
@@ -229,12 +237,12 @@ pub struct HeaderFields {
     pub count: i32,
 }
 
-impl HeaderFields {
-    /// `count` records without producer, uncompressed, all at `timestamp`.
-    pub fn plain(count: i32, timestamp: i64) -> HeaderFields {
-        HeaderFields {
+impl BatchHeader {
+    /// The header for `count` uncompressed records at `timestamp`, without a producer id.
+    pub fn plain(count: i32, timestamp: i64) -> BatchHeader {
+        BatchHeader {
             base_offset: 0,
-            leader_epoch: NO_EPOCH,
+            leader_epoch: NO_LEADER_EPOCH,
             attributes: 0,
             last_offset_delta: count - 1,
             base_timestamp: timestamp,
@@ -246,11 +254,21 @@ impl HeaderFields {
         }
     }
 
-    /// Header and payload as one sealed batch.
-    pub fn batch(&self, payload: &[u8]) -> bytes::BytesMut {
-        let mut out = bytes::BytesMut::with_capacity(HEADER + payload.len());
+    /// Encodes this header and `payload` as one batch with a valid CRC.
+    pub fn batch(&self, payload: &[u8]) -> BytesMut {
+        let mut out = BytesMut::with_capacity(HEADER_LEN + payload.len());
+        out.resize(HEADER_LEN, 0);
+        out.put_slice(payload);
+        self.write(&mut out);
+        out
+    }
+
+    /// Fills in the first [`HEADER_LEN`] bytes of `batch`, whose payload is already in place.
+    pub(crate) fn write(&self, batch: &mut [u8]) {
+        let length = (batch.len() - LOG_OVERHEAD) as i32;
+        let mut out = &mut batch[..HEADER_LEN];
         out.put_i64(self.base_offset);
-        out.put_i32((HEADER - LENGTH_PREFIX + payload.len()) as i32);
+        out.put_i32(length);
         out.put_i32(self.leader_epoch);
         out.put_i8(MAGIC_V2);
         out.put_u32(0);
@@ -262,8 +280,6 @@ impl HeaderFields {
         out.put_i16(self.producer_epoch);
         out.put_i32(self.base_sequence);
         out.put_i32(self.count);
-        out.put_slice(payload);
-        seal(&mut out);
-        out
+        update_crc(batch);
     }
 }

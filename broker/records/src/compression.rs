@@ -1,15 +1,16 @@
-//! The four codecs: reading with a budget, in constant memory, and writing.
+//! gzip, snappy, lz4 and zstd, with a limit on the decompressed size.
 //!
-//! Lengths that compressed data announces reserve nothing: every codec is read and written as a stream.
+//! Every codec is streamed, so a length declared in compressed data never causes an allocation.
 
 use std::io::{self, Read, Write};
 
 use bytes::BytesMut;
 
-use crate::record::{Malformed, Source};
+use crate::error::DecodeError;
+use crate::record::Source;
 use crate::snappy;
 
-/// A codec with the level it compresses at, as `compression.type` and `compression.<codec>.level` say.
+/// A codec and its level (`compression.type`, `compression.<codec>.level`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Compression {
     None,
@@ -22,6 +23,10 @@ pub enum Compression {
 }
 
 impl Compression {
+    /// Every codec at Kafka's default level, indexed by [`Compression::id`].
+    pub const ALL: [Compression; 5] =
+        [Compression::None, Compression::Gzip(-1), Compression::Snappy, Compression::Lz4(9), Compression::Zstd(3)];
+
     /// Id in the batch attributes.
     pub fn id(self) -> u8 {
         match self {
@@ -34,17 +39,17 @@ impl Compression {
     }
 }
 
-/// What a compressed batch may expand to: this much for free, in bytes …
+/// Bytes that any compressed batch may decompress to.
 pub const EXPANSION_BASE: u64 = 32 << 20;
-/// … and this many bytes for each compressed byte.
+/// Additional decompressed bytes allowed per compressed byte.
 pub const EXPANSION_RATIO: u64 = 256;
-/// Decompressed bytes that are held at a time.
+/// Size of the decompression buffer in bytes.
 const WINDOW: usize = 16 << 10;
 /// Largest back-reference window that a zstd frame may ask for, as a power of two (the library's own default).
 const ZSTD_MAX_WINDOW_LOG: u32 = 27;
 
-/// Bytes that `compressed_len` bytes may expand to in a topic whose batches may have `max_message_bytes`.
-pub fn expansion_budget(compressed_len: usize, max_message_bytes: usize) -> u64 {
+/// Maximum decompressed size of a batch of `compressed_len` bytes, given the topic's `max.message.bytes`.
+pub fn decompression_limit(compressed_len: usize, max_message_bytes: usize) -> u64 {
     let base = EXPANSION_BASE.max(max_message_bytes as u64 * 2);
     base.saturating_add((compressed_len as u64).saturating_mul(EXPANSION_RATIO))
 }
@@ -84,41 +89,41 @@ impl Read for Decoder<'_> {
     }
 }
 
-/// Decompressed bytes as a [`Source`], in constant memory and within a budget.
+/// A [`Source`] that decompresses up to a limit, in constant memory.
 pub struct StreamSource<'a> {
     decoder: Decoder<'a>,
     window: Box<[u8]>,
     at: usize,
     end: usize,
-    /// Bytes that left the window.
-    passed: u64,
-    budget: u64,
+    /// Bytes consumed before the current window.
+    consumed: u64,
+    limit: u64,
 }
 
 impl<'a> StreamSource<'a> {
     /// `codec` is 1–4.
-    pub fn new(codec: u8, payload: &'a [u8], budget: u64) -> Result<StreamSource<'a>, Malformed> {
-        let decoder = Decoder::new(codec, payload).map_err(|_| Malformed::Compression)?;
-        Ok(StreamSource { decoder, window: vec![0; WINDOW].into(), at: 0, end: 0, passed: 0, budget })
+    pub fn new(codec: u8, payload: &'a [u8], limit: u64) -> Result<StreamSource<'a>, DecodeError> {
+        let decoder = Decoder::new(codec, payload).map_err(|_| DecodeError::Compression)?;
+        Ok(StreamSource { decoder, window: vec![0; WINDOW].into(), at: 0, end: 0, consumed: 0, limit })
     }
 
-    /// Gets more bytes; false at the end of the stream.
-    fn refill(&mut self) -> Result<bool, Malformed> {
-        self.passed += self.end as u64;
+    /// Refills the window; false at the end of the stream.
+    fn refill(&mut self) -> Result<bool, DecodeError> {
+        self.consumed += self.end as u64;
         self.at = 0;
         self.end = 0;
-        let n = self.decoder.read(&mut self.window).map_err(|_| Malformed::Compression)?;
+        let n = self.decoder.read(&mut self.window).map_err(|_| DecodeError::Compression)?;
         self.end = n;
-        if self.passed + n as u64 > self.budget {
-            return Err(Malformed::Budget);
+        if self.consumed + n as u64 > self.limit {
+            return Err(DecodeError::LimitExceeded);
         }
         Ok(n > 0)
     }
 
     #[cold]
-    fn byte_after_refill(&mut self) -> Result<u8, Malformed> {
+    fn byte_after_refill(&mut self) -> Result<u8, DecodeError> {
         if !self.refill()? {
-            return Err(Malformed::Truncated);
+            return Err(DecodeError::Truncated);
         }
         self.at = 1;
         Ok(self.window[0])
@@ -127,7 +132,7 @@ impl<'a> StreamSource<'a> {
 
 impl Source for StreamSource<'_> {
     #[inline]
-    fn byte(&mut self) -> Result<u8, Malformed> {
+    fn byte(&mut self) -> Result<u8, DecodeError> {
         if self.at == self.end {
             return self.byte_after_refill();
         }
@@ -135,7 +140,7 @@ impl Source for StreamSource<'_> {
         Ok(self.window[self.at - 1])
     }
     #[inline]
-    fn skip(&mut self, mut n: usize) -> Result<(), Malformed> {
+    fn skip(&mut self, mut n: usize) -> Result<(), DecodeError> {
         loop {
             let here = self.end - self.at;
             if n <= here {
@@ -144,28 +149,28 @@ impl Source for StreamSource<'_> {
             }
             n -= here;
             if !self.refill()? {
-                return Err(Malformed::Truncated);
+                return Err(DecodeError::Truncated);
             }
         }
     }
     fn position(&self) -> u64 {
-        self.passed + self.at as u64
+        self.consumed + self.at as u64
     }
-    fn at_end(&mut self) -> Result<bool, Malformed> {
+    fn at_end(&mut self) -> Result<bool, DecodeError> {
         Ok(self.at == self.end && !self.refill()?)
     }
 }
 
-/// The whole payload, uncompressed; at most `budget` bytes.
-pub fn decompress(codec: u8, payload: &[u8], budget: u64) -> Result<Vec<u8>, Malformed> {
+/// Decompresses a whole payload of at most `limit` decompressed bytes.
+pub fn decompress(codec: u8, payload: &[u8], limit: u64) -> Result<Vec<u8>, DecodeError> {
     if codec == 0 {
         return Ok(payload.to_vec());
     }
-    let decoder = Decoder::new(codec, payload).map_err(|_| Malformed::Compression)?;
+    let decoder = Decoder::new(codec, payload).map_err(|_| DecodeError::Compression)?;
     let mut out = Vec::new();
-    decoder.take(budget.saturating_add(1)).read_to_end(&mut out).map_err(|_| Malformed::Compression)?;
-    if out.len() as u64 > budget {
-        return Err(Malformed::Budget);
+    decoder.take(limit.saturating_add(1)).read_to_end(&mut out).map_err(|_| DecodeError::Compression)?;
+    if out.len() as u64 > limit {
+        return Err(DecodeError::LimitExceeded);
     }
     Ok(out)
 }
@@ -177,8 +182,8 @@ pub fn compress(codec: Compression, payload: &[u8]) -> io::Result<Vec<u8>> {
     Ok(out)
 }
 
-/// Puts a payload, which may be compressed and expands to `len` bytes, into another codec, in constant memory. Fails
-/// with [`io::ErrorKind::FileTooLarge`] as soon as `out` would grow by more than `limit` bytes.
+/// Re-encodes a payload of `len` uncompressed bytes with another codec, in constant memory. Fails with
+/// [`io::ErrorKind::FileTooLarge`] as soon as `out` would grow by more than `limit` bytes.
 pub fn recompress(
     (from, payload): (u8, &[u8]),
     len: u64,
@@ -186,23 +191,23 @@ pub fn recompress(
     out: &mut BytesMut,
     limit: usize,
 ) -> io::Result<()> {
-    let mut out = Limited { out, left: limit, exceeded: false };
+    let mut out = LimitedWriter { out, left: limit, exceeded: false };
     let done = match from {
         0 => encode(to, len, &mut &*payload, &mut out),
         codec => encode(to, len, &mut Decoder::new(codec, payload)?, &mut out),
     };
-    // The encoders have errors of their own for a writer that fails.
+    // The encoders may replace the writer's error with their own.
     if out.exceeded { Err(io::ErrorKind::FileTooLarge.into()) } else { done }
 }
 
-/// Takes up to so many bytes.
-struct Limited<'a> {
+/// A writer that fails after `left` bytes.
+struct LimitedWriter<'a> {
     out: &'a mut BytesMut,
     left: usize,
     exceeded: bool,
 }
 
-impl Write for Limited<'_> {
+impl Write for LimitedWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let Some(left) = self.left.checked_sub(bytes.len()) else {
             self.exceeded = true;
@@ -217,7 +222,7 @@ impl Write for Limited<'_> {
     }
 }
 
-/// Compresses the `len` bytes that `from` has.
+/// Compresses `from`, which holds `len` bytes.
 fn encode(codec: Compression, len: u64, from: &mut dyn Read, to: &mut dyn Write) -> io::Result<()> {
     match codec {
         Compression::None => io::copy(from, to).map(|_| ()),
@@ -229,7 +234,7 @@ fn encode(codec: Compression, len: u64, from: &mut dyn Read, to: &mut dyn Write)
         }
         Compression::Snappy => snappy::write(from, to),
         Compression::Lz4(level) => {
-            // Java's reader refuses linked blocks and does not check block checksums.
+            // Java's reader rejects linked blocks and does not verify block checksums.
             let mut encoder = lz4::EncoderBuilder::new()
                 .level(level.max(0) as u32)
                 .block_size(lz4::BlockSize::Max64KB)
@@ -242,7 +247,7 @@ fn encode(codec: Compression, len: u64, from: &mut dyn Read, to: &mut dyn Write)
         }
         Compression::Zstd(level) => {
             let mut encoder = zstd::stream::write::Encoder::new(to, level)?;
-            // High levels take hundreds of MB for what might come.
+            // Without a known size, high levels allocate hundreds of MB.
             encoder.set_pledged_src_size(Some(len))?;
             io::copy(from, &mut encoder)?;
             encoder.finish().map(|_| ())
@@ -255,11 +260,11 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn codecs() -> [Compression; 4] {
-        [Compression::Gzip(-1), Compression::Snappy, Compression::Lz4(9), Compression::Zstd(3)]
+    fn codecs() -> impl Iterator<Item = Compression> {
+        Compression::ALL.into_iter().skip(1)
     }
 
-    fn drain(source: &mut StreamSource<'_>) -> Result<Vec<u8>, Malformed> {
+    fn drain(source: &mut StreamSource<'_>) -> Result<Vec<u8>, DecodeError> {
         let mut out = Vec::new();
         while !source.at_end()? {
             out.push(source.byte()?);
@@ -269,26 +274,26 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_compressed_comes_back(seed in proptest::collection::vec(any::<u8>(), 0..300), times in 1usize..400) {
+        fn every_codec_round_trips(seed in proptest::collection::vec(any::<u8>(), 0..300), times in 1usize..400) {
             let data = seed.repeat(times);
             for codec in codecs() {
-                let packed = compress(codec, &data).unwrap();
-                let budget = data.len() as u64;
-                prop_assert_eq!(decompress(codec.id(), &packed, budget).unwrap(), data.clone());
-                let mut source = StreamSource::new(codec.id(), &packed, budget).unwrap();
+                let compressed = compress(codec, &data).unwrap();
+                let limit = data.len() as u64;
+                prop_assert_eq!(decompress(codec.id(), &compressed, limit).unwrap(), data.clone());
+                let mut source = StreamSource::new(codec.id(), &compressed, limit).unwrap();
                 prop_assert_eq!(drain(&mut source).unwrap(), data.clone());
             }
         }
 
         #[test]
-        fn damaged_data_never_panics(seed in proptest::collection::vec(any::<u8>(), 1..300), at in any::<prop::sample::Index>(), with in any::<u8>()) {
+        fn corrupt_data_never_panics(seed in proptest::collection::vec(any::<u8>(), 1..300), at in any::<prop::sample::Index>(), with in any::<u8>()) {
             let data = seed.repeat(50);
             for codec in codecs() {
-                let mut packed = compress(codec, &data).unwrap();
-                let at = at.index(packed.len());
-                packed[at] = with;
-                let _ = decompress(codec.id(), &packed, 1 << 20);
-                if let Ok(mut source) = StreamSource::new(codec.id(), &packed, 1 << 20) {
+                let mut compressed = compress(codec, &data).unwrap();
+                let at = at.index(compressed.len());
+                compressed[at] = with;
+                let _ = decompress(codec.id(), &compressed, 1 << 20);
+                if let Ok(mut source) = StreamSource::new(codec.id(), &compressed, 1 << 20) {
                     let _ = drain(&mut source);
                 }
             }
@@ -298,25 +303,25 @@ mod tests {
     #[test]
     fn a_raw_snappy_block_is_read() {
         let data = vec![7u8; 5000];
-        let packed = snap::raw::Encoder::new().compress_vec(&data).unwrap();
-        assert_eq!(decompress(2, &packed, 5000).unwrap(), data);
+        let compressed = snap::raw::Encoder::new().compress_vec(&data).unwrap();
+        assert_eq!(decompress(2, &compressed, 5000).unwrap(), data);
     }
 
     #[test]
-    fn bombs_end_at_the_budget() {
+    fn decompression_bombs_stop_at_the_limit() {
         let zeros = vec![0u8; 8 << 20];
         for codec in codecs() {
-            let packed = compress(codec, &zeros).unwrap();
-            let mut source = StreamSource::new(codec.id(), &packed, 1 << 20).unwrap();
-            assert_eq!(source.skip(zeros.len()), Err(Malformed::Budget), "{codec:?}");
-            assert_eq!(decompress(codec.id(), &packed, 1 << 20), Err(Malformed::Budget), "{codec:?}");
+            let compressed = compress(codec, &zeros).unwrap();
+            let mut source = StreamSource::new(codec.id(), &compressed, 1 << 20).unwrap();
+            assert_eq!(source.skip(zeros.len()), Err(DecodeError::LimitExceeded), "{codec:?}");
+            assert_eq!(decompress(codec.id(), &compressed, 1 << 20), Err(DecodeError::LimitExceeded), "{codec:?}");
         }
     }
 
     #[test]
-    fn an_announced_snappy_length_reserves_nothing() {
+    fn a_declared_snappy_length_allocates_nothing() {
         // A raw block that claims 4 GiB − 1 and holds three bytes.
         let claim = [0xff, 0xff, 0xff, 0xff, 0x0f, 0, 1, 2];
-        assert_eq!(decompress(2, &claim, u64::MAX), Err(Malformed::Compression));
+        assert_eq!(decompress(2, &claim, u64::MAX), Err(DecodeError::Compression));
     }
 }

@@ -2,9 +2,16 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod batch;
+mod builder;
 pub mod compression;
+mod error;
+mod reader;
 pub mod record;
 mod snappy;
 
-pub use batch::BatchView;
-pub use compression::Compression;
+pub use batch::{BatchHeader, BatchView, HEADER_LEN, LOG_OVERHEAD};
+pub use builder::BatchBuilder;
+pub use compression::{Compression, decompression_limit};
+pub use error::{BatchError, DecodeError};
+pub use reader::{Batch, Batches, OwnedRecord};
+pub use record::MAX_RECORD_OVERHEAD;

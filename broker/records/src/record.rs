@@ -1,4 +1,4 @@
-//! Records inside a batch: a walker that checks shape and yields facts without allocating, and an encoder.
+//! The records inside a batch: an allocation-free scanner, an iterator and an encoder.
 //!
 //! ```text
 //! record = size:varint attributes:i8 timestamp_delta:varlong offset_delta:varint
@@ -10,39 +10,24 @@
 
 use bytes::BufMut;
 
-/// Where record bytes come from: a slice, or a decompressor with a budget.
+use crate::error::DecodeError;
+
+/// Upper bound on the bytes that a record without headers needs besides its key and value.
+pub const MAX_RECORD_OVERHEAD: usize = 32;
+
+/// Supplies record bytes from a slice or a decompressor.
 pub trait Source {
-    /// The next byte.
-    fn byte(&mut self) -> Result<u8, Malformed>;
-    /// Passes over `n` bytes, which must exist.
-    fn skip(&mut self, n: usize) -> Result<(), Malformed>;
-    /// Bytes passed so far.
+    fn byte(&mut self) -> Result<u8, DecodeError>;
+    /// Skips `n` bytes; fails if fewer remain.
+    fn skip(&mut self, n: usize) -> Result<(), DecodeError>;
+    /// Bytes consumed so far.
     fn position(&self) -> u64;
-    /// True when nothing is left.
-    fn at_end(&mut self) -> Result<bool, Malformed>;
+    fn at_end(&mut self) -> Result<bool, DecodeError>;
 }
 
-/// Bytes that are not records.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Malformed {
-    #[error("the records end early")]
-    Truncated,
-    #[error("a variable-length number is too long")]
-    Varint,
-    #[error("a record's size does not match its content")]
-    Size,
-    #[error("a length is negative")]
-    NegativeLength,
-    #[error("the compressed data is damaged")]
-    Compression,
-    /// Expanding would cost more than the batch is entitled to.
-    #[error("the compressed data expands beyond its budget")]
-    Budget,
-}
-
-/// Facts about one record.
+/// The fixed fields and lengths of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RecordFacts {
+pub struct RecordInfo {
     pub attributes: u8,
     pub timestamp_delta: i64,
     pub offset_delta: i32,
@@ -52,7 +37,7 @@ pub struct RecordFacts {
     pub value_len: i32,
 }
 
-/// A slice as a source.
+/// A [`Source`] of uncompressed records.
 pub struct SliceSource<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -62,19 +47,24 @@ impl<'a> SliceSource<'a> {
     pub fn new(bytes: &'a [u8]) -> SliceSource<'a> {
         SliceSource { bytes, at: 0 }
     }
+
+    fn nullable(&mut self) -> Result<Option<&'a [u8]>, DecodeError> {
+        let len = skip_nullable(self)?;
+        Ok((len >= 0).then(|| &self.bytes[self.at - len as usize..self.at]))
+    }
 }
 
 impl Source for SliceSource<'_> {
     #[inline]
-    fn byte(&mut self) -> Result<u8, Malformed> {
-        let byte = *self.bytes.get(self.at).ok_or(Malformed::Truncated)?;
+    fn byte(&mut self) -> Result<u8, DecodeError> {
+        let byte = *self.bytes.get(self.at).ok_or(DecodeError::Truncated)?;
         self.at += 1;
         Ok(byte)
     }
     #[inline]
-    fn skip(&mut self, n: usize) -> Result<(), Malformed> {
+    fn skip(&mut self, n: usize) -> Result<(), DecodeError> {
         if n > self.bytes.len() - self.at {
-            return Err(Malformed::Truncated);
+            return Err(DecodeError::Truncated);
         }
         self.at += n;
         Ok(())
@@ -84,13 +74,13 @@ impl Source for SliceSource<'_> {
         self.at as u64
     }
     #[inline]
-    fn at_end(&mut self) -> Result<bool, Malformed> {
+    fn at_end(&mut self) -> Result<bool, DecodeError> {
         Ok(self.at == self.bytes.len())
     }
 }
 
 #[inline]
-pub fn read_varint<S: Source>(source: &mut S) -> Result<i32, Malformed> {
+pub fn read_varint<S: Source>(source: &mut S) -> Result<i32, DecodeError> {
     let mut raw: u32 = 0;
     for shift in [0, 7, 14, 21, 28] {
         let byte = source.byte()?;
@@ -99,11 +89,11 @@ pub fn read_varint<S: Source>(source: &mut S) -> Result<i32, Malformed> {
             return Ok(((raw >> 1) as i32) ^ -((raw & 1) as i32));
         }
     }
-    Err(Malformed::Varint)
+    Err(DecodeError::Varint)
 }
 
 #[inline]
-pub fn read_varlong<S: Source>(source: &mut S) -> Result<i64, Malformed> {
+pub fn read_varlong<S: Source>(source: &mut S) -> Result<i64, DecodeError> {
     let mut raw: u64 = 0;
     for step in 0..10 {
         let byte = source.byte()?;
@@ -112,27 +102,27 @@ pub fn read_varlong<S: Source>(source: &mut S) -> Result<i64, Malformed> {
             return Ok(((raw >> 1) as i64) ^ -((raw & 1) as i64));
         }
     }
-    Err(Malformed::Varint)
+    Err(DecodeError::Varint)
 }
 
-/// Passes over a nullable run of bytes; returns its length, −1 for null.
+/// Skips a nullable byte array and returns its length, −1 for null.
 #[inline]
-fn skip_nullable<S: Source>(source: &mut S) -> Result<i32, Malformed> {
+fn skip_nullable<S: Source>(source: &mut S) -> Result<i32, DecodeError> {
     let len = read_varint(source)?;
     match len {
         -1 => {}
         0.. => source.skip(len as usize)?,
-        _ => return Err(Malformed::NegativeLength),
+        _ => return Err(DecodeError::NegativeLength),
     }
     Ok(len)
 }
 
-/// Reads one record and checks that it fills exactly the size it announces.
+/// Skips one record, checking that it has exactly its declared size.
 #[inline]
-pub fn next_record<S: Source>(source: &mut S) -> Result<RecordFacts, Malformed> {
+pub fn skip_record<S: Source>(source: &mut S) -> Result<RecordInfo, DecodeError> {
     let size = read_varint(source)?;
     if size < 0 {
-        return Err(Malformed::NegativeLength);
+        return Err(DecodeError::NegativeLength);
     }
     let end = source.position() + size as u64;
     let attributes = source.byte()?;
@@ -142,28 +132,28 @@ pub fn next_record<S: Source>(source: &mut S) -> Result<RecordFacts, Malformed> 
     let value_len = skip_nullable(source)?;
     let headers = read_varint(source)?;
     if headers < 0 {
-        return Err(Malformed::NegativeLength);
+        return Err(DecodeError::NegativeLength);
     }
-    // A header takes two bytes at least, so a count beyond the record's rest is refused before looping over it.
-    let left = end.checked_sub(source.position()).ok_or(Malformed::Size)?;
+    // A header takes at least two bytes, so reject an impossible count before looping over it.
+    let left = end.checked_sub(source.position()).ok_or(DecodeError::Size)?;
     if headers as u64 > left / 2 {
-        return Err(Malformed::Size);
+        return Err(DecodeError::Size);
     }
     for _ in 0..headers {
         let key = read_varint(source)?;
         if key < 0 {
-            return Err(Malformed::NegativeLength);
+            return Err(DecodeError::NegativeLength);
         }
         source.skip(key as usize)?;
         skip_nullable(source)?;
     }
     if source.position() != end {
-        return Err(Malformed::Size);
+        return Err(DecodeError::Size);
     }
-    Ok(RecordFacts { attributes, timestamp_delta, offset_delta, key_len, value_len })
+    Ok(RecordInfo { attributes, timestamp_delta, offset_delta, key_len, value_len })
 }
 
-/// One record with its content, borrowed from an uncompressed payload.
+/// One record, borrowed from an uncompressed payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Record<'a> {
     pub timestamp_delta: i64,
@@ -184,38 +174,53 @@ impl<'a> Records<'a> {
         Records { bytes: payload, at: 0, left: count }
     }
 
-    fn nullable(&self, source: &mut SliceSource<'a>) -> Result<Option<&'a [u8]>, Malformed> {
-        let len = skip_nullable(source)?;
-        let end = source.at;
-        Ok((len >= 0).then(|| &self.bytes[end - len as usize..end]))
-    }
-
-    fn read(&mut self) -> Result<Record<'a>, Malformed> {
-        let mut source = SliceSource { bytes: self.bytes, at: self.at };
-        next_record(&mut source)?;
-        let end = source.at;
-        // The record was checked above; this second pass finds where key and value lie.
-        source.at = self.at;
-        read_varint(&mut source)?;
-        source.skip(1)?;
-        let timestamp_delta = read_varlong(&mut source)?;
-        let offset_delta = read_varint(&mut source)?;
-        let key = self.nullable(&mut source)?;
-        let value = self.nullable(&mut source)?;
-        self.at = end;
-        Ok(Record { timestamp_delta, offset_delta, key, value })
-    }
-}
-
-impl<'a> Iterator for Records<'a> {
-    type Item = Result<Record<'a>, Malformed>;
-    fn next(&mut self) -> Option<Self::Item> {
+    /// As [`Iterator::next`], with the record's headers.
+    pub fn next_with_headers(&mut self) -> Option<Result<(Record<'a>, Headers<'a>), DecodeError>> {
         if self.left <= 0 {
             return None;
         }
         let record = self.read();
         self.left = if record.is_ok() { self.left - 1 } else { 0 };
         Some(record)
+    }
+
+    fn read(&mut self) -> Result<(Record<'a>, Headers<'a>), DecodeError> {
+        let mut source = SliceSource { bytes: self.bytes, at: self.at };
+        skip_record(&mut source)?;
+        // The record is well formed; a second pass locates key, value and headers.
+        source.at = std::mem::replace(&mut self.at, source.at);
+        read_varint(&mut source)?;
+        source.skip(1)?;
+        let timestamp_delta = read_varlong(&mut source)?;
+        let offset_delta = read_varint(&mut source)?;
+        let key = source.nullable()?;
+        let value = source.nullable()?;
+        let left = read_varint(&mut source)?;
+        Ok((Record { timestamp_delta, offset_delta, key, value }, Headers { source, left }))
+    }
+}
+
+impl<'a> Iterator for Records<'a> {
+    type Item = Result<Record<'a>, DecodeError>;
+    fn next(&mut self) -> Option<Self::Item> {
+        Some(self.next_with_headers()?.map(|(record, _)| record))
+    }
+}
+
+/// The headers of a well-formed record, as key and value. A key may repeat.
+pub struct Headers<'a> {
+    source: SliceSource<'a>,
+    left: i32,
+}
+
+impl<'a> Iterator for Headers<'a> {
+    type Item = (&'a [u8], Option<&'a [u8]>);
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.left == 0 {
+            return None;
+        }
+        self.left -= 1;
+        Some((self.source.nullable().ok()??, self.source.nullable().ok()?))
     }
 }
 
@@ -233,24 +238,45 @@ pub fn put_varlong(out: &mut impl BufMut, value: i64) {
 }
 
 /// Appends one encoded record.
-pub fn put_record(out: &mut Vec<u8>, record: Record<'_>, headers: &[(&str, Option<&[u8]>)]) {
-    let mut body = Vec::with_capacity(32 + record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len));
-    body.put_u8(0);
-    put_varlong(&mut body, record.timestamp_delta);
-    put_varint(&mut body, record.offset_delta);
-    put_nullable(&mut body, record.key);
-    put_nullable(&mut body, record.value);
-    put_varint(&mut body, headers.len() as i32);
-    for (key, value) in headers {
-        put_varint(&mut body, key.len() as i32);
-        body.put_slice(key.as_bytes());
-        put_nullable(&mut body, *value);
-    }
-    put_varint(out, body.len() as i32);
-    out.put_slice(&body);
+pub fn put_record(out: &mut impl BufMut, record: Record<'_>, headers: &[(&str, Option<&[u8]>)]) {
+    encode_record(out, record, headers);
 }
 
-fn put_nullable(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
+pub(crate) fn encode_record<K, V>(out: &mut impl BufMut, record: Record<'_>, headers: &[(K, Option<V>)])
+where
+    K: AsRef<[u8]>,
+    V: AsRef<[u8]>,
+{
+    let header_fields = || headers.iter().flat_map(|(key, value)| [Some(key.as_ref()), value.as_ref().map(V::as_ref)]);
+    let size = 1
+        + varlong_len(record.timestamp_delta)
+        + varlong_len(i64::from(record.offset_delta))
+        + nullable_len(record.key)
+        + nullable_len(record.value)
+        + varlong_len(headers.len() as i64)
+        + header_fields().map(nullable_len).sum::<usize>();
+    put_varint(out, size as i32);
+    out.put_u8(0);
+    put_varlong(out, record.timestamp_delta);
+    put_varint(out, record.offset_delta);
+    put_nullable(out, record.key);
+    put_nullable(out, record.value);
+    put_varint(out, headers.len() as i32);
+    header_fields().for_each(|field| put_nullable(out, field));
+}
+
+#[inline]
+fn varlong_len(value: i64) -> usize {
+    let zigzag = ((value << 1) ^ (value >> 63)) as u64;
+    (64 - (zigzag | 1).leading_zeros() as usize).div_ceil(7)
+}
+
+#[inline]
+fn nullable_len(bytes: Option<&[u8]>) -> usize {
+    bytes.map_or(1, |bytes| varlong_len(bytes.len() as i64) + bytes.len())
+}
+
+fn put_nullable(out: &mut impl BufMut, bytes: Option<&[u8]>) {
     match bytes {
         None => put_varint(out, -1),
         Some(bytes) => {
@@ -284,14 +310,14 @@ mod tests {
             put_record(&mut out, record, &[("a", None), ("a", Some(b"x"))]);
             let read: Vec<_> = Records::new(&out, 1).collect();
             prop_assert_eq!(read, vec![Ok(record)]);
-            let facts = next_record(&mut SliceSource::new(&out)).unwrap();
-            prop_assert_eq!(facts.key_len, key.map_or(-1, |k| k.len() as i32));
+            let info = skip_record(&mut SliceSource::new(&out)).unwrap();
+            prop_assert_eq!(info.key_len, key.map_or(-1, |k| k.len() as i32));
         }
 
         #[test]
-        fn any_bytes_are_walked_without_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+        fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
             let mut source = SliceSource::new(&bytes);
-            while next_record(&mut source).is_ok() {}
+            while skip_record(&mut source).is_ok() {}
         }
     }
 }

@@ -4,9 +4,9 @@ use std::io::{self, Read, Write};
 
 /// No snappy element produces more than 64 bytes from 3.
 const MAX_RATIO: usize = 22;
-/// Blocks that announce more than this many bytes are expanded piece by piece.
+/// Blocks that declare more bytes than this are decompressed incrementally.
 const LARGE: usize = 1 << 20;
-/// How far back an element refers at most: compressors begin anew after as many bytes.
+/// Maximum back-reference distance in bytes: compressors restart after this many.
 const HISTORY: usize = 64 << 10;
 /// Uncompressed bytes in one block of the framing, as snappy-java writes it.
 const XERIAL_BLOCK: usize = 32 << 10;
@@ -14,13 +14,13 @@ const XERIAL_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 /// Magic, version and lowest compatible version.
 const XERIAL_HEADER: usize = 16;
 
-/// Expands a payload in little memory.
+/// Decompresses a payload in bounded memory.
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
     framed: bool,
-    /// The block under way, if it is large.
+    /// The current block, if it is large.
     large: Option<Elements<'a>>,
-    /// Expanded bytes, of which those from `at` on have not been read.
+    /// Decompressed bytes; those from `at` on are unread.
     ready: Vec<u8>,
     at: usize,
 }
@@ -42,7 +42,7 @@ impl<'a> Reader<'a> {
         } else {
             std::mem::take(&mut self.rest)
         };
-        // What is announced is held against what the format can produce, and reserves nothing else.
+        // Check the declared size against the format's maximum ratio before allocating.
         let size = snap::raw::decompress_len(block)?;
         if size > block.len().saturating_mul(MAX_RATIO) {
             return Err(io::ErrorKind::InvalidData.into());
@@ -64,7 +64,7 @@ impl Read for Reader<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         while self.at == self.ready.len() {
             match &mut self.large {
-                Some(block) if block.left > 0 => self.at = block.expand(&mut self.ready)?,
+                Some(block) if block.left > 0 => self.at = block.decode_more(&mut self.ready)?,
                 _ if self.rest.is_empty() => return Ok(0),
                 _ => {
                     self.large = None;
@@ -79,10 +79,10 @@ impl Read for Reader<'_> {
     }
 }
 
-/// What is left of a raw block.
+/// The undecoded elements of a raw block.
 struct Elements<'a> {
     rest: &'a [u8],
-    /// Bytes that are still to come of a literal.
+    /// Remaining bytes of the current literal.
     literal: usize,
     /// Bytes that the block still has to produce.
     left: usize,
@@ -90,8 +90,8 @@ struct Elements<'a> {
 
 impl<'a> Elements<'a> {
     fn new(block: &'a [u8], size: usize) -> Elements<'a> {
-        let announced = block.iter().take_while(|byte| **byte & 0x80 != 0).count() + 1;
-        Elements { rest: &block[announced.min(block.len())..], literal: 0, left: size }
+        let preamble_len = block.iter().take_while(|byte| **byte & 0x80 != 0).count() + 1;
+        Elements { rest: &block[preamble_len.min(block.len())..], literal: 0, left: size }
     }
 
     fn take(&mut self, n: usize) -> io::Result<&'a [u8]> {
@@ -104,8 +104,8 @@ impl<'a> Elements<'a> {
         Ok(self.take(bytes)?.iter().rev().fold(0, |number, byte| number << 8 | usize::from(*byte)))
     }
 
-    /// Keeps of `out` what may be referred to and adds some more; returns where that begins.
-    fn expand(&mut self, out: &mut Vec<u8>) -> io::Result<usize> {
+    /// Keeps the last [`HISTORY`] bytes of `out`, appends more, and returns where the new bytes start.
+    fn decode_more(&mut self, out: &mut Vec<u8>) -> io::Result<usize> {
         out.drain(..out.len().saturating_sub(HISTORY));
         let begin = out.len();
         while self.left > 0 && out.len() < 2 * HISTORY {
@@ -140,7 +140,7 @@ impl<'a> Elements<'a> {
         if offset >= len {
             out.extend_from_within(from..from + len);
         } else {
-            // It repeats what it has just written.
+            // The copy overlaps its own output.
             (from..from + len).for_each(|at| out.push(out[at]));
         }
         Ok(())
@@ -153,16 +153,16 @@ pub(crate) fn write(from: &mut dyn Read, to: &mut dyn Write) -> io::Result<()> {
     to.write_all(&1u32.to_be_bytes())?;
     to.write_all(&1u32.to_be_bytes())?;
     let mut encoder = snap::raw::Encoder::new();
-    let mut plain = Vec::with_capacity(XERIAL_BLOCK);
-    let mut packed = vec![0; snap::raw::max_compress_len(XERIAL_BLOCK)];
+    let mut block = Vec::with_capacity(XERIAL_BLOCK);
+    let mut compressed = vec![0; snap::raw::max_compress_len(XERIAL_BLOCK)];
     loop {
-        plain.clear();
-        if from.take(XERIAL_BLOCK as u64).read_to_end(&mut plain)? == 0 {
+        block.clear();
+        if from.take(XERIAL_BLOCK as u64).read_to_end(&mut block)? == 0 {
             return Ok(());
         }
-        let n = encoder.compress(&plain, &mut packed)?;
+        let n = encoder.compress(&block, &mut compressed)?;
         to.write_all(&(n as u32).to_be_bytes())?;
-        to.write_all(&packed[..n])?;
+        to.write_all(&compressed[..n])?;
     }
 }
 
@@ -171,11 +171,11 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn expand(block: &[u8], size: usize) -> io::Result<Vec<u8>> {
+    fn decode_all(block: &[u8], size: usize) -> io::Result<Vec<u8>> {
         let mut elements = Elements::new(block, size);
         let (mut ready, mut all) = (Vec::new(), Vec::new());
         while elements.left > 0 {
-            let begin = elements.expand(&mut ready)?;
+            let begin = elements.decode_more(&mut ready)?;
             all.extend_from_slice(&ready[begin..]);
         }
         Ok(all)
@@ -183,11 +183,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_block_in_pieces_equals_the_block(
+        fn incremental_decoding_matches_the_input(
             seed in proptest::collection::vec(any::<u8>(), 1..300), times in 1usize..3000, noise in any::<u64>()
         ) {
             let mut data = seed.repeat(times);
-            // Some of it does not repeat, so that there are long literals.
+            // Add noise, so that the block has long literals.
             let mut state = noise | 1;
             for byte in data.iter_mut().skip(seed.len() * times / 2) {
                 state ^= state << 13;
@@ -195,23 +195,23 @@ mod tests {
                 state ^= state << 17;
                 *byte ^= if noise % 3 == 0 { state as u8 } else { 0 };
             }
-            let packed = snap::raw::Encoder::new().compress_vec(&data).unwrap();
-            prop_assert!(expand(&packed, data.len()).unwrap() == data);
-            prop_assert!(expand(&packed, data.len() + 1).is_err());
-            prop_assert!(expand(&packed, data.len() - 1).is_err());
+            let compressed = snap::raw::Encoder::new().compress_vec(&data).unwrap();
+            prop_assert!(decode_all(&compressed, data.len()).unwrap() == data);
+            prop_assert!(decode_all(&compressed, data.len() + 1).is_err());
+            prop_assert!(decode_all(&compressed, data.len() - 1).is_err());
         }
 
         #[test]
-        fn damaged_blocks_never_panic(block in proptest::collection::vec(any::<u8>(), 0..200)) {
-            let _ = expand(&block, 5000);
+        fn corrupt_blocks_never_panic(block in proptest::collection::vec(any::<u8>(), 0..200)) {
+            let _ = decode_all(&block, 5000);
         }
     }
 
     #[test]
-    fn a_large_block_is_read_in_little_memory() {
+    fn a_large_block_is_read_in_bounded_memory() {
         let data: Vec<u8> = (0..10 << 20).map(|i: u32| (i / 7000) as u8).collect();
-        let packed = snap::raw::Encoder::new().compress_vec(&data).unwrap();
-        let mut reader = Reader::new(&packed);
+        let compressed = snap::raw::Encoder::new().compress_vec(&data).unwrap();
+        let mut reader = Reader::new(&compressed);
         let mut all = Vec::new();
         let mut piece = [0; 1000];
         while let n @ 1.. = reader.read(&mut piece).unwrap() {

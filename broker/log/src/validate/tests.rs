@@ -1,10 +1,10 @@
 use bytes::BytesMut;
 use millrace_metadata::config::{CleanupPolicy, CompressionType, TopicConfig};
+use millrace_records::batch::BatchHeader;
 use proptest::prelude::*;
 
 use super::*;
-use crate::batch::HeaderFields;
-use crate::testing::{CODECS, Entry, decode, encode};
+use crate::testing::{Entry, builder, decode, encode};
 
 const NOW: i64 = 1_700_000_000_000;
 
@@ -20,27 +20,23 @@ fn entries(n: usize) -> Vec<Entry> {
     (0..n).map(|i| (Some(vec![i as u8]), Some(vec![7; i * 10]), NOW - i as i64)).collect()
 }
 
-fn plain() -> HeaderFields {
-    HeaderFields::plain(1, NOW)
-}
-
 fn is_invalid(result: Result<Validated, AppendError>) -> bool {
     matches!(result, Err(AppendError::InvalidRecord { .. }))
 }
 
 /// A batch with other header fields than its content has.
-fn forged(change: impl FnOnce(&mut HeaderFields)) -> BytesMut {
-    let good = encode(plain(), Compression::None, &entries(3));
+fn forged(change: impl FnOnce(&mut BatchHeader)) -> BytesMut {
+    let good = encode(Compression::None, &entries(3));
     let view = BatchView::new(&good).unwrap();
-    let mut fields = HeaderFields { last_offset_delta: 2, count: 3, ..plain() };
+    let mut fields = BatchHeader::plain(3, NOW);
     change(&mut fields);
     fields.batch(view.payload())
 }
 
 #[test]
 fn good_batches_of_every_codec_pass() {
-    for codec in CODECS {
-        let mut records = encode(plain(), codec, &entries(50));
+    for codec in Compression::ALL {
+        let mut records = encode(codec, &entries(50));
         let before = records.clone();
         let found = check(&mut records).unwrap();
         assert_eq!(found, Validated { record_count: 50, max_timestamp: NOW, log_append_time: -1 });
@@ -62,17 +58,17 @@ fn kafkas_codes() {
     assert!(is_invalid(check(&mut forged(|f| (f.producer_id, f.producer_epoch) = (1, 0)))));
     assert!(matches!(check(&mut forged(|f| f.attributes = 8)), Err(AppendError::InvalidTimestamp { .. })));
 
-    let mut corrupt = encode(plain(), Compression::None, &entries(3));
+    let mut corrupt = encode(Compression::None, &entries(3));
     let last = corrupt.len() - 1;
     corrupt[last] ^= 1;
     assert!(matches!(check(&mut corrupt), Err(AppendError::Corrupt(_))));
-    let mut short = encode(plain(), Compression::None, &entries(3));
+    let mut short = encode(Compression::None, &entries(3));
     short[8..12].copy_from_slice(&13i32.to_be_bytes());
     assert!(matches!(check(&mut short), Err(AppendError::Corrupt(_))));
     short[8..12].copy_from_slice(&20i32.to_be_bytes());
     short.truncate(32);
     assert!(matches!(check(&mut short), Err(AppendError::Corrupt(_))));
-    let mut old = encode(plain(), Compression::None, &entries(3));
+    let mut old = encode(Compression::None, &entries(3));
     old[16] = 1;
     assert!(is_invalid(check(&mut old)));
     old[16] = 3;
@@ -81,7 +77,7 @@ fn kafkas_codes() {
 
 #[test]
 fn two_batches_are_refused_and_a_torn_second_one_is_cut_off() {
-    let one = encode(plain(), Compression::None, &entries(3));
+    let one = encode(Compression::None, &entries(3));
     let mut two = BytesMut::from(&[&one[..], &one[..]].concat()[..]);
     assert!(is_invalid(check(&mut two)));
     two.truncate(one.len() * 2 - 1);
@@ -93,7 +89,7 @@ fn two_batches_are_refused_and_a_torn_second_one_is_cut_off() {
 
 #[test]
 fn sizes_are_limited() {
-    let mut records = encode(plain(), Compression::None, &entries(30));
+    let mut records = encode(Compression::None, &entries(30));
     let size = records.len();
     let config = TopicConfig { max_message_bytes: size as i32, ..TopicConfig::default() };
     run(&config, 9, &mut records).unwrap();
@@ -105,7 +101,7 @@ fn sizes_are_limited() {
 
 #[test]
 fn zstd_needs_version_seven() {
-    let batch = encode(plain(), Compression::Zstd(3), &entries(3));
+    let batch = encode(Compression::Zstd(3), &entries(3));
     let config = TopicConfig::default();
     assert!(matches!(run(&config, 6, &mut batch.clone()), Err(AppendError::UnsupportedCompression)));
     run(&config, 7, &mut batch.clone()).unwrap();
@@ -118,8 +114,8 @@ fn compacted_topics_name_the_records_without_key() {
     let mut list = entries(4);
     list[1].0 = None;
     list[3].0 = None;
-    for codec in CODECS {
-        let error = run(&config, 9, &mut encode(plain(), codec, &list)).unwrap_err();
+    for codec in Compression::ALL {
+        let error = run(&config, 9, &mut encode(codec, &list)).unwrap_err();
         let AppendError::InvalidRecord { records, .. } = error else { panic!("{error:?}") };
         assert_eq!(records.iter().map(|r| r.index).collect::<Vec<_>>(), vec![1, 3]);
     }
@@ -135,7 +131,7 @@ fn timestamps_must_lie_in_the_topics_range() {
     let at = |timestamp| {
         let mut list = entries(1);
         list[0].2 = timestamp;
-        run(&config, 9, &mut encode(plain(), Compression::None, &list))
+        run(&config, 9, &mut encode(Compression::None, &list))
     };
     for good in [NOW - 1000, NOW, NOW + 500, -1] {
         at(good).unwrap();
@@ -148,8 +144,8 @@ fn timestamps_must_lie_in_the_topics_range() {
 #[test]
 fn log_append_time_is_stamped_and_sealed() {
     let config = TopicConfig { message_timestamp_type: TimestampType::LogAppendTime, ..TopicConfig::default() };
-    for codec in CODECS {
-        let mut records = encode(plain(), codec, &entries(5));
+    for codec in Compression::ALL {
+        let mut records = encode(codec, &entries(5));
         let found = run(&config, 9, &mut records).unwrap();
         assert_eq!((found.max_timestamp, found.log_append_time), (NOW, NOW));
         let view = BatchView::new(&records).unwrap();
@@ -175,11 +171,10 @@ fn every_codec_becomes_every_other() {
         CompressionType::Lz4,
         CompressionType::Zstd,
     ];
-    for from in CODECS {
-        for (compression_type, to) in types.into_iter().zip(CODECS) {
+    for from in Compression::ALL {
+        for (compression_type, to) in types.into_iter().zip(Compression::ALL) {
             let config = TopicConfig { compression_type, ..TopicConfig::default() };
-            let fields = HeaderFields { producer_id: 9, producer_epoch: 2, base_sequence: 77, ..plain() };
-            let mut records = encode(fields, from, &entries(50));
+            let mut records = builder(&entries(50)).producer(9, 2, 77).finish_compressed(from).unwrap();
             let before = decode(&records);
             run(&config, 9, &mut records).unwrap();
             let view = BatchView::new(&records).unwrap();
@@ -200,7 +195,7 @@ fn recompression_is_held_to_the_size_limit() {
         ..TopicConfig::default()
     };
     let list: Vec<Entry> = (0..10).map(|_| (None, Some(vec![1; 1000]), NOW)).collect();
-    let mut records = encode(plain(), Compression::Zstd(3), &list);
+    let mut records = encode(Compression::Zstd(3), &list);
     assert!(matches!(run(&config, 9, &mut records), Err(AppendError::TooLarge { .. })));
 }
 
@@ -208,14 +203,14 @@ fn recompression_is_held_to_the_size_limit() {
 fn bombs_are_refused() {
     let list: Vec<Entry> = (0..64).map(|_| (None, Some(vec![0; 1 << 20]), NOW)).collect();
     for codec in [Compression::Gzip(9), Compression::Zstd(3)] {
-        let mut records = encode(plain(), codec, &list);
+        let mut records = encode(codec, &list);
         assert!(matches!(check(&mut records), Err(AppendError::ExpandsTooFar)), "{codec:?}");
     }
     // A count that no allowed payload can hold is refused before anything is expanded.
-    let mut claims = encode(HeaderFields { ..plain() }, Compression::Gzip(-1), &entries(3));
+    let mut claims = encode(Compression::Gzip(-1), &entries(3));
     claims[23..27].copy_from_slice(&(i32::MAX - 1).to_be_bytes());
     claims[57..61].copy_from_slice(&i32::MAX.to_be_bytes());
-    crate::batch::seal(&mut claims);
+    millrace_records::batch::update_crc(&mut claims);
     assert!(matches!(check(&mut claims), Err(AppendError::ExpandsTooFar)));
 }
 
@@ -227,7 +222,7 @@ fn arbitrary_entries() -> impl Strategy<Value = Vec<Entry>> {
 proptest! {
     #[test]
     fn a_damaged_byte_is_found_or_harmless(list in arbitrary_entries(), codec in 0usize..5, at in any::<prop::sample::Index>(), bit in 0u8..8) {
-        let mut records = encode(plain(), CODECS[codec], &list);
+        let mut records = encode(Compression::ALL[codec], &list);
         let at = at.index(records.len());
         records[at] ^= 1 << bit;
         if check(&mut records).is_ok() {
@@ -241,10 +236,10 @@ proptest! {
     fn a_damaged_byte_under_a_right_checksum_never_panics(
         list in arbitrary_entries(), codec in 0usize..5, at in any::<prop::sample::Index>(), with in any::<u8>(), recompress in any::<bool>(),
     ) {
-        let mut records = encode(plain(), CODECS[codec], &list);
+        let mut records = encode(Compression::ALL[codec], &list);
         let at = at.index(records.len());
         records[at] = with;
-        crate::batch::seal(&mut records);
+        millrace_records::batch::update_crc(&mut records);
         let compression_type = if recompress { CompressionType::Lz4 } else { CompressionType::Producer };
         let config = TopicConfig { compression_type, ..TopicConfig::default() };
         if let Ok(found) = run(&config, 9, &mut records) {
@@ -259,7 +254,7 @@ proptest! {
             bytes[..8].fill(0);
             bytes[8..12].copy_from_slice(&length.to_be_bytes());
             bytes[16] = 2;
-            crate::batch::seal(&mut bytes);
+            millrace_records::batch::update_crc(&mut bytes);
         }
         let _ = check(&mut BytesMut::from(&bytes[..]));
     }
