@@ -4,7 +4,7 @@ use millrace_metadata::{Image, IncarnationId, Record};
 use millrace_rpc::{decode, encode, pb, record_from_pb, record_to_pb};
 use millrace_state::snapshot_records;
 
-use crate::options::StartError;
+use crate::error::StartError;
 
 /// Encodes `image` for [`crate::ControllerOptions::restored`].
 pub fn export_metadata(image: &Image) -> Vec<u8> {

@@ -6,12 +6,13 @@ use std::time::Duration;
 use millrace_metadata::{ApiError, Command, Image, Reply};
 use tokio::sync::watch;
 
-use crate::attend::Attendance;
-use crate::change::{Change, Kind, NewVoter, VoterId, change};
+use crate::client::heartbeat::Attendance;
+use crate::client::metadata_follower::{Remote, RemoteOptions};
+use crate::client::voter_change::change;
 use crate::controller::Controller;
-use crate::options::StartError;
-use crate::quorum::QuorumInfo;
-use crate::remote::{Remote, RemoteOptions};
+use crate::error::StartError;
+use crate::quorum::describe::QuorumInfo;
+use crate::quorum::voter_change::{Change, Kind, NewVoter, VoterId};
 
 /// The way to the controllers.
 pub struct ControllerLink {

@@ -3,24 +3,20 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use millrace_metadata::features::TooNew;
 use millrace_metadata::scram::ScramUser;
 use millrace_metadata::{Image, NodeId};
 use millrace_state::Defaults;
-use millrace_store::StoreError;
 use tokio::sync::watch;
 
-use crate::contacts::Places;
-use crate::dial::Dialer;
-use crate::door::{Door, Security};
-use crate::duties::DutyOptions;
+use crate::clock::Clock;
+use crate::error::StartError;
 use crate::raft::Raft;
-use crate::secure::{NodeAuthorizer, NodeSasl, NodeTls};
-use crate::timing::FETCH_TIMEOUT_MS;
-use crate::whereabouts::Whereabouts;
-
-/// Where the time comes from, in ms since 1970.
-pub type Clock = Arc<dyn Fn() -> i64 + Send + Sync>;
+use crate::raft::config::FETCH_TIMEOUT_MS;
+use crate::transport::address_book::Places;
+use crate::transport::dialer::Dialer;
+use crate::transport::endpoints::Whereabouts;
+use crate::transport::peer_auth::{Door, Security};
+use crate::transport::security::{NodeAuthorizer, NodeSasl, NodeTls};
 
 /// A voter as `controller.quorum.voters` names it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,6 +24,38 @@ pub struct VoterAddress {
     pub node_id: NodeId,
     pub host: String,
     pub port: u16,
+}
+
+/// A look at the sessions at least this often.
+pub const LOOK_MS: i64 = 500;
+
+/// Settings of what the active controller does unasked. Times in ms.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DutyOptions {
+    /// How long a broker whose connection broke may take to come back.
+    pub suspicion_grace_ms: i64,
+    /// How often leaderships go back to preferred leaders (`leader.imbalance.check.interval.seconds`); `None`: never
+    /// (`auto.leader.rebalance.enable`).
+    pub balance_every_ms: Option<i64>,
+    /// How often leaderless partitions are looked for whose topic allows unclean elections
+    /// (`unclean.leader.election.interval.ms`).
+    pub unclean_every_ms: i64,
+    /// How often expired delegation tokens are looked for (`delegation.token.expiry.check.interval.ms`).
+    pub tokens_every_ms: i64,
+    /// How often the operation under way is looked after.
+    pub operations_every_ms: i64,
+}
+
+impl Default for DutyOptions {
+    fn default() -> Self {
+        DutyOptions {
+            suspicion_grace_ms: 200,
+            balance_every_ms: Some(300_000),
+            unclean_every_ms: 300_000,
+            tokens_every_ms: 3_600_000,
+            operations_every_ms: LOOK_MS,
+        }
+    }
 }
 
 /// Settings of one controller.
@@ -144,60 +172,5 @@ impl ControllerOptions {
             clock: Arc::new(move || since_1970().map_or(0, |d| i64::try_from(d.as_millis()).unwrap_or(i64::MAX))),
             seed: rand::random(),
         }
-    }
-}
-
-/// Why a controller does not start. Nothing was changed.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    #[error("cannot open the metadata log: {0}")]
-    Store(StoreError),
-    #[error(
-        "{dir}: the metadata belongs to cluster {found}, not {wanted}; set the cluster id to {found}, or use another directory"
-    )]
-    WrongCluster { dir: String, found: String, wanted: String },
-    #[error(
-        "{dir}: the metadata belongs to node {found}, not {wanted}; set node.id to {found}, or use another directory"
-    )]
-    WrongNode { dir: String, found: NodeId, wanted: NodeId },
-    #[error(
-        "{dir}: there is no metadata, but this node belongs to a cluster; set metadata.log.dir to where it was, or restore it from a backup (without it every topic would be unknown; to begin anew, choose empty directories)"
-    )]
-    Missing { dir: String },
-    #[error(
-        "{dir}: the metadata log cannot be read ({what}); correct the cause, or restore the directory from a backup; see docs/recovery.md"
-    )]
-    Unreadable { dir: String, what: String },
-    #[error("the metadata log does not work: {0}")]
-    Raft(String),
-    #[error("node {node} is none of the voters in controller.quorum.voters; name it there, or correct node.id")]
-    NotAVoter { node: NodeId },
-    #[error("the controllers were given different cluster ids ({found}); give all of them the same one, or none")]
-    ClusterIds { found: String },
-    #[error("controllers at different addresses have the same id {node}; give each a node.id of its own")]
-    SameId { node: NodeId },
-    #[error(
-        "the cluster runs at {name}={level}, and this version knows levels up to {known}; start the version that the other nodes run"
-    )]
-    TooNew { name: String, level: i16, known: i16 },
-    #[error("no leader was elected within {0} s")]
-    NoLeader(u64),
-}
-
-impl From<StoreError> for StartError {
-    fn from(error: StoreError) -> Self {
-        match error {
-            StoreError::Corrupt { path: dir, what } | StoreError::Refused { path: dir, what } => {
-                StartError::Unreadable { dir, what }
-            }
-            StoreError::Poisoned { .. } | StoreError::Full { .. } | StoreError::Closed => StartError::Store(error),
-        }
-    }
-}
-
-impl From<TooNew> for StartError {
-    fn from(newer: TooNew) -> Self {
-        let TooNew { name, level, known } = newer;
-        StartError::TooNew { name, level, known }
     }
 }

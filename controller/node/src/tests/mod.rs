@@ -20,7 +20,7 @@ use millrace_metadata::{Command, ConfigResource, DirId, Reply, features};
 use millrace_store::{Kv, KvBatch, MemoryKv, StoreError};
 use parking_lot::RwLock;
 
-use crate::compact::RECORDS_MAX;
+use crate::raft::snapshot_trigger::RECORDS_MAX;
 use crate::{Controller, ControllerOptions, StartError};
 
 /// A timeout that outlasts every test.

@@ -16,10 +16,10 @@ use openraft::{RaftLogReader, StorageError};
 use tempfile::TempDir;
 use tokio::sync::{oneshot, watch};
 
-use crate::compact::Growth;
-use crate::lease::Lease;
-use crate::log::Log;
-use crate::machine::{Machine, Outlet};
+use crate::raft::close_notifier::Lease;
+use crate::raft::log::Log;
+use crate::raft::snapshot_trigger::Growth;
+use crate::raft::state_machine::{Machine, Outlet};
 use crate::raft::{Entry, LeaderId, LogId, Types, Vote};
 
 fn pair(kv: Arc<dyn Kv>) -> (Log, Machine) {

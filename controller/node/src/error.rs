@@ -1,0 +1,60 @@
+//! Why a controller fails to start.
+
+use millrace_metadata::NodeId;
+use millrace_metadata::features::TooNew;
+use millrace_store::StoreError;
+
+/// Why a controller does not start. Nothing was changed.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    #[error("cannot open the metadata log: {0}")]
+    Store(StoreError),
+    #[error(
+        "{dir}: the metadata belongs to cluster {found}, not {wanted}; set the cluster id to {found}, or use another directory"
+    )]
+    WrongCluster { dir: String, found: String, wanted: String },
+    #[error(
+        "{dir}: the metadata belongs to node {found}, not {wanted}; set node.id to {found}, or use another directory"
+    )]
+    WrongNode { dir: String, found: NodeId, wanted: NodeId },
+    #[error(
+        "{dir}: there is no metadata, but this node belongs to a cluster; set metadata.log.dir to where it was, or restore it from a backup (without it every topic would be unknown; to begin anew, choose empty directories)"
+    )]
+    Missing { dir: String },
+    #[error(
+        "{dir}: the metadata log cannot be read ({what}); correct the cause, or restore the directory from a backup; see docs/recovery.md"
+    )]
+    Unreadable { dir: String, what: String },
+    #[error("the metadata log does not work: {0}")]
+    Raft(String),
+    #[error("node {node} is none of the voters in controller.quorum.voters; name it there, or correct node.id")]
+    NotAVoter { node: NodeId },
+    #[error("the controllers were given different cluster ids ({found}); give all of them the same one, or none")]
+    ClusterIds { found: String },
+    #[error("controllers at different addresses have the same id {node}; give each a node.id of its own")]
+    SameId { node: NodeId },
+    #[error(
+        "the cluster runs at {name}={level}, and this version knows levels up to {known}; start the version that the other nodes run"
+    )]
+    TooNew { name: String, level: i16, known: i16 },
+    #[error("no leader was elected within {0} s")]
+    NoLeader(u64),
+}
+
+impl From<StoreError> for StartError {
+    fn from(error: StoreError) -> Self {
+        match error {
+            StoreError::Corrupt { path: dir, what } | StoreError::Refused { path: dir, what } => {
+                StartError::Unreadable { dir, what }
+            }
+            StoreError::Poisoned { .. } | StoreError::Full { .. } | StoreError::Closed => StartError::Store(error),
+        }
+    }
+}
+
+impl From<TooNew> for StartError {
+    fn from(newer: TooNew) -> Self {
+        let TooNew { name, level, known } = newer;
+        StartError::TooNew { name, level, known }
+    }
+}

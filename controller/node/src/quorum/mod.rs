@@ -1,0 +1,14 @@
+//! How controllers form a quorum, change its voters and detect a dead leader.
+
+pub mod bootstrap;
+pub mod damaged_log;
+pub mod describe;
+pub mod failure_detector;
+pub mod feature_support;
+pub mod first_leader;
+pub mod identify;
+pub mod identity;
+pub mod join;
+pub mod leader_info;
+pub mod membership;
+pub mod voter_change;

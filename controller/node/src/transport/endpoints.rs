@@ -1,0 +1,90 @@
+//! Where nodes are reached, as far as this controller knows: what their certificates must be for.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use millrace_metadata::record::Endpoint;
+use millrace_metadata::{Image, NodeId};
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::net::lookup_host;
+use tokio::sync::watch;
+
+use crate::raft::Raft;
+use crate::transport::address_book::Places;
+use crate::transport::peer_identity::NodeIds;
+
+/// One host that does not resolve must not keep the other nodes out.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The settings, and the quorum once there is one.
+#[derive(Clone)]
+pub struct Whereabouts {
+    pub places: Places,
+    pub quorum: Option<(Raft, watch::Receiver<Arc<Image>>)>,
+    /// The hosts of `controller.quorum.bootstrap.servers`.
+    pub bootstrap: Vec<String>,
+    /// This node's id, if it never connects to itself.
+    pub alone: Option<NodeId>,
+}
+
+impl Whereabouts {
+    /// The metadata as it is known here.
+    pub fn image(&self) -> Arc<Image> {
+        self.quorum.as_ref().map_or_else(Arc::default, |(_, images)| Arc::clone(&images.borrow()))
+    }
+
+    /// Hosts at which the node is reached; none if it was never heard of. `controller.quorum.voters` stands over what the
+    /// node once said of itself.
+    pub fn of(&self, node: NodeId) -> Vec<String> {
+        let image = self.image();
+        let endpoints = image.broker(node).map_or(&[][..], |broker| &broker.endpoints);
+        self.with(node, endpoints)
+    }
+
+    /// The voters and registered nodes whose hosts resolve to `address`; `None` if there are none.
+    pub async fn nodes_at(&self, address: IpAddr) -> Option<NodeIds> {
+        let image = self.image();
+        // Before the metadata arrives, only the addresses of the controllers are known.
+        if image.cluster_id.is_empty() && any_resolves_to(&self.bootstrap, address).await {
+            return Some(NodeIds::Any);
+        }
+        let mut known: BTreeSet<NodeId> = self.places.named.keys().copied().collect();
+        known.extend(image.brokers().map(|broker| broker.id));
+        if let Some((raft, _)) = &self.quorum {
+            let metrics = raft.metrics();
+            known.extend(metrics.borrow_watched().membership_config.nodes().map(|(_, peer)| peer.controller));
+        }
+        let others = known.into_iter().filter(|node| Some(*node) != self.alone);
+        let found = join_all(others.map(async |node| any_resolves_to(&self.of(node), address).await.then_some(node)));
+        let nodes: Arc<[NodeId]> = found.await.into_iter().flatten().collect();
+        (!nodes.is_empty()).then_some(NodeIds::AtAddress(nodes))
+    }
+
+    /// As [`Whereabouts::of`], when the node's broker has these endpoints.
+    pub fn with(&self, node: NodeId, endpoints: &[Endpoint]) -> Vec<String> {
+        if let Some((host, _)) = self.places.named.get(&node) {
+            return vec![host.clone()];
+        }
+        let mut hosts: BTreeSet<String> = endpoints.iter().map(|endpoint| endpoint.host.clone()).collect();
+        if let Some((raft, _)) = &self.quorum {
+            let metrics = raft.metrics();
+            let now = metrics.borrow_watched();
+            let peers = now.membership_config.membership().nodes().map(|(_, peer)| peer);
+            hosts.extend(peers.filter(|peer| peer.controller == node && peer.port != 0).map(|peer| peer.host.clone()));
+        }
+        hosts.into_iter().collect()
+    }
+}
+
+async fn any_resolves_to(hosts: &[String], address: IpAddr) -> bool {
+    // A connection within one machine may come from another of its loopback addresses.
+    let is_same = |found: IpAddr| found == address || (found.is_loopback() && address.is_loopback());
+    let resolves = async |host: &String| {
+        let found = tokio::time::timeout(LOOKUP_TIMEOUT, lookup_host((host.as_str(), 0))).await;
+        found.is_ok_and(|found| found.is_ok_and(|mut found| found.any(|one| is_same(one.ip().to_canonical()))))
+    };
+    join_all(hosts.iter().map(resolves)).await.contains(&true)
+}
