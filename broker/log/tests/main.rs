@@ -1,5 +1,5 @@
 //! Integration tests of the partition log.
 #![allow(clippy::unwrap_used)]
 
-mod copies;
+mod dir_moves;
 mod model;

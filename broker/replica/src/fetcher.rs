@@ -18,7 +18,7 @@ use millrace_metadata::{ErrorCode, NodeId, TopicId};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::follow::{FollowError, FollowerEnd, LeaderData};
+use crate::follower::{FollowError, FollowerEnd, LeaderData};
 use crate::partition::Partition;
 use crate::shared::Shared;
 

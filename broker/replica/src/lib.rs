@@ -1,40 +1,41 @@
 //! Partitions as this broker holds them: who leads, what is committed, who waits for which offset. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod alter_partition;
+mod change_feed;
 mod conflicts;
-mod dirs;
+mod dir_moves;
 mod error;
-mod feed;
 mod fetcher;
-mod fetchers;
-mod follow;
+mod fetcher_manager;
+mod follower;
+mod high_watermark;
 mod isr;
+mod log_dirs;
 mod maintenance;
 mod manager;
 mod partition;
-mod progress;
+mod purgatory;
 mod read;
 mod reconcile;
-mod remotes;
 mod shared;
 mod state;
-mod traffic;
-mod waiter;
+mod topic_stats;
 
+pub use change_feed::{Feed, Subscriber};
 pub use conflicts::{Conflict, Side};
-pub use dirs::{DirReport, ReplicaReport};
 pub use error::{AppendError, CommitError, DeleteRecordsError, MoveError, PartitionError, ReadError};
-pub use feed::{Feed, Subscriber};
 pub use fetcher::{Fetcher, ReplicaFetch, ReplicaFetchPartition, ReplicaFetched, ReplicaFetchedPartition};
-pub use fetchers::Fetchers;
-pub use follow::{FollowError, FollowerEnd, LeaderData};
+pub use fetcher_manager::Fetchers;
+pub use follower::{FollowError, FollowerEnd, LeaderData};
+pub use isr::Holder;
+pub use log_dirs::{DirReport, ReplicaReport};
 pub use maintenance::MaintenanceOptions;
 pub use manager::{ReplicaManager, ReplicaOptions};
 pub use millrace_log::{Appended, DirSetup, EpochEnd, LogDerive, LogDir, Origin, Producer, RecordError};
 pub use partition::{AppendCx, Partition, ProducerInfo};
+pub use purgatory::{Accepted, Acknowledgement, Waiter};
 pub use read::{FetchData, FetchSpec, Isolation, ListedOffset, OffsetQuery, OffsetSpec, Reader};
-pub use remotes::Holder;
 pub use shared::ReplicationSettings;
 pub use state::PartitionState;
-pub use traffic::{HostedTopic, Traffic};
-pub use waiter::{Accepted, Acknowledgement, Waiter};
+pub use topic_stats::{HostedTopic, Traffic};

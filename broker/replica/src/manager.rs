@@ -12,15 +12,15 @@ use millrace_store::StoreError;
 use parking_lot::{Mutex, RwLock};
 
 use crate::conflicts::Conflict;
-use crate::dirs::Moves;
+use crate::dir_moves::Moves;
 use crate::error::PartitionError;
-use crate::fetchers::Fetchers;
+use crate::fetcher_manager::Fetchers;
+use crate::high_watermark::{Progress, Reporter};
 use crate::partition::{OpenLog, Partition};
-use crate::progress::{Progress, Reporter};
 use crate::reconcile;
 use crate::shared::Shared;
 use crate::state::PartitionState;
-use crate::traffic::{HostedTopic, Traffic};
+use crate::topic_stats::{HostedTopic, Traffic};
 
 /// How a [`ReplicaManager`] starts.
 pub struct ReplicaOptions {

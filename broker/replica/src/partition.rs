@@ -14,12 +14,12 @@ use millrace_store::{KvBatch, StoreError};
 use parking_lot::{RwLock, RwLockReadGuard};
 
 use crate::error::{AppendError, CommitError, ReadError};
-use crate::progress::{Level, Progress, Reporter, Role};
-use crate::remotes::Holder;
+use crate::high_watermark::{Level, Progress, Reporter, Role};
+use crate::isr::Holder;
+use crate::purgatory::{Accepted, Acknowledgement, Waiter};
 use crate::shared::Shared;
 use crate::state::PartitionState;
-use crate::traffic::HostedTopic;
-use crate::waiter::{Accepted, Acknowledgement, Waiter};
+use crate::topic_stats::HostedTopic;
 
 /// Circumstances of an append.
 #[derive(Debug, Clone, Copy)]
@@ -180,9 +180,6 @@ impl Partition {
 
     pub fn topic(&self) -> &Arc<str> {
         self.topic.name()
-    }
-    pub(crate) fn hosted(&self) -> &HostedTopic {
-        &self.topic
     }
     pub fn topic_id(&self) -> TopicId {
         self.topic_id
@@ -359,6 +356,24 @@ impl Partition {
                 Some(wait) => wait.wait().await,
             }
         }
+    }
+
+    /// A consumer asked for records, and is sent so many bytes of them.
+    pub fn count_fetch(&self, bytes: usize) {
+        self.topic.fetches.fetch_add(1, Ordering::Relaxed);
+        if bytes > 0 {
+            self.topic.bytes_out.fetch_add(bytes as u64, Ordering::Relaxed);
+        }
+    }
+
+    /// A batch was not taken.
+    pub fn count_failed_produce(&self) {
+        self.topic.failed_produce.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// A read failed.
+    pub fn count_failed_fetch(&self) {
+        self.topic.failed_fetch.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Registers a parked fetch; `seen` is that of the [`crate::FetchData`] that was not enough. Leadership that

@@ -5,10 +5,10 @@ use millrace_log::{EpochEnd, TimestampOffset};
 use millrace_metadata::NodeId;
 use millrace_store::{ReadChunk, ReadSpec, TailRead};
 
+use crate::change_feed::Subscriber;
 use crate::error::{DeleteRecordsError, ReadError};
-use crate::feed::Subscriber;
+use crate::isr::{BadReplica, FetchCx, ReplicaPosition};
 use crate::partition::{Partition, ProducerInfo};
-use crate::remotes::{BadReplica, FetchCx, ReplicaPosition};
 
 /// Who reads.
 #[derive(Debug, Clone, Copy)]

@@ -133,7 +133,7 @@ impl Partition {
     pub(crate) fn review_replicas(&self) {
         let shared = self.shared();
         let brokers = shared.brokers();
-        let cx = crate::remotes::FetchCx {
+        let cx = crate::isr::FetchCx {
             now_ms: shared.now_ms(),
             lag_time_max_ms: shared.settings().lag_time_max_ms,
             brokers: &brokers,

@@ -1,6 +1,6 @@
 //! Log directories: what lies in them, and moving partitions between them (KIP-112, KIP-113).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -8,16 +8,13 @@ use std::time::Duration;
 
 use millrace_log::{LogCopy, LogDir, PartitionKey};
 use millrace_store::StoreError;
-use parking_lot::Mutex;
-use tokio::sync::Semaphore;
 
+use crate::dir_moves::{MAX_COPIES, Move};
 use crate::error::{MoveError, PartitionError};
+use crate::high_watermark::Reporter;
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
-use crate::progress::Reporter;
 
-/// Partitions that are copied to another directory at a time.
-const MAX_COPIES: usize = 2;
 /// Longest pause of a copy before it looks whether the rate or its own fate has changed.
 const PAUSE: Duration = Duration::from_millis(100);
 /// Moves out of drained directories that are begun at a time.
@@ -47,32 +44,6 @@ pub struct ReplicaReport {
     pub offset_lag: i64,
     /// A copy that is not yet the partition's log.
     pub is_future: bool,
-}
-
-/// Copies under way.
-pub(crate) struct Moves {
-    permits: Arc<Semaphore>,
-    running: Mutex<BTreeMap<PartitionKey, Arc<Move>>>,
-}
-
-impl Default for Moves {
-    fn default() -> Moves {
-        Moves { permits: Arc::new(Semaphore::new(MAX_COPIES)), running: Mutex::default() }
-    }
-}
-
-struct Move {
-    partition: Arc<Partition>,
-    dir: Arc<LogDir>,
-    cancelled: AtomicBool,
-    /// End of the copy; −1 while it has not begun.
-    end: AtomicI64,
-}
-
-impl Move {
-    fn key(&self) -> PartitionKey {
-        (self.partition.topic_id(), self.partition.index())
-    }
 }
 
 /// A replica in a drained directory, and where it goes.
@@ -133,17 +104,17 @@ impl ReplicaManager {
         });
         {
             let mut running = self.moves().running.lock();
-            if let Some(earlier) = running.get(&next.key()) {
+            if let Some(earlier) = running.get(&partition.key()) {
                 if Arc::ptr_eq(&earlier.dir, &dir) {
                     return Ok(());
                 }
                 earlier.cancelled.store(true, Ordering::Release);
-                running.remove(&next.key());
+                running.remove(&partition.key());
             }
             if Arc::ptr_eq(&partition.log_dir(), &dir) {
                 return Ok(());
             }
-            running.insert(next.key(), next.clone());
+            running.insert(partition.key(), next.clone());
         }
         let manager = self.clone();
         tokio::spawn(async move {
@@ -222,8 +193,8 @@ impl ReplicaManager {
             }
         }
         let mut running = self.moves().running.lock();
-        if running.get(&work.key()).is_some_and(|current| Arc::ptr_eq(current, work)) {
-            running.remove(&work.key());
+        if running.get(&work.partition.key()).is_some_and(|current| Arc::ptr_eq(current, work)) {
+            running.remove(&work.partition.key());
         }
     }
 
@@ -231,7 +202,8 @@ impl ReplicaManager {
     fn copy(&self, work: &Move) -> Result<bool, StoreError> {
         let partition = &work.partition;
         let reporter = Reporter::new(partition.progress().clone(), work.dir.clone(), false);
-        let mut copy: LogCopy = self.logs().begin_copy(work.key(), partition.log(), &work.dir, reporter.clone())?;
+        let mut copy: LogCopy =
+            self.logs().begin_copy(work.partition.key(), partition.log(), &work.dir, reporter.clone())?;
         loop {
             if work.cancelled.load(Ordering::Acquire) {
                 copy.abandon(self.logs());

@@ -1,11 +1,14 @@
 //! What a leader knows of the other replicas, and who is in sync (`Partition.scala`, `Replica.scala`).
 
+mod proposal;
+mod shrink_expand;
+
 use std::sync::{Arc, Weak};
 
-use millrace_metadata::command::IsrState;
 use millrace_metadata::{NodeId, Nodes};
 
-use crate::feed::{Feed, News, Subscriber};
+use self::proposal::Pending;
+use crate::change_feed::{Feed, News, Subscriber};
 use crate::shared::Brokers;
 use crate::state::PartitionState;
 
@@ -103,31 +106,6 @@ impl Remote {
         {
             feed.push(*slot, news);
         }
-    }
-}
-
-/// A change of the in-sync set that the controller has not decided yet. What it adds counts at once, what it takes away
-/// counts until the controller has agreed: that keeps acknowledged records safe however it decides.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Pending {
-    isr: Nodes,
-    grows: bool,
-    in_flight: bool,
-    /// What became of an earlier attempt is not known: it may still reach the controller.
-    loose: bool,
-    /// A later attempt was refused. The set that stands is proposed instead: with the partition epoch that follows, a
-    /// loose one is void.
-    withdrawn: bool,
-}
-
-impl Pending {
-    fn new(isr: Nodes, grows: bool) -> Pending {
-        Pending { isr, grows, in_flight: false, loose: false, withdrawn: false }
-    }
-
-    /// Whether another replica may be added before it is proposed.
-    fn may_grow(&self) -> bool {
-        self.grows && !self.in_flight && !self.withdrawn
     }
 }
 
@@ -285,120 +263,6 @@ impl Remotes {
         remote.leader_end = log.durable_end;
         remote.fetched_ms = cx.now_ms;
         self.consider(at, log, cx)
-    }
-
-    /// Whether the replica at `at` may join, and whether it is about to. True if the in-sync set shall change.
-    fn consider(&mut self, at: usize, log: LeaderLog, cx: &FetchCx<'_>) -> bool {
-        let remote = &self.list[at];
-        if self.isr.contains(&remote.id) {
-            self.list[at].joining = false;
-            return false;
-        }
-        let eligible = remote.end != UNKNOWN && cx.brokers.may_join(remote.id, remote.broker_epoch);
-        let reached = remote.end >= log.high_watermark.max(log.epoch_start);
-        let id = remote.id;
-        self.list[at].joining = eligible && remote.keeps_pace(log.durable_end, cx);
-        eligible && reached && self.grow(id)
-    }
-
-    fn grow(&mut self, id: NodeId) -> bool {
-        match &mut self.pending {
-            Some(pending) if !pending.may_grow() || pending.isr.contains(&id) => return false,
-            Some(pending) => pending.isr.push(id),
-            None => {
-                let mut isr = self.isr.clone();
-                isr.push(id);
-                self.pending = Some(Pending::new(isr, true));
-            }
-        }
-        true
-    }
-
-    /// Looks at all replicas again: time passed, or brokers came and went. True if the in-sync set shall change.
-    pub(crate) fn review(&mut self, log: LeaderLog, cx: &FetchCx<'_>) -> bool {
-        let mut changes = false;
-        for at in 0..self.list.len() {
-            if self.list[at].end >= log.durable_end {
-                self.list[at].caught_up_ms = self.list[at].caught_up_ms.max(cx.now_ms);
-            }
-            changes |= self.consider(at, log, cx);
-        }
-        changes | self.shrink(log, cx)
-    }
-
-    fn shrink(&mut self, log: LeaderLog, cx: &FetchCx<'_>) -> bool {
-        if self.pending.is_some() {
-            return false;
-        }
-        let lags = |id: &NodeId| {
-            self.list.iter().any(|r| r.id == *id && self.isr.contains(id) && !r.is_caught_up(log.durable_end, cx))
-        };
-        let isr: Nodes = self.isr.iter().filter(|id| !lags(id)).copied().collect();
-        if isr.len() == self.isr.len() {
-            return false;
-        }
-        self.pending = Some(Pending::new(isr, false));
-        true
-    }
-
-    /// The set to propose, with the epoch that each member is known by, and the partition epoch that it follows on.
-    /// It is in flight from then on.
-    pub(crate) fn propose(&mut self, brokers: &Brokers) -> Option<(Vec<(NodeId, i64)>, i32)> {
-        let pending = self.pending.as_mut().filter(|pending| !pending.in_flight)?;
-        pending.in_flight = true;
-        let epoch = |id: &NodeId| match self.list.iter().find(|remote| remote.id == *id) {
-            // Those that stay may not have fetched yet from this leader.
-            Some(remote) if remote.broker_epoch != -1 => remote.broker_epoch,
-            _ => brokers.epoch(*id),
-        };
-        let isr = if pending.withdrawn { &self.isr } else { &pending.isr };
-        Some((isr.iter().map(|id| (*id, epoch(id))).collect(), self.partition_epoch))
-    }
-
-    fn is_stale(&self, leader_epoch: i32, partition_epoch: i32) -> bool {
-        leader_epoch != self.leader_epoch || partition_epoch != self.partition_epoch
-    }
-
-    /// What became of the proposal is not known, or it was not looked at: it is proposed again. False if it has been
-    /// overtaken.
-    pub(crate) fn ask_again(&mut self, leader_epoch: i32, partition_epoch: i32) -> bool {
-        if self.is_stale(leader_epoch, partition_epoch) {
-            return false;
-        }
-        let Some(pending) = self.pending.as_mut().filter(|pending| pending.in_flight) else {
-            return false;
-        };
-        (pending.in_flight, pending.loose) = (false, true);
-        true
-    }
-
-    /// The controller refused the proposal for good: the set stays as it was. Not so if an earlier attempt may still
-    /// arrive and be accepted, when a replica is eligible again: it counts until that cannot happen any more. True if
-    /// this is to be proposed now.
-    pub(crate) fn refused(&mut self, leader_epoch: i32, partition_epoch: i32) -> bool {
-        if self.is_stale(leader_epoch, partition_epoch) {
-            return false;
-        }
-        self.list.iter_mut().for_each(|remote| remote.joining = false);
-        match &mut self.pending {
-            Some(pending) if pending.grows && pending.loose => {
-                (pending.in_flight, pending.withdrawn) = (false, true);
-                true
-            }
-            pending => {
-                *pending = None;
-                false
-            }
-        }
-    }
-
-    /// The controller decided. What it changed counts once the metadata shows it, together with all that was decided
-    /// before: the answer alone could meet an older `min.insync.replicas` here.
-    pub(crate) fn decided(&mut self, state: &IsrState) {
-        if !self.is_stale(state.leader_epoch, state.partition_epoch) {
-            // The set was what the controller had already.
-            self.pending = None;
-        }
     }
 
     /// Replicas in sync that hold `offset`.

@@ -4,19 +4,17 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::partition::Partition;
-
 /// A topic that has partitions here.
 #[derive(Debug)]
 pub struct HostedTopic {
     name: Arc<str>,
     bytes_in: AtomicU64,
     messages_in: AtomicU64,
-    bytes_out: AtomicU64,
+    pub(crate) bytes_out: AtomicU64,
     produced: AtomicU64,
-    failed_produce: AtomicU64,
-    fetches: AtomicU64,
-    failed_fetch: AtomicU64,
+    pub(crate) failed_produce: AtomicU64,
+    pub(crate) fetches: AtomicU64,
+    pub(crate) failed_fetch: AtomicU64,
 }
 
 /// A reading of the counters. They only rise.
@@ -90,25 +88,5 @@ impl HostedTopic {
         self.bytes_in.fetch_add(bytes as u64, Ordering::Relaxed);
         self.messages_in.fetch_add(messages.unsigned_abs(), Ordering::Relaxed);
         self.produced.fetch_add(1, Ordering::Relaxed);
-    }
-}
-
-impl Partition {
-    /// A consumer asked for records, and is sent so many bytes of them.
-    pub fn count_fetch(&self, bytes: usize) {
-        self.hosted().fetches.fetch_add(1, Ordering::Relaxed);
-        if bytes > 0 {
-            self.hosted().bytes_out.fetch_add(bytes as u64, Ordering::Relaxed);
-        }
-    }
-
-    /// A batch was not taken.
-    pub fn count_failed_produce(&self) {
-        self.hosted().failed_produce.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// A read failed.
-    pub fn count_failed_fetch(&self) {
-        self.hosted().failed_fetch.fetch_add(1, Ordering::Relaxed);
     }
 }

@@ -6,8 +6,8 @@ use millrace_log::{AppendError, EpochEnd, FollowerAppended};
 use millrace_store::StoreError;
 
 use crate::conflicts::Side;
+use crate::high_watermark::{Reporter, Role};
 use crate::partition::Partition;
-use crate::progress::{Reporter, Role};
 use crate::state::PartitionState;
 
 /// Where a follower's log ends.

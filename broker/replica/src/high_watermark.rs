@@ -10,12 +10,12 @@ use millrace_metadata::NodeId;
 use millrace_store::{Observer, StoreError};
 use parking_lot::Mutex;
 
+use crate::change_feed::News;
 use crate::error::CommitError;
-use crate::feed::News;
-use crate::remotes::{BadReplica, FetchCx, LeaderLog, Remotes, ReplicaPosition};
+use crate::isr::{BadReplica, FetchCx, LeaderLog, Remotes, ReplicaPosition};
+use crate::purgatory::{CommitWait, Waiter};
 use crate::shared::Brokers;
 use crate::state::PartitionState;
-use crate::waiter::{CommitWait, Waiter};
 
 /// Appends whose bytes are counted one by one until they are committed; more are counted together.
 const MAX_UNCOMMITTED: usize = 1024;
