@@ -76,6 +76,23 @@ pub enum RetentionClass {
     Compact = 6,
 }
 
+impl RetentionClass {
+    /// All classes, by number.
+    pub const ALL: [RetentionClass; 7] = [
+        RetentionClass::Hour,
+        RetentionClass::SixHours,
+        RetentionClass::Day,
+        RetentionClass::Week,
+        RetentionClass::Month,
+        RetentionClass::Forever,
+        RetentionClass::Compact,
+    ];
+
+    pub(crate) fn from_number(number: u8) -> Option<Self> {
+        Self::ALL.get(number as usize).copied()
+    }
+}
+
 /// Batches handed to a reader, in offset order, whole, shared and not copied where the store can.
 #[derive(Debug, Default, Clone)]
 pub struct ReadChunk {

@@ -9,14 +9,14 @@ use millrace_kv::StoreError;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use crate::api::{Derive, PlogId};
-use crate::buckets::Catalogue;
-use crate::damage::DamagedExtents;
-use crate::engine::Engine;
-use crate::journal::commit::Queue;
+use crate::data_file::deleter::Remains;
+use crate::db::catalogue::Catalogue;
+use crate::db::damage::DamagedExtents;
+use crate::db::engine::Engine;
 use crate::journal::pool::Pool;
+use crate::journal::queue::Queue;
+use crate::log_state::{Cut, Log};
 use crate::options::StoreOptions;
-use crate::plog::{Cut, Log};
-use crate::remains::Remains;
 use crate::stats::Stats;
 
 pub(crate) struct Core {

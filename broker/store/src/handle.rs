@@ -8,15 +8,15 @@ use bytes::Bytes;
 use millrace_kv::{StoreError, corrupt};
 
 use crate::api::{Batch, BatchMeta, Bounds, Extent, Plog, PlogId, ReadChunk, ReadSpec, RetentionClass, TailRead};
+use crate::batch_rules::{self, ReadBudget};
 use crate::core::Core;
-use crate::engine::Engine;
-use crate::journal::commit::Op;
+use crate::db::index::{self, stored_bytes};
+use crate::db::page_cache;
+use crate::db::read::{self, Stored};
+use crate::journal::queue::Op;
 use crate::journal::writer::padded_len;
-use crate::page_cache;
-use crate::plog::{Cut, Log, LogState};
-use crate::read::{self, Stored};
-use crate::runs::{self, ReadBudget};
-use crate::upkeep;
+use crate::log_state::{Cut, Log, LogState};
+use crate::maintenance::pending;
 
 /// A file may be removed under a reader, whose next attempt finds the batches elsewhere. More than a few times in
 /// a row means that they are nowhere.
@@ -60,7 +60,7 @@ impl Handle {
         }
         let mut state = self.writable()?;
         if batch.base_offset < state.end || batch.last_offset < batch.base_offset {
-            return Err(runs::misplaced(self.log.id, &batch, state.end));
+            return Err(batch_rules::misplaced(self.log.id, &batch, state.end));
         }
         // Queued while the state is locked, so that the journal has a log's changes in the order of its memory.
         let no = state.next_no;
@@ -125,7 +125,7 @@ impl Handle {
                 state.stored_end
             };
             let mut more = true;
-            upkeep::extents(&engine, self.log.id, from, &mut |_, row| {
+            index::extents(&engine, self.log.id, from, &mut |_, row| {
                 let wanted = row.batches.iter().filter(|b| b.last_offset >= from && b.last_offset < stored_end);
                 more = wanted.copied().all(&mut *visit);
                 Ok(more)
@@ -136,19 +136,6 @@ impl Handle {
             from = stored_end;
         }
     }
-}
-
-/// Bytes of the stored batches of a log whose last offset is in `[from, to)`.
-pub(crate) fn stored_bytes(engine: &Engine, log: PlogId, from: i64, to: i64) -> Result<u64, StoreError> {
-    let mut bytes = 0;
-    if from < to {
-        upkeep::extents(engine, log, from, &mut |_, row| {
-            let within = row.batches.iter().filter(|b| b.last_offset >= from && b.last_offset < to);
-            bytes += within.map(|b| u64::from(b.size)).sum::<u64>();
-            Ok(row.batches.last().is_some_and(|b| b.last_offset < to))
-        })?;
-    }
-    Ok(bytes)
 }
 
 impl Plog for Handle {
@@ -181,7 +168,7 @@ impl Plog for Handle {
             }
             let mut first_removed = None;
             if to < stored_end {
-                upkeep::extents(&engine, self.log.id, to, &mut |_, row| {
+                index::extents(&engine, self.log.id, to, &mut |_, row| {
                     first_removed = row.batches.iter().find(|b| b.last_offset >= to).map(|b| b.base_offset);
                     Ok(false)
                 })?;
@@ -193,7 +180,7 @@ impl Plog for Handle {
             }
             let in_tail = state.tail.get(state.position(to)).map(|e| e.batch.base_offset);
             let first_removed = first_removed.or(in_tail);
-            let end = runs::end_after_truncation(to, first_removed, state.end, state.log_start);
+            let end = batch_rules::end_after_truncation(to, first_removed, state.end, state.log_start);
             self.queue(Op::Truncate { log: self.log.clone(), to, end })?;
             self.queue(Op::Barrier(done))?;
             let before = state.tail_bytes;
@@ -203,7 +190,7 @@ impl Plog for Handle {
             break;
         }
         durable.recv().map_err(|_| StoreError::Closed)??;
-        upkeep::apply_pending(&self.core, &engine, &mut self.core.catalogue())
+        pending::apply_pending(&self.core, &engine, &mut self.core.catalogue())
     }
 
     fn set_log_start(&self, offset: i64) -> Result<(), StoreError> {
@@ -296,11 +283,11 @@ impl Plog for Handle {
         let (log_start, stored_end, tail) = {
             let state = self.log.state.lock();
             let live = state.tail.range(state.position(state.log_start)..).map(|e| e.batch.meta());
-            (state.log_start, state.stored_end, runs::extents_of(live))
+            (state.log_start, state.stored_end, batch_rules::extents_of(live))
         };
         let mut from = from.max(log_start);
         if from < stored_end && limit > 0 {
-            upkeep::extents(&engine, self.log.id, from, &mut |_, mut row| {
+            index::extents(&engine, self.log.id, from, &mut |_, mut row| {
                 row.batches.retain(|b| b.last_offset >= log_start && b.last_offset < stored_end);
                 if let (Some(first), Some(last)) = (row.batches.first(), row.batches.last()) {
                     out.push(Extent {

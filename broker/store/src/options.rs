@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::api::FlushPolicy;
-use crate::journal::io::{DiskIo, JournalIo};
+use crate::disk::io::{DiskIo, JournalIo};
 
 /// Largest number of payload bytes that the committer puts into one group; one larger batch is a group of its own.
 pub(crate) const GROUP_BYTES: usize = 4 << 20;

@@ -18,22 +18,22 @@ use crate::api::{
     Usage,
 };
 use crate::core::{Core, Status};
-use crate::damage::DamagedExtents;
-use crate::directory::{self, Directory, SNAPSHOT_DIR};
-use crate::engine::{Access, Engine};
+use crate::data_file::deleter::Remains;
+use crate::db::damage::DamagedExtents;
+use crate::db::engine::{Access, Engine};
+use crate::disk::directory::{self, Directory, SNAPSHOT_DIR};
+use crate::disk::registration::RegistrationMark;
 use crate::handle::Handle;
-use crate::ingest;
-use crate::inspect::{DB_MARK, Inspection, inspect};
-use crate::journal::commit::{Op, Queue, Stop};
 use crate::journal::pool::Pool;
+use crate::journal::queue::{Op, Queue, Stop};
+use crate::log_state::Log;
+use crate::maintenance::{reclaim, repair, scrub};
 use crate::options::{Expect, MIN_SEGMENT, StoreOptions};
-use crate::plog::Log;
-use crate::registration::RegistrationMark;
-use crate::remains::Remains;
-use crate::rows::{Rows, Shared};
-use crate::space;
+use crate::recovery::inspect::{DB_MARK, Inspection, inspect};
+use crate::recovery::restore;
 use crate::stats::{Stats, StoreStats};
-use crate::{recover, repair, scrub};
+use crate::user_rows::{Rows, Shared};
+use crate::workers::ingester;
 
 /// How often whoever waits for the store's threads looks whether they have met a failure or a full disk.
 const POLL: Duration = Duration::from_millis(50);
@@ -83,10 +83,10 @@ impl RocksLogStore {
         let ledger = SyncLedger::start(&path.join(DB_MARK), &ledger)?;
         let (engine, families) = Engine::open(&path.join("db"), Access::Write(ledger))?;
         let engine = Arc::new(engine);
-        recover::reconcile_buckets(&engine, &mut catalogue, &families)?;
+        restore::reconcile_buckets(&engine, &mut catalogue, &families)?;
         let stats = Stats::default();
         let core = Arc::new(Core {
-            logs: RwLock::new(recover::load_heads(&engine)?),
+            logs: RwLock::new(restore::load_heads(&engine)?),
             engine: RwLock::new(Some(engine.clone())),
             derive,
             queue: Queue::default(),
@@ -102,12 +102,12 @@ impl RocksLogStore {
             options,
         });
         let previous_run = journal.incarnation;
-        let committer = recover::journal(&core, &engine, journal)?;
+        let committer = restore::journal(&core, &engine, journal)?;
         let registration = RegistrationMark::open(&core.path, previous_run, committer.incarnation)?;
         let ingest_core = core.clone();
         let running = Running {
             committer: spawn(&core, "store-commit", move || committer.run())?,
-            ingester: spawn(&core, "store-ingest", move || ingest::run(&ingest_core))?,
+            ingester: spawn(&core, "store-ingest", move || ingester::run(&ingest_core))?,
             directory,
         };
         Ok(RocksLogStore { core, running: Mutex::new(Some(running)), clean, registration })
@@ -142,7 +142,7 @@ impl RocksLogStore {
     pub fn reclaim(&self) -> Result<(), StoreError> {
         let _hurry = self.core.pool.hurry();
         loop {
-            let more = space::step(&self.core, Some(Duration::ZERO))?;
+            let more = reclaim::step(&self.core, Some(Duration::ZERO))?;
             let left = self.core.remains.give_back(&self.core.pool);
             if more.is_none() && left != Some(Duration::ZERO) {
                 return Ok(());

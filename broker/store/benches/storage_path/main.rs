@@ -9,9 +9,9 @@
 //! in it. A write counts as durable when the sync that covers it has returned.
 #![allow(clippy::unwrap_used)]
 
+mod journal;
 mod load;
-mod way_a;
-mod way_d;
+mod rocksdb_wal;
 
 use clap::Parser;
 
@@ -91,8 +91,8 @@ fn main() {
     let meter = Meter::start(&args.dir);
     let load = Load::new(&args);
     match args.way.as_str() {
-        "a" => way_a::run(&args, &load, meter),
-        "d" => way_d::run(&args, &load, meter),
+        "a" => rocksdb_wal::run(&args, &load, meter),
+        "d" => journal::run(&args, &load, meter),
         other => panic!("--way {other}: a or d"),
     }
     if !args.keep {

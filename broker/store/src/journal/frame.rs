@@ -197,23 +197,6 @@ fn has_own_crc(body: &[u8]) -> bool {
         && u32::from_be_bytes(field(body, BATCH_LENGTH_AT)) as usize == body.len() - BATCH_LENGTH_AT - 4
 }
 
-impl RetentionClass {
-    /// All classes, by number.
-    pub const ALL: [RetentionClass; 7] = [
-        RetentionClass::Hour,
-        RetentionClass::SixHours,
-        RetentionClass::Day,
-        RetentionClass::Week,
-        RetentionClass::Month,
-        RetentionClass::Forever,
-        RetentionClass::Compact,
-    ];
-
-    pub(crate) fn from_number(number: u8) -> Option<Self> {
-        Self::ALL.get(number as usize).copied()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,9 +1,9 @@
-//! The group-commit journal: segment files, groups of frames, one committer thread.
+//! The group-commit journal: its format, segment files and commit queue.
 
-pub(crate) mod commit;
 pub(crate) mod frame;
-pub mod io;
 pub(crate) mod pool;
+pub(crate) mod queue;
 pub(crate) mod replay;
 pub(crate) mod scan;
+pub(crate) mod segment;
 pub(crate) mod writer;

@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use millrace_kv::StoreError;
 use parking_lot::{Condvar, Mutex};
 
-use super::io::{ALIGN, JournalFile, JournalIo};
-use crate::api::PlogId;
+use super::segment::{Segment, SegmentFile};
+use crate::disk::aligned::ALIGN;
+use crate::disk::io::{JournalFile, JournalIo};
 use crate::options::StoreOptions;
-use crate::plog::Log;
 
 /// How long the committer waits for a segment before it looks whether one can be made after all.
 const RETRY: Duration = Duration::from_millis(200);
@@ -20,36 +20,6 @@ const RETRY: Duration = Duration::from_millis(200);
 const ZERO_REST: Duration = Duration::from_millis(3);
 /// After logs were shortened, others that are shortened as well are waited for before space is given back.
 const GATHER: Duration = Duration::from_secs(1);
-
-pub(crate) struct SegmentFile {
-    pub path: PathBuf,
-    pub file: Arc<dyn JournalFile>,
-    /// Made for one batch that is larger than a segment, or small for a quick start: not used again.
-    pub single_use: bool,
-}
-
-/// A log that a segment has frames of.
-pub(crate) struct Touched {
-    pub log: Arc<Log>,
-    /// Entries of the log's tail up to and including this number (if any) are in this segment or an earlier one.
-    pub last_no: Option<u64>,
-    /// End of the log after the segment's last frame of it.
-    pub end: i64,
-}
-
-/// A segment that is being written, or waits to be ingested.
-pub(crate) struct Segment {
-    pub source: SegmentFile,
-    pub number: u64,
-    /// Number of the group after the last one in it.
-    pub next_group: u64,
-    pub position: u64,
-    /// Memory held by its batches.
-    pub memory: u64,
-    pub touched: std::collections::HashMap<PlogId, Touched>,
-    /// A log was deleted and made again within the segment: the earlier incarnations.
-    pub gone: Vec<Arc<Log>>,
-}
 
 /// What the ingestion thread does next.
 pub(crate) enum Next {

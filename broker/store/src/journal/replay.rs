@@ -6,7 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::frame::{self, ENTRY, Entry, GROUP_ALIGN, HEADER, Header};
-use super::io::{ALIGN, AlignedBuf, JournalFile};
+use crate::disk::aligned::{ALIGN, AlignedBuf};
+use crate::disk::io::JournalFile;
 
 /// Read ahead by this many bytes.
 const PIECE: u64 = 4 << 20;

@@ -12,11 +12,11 @@ use millrace_kv::sync_mark::{SyncMark, Words};
 use millrace_kv::{StoreError, corrupt, refused};
 
 use super::frame::{Entry, Header};
-use super::io::JournalFile;
 use super::replay::{self, Chain};
 use crate::api::FlushPolicy;
-use crate::extent::Checkpoint;
+use crate::disk::io::JournalFile;
 use crate::options::StoreOptions;
+use crate::schema::Checkpoint;
 
 pub(crate) const JOURNAL_MARK: &str = "SYNCED_JOURNAL";
 

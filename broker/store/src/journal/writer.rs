@@ -8,7 +8,8 @@
 use std::io;
 
 use super::frame::{self, ENTRY, Entry, GROUP_ALIGN, HEADER, Header};
-use super::io::{ALIGN, AlignedBuf, JournalFile};
+use crate::disk::aligned::{ALIGN, AlignedBuf};
+use crate::disk::io::JournalFile;
 
 /// A group is written in pieces of at most this many bytes.
 const PIECE: usize = 2 << 20;

@@ -8,7 +8,7 @@ use millrace_kv::StoreError;
 
 use super::{Committer, Shared, World};
 use crate::api::{Batch, BatchMeta, Bounds, Extent, Plog, PlogId, ReadChunk, ReadSpec, RetentionClass, TailRead};
-use crate::runs::{self, ReadBudget};
+use crate::batch_rules::{self, ReadBudget};
 
 /// A queued change.
 #[derive(Clone)]
@@ -192,7 +192,7 @@ impl Plog for MemoryPlog {
         }
         self.change(|image| {
             if batch.base_offset < image.end || batch.last_offset < batch.base_offset {
-                return Err(runs::misplaced(self.id, &batch, image.end));
+                return Err(batch_rules::misplaced(self.id, &batch, image.end));
             }
             image.append(batch.clone());
             Ok((Op::Append(batch), ()))
@@ -203,7 +203,7 @@ impl Plog for MemoryPlog {
         self.change(|image| {
             let kept = image.batches.partition_point(|b| b.last_offset < to);
             let removed = image.batches.get(kept).map(|b| b.base_offset);
-            let end = runs::end_after_truncation(to, removed, image.end, image.log_start);
+            let end = batch_rules::end_after_truncation(to, removed, image.end, image.log_start);
             image.truncate(to, end);
             Ok((Op::Truncate(to, end), ()))
         })?;
@@ -262,7 +262,8 @@ impl Plog for MemoryPlog {
     }
 
     fn extents(&self, from: i64, limit: usize) -> Result<Vec<Extent>, StoreError> {
-        let mut all = self.read_image(|image| runs::extents_of(image.live(image.log_start).iter().map(Batch::meta)))?;
+        let mut all =
+            self.read_image(|image| batch_rules::extents_of(image.live(image.log_start).iter().map(Batch::meta)))?;
         all.retain(|e| e.last_offset >= from);
         all.truncate(limit);
         Ok(all)

@@ -12,9 +12,9 @@ use tempfile::TempDir;
 
 use super::{Logs, Source, StoredBatch, StoredLog};
 use crate::api::{PlogId, RetentionClass};
-use crate::engine::{data_options, file_number};
-use crate::extent::{MERGED, data_key};
+use crate::db::engine::{data_options, file_number};
 use crate::journal::frame::batch_meta;
+use crate::schema::{MERGED, data_key};
 
 const CACHE_BYTES: usize = 4 << 20;
 

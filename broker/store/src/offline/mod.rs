@@ -16,14 +16,16 @@ use millrace_kv::rocks::read_failed;
 use millrace_kv::{Kv, KvBatch, StoreError, corrupt};
 
 use crate::api::{BatchMeta, PlogId, RetentionClass};
-use crate::buckets::Catalogue;
-use crate::damage::read_batch;
-use crate::engine::{Access, Engine, ROWS};
-use crate::extent::{Checkpoint, ExtentRow, FileId};
-use crate::journal::io::ReadOnlyIo;
+use crate::db::catalogue::Catalogue;
+use crate::db::damage::read_batch;
+use crate::db::engine::{Access, Engine, ROWS};
+use crate::db::index;
+use crate::disk::directory;
+use crate::disk::io::ReadOnlyIo;
 use crate::journal::scan;
 use crate::options::{Expect, StoreOptions};
-use crate::{directory, inspect, recover, upkeep};
+use crate::recovery::{inspect, restore};
+use crate::schema::{Checkpoint, ExtentRow, FileId};
 use data_files::DataFiles;
 #[doc(hidden)]
 pub use journal::fuzz_segment;
@@ -149,7 +151,7 @@ impl Kv for OfflineStore {
 }
 
 fn heads(engine: &Engine) -> Result<Logs, StoreError> {
-    let logs = recover::load_heads(engine)?.into_iter().map(|(id, log)| {
+    let logs = restore::load_heads(engine)?.into_iter().map(|(id, log)| {
         let state = log.state.lock();
         (id, StoredLog { end: state.end, ..StoredLog::new(log.class(), state.log_start) })
     });
@@ -165,7 +167,7 @@ fn read_index(path: &Path, engine: &Engine) -> Result<(Logs, Checkpoint), StoreE
     inspect::check_manifest(engine, &catalogue, &files)?;
     let mut logs = heads(engine)?;
     for (id, log) in &mut logs {
-        upkeep::extents(engine, *id, log.start, &mut |_, row| {
+        index::extents(engine, *id, log.start, &mut |_, row| {
             let source = Source::Extent((row.bucket, row.file));
             log.batches.extend(row.batches.iter().map(|meta| StoredBatch { meta: *meta, source: source.clone() }));
             Ok(true)

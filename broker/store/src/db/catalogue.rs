@@ -7,8 +7,8 @@ use millrace_kv::{StoreError, corrupt};
 use rocksdb::WriteBatch;
 
 use crate::api::RetentionClass;
-use crate::engine::{Engine, META};
-use crate::extent::{
+use crate::db::engine::{Engine, META};
+use crate::schema::{
     self, BucketId, BucketRow, CHECKPOINT_KEY, Checkpoint, ExtentRow, FileId, MERGED, Share, UNLISTED,
 };
 
@@ -130,8 +130,8 @@ fn list_files(engine: &Engine, buckets: &mut BTreeMap<BucketId, BucketRow>) -> R
 /// The files that have a list of their extents.
 fn contents(engine: &Engine, id: BucketId) -> Result<Vec<u64>, StoreError> {
     let mut files = Vec::new();
-    let from = extent::contents_key(id, 0);
-    engine.scan(META, &from, &extent::contents_key(id, UNLISTED), &mut |key, _| {
+    let from = schema::contents_key(id, 0);
+    engine.scan(META, &from, &schema::contents_key(id, UNLISTED), &mut |key, _| {
         files.extend(key.last_chunk::<8>().map(|b| u64::from_be_bytes(*b)));
         Ok(true)
     })?;

@@ -10,14 +10,14 @@ use millrace_kv::{StoreError, corrupt};
 use rocksdb::ReadOptions;
 
 use crate::api::PlogId;
-use crate::buckets::{Catalogue, Changes};
 use crate::core::Core;
-use crate::engine::Engine;
-use crate::extent::{self, BucketId, BucketRow, ExtentRow, FileId, Share, data_key};
-use crate::ingest::remove_leftover;
+use crate::data_file::writer::{self, Pacing, SstFile, remove_leftover};
+use crate::db::catalogue::{Catalogue, Changes};
+use crate::db::engine::Engine;
+use crate::db::index;
+use crate::maintenance::pending;
 use crate::options::StoreOptions;
-use crate::sst::{self, Pacing, SstFile};
-use crate::upkeep;
+use crate::schema::{self, BucketId, BucketRow, ExtentRow, FileId, Share, data_key};
 
 /// For each 100 bytes that can be reached, files may hold this many that cannot …
 const DEAD_PERCENT: u64 = 30;
@@ -48,7 +48,7 @@ pub(crate) fn step(core: &Core, copy_after: Option<Duration>) -> Result<Option<D
         return Err(core.full(rows));
     }
     let catalogue = &mut *core.catalogue();
-    upkeep::apply_pending(core, &engine, catalogue)?;
+    pending::apply_pending(core, &engine, catalogue)?;
     if remove_dead(core, &engine, catalogue)? {
         return Ok(Some(Duration::ZERO));
     }
@@ -86,10 +86,10 @@ fn remove_dead(core: &Core, engine: &Engine, catalogue: &mut Catalogue) -> Resul
     let begun = Instant::now();
     for (id, file) in &dead {
         // The rows go after the file, so that a crash in between leaves a file that is known to be dead.
-        sst::remove(engine, (*id, *file))?;
+        writer::remove(engine, (*id, *file))?;
         core.remains.add((*id, *file));
         let mut changes = Changes::default();
-        changes.delete(engine, &extent::contents_key(*id, *file))?;
+        changes.delete(engine, &schema::contents_key(*id, *file))?;
         changes.bucket(catalogue, *id).files.remove(file);
         changes.commit(engine, catalogue, false)?;
         if !core.is_pressed() || begun.elapsed() > REMOVE_TURN {
@@ -184,7 +184,7 @@ fn merge(
     let path = core.path.join("ingest").join(format!("{file:x}.sst"));
     let pacing = Pacing::per_mib(&core.pool, step);
     let copied = copy(engine, pacing, sources, &extents, (file, &path))
-        .and_then(|()| sst::ingest(core, engine, (bucket, file), &path));
+        .and_then(|()| writer::ingest(&core.remains, engine, (bucket, file), &path));
     remove_leftover(&path)?;
     copied?;
     let mut contents = Vec::with_capacity(extents.len());
@@ -193,7 +193,7 @@ fn merge(
         contents.extend(row.batches.first().map(|batch| (log, batch.base_offset)));
         changes.put(engine, &ExtentRow::key(log, last), &ExtentRow { bucket, file, ..row }.encode())?;
     }
-    changes.put(engine, &extent::contents_key(bucket, file), &extent::encode_contents(&contents))?;
+    changes.put(engine, &schema::contents_key(bucket, file), &schema::encode_contents(&contents))?;
     changes.bucket(catalogue, bucket).add(file, bytes);
     changes.commit(engine, catalogue, true)?;
     core.stats.evacuate(bytes);
@@ -206,9 +206,9 @@ fn reachable(
     (bucket, file): FileId,
     out: &mut Vec<(PlogId, i64, ExtentRow)>,
 ) -> Result<(), StoreError> {
-    let contents = engine.get_meta(&extent::contents_key(bucket, file))?.unwrap_or_default();
-    for (log, base) in extent::decode_contents(&contents) {
-        upkeep::extents(engine, log, base, &mut |last, row| {
+    let contents = engine.get_meta(&schema::contents_key(bucket, file))?.unwrap_or_default();
+    for (log, base) in schema::decode_contents(&contents) {
+        index::extents(engine, log, base, &mut |last, row| {
             let first = row.batches.first().map(|batch| batch.base_offset);
             if (row.bucket, row.file, first) == (bucket, file, Some(base)) {
                 out.push((log, last, row));

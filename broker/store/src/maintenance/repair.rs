@@ -6,21 +6,21 @@ use bytes::Bytes;
 use millrace_kv::StoreError;
 
 use crate::api::{BatchMeta, Damage};
-use crate::buckets::Changes;
 use crate::core::Core;
-use crate::damage::{extent_at, read_batch};
-use crate::extent::{self, ExtentRow, data_key};
-use crate::ingest::remove_leftover;
+use crate::data_file::writer::{self, Pacing, SstFile, remove_leftover};
+use crate::db::catalogue::Changes;
+use crate::db::damage::read_batch;
+use crate::db::index::extent_at;
 use crate::journal::frame::batch_meta;
-use crate::sst::{self, Pacing, SstFile};
-use crate::upkeep;
+use crate::maintenance::pending;
+use crate::schema::{self, ExtentRow, data_key};
 
 /// See [`crate::api::StoreFiles::repair`].
 pub(crate) fn repair(core: &Core, damage: &Damage, copies: &[Bytes]) -> Result<(), StoreError> {
     core.status.check()?;
     let (engine, log) = (core.engine()?, damage.log);
     let catalogue = &mut *core.catalogue();
-    upkeep::apply_pending(core, &engine, catalogue)?;
+    pending::apply_pending(core, &engine, catalogue)?;
     let Some(start) = core.logs.read().get(&log).map(|log| {
         let state = log.state.lock();
         // Rows above these two offsets are still needed after a crash.
@@ -54,7 +54,7 @@ pub(crate) fn repair(core: &Core, damage: &Damage, copies: &[Bytes]) -> Result<(
         batches.iter().try_for_each(|(meta, bytes)| sst.put(&data_key(file, log, meta.last_offset), bytes, false))
     };
     let written = SstFile::with(&engine, &path, Pacing::per_mib(&core.pool, Duration::ZERO), fill)
-        .and_then(|()| sst::ingest(core, &engine, (bucket, file), &path));
+        .and_then(|()| writer::ingest(&core.remains, &engine, (bucket, file), &path));
     remove_leftover(&path)?;
     written?;
     let new = ExtentRow { bucket, file, batches: batches.iter().map(|(meta, _)| *meta).collect() };
@@ -62,7 +62,7 @@ pub(crate) fn repair(core: &Core, damage: &Damage, copies: &[Bytes]) -> Result<(
     changes.bucket(catalogue, old.bucket).release(old.file, old.bytes());
     changes.bucket(catalogue, bucket).add(file, new.bytes());
     changes.put(&engine, &ExtentRow::key(log, last), &new.encode())?;
-    changes.put(&engine, &extent::contents_key(bucket, file), &extent::encode_contents(&contents))?;
+    changes.put(&engine, &schema::contents_key(bucket, file), &schema::encode_contents(&contents))?;
     changes.commit(&engine, catalogue, true)?;
     catalogue.spoiled.remove(&(old.bucket, old.file));
     core.pool.look_soon();

@@ -10,11 +10,11 @@ use millrace_kv::StoreError;
 use millrace_kv::rocks::write_failed;
 use rocksdb::{IngestExternalFileOptions, SstFileWriter};
 
-use crate::core::Core;
-use crate::engine::Engine;
-use crate::extent::{FileId, data_key};
+use super::deleter::Remains;
+use crate::db::engine::Engine;
+use crate::db::page_cache;
 use crate::journal::pool::Pool;
-use crate::page_cache;
+use crate::schema::{FileId, data_key};
 
 /// Dirty pages are handed to the device in steps of this many bytes, one step behind the writer. The journal waits behind
 /// each of them: measured at 200 MB/s, 2.7 ms (p90) with steps of 1 MiB and 1.4 ms with these.
@@ -94,16 +94,21 @@ impl<'a> SstFile<'a> {
 
 /// Moves a finished file into its bucket under its number, in the place of what a crash may have left there; durable
 /// with the next synced write of RocksDB at the latest.
-pub(crate) fn ingest(core: &Core, engine: &Engine, (bucket, file): FileId, path: &Path) -> Result<(), StoreError> {
+pub(crate) fn ingest(
+    remains: &Remains,
+    engine: &Engine,
+    (bucket, file): FileId,
+    path: &Path,
+) -> Result<(), StoreError> {
     remove(engine, (bucket, file))?;
     let mut options = IngestExternalFileOptions::default();
     // RocksDB falls back to a copy only after some of the errors that link(2) reports.
-    options.set_move_files(core.remains.keep((bucket, file), path));
+    options.set_move_files(remains.keep((bucket, file), path));
     options.set_snapshot_consistency(false);
     let family = engine.family(&bucket.name())?;
     let taken = engine.db.ingest_external_file_cf_opts(&family, &options, vec![path]);
     taken.map_err(|e| {
-        core.remains.add((bucket, file));
+        remains.add((bucket, file));
         write_failed(path, &e)
     })
 }
@@ -151,5 +156,15 @@ impl<'a> Pace<'a> {
         let _ = unsafe {
             libc::sync_file_range(self.file.as_raw_fd(), at as libc::off64_t, WRITEBACK_STEP as libc::off64_t, flags)
         };
+    }
+}
+
+/// Removes what an earlier attempt left.
+pub(crate) fn remove_leftover(path: &Path) -> Result<(), StoreError> {
+    match std::fs::remove_file(path) {
+        Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
+            Err(StoreError::Poisoned { path: path.display().to_string(), what: format!("cannot remove: {e}") })
+        }
+        _ => Ok(()),
     }
 }

@@ -9,17 +9,17 @@ use bytes::Bytes;
 use millrace_kv::{KvBatch, StoreError};
 
 use crate::api::{Batch, RetentionClass};
-use crate::buckets::{Catalogue, Changes};
 use crate::core::Core;
-use crate::engine::Engine;
-use crate::extent::{self, Checkpoint, ExtentRow, FileId, Head};
-use crate::journal::pool::{Next, Segment, Touched};
+use crate::data_file::writer::{self, Pacing, SstFile, remove_leftover};
+use crate::db::catalogue::{Catalogue, Changes};
+use crate::db::engine::Engine;
+use crate::journal::pool::Next;
+use crate::journal::segment::{Segment, Touched};
+use crate::log_state::Log;
+use crate::maintenance::{pending, reclaim};
 use crate::options::{EXTENT_BATCHES, EXTENT_BYTES};
-use crate::plog::Log;
-use crate::rows::Rows;
-use crate::space;
-use crate::sst::{self, Pacing, SstFile};
-use crate::upkeep;
+use crate::schema::{self, Checkpoint, ExtentRow, FileId, Head};
+use crate::user_rows::Rows;
 
 /// Pause between attempts while the disk is full.
 const RETRY: Duration = Duration::from_millis(500);
@@ -111,7 +111,7 @@ pub(crate) fn run(core: &Arc<Core>) {
 
 /// Gives space back, and decides whether appends are taken. Returns after which time to come again by itself.
 fn tidy(core: &Core, copy_after: Option<Duration>) -> Result<Option<Duration>, StoreError> {
-    let more = match space::step(core, copy_after) {
+    let more = match reclaim::step(core, copy_after) {
         Err(StoreError::Full { .. }) => None,
         more => more?,
     };
@@ -159,7 +159,7 @@ fn ingest(core: &Arc<Core>, segment: &Segment) -> Result<(), StoreError> {
         write_file(&engine, &files[files.len() - 1], pacing, (segment.number, &of_class))?;
     }
     let catalogue = &mut *core.catalogue();
-    upkeep::apply_pending(core, &engine, catalogue)?;
+    pending::apply_pending(core, &engine, catalogue)?;
     // What was cut off meanwhile is in the files, and no row names it.
     parts.retain_mut(|part| part.look(core));
     let mut changes = Changes::default();
@@ -288,7 +288,7 @@ fn write_file(
     let written = SstFile::with(engine, path, pacing, |file| {
         for part in parts {
             for batch in part.live() {
-                file.put(&extent::data_key(segment, part.log.id, batch.last_offset), &batch.bytes, part.copied)?;
+                file.put(&schema::data_key(segment, part.log.id, batch.last_offset), &batch.bytes, part.copied)?;
             }
         }
         Ok(())
@@ -309,7 +309,7 @@ fn take_in(
 ) -> Result<u64, StoreError> {
     let bucket = catalogue.active(engine, changes, class, core.options.bucket_bytes)?;
     let path = file_name(core, segment, class);
-    if let Err(error) = sst::ingest(core, engine, (bucket, segment), &path) {
+    if let Err(error) = writer::ingest(&core.remains, engine, (bucket, segment), &path) {
         remove_leftover(&path)?;
         return Err(error);
     }
@@ -325,7 +325,7 @@ fn take_in(
             bytes += row.bytes();
         }
     }
-    changes.put(engine, &extent::contents_key(bucket, segment), &extent::encode_contents(&contents))?;
+    changes.put(engine, &schema::contents_key(bucket, segment), &schema::encode_contents(&contents))?;
     changes.bucket(catalogue, bucket).add(segment, bytes);
     Ok(bytes)
 }
@@ -344,14 +344,4 @@ fn runs(batches: &[Batch]) -> impl Iterator<Item = &[Batch]> {
         rest = after;
         (!run.is_empty()).then_some(run)
     })
-}
-
-/// Removes what an earlier attempt left.
-pub(crate) fn remove_leftover(path: &Path) -> Result<(), StoreError> {
-    match std::fs::remove_file(path) {
-        Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
-            Err(StoreError::Poisoned { path: path.display().to_string(), what: format!("cannot remove: {e}") })
-        }
-        _ => Ok(()),
-    }
 }

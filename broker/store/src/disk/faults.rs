@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 use parking_lot::{Condvar, Mutex};
 
-use crate::journal::io::{ALIGN, DiskIo, JournalFile, JournalIo};
+use crate::disk::aligned::ALIGN;
+use crate::disk::io::{DiskIo, JournalFile, JournalIo};
 
 /// The switches; shared by all files of a [`FaultyIo`].
 #[derive(Default)]

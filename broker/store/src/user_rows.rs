@@ -7,7 +7,7 @@ use millrace_kv::{Kv, KvBatch, StoreError};
 use rocksdb::WriteBatch;
 
 use crate::core::Core;
-use crate::engine::ROWS;
+use crate::db::engine::ROWS;
 
 /// Rows of an open store. `C` is how the store is held.
 pub(crate) struct Rows<C>(pub C);

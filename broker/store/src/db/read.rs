@@ -8,11 +8,11 @@ use millrace_kv::rocks::read_failed;
 use rocksdb::{BoundColumnFamily, DBPinnableSlice, ReadOptions};
 
 use crate::api::{BatchMeta, PlogId, ReadChunk};
-use crate::engine::Engine;
-use crate::extent::{ExtentRow, data_key};
-use crate::page_cache;
-use crate::runs::ReadBudget;
-use crate::upkeep::extents;
+use crate::batch_rules::ReadBudget;
+use crate::db::engine::Engine;
+use crate::db::index::extents;
+use crate::db::page_cache;
+use crate::schema::{ExtentRow, data_key};
 
 /// Batches of at least this size are looked up one by one and handed on in RocksDB's own buffer. Smaller ones are
 /// read in sequence and copied if there are enough of them to pay for an iterator.

@@ -3,16 +3,15 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use millrace_kv::corrupt;
 use millrace_kv::rocks::{Db, Visit, base_options, open_failed, read_failed, scan_rows, state_options, write_failed};
 use millrace_kv::sync_ledger::SyncLedger;
-use millrace_kv::{KvBatch, KvOp, StoreError};
+use millrace_kv::{KvBatch, KvOp, StoreError, corrupt};
 use rocksdb::{
     BlockBasedOptions, BoundColumnFamily, Cache, ColumnFamilyDescriptor, DBCompressionType, DBRecoveryMode, ErrorKind,
     Options, ReadOptions, WriteBatch,
 };
 
-use crate::extent::FileId;
+use crate::schema::FileId;
 use crate::stats::EngineStats;
 
 pub(crate) const META: &str = "meta";

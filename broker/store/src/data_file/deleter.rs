@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::extent::FileId;
 use crate::journal::pool::Pool;
+use crate::schema::FileId;
 
 /// Bytes that are given back at once.
 const PIECE: u64 = 2 << 20;

@@ -12,8 +12,8 @@ use millrace_kv::sync_ledger::LedgerState;
 use millrace_kv::{StoreError, corrupt, refused};
 use rocksdb::LiveFile;
 
-use crate::buckets::Catalogue;
-use crate::engine::{Access, Engine, META, VERIFY_MARK, file_number};
+use crate::db::catalogue::Catalogue;
+use crate::db::engine::{Access, Engine, META, VERIFY_MARK, file_number};
 use crate::journal::scan::{self, Scan};
 use crate::options::{Expect, StoreOptions};
 

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::api::{Batch, Bounds, Observer, PlogId, ReadChunk, RetentionClass};
-use crate::extent::{Head, UNCOUNTED};
-use crate::runs::ReadBudget;
+use crate::batch_rules::ReadBudget;
+use crate::schema::{Head, UNCOUNTED};
 
 /// A log of the directory, open or not. Less than 200 bytes when idle, of which a directory has thousands.
 pub(crate) struct Log {
@@ -60,7 +60,7 @@ pub(crate) struct LogState {
     pub observer: Option<Arc<dyn Observer>>,
     /// A truncation that the rows in RocksDB do not reflect yet; boxed, as it is rare.
     pub pending_cut: Option<Box<i64>>,
-    /// Queued for [`crate::upkeep`].
+    /// Queued for [`crate::maintenance::pending`].
     pub dirty: bool,
     /// Takes no more calls.
     pub deleted: bool,

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use millrace_kv::{StoreError, corrupt, refused};
 
-use crate::engine::VERIFY_MARK;
+use crate::db::engine::VERIFY_MARK;
 
 pub(crate) const SNAPSHOT_DIR: &str = "snapshot";
 

@@ -2,34 +2,17 @@
 
 use std::sync::Arc;
 
-use millrace_kv::{StoreError, corrupt};
+use millrace_kv::StoreError;
 
-use crate::api::PlogId;
-use crate::buckets::{Catalogue, Changes};
 use crate::core::Core;
-use crate::engine::{Engine, META};
-use crate::extent::{ExtentRow, Head, log_key};
-use crate::plog::Log;
+use crate::db::catalogue::{Catalogue, Changes};
+use crate::db::engine::Engine;
+use crate::db::index::extents;
+use crate::log_state::Log;
+use crate::schema::{ExtentRow, Head};
 
 /// Rows are changed in steps of about this many bytes, however much was deleted at once.
 const STEP_BYTES: usize = 4 << 20;
-
-/// Visits the extent rows of `log` from the one that contains `from` (or follows it) on.
-pub(crate) fn extents(
-    engine: &Engine,
-    log: PlogId,
-    from: i64,
-    visit: &mut dyn FnMut(i64, ExtentRow) -> Result<bool, StoreError>,
-) -> Result<(), StoreError> {
-    let end = log_key(b'X', log, i64::MAX);
-    engine.scan(META, &log_key(b'X', log, from), &end, &mut |key, value| {
-        let last = key.last_chunk::<8>().map(|b| i64::from_be_bytes(*b));
-        match (last, ExtentRow::decode(value)) {
-            (Some(last), Some(row)) => visit(last, row),
-            _ => Err(corrupt(engine.path(), format!("an extent row of log {log} has an unknown shape"))),
-        }
-    })
-}
 
 /// Applies truncations, raised log starts and deletions to the rows. The caller holds the catalogue.
 pub(crate) fn apply_pending(core: &Core, engine: &Engine, catalogue: &mut Catalogue) -> Result<(), StoreError> {

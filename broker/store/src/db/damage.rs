@@ -6,10 +6,10 @@ use millrace_kv::rocks::read_failed;
 use millrace_kv::{StoreError, corrupt};
 use parking_lot::Mutex;
 
+use super::index::extent_at;
 use crate::api::{BatchMeta, Damage, PlogId};
-use crate::engine::Engine;
-use crate::extent::ExtentRow;
-use crate::upkeep;
+use crate::db::engine::Engine;
+use crate::schema::ExtentRow;
 
 /// Further damaged extents are found again once these are repaired.
 const MAX_EXTENTS: usize = 256;
@@ -52,16 +52,6 @@ impl DamagedExtents {
         }
         Ok(())
     }
-}
-
-/// The extent that contains or follows `offset`, with its last offset.
-pub(crate) fn extent_at(engine: &Engine, log: PlogId, offset: i64) -> Result<Option<(i64, ExtentRow)>, StoreError> {
-    let mut found = None;
-    upkeep::extents(engine, log, offset, &mut |last, row| {
-        found = Some((last, row));
-        Ok(false)
-    })?;
-    Ok(found)
 }
 
 pub(crate) fn read_batch(

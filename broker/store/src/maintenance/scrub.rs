@@ -4,9 +4,9 @@ use millrace_kv::{StoreError, corrupt};
 
 use crate::api::{ReadChunk, ScrubPosition};
 use crate::core::Core;
-use crate::engine::META;
-use crate::extent::{ExtentRow, log_key};
-use crate::{page_cache, read};
+use crate::db::engine::META;
+use crate::db::{page_cache, read};
+use crate::schema::{ExtentRow, log_key};
 
 /// Reading an extent counts as at least this many bytes, because it costs a seek.
 const MIN_EXTENT_COST: u64 = 16 << 10;

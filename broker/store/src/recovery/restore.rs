@@ -10,18 +10,18 @@ use millrace_kv::sync_mark::SyncMark;
 use millrace_kv::{StoreError, corrupt, refused};
 
 use crate::api::{Batch, PlogId};
-use crate::buckets::{Catalogue, Changes};
 use crate::core::Core;
-use crate::engine::{Engine, META};
-use crate::extent::Head;
-use crate::handle::stored_bytes;
-use crate::journal::commit::Committer;
+use crate::db::catalogue::{Catalogue, Changes};
+use crate::db::engine::{Engine, META};
+use crate::db::index::stored_bytes;
 use crate::journal::frame::{Entry, Kind};
-use crate::journal::pool::Segment;
 use crate::journal::replay;
 use crate::journal::scan::{self, Scan};
-use crate::plog::Log;
-use crate::upkeep;
+use crate::journal::segment::Segment;
+use crate::log_state::Log;
+use crate::maintenance::pending;
+use crate::schema::Head;
+use crate::workers::committer::Committer;
 
 /// Logs as of the checkpoint.
 pub(crate) fn load_heads(engine: &Engine) -> Result<HashMap<PlogId, Arc<Log>>, StoreError> {
@@ -168,7 +168,7 @@ fn apply(core: &Arc<Core>, segment: &mut Segment, entry: Entry, body: Bytes) {
 /// new incarnation is on the disk before anything is written under it.
 fn settle(core: &Arc<Core>, engine: &Engine, incarnation: u64) -> Result<(), StoreError> {
     let catalogue = &mut *core.catalogue();
-    upkeep::apply_pending(core, engine, catalogue)?;
+    pending::apply_pending(core, engine, catalogue)?;
     for log in core.logs.read().values() {
         let state = &mut *log.state.lock();
         state.durable_end = state.end;
@@ -180,6 +180,6 @@ fn settle(core: &Arc<Core>, engine: &Engine, incarnation: u64) -> Result<(), Sto
         }
     }
     let mut changes = Changes::default();
-    changes.set_checkpoint(crate::extent::Checkpoint { incarnation, ..catalogue.checkpoint });
+    changes.set_checkpoint(crate::schema::Checkpoint { incarnation, ..catalogue.checkpoint });
     changes.commit(engine, catalogue, true)
 }

@@ -1,15 +1,13 @@
 //! The journal's files, behind a trait so that tests can make them fail.
 
-use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
-use std::ptr::NonNull;
 
-/// Positions, lengths and buffers are multiples of this, as direct I/O wants it.
-pub const ALIGN: usize = 4096;
+use super::aligned::{ALIGN, AlignedBuf};
+
 /// Zeroes are written to a new segment in pieces of this many bytes.
 const ZERO_PIECE: usize = 256 << 10;
 
@@ -146,69 +144,5 @@ impl JournalFile for DiskFile {
 
     fn sync(&self) -> io::Result<()> {
         self.file.sync_data()
-    }
-}
-
-/// Buffers of at least this size are put on huge pages where the kernel has them: direct I/O then pins one page
-/// instead of 512 and makes larger requests.
-const HUGE: usize = 2 << 20;
-
-/// Zeroed memory that starts and ends on an [`ALIGN`] border.
-pub struct AlignedBuf {
-    start: NonNull<u8>,
-    layout: Layout,
-}
-
-// SAFETY: the memory is owned and reached only through `&self` and `&mut self`.
-unsafe impl Send for AlignedBuf {}
-// SAFETY: as above; shared access only reads.
-unsafe impl Sync for AlignedBuf {}
-
-impl AlignedBuf {
-    /// At least `len` bytes, rounded up.
-    pub fn new(len: usize) -> Self {
-        let len = len.max(1).next_multiple_of(ALIGN);
-        let align = if len >= HUGE { HUGE } else { ALIGN };
-        let layout = Layout::from_size_align(len, align).unwrap_or_else(|_| handle_alloc_error(Layout::new::<u8>()));
-        // SAFETY: the layout's size is not zero.
-        let start = unsafe { alloc_zeroed(layout) };
-        let Some(start) = NonNull::new(start) else { handle_alloc_error(layout) };
-        if len >= HUGE {
-            // SAFETY: the range is the allocation just made; the advice does not change its contents. Without effect
-            // if it fails, which is harmless.
-            let _ = unsafe { libc::madvise(start.as_ptr().cast(), len, libc::MADV_HUGEPAGE) };
-        }
-        AlignedBuf { start, layout }
-    }
-
-    pub fn len(&self) -> usize {
-        self.layout.size()
-    }
-
-    pub fn is_empty(&self) -> bool {
-        false
-    }
-
-    pub fn as_slice(&self) -> &[u8] {
-        // SAFETY: `start` points to `layout.size()` initialised (zeroed) bytes that live as long as `self`.
-        unsafe { std::slice::from_raw_parts(self.start.as_ptr(), self.layout.size()) }
-    }
-
-    pub fn as_mut_slice(&mut self) -> &mut [u8] {
-        // SAFETY: as in `as_slice`, and `&mut self` makes the access exclusive.
-        unsafe { std::slice::from_raw_parts_mut(self.start.as_ptr(), self.layout.size()) }
-    }
-}
-
-impl AsRef<[u8]> for AlignedBuf {
-    fn as_ref(&self) -> &[u8] {
-        self.as_slice()
-    }
-}
-
-impl Drop for AlignedBuf {
-    fn drop(&mut self) {
-        // SAFETY: allocated in `new` with this layout, freed once.
-        unsafe { dealloc(self.start.as_ptr(), self.layout) }
     }
 }

@@ -1,0 +1,4 @@
+//! Creates and deletes the SST files that hold record batches, without stalling the journal.
+
+pub(crate) mod deleter;
+pub(crate) mod writer;

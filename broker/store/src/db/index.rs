@@ -1,0 +1,47 @@
+//! Look-ups in the extent rows, the index from offsets to stored batches.
+
+use millrace_kv::{StoreError, corrupt};
+
+use super::engine::{Engine, META};
+use crate::api::PlogId;
+use crate::schema::{ExtentRow, log_key};
+
+/// Visits the extent rows of `log` from the one that contains `from` (or follows it) on.
+pub(crate) fn extents(
+    engine: &Engine,
+    log: PlogId,
+    from: i64,
+    visit: &mut dyn FnMut(i64, ExtentRow) -> Result<bool, StoreError>,
+) -> Result<(), StoreError> {
+    let end = log_key(b'X', log, i64::MAX);
+    engine.scan(META, &log_key(b'X', log, from), &end, &mut |key, value| {
+        let last = key.last_chunk::<8>().map(|b| i64::from_be_bytes(*b));
+        match (last, ExtentRow::decode(value)) {
+            (Some(last), Some(row)) => visit(last, row),
+            _ => Err(corrupt(engine.path(), format!("an extent row of log {log} has an unknown shape"))),
+        }
+    })
+}
+
+/// The extent that contains or follows `offset`, with its last offset.
+pub(crate) fn extent_at(engine: &Engine, log: PlogId, offset: i64) -> Result<Option<(i64, ExtentRow)>, StoreError> {
+    let mut found = None;
+    extents(engine, log, offset, &mut |last, row| {
+        found = Some((last, row));
+        Ok(false)
+    })?;
+    Ok(found)
+}
+
+/// Bytes of the stored batches of a log whose last offset is in `[from, to)`.
+pub(crate) fn stored_bytes(engine: &Engine, log: PlogId, from: i64, to: i64) -> Result<u64, StoreError> {
+    let mut bytes = 0;
+    if from < to {
+        extents(engine, log, from, &mut |_, row| {
+            let within = row.batches.iter().filter(|b| b.last_offset >= from && b.last_offset < to);
+            bytes += within.map(|b| u64::from(b.size)).sum::<u64>();
+            Ok(row.batches.last().is_some_and(|b| b.last_offset < to))
+        })?;
+    }
+    Ok(bytes)
+}

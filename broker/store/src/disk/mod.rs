@@ -1,0 +1,7 @@
+//! The data directory and raw file I/O.
+
+pub(crate) mod aligned;
+pub(crate) mod directory;
+pub(crate) mod faults;
+pub(crate) mod io;
+pub(crate) mod registration;

@@ -1,0 +1,182 @@
+//! The commit queue: changes that wait for the committer thread.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::mpsc::Sender;
+
+use millrace_kv::StoreError;
+use parking_lot::{Condvar, Mutex};
+
+use super::frame::{Entry, Kind};
+use super::writer::padded_len;
+use crate::api::Batch;
+use crate::log_state::Log;
+use crate::options::GROUP_FRAMES;
+
+pub(crate) type Done = Sender<Result<(), StoreError>>;
+
+/// A queued change. Changes of one log are queued in the order in which they were made in memory.
+pub(crate) enum Op {
+    Append {
+        log: Arc<Log>,
+        no: u64,
+        batch: Batch,
+    },
+    Truncate {
+        log: Arc<Log>,
+        to: i64,
+        end: i64,
+    },
+    LogStart {
+        log: Arc<Log>,
+        offset: i64,
+        end: i64,
+    },
+    Delete {
+        log: Arc<Log>,
+    },
+    /// Answered when everything before it is durable.
+    Barrier(Done),
+    /// As `Barrier`, and the segment is sealed.
+    Roll(Done),
+}
+
+impl Op {
+    pub(crate) fn body(&self) -> &[u8] {
+        match self {
+            Op::Append { batch, .. } => &batch.bytes,
+            Op::Truncate { .. } | Op::LogStart { .. } | Op::Delete { .. } | Op::Barrier(_) | Op::Roll(_) => &[],
+        }
+    }
+
+    pub(crate) fn entry(&self) -> Option<Entry> {
+        let entry = |kind, log: &Log, base, end| Entry {
+            kind,
+            log: log.id,
+            class: log.class(),
+            base,
+            last: base,
+            max_timestamp: -1,
+            leader_epoch: -1,
+            end,
+            body_len: 0,
+            checksum: 0,
+            own_crc: false,
+        };
+        Some(match self {
+            Op::Append { log, batch, .. } => Entry {
+                last: batch.last_offset,
+                max_timestamp: batch.max_timestamp,
+                leader_epoch: batch.leader_epoch,
+                ..entry(Kind::Append, log, batch.base_offset, batch.last_offset + 1)
+            },
+            Op::Truncate { log, to, end } => entry(Kind::Truncate, log, *to, *end),
+            Op::LogStart { log, offset, end } => entry(Kind::LogStart, log, *offset, *end),
+            Op::Delete { log } => entry(Kind::Delete, log, 0, 0),
+            Op::Barrier(_) | Op::Roll(_) => return None,
+        })
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Queue {
+    state: Mutex<QueueState>,
+    filled: Condvar,
+}
+
+#[derive(Default)]
+struct QueueState {
+    ops: VecDeque<Op>,
+    bytes: u64,
+    stop: Option<Stop>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stop {
+    /// After everything queued is written.
+    Drain,
+    /// At once; what is queued is lost, as if the process had been killed.
+    Abandon,
+}
+
+impl Queue {
+    /// Queues `op`. Memory is bounded by the request budget that the callers hold until their batch is durable.
+    pub(crate) fn push(&self, op: Op) -> Result<(), StoreError> {
+        let mut state = self.state.lock();
+        if state.stop.is_some() {
+            return Err(StoreError::Closed);
+        }
+        state.bytes += op.body().len() as u64;
+        state.ops.push_back(op);
+        let alone = state.ops.len() == 1;
+        drop(state);
+        if alone {
+            self.filled.notify_one();
+        }
+        Ok(())
+    }
+
+    pub(crate) fn stop(&self, how: Stop) {
+        let mut state = self.state.lock();
+        state.stop = Some(how);
+        drop(state);
+        self.filled.notify_all();
+    }
+
+    pub(crate) fn is_draining(&self) -> bool {
+        self.state.lock().stop == Some(Stop::Drain)
+    }
+
+    /// Operations and bytes that wait.
+    pub(crate) fn depth(&self) -> (usize, u64) {
+        let state = self.state.lock();
+        (state.ops.len(), state.bytes)
+    }
+
+    /// Answers everybody who waits and takes nothing more.
+    pub(crate) fn fail(&self, error: &StoreError) {
+        let ops = {
+            let mut state = self.state.lock();
+            state.stop = Some(Stop::Abandon);
+            std::mem::take(&mut state.ops)
+        };
+        fail_waiters(ops, error);
+    }
+
+    /// Waits for work and moves a group of it into `group`; false to stop.
+    pub(crate) fn take(&self, group: &mut Vec<Op>, limit: u64) -> bool {
+        let mut state = self.state.lock();
+        loop {
+            if state.stop == Some(Stop::Abandon) {
+                return false;
+            }
+            if !state.ops.is_empty() {
+                break;
+            }
+            if state.stop.is_some() {
+                return false;
+            }
+            self.filled.wait(&mut state);
+        }
+        let mut bytes = 0;
+        while let Some(op) = state.ops.front() {
+            let more = bytes + op.body().len() as u64;
+            if !group.is_empty() && (padded_len(group.len() + 1, more) > limit || group.len() == GROUP_FRAMES) {
+                break;
+            }
+            bytes = more;
+            group.extend(state.ops.pop_front());
+        }
+        state.bytes -= bytes;
+        true
+    }
+}
+
+pub(crate) fn fail_waiters(ops: impl IntoIterator<Item = Op>, error: &StoreError) {
+    for op in ops {
+        if let Op::Barrier(done) | Op::Roll(done) = op {
+            // Nobody waits any more if this fails.
+            let _ = done.send(Err(error.clone()));
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! Work on stored data: truncation, space reclamation, scrubbing and repair.
+
+pub(crate) mod pending;
+pub(crate) mod reclaim;
+pub(crate) mod repair;
+pub(crate) mod scrub;

@@ -1,0 +1,50 @@
+//! The checkpoint row: where journal replay starts.
+//!
+//! ```text
+//! 'J'  →  version u8 ‖ next group u64 ‖ next segment u64 ‖ incarnation u64
+//! ```
+
+use super::codec::{Parts, VERSION};
+
+pub(crate) const CHECKPOINT_KEY: &[u8] = b"J";
+
+/// How far the journal has been moved into RocksDB.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct Checkpoint {
+    /// The first group that is not in RocksDB.
+    pub next_group: u64,
+    /// Segments below this number are done.
+    pub next_segment: u64,
+    /// Rises with every opening, see [`crate::journal::frame`].
+    pub incarnation: u64,
+}
+
+impl Checkpoint {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut out = vec![VERSION];
+        for n in [self.next_group, self.next_segment, self.incarnation] {
+            out.extend_from_slice(&n.to_le_bytes());
+        }
+        out
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Checkpoint> {
+        let mut parts = Parts(bytes);
+        if parts.u8()? != VERSION {
+            return None;
+        }
+        let mut next = || Some(u64::from_le_bytes(parts.take()?));
+        Some(Checkpoint { next_group: next()?, next_segment: next()?, incarnation: next()? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_checkpoint_row_round_trips() {
+        let checkpoint = Checkpoint { next_group: 1, next_segment: 2, incarnation: 3 };
+        assert_eq!(Checkpoint::decode(&checkpoint.encode()), Some(checkpoint));
+    }
+}

@@ -1,0 +1,120 @@
+//! Extent rows: where a run of one log's batches is stored, and the metadata of each batch.
+//!
+//! ```text
+//! 'X' ‖ log u64 ‖ last offset u64  →  version u8 ‖ class u8 ‖ bucket u32 ‖ file u64 ‖ count varint ‖ batches
+//! batch:  gap ‖ last offset delta ‖ leader epoch delta ‖ max timestamp delta (zigzag varints) ‖ size varint
+//! ```
+
+use super::batch::data_key;
+use super::bucket::BucketId;
+use super::codec::{Parts, VERSION, put_varint, unzigzag, zigzag};
+use crate::api::{BatchMeta, PlogId, RetentionClass};
+
+/// A run of batches of one log in one file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ExtentRow {
+    pub bucket: BucketId,
+    pub file: u64,
+    pub batches: Vec<BatchMeta>,
+}
+
+impl ExtentRow {
+    pub(crate) fn key(log: PlogId, last_offset: i64) -> Vec<u8> {
+        log_key(b'X', log, last_offset)
+    }
+
+    /// Key of a batch in its bucket: file, log, last offset. So files never overlap.
+    pub(crate) fn data_key(&self, log: PlogId, last_offset: i64) -> [u8; 24] {
+        data_key(self.file, log, last_offset)
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.batches.iter().map(|b| u64::from(b.size)).sum()
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(24 + self.batches.len() * 8);
+        out.extend_from_slice(&[VERSION, self.bucket.class as u8]);
+        out.extend_from_slice(&self.bucket.number.to_le_bytes());
+        out.extend_from_slice(&self.file.to_le_bytes());
+        put_varint(&mut out, self.batches.len() as u64);
+        let mut before = BatchMeta { base_offset: 0, last_offset: -1, leader_epoch: 0, max_timestamp: 0, size: 0 };
+        for batch in &self.batches {
+            put_varint(&mut out, zigzag(batch.base_offset - before.last_offset - 1));
+            put_varint(&mut out, zigzag(batch.last_offset - batch.base_offset));
+            put_varint(&mut out, zigzag(i64::from(batch.leader_epoch) - i64::from(before.leader_epoch)));
+            put_varint(&mut out, zigzag(batch.max_timestamp.wrapping_sub(before.max_timestamp)));
+            put_varint(&mut out, u64::from(batch.size));
+            before = *batch;
+        }
+        out
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<ExtentRow> {
+        let mut parts = Parts(bytes);
+        if parts.u8()? != VERSION {
+            return None;
+        }
+        let class = RetentionClass::from_number(parts.u8()?)?;
+        let bucket = BucketId { class, number: u32::from_le_bytes(parts.take()?) };
+        let file = u64::from_le_bytes(parts.take()?);
+        let count = parts.varint()? as usize;
+        let mut batches = Vec::with_capacity(count.min(bytes.len()));
+        let (mut last, mut epoch, mut timestamp) = (-1i64, 0i64, 0i64);
+        for _ in 0..count {
+            let base = last + 1 + unzigzag(parts.varint()?);
+            last = base + unzigzag(parts.varint()?);
+            epoch += unzigzag(parts.varint()?);
+            timestamp = timestamp.wrapping_add(unzigzag(parts.varint()?));
+            let size = parts.varint()? as u32;
+            batches.push(BatchMeta {
+                base_offset: base,
+                last_offset: last,
+                leader_epoch: epoch as i32,
+                max_timestamp: timestamp,
+                size,
+            });
+        }
+        Some(ExtentRow { bucket, file, batches })
+    }
+}
+
+pub(crate) fn log_key(tag: u8, log: PlogId, offset: i64) -> Vec<u8> {
+    let mut key = Vec::with_capacity(17);
+    key.push(tag);
+    key.extend_from_slice(&log.to_be_bytes());
+    key.extend_from_slice(&offset.max(0).to_be_bytes());
+    key
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn meta() -> impl Strategy<Value = BatchMeta> {
+        (0..1i64 << 50, 0..1i64 << 30, any::<i32>(), any::<i64>(), any::<u32>()).prop_map(
+            |(base_offset, count, leader_epoch, max_timestamp, size)| BatchMeta {
+                base_offset,
+                last_offset: base_offset + count,
+                leader_epoch,
+                max_timestamp,
+                size,
+            },
+        )
+    }
+
+    proptest! {
+        #[test]
+        fn extent_rows_round_trip(batches in prop::collection::vec(meta(), 0..20), number: u32, file: u64) {
+            let row = ExtentRow { bucket: BucketId { class: RetentionClass::Day, number }, file, batches };
+            prop_assert_eq!(ExtentRow::decode(&row.encode()), Some(row));
+        }
+
+        #[test]
+        fn keys_sort_by_log_and_offset(a: (u64, u32), b: (u64, u32)) {
+            let key = |x: (u64, u32)| ExtentRow::key(x.0, i64::from(x.1));
+            prop_assert_eq!(a.cmp(&b), key(a).cmp(&key(b)));
+        }
+    }
+}

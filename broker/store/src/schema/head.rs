@@ -1,0 +1,78 @@
+//! Head rows: the bounds of a log as of the checkpoint.
+//!
+//! ```text
+//! 'H' ‖ log u64  →  version u8 ‖ class u8 ‖ log start ‖ end ‖ stored end ‖ stored bytes ‖ counted from ‖ trimmed to (i64 each)
+//! ```
+
+use super::codec::{Parts, VERSION};
+use crate::api::{PlogId, RetentionClass};
+
+/// No log starts here.
+pub(crate) const UNCOUNTED: i64 = -1;
+
+/// Bounds of a log as of the checkpoint; journal frames after it change them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Head {
+    pub class: RetentionClass,
+    pub log_start: i64,
+    pub end: i64,
+    pub stored_end: i64,
+    /// Bytes in RocksDB at or after `counted_from`; to be counted anew if that is not the log start.
+    pub stored_bytes: u64,
+    pub counted_from: i64,
+    pub trimmed_to: i64,
+}
+
+impl Head {
+    pub(crate) fn key(log: PlogId) -> Vec<u8> {
+        let mut key = vec![b'H'];
+        key.extend_from_slice(&log.to_be_bytes());
+        key
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut out = vec![VERSION, self.class as u8];
+        let stored_bytes = self.stored_bytes as i64;
+        for n in [self.log_start, self.end, self.stored_end, stored_bytes, self.counted_from, self.trimmed_to] {
+            out.extend_from_slice(&n.to_le_bytes());
+        }
+        out
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Head> {
+        let mut parts = Parts(bytes);
+        if parts.u8()? != VERSION {
+            return None;
+        }
+        let class = RetentionClass::from_number(parts.u8()?)?;
+        let mut next = || Some(i64::from_le_bytes(parts.take()?));
+        Some(Head {
+            class,
+            log_start: next()?,
+            end: next()?,
+            stored_end: next()?,
+            stored_bytes: next()? as u64,
+            counted_from: next()?,
+            trimmed_to: next()?,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn head_rows_round_trip() {
+        let head = Head {
+            class: RetentionClass::Forever,
+            log_start: 1,
+            end: 2,
+            stored_end: 3,
+            stored_bytes: 4,
+            counted_from: 5,
+            trimmed_to: 6,
+        };
+        assert_eq!(Head::decode(&head.encode()), Some(head));
+    }
+}

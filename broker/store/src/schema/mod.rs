@@ -1,0 +1,17 @@
+//! The stored rows, one file per type. Batch rows are in the buckets; all others are in the `meta` column family, and
+//! their keys start with a tag byte. Keys are big endian so that they sort; values are little endian.
+
+mod batch;
+mod bucket;
+mod checkpoint;
+mod codec;
+mod contents;
+mod extent;
+mod head;
+
+pub(crate) use batch::data_key;
+pub(crate) use bucket::{BucketId, BucketRow, FileId, MERGED, Share, UNLISTED};
+pub(crate) use checkpoint::{CHECKPOINT_KEY, Checkpoint};
+pub(crate) use contents::{contents_key, decode_contents, encode_contents};
+pub(crate) use extent::{ExtentRow, log_key};
+pub(crate) use head::{Head, UNCOUNTED};
