@@ -91,7 +91,7 @@ impl Handle {
             };
             let range = (from, stored_end.min(spec.until));
             let mut stored = || read::read(&engine, self.log.id, range, &mut budget, &mut chunk);
-            match if spec.copy { page_cache::passing(stored) } else { stored() }? {
+            match if spec.copy { page_cache::uncached(stored) } else { stored() }? {
                 Stored::Exhausted if range.1 == stored_end => from = stored_end,
                 Stored::Full | Stored::Exhausted => return Ok(Some(chunk)),
                 Stored::Moved => return Ok(None),

@@ -58,12 +58,8 @@ fn cached(s: &Real) -> usize {
     map.iter().filter(|page| **page & 1 == 1).count() * 4096 * 100 / LOG
 }
 
-/// Empties the page cache of the data. The C library's call is not used, as the store replaces it.
-fn forget(s: &Real) {
-    let file = File::open(data_file(s)).unwrap();
-    // SAFETY: takes four integers.
-    let code = unsafe { libc::syscall(libc::SYS_fadvise64, file.as_raw_fd(), 0, 0, libc::POSIX_FADV_DONTNEED) };
-    assert_eq!(code, 0);
+fn evict(s: &Real) {
+    rustix::fs::fadvise(File::open(data_file(s)).unwrap(), 0, None, rustix::fs::Advice::DontNeed).unwrap();
 }
 
 /// Reads a log as fetches do, in pieces.
@@ -90,7 +86,7 @@ fn reading_for_a_copy_leaves_the_page_cache_as_it_was() {
     // One by one, in sequence, and several in a block; a throttled replica gets a batch at a time.
     for (size, max_bytes) in [(100_000, 1 << 20), (100_000, 1), (20_000, 1 << 20), (1_000, 1 << 20)] {
         let (s, logs) = store(size, &[false, false, false]);
-        forget(&s);
+        evict(&s);
         assert!(cached(&s) < 5);
         read_all(&*logs[1], max_bytes, true);
         assert!(cached(&s) < 10, "{} percent stay after a copy of {size} bytes each", cached(&s));

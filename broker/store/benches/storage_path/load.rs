@@ -144,8 +144,7 @@ impl Meter {
     }
 
     fn sectors_written(&self) -> u64 {
-        // SAFETY: has no arguments.
-        unsafe { libc::sync() };
+        rustix::fs::sync();
         let text = self.device.as_ref().and_then(|p| std::fs::read_to_string(p).ok()).unwrap_or_default();
         text.split_whitespace().nth(6).and_then(|n| n.parse().ok()).unwrap_or(0)
     }
@@ -192,8 +191,7 @@ pub fn making_costs(load: &Load) -> f64 {
 }
 
 pub fn drop_page_cache() {
-    // SAFETY: has no arguments.
-    unsafe { libc::sync() };
+    rustix::fs::sync();
     std::fs::write("/proc/sys/vm/drop_caches", "3").unwrap();
 }
 

@@ -60,7 +60,6 @@ impl<'a> SstFile<'a> {
         pacing: Pacing<'_>,
         fill: impl FnOnce(&mut SstFile<'_>) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        page_cache::link();
         let writer = SstFileWriter::create(&engine.data_options);
         writer.open(path).map_err(|e| write_failed(path, &e))?;
         let pace = OpenOptions::new().write(true).open(path).ok().map(|file| Pace::new(file, pacing));
@@ -69,7 +68,7 @@ impl<'a> SstFile<'a> {
         file.writer.finish().map_err(|e| write_failed(path, &e))?;
         file.passing.extend(file.passes_from.map(|from| from..file.writer.file_size()));
         if let Some(pace) = &file.pace {
-            file.passing.drain(..).for_each(|bytes| page_cache::forget(&pace.file, bytes));
+            file.passing.drain(..).for_each(|bytes| page_cache::evict(&pace.file, bytes));
         }
         Ok(out)
     }

@@ -11,6 +11,7 @@ use rocksdb::{
     Options, ReadOptions, WriteBatch,
 };
 
+use super::page_cache;
 use crate::schema::FileId;
 use crate::stats::EngineStats;
 
@@ -55,6 +56,7 @@ pub(crate) fn data_options(cache: &Cache) -> Options {
     table.set_block_restart_interval(1);
     table.set_index_block_restart_interval(8);
     let mut o = Options::default();
+    o.set_env(&page_cache::ENV);
     o.set_block_based_table_factory(&table);
     o.set_compression_type(DBCompressionType::None);
     o.set_disable_auto_compactions(true);
@@ -71,6 +73,7 @@ impl Engine {
     /// Opens the database, and returns the names of its column families. Only [`Access::Write`] creates it.
     pub(crate) fn open(path: &Path, access: Access) -> Result<(Engine, Vec<String>), StoreError> {
         let mut base = base_options(STATE_WRITE_BUFFER);
+        base.set_env(&page_cache::ENV);
         let ledger = match access {
             Access::Write(ledger) => Some(ledger),
             Access::Read => None,

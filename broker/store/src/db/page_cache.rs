@@ -1,131 +1,117 @@
-//! What stays in the page cache: data that consumers are about to read does, copies for other places do not.
+//! Keeps data that consumers are about to read in the page cache, and keeps replica copies and scrubs out of it.
 //!
-//! RocksDB has no way to say either for a single file or read, so this crate takes the place of two functions of the C library.
+//! RocksDB's C API controls neither, so the store runs RocksDB on the file system wrapper in `page_cache.cc`:
 //!
-//! RocksDB's `SstFileWriter` asks the kernel after every MiB to forget the file that it writes
-//! (`POSIX_FADV_DONTNEED`), and its C interface has no way to turn that off. The consumers that read these batches a
-//! moment later would then read them from the disk: measured, a warm scan falls from 3,500 to 450–1,200 MB/s and
-//! costs 0.5–1.6 instead of 0.2 CPU s/GB. So this crate defines `posix_fadvise` itself: the one advice is dropped,
-//! all others go on to the kernel.
+//! - `SstFileWriter` evicts its output after every MiB, which would send consumers to the disk. The wrapper ignores that,
+//!   and the writer calls [`evict`] for the ranges that should go.
+//! - Only RocksDB knows which bytes of which file a look-up reads. The wrapper reports each read to the hooks below.
 
 use std::cell::Cell;
-use std::fs::File;
+use std::ffi::{CStr, c_char};
+use std::num::NonZeroU64;
 use std::ops::Range;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd, AsRawFd, FromRawFd, IntoRawFd, OwnedFd, RawFd};
+use std::sync::LazyLock;
 
-use libc::{c_int, c_void, off_t, size_t, ssize_t};
+use librocksdb_sys::rocksdb_env_t;
+use rocksdb::Env;
+use rustix::fs::{Advice, Mode, OFlags, fadvise};
 
-const PAGE: off_t = 4096;
+const PAGE: u64 = 4096;
+/// The most bytes that the kernel reads for one `POSIX_FADV_WILLNEED`.
+const PREFETCH_STEP: u64 = 128 << 10;
 
-/// Takes the place of the C library's function for everything that is linked into the program.
-///
-/// # Safety
-/// As the C library's: none of the arguments is a pointer.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn posix_fadvise(fd: c_int, offset: off_t, len: off_t, advice: c_int) -> c_int {
-    if advice == libc::POSIX_FADV_DONTNEED { 0 } else { advise(fd, offset, len, advice) }
+#[repr(C)]
+struct ReadHooks {
+    begin: unsafe extern "C" fn(*const c_char, u64, u64) -> RawFd,
+    end: unsafe extern "C" fn(RawFd, u64, u64),
 }
 
-/// Gives the kernel an advice; whoever does not pass the answer on can do without.
-fn advise(fd: c_int, offset: off_t, len: off_t, advice: c_int) -> c_int {
-    // SAFETY: the system call takes four integers and touches no memory.
-    let failed = unsafe { libc::syscall(libc::SYS_fadvise64, fd, offset, len, advice) } != 0;
-    if failed { std::io::Error::last_os_error().raw_os_error().unwrap_or(libc::EINVAL) } else { 0 }
+unsafe extern "C" {
+    safe fn millrace_page_cache_env(hooks: ReadHooks) -> *mut rocksdb_env_t;
 }
 
-/// As [`posix_fadvise`], under the name that programs with 64-bit offsets use.
-///
-/// # Safety
-/// As [`posix_fadvise`].
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn posix_fadvise64(fd: c_int, offset: off_t, len: off_t, advice: c_int) -> c_int {
-    // SAFETY: as above.
-    unsafe { posix_fadvise(fd, offset, len, advice) }
-}
-
-/// Takes the place of the C library's function, with which RocksDB reads its files, for everything that is linked into the
-/// program. What it reads within [`passing`] does not stay.
-///
-/// # Safety
-/// As the C library's: `buffer` has room for `len` bytes.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn pread(fd: c_int, buffer: *mut c_void, len: size_t, offset: off_t) -> ssize_t {
-    let passes = PASSING.get() && len > 0 && !holds(fd, offset + len as off_t / 2);
-    if passes {
-        fetch(fd, offset, len as off_t);
-    }
-    // SAFETY: as the caller promises.
-    let read = unsafe { libc::pread64(fd, buffer, len, offset) };
-    if passes && read > 0 {
-        // The first and the last page go as well, with what others have on them.
-        let from = offset / PAGE * PAGE;
-        let to = (offset + len as off_t + PAGE - 1) / PAGE * PAGE;
-        advise(fd, from, to - from, libc::POSIX_FADV_DONTNEED);
-    }
-    read
-}
+/// The environment of every log store. It shares the thread pools of RocksDB's default one.
+pub(crate) static ENV: LazyLock<Env> = LazyLock::new(|| {
+    // SAFETY: the pointer is a new environment with no other owner.
+    unsafe { Env::from_raw(millrace_page_cache_env(ReadHooks { begin: begin_read, end: end_read })) }
+});
 
 thread_local! {
-    static PASSING: Cell<bool> = const { Cell::new(false) };
+    static UNCACHED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs `read`; what that has RocksDB read from the disk is not in the page cache afterwards. What was there stays.
-pub(crate) fn passing<T>(read: impl FnOnce() -> T) -> T {
-    struct End;
-    impl Drop for End {
+/// Runs `read` and evicts the pages that it loads from the disk. Pages that were cached before stay.
+pub(crate) fn uncached<T>(read: impl FnOnce() -> T) -> T {
+    struct Reset;
+    impl Drop for Reset {
         fn drop(&mut self) {
-            PASSING.set(false);
+            UNCACHED.set(false);
         }
     }
-    PASSING.set(true);
-    let _end = End;
+    UNCACHED.set(true);
+    let _reset = Reset;
     read()
 }
 
-/// Whether this thread is within [`passing`].
-pub(crate) fn is_passing() -> bool {
-    PASSING.get()
+/// Whether this thread is inside [`uncached`].
+pub(crate) fn is_uncached() -> bool {
+    UNCACHED.get()
 }
 
-/// Takes these bytes of a file, which are on the disk, out of the page cache.
-pub(crate) fn forget(file: &File, bytes: Range<u64>) {
-    if !bytes.is_empty() {
-        let len = (bytes.end - bytes.start) as off_t;
-        advise(file.as_raw_fd(), bytes.start as off_t, len, libc::POSIX_FADV_DONTNEED);
+/// Evicts a range of a file from the page cache. Dirty pages stay.
+pub(crate) fn evict(file: impl AsFd, bytes: Range<u64>) {
+    advise(file, bytes, Advice::DontNeed);
+}
+
+fn advise(file: impl AsFd, bytes: Range<u64>, advice: Advice) {
+    // A length of 0 would mean the rest of the file.
+    if let Some(len) = NonZeroU64::new(bytes.end.saturating_sub(bytes.start)) {
+        // A failure affects only caching.
+        let _ = fadvise(file, bytes.start, Some(len), advice);
     }
 }
 
-/// Has these bytes read from the disk, and no others: who reads them then does not make the kernel read ahead, which may be
-/// by megabytes.
-fn fetch(fd: c_int, offset: off_t, len: off_t) {
-    /// The kernel takes no more at once.
-    const STEP: off_t = 128 << 10;
-    let mut at = 0;
-    while at < len {
-        advise(fd, offset + at, STEP.min(len - at), libc::POSIX_FADV_WILLNEED);
-        at += STEP;
+/// Returns a descriptor for [`end_read`] if the range must be evicted after the read, and -1 otherwise.
+///
+/// # Safety
+/// `path` is a C string.
+unsafe extern "C" fn begin_read(path: *const c_char, offset: u64, len: u64) -> RawFd {
+    if !is_uncached() || len == 0 {
+        return -1;
     }
+    // RocksDB does not expose its own descriptor.
+    // SAFETY: the caller guarantees it.
+    let opened = rustix::fs::open(unsafe { CStr::from_ptr(path) }, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty());
+    let Some(file) = opened.ok().filter(|file| !is_cached(file, offset + len / 2)) else { return -1 };
+    // Loading exactly this range keeps the read from triggering readahead, which can load megabytes.
+    for at in (offset..offset + len).step_by(PREFETCH_STEP as usize) {
+        advise(&file, at..(at + PREFETCH_STEP).min(offset + len), Advice::WillNeed);
+    }
+    file.into_raw_fd()
 }
 
-/// Whether the page cache has this byte of a file; also true where that cannot be told.
-fn holds(fd: c_int, at: off_t) -> bool {
-    let (len, mut page) = (PAGE as usize, 1u8);
-    // SAFETY: a new mapping of one page of an open file, which nobody reads and which is gone when this returns; the kernel
-    // writes one byte for it.
+/// # Safety
+/// `fd` comes from [`begin_read`] and is not used again.
+unsafe extern "C" fn end_read(fd: RawFd, offset: u64, len: u64) {
+    // SAFETY: the caller guarantees it.
+    let file = unsafe { OwnedFd::from_raw_fd(fd) };
+    // Includes the first and last page, although they also hold neighbouring data.
+    evict(file, offset / PAGE * PAGE..(offset + len).next_multiple_of(PAGE));
+}
+
+/// Whether byte `at` of the file is in the page cache. True if that cannot be determined.
+fn is_cached(file: &OwnedFd, at: u64) -> bool {
+    let (len, start, mut page) = (PAGE as usize, (at / PAGE * PAGE) as libc::off_t, 1u8);
+    // SAFETY: maps one page of an open file, never reads it, and unmaps it before returning. The kernel writes one byte
+    // per page.
     unsafe {
-        let map = libc::mmap(std::ptr::null_mut(), len, libc::PROT_READ, libc::MAP_SHARED, fd, at / PAGE * PAGE);
+        let map = libc::mmap(std::ptr::null_mut(), len, libc::PROT_READ, libc::MAP_SHARED, file.as_raw_fd(), start);
         if map == libc::MAP_FAILED {
             return true;
         }
-        let told = libc::mincore(map, len, &mut page) == 0;
+        let known = libc::mincore(map, len, &mut page) == 0;
         libc::munmap(map, len);
-        !told || page & 1 == 1
+        !known || page & 1 == 1
     }
-}
-
-/// Makes the linker take this module's object file into the program.
-pub(crate) fn link() {
-    std::hint::black_box(posix_fadvise as unsafe extern "C" fn(c_int, off_t, off_t, c_int) -> c_int);
-    std::hint::black_box(posix_fadvise64 as unsafe extern "C" fn(c_int, off_t, off_t, c_int) -> c_int);
-    std::hint::black_box(pread as unsafe extern "C" fn(c_int, *mut c_void, size_t, off_t) -> ssize_t);
 }

@@ -87,7 +87,7 @@ pub(crate) fn fetch(
     let options = ReadOptions::default();
     let mut at = 0;
     // One large read for a copy: nothing is read ahead for it.
-    let pin_from = if page_cache::is_passing() { u32::MAX } else { PIN_FROM };
+    let pin_from = if page_cache::is_uncached() { u32::MAX } else { PIN_FROM };
     while at < batches.len() {
         let small = batches[at..].iter().take_while(|b| b.size < pin_from).count();
         if small >= ITERATE_FROM {
@@ -123,7 +123,7 @@ fn iterate(
     options.fill_cache(false);
     options.set_iterate_upper_bound(data_key(row.file, log, batches[batches.len() - 1].last_offset + 1));
     let bytes = batches.iter().map(|b| b.size as usize).sum();
-    if page_cache::is_passing() {
+    if page_cache::is_uncached() {
         // Otherwise RocksDB has the kernel read ahead, which leaves it there.
         options.set_readahead_size(bytes);
     }

@@ -2,10 +2,10 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
-use std::os::fd::AsRawFd;
 use std::path::Path;
 
 use millrace_kv::{StoreError, corrupt, refused};
+use rustix::fs::{FlockOperation, flock};
 
 use crate::db::engine::VERIFY_MARK;
 
@@ -49,11 +49,8 @@ pub(crate) fn claim_read_only(path: &Path) -> Result<Option<File>, StoreError> {
 }
 
 fn lock_directory(path: &Path, lock: &File) -> Result<(), StoreError> {
-    // SAFETY: the descriptor is open for the duration of the call.
-    match unsafe { libc::flock(lock.as_raw_fd(), libc::LOCK_EX | libc::LOCK_NB) } {
-        0 => Ok(()),
-        _ => Err(refused(path, "is in use by another process; stop it, or choose another directory")),
-    }
+    flock(lock, FlockOperation::NonBlockingLockExclusive)
+        .map_err(|_| refused(path, "is in use by another process; stop it, or choose another directory"))
 }
 
 /// Prepares a claimed directory for writing, and removes the clean-shutdown mark.

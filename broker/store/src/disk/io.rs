@@ -2,9 +2,11 @@
 
 use std::fs::{File, OpenOptions};
 use std::io;
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
+
+use rustix::fs::{FallocateFlags, fallocate};
+use rustix::io::Errno;
 
 use super::aligned::{ALIGN, AlignedBuf};
 
@@ -44,7 +46,7 @@ fn open_file(path: &Path, create: bool) -> io::Result<(File, bool)> {
     options.read(true).write(true).create_new(create);
     match options.clone().custom_flags(libc::O_DIRECT).open(path) {
         Ok(file) => Ok((file, true)),
-        Err(e) if e.raw_os_error() == Some(libc::EINVAL) => {
+        Err(e) if Errno::from_io_error(&e) == Some(Errno::INVAL) => {
             // The refused open may have created the file.
             options.create_new(false).create(create);
             Ok((options.open(path)?, false))
@@ -58,12 +60,11 @@ impl JournalIo for DiskIo {
         let made = (|| {
             let (file, direct) = open_file(path, true)?;
             // Not posix_fallocate: its fallback writes single bytes, which direct I/O rejects.
-            // SAFETY: the descriptor is open for the duration of the call.
-            let allocated = unsafe { libc::fallocate(file.as_raw_fd(), 0, 0, size as libc::off_t) } == 0;
-            let error = io::Error::last_os_error();
-            if !allocated && !matches!(error.raw_os_error(), Some(libc::EOPNOTSUPP | libc::ENOSYS | libc::EINVAL)) {
-                return Err(error);
-            }
+            let allocated = match fallocate(&file, FallocateFlags::empty(), 0, size) {
+                Ok(()) => true,
+                Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => false,
+                Err(error) => return Err(error.into()),
+            };
             if !allocated || (direct && rest.is_some()) {
                 let zeroes = AlignedBuf::new(ZERO_PIECE.min(size as usize));
                 let mut at = 0;

@@ -36,7 +36,7 @@ pub(crate) fn scrub(
     for ((log, last), row) in extents {
         let Some(start) = core.logs.read().get(&log).map(|log| log.state.lock().log_start) else { continue };
         let live = &row.batches[row.batches.partition_point(|batch| batch.last_offset < start)..];
-        let read = page_cache::passing(|| read::fetch(&engine, log, &row, live, &mut ReadChunk::default()));
+        let read = page_cache::uncached(|| read::fetch(&engine, log, &row, live, &mut ReadChunk::default()));
         if !matches!(read, Ok(true)) {
             core.damaged.examine(&engine, log, (last, start))?;
         }

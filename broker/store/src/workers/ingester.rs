@@ -31,7 +31,7 @@ const COPY_TURN: u32 = 4;
 const LONGEST: Duration = Duration::from_secs(2);
 
 /// Niceness of the ingestion thread.
-const NICE: libc::c_int = 5;
+const NICE: i32 = 5;
 
 /// What a segment holds of one log.
 struct Part {
@@ -53,15 +53,10 @@ impl Part {
     }
 }
 
-/// Makes the calling thread give way to others, so that the committer is not kept waiting for a core.
-fn lower_priority() {
-    // SAFETY: takes integers only; 0 is the calling thread. Without effect if it fails, which is harmless.
-    let _ = unsafe { libc::setpriority(libc::PRIO_PROCESS, 0, NICE) };
-}
-
 /// The ingestion thread: moves segments into RocksDB, and gives space back in between.
 pub(crate) fn run(core: &Arc<Core>) {
-    lower_priority();
+    // Linux applies this to the calling thread, so the committer does not wait for a core. A failure is harmless.
+    let _ = rustix::process::setpriority_process(None, NICE);
     let known: Vec<FileId> = core.catalogue().files().collect();
     if let Err(error) = core.remains.find(known.into_iter()) {
         tracing::warn!(%error, path = %core.path.display(), "cannot look for removed data files");
