@@ -1,6 +1,4 @@
-//! What the rest of Millrace sees of storage: an ordered log store per data directory and a small ordered
-//! key-value store. Each trait has two implementations (RocksDB with a journal, and an in-memory twin that forgets
-//! unsynced writes on a crash) and one conformance suite that both pass.
+//! The log store interface. It has two implementations, on RocksDB and in memory, and one conformance suite.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -12,11 +10,10 @@ use millrace_kv::{Kv, KvBatch, StoreError};
 
 use crate::stats::StoreStats;
 
-/// Number of one partition log *incarnation*: a topic that is deleted and created again gets a new one, so that old
-/// rows can never be read under the new topic.
+/// Identifies one incarnation of a partition log. A recreated topic gets a new id, so it can never read the old rows.
 pub type PlogId = u64;
 
-/// One record batch on its way into a log: the client's bytes with offsets and epoch already set.
+/// A record batch to append: the client's bytes, with offsets and leader epoch already assigned.
 #[derive(Debug, Clone)]
 pub struct Batch {
     pub base_offset: i64,
@@ -39,7 +36,7 @@ pub struct BatchMeta {
     pub size: u32,
 }
 
-/// What is stored of a log. Offsets are half open: `[log_start, end)`.
+/// A log's offsets, `[log_start, end)`, and its size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Bounds {
     pub log_start: i64,
@@ -51,7 +48,7 @@ pub struct Bounds {
     pub bytes: u64,
 }
 
-/// A contiguous run of one log's batches, described together. Batches below the log start do not count.
+/// A summary of consecutive batches of one log. It excludes batches below the log start offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Extent {
     pub first_offset: i64,
@@ -61,9 +58,8 @@ pub struct Extent {
     pub max_timestamp: i64,
 }
 
-/// How long the data of a log is expected to live. Logs of one class share files. A file whose data dies at about the
-/// same time is given back as a whole; of others, the rest must be copied first. Changing the class affects only what is
-/// written later.
+/// How long a log's data is expected to live. Logs of one class share files, so that a file tends to expire as a whole
+/// and need not be merged first. Changing the class affects only later writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum RetentionClass {
@@ -93,7 +89,7 @@ impl RetentionClass {
     }
 }
 
-/// Batches handed to a reader, in offset order, whole, shared and not copied where the store can.
+/// Whole batches in offset order, zero-copy where possible.
 #[derive(Debug, Default, Clone)]
 pub struct ReadChunk {
     pub batches: Vec<Bytes>,
@@ -101,10 +97,10 @@ pub struct ReadChunk {
     pub bytes: usize,
 }
 
-/// Answer of [`Plog::read_tail`].
+/// The result of [`Plog::read_tail`].
 #[derive(Debug)]
 pub enum TailRead {
-    /// All that can be read is in memory, and this is it (possibly nothing, at the end of the log).
+    /// The read was served from memory. The chunk is empty at the log end.
     Hit(ReadChunk),
     /// `from` lies before the in-memory tail: use [`Plog::read`], which may block on the disk.
     Below,
@@ -113,15 +109,15 @@ pub enum TailRead {
 /// Limits of a read.
 #[derive(Debug, Clone, Copy)]
 pub struct ReadSpec {
-    /// First offset wanted: the read starts with the batch that contains it, or the next one after a gap.
+    /// The read starts with the batch that contains this offset, or with the next one after a gap.
     pub from: i64,
-    /// Only batches whose last offset is below this one (high watermark, last stable offset or log end).
+    /// Returns only batches that end below this offset: the high watermark, last stable offset or log end.
     pub until: i64,
     pub max_bytes: usize,
     /// Return the first batch even if it alone is larger than `max_bytes` (KIP-74).
     pub at_least_one: bool,
-    /// The reader copies the log to another place. What it finds on the disk does not stay in the page cache, where it would
-    /// push out what consumers read.
+    /// The reader is copying the log, as an out-of-sync follower does. What it reads from disk is evicted from the page
+    /// cache, so that it does not displace consumers' data.
     pub copy: bool,
 }
 
@@ -154,7 +150,7 @@ impl Snapshot {
 
 impl Drop for Snapshot {
     fn drop(&mut self) {
-        // The next open removes a leftover.
+        // The next open removes it if this fails.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }
@@ -164,12 +160,13 @@ pub type ScrubPosition = (PlogId, i64);
 
 /// Operations on a store's files. The in-memory store has none.
 pub trait StoreFiles: Send + Sync {
-    /// What reads and [`StoreFiles::scrub`] have found and is not repaired yet. Never blocks.
+    /// Unrepaired damage that reads and [`StoreFiles::scrub`] have found. Never blocks.
     fn damage(&self) -> Vec<Damage>;
     /// Rewrites the damaged extent, taking unreadable batches from `copies`, whose checksums the caller has verified.
     /// Succeeds without copies if the batches have been deleted or are readable again.
     fn repair(&self, damage: &Damage, copies: &[Bytes]) -> Result<(), StoreError>;
-    /// Verifies about `max_bytes` from `from` on. Returns the bytes read, and where to continue unless that was all.
+    /// Verifies about `max_bytes`, starting at `from`. Returns the bytes read and the next position, or `None` at the
+    /// end.
     fn scrub(&self, from: ScrubPosition, max_bytes: u64) -> Result<(u64, Option<ScrubPosition>), StoreError>;
     /// Set once RocksDB's own rows have failed a checksum. The next open verifies them and refuses the store.
     fn index_damage(&self) -> Option<StoreError>;
@@ -177,20 +174,20 @@ pub trait StoreFiles: Send + Sync {
     fn snapshot(&self) -> Result<Snapshot, StoreError>;
 }
 
-/// Told about a log's progress by the committer thread. Calls are short and never block.
+/// Receives a log's progress from the committer thread. Implementations must be short and must not block.
 pub trait Observer: Send + Sync {
     /// Every append below `end` is durable. Called at most once per commit group, never with a lower `end` than before
     /// unless the log was truncated.
     fn durable(&self, end: i64);
-    /// The store is poisoned; appends above the last `durable` call have an unknown fate.
+    /// The store is poisoned. Appends above the last `durable` call may or may not be on disk.
     fn failed(&self, error: &StoreError);
 }
 
 /// One open partition log.
 ///
-/// Writes of one log (`append`, `truncate`, `set_log_start`, `delete`) are ordered by the caller: it holds its own
-/// lock around the choice of offsets and the call. They enter the committer's queue and return at once; memory is
-/// bounded by the request budget that the caller holds until [`Observer::durable`].
+/// The caller orders the writes of one log (`append`, `truncate`, `set_log_start`, `delete`) by holding its own lock
+/// while it chooses offsets and makes the call. Writes enter the commit queue, and all but `truncate` return at once.
+/// The request budget, which the caller holds until [`Observer::durable`], bounds their memory.
 pub trait Plog: Send + Sync {
     fn id(&self) -> PlogId;
     fn bounds(&self) -> Bounds;
@@ -200,60 +197,60 @@ pub trait Plog: Send + Sync {
     fn append_from_reserve(&self, batch: Batch) -> Result<(), StoreError> {
         self.append(batch)
     }
-    /// Removes every batch whose last offset is at or above `to`; returns when that is durable.
+    /// Removes every batch whose last offset is at or above `to`. Blocks until that is durable.
     fn truncate(&self, to: i64) -> Result<(), StoreError>;
-    /// Moves the log start up; offsets below it are never served again, their space returns later. With `offset`
-    /// beyond the end the log becomes empty and continues there. Durable before the next acknowledged append.
+    /// Advances the log start offset. Lower offsets are never served again, and their space is reclaimed later. If
+    /// `offset` is beyond the end, the log becomes empty and continues there. Durable before the next acknowledged
+    /// append.
     fn set_log_start(&self, offset: i64) -> Result<(), StoreError>;
-    /// Forgets the log and everything in it. Durable before the next acknowledged append of any log.
+    /// Deletes the log. Durable before the next acknowledged append of any log.
     fn delete(&self) -> Result<(), StoreError>;
     fn set_class(&self, class: RetentionClass);
-    /// Whether what is appended from now on is a copy of what others hold and serve: then it does not stay in the page cache.
+    /// Marks later appends as copies of data that other replicas serve. They are evicted from the page cache.
     fn set_copy(&self, copy: bool);
-    /// What [`Plog::set_copy`] said last; false after a restart.
+    /// The last value of [`Plog::set_copy`]; false after a restart.
     fn is_copy(&self) -> bool;
 
     /// Reads from memory only; never blocks.
     fn read_tail(&self, spec: ReadSpec) -> TailRead;
-    /// Reads from wherever the batches are; may block on the disk.
+    /// Reads from memory or disk; may block.
     fn read(&self, spec: ReadSpec) -> Result<ReadChunk, StoreError>;
-    /// Batch descriptions from the first batch with `last_offset >= from`, at most `limit`; may block.
+    /// Metadata of up to `limit` batches, from the first with `last_offset >= from`; may block.
     fn index(&self, from: i64, limit: usize) -> Result<Vec<BatchMeta>, StoreError>;
-    /// Offset-ordered extents from the one that contains `from`, at most `limit`; the last ones may still be in
-    /// memory only. May block.
+    /// Up to `limit` extents in offset order, from the one that contains `from`. Includes the in-memory tail; may
+    /// block.
     fn extents(&self, from: i64, limit: usize) -> Result<Vec<Extent>, StoreError>;
-    /// The batches that are in the journal and not yet moved into the store, in order. What [`Derive`] has not seen
-    /// yet: fold them over the persisted rows to get the state of the log's end. Take the tail first and read the rows
-    /// then: what moves in between is seen twice, never missed.
+    /// The batches that are not ingested yet, in order. [`Derive`] has not seen them, so applying them to the stored
+    /// rows gives the state at the log end. Call this before reading the rows: a batch ingested in between is then seen
+    /// twice instead of missed.
     fn tail(&self) -> Vec<Bytes>;
 }
 
-/// Folds the batches of a full journal segment into small rows that are stored together with the mark that the
-/// segment is done, so that a restart needs the rows and the remaining tail only. Must be pure and repeatable: after
-/// a crash it may see the same batches again.
+/// Derives rows from the batches of a sealed journal segment. They are committed with the segment's checkpoint, so a
+/// restart needs only the rows and the tail. It must be pure and idempotent: after a crash it may see a batch again.
 pub trait Derive: Send + Sync {
-    /// `batches` are all batches of `plog` in the segment, in offset order; `rows` reads what is stored so far.
+    /// `batches` are all batches of `plog` in the segment, in offset order; `rows` reads the stored state.
     fn derive(&self, plog: PlogId, batches: &[Bytes], rows: &dyn Kv, out: &mut KvBatch) -> Result<(), StoreError>;
 }
 
 /// All partition logs of one data directory: one journal, one committer, one sync for many partitions.
 pub trait LogStore: Send + Sync {
-    /// Opens a log, new or existing, and registers who is told about its progress.
+    /// Opens or creates a log, and registers its observer.
     fn open(&self, id: PlogId, class: RetentionClass, observer: Arc<dyn Observer>)
     -> Result<Arc<dyn Plog>, StoreError>;
     /// Logs that exist in the directory, open or not.
     fn plogs(&self) -> Result<Vec<PlogId>, StoreError>;
     /// Small rows that belong to the logs (producer state, epochs). Keys start with a tag byte of the owner.
     fn rows(&self) -> Arc<dyn Kv>;
-    /// Returns when everything queued before is durable.
+    /// Blocks until every earlier write is durable.
     fn sync(&self) -> Result<(), StoreError>;
     /// Whether appends are refused because the disk is full. Never blocks.
     fn is_full(&self) -> bool;
-    /// Space of the directory's file system and of the store in it, in bytes.
+    /// Disk usage of the file system and of the store, in bytes.
     fn usage(&self) -> Usage;
     /// Counters and gauges for metrics.
     fn stats(&self) -> StoreStats;
-    /// Makes everything durable, leaves the clean-shutdown mark and stops. Later calls answer `Closed`.
+    /// Makes every write durable, writes the clean-shutdown marker and stops. Later calls return `Closed`.
     fn close(&self) -> Result<(), StoreError>;
     fn files(&self) -> Option<&dyn StoreFiles> {
         None
@@ -266,7 +263,7 @@ pub struct Usage {
     pub total: u64,
     pub free: u64,
     pub used_by_store: u64,
-    /// Memory that batches in the tail hold.
+    /// Bytes of the batches in the in-memory tail.
     pub tail_memory: u64,
 }
 
@@ -276,7 +273,7 @@ pub enum FlushPolicy {
     /// After `fdatasync` (group commit over all partitions).
     #[default]
     Sync,
-    /// After the write call: survives a killed process, not a power cut. Kafka's default behaviour.
+    /// After the write call, without `fdatasync`: survives a killed process, but not a power cut.
     Os,
 }
 

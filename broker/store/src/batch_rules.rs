@@ -1,16 +1,15 @@
-//! Rules about sorted runs of batches that the twin and the real store share, so that they cannot differ.
+//! Read, truncation and extent rules. Both stores use them, so that they cannot diverge.
 
 use millrace_kv::StoreError;
 
 use crate::api::{Batch, BatchMeta, Extent, PlogId, ReadSpec};
 
-/// A run in memory is shown to retention in extents of at most this many bytes …
+/// Maximum bytes in an extent that describes the in-memory tail to retention.
 pub(crate) const TAIL_EXTENT_BYTES: u64 = 1 << 20;
-/// … and batches.
+/// Maximum batches in such an extent.
 pub(crate) const TAIL_EXTENT_BATCHES: usize = 1024;
 
 impl Batch {
-    /// The batch's description.
     pub fn meta(&self) -> BatchMeta {
         BatchMeta {
             base_offset: self.base_offset,
@@ -22,33 +21,33 @@ impl Batch {
     }
 }
 
-/// Decides batch by batch what one read returns.
+/// Applies the limits of one read, batch by batch.
 pub(crate) struct ReadBudget {
     until: i64,
     left: usize,
-    /// Whether the next batch is served whatever its size.
-    owed: bool,
+    /// The next batch is returned regardless of its size.
+    at_least_one: bool,
 }
 
 impl ReadBudget {
     pub(crate) fn new(spec: &ReadSpec) -> Self {
-        ReadBudget { until: spec.until, left: spec.max_bytes, owed: spec.at_least_one }
+        ReadBudget { until: spec.until, left: spec.max_bytes, at_least_one: spec.at_least_one }
     }
 
-    /// Whether the next batch belongs to the answer; once false, the answer is complete.
+    /// Whether the read includes the next batch. The first `false` ends the read.
     pub(crate) fn take(&mut self, last_offset: i64, size: usize) -> bool {
-        if last_offset >= self.until || (size > self.left && !self.owed) {
+        if last_offset >= self.until || (size > self.left && !self.at_least_one) {
             return false;
         }
-        self.owed = false;
+        self.at_least_one = false;
         self.left = self.left.saturating_sub(size);
         true
     }
 }
 
-/// The log's end after a truncation to `to` whose first removed batch starts at `first_removed`. A batch that
-/// straddles `to` goes as a whole, so the end falls back to its base and the batch can be fetched again; in a gap
-/// (compaction) the end is `to` itself.
+/// The log end after truncating to `to`, given the base offset of the first removed batch. A batch that straddles `to`
+/// is removed whole, so the end falls back to its base offset and the batch can be fetched again. In a gap left by
+/// compaction, the end is `to`.
 pub(crate) fn end_after_truncation(to: i64, first_removed: Option<i64>, end: i64, log_start: i64) -> i64 {
     first_removed.map_or(to, |base| base.min(to)).min(end).max(log_start)
 }
@@ -79,8 +78,11 @@ pub(crate) fn extents_of(metas: impl Iterator<Item = BatchMeta>) -> Vec<Extent> 
     out
 }
 
-/// The refusal of a batch that does not come after the log's end: a mistake of the caller.
+/// The error for an append below the log end, which is a bug in the caller.
 pub(crate) fn misplaced(id: PlogId, batch: &Batch, end: i64) -> StoreError {
     let (base, last) = (batch.base_offset, batch.last_offset);
-    StoreError::Corrupt { path: format!("log {id}"), what: format!("batch {base}..={last} does not fit the end {end}") }
+    StoreError::Corrupt {
+        path: format!("log {id}"),
+        what: format!("batch {base}..={last} is invalid or below the log end offset {end}"),
+    }
 }

@@ -1,4 +1,4 @@
-//! What the threads of one log store share.
+//! The state that the threads and handles of one log store share.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -9,13 +9,13 @@ use millrace_kv::StoreError;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use crate::api::{Derive, PlogId};
-use crate::data_file::deleter::Remains;
+use crate::data_file::deleter::FileDeleter;
 use crate::db::catalogue::Catalogue;
 use crate::db::damage::DamagedExtents;
 use crate::db::engine::Engine;
 use crate::journal::pool::Pool;
 use crate::journal::queue::Queue;
-use crate::log_state::{Cut, Log};
+use crate::log_state::{Log, Truncation};
 use crate::options::StoreOptions;
 use crate::stats::Stats;
 
@@ -23,36 +23,36 @@ pub(crate) struct Core {
     pub path: PathBuf,
     pub options: StoreOptions,
     pub derive: Arc<dyn Derive>,
-    /// Empty once closed, so that handles which outlive the store do not keep its files.
+    /// `None` once closed, so that handles which outlive the store do not keep its files open.
     pub engine: RwLock<Option<Arc<Engine>>>,
     pub logs: RwLock<HashMap<PlogId, Arc<Log>>>,
     pub queue: Queue,
     pub pool: Arc<Pool>,
     /// See [`Core::catalogue`].
     pub catalogue: Mutex<Catalogue>,
-    /// Logs that were cut in memory, while the journal does not have it yet. Locked after the log's state.
-    pub cutting: Mutex<HashMap<PlogId, Cut>>,
+    /// Truncations that are applied in memory but not yet durable. Lock it after the log's state.
+    pub truncating: Mutex<HashMap<PlogId, Truncation>>,
     /// Logs whose rows in RocksDB lag behind their state in memory.
     pub dirty: Mutex<Vec<Arc<Log>>>,
-    pub remains: Remains,
+    pub deleter: FileDeleter,
     pub damaged: DamagedExtents,
     pub status: Status,
     pub stats: Stats,
 }
 
 impl Core {
-    pub(crate) fn cut_of(&self, log: PlogId) -> Option<Cut> {
-        self.cutting.lock().get(&log).copied()
+    pub(crate) fn truncation_of(&self, log: PlogId) -> Option<Truncation> {
+        self.truncating.lock().get(&log).copied()
     }
 
     pub(crate) fn engine(&self) -> Result<Arc<Engine>, StoreError> {
         self.engine.read().clone().ok_or(StoreError::Closed)
     }
 
-    /// Whoever changes rows of `meta` holds this. It may take as long as to copy a segment.
+    /// Guards every change to `meta`. Acquiring it can take as long as merging one segment's worth of data.
     pub(crate) fn catalogue(&self) -> MutexGuard<'_, Catalogue> {
         self.catalogue.try_lock().unwrap_or_else(|| {
-            let _hurry = self.pool.hurry();
+            let _unthrottled = self.pool.unthrottle();
             self.catalogue.lock()
         })
     }
@@ -63,7 +63,7 @@ impl Core {
         }
     }
 
-    /// Stops everything for good after a failed write or sync; every observer hears of it.
+    /// Stops the store permanently after a failed write or sync, and notifies every observer.
     pub(crate) fn poison(&self, error: StoreError) {
         tracing::error!(%error, "storage failed");
         if !self.status.fail(error.clone()) {
@@ -79,16 +79,16 @@ impl Core {
         }
     }
 
-    /// Free bytes of the file system; plenty if it does not say.
+    /// Free bytes on the file system, or `u64::MAX` if unknown.
     pub(crate) fn free(&self) -> u64 {
         self.options.io.space(&self.path).map_or(u64::MAX, |(_, free)| free)
     }
 
-    /// Free bytes that are not spoken for: all that was taken must find its place in RocksDB, and the reserve must stay.
-    /// Appends go by what this saw last.
-    pub(crate) fn room(&self) -> u64 {
+    /// Free bytes minus the reserve and the tail, which must still fit into RocksDB. Also updates the limit that
+    /// appends check.
+    pub(crate) fn refresh_available(&self) -> u64 {
         let free = self.free().saturating_sub(self.options.reserve_bytes);
-        self.pool.set_ceiling(free);
+        self.pool.set_tail_limit(free);
         free.saturating_sub(self.stats.tail.load(Ordering::Relaxed))
     }
 
@@ -98,36 +98,36 @@ impl Core {
         untouchable + self.stats.tail.load(Ordering::Relaxed) + bytes <= self.free() && !self.pool.is_blocked()
     }
 
-    /// Whether writers wait for space, or for the thread that gives it back.
-    pub(crate) fn is_pressed(&self) -> bool {
-        self.status.is_full() || self.pool.is_pressed()
+    /// Whether writers are waiting for disk space or for the ingester.
+    pub(crate) fn has_waiters(&self) -> bool {
+        self.status.is_full() || self.pool.has_waiters()
     }
 
-    /// A full disk as an error that names free bytes.
+    /// The disk-full error, with the current free bytes.
     pub(crate) fn full(&self, needed: u64) -> StoreError {
         let free = self.free();
         StoreError::Full { path: self.path.display().to_string(), free, needed }
     }
 }
 
-/// Whether the store takes writes.
+/// Whether the store accepts writes.
 #[derive(Default)]
 pub(crate) struct Status {
     stopped: AtomicU8,
     full: AtomicBool,
-    why: Mutex<Option<StoreError>>,
+    error: Mutex<Option<StoreError>>,
 }
 
 const RUNNING: u8 = 0;
 const STOPPED: u8 = 1;
 
 impl Status {
-    /// The reason why nothing is written any more, if so.
+    /// Returns the error that stopped the store, if any.
     pub(crate) fn check(&self) -> Result<(), StoreError> {
         if self.stopped.load(Ordering::Acquire) == RUNNING {
             return Ok(());
         }
-        Err(self.why.lock().clone().unwrap_or(StoreError::Closed))
+        Err(self.error.lock().clone().unwrap_or(StoreError::Closed))
     }
 
     /// Whether appends are refused for lack of space.
@@ -135,21 +135,21 @@ impl Status {
         self.full.load(Ordering::Relaxed)
     }
 
-    /// Returns whether this is news.
+    /// Returns whether the value changed.
     pub(crate) fn set_full(&self, full: bool) -> bool {
         self.full.swap(full, Ordering::Relaxed) != full
     }
 
-    /// Records the first reason to stop; false if there was one already.
+    /// Stops the store. Keeps the first error, and returns whether this is it.
     pub(crate) fn fail(&self, error: StoreError) -> bool {
-        let mut why = self.why.lock();
-        let first = why.is_none();
-        why.get_or_insert(error);
+        let mut stored = self.error.lock();
+        let first = stored.is_none();
+        stored.get_or_insert(error);
         self.stopped.store(STOPPED, Ordering::Release);
         first
     }
 
     pub(crate) fn is_poisoned(&self) -> bool {
-        matches!(*self.why.lock(), Some(StoreError::Poisoned { .. }))
+        matches!(*self.error.lock(), Some(StoreError::Poisoned { .. }))
     }
 }

@@ -1,12 +1,12 @@
-//! The end of a process that has RocksDB in it.
+//! Exits a process that links RocksDB.
 
 use std::io::Write;
 
-/// Ends the process at once. An ordinary exit destroys RocksDB's global objects first, and a thread that still works on
-/// a store, as after a failure that nobody waits for, then aborts the process instead.
+/// Exits immediately. A normal exit first destroys RocksDB's global objects, and a thread that still uses a store, for
+/// example after a fatal error, would then abort the process.
 pub fn end_process(code: u8) -> ! {
-    // Whoever reads the output may be gone; there is nobody left to tell.
+    // The reader may be gone, and there is nowhere to report that.
     let _ = std::io::stdout().flush();
-    // SAFETY: ends the process; no memory of it is touched any more.
+    // SAFETY: `_exit` has no preconditions.
     unsafe { libc::_exit(i32::from(code)) }
 }

@@ -1,4 +1,4 @@
-//! The handle of an open log.
+//! [`Plog`] for the RocksDB store.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,11 +15,11 @@ use crate::db::page_cache;
 use crate::db::read::{self, Stored};
 use crate::journal::queue::Op;
 use crate::journal::writer::padded_len;
-use crate::log_state::{Cut, Log, LogState};
+use crate::log_state::{Log, LogState, Truncation};
 use crate::maintenance::pending;
 
-/// A file may be removed under a reader, whose next attempt finds the batches elsewhere. More than a few times in
-/// a row means that they are nowhere.
+/// A merge can remove a file during a read, and a retry then finds the batches in the new file. After this many
+/// attempts they count as missing.
 const MOVED_RETRIES: usize = 8;
 
 pub(crate) struct Handle {
@@ -32,9 +32,13 @@ impl Handle {
         self.core.queue.push(op)
     }
 
-    /// Locks the state of a log that may be written.
+    /// Locks the log's state, unless the store has stopped or the log is deleted.
     fn writable(&self) -> Result<parking_lot::MutexGuard<'_, LogState>, StoreError> {
         self.core.status.check()?;
+        self.state()
+    }
+
+    fn state(&self) -> Result<parking_lot::MutexGuard<'_, LogState>, StoreError> {
         let state = self.log.state.lock();
         if state.deleted { Err(StoreError::Closed) } else { Ok(state) }
     }
@@ -42,13 +46,13 @@ impl Handle {
     fn append_within(&self, batch: Batch, may_use_reserve: bool) -> Result<(), StoreError> {
         let len = batch.bytes.len() as u64;
         let need = padded_len(1, len);
-        // A batch larger than a segment needs room for one of its own as well.
+        // A batch larger than a segment also needs space for its own segment file.
         let own_segment = if self.core.pool.fits(need) { 0 } else { need };
         let full = self.core.status.is_full();
-        if full || !self.core.pool.has_room(len + own_segment) {
+        if full || !self.core.pool.has_space(len + own_segment) {
             self.core.status.check()?;
             if !full {
-                self.core.pool.look_now();
+                self.core.pool.reclaim_now();
             }
             if !(may_use_reserve && own_segment == 0 && self.core.fits_reserve(len)) {
                 return Err(self.core.full(len + own_segment));
@@ -62,9 +66,9 @@ impl Handle {
         if batch.base_offset < state.end || batch.last_offset < batch.base_offset {
             return Err(batch_rules::misplaced(self.log.id, &batch, state.end));
         }
-        // Queued while the state is locked, so that the journal has a log's changes in the order of its memory.
-        let no = state.next_no;
-        self.queue(Op::Append { log: self.log.clone(), no, batch: batch.clone() })?;
+        // Queued under the state lock, so that the journal records a log's changes in the order they were applied.
+        let seq = state.next_seq;
+        self.queue(Op::Append { log: self.log.clone(), seq, batch: batch.clone() })?;
         state.push(batch, self.log.is_copy());
         self.core.stats.tail.fetch_add(len, Ordering::Relaxed);
         Ok(())
@@ -78,10 +82,7 @@ impl Handle {
         let mut from = spec.from;
         loop {
             let stored_end = {
-                let state = self.log.state.lock();
-                if state.deleted {
-                    return Err(StoreError::Closed);
-                }
+                let state = self.state()?;
                 from = from.max(state.log_start);
                 if from >= state.stored_end {
                     state.read(from, &mut budget, &mut chunk);
@@ -103,16 +104,13 @@ impl Handle {
         }
     }
 
-    /// Visits descriptions of stored batches at or after `from`, then of those in the tail.
+    /// Visits the metadata of the batches from `from` on, first in RocksDB and then in the tail.
     fn visit_index(&self, from: i64, visit: &mut dyn FnMut(BatchMeta) -> bool) -> Result<(), StoreError> {
         let engine = self.core.engine()?;
         let mut from = from;
         loop {
             let stored_end = {
-                let state = self.log.state.lock();
-                if state.deleted {
-                    return Err(StoreError::Closed);
-                }
+                let state = self.state()?;
                 from = from.max(state.log_start);
                 if from >= state.stored_end {
                     for entry in state.tail.range(state.position(from)..) {
@@ -175,7 +173,7 @@ impl Plog for Handle {
             }
             let mut state = self.writable()?;
             if state.stored_end != stored_end {
-                // The batch that goes first has moved on into RocksDB.
+                // The first batch to remove may have been ingested meanwhile.
                 continue;
             }
             let in_tail = state.tail.get(state.position(to)).map(|e| e.batch.base_offset);
@@ -184,9 +182,9 @@ impl Plog for Handle {
             self.queue(Op::Truncate { log: self.log.clone(), to, end })?;
             self.queue(Op::Barrier(done))?;
             let before = state.tail_bytes;
-            state.cut(to, end);
+            state.truncate(to, end);
             self.core.stats.tail.fetch_sub(before.saturating_sub(state.tail_bytes), Ordering::Relaxed);
-            self.core.cutting.lock().insert(self.log.id, Cut { end, stored: stored_end });
+            self.core.truncating.lock().insert(self.log.id, Truncation { end, stored: stored_end });
             break;
         }
         durable.recv().map_err(|_| StoreError::Closed)??;
@@ -201,21 +199,21 @@ impl Plog for Handle {
             }
             let end = state.end.max(offset);
             self.queue(Op::LogStart { log: self.log.clone(), offset, end })?;
-            state.raise_start(offset);
-            // What ingestion adds from here on is counted from the new start.
+            state.advance_start(offset);
+            // From now on, ingestion counts bytes from the new start offset.
             (state.counted_from, offset.min(state.stored_end))
         };
         let gone = stored_bytes(&*self.core.engine()?, self.log.id, from, to)?;
         let mut state = self.log.state.lock();
         state.stored_bytes = state.stored_bytes.saturating_sub(gone);
         state.counted_from = offset;
-        // Rows of what was not counted yet had to stay. A log without any may have taken the number of one whose deletion
-        // is not durable yet, and must not touch its rows.
+        // The extent rows had to stay until they were counted. A log without any must not be marked: it may reuse the
+        // id of a log whose deletion is not durable yet, and must not touch that log's rows.
         if state.stored_end > state.trimmed_to {
             self.core.mark_dirty(&self.log, &mut state.dirty);
         }
         drop(state);
-        self.core.pool.look_soon();
+        self.core.pool.schedule_reclaim();
         Ok(())
     }
 

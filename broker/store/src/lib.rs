@@ -1,4 +1,4 @@
-//! Storage: the only crate that links RocksDB or opens data files. See `README.md`.
+//! Partition storage: a group-commit journal in front of RocksDB. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod allocator;
@@ -38,7 +38,7 @@ pub use options::{Expect, StoreOptions};
 pub use stats::{EngineStats, LATENCY_BUCKETS_US, Latency, StoreStats};
 pub use store::{RocksLogStore, open_log_store};
 
-// They appear in this crate's traits.
+// These appear in this crate's traits.
 pub use millrace_kv::{Kv, KvBatch, KvOp, StoreError};
 
 // Former paths.

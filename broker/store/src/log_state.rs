@@ -1,4 +1,4 @@
-//! What the store keeps in memory of one log: its bounds and the batches that are not in RocksDB yet.
+//! The in-memory state of one log: its bounds, and the tail of batches that are not in RocksDB yet.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use crate::api::{Batch, Bounds, Observer, PlogId, ReadChunk, RetentionClass};
 use crate::batch_rules::ReadBudget;
 use crate::schema::{Head, UNCOUNTED};
 
-/// A log of the directory, open or not. Less than 200 bytes when idle, of which a directory has thousands.
+/// A log, open or not. An idle one takes less than 200 bytes, because a directory has thousands.
 pub(crate) struct Log {
     pub id: PlogId,
     class: AtomicU8,
@@ -20,27 +20,27 @@ pub(crate) struct Log {
 }
 
 pub(crate) struct Entry {
-    /// Rises from append to append and is never used twice, so that a journal segment can name its last one.
-    pub no: u64,
-    /// Whether it came as a copy, see [`crate::api::Plog::set_copy`].
+    /// Increases with every append and is never reused, so that a journal segment can refer to its last entry.
+    pub seq: u64,
+    /// See [`crate::api::Plog::set_copy`].
     pub copied: bool,
     pub batch: Batch,
 }
 
-/// What a log was before a cut that a crash may undo.
+/// A truncation that is not durable yet, so a crash may undo it.
 #[derive(Clone, Copy)]
-pub(crate) struct Cut {
-    /// Where the log ends by now.
+pub(crate) struct Truncation {
+    /// The log end after the truncation.
     pub end: i64,
-    /// Up to here RocksDB still has its batches.
+    /// RocksDB still has the batches below this offset.
     pub stored: i64,
 }
 
 #[derive(Default)]
 pub(crate) struct LogState {
     pub log_start: i64,
-    /// The log start that the journal has on the disk. Rows in RocksDB follow this one, or a crash could lose what
-    /// the log still has by its journal.
+    /// The log start offset that is durable in the journal. The rows in RocksDB follow this one; otherwise a crash
+    /// could lose batches that the journal says the log still has.
     pub durable_start: i64,
     pub end: i64,
     pub durable_end: i64,
@@ -49,23 +49,23 @@ pub(crate) struct LogState {
     /// Bytes in RocksDB that are at or after `counted_from`, which follows the log start.
     pub stored_bytes: u64,
     pub counted_from: i64,
-    /// Extents that end below this offset have been given back.
+    /// The rows of extents that end below this offset are deleted.
     pub trimmed_to: i64,
     /// The end as of the checkpoint.
     pub head_end: i64,
     pub tail: VecDeque<Entry>,
     /// Bytes in the tail that are at or after the log start.
     pub tail_bytes: u64,
-    pub next_no: u64,
+    pub next_seq: u64,
     pub observer: Option<Arc<dyn Observer>>,
-    /// A truncation that the rows in RocksDB do not reflect yet; boxed, as it is rare.
-    pub pending_cut: Option<Box<i64>>,
+    /// A durable truncation that is not applied to the rows in RocksDB yet. Boxed, because it is rare.
+    pub pending_truncation: Option<Box<i64>>,
     /// Queued for [`crate::maintenance::pending`].
     pub dirty: bool,
-    /// Takes no more calls.
+    /// The log rejects further calls.
     pub deleted: bool,
-    /// The journal has the deletion on the disk. Until then a crash may undo it, so that RocksDB must take in the tail and
-    /// keep the rows as if there were none.
+    /// The deletion is durable in the journal. Until then a crash may undo it, so ingestion must continue and the rows
+    /// must stay.
     pub durably_deleted: bool,
 }
 
@@ -98,12 +98,12 @@ impl Log {
 
 impl LogState {
     pub(crate) fn push(&mut self, batch: Batch, copied: bool) -> u64 {
-        let no = self.next_no;
-        self.next_no += 1;
+        let seq = self.next_seq;
+        self.next_seq += 1;
         self.end = batch.last_offset + 1;
         self.tail_bytes += self.live_size(&batch);
-        self.tail.push_back(Entry { no, copied, batch });
-        no
+        self.tail.push_back(Entry { seq, copied, batch });
+        seq
     }
 
     fn live_size(&self, batch: &Batch) -> u64 {
@@ -115,8 +115,8 @@ impl LogState {
         self.tail.partition_point(|e| e.batch.last_offset < offset)
     }
 
-    /// Cuts the tail for a truncation.
-    pub(crate) fn cut(&mut self, to: i64, end: i64) {
+    /// Applies a truncation in memory.
+    pub(crate) fn truncate(&mut self, to: i64, end: i64) {
         let kept = self.position(to);
         self.tail.truncate(kept);
         self.count_tail();
@@ -127,21 +127,22 @@ impl LogState {
         }
     }
 
-    /// The truncation is durable in the journal, so the rows in RocksDB may follow.
-    pub(crate) fn note_cut(&mut self, to: i64) {
-        let cut = self.pending_cut.as_deref().map_or(to, |cut| to.min(*cut));
-        self.pending_cut = Some(Box::new(cut));
+    /// Records that the truncation is durable in the journal, so the rows in RocksDB may follow.
+    pub(crate) fn commit_truncation(&mut self, to: i64) {
+        let lowest = self.pending_truncation.as_deref().map_or(to, |pending| to.min(*pending));
+        self.pending_truncation = Some(Box::new(lowest));
     }
 
-    /// The deletion is durable in the journal, so the rows in RocksDB may follow. Forgets the tail and returns its bytes.
-    pub(crate) fn note_deletion(&mut self) -> u64 {
+    /// Records that the deletion is durable in the journal, so the rows in RocksDB may follow. Drops the tail and
+    /// returns its size in bytes.
+    pub(crate) fn commit_deletion(&mut self) -> u64 {
         self.deleted = true;
         self.durably_deleted = true;
         std::mem::take(&mut self.tail).iter().map(|e| e.batch.bytes.len() as u64).sum()
     }
 
-    /// Raises the log start in memory. The bytes in RocksDB that fall below it are the caller's to count.
-    pub(crate) fn raise_start(&mut self, offset: i64) {
+    /// Advances the log start offset in memory. The caller must subtract the stored bytes below it.
+    pub(crate) fn advance_start(&mut self, offset: i64) {
         self.log_start = self.log_start.max(offset);
         if self.log_start > self.end {
             self.end = self.log_start;
@@ -155,9 +156,9 @@ impl LogState {
         self.tail_bytes = live.map(|e| e.batch.bytes.len() as u64).sum();
     }
 
-    /// Forgets the entries up to `last_no`, which are in RocksDB now.
-    pub(crate) fn pop_stored(&mut self, last_no: u64) {
-        while let Some(entry) = self.tail.pop_front_if(|e| e.no <= last_no) {
+    /// Drops the entries up to `last_seq`, which are in RocksDB now.
+    pub(crate) fn pop_stored(&mut self, last_seq: u64) {
+        while let Some(entry) = self.tail.pop_front_if(|e| e.seq <= last_seq) {
             self.tail_bytes -= self.live_size(&entry.batch);
         }
         if self.tail.is_empty() {
@@ -165,16 +166,17 @@ impl LogState {
         }
     }
 
-    /// What the rows in RocksDB say of the log when it is `cut` or not.
-    pub(crate) fn head(&self, class: RetentionClass, cut: Option<Cut>) -> Head {
+    /// The log's head row, given a truncation that is not durable yet.
+    pub(crate) fn head(&self, class: RetentionClass, truncation: Option<Truncation>) -> Head {
         Head {
             class,
             log_start: self.durable_start,
             end: self.head_end,
-            // Rows of what is being cut off are still there.
-            stored_end: cut.map_or(self.stored_end, |cut| self.stored_end.max(cut.stored)),
+            // The rows of the truncated batches still exist.
+            stored_end: truncation.map_or(self.stored_end, |truncation| self.stored_end.max(truncation.stored)),
             stored_bytes: self.stored_bytes,
-            // While somebody counts for a new log start, the sum fits neither it nor the old one that a crash may bring back.
+            // While bytes are being counted for a new start offset, the sum matches neither that offset nor the old
+            // one, which a crash may restore.
             counted_from: if self.counted_from == self.log_start { self.counted_from } else { UNCOUNTED },
             trimmed_to: self.trimmed_to,
         }
@@ -189,7 +191,7 @@ impl LogState {
         }
     }
 
-    /// Adds batches from the tail to an answer.
+    /// Adds batches from the tail to `chunk`.
     pub(crate) fn read(&self, from: i64, budget: &mut ReadBudget, chunk: &mut ReadChunk) {
         for entry in self.tail.range(self.position(from)..) {
             let batch = &entry.batch;
@@ -211,11 +213,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_that_are_being_counted_are_counted_again_after_a_crash() {
+    fn a_crash_during_a_byte_count_forces_a_recount() {
         let mut state = LogState { end: 9, stored_end: 9, stored_bytes: 900, ..LogState::default() };
         let head = |state: &LogState| state.head(RetentionClass::Day, None);
         assert_eq!((head(&state).log_start, head(&state).counted_from), (0, 0));
-        state.raise_start(5);
+        state.advance_start(5);
         assert_eq!((head(&state).log_start, head(&state).counted_from), (0, UNCOUNTED));
         state.counted_from = 5;
         assert_eq!((head(&state).log_start, head(&state).counted_from), (0, 5));
@@ -223,7 +225,7 @@ mod tests {
 
     #[test]
     fn an_idle_log_is_small() {
-        // With the two counters of its `Arc` it fits the allocator's class of 192 bytes.
+        // With the two counters of its `Arc`, it fits the allocator's 192-byte size class.
         assert!(size_of::<Log>() + 2 * size_of::<usize>() <= 192, "{}", size_of::<Log>());
     }
 }

@@ -1,4 +1,4 @@
-//! Settings of a log store and the named bounds of its queues and buffers.
+//! The options of a log store, and the limits of its queues and buffers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,19 +6,19 @@ use std::time::Duration;
 use crate::api::FlushPolicy;
 use crate::disk::io::{DiskIo, JournalIo};
 
-/// Largest number of payload bytes that the committer puts into one group; one larger batch is a group of its own.
+/// Maximum payload bytes in a commit group. A larger batch forms its own group.
 pub(crate) const GROUP_BYTES: usize = 4 << 20;
-/// Largest number of frames in one group.
+/// Maximum frames in a commit group.
 pub(crate) const GROUP_FRAMES: usize = 16 << 10;
-/// Memory that an entry of the tail costs beside its bytes, for the accounting only.
+/// The memory overhead of a tail entry in bytes, for accounting only.
 pub(crate) const TAIL_ENTRY_COST: u64 = 160;
-/// Smallest segment that is accepted, bytes.
+/// Minimum segment size in bytes.
 pub(crate) const MIN_SEGMENT: u64 = 64 << 10;
-/// Batches described by one extent row, and bytes that it spans (a larger batch has a row of its own).
+/// Maximum batches and bytes per extent row. A larger batch gets its own row.
 pub(crate) const EXTENT_BATCHES: usize = 1024;
 pub(crate) const EXTENT_BYTES: u64 = 4 << 20;
 
-/// Settings of a log store; the defaults suit a broker with 400 MB.
+/// The defaults suit a broker with 400 MB of memory.
 #[derive(Clone)]
 pub struct StoreOptions {
     pub flush: FlushPolicy,
@@ -26,22 +26,21 @@ pub struct StoreOptions {
     /// Bytes of one journal segment. A full segment becomes one file in RocksDB, and its batches stay in memory
     /// until then.
     pub segment_bytes: u64,
-    /// Segments at most: one is written, the others wait for ingestion. With `segment_bytes` the bound of the
-    /// memory that the tail takes.
+    /// Maximum number of segments: one is being written, and the others wait for ingestion. Together with
+    /// `segment_bytes`, this bounds the tail's memory.
     pub segments: usize,
-    /// Size of a fresh store's first segment, bytes: small, so that it is there at once.
+    /// Bytes of a new store's first segment, which is small so that the store opens quickly.
     pub first_segment_bytes: u64,
-    /// Bytes after which a bucket is closed, so that none has too many files.
+    /// A bucket is closed at this many bytes, which limits its number of files.
     pub bucket_bytes: u64,
-    /// Free space in bytes that stays when appends are refused, so that RocksDB itself never meets a full disk and there
-    /// is room to tidy up.
+    /// Bytes that remain free when appends are refused, so that RocksDB never hits a full disk and reclamation can run.
     pub reserve_bytes: u64,
-    /// For how long files may hold too much that cannot be reached before the rest is copied together: what is deleted is
-    /// often followed by more, and what is deleted need not be copied. Nobody waits where space is short.
-    pub copy_after: Duration,
-    /// Rely on the batch's own checksum (Kafka format 2) in the journal instead of computing a second one.
+    /// How long files may hold too many dead bytes before they are merged. More deletions often follow, and deleted
+    /// data need not be copied. Ignored when disk space is short.
+    pub merge_after: Duration,
+    /// Rely on the Kafka v2 batch CRC in the journal instead of computing a second checksum.
     pub trust_batch_crc: bool,
-    /// Where the journal does its I/O; tests put faults here.
+    /// The journal's file I/O. Tests inject faults here.
     pub io: Arc<dyn JournalIo>,
 }
 
@@ -64,7 +63,7 @@ impl Default for StoreOptions {
             first_segment_bytes: 1 << 20,
             bucket_bytes: 1 << 30,
             reserve_bytes: 48 << 20,
-            copy_after: Duration::from_secs(30),
+            merge_after: Duration::from_secs(30),
             trust_batch_crc: true,
             io: Arc::new(DiskIo),
         }
@@ -72,14 +71,14 @@ impl Default for StoreOptions {
 }
 
 impl StoreOptions {
-    /// Sizes for tests that want many segments and buckets out of little data.
+    /// Sizes for tests that need many segments and buckets from little data.
     pub fn small() -> Self {
         StoreOptions {
             segment_bytes: 256 << 10,
             first_segment_bytes: 64 << 10,
             bucket_bytes: 1 << 20,
             reserve_bytes: 1 << 20,
-            copy_after: Duration::ZERO,
+            merge_after: Duration::ZERO,
             ..StoreOptions::default()
         }
     }

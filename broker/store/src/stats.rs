@@ -1,10 +1,10 @@
-//! Counters of a log store, cheap enough for every group.
+//! The metrics of a log store. They are cheap enough to update for every commit group.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Upper borders of the latency buckets in microseconds; the last bucket has none.
+/// Upper bounds of the latency buckets in microseconds. The last bucket is unbounded.
 pub const LATENCY_BUCKETS_US: [u64; 14] =
     [50, 100, 200, 400, 800, 1_600, 3_200, 6_400, 12_800, 25_600, 51_200, 102_400, 204_800, 409_600];
 
@@ -21,10 +21,10 @@ impl Latency {
     }
 }
 
-/// A reading of the counters; all but the gauges only rise.
+/// A snapshot of the counters and gauges.
 #[derive(Debug, Clone, Default)]
 pub struct StoreStats {
-    /// Time of the write calls and of the sync calls, per group.
+    /// Duration of the write and sync calls, per group.
     pub write: Latency,
     pub sync: Latency,
     pub groups: u64,
@@ -34,9 +34,9 @@ pub struct StoreStats {
     pub journal_bytes: u64,
     pub ingests: u64,
     pub ingested_bytes: u64,
-    /// Time that ingestion took, per segment.
+    /// Duration of ingestion, per segment.
     pub ingest: Latency,
-    /// Copied because little else could be reached in their files.
+    /// Live bytes that merges have copied.
     pub evacuated_bytes: u64,
     pub dropped_buckets: u64,
     /// Gauges.
@@ -47,20 +47,20 @@ pub struct StoreStats {
     pub buckets: u64,
     pub bucket_bytes: u64,
     pub bucket_live_bytes: u64,
-    /// Files that cannot be read in full, so that their space is not given back.
-    pub spoiled_files: u64,
+    /// Files that a merge failed to read, so their space is not reclaimed.
+    pub unreadable_files: u64,
     /// Appends are refused because the disk is full.
     pub full: bool,
     pub engine: EngineStats,
 }
 
-/// What RocksDB tells of itself.
+/// RocksDB's own statistics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct EngineStats {
-    /// Memory of the block caches, and of what is not yet in files.
+    /// Memory of the block caches and memtables.
     pub cache_bytes: u64,
     pub memtable_bytes: u64,
-    /// Background work under way.
+    /// Running background jobs.
     pub compactions: u64,
     pub flushes: u64,
 }
@@ -74,7 +74,7 @@ struct Histogram {
 impl Histogram {
     fn add(&self, time: Duration) {
         let us = time.as_micros() as u64;
-        let bucket = LATENCY_BUCKETS_US.partition_point(|border| *border < us);
+        let bucket = LATENCY_BUCKETS_US.partition_point(|bound| *bound < us);
         self.counts[bucket].fetch_add(1, Ordering::Relaxed);
         self.sum_us.fetch_add(us, Ordering::Relaxed);
     }
@@ -95,9 +95,9 @@ pub(crate) struct Stats {
     payload: AtomicU64,
     journal: AtomicU64,
     ingested: AtomicU64,
-    evacuated: AtomicU64,
+    merged: AtomicU64,
     dropped: AtomicU64,
-    /// Memory that the batches in the tail hold. The pool of segments knows it, too.
+    /// Bytes of the batches in the tail. Shared with the segment pool.
     pub tail: Arc<AtomicU64>,
 }
 
@@ -116,8 +116,8 @@ impl Stats {
         self.ingested.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    pub(crate) fn evacuate(&self, bytes: u64) {
-        self.evacuated.fetch_add(bytes, Ordering::Relaxed);
+    pub(crate) fn merge(&self, bytes: u64) {
+        self.merged.fetch_add(bytes, Ordering::Relaxed);
     }
 
     pub(crate) fn drop_bucket(&self) {
@@ -137,7 +137,7 @@ impl Stats {
             ingests: ingest.count(),
             ingested_bytes: get(&self.ingested),
             ingest,
-            evacuated_bytes: get(&self.evacuated),
+            evacuated_bytes: get(&self.merged),
             dropped_buckets: get(&self.dropped),
             tail_bytes: get(&self.tail),
             ..StoreStats::default()

@@ -1,4 +1,4 @@
-//! The log store on a directory: opens it, runs its threads, closes it.
+//! [`LogStore`] on RocksDB: opens the directory, starts the threads and shuts them down.
 
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use crate::api::{
     Usage,
 };
 use crate::core::{Core, Status};
-use crate::data_file::deleter::Remains;
+use crate::data_file::deleter::FileDeleter;
 use crate::db::damage::DamagedExtents;
 use crate::db::engine::{Access, Engine};
 use crate::disk::directory::{self, Directory, SNAPSHOT_DIR};
@@ -35,12 +35,12 @@ use crate::stats::{Stats, StoreStats};
 use crate::user_rows::{Rows, Shared};
 use crate::workers::ingester;
 
-/// How often whoever waits for the store's threads looks whether they have met a failure or a full disk.
+/// How often a caller that waits for the store's threads checks for a failure or a full disk.
 const POLL: Duration = Duration::from_millis(50);
 
-/// All partition logs of one data directory, in RocksDB behind a journal. See the README of this crate.
+/// All partition logs of one data directory, in RocksDB behind a journal.
 ///
-/// Dropping it without [`LogStore::close`] is like a kill of the process: what is queued and not durable is lost.
+/// Dropping it without [`LogStore::close`] is like killing the process: queued writes that are not durable are lost.
 pub struct RocksLogStore {
     core: Arc<Core>,
     running: Mutex<Option<Running>>,
@@ -92,9 +92,9 @@ impl RocksLogStore {
             queue: Queue::default(),
             pool: Arc::new(Pool::new(path.join("journal"), &options, stats.tail.clone())),
             catalogue: Mutex::new(catalogue),
-            cutting: Mutex::default(),
+            truncating: Mutex::default(),
             dirty: Mutex::default(),
-            remains: Remains::new(path.join("files")),
+            deleter: FileDeleter::new(path.join("files")),
             damaged: DamagedExtents::default(),
             status: Status::default(),
             stats,
@@ -117,13 +117,13 @@ impl RocksLogStore {
         &self.registration
     }
 
-    /// Whether the last use of the directory ended with [`LogStore::close`].
+    /// Whether the last run ended with [`LogStore::close`].
     pub fn was_clean(&self) -> bool {
         self.clean
     }
 
-    /// Moves everything durable into RocksDB now, as a full segment would be, and waits for it. Answers
-    /// [`StoreError::Full`] if the disk has no room for it.
+    /// Seals the active segment and waits until all durable data is in RocksDB. Returns [`StoreError::Full`] if it does
+    /// not fit.
     pub fn roll(&self) -> Result<(), StoreError> {
         self.core.status.check()?;
         let (done, durable) = mpsc::channel();
@@ -138,19 +138,19 @@ impl RocksLogStore {
         Ok(())
     }
 
-    /// Gives back now all the space that is given back within the next seconds or minutes otherwise.
+    /// Reclaims now all the disk space that the ingester would reclaim over the next seconds or minutes.
     pub fn reclaim(&self) -> Result<(), StoreError> {
-        let _hurry = self.core.pool.hurry();
+        let _unthrottled = self.core.pool.unthrottle();
         loop {
             let more = reclaim::step(&self.core, Some(Duration::ZERO))?;
-            let left = self.core.remains.give_back(&self.core.pool);
+            let left = self.core.deleter.delete_scheduled(&self.core.pool);
             if more.is_none() && left != Some(Duration::ZERO) {
                 return Ok(());
             }
         }
     }
 
-    /// Makes everything queued durable, unless a full disk is in the way.
+    /// Makes every queued write durable, but does not wait for space on a full disk.
     fn drain(&self) -> Result<(), StoreError> {
         self.core.status.check()?;
         let (done, durable) = mpsc::channel();
@@ -167,7 +167,6 @@ impl RocksLogStore {
         }
     }
 
-    /// How writes of this store become durable.
     pub fn flush_policy(&self) -> FlushPolicy {
         self.core.options.flush
     }
@@ -184,17 +183,17 @@ impl RocksLogStore {
         let committed = running.committer.join();
         self.core.pool.stop();
         let ingested = running.ingester.join();
-        self.core.pool.wait_made();
+        self.core.pool.wait_preallocated();
         let healthy = !self.core.status.is_poisoned() && committed.is_ok() && ingested.is_ok();
         self.core.status.fail(StoreError::Closed);
         let result = if how == Stop::Drain && healthy {
             let path = &self.core.path;
-            directory::leave_clean_mark(path)
+            directory::write_clean_marker(path)
                 .map_err(|e| StoreError::Poisoned { path: path.display().to_string(), what: e.to_string() })
         } else {
             Ok(())
         };
-        // Handles may live on; they must not keep observers (which may own the handles) nor the database.
+        // Handles may outlive the store. They must keep neither the database nor the observers, which may own them.
         for (_, log) in self.core.logs.write().drain() {
             log.state.lock().observer = None;
         }
@@ -204,7 +203,7 @@ impl RocksLogStore {
     }
 }
 
-/// Starts a thread of the store; a panic in it stops the store rather than leaving callers waiting for ever.
+/// Starts a store thread. A panic poisons the store, so that callers do not wait forever.
 fn spawn(
     core: &Arc<Core>,
     name: &'static str,
@@ -214,7 +213,7 @@ fn spawn(
     let body = move || {
         if std::panic::catch_unwind(AssertUnwindSafe(run)).is_err() {
             let path = watched.path.display().to_string();
-            watched.poison(StoreError::Poisoned { path, what: format!("the thread {name} failed, see the log") });
+            watched.poison(StoreError::Poisoned { path, what: format!("thread {name} panicked; see the log") });
         }
     };
     let thread = std::thread::Builder::new().name(name.into()).spawn(body);
@@ -223,7 +222,7 @@ fn spawn(
 
 impl Drop for RocksLogStore {
     fn drop(&mut self) {
-        // Nothing can fail when nothing is to be kept.
+        // Abandoning writes nothing, so it cannot fail.
         let _ = self.stop(Stop::Abandon);
     }
 }
@@ -273,7 +272,7 @@ impl LogStore for RocksLogStore {
     }
 
     fn stats(&self) -> StoreStats {
-        // First, so that the counters tell of all that it shows.
+        // Locked first, so that the counters include everything that the catalogue shows.
         let catalogue = self.core.catalogue();
         let mut stats = self.core.stats.read();
         let (ops, bytes) = self.core.queue.depth();
@@ -284,7 +283,7 @@ impl LogStore for RocksLogStore {
         stats.buckets = catalogue.buckets.len() as u64;
         stats.bucket_bytes = catalogue.buckets.values().map(|b| b.total()).sum();
         stats.bucket_live_bytes = catalogue.buckets.values().map(|b| b.live()).sum();
-        stats.spoiled_files = catalogue.spoiled.len() as u64;
+        stats.unreadable_files = catalogue.unreadable.len() as u64;
         drop(catalogue);
         if let Ok(engine) = self.core.engine() {
             stats.engine = engine.stats();

@@ -1,4 +1,4 @@
-//! The rows that belong to the logs, as a [`Kv`].
+//! The `rows` column family, where the store's users keep per-log state, as a [`Kv`].
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use rocksdb::WriteBatch;
 use crate::core::Core;
 use crate::db::engine::ROWS;
 
-/// Rows of an open store. `C` is how the store is held.
+/// `C` is a borrowed or an owned reference to the store.
 pub(crate) struct Rows<C>(pub C);
 
 impl<C: Deref<Target = Arc<Core>> + Send + Sync> Kv for Rows<C> {
@@ -27,7 +27,7 @@ impl<C: Deref<Target = Arc<Core>> + Send + Sync> Kv for Rows<C> {
     fn write(&self, batch: KvBatch, durable: bool) -> Result<(), StoreError> {
         self.0.status.check()?;
         let engine = self.0.engine()?;
-        // RocksDB does not recover well from a full disk, so it must not meet one.
+        // RocksDB recovers badly from a full disk, so it must never hit one.
         if self.0.options.io.space(&self.0.path).is_ok_and(|(_, free)| free < self.0.options.reserve_bytes / 2) {
             return Err(self.0.full(self.0.options.reserve_bytes));
         }
@@ -41,7 +41,7 @@ impl<C: Deref<Target = Arc<Core>> + Send + Sync> Kv for Rows<C> {
     }
 }
 
-/// Holds a store by counting.
+/// An owned reference to the store.
 pub(crate) struct Shared(pub Arc<Core>);
 
 impl Deref for Shared {

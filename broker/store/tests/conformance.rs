@@ -1,14 +1,7 @@
-//! One suite that the in-memory twin and the real store both pass.
-
-use std::sync::Arc;
+//! The conformance suite that the in-memory store and the RocksDB store both pass.
 
 use crate::common::*;
 use millrace_store::*;
-
-fn open(s: &dyn Subject, id: PlogId) -> (Arc<dyn Plog>, Arc<Watch>) {
-    let watch = Watch::new();
-    (s.store().open(id, DAY, watch.clone()).unwrap(), watch)
-}
 
 /// Appends batches of `count` records each from the log's end on.
 fn fill(log: &dyn Plog, batches: i64, count: i64, size: usize) {
@@ -19,14 +12,14 @@ fn fill(log: &dyn Plog, batches: i64, count: i64, size: usize) {
 }
 
 fn append_and_read(s: &mut dyn Subject) {
-    let (log, watch) = open(s, 1);
+    let (log, recorder) = open(s, 1);
     assert_eq!(log.bounds(), Bounds::default());
     assert!(log.read(spec(0, i64::MAX)).unwrap().batches.is_empty());
     fill(&*log, 10, 5, 200);
     assert_eq!(log.bounds().end, 50);
-    watch.wait_durable(50);
+    recorder.wait_durable(50);
     assert_eq!(log.bounds(), Bounds { log_start: 0, end: 50, durable_end: 50, bytes: 2_000 });
-    let calls = watch.calls();
+    let calls = recorder.calls();
     assert!(calls.is_sorted_by(|a, b| a < b), "{calls:?}");
     for round in 0..2 {
         assert_eq!(bases(&*log, 0), (0..10).map(|i| i * 5).collect::<Vec<_>>(), "round {round}");
@@ -64,9 +57,9 @@ fn append_and_read(s: &mut dyn Subject) {
 }
 
 fn reads_cross_from_store_to_tail(s: &mut dyn Subject) {
-    let (log, watch) = open(s, 9);
+    let (log, recorder) = open(s, 9);
     fill(&*log, 20, 1, 40_000);
-    watch.wait_durable(20);
+    recorder.wait_durable(20);
     s.ingest();
     fill(&*log, 3, 2, 100);
     let all: Vec<i64> = (0..20).chain([20, 22, 24]).collect();
@@ -97,13 +90,13 @@ fn gaps_and_misplaced_batches(s: &mut dyn Subject) {
 
 fn truncation(s: &mut dyn Subject) {
     for id in [10, 11] {
-        let (log, watch) = open(s, id);
+        let (log, recorder) = open(s, id);
         fill(&*log, 10, 10, 300);
-        watch.wait_durable(100);
+        recorder.wait_durable(100);
         if id == 11 {
             s.ingest();
         }
-        // In the middle of a batch: it goes as a whole.
+        // Truncating inside a batch removes the whole batch.
         log.truncate(75).unwrap();
         assert_eq!(log.bounds(), Bounds { log_start: 0, end: 70, durable_end: 70, bytes: 2_100 });
         assert_eq!(bases(&*log, 0), (0..7).map(|i| i * 10).collect::<Vec<_>>());
@@ -112,7 +105,7 @@ fn truncation(s: &mut dyn Subject) {
         assert_eq!(bases(&*log, 60), [60, 70, 72]);
         log.truncate(1_000).unwrap();
         assert_eq!(log.bounds().end, 80);
-        // In a gap: the end is the target.
+        // Truncating inside a gap makes the target the log end.
         log.append(batch(200, 1, 100)).unwrap();
         log.truncate(150).unwrap();
         assert_eq!(log.bounds().end, 150);
@@ -139,12 +132,12 @@ fn truncation(s: &mut dyn Subject) {
 }
 
 fn log_start(s: &mut dyn Subject) {
-    let (log, watch) = open(s, 3);
+    let (log, recorder) = open(s, 3);
     fill(&*log, 10, 10, 100);
-    watch.wait_durable(100);
+    recorder.wait_durable(100);
     s.ingest();
     fill(&*log, 10, 10, 100);
-    watch.wait_durable(200);
+    recorder.wait_durable(200);
     log.set_log_start(35).unwrap();
     log.set_log_start(20).unwrap();
     let check = |log: &dyn Plog| {
@@ -161,16 +154,16 @@ fn log_start(s: &mut dyn Subject) {
     check(&*log);
     s.crash();
     s.reopen();
-    let (log, watch) = open(s, 3);
+    let (log, recorder) = open(s, 3);
     check(&*log);
     log.set_log_start(155).unwrap();
     assert_eq!(log.bounds().bytes, 500);
-    // Beyond the end: the log is empty and goes on there.
+    // A start offset beyond the end empties the log, which continues there.
     log.set_log_start(1_000).unwrap();
     assert_eq!(log.bounds(), Bounds { log_start: 1_000, end: 1_000, durable_end: 1_000, bytes: 0 });
     assert!(bases(&*log, 0).is_empty());
     log.append(batch(1_000, 1, 70)).unwrap();
-    watch.wait_durable(1_001);
+    recorder.wait_durable(1_001);
     s.ingest();
     s.reclaim();
     assert_eq!(bases(&*log, 0), [1_000]);
@@ -198,7 +191,7 @@ fn deletion(s: &mut dyn Subject) {
     s.crash();
     s.reopen();
     assert_eq!(s.store().plogs().unwrap(), [4]);
-    // The number may be used again without old rows coming back.
+    // Reusing the id does not bring old rows back.
     let (log, _) = open(s, 5);
     assert_eq!(log.bounds(), Bounds::default());
     fill(&*log, 2, 1, 90);
@@ -215,14 +208,14 @@ fn deletion(s: &mut dyn Subject) {
     assert_eq!(bases(&*keep, 0), [0, 1, 2, 3, 4]);
 }
 
-fn durable_survives_every_crash(s: &mut dyn Subject) {
+fn durable_appends_survive_every_crash(s: &mut dyn Subject) {
     let mut end = 0;
     for round in 0..6 {
-        let (log, watch) = open(s, 6);
+        let (log, recorder) = open(s, 6);
         assert!(log.bounds().end >= end, "round {round}");
         let from = log.bounds().end;
         fill(&*log, 20, 3, 1_000 + round * 2_000);
-        watch.wait_durable(from + 60);
+        recorder.wait_durable(from + 60);
         end = from + 60;
         if round % 2 == 1 {
             s.ingest();
@@ -248,9 +241,9 @@ fn derived_rows_and_tail_cover_everything(s: &mut dyn Subject) {
         tail.iter().map(|b| base_of(b)).fold(stored, i64::max)
     };
     for round in 1..=5 {
-        let (log, watch) = open(s, 7);
+        let (log, recorder) = open(s, 7);
         fill(&*log, 10, 1, 300);
-        watch.wait_durable(round * 10);
+        recorder.wait_durable(round * 10);
         assert_eq!(state(s, &*log), round * 10 - 1);
         if round % 2 == 0 {
             s.ingest();
@@ -295,10 +288,10 @@ fn rows(s: &mut dyn Subject) {
 }
 
 fn closing(s: &mut dyn Subject) {
-    let (log, watch) = open(s, 8);
+    let (log, recorder) = open(s, 8);
     fill(&*log, 10, 1, 100);
     s.close();
-    assert_eq!(watch.calls().last(), Some(&10), "close makes everything durable");
+    assert_eq!(recorder.calls().last(), Some(&10), "close makes everything durable");
     assert!(matches!(log.append(batch(10, 1, 10)), Err(StoreError::Closed)));
     s.reopen();
     let (log, _) = open(s, 8);
@@ -316,10 +309,10 @@ fn many_logs_share_groups(s: &mut dyn Subject) {
             s.ingest();
         }
     }
-    for (log, watch) in &logs {
-        watch.wait_durable(8);
+    for (log, recorder) in &logs {
+        recorder.wait_durable(8);
         assert_eq!(bases(&**log, 0), [0, 2, 4, 6]);
-        assert!(watch.calls().len() <= 4);
+        assert!(recorder.calls().len() <= 4);
     }
     s.crash();
     s.reopen();
@@ -333,11 +326,11 @@ fn many_logs_share_groups(s: &mut dyn Subject) {
 
 macro_rules! suite {
     ($($name:ident),* $(,)?) => {
-        mod twin {
-            $(#[test] fn $name() { super::$name(&mut super::Twin::new()); })*
+        mod in_memory {
+            $(#[test] fn $name() { super::$name(&mut super::InMemory::new()); })*
         }
-        mod real {
-            $(#[test] fn $name() { super::$name(&mut super::Real::new()); })*
+        mod on_disk {
+            $(#[test] fn $name() { super::$name(&mut super::OnDisk::new()); })*
         }
     };
 }
@@ -349,7 +342,7 @@ suite!(
     truncation,
     log_start,
     deletion,
-    durable_survives_every_crash,
+    durable_appends_survive_every_crash,
     derived_rows_and_tail_cover_everything,
     rows,
     closing,

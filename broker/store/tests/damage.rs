@@ -85,14 +85,14 @@ fn count(kv: &dyn Kv) -> Result<i64, StoreError> {
 }
 
 /// A store after three runs, with SSTs, journal segments and a WAL per run; and its state during the last run.
-fn log_store(end: fn(&mut Real)) -> (Files, Files) {
-    let (mut s, mut stale) = (Real::new(), Files::new());
+fn log_store(end: fn(&mut OnDisk)) -> (Files, Files) {
+    let (mut s, mut stale) = (OnDisk::new(), Files::new());
     for run in 0..RUNS {
-        let watch = Watch::new();
-        let log = s.store().open(1, DAY, watch.clone()).unwrap();
+        let recorder = Recorder::new();
+        let log = s.store().open(1, DAY, recorder.clone()).unwrap();
         for offset in run * BATCHES_PER_RUN..(run + 1) * BATCHES_PER_RUN {
             log.append(batch(offset, 1, BATCH_BYTES)).unwrap();
-            watch.wait_durable(offset + 1);
+            recorder.wait_durable(offset + 1);
             put(&*s.store().rows(), offset);
             if offset % BATCHES_PER_RUN == 5 {
                 s.ingest();
@@ -111,7 +111,7 @@ fn open(path: &Path, expect: Expect) -> Result<Arc<RocksLogStore>, StoreError> {
     open_log_store(path, StoreOptions { expect, ..StoreOptions::small() }, Arc::new(LargestBase))
 }
 
-fn assert_no_silent_loss(end: fn(&mut Real)) {
+fn assert_no_silent_loss(end: fn(&mut OnDisk)) {
     const END: i64 = RUNS * BATCHES_PER_RUN;
     let (intact, stale) = log_store(end);
     let mut refusals = 0;
@@ -119,7 +119,7 @@ fn assert_no_silent_loss(end: fn(&mut Real)) {
         let dir = write_files(&files);
         match open(dir.path(), Expect::Intact) {
             Ok(store) => {
-                let log = store.open(1, DAY, Watch::new()).unwrap();
+                let log = store.open(1, DAY, Recorder::new()).unwrap();
                 assert_eq!((log.bounds().end, count(&*store.rows()).unwrap()), (END, END), "{what}");
                 for offset in 0..END {
                     match log.read(spec(offset, offset + 1)) {
@@ -140,12 +140,12 @@ fn assert_no_silent_loss(end: fn(&mut Real)) {
 
 #[test]
 fn damage_after_a_crash_is_never_silent() {
-    assert_no_silent_loss(Real::crash);
+    assert_no_silent_loss(OnDisk::crash);
 }
 
 #[test]
 fn damage_after_a_clean_close_is_never_silent() {
-    assert_no_silent_loss(Real::close);
+    assert_no_silent_loss(OnDisk::close);
 }
 
 #[test]
@@ -185,7 +185,7 @@ fn flip_batch(files: &mut Files, dir: &str, offset: i64) {
 /// A power cut can lose the mark's last updates, and earlier releases wrote no mark.
 #[test]
 fn a_later_group_reveals_damage_without_the_mark() {
-    let (mut files, _) = log_store(Real::crash);
+    let (mut files, _) = log_store(OnDisk::crash);
     files.remove(Path::new("SYNCED_JOURNAL")).unwrap();
     assert!(open(write_files(&files).path(), Expect::Intact).is_ok());
     flip_batch(&mut files, "journal", RUNS * BATCHES_PER_RUN - 2);
@@ -202,7 +202,7 @@ fn salvage(store: &OfflineStore) -> Vec<i64> {
 #[test]
 fn an_offline_reader_reports_every_loss_and_changes_nothing() {
     const END: i64 = RUNS * BATCHES_PER_RUN;
-    let (intact, stale) = log_store(Real::crash);
+    let (intact, stale) = log_store(OnDisk::crash);
     for (what, files) in damages(&intact, &stale) {
         let dir = write_files(&files);
         let store = match OfflineStore::open(dir.path()) {
@@ -225,7 +225,7 @@ fn an_offline_reader_reports_every_loss_and_changes_nothing() {
 #[test]
 fn the_scrubber_finds_a_damaged_batch_and_a_copy_repairs_it() {
     const DAMAGED: i64 = 3;
-    let (mut files, _) = log_store(Real::close);
+    let (mut files, _) = log_store(OnDisk::close);
     flip_batch(&mut files, "db", DAMAGED);
     let dir = write_files(&files);
     let store = open(dir.path(), Expect::Intact).unwrap();
@@ -246,17 +246,17 @@ fn the_scrubber_finds_a_damaged_batch_and_a_copy_repairs_it() {
     drop(store);
     let store = open(dir.path(), Expect::Intact).unwrap();
     let all: Vec<_> = (0..RUNS * BATCHES_PER_RUN).collect();
-    assert_eq!(bases(&*store.open(1, DAY, Watch::new()).unwrap(), 0), all);
+    assert_eq!(bases(&*store.open(1, DAY, Recorder::new()).unwrap(), 0), all);
 }
 
 #[test]
 fn a_snapshot_is_a_store_with_everything_durable_before_it() {
-    let s = Real::new();
-    let watch = Watch::new();
-    let log = s.store().open(1, DAY, watch.clone()).unwrap();
+    let s = OnDisk::new();
+    let recorder = Recorder::new();
+    let log = s.store().open(1, DAY, recorder.clone()).unwrap();
     let append = |offsets: std::ops::Range<i64>| {
         offsets.clone().for_each(|offset| log.append(batch(offset, 1, BATCH_BYTES)).unwrap());
-        watch.wait_durable(offsets.end);
+        recorder.wait_durable(offsets.end);
     };
     append(0..10);
     s.ingest();
@@ -267,5 +267,5 @@ fn a_snapshot_is_a_store_with_everything_durable_before_it() {
     s.reclaim();
     let copy = write_files(&read_files(snapshot.path()));
     let restored = open(copy.path(), Expect::Intact).unwrap();
-    assert_eq!(bases(&*restored.open(1, DAY, Watch::new()).unwrap(), 0), (0..15).collect::<Vec<_>>());
+    assert_eq!(bases(&*restored.open(1, DAY, Recorder::new()).unwrap(), 0), (0..15).collect::<Vec<_>>());
 }

@@ -1,4 +1,4 @@
-//! Crashes with a torn journal, failing disks, full disks, directories that must not be opened.
+//! Torn journals, failing and full disks, and directories that must be refused.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -9,18 +9,13 @@ use std::time::{Duration, Instant};
 use crate::common::*;
 use millrace_store::*;
 
-fn open(s: &Real, id: PlogId) -> (Arc<dyn Plog>, Arc<Watch>) {
-    let watch = Watch::new();
-    (s.store().open(id, DAY, watch.clone()).unwrap(), watch)
-}
-
-fn segments(s: &Real) -> Vec<PathBuf> {
+fn segments(s: &OnDisk) -> Vec<PathBuf> {
     let dir = fs::read_dir(s.path().join("journal")).unwrap();
     dir.map(|e| e.unwrap().path()).filter(|p| p.extension().is_some_and(|e| e == "seg")).collect()
 }
 
-/// Where groups start in the segment that was written last, in order.
-fn groups(s: &Real) -> (fs::File, Vec<u64>) {
+/// The newest segment, and the positions of its groups.
+fn groups(s: &OnDisk) -> (fs::File, Vec<u64>) {
     let mut newest = None;
     for path in segments(s) {
         let bytes = fs::read(&path).unwrap();
@@ -40,17 +35,17 @@ fn groups(s: &Real) -> (fs::File, Vec<u64>) {
 }
 
 /// Writes `n` batches, each a group of its own.
-fn write_groups(s: &Real, n: i64, size: usize) {
-    let (log, watch) = open(s, 1);
+fn write_groups(s: &OnDisk, n: i64, size: usize) {
+    let (log, recorder) = open(s, 1);
     for _ in 0..n {
         let end = log.bounds().end;
         log.append(batch(end, 1, size)).unwrap();
-        watch.wait_durable(end + 1);
+        recorder.wait_durable(end + 1);
     }
 }
 
 /// Writes groups and crashes as if their syncs had not completed: the mark does not cover them.
-fn write_unacknowledged(s: &mut Real, n: i64, size: usize) {
+fn write_unacknowledged(s: &mut OnDisk, n: i64, size: usize) {
     let path = s.path().join("SYNCED_JOURNAL");
     let mark = fs::read(&path).unwrap();
     write_groups(s, n, size);
@@ -58,7 +53,7 @@ fn write_unacknowledged(s: &mut Real, n: i64, size: usize) {
     fs::write(path, mark).unwrap();
 }
 
-fn end_of(s: &Real) -> i64 {
+fn end_of(s: &OnDisk) -> i64 {
     let (log, _) = open(s, 1);
     let end = log.bounds().end;
     assert_eq!(bases(&*log, 0), (0..end).collect::<Vec<_>>());
@@ -69,12 +64,11 @@ fn end_of(s: &Real) -> i64 {
 }
 
 #[test]
-fn a_torn_last_group_is_forgotten_and_nothing_before_it() {
-    // Cut at some places and corrupt single bytes of the last group, in bodies with and without a checksum of their
-    // own.
+fn recovery_drops_only_the_torn_last_group() {
+    // Tears or corrupts the last group at several positions, for bodies with and without a batch CRC.
     for size in [9_001, 9_002] {
         for damage in 0..6u64 {
-            let mut s = Real::new();
+            let mut s = OnDisk::new();
             write_groups(&s, 9, size);
             write_unacknowledged(&mut s, 1, size);
             let (file, starts) = groups(&s);
@@ -90,7 +84,7 @@ fn a_torn_last_group_is_forgotten_and_nothing_before_it() {
             }
             s.reopen();
             assert_eq!(end_of(&s), 9, "size {size} damage {damage}");
-            // What is written now takes the place of the torn group and survives.
+            // New writes replace the torn group and survive.
             write_groups(&s, 2, size + 2);
             s.crash();
             s.reopen();
@@ -100,25 +94,25 @@ fn a_torn_last_group_is_forgotten_and_nothing_before_it() {
 }
 
 #[test]
-fn a_cut_that_a_crash_undoes_hides_nothing_of_what_is_stored() {
+fn a_truncation_undone_by_a_crash_loses_no_stored_batch() {
     let io = FaultyIo::new();
-    let mut s = Real::with(StoreOptions { io: Arc::new(io.clone()), ..StoreOptions::small() });
+    let mut s = OnDisk::with(StoreOptions { io: Arc::new(io.clone()), ..StoreOptions::small() });
     write_groups(&s, 200, 1_000);
     s.get().roll().unwrap();
     let (log, _) = open(&s, 1);
     log.set_log_start(10).unwrap();
     s.store().sync().unwrap();
     io.faults.hold_writes(true);
-    let cutting = std::thread::spawn({
+    let truncating = std::thread::spawn({
         let log = log.clone();
         move || log.truncate(150)
     });
     wait_until(|| log.bounds().end == 150);
-    // The new start is written down, while the journal does not know of the cut.
+    // Writes the new start offset to RocksDB while the truncation is not yet in the journal.
     s.reclaim();
     io.faults.fail_writes_after(0, 0);
     io.faults.hold_writes(false);
-    assert!(cutting.join().unwrap().is_err());
+    assert!(truncating.join().unwrap().is_err());
     drop(log);
     s.crash();
     io.faults.clear();
@@ -128,9 +122,9 @@ fn a_cut_that_a_crash_undoes_hides_nothing_of_what_is_stored() {
 }
 
 #[test]
-fn a_hole_hides_what_lies_behind_it_for_good() {
-    let mut s = Real::new();
-    // Two blocks each with its header, so that writing one leaves the next as it is.
+fn groups_after_a_torn_group_never_reappear() {
+    let mut s = OnDisk::new();
+    // Each group fills exactly two blocks, so writing one does not touch the next.
     let size = 2 * ALIGN - 64 - 56;
     write_groups(&s, 5, size);
     write_unacknowledged(&mut s, 3, size);
@@ -154,8 +148,8 @@ fn a_hole_hides_what_lies_behind_it_for_good() {
 }
 
 #[test]
-fn recycled_segments_do_not_bring_old_groups_back() {
-    let mut s = Real::new();
+fn recycled_segments_do_not_replay_old_groups() {
+    let mut s = OnDisk::new();
     for round in 1..=8 {
         write_groups(&s, 40, 20_000);
         if round % 3 == 0 {
@@ -173,16 +167,16 @@ fn recycled_segments_do_not_bring_old_groups_back() {
 }
 
 #[test]
-fn a_deletion_that_a_crash_undoes_takes_nothing_with_it() {
+fn a_deletion_undone_by_a_crash_loses_nothing() {
     // Part of the log is in RocksDB, and part in the journal's last segment or in one that is about to be ingested.
     for sealed in [false, true] {
         let (mut s, faults) = faulty();
         write_groups(&s, 200, 1_000);
         s.get().roll().unwrap();
-        let (log, watch) = open(&s, 1);
+        let (log, recorder) = open(&s, 1);
         log.set_log_start(10).unwrap();
         log.append(batch(200, 5, 1_000)).unwrap();
-        watch.wait_durable(205);
+        recorder.wait_durable(205);
         if sealed {
             faults.set_full(true);
             assert!(matches!(s.get().roll(), Err(StoreError::Full { .. })));
@@ -191,7 +185,7 @@ fn a_deletion_that_a_crash_undoes_takes_nothing_with_it() {
         log.delete().unwrap();
         faults.set_full(false);
         wait_until(|| s.store().stats().sealed_segments == 0 && !s.store().is_full());
-        // Looks at all rows, while the journal does not know of the deletion.
+        // Updates the rows while the deletion is not yet in the journal.
         s.reclaim();
         faults.fail_writes_after(0, 0);
         faults.hold_writes(false);
@@ -222,14 +216,14 @@ fn wait_until(done: impl Fn() -> bool) {
     }
 }
 
-fn faulty() -> (Real, Arc<Faults>) {
+fn faulty() -> (OnDisk, Arc<Faults>) {
     let io = FaultyIo::new();
     let faults = io.faults.clone();
-    (Real::with(StoreOptions { io: Arc::new(io), ..StoreOptions::small() }), faults)
+    (OnDisk::with(StoreOptions { io: Arc::new(io), ..StoreOptions::small() }), faults)
 }
 
 #[test]
-fn a_failed_sync_or_write_poisons_and_is_never_repeated() {
+fn a_failed_sync_or_write_poisons_the_store_and_is_never_retried() {
     for what in ["sync", "write", "torn"] {
         let (mut s, faults) = faulty();
         write_groups(&s, 5, 9_000);
@@ -239,12 +233,12 @@ fn a_failed_sync_or_write_poisons_and_is_never_repeated() {
             "write" => faults.fail_writes_after(0, 0),
             _ => faults.fail_writes_after(0, 5_000),
         }
-        let (log, watch) = open(&s, 1);
-        let (idle, idle_watch) = open(&s, 2);
+        let (log, recorder) = open(&s, 1);
+        let (idle, idle_recorder) = open(&s, 2);
         log.append(batch(5, 1, 9_000)).unwrap();
-        assert!(matches!(watch.wait_failed(), StoreError::Poisoned { .. }));
-        idle_watch.wait_failed();
-        assert!(watch.calls().is_empty(), "not acknowledged");
+        assert!(matches!(recorder.wait_failed(), StoreError::Poisoned { .. }));
+        idle_recorder.wait_failed();
+        assert!(recorder.calls().is_empty(), "not acknowledged");
         faults.clear();
         assert!(matches!(log.append(batch(6, 1, 100)), Err(StoreError::Poisoned { .. })));
         assert!(matches!(idle.append(batch(0, 1, 100)), Err(StoreError::Poisoned { .. })));
@@ -252,13 +246,13 @@ fn a_failed_sync_or_write_poisons_and_is_never_repeated() {
         assert!(matches!(log.truncate(1), Err(StoreError::Poisoned { .. })));
         assert!(matches!(log.set_log_start(1), Err(StoreError::Poisoned { .. })));
         assert_eq!(faults.syncs(), syncs);
-        assert_eq!(bases(&*log, 0)[..5], [0, 1, 2, 3, 4], "reads go on");
+        assert_eq!(bases(&*log, 0)[..5], [0, 1, 2, 3, 4], "reads still work");
         assert!(s.store().close().is_err());
         s.crash();
         s.reopen();
         assert!(!s.get().was_clean());
         let end = end_of(&s);
-        // A write whose sync failed may be there; a failed write is not.
+        // A write whose sync failed may survive; a failed write does not.
         assert!(if what == "sync" { end == 5 || end == 6 } else { end == 5 }, "{what}: {end}");
     }
 }
@@ -267,9 +261,9 @@ fn a_failed_sync_or_write_poisons_and_is_never_repeated() {
 fn a_full_disk_refuses_appends_keeps_reads_and_recovers() {
     let (mut s, faults) = faulty();
     write_groups(&s, 5, 9_000);
-    let (log, watch) = open(&s, 1);
+    let (log, recorder) = open(&s, 1);
     faults.set_full(true);
-    // The journal takes what it has room for; then appends are refused.
+    // The journal accepts batches while it has space; then appends are refused.
     let deadline = Instant::now() + Duration::from_secs(30);
     let mut accepted = 5;
     loop {
@@ -302,20 +296,20 @@ fn a_full_disk_refuses_appends_keeps_reads_and_recovers() {
         }
     }
     // Everything that was accepted becomes durable, nothing twice.
-    watch.wait_durable(accepted + 1);
+    recorder.wait_durable(accepted + 1);
     s.crash();
     s.reopen();
     assert_eq!(end_of(&s), accepted + 1);
 }
 
 #[test]
-fn a_batch_larger_than_a_segment_gets_one_of_its_own() {
-    let mut s = Real::new();
-    let (log, watch) = open(&s, 1);
+fn an_oversized_batch_gets_its_own_segment() {
+    let mut s = OnDisk::new();
+    let (log, recorder) = open(&s, 1);
     for (base, size) in [(0, 100), (1, 3 << 20), (2, 200), (3, 1 << 20), (4, 5 << 20), (5, 10)] {
         log.append(batch(base, 1, size)).unwrap();
     }
-    watch.wait_durable(6);
+    recorder.wait_durable(6);
     drop(log);
     s.crash();
     s.reopen();
@@ -323,12 +317,12 @@ fn a_batch_larger_than_a_segment_gets_one_of_its_own() {
     s.get().roll().unwrap();
     assert_eq!(end_of(&s), 6);
     let large = segments(&s).into_iter().filter(|p| fs::metadata(p).unwrap().len() > 300 << 10).count();
-    assert_eq!(large, 0, "and it is given back");
+    assert_eq!(large, 0, "the oversized segments are deleted");
 }
 
 #[test]
 fn directories_that_must_not_be_opened_are_refused_unchanged() {
-    let mut s = Real::new();
+    let mut s = OnDisk::new();
     write_groups(&s, 1, 100);
     let again = || open_log_store(s.path(), StoreOptions::small(), Arc::new(LargestBase)).map(|_| ());
     let refusal = |r: Result<(), StoreError>| match r {
@@ -354,8 +348,8 @@ fn directories_that_must_not_be_opened_are_refused_unchanged() {
 }
 
 #[test]
-fn a_clean_shutdown_leaves_its_mark_once() {
-    let mut s = Real::new();
+fn the_clean_shutdown_marker_lasts_for_one_start() {
+    let mut s = OnDisk::new();
     assert!(!s.get().was_clean());
     write_groups(&s, 3, 100);
     s.close();
@@ -371,7 +365,7 @@ fn a_clean_shutdown_leaves_its_mark_once() {
 fn os_policy_acknowledges_without_a_sync() {
     let io = FaultyIo::new();
     let faults = io.faults.clone();
-    let mut s = Real::with(StoreOptions { io: Arc::new(io), flush: FlushPolicy::Os, ..StoreOptions::small() });
+    let mut s = OnDisk::with(StoreOptions { io: Arc::new(io), flush: FlushPolicy::Os, ..StoreOptions::small() });
     write_groups(&s, 10, 500);
     assert_eq!(faults.syncs(), 0);
     s.store().sync().unwrap();
@@ -381,14 +375,14 @@ fn os_policy_acknowledges_without_a_sync() {
     assert_eq!(end_of(&s), 10);
 }
 
-fn data_size(s: &Real) -> u64 {
+fn data_size(s: &OnDisk) -> u64 {
     let dir = fs::read_dir(s.path().join("db")).unwrap();
     let tables = dir.map(|e| e.unwrap()).filter(|e| e.path().extension().is_some_and(|e| e == "sst"));
     tables.map(|e| e.metadata().map_or(0, |m| m.len())).sum()
 }
 
 /// RocksDB removes files in the background.
-fn wait_size_below(s: &Real, limit: u64) {
+fn wait_size_below(s: &OnDisk, limit: u64) {
     let deadline = Instant::now() + Duration::from_secs(30);
     while data_size(s) >= limit {
         assert!(Instant::now() < deadline, "{} bytes left", data_size(s));
@@ -397,18 +391,18 @@ fn wait_size_below(s: &Real, limit: u64) {
 }
 
 #[test]
-fn retention_gives_space_back_and_keeps_what_is_reachable() {
-    let mut s = Real::new();
+fn retention_reclaims_space_and_keeps_live_batches() {
+    let mut s = OnDisk::new();
     let (slow, _) = open(&s, 1);
-    let (fast, watch) = open(&s, 2);
-    // The slow log has a little in every bucket, so that buckets must be evacuated.
+    let (fast, recorder) = open(&s, 2);
+    // The slow log has a little data in every bucket, so dropping a bucket requires a merge.
     for i in 0..1_000 {
         fast.append(batch(i, 1, 10_000)).unwrap();
         if i % 50 == 0 {
             slow.append(batch(i / 50, 1, 2_000)).unwrap();
         }
         if i % 100 == 99 {
-            watch.wait_durable(i + 1);
+            recorder.wait_durable(i + 1);
         }
     }
     s.get().roll().unwrap();
@@ -434,13 +428,14 @@ fn retention_gives_space_back_and_keeps_what_is_reachable() {
 }
 
 #[test]
-fn what_is_below_the_log_start_is_never_ingested() {
-    let s = Real::with(StoreOptions { segment_bytes: 4 << 20, first_segment_bytes: 4 << 20, ..StoreOptions::small() });
-    let (log, watch) = open(&s, 1);
+fn batches_below_the_log_start_are_never_ingested() {
+    let s =
+        OnDisk::with(StoreOptions { segment_bytes: 4 << 20, first_segment_bytes: 4 << 20, ..StoreOptions::small() });
+    let (log, recorder) = open(&s, 1);
     for i in 0..100 {
         log.append(batch(i, 1, 10_000)).unwrap();
     }
-    watch.wait_durable(100);
+    recorder.wait_durable(100);
     log.set_log_start(95).unwrap();
     s.get().roll().unwrap();
     assert_eq!(s.get().stats().ingested_bytes, 50_000);
@@ -449,7 +444,7 @@ fn what_is_below_the_log_start_is_never_ingested() {
 }
 
 #[test]
-fn a_full_disk_does_not_hold_up_the_shutdown() {
+fn a_full_disk_does_not_block_shutdown() {
     let (mut s, faults) = faulty();
     write_groups(&s, 5, 9_000);
     faults.set_full(true);
@@ -460,7 +455,7 @@ fn a_full_disk_does_not_hold_up_the_shutdown() {
         assert!(end < 100_000);
         std::thread::sleep(Duration::from_micros(100));
     }
-    // The journal may still have room for what is queued; if not, it must not be waited for.
+    // The journal may still have space for the queue. If not, close must not wait for it.
     let closed = s.store().close();
     assert!(matches!(closed, Ok(()) | Err(StoreError::Full { .. })), "{closed:?}");
     drop(log);
@@ -472,8 +467,8 @@ fn a_full_disk_does_not_hold_up_the_shutdown() {
 }
 
 #[test]
-fn a_first_start_that_was_cut_off_is_made_up_for() {
-    let mut s = Real::new();
+fn an_interrupted_first_start_is_completed_by_the_next() {
+    let mut s = OnDisk::new();
     s.close();
     let db = s.path().join("db");
     fs::remove_dir_all(&db).unwrap();

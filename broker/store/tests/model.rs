@@ -52,7 +52,6 @@ struct Model {
     log_start: i64,
     end: i64,
     batches: Vec<(i64, i64, usize)>,
-    /// One for each change since, so that a crash may fall anywhere between the last sync and the end.
     version: u64,
 }
 
@@ -66,14 +65,13 @@ impl Model {
     }
 }
 
-/// The histories of all logs that a crash may fall back to, oldest first: states after each change since the last
-/// sync.
-struct World {
+/// The expected logs, and the states that a crash may revert to: one per change since the last sync, oldest first.
+struct History {
     logs: BTreeMap<u64, Model>,
     since_sync: Vec<BTreeMap<u64, Model>>,
 }
 
-impl World {
+impl History {
     fn changed(&mut self) {
         self.since_sync.push(self.logs.clone());
     }
@@ -84,7 +82,7 @@ impl World {
 }
 
 fn observed(store: &dyn LogStore, id: u64) -> Model {
-    let log = store.open(id, DAY, Watch::new()).unwrap();
+    let log = store.open(id, DAY, Recorder::new()).unwrap();
     let bounds = log.bounds();
     let index = log.index(0, usize::MAX).unwrap();
     let chunk = log.read(spec(0, i64::MAX)).unwrap();
@@ -114,38 +112,38 @@ fn visible(model: &Model) -> Model {
     Model { batches: model.live().copied().collect(), version: 0, ..model.clone() }
 }
 
-/// After a crash: the logs are in one of the states since the last sync, all in the same one.
-fn check_after_crash(s: &dyn Subject, world: &mut World) {
+/// Checks that all logs together are in one of the states since the last sync.
+fn check_after_crash(s: &dyn Subject, history: &mut History) {
     let seen: BTreeMap<u64, Model> = (0..LOGS).map(|id| (id, observed(s.store(), id))).collect();
     let same = |state: &&BTreeMap<u64, Model>| {
         (0..LOGS).all(|id| visible(&state.get(&id).cloned().unwrap_or_default()) == seen[&id])
     };
-    let state = world.since_sync.iter().rev().find(same).cloned();
+    let state = history.since_sync.iter().rev().find(same).cloned();
     let Some(state) = state else {
-        panic!("after the crash {seen:?}\nis none of {:?}", world.since_sync);
+        panic!("after the crash {seen:?}\nis none of {:?}", history.since_sync);
     };
-    world.logs = state;
-    world.synced();
+    history.logs = state;
+    history.synced();
 }
 
 fn run(s: &mut dyn Subject, steps: &[Step]) {
-    let mut world = World { logs: BTreeMap::new(), since_sync: vec![BTreeMap::new()] };
+    let mut history = History { logs: BTreeMap::new(), since_sync: vec![BTreeMap::new()] };
     let mut handles: BTreeMap<u64, Arc<dyn Plog>> = BTreeMap::new();
     for step in steps {
         for id in 0..LOGS {
-            handles.entry(id).or_insert_with(|| s.store().open(id, DAY, Watch::new()).unwrap());
+            handles.entry(id).or_insert_with(|| s.store().open(id, DAY, Recorder::new()).unwrap());
         }
         match step {
             Step::Append(id, gap, count, size) => {
-                let model = world.logs.entry(*id).or_default();
+                let model = history.logs.entry(*id).or_default();
                 let base = model.end + gap;
                 handles[id].append(batch(base, *count, *size)).unwrap();
                 model.batches.push((base, base + count - 1, *size));
                 model.end = base + count;
-                world.changed();
+                history.changed();
             }
             Step::Truncate(id, per_mille) => {
-                let model = world.logs.entry(*id).or_default();
+                let model = history.logs.entry(*id).or_default();
                 let to = model.offset(*per_mille);
                 handles[id].truncate(to).unwrap();
                 if to >= model.end {
@@ -155,38 +153,38 @@ fn run(s: &mut dyn Subject, steps: &[Step]) {
                 let removed = model.batches.get(kept).map_or(to, |(base, _, _)| (*base).min(to));
                 model.batches.truncate(kept);
                 model.end = removed.min(model.end).max(model.log_start);
-                world.synced();
+                history.synced();
             }
             Step::LogStart(id, per_mille) => {
-                let model = world.logs.entry(*id).or_default();
+                let model = history.logs.entry(*id).or_default();
                 model.log_start = model.offset(*per_mille);
                 handles[id].set_log_start(model.log_start).unwrap();
-                world.changed();
+                history.changed();
             }
             Step::JumpStart(id, by) => {
-                let model = world.logs.entry(*id).or_default();
+                let model = history.logs.entry(*id).or_default();
                 model.log_start = model.end + by;
                 model.end = model.log_start;
                 handles[id].set_log_start(model.log_start).unwrap();
-                world.changed();
+                history.changed();
             }
             Step::Delete(id) => {
                 handles.remove(id).unwrap().delete().unwrap();
-                world.logs.remove(id);
-                world.changed();
+                history.logs.remove(id);
+                history.changed();
             }
             Step::SetClass(id, class) => handles[id].set_class(RetentionClass::ALL[*class]),
             Step::Sync => {
                 s.store().sync().unwrap();
-                world.synced();
+                history.synced();
             }
             Step::Ingest => {
                 s.ingest();
-                world.synced();
+                history.synced();
             }
             Step::Reclaim => s.reclaim(),
             Step::Read(id, per_mille, max_bytes) => {
-                let model = world.logs.entry(*id).or_default();
+                let model = history.logs.entry(*id).or_default();
                 let from = model.offset(*per_mille);
                 let chunk = handles[id]
                     .read(ReadSpec { from, until: i64::MAX, max_bytes: *max_bytes, at_least_one: true, copy: false })
@@ -207,31 +205,31 @@ fn run(s: &mut dyn Subject, steps: &[Step]) {
                 handles.clear();
                 s.crash();
                 s.reopen();
-                check_after_crash(s, &mut world);
+                check_after_crash(s, &mut history);
             }
             Step::Close => {
                 handles.clear();
                 s.close();
-                world.synced();
+                history.synced();
                 s.reopen();
-                check_after_crash(s, &mut world);
+                check_after_crash(s, &mut history);
             }
         }
     }
     handles.clear();
     s.store().sync().unwrap();
-    world.synced();
+    history.synced();
     for _ in 0..2 {
-        check_after_crash(s, &mut world);
+        check_after_crash(s, &mut history);
         s.ingest();
         s.reclaim();
-        check_after_crash(s, &mut world);
+        check_after_crash(s, &mut history);
         s.crash();
         s.reopen();
     }
 }
 
-/// A part of the usual number of cases, as these take their time.
+/// A fraction of the default number of cases, because these are slow.
 fn one_in(n: u32) -> ProptestConfig {
     let usual = ProptestConfig::default();
     ProptestConfig { cases: usual.cases / n, max_shrink_iters: 400, failure_persistence: None, ..usual }
@@ -240,15 +238,15 @@ fn one_in(n: u32) -> ProptestConfig {
 proptest! {
     #![proptest_config(one_in(1))]
     #[test]
-    fn twin_follows_the_model(steps in prop::collection::vec(step(), 1..60)) {
-        run(&mut Twin::new(), &steps);
+    fn the_in_memory_store_follows_the_model(steps in prop::collection::vec(step(), 1..60)) {
+        run(&mut InMemory::new(), &steps);
     }
 }
 
 proptest! {
     #![proptest_config(one_in(6))]
     #[test]
-    fn store_follows_the_model(steps in prop::collection::vec(step(), 1..60)) {
-        run(&mut Real::new(), &steps);
+    fn the_rocksdb_store_follows_the_model(steps in prop::collection::vec(step(), 1..60)) {
+        run(&mut OnDisk::new(), &steps);
     }
 }

@@ -1,5 +1,4 @@
-//! What the store leaves in the page cache: consumers find what was just written there, and copies for other brokers push
-//! nothing out.
+//! Page cache use: newly written data stays cached for consumers, and replica copies displace nothing.
 
 use std::fs::{self, File};
 use std::os::fd::AsRawFd;
@@ -13,21 +12,21 @@ const RECORDS: i64 = 10;
 /// Bytes of each log.
 const LOG: usize = 6_000_000;
 
-/// A store with one file of data: batches of this size for each of `logs`, which are copies or not.
-fn store(size: usize, logs: &[bool]) -> (Real, Vec<std::sync::Arc<dyn Plog>>) {
+/// A store with one data file, and one log per element of `logs`, which says whether that log is a copy.
+fn store(size: usize, logs: &[bool]) -> (OnDisk, Vec<std::sync::Arc<dyn Plog>>) {
     let options = StoreOptions { segment_bytes: 32 << 20, first_segment_bytes: 32 << 20, ..StoreOptions::small() };
-    // Not in memory, as the directory for temporary files may be.
+    // The default temporary directory may be a tmpfs.
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let mut s = Real { dir, options: StoreOptions { bucket_bytes: 64 << 20, ..options }, store: None };
+    let mut s = OnDisk { dir, options: StoreOptions { bucket_bytes: 64 << 20, ..options }, store: None };
     s.reopen();
     let open = |(id, copy): (usize, &bool)| {
-        let watch = Watch::new();
-        let log = s.store().open(id as u64 + 1, DAY, watch.clone()).unwrap();
+        let recorder = Recorder::new();
+        let log = s.store().open(id as u64 + 1, DAY, recorder.clone()).unwrap();
         log.set_copy(*copy);
         let batches = (LOG / size) as i64;
         (0..batches).for_each(|at| log.append(batch(at * RECORDS, RECORDS, size)).unwrap());
-        watch.wait_durable(batches * RECORDS);
-        // It is in sync now, and the next batches are not copies any more.
+        recorder.wait_durable(batches * RECORDS);
+        // The replica has caught up, so later batches are not copies.
         log.set_copy(false);
         log
     };
@@ -36,14 +35,14 @@ fn store(size: usize, logs: &[bool]) -> (Real, Vec<std::sync::Arc<dyn Plog>>) {
     (s, logs)
 }
 
-fn data_file(s: &Real) -> PathBuf {
+fn data_file(s: &OnDisk) -> PathBuf {
     let files = fs::read_dir(s.path().join("db")).unwrap().map(|entry| entry.unwrap().path());
     let data = files.filter(|path| path.extension().is_some_and(|e| e == "sst"));
     data.max_by_key(|path| path.metadata().unwrap().len()).unwrap()
 }
 
-/// Share of the data that is in the page cache, in percent of one log's.
-fn cached(s: &Real) -> usize {
+/// The cached bytes of the data file, as a percentage of one log.
+fn cached(s: &OnDisk) -> usize {
     let file = File::open(data_file(s)).unwrap();
     let len = file.metadata().unwrap().len() as usize;
     let mut map = vec![0u8; len.div_ceil(4096)];
@@ -58,11 +57,11 @@ fn cached(s: &Real) -> usize {
     map.iter().filter(|page| **page & 1 == 1).count() * 4096 * 100 / LOG
 }
 
-fn evict(s: &Real) {
+fn evict(s: &OnDisk) {
     rustix::fs::fadvise(File::open(data_file(s)).unwrap(), 0, None, rustix::fs::Advice::DontNeed).unwrap();
 }
 
-/// Reads a log as fetches do, in pieces.
+/// Reads a whole log in chunks, as fetches do.
 fn read_all(log: &dyn Plog, max_bytes: usize, copy: bool) {
     let mut at = 0;
     while at < log.bounds().end {
@@ -75,15 +74,15 @@ fn read_all(log: &dyn Plog, max_bytes: usize, copy: bool) {
 }
 
 #[test]
-fn consumers_find_what_was_written_and_copies_do_not_stay() {
+fn written_batches_stay_cached_unless_they_are_copies() {
     let (s, _) = store(100_000, &[false, true, true, false]);
     let cached = cached(&s);
     assert!((190..=230).contains(&cached), "{cached} percent of a log are cached of four, two of which are copies");
 }
 
 #[test]
-fn reading_for_a_copy_leaves_the_page_cache_as_it_was() {
-    // One by one, in sequence, and several in a block; a throttled replica gets a batch at a time.
+fn copy_reads_leave_the_page_cache_unchanged() {
+    // Point lookups, iterator reads and batches that share a block. A throttled replica reads one batch at a time.
     for (size, max_bytes) in [(100_000, 1 << 20), (100_000, 1), (20_000, 1 << 20), (1_000, 1 << 20)] {
         let (s, logs) = store(size, &[false, false, false]);
         evict(&s);

@@ -1,4 +1,4 @@
-//! How much of the disk the store takes for what can be reached, and that it gives the rest back by itself.
+//! Space amplification and automatic reclamation.
 
 use std::collections::HashMap;
 use std::fs;
@@ -13,51 +13,51 @@ use crate::common::*;
 use millrace_store::*;
 
 const BATCH: usize = 10_000;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Files of data and bytes in them.
-fn data(s: &Real) -> (usize, u64) {
+/// The number of SST files, and their bytes.
+fn data(s: &OnDisk) -> (usize, u64) {
     let dir = fs::read_dir(s.path().join("db")).unwrap();
     let tables = dir.map(|e| e.unwrap()).filter(|e| e.path().extension().is_some_and(|e| e == "sst"));
     tables.fold((0, 0), |(n, bytes), e| (n + 1, bytes + e.metadata().map_or(0, |m| m.len())))
 }
 
-/// Waits until the data takes no more than this store promises for `live` bytes that can be reached.
-fn wait_within_bound(s: &Real, live: u64) {
-    // Four segments, and a little for what RocksDB adds.
+/// Waits until the files are within the store's size target for `live` bytes.
+fn wait_within_bound(s: &OnDisk, live: u64) {
+    // Four segments, plus RocksDB's overhead.
     let limit = live * 13 / 10 + 4 * s.options.segment_bytes + (256 << 10);
     wait(&format!("at most {limit} bytes for {live}"), || data(s).1 <= limit, || format!("{:?}", data(s)));
 }
 
 fn wait(what: &str, done: impl Fn() -> bool, state: impl Fn() -> String) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !done() {
-        assert!(Instant::now() < deadline, "not within {PATIENCE:?}: {what}, but {}", state());
+        assert!(Instant::now() < deadline, "not within {TIMEOUT:?}: {what}, but {}", state());
         std::thread::sleep(Duration::from_millis(10));
     }
 }
 
-fn open(s: &Real, id: PlogId, class: RetentionClass) -> (Arc<dyn Plog>, Arc<Watch>) {
-    let watch = Watch::new();
-    (s.store().open(id, class, watch.clone()).unwrap(), watch)
+fn open(s: &OnDisk, id: PlogId, class: RetentionClass) -> (Arc<dyn Plog>, Arc<Recorder>) {
+    let recorder = Recorder::new();
+    (s.store().open(id, class, recorder.clone()).unwrap(), recorder)
 }
 
 /// Appends a batch to each log, `rounds` times.
-fn fill(logs: &[(Arc<dyn Plog>, Arc<Watch>)], rounds: i64, size: usize) {
+fn fill(logs: &[(Arc<dyn Plog>, Arc<Recorder>)], rounds: i64, size: usize) {
     for round in 0..rounds {
-        for (log, watch) in logs {
+        for (log, recorder) in logs {
             let end = log.bounds().end;
             log.append(batch(end, 1, size)).unwrap();
             if round % 50 == 49 {
-                watch.wait_durable(end + 1);
+                recorder.wait_durable(end + 1);
             }
         }
     }
 }
 
 #[test]
-fn a_deleted_log_gives_its_space_back_although_others_share_its_files() {
-    let mut s = Real::new();
+fn a_deleted_log_is_reclaimed_from_shared_files() {
+    let mut s = OnDisk::new();
     let logs = [open(&s, 1, DAY), open(&s, 2, DAY)];
     fill(&logs, 1_000, BATCH);
     s.get().roll().unwrap();
@@ -70,17 +70,17 @@ fn a_deleted_log_gives_its_space_back_although_others_share_its_files() {
     s.reopen();
     let (log, _) = open(&s, 2, DAY);
     assert_eq!(bases(&*log, 0), (0..1_000).collect::<Vec<_>>());
-    // The same when a log is only shortened.
+    // The same holds when the log start offset advances.
     log.set_log_start(900).unwrap();
     wait_within_bound(&s, 100 * BATCH as u64);
     assert_eq!(bases(&*log, 0), (900..1_000).collect::<Vec<_>>());
-    assert_eq!(s.get().stats().spoiled_files, 0);
+    assert_eq!(s.get().stats().unreadable_files, 0);
 }
 
 #[test]
-fn what_expires_in_order_is_never_copied() {
+fn data_that_expires_in_write_order_is_never_merged() {
     const KEPT: i64 = 200;
-    let s = Real::new();
+    let s = OnDisk::new();
     let logs: Vec<_> = (0..5).map(|id| open(&s, id, DAY)).collect();
     for _ in 0..20 {
         fill(&logs, 100, BATCH);
@@ -96,7 +96,7 @@ fn what_expires_in_order_is_never_copied() {
 
 #[test]
 fn a_class_with_little_data_has_few_files() {
-    let s = Real::new();
+    let s = OnDisk::new();
     let (much, little) = (open(&s, 1, DAY), open(&s, 2, RetentionClass::Forever));
     for _ in 0..300 {
         fill(std::slice::from_ref(&much), 3, 60_000);
@@ -108,68 +108,68 @@ fn a_class_with_little_data_has_few_files() {
     assert_eq!(bases(&*little.0, 0), (0..300).collect::<Vec<_>>());
 }
 
-/// Names in the directory of second names, and how many of them are the only ones of their files.
-fn names(s: &Real) -> (usize, usize) {
+/// The number of links in `files/`, and how many of them are their file's last link.
+fn links(s: &OnDisk) -> (usize, usize) {
     let entries: Vec<_> = fs::read_dir(s.path().join("files")).unwrap().map(Result::unwrap).collect();
-    // One that is removed meanwhile is none.
+    // A link removed meanwhile does not count.
     let only = entries.iter().filter(|e| e.metadata().is_ok_and(|m| m.nlink() == 1));
     (entries.len(), only.count())
 }
 
 #[test]
-fn the_space_of_a_removed_file_comes_back_when_nobody_reads_it() {
-    let mut s = Real::new();
-    let [(gone, _), (kept, _)] = [1, 2].map(|id| {
+fn a_removed_file_is_deleted_after_its_last_reader() {
+    let mut s = OnDisk::new();
+    let [(deleted, _), (kept, _)] = [1, 2].map(|id| {
         let log = open(&s, id, DAY);
         fill(std::slice::from_ref(&log), 200, BATCH);
         // So that they share no file.
         s.get().roll().unwrap();
         log
     });
-    let (all, only) = names(&s);
-    assert!(all > 10 && only == 0, "{all} names, {only} of them without data");
+    let (all, only) = links(&s);
+    assert!(all > 10 && only == 0, "{all} links, {only} of them orphaned");
     let first = fs::read_dir(s.path().join("files")).unwrap().map(|e| e.unwrap().path()).min().unwrap();
-    // As RocksDB has it while somebody reads.
+    // Simulates the link that RocksDB keeps during a read.
     let reader = s.path().join("reader");
     fs::hard_link(&first, &reader).unwrap();
-    gone.delete().unwrap();
+    deleted.delete().unwrap();
     let size = fs::metadata(&reader).unwrap().len();
-    wait("half of the names", || names(&s).0 <= all / 2 + 2, || format!("{:?} of {all}", names(&s)));
+    wait("half of the links", || links(&s).0 <= all / 2 + 2, || format!("{:?} of {all}", links(&s)));
     let read = fs::metadata(&reader).unwrap();
     assert_eq!((read.nlink(), read.len()), (2, size));
     fs::remove_file(reader).unwrap();
-    wait("the last one", || !first.exists(), || format!("{:?}", names(&s)));
-    // What a crash left is found by the next start.
-    drop((gone, kept));
+    wait("the last one", || !first.exists(), || format!("{:?}", links(&s)));
+    // The next start deletes what a crash left.
+    drop((deleted, kept));
     s.crash();
     fs::write(&first, [0; BATCH]).unwrap();
-    let before = names(&s).0;
+    let before = links(&s).0;
     s.reopen();
-    wait("the rest", || names(&s).0 == before - 1, || format!("{:?}", names(&s)));
+    wait("the rest", || links(&s).0 == before - 1, || format!("{:?}", links(&s)));
     let (kept, _) = open(&s, 2, DAY);
     assert_eq!(bases(&*kept, 0), (0..200).collect::<Vec<_>>());
 }
 
 #[test]
-fn what_is_deleted_soon_is_not_copied_before() {
-    let s = Real::with(StoreOptions { copy_after: PATIENCE * 10, ..StoreOptions::small() });
+fn merges_wait_for_further_deletions() {
+    let s = OnDisk::with(StoreOptions { merge_after: TIMEOUT * 10, ..StoreOptions::small() });
     let logs = [open(&s, 1, DAY), open(&s, 2, DAY), open(&s, 3, DAY)];
     fill(&logs, 500, BATCH);
     s.get().roll().unwrap();
     let [first, second, kept] = logs;
     first.0.delete().unwrap();
     second.0.delete().unwrap();
-    // After each segment there is a look at what could be copied.
+    // The ingester checks for merges after each segment.
     fill(std::slice::from_ref(&kept), 200, BATCH);
     s.get().roll().unwrap();
     assert_eq!(s.get().stats().evacuated_bytes, 0);
-    // Whoever needs the space does not wait.
+    // An explicit reclaim does not wait.
     s.get().reclaim().unwrap();
     assert!(s.get().stats().evacuated_bytes > 0);
     assert_eq!(bases(&*kept.0, 0), (0..700).collect::<Vec<_>>());
 }
 
-/// A disk of its own size, of which the store's directory takes a part.
+/// Simulates a disk of this size that holds only the store.
 struct SmallDisk {
     size: AtomicU64,
 }
@@ -180,18 +180,18 @@ impl SmallDisk {
     }
 }
 
-fn taken(dir: &Path) -> u64 {
+fn disk_usage(dir: &Path) -> u64 {
     let mut files = HashMap::new();
-    find(dir, &mut files);
+    file_sizes(dir, &mut files);
     files.values().sum()
 }
 
-/// Files and their sizes; one with two names is one file.
-fn find(dir: &Path, files: &mut HashMap<u64, u64>) {
+/// File sizes by inode, so that hard links count once.
+fn file_sizes(dir: &Path, files: &mut HashMap<u64, u64>) {
     let Ok(entries) = fs::read_dir(dir) else { return };
     for entry in entries.flatten() {
         match entry.metadata() {
-            Ok(m) if m.is_dir() => find(&entry.path(), files),
+            Ok(m) if m.is_dir() => file_sizes(&entry.path(), files),
             Ok(m) => _ = files.insert(m.ino(), m.len()),
             // Removed meanwhile.
             Err(_) => {}
@@ -200,8 +200,8 @@ fn find(dir: &Path, files: &mut HashMap<u64, u64>) {
 }
 
 impl JournalIo for SmallDisk {
-    fn create(&self, path: &Path, size: u64, rest: Option<&dyn Fn()>) -> io::Result<Box<dyn JournalFile>> {
-        DiskIo.create(path, size, rest)
+    fn create(&self, path: &Path, size: u64, pause: Option<&dyn Fn()>) -> io::Result<Box<dyn JournalFile>> {
+        DiskIo.create(path, size, pause)
     }
     fn open(&self, path: &Path) -> io::Result<Box<dyn JournalFile>> {
         DiskIo.open(path)
@@ -209,30 +209,30 @@ impl JournalIo for SmallDisk {
     fn space(&self, path: &Path) -> io::Result<(u64, u64)> {
         let root = if path.ends_with("journal") { path.parent().unwrap() } else { path };
         let size = self.size.load(Ordering::Relaxed);
-        Ok((size, size.saturating_sub(taken(root))))
+        Ok((size, size.saturating_sub(disk_usage(root))))
     }
 }
 
 #[test]
-fn deleting_a_log_on_a_full_disk_lets_the_others_go_on() {
+fn deleting_a_log_on_a_full_disk_unblocks_other_logs() {
     const DISK: u64 = 24 << 20;
-    let s = Real::with(StoreOptions { io: SmallDisk::new(DISK), ..StoreOptions::small() });
-    let [(gone, _), (kept, watch)] = [open(&s, 1, DAY), open(&s, 2, DAY)];
+    let s = OnDisk::with(StoreOptions { io: SmallDisk::new(DISK), ..StoreOptions::small() });
+    let [(deleted, _), (kept, recorder)] = [open(&s, 1, DAY), open(&s, 2, DAY)];
     let append = |log: &dyn Plog| match log.append(batch(log.bounds().end, 1, BATCH)) {
         Ok(()) => true,
         Err(StoreError::Full { .. }) => false,
         Err(other) => panic!("{other}"),
     };
-    while append(&*gone) && append(&*kept) {
+    while append(&*deleted) && append(&*kept) {
         std::thread::sleep(Duration::from_micros(100));
     }
     let before = kept.bounds();
     assert!(before.bytes > DISK / 4, "{before:?}");
-    assert!(taken(s.path()) < DISK - s.options.reserve_bytes / 2);
-    // What was taken has its place, so that the journal goes on and takes the deletion.
-    watch.wait_durable(before.end);
-    gone.delete().unwrap();
-    // As much again as half of what was deleted.
+    assert!(disk_usage(s.path()) < DISK - s.options.reserve_bytes / 2);
+    // Accepted batches have space reserved, so the journal continues and records the deletion.
+    recorder.wait_durable(before.end);
+    deleted.delete().unwrap();
+    // Writes half as much as was deleted.
     let goal = before.end * 3 / 2;
     wait(
         &format!("an end of {goal}"),
@@ -243,23 +243,23 @@ fn deleting_a_log_on_a_full_disk_lets_the_others_go_on() {
 }
 
 #[test]
-fn a_disk_that_others_filled_gets_back_what_was_deleted() {
+fn space_is_reclaimed_when_another_process_filled_the_disk() {
     let disk = SmallDisk::new(1 << 30);
-    let s = Real::with(StoreOptions { io: disk.clone(), ..StoreOptions::small() });
+    let s = OnDisk::with(StoreOptions { io: disk.clone(), ..StoreOptions::small() });
     let log = open(&s, 1, DAY);
     fill(std::slice::from_ref(&log), 500, BATCH);
     s.get().roll().unwrap();
     let free = s.options.reserve_bytes / 4;
-    disk.size.store(taken(s.path()) + free, Ordering::Relaxed);
+    disk.size.store(disk_usage(s.path()) + free, Ordering::Relaxed);
     log.0.delete().unwrap();
     wait("no data", || data(&s).1 == 0, || format!("{:?}", data(&s)));
 }
 
-/// Before files were listed, a bucket's row ended with its sums.
+/// Earlier releases wrote bucket rows with totals but no file list.
 #[test]
-fn buckets_of_an_earlier_version_are_taken_over() {
+fn bucket_rows_without_a_file_list_are_upgraded() {
     const SUMS_ONLY: usize = 18;
-    let mut s = Real::new();
+    let mut s = OnDisk::new();
     let logs = [open(&s, 1, DAY), open(&s, 2, DAY)];
     fill(&logs, 500, BATCH);
     s.get().roll().unwrap();
@@ -276,10 +276,10 @@ fn buckets_of_an_earlier_version_are_taken_over() {
         rows.iter().for_each(|(key, value)| db.put_cf(&meta, key, &value[..SUMS_ONLY]).unwrap());
     }
     s.reopen();
-    let [(gone, _), (kept, _)] = [open(&s, 1, DAY), open(&s, 2, DAY)];
+    let [(deleted, _), (kept, _)] = [open(&s, 1, DAY), open(&s, 2, DAY)];
     assert_eq!(bases(&*kept, 0), (0..500).collect::<Vec<_>>());
-    gone.delete().unwrap();
+    deleted.delete().unwrap();
     wait_within_bound(&s, 500 * BATCH as u64);
     assert_eq!(bases(&*kept, 0), (0..500).collect::<Vec<_>>());
-    assert_eq!(s.get().stats().spoiled_files, 0);
+    assert_eq!(s.get().stats().unreadable_files, 0);
 }

@@ -7,8 +7,7 @@ pub trait Kv: Send + Sync {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError>;
     /// Visits `[from, to)` in key order until `visit` returns false.
     fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &[u8]) -> bool) -> Result<(), StoreError>;
-    /// Applies all of `batch` or nothing; with `durable` it is on the disk when this returns. Batches become durable
-    /// in the order of the calls.
+    /// Applies `batch` atomically. With `durable`, blocks until it is on disk. Batches become durable in call order.
     fn write(&self, batch: KvBatch, durable: bool) -> Result<(), StoreError>;
 }
 

@@ -2,22 +2,23 @@
 
 use std::path::Path;
 
-/// Storage failures, by what the caller can do about them.
+/// Storage errors, grouped by what the caller can do about them.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum StoreError {
-    /// A write or sync failed. The directory is poisoned: nothing may be acknowledged from it until a restart.
-    #[error("{path}: {what}; the data directory takes no more writes until the broker is restarted")]
+    /// A write or sync failed, and may or may not be on disk. Nothing may be acknowledged from this directory until a
+    /// restart.
+    #[error("{path}: {what}; the data directory rejects writes until the broker is restarted")]
     Poisoned { path: String, what: String },
-    /// No space: nothing of the refused write was kept; the same write may be tried again when there is room.
+    /// The disk is full. Nothing was written, and the write can be retried once there is space.
     #[error("{path}: no space left ({free} bytes free, {needed} needed); free some space or lower retention")]
     Full { path: String, free: u64, needed: u64 },
-    /// Stored bytes do not match their checksum or shape.
+    /// Stored data is missing, malformed or fails its checksum.
     #[error("{path}: {what}")]
     Corrupt { path: String, what: String },
-    /// Locked by another process, unwritable, or of a newer format: refused at open, nothing changed.
+    /// The directory is locked, unwritable or of a newer format. The open changed nothing.
     #[error("{path}: {what}")]
     Refused { path: String, what: String },
-    /// The log was dropped or the store closed meanwhile.
+    /// The log was deleted or the store closed.
     #[error("the log is closed")]
     Closed,
 }

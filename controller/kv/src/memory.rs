@@ -1,4 +1,4 @@
-//! In-memory twin of the key-value store: what was not written durably is forgotten by [`MemoryKv::crash`].
+//! An in-memory key-value store for tests. [`MemoryKv::crash`] discards the writes that are not durable.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -21,7 +21,7 @@ pub struct MemoryKv {
 struct Inner {
     live: Rows,
     durable: Rows,
-    /// Batches in `live` that a crash forgets, oldest first.
+    /// Batches in `live` that a crash discards, oldest first.
     unsynced: Vec<KvBatch>,
     failing: bool,
 }
@@ -31,12 +31,12 @@ impl MemoryKv {
         Self::default()
     }
 
-    /// Forgets every batch that was not made durable.
+    /// Discards every batch that is not durable.
     pub fn crash(&self) {
         self.crash_keeping(0);
     }
 
-    /// As [`MemoryKv::crash`], but the first `keep` batches that were not synced have reached the disk by luck.
+    /// Like [`MemoryKv::crash`], but the first `keep` unsynced batches survive.
     pub fn crash_keeping(&self, keep: usize) {
         let inner = &mut *self.inner.lock();
         for batch in inner.unsynced.drain(..).take(keep) {
@@ -45,7 +45,7 @@ impl MemoryKv {
         inner.live = inner.durable.clone();
     }
 
-    /// From now on every write fails with [`StoreError::Poisoned`] (`true`) or works again (`false`).
+    /// While `failing`, every write returns [`StoreError::Poisoned`].
     pub fn fail_writes(&self, failing: bool) {
         self.inner.lock().failing = failing;
     }

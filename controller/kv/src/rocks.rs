@@ -12,14 +12,14 @@ use crate::error::{StoreError, corrupt};
 pub type Db = DBWithThreadMode<MultiThreaded>;
 
 const STATE_BLOCK: usize = 8 << 10;
-/// Files that RocksDB keeps open, whatever the number of logs and the size of the data.
+/// RocksDB's limit on open files, independent of the number of logs and the data size.
 pub const MAX_OPEN_FILES: i32 = 384;
 
-/// Called with key and value of a row; whether to go on.
+/// Receives a row's key and value, and returns whether to continue.
 pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> Result<bool, StoreError> + 'a;
 
 pub fn base_options(write_buffer: usize) -> Options {
-    // Options known by string only come first: what is set later keeps its references.
+    // String-only options come first: parsing copies `Options` without the references that the setters keep alive.
     let strings = "avoid_flush_during_shutdown=true;avoid_flush_during_recovery=true;\
                    skip_checking_sst_file_sizes_on_db_open=true";
     let mut o = Options::default().get_options_from_string(strings).unwrap_or_default();

@@ -20,10 +20,10 @@ const MARK: &str = "SYNCED";
 /// Earlier releases wrote RocksDB's sequence number here on a clean close.
 const CLOSED: &str = "CLOSED";
 
-/// A memtable of this size holds what the Raft log has between snapshots.
+/// A memtable of this size holds the Raft log between two snapshots.
 const KV_WRITE_BUFFER: usize = 2 << 20;
 const KV_CACHE: usize = 2 << 20;
-/// Free bytes below which the small store takes no more: RocksDB does not recover well from a full disk.
+/// Writes are refused below this many free bytes, because RocksDB recovers badly from a full disk.
 const KV_RESERVE: u64 = 8 << 20;
 
 impl KvStore {
@@ -96,7 +96,7 @@ impl Kv for KvStore {
         scan_rows(self.db.raw_iterator_opt(options), from, &mut |k, v| Ok(visit(k, v)), |e| read_failed(&self.path, e))
     }
 
-    /// After [`StoreError::Full`] nothing was done, and it can be tried again.
+    /// [`StoreError::Full`] means that nothing was written, and the write can be retried.
     fn write(&self, batch: KvBatch, durable: bool) -> Result<(), StoreError> {
         let (_, free) = disk_space(&self.path).unwrap_or((0, u64::MAX));
         if free < KV_RESERVE {
@@ -111,7 +111,7 @@ impl Kv for KvStore {
                 KvOp::DeleteRange(..) => {}
             }
         }
-        // Whatever the reason, also for lack of room that was there a moment ago: what became of the write is unknown.
+        // After any failure here, even a full disk, the outcome of the write is unknown.
         self.ledger
             .write(&self.db, out, durable)
             .map_err(|e| StoreError::Poisoned { path: self.path.display().to_string(), what: e.to_string() })

@@ -21,11 +21,11 @@ use crate::sync_mark::SyncMark;
 
 const PREFIX: [u8; 2] = [0xff, 0xff];
 
-/// What a database holds of its synced writes.
+/// Which synced writes a database still has.
 #[derive(Debug, Default)]
 pub struct LedgerState {
     last: u64,
-    /// The first range of writes that are gone.
+    /// The first range of lost writes.
     missing: Option<RangeInclusive<u64>>,
 }
 

@@ -3,7 +3,7 @@
 use millrace_kv::{Kv, KvBatch, KvStore, StoreError};
 
 #[test]
-fn the_small_store_keeps_what_was_synced_and_its_lock() {
+fn synced_writes_survive_a_restart_and_the_directory_is_locked() {
     let dir = tempfile::tempdir().unwrap();
     let kv = KvStore::open(dir.path().join("raft")).unwrap();
     for i in 0..100u32 {
@@ -27,7 +27,7 @@ fn the_small_store_keeps_what_was_synced_and_its_lock() {
 }
 
 #[test]
-fn the_small_store_misses_what_a_disk_lost_after_an_orderly_close() {
+fn wal_damage_after_a_clean_close_is_detected() {
     let dir = tempfile::tempdir().unwrap();
     let open = || KvStore::open(dir.path());
     let put = |kv: &KvStore, key: u32| {
@@ -45,7 +45,7 @@ fn the_small_store_misses_what_a_disk_lost_after_an_orderly_close() {
     damaged[whole.len() / 2] ^= 1;
     std::fs::write(&log, damaged).unwrap();
     for _ in 0..2 {
-        assert!(matches!(open(), Err(StoreError::Corrupt { .. })), "it does not go on with half of it");
+        assert!(matches!(open(), Err(StoreError::Corrupt { .. })), "a partial WAL must not open");
     }
     std::fs::write(&log, whole).unwrap();
     let kv = open().unwrap();

@@ -1,4 +1,4 @@
-//! The store of this crate.
+//! Benchmarks this crate's store: journal and SST ingestion.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ impl Derive for NoRows {
     }
 }
 
-/// Times of a log's batches that are not durable yet.
+/// The enqueue times of a log's batches that are not durable yet.
 struct Waiting {
     load: &'static Load,
     times: Mutex<VecDeque<(i64, Instant)>>,
@@ -45,8 +45,8 @@ impl Observer for Waiting {
 }
 
 pub fn run(args: &Args, load: &Load, mut meter: Meter) {
-    // The process ends with this run, and observers want what lives for ever.
-    // SAFETY: `load` is owned by `main`, which returns only after `run`, by when the store and its threads are gone.
+    // Observers need a static lifetime.
+    // SAFETY: `main` owns `load` and returns only after `run`, which stops the store and its threads.
     let load: &'static Load = unsafe { &*std::ptr::from_ref(load) };
     let options = StoreOptions {
         segment_bytes: args.segment_mib << 20,
@@ -57,14 +57,14 @@ pub fn run(args: &Args, load: &Load, mut meter: Meter) {
     };
     let opened = Instant::now();
     let store = open_log_store(&args.dir, options.clone(), Arc::new(NoRows)).unwrap();
-    println!("d: fresh open {:.1} ms, rss {:.0} MiB", opened.elapsed().as_secs_f64() * 1e3, load::rss_mib().0);
+    println!("journal: fresh open {:.1} ms, rss {:.0} MiB", opened.elapsed().as_secs_f64() * 1e3, load::rss_mib().0);
     let logs: Vec<_> = (0..args.logs)
         .map(|id| {
             let waiting = Arc::new(Waiting { load, times: Mutex::default() });
             (store.open(id, RetentionClass::Week, waiting.clone()).unwrap(), waiting)
         })
         .collect();
-    let making = load::making_costs(load);
+    let generation = load::generation_cpu(load);
     meter.reset();
     let started = Instant::now();
     std::thread::scope(|scope| {
@@ -74,7 +74,7 @@ pub fn run(args: &Args, load: &Load, mut meter: Meter) {
                 // Each thread has its own logs, so that offsets need no lock.
                 let mine: Vec<_> = logs.iter().skip(thread as usize).step_by(args.threads as usize).collect();
                 for n in (thread..load.count).step_by(args.threads as usize) {
-                    let at = load.turn(started, n);
+                    let at = load.wait_until_due(started, n);
                     let (log, waiting) = mine[(n / args.threads) as usize % mine.len()];
                     let offset = log.bounds().end;
                     let bytes = load.value(n);
@@ -95,7 +95,7 @@ pub fn run(args: &Args, load: &Load, mut meter: Meter) {
     let stats = store.stats();
     store.roll().unwrap();
     let (_, cpu) = meter.read();
-    load::report("d", load, (seconds, cpu), making, meter.device_bytes());
+    load::report("journal", load, (seconds, cpu), generation, meter.device_bytes());
     let mean = |l: &Latency| l.sum_us as f64 / l.count().max(1) as f64;
     println!(
         "   groups {} mean {:.0} KiB, write {:.0} us, sync {:.0} us, ingest {:.0} ms, journal {:.3} B/B",
@@ -113,7 +113,7 @@ pub fn run(args: &Args, load: &Load, mut meter: Meter) {
         let (copied, deleted) = (store.stats().evacuated_bytes, Instant::now());
         store.reclaim().unwrap();
         let (copied, seconds) = (store.stats().evacuated_bytes - copied, deleted.elapsed().as_secs_f64());
-        println!("d: every second log deleted: {:.2} GB copied in {seconds:.1} s", copied as f64 / 1e9);
+        println!("journal: every second log deleted: {:.2} GB copied in {seconds:.1} s", copied as f64 / 1e9);
         print_space(&store);
     }
     if args.scan {
@@ -126,12 +126,12 @@ pub fn run(args: &Args, load: &Load, mut meter: Meter) {
         let opened = Instant::now();
         let store = open_log_store(&args.dir, options, Arc::new(NoRows)).unwrap();
         let ms = opened.elapsed().as_secs_f64() * 1e3;
-        println!("d: open again {ms:.1} ms, cpu {:.1} ms", (load::cpu_seconds() - before) * 1e3);
+        println!("journal: reopen {ms:.1} ms, cpu {:.1} ms", (load::cpu_seconds() - before) * 1e3);
         drop(store);
     }
 }
 
-/// What a retention check does to one log, by number of values.
+/// Applies retention to one log, by number of values.
 fn retain(args: &Args, load: &Load, log: &dyn Plog) {
     let more = if log.id() % 2 == 1 { args.uneven } else { 1.0 };
     let kept = args.keep_gb * 1e9 * more / load.size as f64 / args.logs as f64;
@@ -142,7 +142,7 @@ fn print_space(store: &RocksLogStore) {
     let stats = store.stats();
     let (total, live) = (stats.bucket_bytes as f64, stats.bucket_live_bytes as f64);
     println!(
-        "   {:.2} GB in files, {:.2} of them can be reached ({:.2}); copied {:.3} B/B",
+        "   {:.2} GB in files, {:.2} GB live ({:.2}); copied {:.3} B/B",
         total / 1e9,
         live / 1e9,
         total / live,
@@ -175,6 +175,6 @@ fn scan(args: &Args, load: &Load, logs: &[Arc<dyn Plog>], meter: &mut Meter) {
         let (seconds, cpu) = meter.read();
         let gb = bytes as f64 / 1e9;
         let name = if cold { "cold" } else { "warm" };
-        println!("d: {name} scan {:.0} MB/s  cpu {:.2} s/GB", gb * 1e3 / seconds, cpu / gb);
+        println!("journal: {name} scan {:.0} MB/s  cpu {:.2} s/GB", gb * 1e3 / seconds, cpu / gb);
     }
 }

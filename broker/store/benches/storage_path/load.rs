@@ -1,4 +1,4 @@
-//! The load that both ways carry, and what is measured of it.
+//! The workload of both write paths, and its measurements.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,7 +9,7 @@ use parking_lot::{Condvar, Mutex};
 
 use crate::Args;
 
-/// Incompressible values in the shape of a Kafka batch of format 2, with a right checksum.
+/// Incompressible values with a Kafka v2 batch header and a valid CRC.
 pub struct Load {
     pub size: usize,
     pub count: u64,
@@ -19,7 +19,7 @@ pub struct Load {
     flow: Flow,
 }
 
-/// How much is on its way, and how long it took.
+/// Bytes in flight, and the latencies so far.
 #[derive(Default)]
 struct Flow {
     pending: AtomicU64,
@@ -50,7 +50,7 @@ impl Load {
         }
     }
 
-    /// The next value: what a connection would have read from its socket, freshly written memory with its checksum.
+    /// Value `n`, in freshly written memory, as if a connection had just read it.
     pub fn value(&self, n: u64) -> Bytes {
         let mut value = BytesMut::with_capacity(self.size);
         let at = (n as usize * 4096) % (self.random.len() - self.size.min(self.random.len() / 2));
@@ -65,8 +65,8 @@ impl Load {
         value.freeze()
     }
 
-    /// Waits for the turn of the `n`-th of `threads` streams' values and returns the time from which it counts.
-    pub fn turn(&self, started: Instant, n: u64) -> Instant {
+    /// Waits until value `n` is due or fits the window. Returns the time from which its latency counts.
+    pub fn wait_until_due(&self, started: Instant, n: u64) -> Instant {
         if self.rate > 0.0 {
             let due = started + Duration::from_secs_f64(n as f64 / self.rate);
             let now = Instant::now();
@@ -87,7 +87,7 @@ impl Load {
         self.flow.pending.fetch_add(self.size as u64, Ordering::AcqRel);
     }
 
-    /// Values queued at these times are durable now.
+    /// Records that the values enqueued at these times are durable.
     pub fn durable(&self, times: impl Iterator<Item = Instant>) {
         let now = Instant::now();
         let mut n = 0;
@@ -119,7 +119,7 @@ impl Load {
     }
 }
 
-/// Figures between two moments.
+/// Measures time, CPU and device writes over an interval.
 pub struct Meter {
     device: Option<std::path::PathBuf>,
     at: Instant,
@@ -161,7 +161,7 @@ impl Meter {
 
 pub fn cpu_seconds() -> f64 {
     let mut usage = std::mem::MaybeUninit::<libc::rusage>::zeroed();
-    // SAFETY: `usage` has room for the answer and was zeroed.
+    // SAFETY: `usage` is a zeroed `rusage`.
     let usage = unsafe {
         libc::getrusage(libc::RUSAGE_SELF, usage.as_mut_ptr());
         usage.assume_init()
@@ -170,7 +170,7 @@ pub fn cpu_seconds() -> f64 {
     s(usage.ru_utime) + s(usage.ru_stime)
 }
 
-/// Resident memory in MiB: now and at most.
+/// Current and peak resident memory in MiB.
 pub fn rss_mib() -> (f64, f64) {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let kib = |key: &str| {
@@ -180,8 +180,8 @@ pub fn rss_mib() -> (f64, f64) {
     (kib("VmRSS:"), kib("VmHWM:"))
 }
 
-/// CPU seconds that making the values costs, to be taken off.
-pub fn making_costs(load: &Load) -> f64 {
+/// The CPU seconds spent generating values, which the report subtracts.
+pub fn generation_cpu(load: &Load) -> f64 {
     let before = cpu_seconds();
     let n = (load.count / 20).max(1);
     for i in 0..n {
@@ -196,16 +196,16 @@ pub fn drop_page_cache() {
 }
 
 /// Prints the line of the write phase.
-pub fn report(name: &str, load: &Load, (seconds, cpu): (f64, f64), making: f64, device: u64) {
+pub fn report(name: &str, load: &Load, (seconds, cpu): (f64, f64), generation: f64, device: u64) {
     let gb = (load.count * load.size as u64) as f64 / 1e9;
     let [p50, p99, p999, max] = load.quantiles();
     let (rss, peak) = rss_mib();
     println!(
-        "{name}: {:.0} MB/s  cpu {:.2} s/GB (+{:.2} making values)  durable ms p50 {p50:.2} p99 {p99:.2} p99.9 \
+        "{name}: {:.0} MB/s  cpu {:.2} s/GB (+{:.2} generating values)  durable ms p50 {p50:.2} p99 {p99:.2} p99.9 \
          {p999:.2} max {max:.1}  device {:.2} B/B  rss {rss:.0} MiB (peak {peak:.0})",
         gb * 1e3 / seconds,
-        (cpu - making) / gb,
-        making / gb,
+        (cpu - generation) / gb,
+        generation / gb,
         device as f64 / 1e9 / gb,
     );
 }

@@ -1,12 +1,10 @@
-//! Measures the storage path: own journal with ingestion ("d", the store of this crate) against RocksDB's own WAL,
-//! memtable and blob files ("a"), under the same load.
+//! Compares this crate's write path with RocksDB's WAL, memtable and blob files under the same load.
 //!
 //! ```text
-//! cargo bench -p millrace-store --bench storage_path -- --way d --value-kib 64 --logs 6 --gb 3
+//! cargo bench -p millrace-store --bench storage_path -- --write-path journal --value-kib 64 --logs 6 --gb 3
 //! ```
-//! Prints one line per run. CPU is user + system of the process (getrusage); device bytes are what the block device
-//! under the directory wrote according to /sys/dev/block/*/stat, after a sync, so other writers on the same disk are
-//! in it. A write counts as durable when the sync that covers it has returned.
+//! CPU is the user and system time of the process. Device bytes come from /sys/dev/block/*/stat after a sync, so they
+//! include other writers on the same disk. A write is durable when the sync that covers it returns.
 #![allow(clippy::unwrap_used)]
 
 mod journal;
@@ -24,28 +22,28 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 /// One run of the storage path.
 #[derive(Parser, Clone)]
 pub struct Args {
-    /// "d": journal and ingestion; "a": RocksDB's own write path.
-    #[arg(long, default_value = "d")]
-    way: String,
+    /// "journal": this crate's store; "wal": RocksDB's own write path.
+    #[arg(long, default_value = "journal")]
+    write_path: String,
     /// Size of one batch.
     #[arg(long, default_value_t = 64.0)]
     value_kib: f64,
-    /// Logs written to in turn.
+    /// Number of logs, written round-robin.
     #[arg(long, default_value_t = 6)]
     logs: u64,
-    /// Total of the values, in GB.
+    /// Total size of the values, in GB.
     #[arg(long, default_value_t = 2.0)]
     gb: f64,
-    /// Bytes that may be queued and not durable at a time, in MiB.
+    /// Maximum MiB queued and not yet durable.
     #[arg(long, default_value_t = 8.0)]
     window_mib: f64,
-    /// Open loop with this many values per second; 0: as fast as it goes within the window.
+    /// Values per second, open loop; 0 writes as fast as the window allows.
     #[arg(long, default_value_t = 0.0)]
     rate: f64,
     /// Producing threads.
     #[arg(long, default_value_t = 1)]
     threads: u64,
-    /// Where the data goes; removed afterwards.
+    /// Data directory; removed afterwards.
     #[arg(long, default_value = "/tmp/millrace-bench")]
     dir: std::path::PathBuf,
     #[arg(long, default_value_t = 16)]
@@ -58,7 +56,7 @@ pub struct Args {
     /// With retention: every second log keeps this many times as much as the others.
     #[arg(long, default_value_t = 1.0)]
     uneven: f64,
-    /// Delete every second log afterwards, and see what the others take.
+    /// Afterwards, delete every second log and report the disk usage.
     #[arg(long)]
     delete: bool,
     /// Read everything back afterwards.
@@ -70,13 +68,13 @@ pub struct Args {
     /// Do not sync (flush.policy=os).
     #[arg(long)]
     os: bool,
-    /// Compute an own checksum over the values instead of relying on the batch's.
+    /// Checksum the values in the journal instead of relying on the batch CRC.
     #[arg(long)]
     own_crc: bool,
-    /// Open the store again after dropping it without a close, and print how long that takes.
+    /// Drop the store without closing it, and time the next open.
     #[arg(long)]
     reopen: bool,
-    /// Leave the data there.
+    /// Keep the data directory.
     #[arg(long)]
     keep: bool,
     /// Passed by `cargo bench`.
@@ -90,10 +88,10 @@ fn main() {
     std::fs::create_dir_all(&args.dir).unwrap();
     let meter = Meter::start(&args.dir);
     let load = Load::new(&args);
-    match args.way.as_str() {
-        "a" => rocksdb_wal::run(&args, &load, meter),
-        "d" => journal::run(&args, &load, meter),
-        other => panic!("--way {other}: a or d"),
+    match args.write_path.as_str() {
+        "wal" => rocksdb_wal::run(&args, &load, meter),
+        "journal" => journal::run(&args, &load, meter),
+        other => panic!("--write-path {other}: expected journal or wal"),
     }
     if !args.keep {
         std::fs::remove_dir_all(&args.dir).unwrap();

@@ -1,5 +1,5 @@
-//! RocksDB's own write path: one column family for data with blob files, one for index rows, a write batch per group,
-//! one thread that writes and one that syncs.
+//! Benchmarks RocksDB's own write path: a data column family with blob files, an index column family, one write batch
+//! per group, one writing thread and one syncing thread.
 
 use std::sync::mpsc;
 use std::time::Instant;
@@ -12,9 +12,9 @@ use rocksdb::{
 use crate::Args;
 use crate::load::{self, Load, Meter};
 
-/// Bytes of a write batch at most.
+/// Maximum bytes in a write batch.
 const GROUP: usize = 4 << 20;
-/// Groups that are written and not synced.
+/// Maximum groups written and not yet synced.
 const UNSYNCED: usize = 8;
 
 fn options() -> Options {
@@ -84,7 +84,7 @@ pub fn run(args: &Args, load: &Load, mut meter: Meter) {
     ];
     let db = DB::open_cf_descriptors(&options(), &args.dir, families).unwrap();
     let (data, idx) = (db.cf_handle("data").unwrap(), db.cf_handle("idx").unwrap());
-    let making = load::making_costs(load);
+    let generation = load::generation_cpu(load);
     meter.reset();
     let started = Instant::now();
     let (values, queue) = mpsc::channel();
@@ -92,7 +92,7 @@ pub fn run(args: &Args, load: &Load, mut meter: Meter) {
     std::thread::scope(|scope| {
         scope.spawn(move || {
             for n in 0..load.count {
-                let at = load.turn(started, n);
+                let at = load.wait_until_due(started, n);
                 let value = load.value(n);
                 load.queued();
                 values.send((n, at, value)).unwrap();
@@ -129,7 +129,7 @@ pub fn run(args: &Args, load: &Load, mut meter: Meter) {
     let (seconds, _) = meter.read();
     db.flush_cf(&data).unwrap();
     let (_, cpu) = meter.read();
-    load::report("a", load, (seconds, cpu), making, meter.device_bytes());
+    load::report("wal", load, (seconds, cpu), generation, meter.device_bytes());
     if args.scan {
         for cold in [false, true] {
             if cold {
@@ -160,5 +160,5 @@ fn scan(db: &DB, load: &Load, cold: bool, meter: &mut Meter) {
     let (seconds, cpu) = meter.read();
     let gb = bytes as f64 / 1e9;
     let name = if cold { "cold" } else { "warm" };
-    println!("a: {name} scan {:.0} MB/s  cpu {:.2} s/GB", gb * 1e3 / seconds, cpu / gb);
+    println!("wal: {name} scan {:.0} MB/s  cpu {:.2} s/GB", gb * 1e3 / seconds, cpu / gb);
 }

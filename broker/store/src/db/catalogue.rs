@@ -1,30 +1,32 @@
-//! The catalogue of buckets (data column families) and the changes of one atomic step.
+//! The catalogue of buckets (data column families), and atomic changes to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use millrace_kv::rocks::write_failed;
 use millrace_kv::{StoreError, corrupt};
 use rocksdb::WriteBatch;
 
 use crate::api::RetentionClass;
 use crate::db::engine::{Engine, META};
 use crate::schema::{
-    self, BucketId, BucketRow, CHECKPOINT_KEY, Checkpoint, ExtentRow, FileId, MERGED, Share, UNLISTED,
+    self, BucketId, BucketRow, CHECKPOINT_KEY, Checkpoint, ExtentRow, FileBytes, FileId, MERGED, UNLISTED,
 };
 
-/// What the rows of `meta` say, in memory. Changed only through [`Changes`].
+/// An in-memory copy of the bucket and checkpoint rows. Only [`Changes`] modifies them.
 #[derive(Default)]
 pub(crate) struct Catalogue {
     pub buckets: BTreeMap<BucketId, BucketRow>,
     pub checkpoint: Checkpoint,
-    /// Highest bucket number ever used per class, so that a reader can never meet another bucket under an old name.
+    /// The highest bucket number used per class. Numbers are not reused, so a reader never finds another bucket under
+    /// an old name.
     highest: BTreeMap<RetentionClass, u32>,
-    /// Number of the file that is made next of what is left of others.
+    /// The number of the next merged file.
     pub next_merged: u64,
-    /// Since when files are to be copied together.
-    pub copies_since: Option<Instant>,
-    /// Files that could not be copied, to be left alone until the next start.
-    pub spoiled: BTreeSet<(BucketId, u64)>,
+    /// When a merge first became due.
+    pub merge_due_since: Option<Instant>,
+    /// Files that a merge failed to read. They are skipped until the next start.
+    pub unreadable: BTreeSet<(BucketId, u64)>,
 }
 
 impl Catalogue {
@@ -34,7 +36,7 @@ impl Catalogue {
 
     pub(crate) fn load(engine: &Engine) -> Result<Catalogue, StoreError> {
         let mut catalogue = Catalogue::empty();
-        let bad = || corrupt(engine.path(), "a bucket or checkpoint row has an unknown shape");
+        let bad = || corrupt(engine.path(), "malformed bucket or checkpoint row");
         if let Some(row) = engine.get_meta(CHECKPOINT_KEY)? {
             catalogue.checkpoint = Checkpoint::decode(&row).ok_or_else(bad)?;
         }
@@ -58,18 +60,17 @@ impl Catalogue {
         self.buckets.iter().flat_map(|(id, row)| row.files.keys().map(|file| (*id, *file)))
     }
 
-    /// Whether the bucket takes no more data.
+    /// Whether the bucket accepts no more files.
     pub(crate) fn is_closed(&self, id: BucketId, row: &BucketRow) -> bool {
         row.sealed || self.newest(id.class) != Some(id)
     }
 
-    /// The bucket of `class` that was made last.
     pub(crate) fn newest(&self, class: RetentionClass) -> Option<BucketId> {
         let of_class = BucketId { class, number: 0 }..=BucketId { class, number: u32::MAX };
         self.buckets.range(of_class).next_back().map(|(id, _)| *id)
     }
 
-    /// The bucket of `class` that takes data, with room by the size limit; made if need be.
+    /// The bucket of `class` that accepts files. Creates a new one once the newest holds `limit` bytes.
     pub(crate) fn active(
         &mut self,
         engine: &Engine,
@@ -86,22 +87,21 @@ impl Catalogue {
         }
         let number = self.highest.get(&class).map_or(0, |n| n + 1);
         let id = BucketId { class, number };
-        let made = engine.db.create_cf(id.name(), &engine.data_options);
-        made.map_err(|e| millrace_kv::rocks::write_failed(engine.path(), &e))?;
+        engine.db.create_cf(id.name(), &engine.data_options).map_err(|e| write_failed(engine.path(), &e))?;
         self.highest.insert(class, number);
         self.buckets.insert(id, BucketRow::default());
-        // Even an empty bucket has its row: a column family without one is taken for the trace of a crash.
+        // Even an empty bucket needs its row: recovery drops a column family without one as a crash leftover.
         changes.bucket(self, id);
         Ok(id)
     }
 }
 
-/// Lists the files of buckets whose rows do not: they were written by an earlier version. Looks at every extent.
+/// Rebuilds the file list of buckets that an earlier release wrote without one. Scans every extent row.
 fn list_files(engine: &Engine, buckets: &mut BTreeMap<BucketId, BucketRow>) -> Result<(), StoreError> {
     let mut unlisted = BTreeMap::new();
     for (id, row) in buckets.iter_mut() {
         if let Some(sums) = row.files.remove(&UNLISTED) {
-            row.files = contents(engine, *id)?.into_iter().map(|file| (file, Share::default())).collect();
+            row.files = contents(engine, *id)?.into_iter().map(|file| (file, FileBytes::default())).collect();
             unlisted.insert(*id, sums);
         }
     }
@@ -109,25 +109,24 @@ fn list_files(engine: &Engine, buckets: &mut BTreeMap<BucketId, BucketRow>) -> R
         return Ok(());
     }
     engine.scan(META, b"X", b"Y", &mut |_, value| {
-        let row =
-            ExtentRow::decode(value).ok_or_else(|| corrupt(engine.path(), "an extent row has an unknown shape"))?;
+        let row = ExtentRow::decode(value).ok_or_else(|| corrupt(engine.path(), "malformed extent row"))?;
         let bucket = unlisted.get(&row.bucket).and_then(|_| buckets.get_mut(&row.bucket));
-        if let Some(share) = bucket.and_then(|bucket| bucket.files.get_mut(&row.file)) {
-            share.total += row.bytes();
-            share.live += row.bytes();
+        if let Some(size) = bucket.and_then(|bucket| bucket.files.get_mut(&row.file)) {
+            size.total += row.bytes();
+            size.live += row.bytes();
         }
         Ok(true)
     })?;
     for (id, sums) in unlisted {
         let Some(row) = buckets.get_mut(&id) else { continue };
-        // Nothing tells which of them holds what can no longer be reached.
+        // The row does not say which file holds the dead bytes, so they are spread evenly.
         let dead = sums.total.saturating_sub(row.live()) / row.files.len().max(1) as u64;
-        row.files.values_mut().for_each(|share| share.total += dead);
+        row.files.values_mut().for_each(|size| size.total += dead);
     }
     Ok(())
 }
 
-/// The files that have a list of their extents.
+/// The bucket's files that have a contents row.
 fn contents(engine: &Engine, id: BucketId) -> Result<Vec<u64>, StoreError> {
     let mut files = Vec::new();
     let from = schema::contents_key(id, 0);
@@ -138,7 +137,7 @@ fn contents(engine: &Engine, id: BucketId) -> Result<Vec<u64>, StoreError> {
     Ok(files)
 }
 
-/// Rows to be written together, and what the catalogue says once they are.
+/// An atomic write to `meta`, and the catalogue entries that result from it.
 #[derive(Default)]
 pub(crate) struct Changes {
     pub batch: WriteBatch,
@@ -147,7 +146,6 @@ pub(crate) struct Changes {
 }
 
 impl Changes {
-    /// The row of a bucket, to be changed.
     pub(crate) fn bucket(&mut self, catalogue: &Catalogue, id: BucketId) -> &mut BucketRow {
         self.buckets.entry(id).or_insert_with(|| catalogue.buckets.get(&id).cloned().unwrap_or_default())
     }
@@ -166,7 +164,7 @@ impl Changes {
         self.checkpoint = Some(checkpoint);
     }
 
-    /// Writes everything in one step, then changes the catalogue.
+    /// Commits the write batch, then updates the catalogue.
     pub(crate) fn commit(mut self, engine: &Engine, catalogue: &mut Catalogue, sync: bool) -> Result<(), StoreError> {
         let buckets = std::mem::take(&mut self.buckets);
         for (id, row) in &buckets {

@@ -1,4 +1,4 @@
-//! RocksDB: how it is opened, its column families, and what its errors mean.
+//! Opens RocksDB, and gives access to its column families.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -17,13 +17,13 @@ use crate::stats::EngineStats;
 
 pub(crate) const META: &str = "meta";
 pub(crate) const ROWS: &str = "rows";
-/// Beside `db`: makes the next open verify all of `meta` and `rows`.
+/// A file beside `db` that makes the next open verify all of `meta` and `rows`.
 pub(crate) const VERIFY_MARK: &str = "VERIFY";
-/// Data blocks close at this size; a larger batch has a block of its own. Small enough that a batch of 16 KiB is not
-/// read together with its neighbours, which belong to other logs; large enough to keep the index of a file small.
+/// The target size of a data block; a larger batch gets its own. Small enough that reading a 16 KiB batch does not read
+/// its neighbours, which belong to other logs, and large enough to keep a file's index small.
 const DATA_BLOCK: usize = 16 << 10;
 const STATE_CACHE: usize = 16 << 20;
-/// Blocks of batches that were just read, in bytes; those that are being sent come on top.
+/// Cache for recently read data blocks, in bytes. Blocks pinned by responses in flight are additional.
 const DATA_CACHE: usize = 4 << 20;
 const STATE_WRITE_BUFFER: usize = 4 << 20;
 
@@ -50,8 +50,8 @@ pub(crate) enum Access {
 pub(crate) fn data_options(cache: &Cache) -> Options {
     let mut table = BlockBasedOptions::default();
     table.set_block_size(DATA_BLOCK);
-    // The page cache holds the data. This one is there because RocksDB hands out the memory of a block only if the
-    // block is in a cache, and copies the value otherwise.
+    // The page cache does the caching. This cache exists because RocksDB pins a block only if it is cached, and copies
+    // the value otherwise.
     table.set_block_cache(cache);
     table.set_block_restart_interval(1);
     table.set_index_block_restart_interval(8);
@@ -92,7 +92,7 @@ impl Engine {
             false => vec!["default".into()],
         };
         if ledger.is_some() && !names.iter().any(|name| name.starts_with("d.")) {
-            // There never was any data: the first start makes these, or the one after it if that was cut off.
+            // The store has never held data. The first start creates these, or the next one if that was interrupted.
             let missing = [META, ROWS].map(String::from).into_iter().filter(|name| !names.contains(name));
             names.extend(missing.collect::<Vec<_>>());
         }
@@ -116,7 +116,7 @@ impl Engine {
         &self.path
     }
 
-    /// What RocksDB tells of itself; what it does not tell is 0.
+    /// A property that RocksDB does not report is 0.
     pub(crate) fn stats(&self) -> EngineStats {
         let memtable = |name| {
             let family = self.family(name).ok()?;
@@ -125,7 +125,7 @@ impl Engine {
         let running = |what| self.db.property_int_value(what).ok().flatten().unwrap_or_default();
         EngineStats {
             cache_bytes: self.caches.iter().map(|cache| cache.get_usage() as u64).sum(),
-            // Batches come as finished files and pass no memtable.
+            // Batches arrive as SST files and bypass the memtable.
             memtable_bytes: [META, ROWS].into_iter().filter_map(memtable).sum(),
             compactions: running("rocksdb.num-running-compactions"),
             flushes: running("rocksdb.num-running-flushes"),
@@ -137,7 +137,7 @@ impl Engine {
     }
 
     pub(crate) fn get(&self, family: &str, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        self.db.get_cf(&self.family(family)?, key).map_err(|e| self.note(&e, read_failed))
+        self.db.get_cf(&self.family(family)?, key).map_err(|e| self.record_error(&e, read_failed))
     }
 
     pub(crate) fn get_meta(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
@@ -149,7 +149,7 @@ impl Engine {
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(to);
         let rows = self.db.raw_iterator_cf_opt(&self.family(family)?, options);
-        scan_rows(rows, from, visit, |e| self.note(e, read_failed))
+        scan_rows(rows, from, visit, |e| self.record_error(e, read_failed))
     }
 
     /// Reads all of `rows`, and `meta` up to key `meta_end`, to verify their checksums.
@@ -161,13 +161,13 @@ impl Engine {
     pub(crate) fn write(&self, batch: WriteBatch, sync: bool) -> Result<(), StoreError> {
         let ledger = self.ledger.as_ref().ok_or(StoreError::Closed)?;
         // A checksum failure in a compaction surfaces here.
-        ledger.write(&self.db, batch, sync).map_err(|e| self.note(&e, write_failed))
+        ledger.write(&self.db, batch, sync).map_err(|e| self.record_error(&e, write_failed))
     }
 
     /// Converts an error of `meta` or `rows`, and records it if it is a checksum failure.
-    fn note(&self, error: &rocksdb::Error, convert: fn(&Path, &rocksdb::Error) -> StoreError) -> StoreError {
+    fn record_error(&self, error: &rocksdb::Error, convert: fn(&Path, &rocksdb::Error) -> StoreError) -> StoreError {
         if error.kind() == ErrorKind::Corruption && self.ledger.is_some() && self.index_damage.get().is_none() {
-            // Without the mark a restart would not find the damage, so it is not requested.
+            // Without the marker file a restart would not find the damage, so none is requested.
             if std::fs::write(self.path.with_file_name(VERIFY_MARK), "").is_ok() {
                 self.index_damage.get_or_init(|| read_failed(&self.path, error));
             }

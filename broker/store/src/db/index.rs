@@ -1,4 +1,4 @@
-//! Look-ups in the extent rows, the index from offsets to stored batches.
+//! Lookups in the extent rows, the index from offsets to stored batches.
 
 use millrace_kv::{StoreError, corrupt};
 
@@ -6,7 +6,7 @@ use super::engine::{Engine, META};
 use crate::api::PlogId;
 use crate::schema::{ExtentRow, log_key};
 
-/// Visits the extent rows of `log` from the one that contains `from` (or follows it) on.
+/// Visits the extent rows of `log`, starting with the one that contains or follows `from`.
 pub(crate) fn extents(
     engine: &Engine,
     log: PlogId,
@@ -18,7 +18,7 @@ pub(crate) fn extents(
         let last = key.last_chunk::<8>().map(|b| i64::from_be_bytes(*b));
         match (last, ExtentRow::decode(value)) {
             (Some(last), Some(row)) => visit(last, row),
-            _ => Err(corrupt(engine.path(), format!("an extent row of log {log} has an unknown shape"))),
+            _ => Err(corrupt(engine.path(), format!("malformed extent row in log {log}"))),
         }
     })
 }

@@ -2,9 +2,9 @@
 //!
 //! RocksDB's C API controls neither, so the store runs RocksDB on the file system wrapper in `page_cache.cc`:
 //!
-//! - `SstFileWriter` evicts its output after every MiB, which would send consumers to the disk. The wrapper ignores that,
-//!   and the writer calls [`evict`] for the ranges that should go.
-//! - Only RocksDB knows which bytes of which file a look-up reads. The wrapper reports each read to the hooks below.
+//! - `SstFileWriter` evicts its output after every MiB, which would send consumers to the disk. The wrapper ignores
+//!   that, and the writer calls [`evict`] for the ranges that should go.
+//! - Only RocksDB knows which bytes of which file a lookup reads. The wrapper reports each read to the hooks below.
 
 use std::cell::Cell;
 use std::ffi::{CStr, c_char};

@@ -14,22 +14,22 @@ use crate::db::index::extents;
 use crate::db::page_cache;
 use crate::schema::{ExtentRow, data_key};
 
-/// Batches of at least this size are looked up one by one and handed on in RocksDB's own buffer. Smaller ones are
-/// read in sequence and copied if there are enough of them to pay for an iterator.
+/// Batches of at least this size are looked up one by one and returned in RocksDB's own buffer. Smaller ones are copied
+/// from an iterator, if there are enough of them to pay for it.
 const PIN_FROM: u32 = 32 << 10;
 const ITERATE_FROM: usize = 4;
-/// A block holds more than one batch of less than this: handing on the buffer would keep too much memory.
+/// Smaller batches share their block with others, so pinning it would hold too much memory.
 const COPY_BELOW: usize = 12 << 10;
 
 /// How a read of stored batches ended.
 pub(crate) enum Stored {
-    /// The answer is complete.
+    /// The read reached its limit.
     Full,
-    /// Everything stored was taken; the tail may continue it.
+    /// The read returned every stored batch, and may continue in the tail.
     Exhausted,
-    /// A file went away in between (its batches have moved): ask again.
+    /// A merge removed the file during the read. Retry.
     Moved,
-    /// The batch that contains this offset, or a later one of its extent, is unreadable. Those before it were taken.
+    /// The batch that contains this offset, or a later one of its extent, is unreadable. Earlier batches were read.
     Failed(i64, StoreError),
 }
 
@@ -72,7 +72,7 @@ pub(crate) fn read(
     Ok(end)
 }
 
-/// Reads `batches` of one extent; false if they are not there any more.
+/// Reads `batches` of one extent. Returns false if they no longer exist there.
 pub(crate) fn fetch(
     engine: &Arc<Engine>,
     log: PlogId,
@@ -83,10 +83,10 @@ pub(crate) fn fetch(
     let Some(family) = engine.db.cf_handle(&row.bucket.name()) else {
         return Ok(false);
     };
-    // Through the cache, for the sake of values that are handed on where they are.
+    // Fills the block cache, because only cached values can be pinned.
     let options = ReadOptions::default();
     let mut at = 0;
-    // One large read for a copy: nothing is read ahead for it.
+    // An uncached read gets no kernel readahead, so it makes one large read instead.
     let pin_from = if page_cache::is_uncached() { u32::MAX } else { PIN_FROM };
     while at < batches.len() {
         let small = batches[at..].iter().take_while(|b| b.size < pin_from).count();
@@ -111,7 +111,7 @@ pub(crate) fn fetch(
     Ok(true)
 }
 
-/// Reads neighbouring batches of an extent in one go; false if they are not there any more.
+/// Reads consecutive batches of an extent with one iterator. Returns false if they no longer exist there.
 fn iterate(
     engine: &Engine,
     family: &Arc<BoundColumnFamily<'_>>,
@@ -124,7 +124,7 @@ fn iterate(
     options.set_iterate_upper_bound(data_key(row.file, log, batches[batches.len() - 1].last_offset + 1));
     let bytes = batches.iter().map(|b| b.size as usize).sum();
     if page_cache::is_uncached() {
-        // Otherwise RocksDB has the kernel read ahead, which leaves it there.
+        // Otherwise RocksDB asks the kernel to read ahead, and those pages stay cached.
         options.set_readahead_size(bytes);
     }
     let mut rows = engine.db.raw_iterator_cf_opt(family, options);

@@ -3,13 +3,13 @@
 use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
 use std::ptr::NonNull;
 
-/// Positions, lengths and buffers are multiples of this, as direct I/O wants it.
+/// Direct I/O requires positions, lengths and buffer addresses to be multiples of this.
 pub const ALIGN: usize = 4096;
 /// Buffers of at least this size are put on huge pages where the kernel has them: direct I/O then pins one page
 /// instead of 512 and makes larger requests.
 const HUGE: usize = 2 << 20;
 
-/// Zeroed memory that starts and ends on an [`ALIGN`] border.
+/// Zeroed memory that starts and ends on an [`ALIGN`] boundary.
 pub struct AlignedBuf {
     start: NonNull<u8>,
     layout: Layout,
@@ -30,8 +30,8 @@ impl AlignedBuf {
         let start = unsafe { alloc_zeroed(layout) };
         let Some(start) = NonNull::new(start) else { handle_alloc_error(layout) };
         if len >= HUGE {
-            // SAFETY: the range is the allocation just made; the advice does not change its contents. Without effect
-            // if it fails, which is harmless.
+            // A failure is harmless.
+            // SAFETY: the range is the new allocation, and the advice does not change its contents.
             let _ = unsafe { libc::madvise(start.as_ptr().cast(), len, libc::MADV_HUGEPAGE) };
         }
         AlignedBuf { start, layout }

@@ -1,4 +1,4 @@
-//! The data directory: who may open it, and in which shape it is.
+//! The data directory's lock, format version and marker files.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -11,22 +11,22 @@ use crate::db::engine::VERIFY_MARK;
 
 pub(crate) const SNAPSHOT_DIR: &str = "snapshot";
 
-/// Format of the directory that this code writes. Older ones are read or converted, newer ones refused.
+/// The format that this release writes. It reads or converts older formats and refuses newer ones.
 const FORMAT: u32 = 1;
 const FORMAT_PREFIX: &str = "millrace-store ";
 
-/// Holds the directory for this process until dropped.
+/// Keeps the directory locked until dropped.
 pub(crate) struct Directory {
-    /// The lock is the kernel's and goes with the descriptor, however the process ends.
+    /// The kernel releases the `flock` with the descriptor, however the process exits.
     _lock: File,
-    /// Whether the last use ended with [`leave_clean_mark`].
+    /// Whether the last run ended with [`write_clean_marker`].
     pub clean: bool,
 }
 
 fn unwritable(path: &Path, error: &io::Error) -> StoreError {
     refused(
         path,
-        format!("cannot be written ({error}); give the broker's user the right to, or choose another directory"),
+        format!("cannot be written ({error}); grant the broker's user write permission, or choose another directory"),
     )
 }
 
@@ -53,7 +53,7 @@ fn lock_directory(path: &Path, lock: &File) -> Result<(), StoreError> {
         .map_err(|_| refused(path, "is in use by another process; stop it, or choose another directory"))
 }
 
-/// Prepares a claimed directory for writing, and removes the clean-shutdown mark.
+/// Prepares a claimed directory for writing, and removes the clean-shutdown marker.
 pub(crate) fn prepare(path: &Path) -> Result<(), StoreError> {
     let prepare = || {
         for sub in ["journal", "ingest", "db", "files"] {
@@ -90,20 +90,20 @@ pub(crate) fn check_format(path: &Path) -> Result<(), StoreError> {
             )),
             // Only a store that was used has a journal beside this file.
             _ if path.join("journal").is_dir() => Err(corrupt(&file, "the file is damaged")),
-            _ => Err(refused(&file, "not a format that Millrace knows; is this the data directory of something else?")),
+            _ => Err(refused(&file, "unknown format; check that this is a Millrace data directory")),
         },
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(e) => Err(unwritable(path, &e)),
     }
 }
 
-/// Gives a snapshot the marks of a store that was closed cleanly.
+/// Writes the marker files of a cleanly closed store into a snapshot.
 pub(crate) fn mark_snapshot(path: &Path) -> io::Result<()> {
-    write_durably(path, "FORMAT", &format!("{FORMAT_PREFIX}{FORMAT}\n")).and_then(|()| leave_clean_mark(path))
+    write_durably(path, "FORMAT", &format!("{FORMAT_PREFIX}{FORMAT}\n")).and_then(|()| write_clean_marker(path))
 }
 
-/// Marks that everything was written before the store was closed.
-pub(crate) fn leave_clean_mark(path: &Path) -> io::Result<()> {
+/// Records a clean shutdown.
+pub(crate) fn write_clean_marker(path: &Path) -> io::Result<()> {
     write_durably(path, "CLEAN", "")
 }
 

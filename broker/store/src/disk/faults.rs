@@ -1,4 +1,4 @@
-//! A journal file layer that fails on demand, for the tests of this crate and of those above it.
+//! Fault injection for journal I/O, used by this crate's tests and those of its dependents.
 
 use std::io;
 use std::path::Path;
@@ -10,10 +10,10 @@ use parking_lot::{Condvar, Mutex};
 use crate::disk::aligned::ALIGN;
 use crate::disk::io::{DiskIo, JournalFile, JournalIo};
 
-/// The switches; shared by all files of a [`FaultyIo`].
+/// The faults to inject, shared by all files of a [`FaultyIo`].
 #[derive(Default)]
 pub struct Faults {
-    /// Writes to the journal that still succeed; negative: no limit.
+    /// How many more writes succeed; unlimited if negative.
     writes_left: AtomicI64,
     syncs_left: AtomicI64,
     /// A failing write leaves this many of its bytes on the disk (rounded down to blocks).
@@ -25,36 +25,36 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// Writes to the journal do not come to an end before this is called with false.
+    /// Blocks journal writes until called with false.
     pub fn hold_writes(&self, held: bool) {
         *self.held.lock() = held;
         self.released.notify_all();
     }
 
-    /// The `n`-th write from now on fails, and all after it; its first `torn_bytes` reach the disk.
+    /// Lets `n` more writes succeed, then fails all. The first `torn_bytes` of the first failed write reach the disk.
     pub fn fail_writes_after(&self, n: u32, torn_bytes: u64) {
         self.torn_bytes.store(torn_bytes, Ordering::SeqCst);
         self.writes_left.store(i64::from(n), Ordering::SeqCst);
     }
 
-    /// The `n`-th sync from now on fails, and all after it.
+    /// Lets `n` more syncs succeed, then fails all.
     pub fn fail_syncs_after(&self, n: u32) {
         self.syncs_left.store(i64::from(n), Ordering::SeqCst);
     }
 
-    /// The file system reports no free space, and no new segment can be made.
+    /// Reports no free space, and fails segment creation.
     pub fn set_full(&self, full: bool) {
         self.full.store(full, Ordering::SeqCst);
     }
 
-    /// Everything works again.
+    /// Stops failing writes, syncs and segment creation.
     pub fn clear(&self) {
         self.writes_left.store(-1, Ordering::SeqCst);
         self.syncs_left.store(-1, Ordering::SeqCst);
         self.full.store(false, Ordering::SeqCst);
     }
 
-    /// Syncs that succeeded.
+    /// The number of successful syncs.
     pub fn syncs(&self) -> u64 {
         self.syncs.load(Ordering::SeqCst)
     }
@@ -65,7 +65,7 @@ fn spend(left: &AtomicI64) -> bool {
         || left.load(Ordering::SeqCst) < 0
 }
 
-/// The disk with [`Faults`] in front of it.
+/// [`DiskIo`] with injected [`Faults`].
 #[derive(Clone)]
 pub struct FaultyIo {
     pub faults: Arc<Faults>,
@@ -91,11 +91,11 @@ struct FaultyFile {
 }
 
 impl JournalIo for FaultyIo {
-    fn create(&self, path: &Path, size: u64, rest: Option<&dyn Fn()>) -> io::Result<Box<dyn JournalFile>> {
+    fn create(&self, path: &Path, size: u64, pause: Option<&dyn Fn()>) -> io::Result<Box<dyn JournalFile>> {
         if self.faults.full.load(Ordering::SeqCst) {
             return Err(io::Error::from_raw_os_error(libc::ENOSPC));
         }
-        let file = DiskIo.create(path, size, rest)?;
+        let file = DiskIo.create(path, size, pause)?;
         Ok(Box::new(FaultyFile { file, faults: self.faults.clone() }))
     }
 

@@ -1,4 +1,4 @@
-//! The journal's files, behind a trait so that tests can make them fail.
+//! Journal file I/O, behind a trait so that tests can inject faults.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -10,14 +10,14 @@ use rustix::io::Errno;
 
 use super::aligned::{ALIGN, AlignedBuf};
 
-/// Zeroes are written to a new segment in pieces of this many bytes.
-const ZERO_PIECE: usize = 256 << 10;
+/// Bytes per write when zeroing a new segment.
+const ZERO_CHUNK: usize = 256 << 10;
 
-/// Makes and opens segment files.
+/// Creates and opens segment files.
 pub trait JournalIo: Send + Sync {
-    /// Makes a file of `size` bytes whose blocks are allocated. If there is a `rest`, they are written with zeroes, so
-    /// that a later sync has no metadata to write, and `rest` is called after each piece. Durable when this returns.
-    fn create(&self, path: &Path, size: u64, rest: Option<&dyn Fn()>) -> io::Result<Box<dyn JournalFile>>;
+    /// Durably creates and allocates a file of `size` bytes. With `pause`, also zeroes it, so that later syncs write no
+    /// file system metadata, and calls `pause` after each chunk.
+    fn create(&self, path: &Path, size: u64, pause: Option<&dyn Fn()>) -> io::Result<Box<dyn JournalFile>>;
     fn open(&self, path: &Path) -> io::Result<Box<dyn JournalFile>>;
     /// Total and available bytes of the file system that holds `path`.
     fn space(&self, path: &Path) -> io::Result<(u64, u64)>;
@@ -27,13 +27,13 @@ pub trait JournalIo: Send + Sync {
 pub trait JournalFile: Send + Sync {
     fn size(&self) -> u64;
     fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()>;
-    /// Fills as much of `bytes` as the file has.
+    /// Fills `bytes`, or stops at the end of the file.
     fn read_at(&self, bytes: &mut [u8], position: u64) -> io::Result<usize>;
-    /// Returns when everything written is on the device.
+    /// Blocks until every write is on the device.
     fn sync(&self) -> io::Result<()>;
 }
 
-/// The real disk: direct I/O, or buffered where the file system refuses it (tmpfs, some network file systems).
+/// Direct I/O, or buffered I/O where the file system rejects it (tmpfs, some network file systems).
 pub struct DiskIo;
 
 struct DiskFile {
@@ -56,8 +56,8 @@ fn open_file(path: &Path, create: bool) -> io::Result<(File, bool)> {
 }
 
 impl JournalIo for DiskIo {
-    fn create(&self, path: &Path, size: u64, rest: Option<&dyn Fn()>) -> io::Result<Box<dyn JournalFile>> {
-        let made = (|| {
+    fn create(&self, path: &Path, size: u64, pause: Option<&dyn Fn()>) -> io::Result<Box<dyn JournalFile>> {
+        let created = (|| {
             let (file, direct) = open_file(path, true)?;
             // Not posix_fallocate: its fallback writes single bytes, which direct I/O rejects.
             let allocated = match fallocate(&file, FallocateFlags::empty(), 0, size) {
@@ -65,14 +65,14 @@ impl JournalIo for DiskIo {
                 Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => false,
                 Err(error) => return Err(error.into()),
             };
-            if !allocated || (direct && rest.is_some()) {
-                let zeroes = AlignedBuf::new(ZERO_PIECE.min(size as usize));
+            if !allocated || (direct && pause.is_some()) {
+                let zeroes = AlignedBuf::new(ZERO_CHUNK.min(size as usize));
                 let mut at = 0;
                 while at < size {
                     let n = (size - at).min(zeroes.len() as u64) as usize;
                     file.write_all_at(&zeroes.as_slice()[..n], at)?;
                     at += n as u64;
-                    rest.inspect(|rest| rest());
+                    pause.inspect(|pause| pause());
                 }
             }
             file.sync_all()?;
@@ -81,11 +81,11 @@ impl JournalIo for DiskIo {
             }
             Ok(Box::new(DiskFile { file, size }) as Box<dyn JournalFile>)
         })();
-        if made.is_err() {
-            // What is left of it must not take space; the error itself is what the caller hears.
+        if created.is_err() {
+            // Frees the partial file's space. The caller gets the original error.
             let _ = std::fs::remove_file(path);
         }
-        made
+        created
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn JournalFile>> {

@@ -75,7 +75,7 @@ impl RegistrationMark {
     }
 }
 
-/// Makes the next start accept a stopped store whatever its age.
+/// Makes the next start accept a stopped store even if it is stale.
 pub fn forget_registration(store: &Path) -> io::Result<()> {
     std::fs::remove_file(store.join(FILE))
         .or_else(|e| if e.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(e) })

@@ -1,19 +1,19 @@
-//! The bytes of a commit group in the journal.
+//! The format of a commit group in the journal.
 //!
 //! ```text
 //! header   64 B   magic u32 | version u32 | segment u64 | group u64 | incarnation u64 | frames u32 |
 //!                 directory checksum u32 | body bytes u64 | zero 12 B | header checksum u32
 //! directory       one entry of 56 B per frame
-//! bodies          the batches, one after the other
-//! padding         to the next border of 64 B, where the next group starts
-//! ```
-//! All integers are little endian; checksums are CRC32C. A group counts as a whole or not at all. The *group* number
-//! rises by one from group to group for ever; the *incarnation* rises with every opening of the store. Together they
-//! tell a group from what was left in a recycled segment: a reader expects the next group number and an incarnation
-//! that is not lower than the last.
+//! bodies          the batches, back to back
+//! padding         to the next 64 B boundary, where the next group starts
 //!
-//! Directory entry: log u64 | base i64 | last i64 | max timestamp i64 | leader epoch i32 | body bytes u32 |
-//! body checksum u32 | kind u8 | class u8 | checksum kind u8 | zero u8 | end i64.
+//! entry           log u64 | base i64 | last i64 | max timestamp i64 | leader epoch i32 | body bytes u32 |
+//!                 body checksum u32 | kind u8 | class u8 | checksum kind u8 | zero u8 | end i64
+//! ```
+//! Integers are little endian, and checksums are CRC32C. A group is atomic. The *group* number increases by one per
+//! group and never resets; the *incarnation* increases with every open of the store. Together they distinguish a group
+//! from stale data in a recycled segment: replay expects the next group number, and an incarnation no lower than the
+//! previous one.
 
 use crate::api::{BatchMeta, PlogId, RetentionClass};
 
@@ -24,7 +24,7 @@ pub(crate) const GROUP_ALIGN: u64 = 64;
 const MAGIC: u32 = u32::from_le_bytes(*b"MRj1");
 const VERSION: u32 = 1;
 
-/// Offset of the magic byte and the checksum in a Kafka batch of format 2; the checksum covers what follows it.
+/// Field positions in a Kafka v2 batch. The CRC covers everything after itself.
 const BATCH_LENGTH_AT: usize = 8;
 const BATCH_EPOCH_AT: usize = 12;
 const BATCH_MAGIC_AT: usize = 16;
@@ -43,7 +43,7 @@ pub(crate) enum Kind {
     Delete = 4,
 }
 
-/// What an entry of the directory says. For `Truncate`, `base` is the target; for `LogStart`, the new start.
+/// A directory entry. `base` is the target offset for `Truncate`, and the new start offset for `LogStart`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub kind: Kind,
@@ -57,7 +57,7 @@ pub(crate) struct Entry {
     pub end: i64,
     pub body_len: u32,
     pub checksum: u32,
-    /// `checksum` covers only what the batch's own checksum leaves out.
+    /// `checksum` covers only the bytes that the batch CRC does not.
     pub own_crc: bool,
 }
 
@@ -92,7 +92,7 @@ impl Header {
         out
     }
 
-    /// `None` if this is not a header: empty, torn or foreign.
+    /// `None` if the bytes are empty, torn or not a header.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Header> {
         let bytes = bytes.get(..HEADER)?;
         let crc = u32::from_le_bytes(field(bytes, HEADER - 4));
@@ -158,8 +158,8 @@ fn field<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
     out
 }
 
-/// Checksum of a body, and whether the batch's own checksum stands for the rest of it. The batch was verified by
-/// whoever appended it, so that its own checksum detects a torn write as well as a second one would.
+/// The checksum of a body, and whether it relies on the batch CRC for the rest. The log layer verified that CRC before
+/// appending, so it detects a torn write as well as a second checksum would.
 pub(crate) fn body_checksum(body: &[u8], trust: bool) -> (u32, bool) {
     if trust && has_own_crc(body) {
         (crc32c::crc32c(&body[..BATCH_CRC_FROM]), true)
@@ -168,7 +168,7 @@ pub(crate) fn body_checksum(body: &[u8], trust: bool) -> (u32, bool) {
     }
 }
 
-/// Whether `body` is what its entry says.
+/// Whether `body` matches its entry's checksum.
 pub(crate) fn body_intact(body: &[u8], entry: &Entry) -> bool {
     if !entry.own_crc {
         return crc32c::crc32c(body) == entry.checksum;
@@ -178,7 +178,7 @@ pub(crate) fn body_intact(body: &[u8], entry: &Entry) -> bool {
         && crc32c::crc32c(&body[BATCH_CRC_FROM..]) == u32::from_be_bytes(field(body, BATCH_CRC_AT))
 }
 
-/// Describes a Kafka batch from its header.
+/// Reads the metadata from a Kafka batch header.
 pub(crate) fn batch_meta(body: &[u8]) -> Option<BatchMeta> {
     has_own_crc(body).then_some(())?;
     let base_offset = i64::from_be_bytes(field(body, 0));

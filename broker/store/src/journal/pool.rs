@@ -1,4 +1,5 @@
-//! The journal's segment files: made ahead, written, sealed, ingested, used again.
+//! The pool of journal segment files, which are preallocated, written, sealed, ingested and recycled. It also schedules
+//! and throttles the ingester, and tracks the disk space that accepted batches still need.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -14,18 +15,18 @@ use crate::disk::aligned::ALIGN;
 use crate::disk::io::{JournalFile, JournalIo};
 use crate::options::StoreOptions;
 
-/// How long the committer waits for a segment before it looks whether one can be made after all.
+/// How often a waiting committer retries creating a segment.
 const RETRY: Duration = Duration::from_millis(200);
-/// Pause after each piece of zeroes in a segment that is made ahead.
-const ZERO_REST: Duration = Duration::from_millis(3);
-/// After logs were shortened, others that are shortened as well are waited for before space is given back.
-const GATHER: Duration = Duration::from_secs(1);
+/// The pause after each chunk of zeroes in a preallocated segment.
+const ZERO_PAUSE: Duration = Duration::from_millis(3);
+/// Reclamation starts this long after a log shrinks, to batch the changes of many logs.
+const RECLAIM_DELAY: Duration = Duration::from_secs(1);
 
-/// What the ingestion thread does next.
+/// The ingester's next task.
 pub(crate) enum Next {
     Segment(Segment),
-    /// See whether there is space to give back.
-    Look,
+    /// Check for disk space to reclaim.
+    Reclaim,
     Stop,
 }
 
@@ -35,31 +36,31 @@ pub(crate) struct Pool {
     segment_bytes: u64,
     reserve_bytes: u64,
     limit: usize,
-    /// See [`Pool::promise`].
-    promised: AtomicU64,
-    /// Bytes of batches that were taken and are not in RocksDB yet, where all of them must find their place …
+    /// See [`Pool::hold_space`].
+    held_bytes: AtomicU64,
+    /// Bytes of accepted batches that are not in RocksDB yet. All of them must fit on the disk.
     tail: Arc<AtomicU64>,
-    /// … and how many there may be for that, by the free space that was seen last.
-    ceiling: AtomicU64,
+    /// The limit for `tail`, from the last measurement of free space.
+    tail_limit: AtomicU64,
     state: Mutex<State>,
     changed: Condvar,
 }
 
-/// See [`Pool::promise`].
-pub(crate) struct Promise<'a>(&'a AtomicU64, u64);
+/// See [`Pool::hold_space`].
+pub(crate) struct SpaceHold<'a>(&'a AtomicU64, u64);
 
-impl Drop for Promise<'_> {
+impl Drop for SpaceHold<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(self.1, Ordering::Relaxed);
     }
 }
 
-/// See [`Pool::hurry`].
-pub(crate) struct Hurry<'a>(&'a Pool);
+/// See [`Pool::unthrottle`].
+pub(crate) struct Unthrottled<'a>(&'a Pool);
 
-impl Drop for Hurry<'_> {
+impl Drop for Unthrottled<'_> {
     fn drop(&mut self) {
-        self.0.state.lock().hurried -= 1;
+        self.0.state.lock().waiters -= 1;
     }
 }
 
@@ -69,31 +70,31 @@ struct State {
     /// Reserved for batches that are larger than a segment.
     oversize: Vec<SegmentFile>,
     sealed: VecDeque<Segment>,
-    /// One has been taken out of `sealed` and not been released yet.
+    /// The ingester has taken a segment from `sealed` and not released it yet.
     ingesting: bool,
-    /// Ordinary segments that exist or are being made.
-    ordinary: usize,
-    making: bool,
-    /// The last attempt to make one failed for lack of space.
+    /// The number of standard-size segments.
+    regular: usize,
+    preallocating: bool,
+    /// The last preallocation failed for lack of space.
     no_space: bool,
-    /// The committer waits for a segment, and there is no space for one.
+    /// The committer is waiting for a segment, and the disk has no space for one.
     starved: bool,
-    /// Ingestion waits for space.
+    /// The ingester is waiting for disk space.
     blocked: bool,
-    /// When there may be space to give back.
-    look: Option<Instant>,
-    /// How many wait for what is done in the background.
-    hurried: usize,
-    /// When a segment was sealed last, and how long it took to fill.
+    /// When to check for disk space to reclaim.
+    reclaim_at: Option<Instant>,
+    /// The number of threads that are waiting for background work.
+    waiters: usize,
+    /// When the last segment was sealed, and how long it took to fill.
     sealed_at: Option<Instant>,
-    fill: Duration,
+    fill_time: Duration,
     next_file: u64,
     stopped: bool,
 }
 
 impl State {
-    fn is_pressed(&self) -> bool {
-        let waited_for = self.hurried > 0 || self.blocked || self.starved || !self.sealed.is_empty();
+    fn has_waiters(&self) -> bool {
+        let waited_for = self.waiters > 0 || self.blocked || self.starved || !self.sealed.is_empty();
         waited_for || self.stopped
     }
 }
@@ -106,68 +107,68 @@ impl Pool {
             segment_bytes: options.segment_bytes,
             reserve_bytes: options.reserve_bytes,
             limit: options.segments.max(2),
-            promised: AtomicU64::new(0),
+            held_bytes: AtomicU64::new(0),
             tail,
-            ceiling: AtomicU64::new(u64::MAX),
+            tail_limit: AtomicU64::new(u64::MAX),
             state: Mutex::default(),
             changed: Condvar::new(),
         }
     }
 
-    /// Registers a file that was found at start; `next_file` stays above its number.
+    /// Registers a file found at startup, and keeps `next_file` above its number.
     pub(crate) fn adopt(&self, path: &Path, file: Arc<dyn JournalFile>) -> SegmentFile {
         let state = &mut *self.state.lock();
         let single_use = file.size() != self.segment_bytes;
         if !single_use {
-            state.ordinary += 1;
+            state.regular += 1;
         }
         let number = path.file_stem().and_then(|s| s.to_str()).and_then(|s| s.parse::<u64>().ok()).unwrap_or(0);
         state.next_file = state.next_file.max(number + 1);
         SegmentFile { path: path.to_owned(), file, single_use }
     }
 
-    /// Makes a segment, unless it would take of the reserve.
-    fn create_beside_reserve(&self, size: u64, rest: Option<&dyn Fn()>) -> std::io::Result<SegmentFile> {
-        let spoken_for = self.promised.load(Ordering::Relaxed) + self.tail.load(Ordering::Relaxed);
+    /// Creates a segment, unless that would use the reserve.
+    fn create_outside_reserve(&self, size: u64, pause: Option<&dyn Fn()>) -> std::io::Result<SegmentFile> {
+        let committed = self.held_bytes.load(Ordering::Relaxed) + self.tail.load(Ordering::Relaxed);
         match self.io.space(&self.dir) {
-            Ok((_, free)) if free < size + self.reserve_bytes + spoken_for => {
+            Ok((_, free)) if free < size + self.reserve_bytes + committed => {
                 return Err(std::io::Error::from_raw_os_error(libc::ENOSPC));
             }
-            _ => self.lower_ceiling(size),
+            _ => self.lower_tail_limit(size),
         }
-        self.create(size, rest)
+        self.create(size, pause)
     }
 
-    /// Whether there is space for `bytes` more in RocksDB, besides all that was taken before.
-    pub(crate) fn has_room(&self, bytes: u64) -> bool {
-        self.tail.load(Ordering::Relaxed) + bytes <= self.ceiling.load(Ordering::Relaxed)
+    /// Whether `bytes` more fit into RocksDB, in addition to the batches already accepted.
+    pub(crate) fn has_space(&self, bytes: u64) -> bool {
+        self.tail.load(Ordering::Relaxed) + bytes <= self.tail_limit.load(Ordering::Relaxed)
     }
 
-    /// `bytes` are free for what was taken, and is.
-    pub(crate) fn set_ceiling(&self, bytes: u64) {
-        self.ceiling.store(bytes, Ordering::Relaxed);
+    /// Sets the disk space available to current and future tail batches.
+    pub(crate) fn set_tail_limit(&self, bytes: u64) {
+        self.tail_limit.store(bytes, Ordering::Relaxed);
     }
 
-    /// Some of the free space is in use now.
-    pub(crate) fn lower_ceiling(&self, bytes: u64) {
-        self.ceiling.update(Ordering::Relaxed, Ordering::Relaxed, |ceiling| ceiling.saturating_sub(bytes));
+    /// Accounts for disk space used since the last measurement.
+    pub(crate) fn lower_tail_limit(&self, bytes: u64) {
+        self.tail_limit.update(Ordering::Relaxed, Ordering::Relaxed, |tail_limit| tail_limit.saturating_sub(bytes));
     }
 
-    fn create(&self, size: u64, rest: Option<&dyn Fn()>) -> std::io::Result<SegmentFile> {
+    fn create(&self, size: u64, pause: Option<&dyn Fn()>) -> std::io::Result<SegmentFile> {
         let path = {
             let state = &mut *self.state.lock();
             state.next_file += 1;
             self.dir.join(format!("{:08}.seg", state.next_file - 1))
         };
-        let file: Arc<dyn JournalFile> = self.io.create(&path, size, rest)?.into();
+        let file: Arc<dyn JournalFile> = self.io.create(&path, size, pause)?.into();
         Ok(SegmentFile { path, file, single_use: size != self.segment_bytes })
     }
 
-    /// The small segment of a fresh store.
+    /// Creates the small first segment of a new store.
     pub(crate) fn create_first(&self, size: u64) -> std::io::Result<SegmentFile> {
         let file = self.create(size.min(self.segment_bytes), Some(&|| ()))?;
         if !file.single_use {
-            self.state.lock().ordinary += 1;
+            self.state.lock().regular += 1;
         }
         Ok(file)
     }
@@ -176,11 +177,11 @@ impl Pool {
         bytes <= self.segment_bytes
     }
 
-    /// Makes room for one batch that is larger than a segment, so that the committer cannot fail for it.
+    /// Creates a segment for one oversized batch, so that the committer cannot fail to write it.
     pub(crate) fn reserve(&self, bytes: u64) -> Result<(), StoreError> {
         let size = bytes.next_multiple_of(ALIGN as u64);
         let path = self.dir.display().to_string();
-        match self.create_beside_reserve(size, None) {
+        match self.create_outside_reserve(size, None) {
             Ok(file) => {
                 self.state.lock().oversize.push(file);
                 Ok(())
@@ -189,14 +190,14 @@ impl Pool {
                 let free = self.io.space(&self.dir).map_or(0, |(_, free)| free);
                 Err(StoreError::Full { path, free, needed: size })
             }
-            Err(e) => Err(StoreError::Poisoned { path, what: format!("cannot make a journal segment: {e}") }),
+            Err(e) => Err(StoreError::Poisoned { path, what: format!("failed to create a journal segment: {e}") }),
         }
     }
 
-    /// The next segment to write to, with room for `bytes`. Waits for ingestion when all are in use, and for space when
-    /// there is none for another one; `None` after [`Pool::stop`].
+    /// Returns the next segment to write, with space for `bytes`. Waits for ingestion if all are in use, and for disk
+    /// space if no more can be created. Returns `None` after [`Pool::stop`].
     pub(crate) fn take(self: &Arc<Self>, bytes: u64) -> std::io::Result<Option<SegmentFile>> {
-        let _hurry = self.hurry();
+        let _unthrottled = self.unthrottle();
         let mut state = self.state.lock();
         loop {
             state.starved = false;
@@ -204,7 +205,7 @@ impl Pool {
                 return Ok(None);
             }
             if bytes > self.segment_bytes {
-                // The smallest one, so that a larger batch behind this one finds its own.
+                // Takes the smallest that fits, so that a larger batch later in the queue still finds its own.
                 let fitting = (0..state.oversize.len()).filter(|at| state.oversize[*at].file.size() >= bytes);
                 return match fitting.min_by_key(|at| state.oversize[*at].file.size()) {
                     Some(at) => Ok(Some(state.oversize.swap_remove(at))),
@@ -212,90 +213,90 @@ impl Pool {
                 };
             }
             if let Some(file) = state.free.pop() {
-                self.make_ahead(&mut state);
+                self.start_preallocation(&mut state);
                 return Ok(Some(file));
             }
-            self.make_ahead(&mut state);
+            self.start_preallocation(&mut state);
             if state.no_space && state.sealed.is_empty() && !state.ingesting {
                 state.starved = true;
-                state.look = Some(Instant::now());
+                state.reclaim_at = Some(Instant::now());
                 self.changed.notify_all();
             }
             self.changed.wait_for(&mut state, RETRY);
         }
     }
 
-    /// Has a segment made in the background if none is free and there may be one more.
+    /// Preallocates a segment in the background, if none is free and the limit allows.
     pub(crate) fn prepare(self: &Arc<Self>) {
-        self.make_ahead(&mut self.state.lock());
+        self.start_preallocation(&mut self.state.lock());
     }
 
-    fn make_ahead(self: &Arc<Self>, state: &mut State) {
-        if state.making || state.stopped || !state.free.is_empty() || state.ordinary >= self.limit {
+    fn start_preallocation(self: &Arc<Self>, state: &mut State) {
+        if state.preallocating || state.stopped || !state.free.is_empty() || state.regular >= self.limit {
             return;
         }
         let pool = self.clone();
-        let maker = move || {
-            let rest = || pool.linger(Instant::now() + ZERO_REST);
-            let made = pool.create_beside_reserve(pool.segment_bytes, Some(&rest));
+        let preallocate = move || {
+            let pause = || pool.throttle(Instant::now() + ZERO_PAUSE);
+            let created = pool.create_outside_reserve(pool.segment_bytes, Some(&pause));
             let state = &mut *pool.state.lock();
-            state.making = false;
-            state.no_space = made.as_ref().is_err_and(|e| e.raw_os_error() == Some(libc::ENOSPC));
-            match made {
+            state.preallocating = false;
+            state.no_space = created.as_ref().is_err_and(|e| e.raw_os_error() == Some(libc::ENOSPC));
+            match created {
                 Ok(file) => {
-                    state.ordinary += 1;
+                    state.regular += 1;
                     state.free.push(file);
                 }
                 Err(_) if state.no_space => {}
                 Err(error) => {
-                    tracing::warn!(dir = %pool.dir.display(), %error, "cannot make a journal segment ahead")
+                    tracing::warn!(dir = %pool.dir.display(), %error, "failed to preallocate a journal segment")
                 }
             }
             pool.changed.notify_all();
         };
-        // Without a thread the segments that exist have to do; the next call tries again.
-        state.making = std::thread::Builder::new().name("store-segment".into()).spawn(maker).is_ok();
+        // If the thread cannot start, the existing segments must suffice until the next call.
+        state.preallocating = std::thread::Builder::new().name("store-segment".into()).spawn(preallocate).is_ok();
     }
 
     pub(crate) fn seal(&self, segment: Segment) {
         let state = &mut *self.state.lock();
-        state.fill = state.sealed_at.replace(Instant::now()).map_or(Duration::ZERO, |before| before.elapsed());
+        state.fill_time = state.sealed_at.replace(Instant::now()).map_or(Duration::ZERO, |before| before.elapsed());
         state.sealed.push_back(segment);
         self.changed.notify_all();
     }
 
-    /// How long the segment that was sealed last took to fill; zero if it was the first.
-    pub(crate) fn fill(&self) -> Duration {
-        self.state.lock().fill
+    /// How long the last sealed segment took to fill; zero if it was the first.
+    pub(crate) fn fill_time(&self) -> Duration {
+        self.state.lock().fill_time
     }
 
-    /// Leaves the disk to others until `due`, unless somebody waits for what the caller does.
-    pub(crate) fn linger(&self, due: Instant) {
-        // Whether it was time or somebody waits does not matter.
-        let _ = self.changed.wait_while_until(&mut self.state.lock(), |state| !state.is_pressed(), due);
+    /// Sleeps until `due` to leave disk bandwidth to the journal, unless a thread is waiting for background work.
+    pub(crate) fn throttle(&self, due: Instant) {
+        // A timeout and a wakeup both end the sleep.
+        let _ = self.changed.wait_while_until(&mut self.state.lock(), |state| !state.has_waiters(), due);
     }
 
-    /// Whether somebody waits for what is done in the background.
-    pub(crate) fn is_pressed(&self) -> bool {
-        self.state.lock().is_pressed()
+    /// Whether a thread is waiting for background work.
+    pub(crate) fn has_waiters(&self) -> bool {
+        self.state.lock().has_waiters()
     }
 
-    /// No segment takes the space that somebody has found free and is about to use, while the answer is kept.
-    pub(crate) fn promise(&self, bytes: u64) -> Promise<'_> {
-        self.promised.fetch_add(bytes, Ordering::Relaxed);
-        Promise(&self.promised, bytes)
+    /// Keeps new segments from using `bytes` of free space while the guard lives.
+    pub(crate) fn hold_space(&self, bytes: u64) -> SpaceHold<'_> {
+        self.held_bytes.fetch_add(bytes, Ordering::Relaxed);
+        SpaceHold(&self.held_bytes, bytes)
     }
 
-    /// Nobody lingers while the answer is kept.
-    pub(crate) fn hurry(&self) -> Hurry<'_> {
-        self.state.lock().hurried += 1;
+    /// Disables [`Pool::throttle`] while the guard lives.
+    pub(crate) fn unthrottle(&self) -> Unthrottled<'_> {
+        self.state.lock().waiters += 1;
         self.changed.notify_all();
-        Hurry(self)
+        Unthrottled(self)
     }
 
-    /// The oldest sealed segment, or what else there is to do; waits for it, at most for `rest`.
-    pub(crate) fn next(&self, rest: Option<Duration>) -> Next {
-        let rest = rest.map(|rest| Instant::now() + rest);
+    /// Waits for the oldest sealed segment or another task. Returns `Reclaim` after `timeout`.
+    pub(crate) fn next(&self, timeout: Option<Duration>) -> Next {
+        let deadline = timeout.map(|timeout| Instant::now() + timeout);
         let mut state = self.state.lock();
         loop {
             if state.stopped {
@@ -305,27 +306,27 @@ impl Pool {
                 state.ingesting = true;
                 return Next::Segment(segment);
             }
-            match [rest, state.look].into_iter().flatten().min() {
+            match [deadline, state.reclaim_at].into_iter().flatten().min() {
                 Some(due) if due <= Instant::now() => {
-                    state.look = None;
-                    return Next::Look;
+                    state.reclaim_at = None;
+                    return Next::Reclaim;
                 }
-                // Who woke or whether it was time is seen above.
+                // The loop checks again after a wakeup or a timeout.
                 Some(due) => drop(self.changed.wait_until(&mut state, due)),
                 None => self.changed.wait(&mut state),
             }
         }
     }
 
-    /// Logs were shortened or deleted, so that there may be space to give back.
-    pub(crate) fn look_soon(&self) {
-        self.state.lock().look.get_or_insert_with(|| Instant::now() + GATHER);
+    /// Called when a log has shrunk or been deleted.
+    pub(crate) fn schedule_reclaim(&self) {
+        self.state.lock().reclaim_at.get_or_insert_with(|| Instant::now() + RECLAIM_DELAY);
         self.changed.notify_all();
     }
 
-    /// Something did not fit.
-    pub(crate) fn look_now(&self) {
-        self.state.lock().look = Some(Instant::now());
+    /// Called when an append did not fit.
+    pub(crate) fn reclaim_now(&self) {
+        self.state.lock().reclaim_at = Some(Instant::now());
         self.changed.notify_all();
     }
 
@@ -333,21 +334,21 @@ impl Pool {
         self.state.lock().blocked = blocked;
     }
 
-    /// Whether something that was taken waits for space.
+    /// Whether accepted batches are waiting for disk space.
     pub(crate) fn is_blocked(&self) -> bool {
         let state = self.state.lock();
         state.blocked || state.starved
     }
 
-    /// The segment taken last is in RocksDB.
+    /// Recycles the segment that was just ingested.
     pub(crate) fn ingested(&self, file: SegmentFile) {
         self.state.lock().ingesting = false;
         self.release(file);
     }
 
-    /// Waits until no sealed segment is left, at most `time`; returns whether that is so.
+    /// Waits up to `time` until all sealed segments are ingested, and returns whether they are.
     pub(crate) fn wait_ingested(&self, time: Duration) -> bool {
-        let _hurry = self.hurry();
+        let _unthrottled = self.unthrottle();
         let mut state = self.state.lock();
         let busy = |state: &mut State| state.ingesting || !state.sealed.is_empty();
         !self.changed.wait_while_for(&mut state, busy, time).timed_out()
@@ -358,7 +359,7 @@ impl Pool {
         let state = &mut *self.state.lock();
         if file.single_use {
             if let Err(error) = std::fs::remove_file(&file.path) {
-                tracing::warn!(path = %file.path.display(), %error, "cannot remove a journal segment");
+                tracing::warn!(path = %file.path.display(), %error, "failed to remove a journal segment");
             }
         } else {
             state.free.push(file);
@@ -366,7 +367,7 @@ impl Pool {
         self.changed.notify_all();
     }
 
-    /// Sleeps, but not beyond a stop; returns whether it was stopped.
+    /// Sleeps for up to `time`, and returns whether the pool is stopped.
     pub(crate) fn pause(&self, time: Duration) -> bool {
         let mut state = self.state.lock();
         if !state.stopped {
@@ -380,15 +381,14 @@ impl Pool {
         self.changed.notify_all();
     }
 
-    /// After [`Pool::stop`]: waits for a segment that is being made, which whoever opens the directory next must not
-    /// meet half finished.
-    pub(crate) fn wait_made(&self) {
-        self.changed.wait_while(&mut self.state.lock(), |state| state.making);
+    /// After [`Pool::stop`], waits for a running preallocation, so that the next open finds no partial segment.
+    pub(crate) fn wait_preallocated(&self) {
+        self.changed.wait_while(&mut self.state.lock(), |state| state.preallocating);
     }
 
-    /// Disk space of the ordinary segments, bytes.
+    /// The disk space of the standard-size segments, in bytes.
     pub(crate) fn disk_bytes(&self) -> u64 {
-        self.state.lock().ordinary as u64 * self.segment_bytes
+        self.state.lock().regular as u64 * self.segment_bytes
     }
 
     pub(crate) fn sealed(&self) -> usize {
@@ -401,7 +401,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_batch_larger_than_a_segment_finds_its_file() {
+    fn each_oversized_batch_gets_a_segment_that_fits() {
         let dir = tempfile::tempdir().unwrap();
         let pool = Arc::new(Pool::new(dir.path().to_owned(), &StoreOptions::small(), Arc::default()));
         let sizes = [400_000, 450_000, 500_000];

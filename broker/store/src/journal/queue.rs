@@ -15,11 +15,11 @@ use crate::options::GROUP_FRAMES;
 
 pub(crate) type Done = Sender<Result<(), StoreError>>;
 
-/// A queued change. Changes of one log are queued in the order in which they were made in memory.
+/// A queued change. The changes of one log are queued in the order they were applied in memory.
 pub(crate) enum Op {
     Append {
         log: Arc<Log>,
-        no: u64,
+        seq: u64,
         batch: Batch,
     },
     Truncate {
@@ -35,9 +35,9 @@ pub(crate) enum Op {
     Delete {
         log: Arc<Log>,
     },
-    /// Answered when everything before it is durable.
+    /// Completes when every earlier change is durable.
     Barrier(Done),
-    /// As `Barrier`, and the segment is sealed.
+    /// Like `Barrier`, and also seals the segment.
     Roll(Done),
 }
 
@@ -93,9 +93,9 @@ struct QueueState {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stop {
-    /// After everything queued is written.
+    /// Write everything that is queued first.
     Drain,
-    /// At once; what is queued is lost, as if the process had been killed.
+    /// Discard the queue, as if the process had been killed.
     Abandon,
 }
 
@@ -127,13 +127,13 @@ impl Queue {
         self.state.lock().stop == Some(Stop::Drain)
     }
 
-    /// Operations and bytes that wait.
+    /// The number of queued operations, and their bytes.
     pub(crate) fn depth(&self) -> (usize, u64) {
         let state = self.state.lock();
         (state.ops.len(), state.bytes)
     }
 
-    /// Answers everybody who waits and takes nothing more.
+    /// Fails every waiter and rejects further operations.
     pub(crate) fn fail(&self, error: &StoreError) {
         let ops = {
             let mut state = self.state.lock();
@@ -143,7 +143,7 @@ impl Queue {
         fail_waiters(ops, error);
     }
 
-    /// Waits for work and moves a group of it into `group`; false to stop.
+    /// Waits for operations and moves one group of them into `group`. Returns false when the committer should stop.
     pub(crate) fn take(&self, group: &mut Vec<Op>, limit: u64) -> bool {
         let mut state = self.state.lock();
         loop {
@@ -175,7 +175,7 @@ impl Queue {
 pub(crate) fn fail_waiters(ops: impl IntoIterator<Item = Op>, error: &StoreError) {
     for op in ops {
         if let Op::Barrier(done) | Op::Roll(done) = op {
-            // Nobody waits any more if this fails.
+            // The waiter may be gone.
             let _ = done.send(Err(error.clone()));
         }
     }

@@ -1,4 +1,4 @@
-//! Reads the journal at start: the groups that follow on each other, up to the first torn or stale one.
+//! Reads consecutive journal groups at startup, up to the first torn or stale one.
 
 use std::io;
 use std::sync::Arc;
@@ -9,8 +9,8 @@ use super::frame::{self, ENTRY, Entry, GROUP_ALIGN, HEADER, Header};
 use crate::disk::aligned::{ALIGN, AlignedBuf};
 use crate::disk::io::JournalFile;
 
-/// Read ahead by this many bytes.
-const PIECE: u64 = 4 << 20;
+/// Bytes per read.
+const CHUNK: u64 = 4 << 20;
 
 /// The group header at `position`, if there is a valid one.
 pub(crate) fn header_at(file: &dyn JournalFile, position: u64) -> io::Result<Option<Header>> {
@@ -22,10 +22,10 @@ pub(crate) fn header_at(file: &dyn JournalFile, position: u64) -> io::Result<Opt
     Ok(Header::decode(&block.as_slice()[within as usize..]))
 }
 
-/// The header of the group that follows the unreadable one at `position`, if the unreadable one's header is intact.
+/// The header of the group after the unreadable one at `position`, if the unreadable group's header is intact.
 ///
-/// This looks at one place only. A search would cost a whole segment per start, and could take a record's bytes in a
-/// recycled segment for a header.
+/// This checks one position only. A search would read a whole segment at every start, and could mistake record bytes in
+/// a recycled segment for a header.
 pub(crate) fn successor(
     file: &dyn JournalFile,
     segment: u64,
@@ -40,15 +40,15 @@ pub(crate) fn successor(
     Ok(next.filter(|header| is(header, chain.next_group + 1)))
 }
 
-/// Where the chain of groups has got to.
+/// The group number that replay expects next, and the lowest incarnation that it accepts.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Chain {
     pub next_group: u64,
     pub incarnation: u64,
 }
 
-/// Calls `frame` for every frame of the groups in `file` that continue `chain`, and returns the position behind the
-/// last of them (0 if there are none). Bodies are shared parts of what was read.
+/// Calls `frame` for every frame of the groups in `file` that continue `chain`. Returns the position after the last
+/// such group, or 0 if there is none. Bodies share the read buffer.
 pub(crate) fn replay(
     file: &Arc<dyn JournalFile>,
     segment: u64,
@@ -85,7 +85,7 @@ pub(crate) fn replay(
     Ok(position)
 }
 
-/// What the block in front of `position` holds, for the writer that continues there.
+/// The contents of the partial block before `position`, which the writer needs to resume there.
 pub(crate) fn open_block(file: &dyn JournalFile, position: u64) -> io::Result<Vec<u8>> {
     let len = (position % ALIGN as u64) as usize;
     let mut block = AlignedBuf::new(ALIGN);
@@ -95,7 +95,7 @@ pub(crate) fn open_block(file: &dyn JournalFile, position: u64) -> io::Result<Ve
     Ok(block.as_slice()[..len].to_vec())
 }
 
-/// The entries of a group and where their bodies are; `None` if any byte is not what was written.
+/// The entries of a group and the ranges of their bodies. `None` if any checksum fails.
 fn directory(header: &Header, group: &Bytes) -> Option<Vec<(Entry, std::ops::Range<usize>)>> {
     let directory = group.get(HEADER..HEADER + header.frames as usize * ENTRY)?;
     if crc32c::crc32c(directory) != header.directory_crc {
@@ -122,12 +122,12 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// `len` bytes at `position`, or what the file has of them.
+    /// Up to `len` bytes at `position`; fewer at the end of the file.
     fn at(&mut self, position: u64, len: u64) -> io::Result<Bytes> {
         let have = self.start + self.data.len() as u64;
         if position < self.start || position + len > have {
             let start = position / ALIGN as u64 * ALIGN as u64;
-            let want = (position - start + len).max(PIECE).min(self.file.size() - start) as usize;
+            let want = (position - start + len).max(CHUNK).min(self.file.size() - start) as usize;
             let mut buffer = AlignedBuf::new(want);
             let n = self.file.read_at(buffer.as_mut_slice(), start)?;
             self.start = start;

@@ -1,4 +1,4 @@
-//! Reads the journal from the checkpoint on, and tells a torn last write from damage. Changes no file.
+//! Reads the journal from the checkpoint on, and distinguishes a torn last write from damage. Changes no file.
 //!
 //! The journal is damaged if its readable groups end before the [`SyncMark`], or if a later group exists although every
 //! group was synced before the next one was written.

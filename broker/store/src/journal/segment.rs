@@ -11,16 +11,16 @@ use crate::log_state::Log;
 pub(crate) struct SegmentFile {
     pub path: PathBuf,
     pub file: Arc<dyn JournalFile>,
-    /// Made for one batch that is larger than a segment, or small for a quick start: not used again.
+    /// Sized for one oversized batch or for a quick first start, and therefore not recycled.
     pub single_use: bool,
 }
 
-/// A log that a segment has frames of.
-pub(crate) struct Touched {
+/// A log that has frames in a segment.
+pub(crate) struct SegmentLog {
     pub log: Arc<Log>,
-    /// Entries of the log's tail up to and including this number (if any) are in this segment or an earlier one.
-    pub last_no: Option<u64>,
-    /// End of the log after the segment's last frame of it.
+    /// Tail entries up to and including this sequence number are in this segment or an earlier one.
+    pub last_seq: Option<u64>,
+    /// The log end after its last frame in the segment.
     pub end: i64,
 }
 
@@ -31,26 +31,27 @@ pub(crate) struct Segment {
     /// Number of the group after the last one in it.
     pub next_group: u64,
     pub position: u64,
-    /// Memory held by its batches.
+    /// Bytes of memory that its batches hold.
     pub memory: u64,
-    pub touched: HashMap<PlogId, Touched>,
-    /// A log was deleted and made again within the segment: the earlier incarnations.
-    pub gone: Vec<Arc<Log>>,
+    pub touched: HashMap<PlogId, SegmentLog>,
+    /// Earlier incarnations of logs that were deleted and recreated within the segment.
+    pub deleted: Vec<Arc<Log>>,
 }
 
 impl Segment {
     pub(crate) fn empty(source: SegmentFile, number: u64, next_group: u64) -> Self {
-        Segment { source, number, next_group, position: 0, memory: 0, touched: HashMap::new(), gone: Vec::new() }
+        Segment { source, number, next_group, position: 0, memory: 0, touched: HashMap::new(), deleted: Vec::new() }
     }
 
-    /// Notes that the segment has a frame of `log`.
-    pub(crate) fn touch(&mut self, log: &Arc<Log>, no: Option<u64>, end: Option<i64>) {
-        let touched = self.touched.entry(log.id).or_insert_with(|| Touched { log: log.clone(), last_no: None, end: 0 });
+    /// Records that the segment has a frame of `log`.
+    pub(crate) fn touch(&mut self, log: &Arc<Log>, seq: Option<u64>, end: Option<i64>) {
+        let touched =
+            self.touched.entry(log.id).or_insert_with(|| SegmentLog { log: log.clone(), last_seq: None, end: 0 });
         if !Arc::ptr_eq(&touched.log, log) {
-            self.gone.push(std::mem::replace(&mut touched.log, log.clone()));
-            touched.last_no = None;
+            self.deleted.push(std::mem::replace(&mut touched.log, log.clone()));
+            touched.last_seq = None;
         }
-        touched.last_no = no.or(touched.last_no);
+        touched.last_seq = seq.or(touched.last_seq);
         touched.end = end.unwrap_or(touched.end);
     }
 }

@@ -1,9 +1,8 @@
 //! Encodes groups and writes them to segment files.
 //!
-//! Groups start on a border of [`GROUP_ALIGN`] bytes, so that small ones do not fill a segment with padding; the disk
-//! is written in blocks of [`ALIGN`]. The block in which a group ends is therefore written again, with the same bytes
-//! and more behind them, by the next one. A power cut in between leaves each sector of it old or new, and up to the
-//! end of the earlier group both are the same.
+//! Groups are aligned to [`GROUP_ALIGN`] bytes, so that small ones do not fill a segment with padding, but the disk is
+//! written in blocks of [`ALIGN`]. The next group therefore rewrites the block in which a group ends. That is safe: a
+//! power cut leaves each sector old or new, and both are identical up to the end of the earlier group.
 
 use std::io;
 
@@ -11,21 +10,21 @@ use super::frame::{self, ENTRY, Entry, GROUP_ALIGN, HEADER, Header};
 use crate::disk::aligned::{ALIGN, AlignedBuf};
 use crate::disk::io::JournalFile;
 
-/// A group is written in pieces of at most this many bytes.
-const PIECE: usize = 2 << 20;
+/// Maximum bytes per write call.
+const CHUNK: usize = 2 << 20;
 
-/// Collects one group and writes it; the buffers are used again for the next.
+/// Collects and writes one group at a time, reusing its buffers.
 pub(crate) struct GroupWriter {
     directory: Vec<u8>,
     buffer: AlignedBuf,
     frames: u32,
     body_len: u64,
     trust: bool,
-    /// What the block at `block_of` (segment, position) has in front of the next group.
+    /// The contents of the last, partial block, which the next group rewrites.
     block: Vec<u8>,
 }
 
-/// Bytes that a group of `frames` frames with `body_len` bytes takes at most in an empty segment.
+/// The most bytes that a group of `frames` frames and `body_len` body bytes takes in an empty segment.
 pub(crate) fn padded_len(frames: usize, body_len: u64) -> u64 {
     (HEADER as u64 + (frames * ENTRY) as u64 + body_len).next_multiple_of(ALIGN as u64)
 }
@@ -56,18 +55,18 @@ impl GroupWriter {
         self.body_len += body.len() as u64;
     }
 
-    /// Bytes that the collected group takes in a segment, up to where the next one starts.
+    /// The size of the collected group, with padding.
     pub(crate) fn len(&self) -> u64 {
         (HEADER as u64 + self.directory.len() as u64 + self.body_len).next_multiple_of(GROUP_ALIGN)
     }
 
-    /// Starts at `position` of a segment whose last, not full block holds `block` so far.
+    /// Resumes a segment whose last, partial block holds `block`.
     pub(crate) fn resume(&mut self, block: Vec<u8>) {
         self.block = block;
     }
 
-    /// Writes the group with its `bodies` (in the order of [`GroupWriter::add`]) at `position`, which is 0 or where
-    /// the last group ended, and returns the position behind it.
+    /// Writes the group at `position`, which is 0 or the end of the previous group, and returns its end. `bodies` must
+    /// be in the order of [`GroupWriter::add`].
     pub(crate) fn write<'a>(
         &mut self,
         mut header: Header,
@@ -82,13 +81,13 @@ impl GroupWriter {
             self.block.clear();
         }
         let next = position + self.len();
-        let wanted = (self.block.len() + self.len() as usize).next_multiple_of(ALIGN).min(PIECE);
+        let wanted = (self.block.len() + self.len() as usize).next_multiple_of(ALIGN).min(CHUNK);
         if self.buffer.len() < wanted {
             self.buffer = AlignedBuf::new(wanted.next_power_of_two());
         }
         let start = position - self.block.len() as u64;
         debug_assert!(start.is_multiple_of(ALIGN as u64));
-        let mut out = Pieces { buffer: &mut self.buffer, filled: 0, file, position: start };
+        let mut out = ChunkWriter { buffer: &mut self.buffer, filled: 0, file, position: start };
         out.append(&self.block)?;
         out.append(&header.encode())?;
         out.append(&self.directory)?;
@@ -101,14 +100,14 @@ impl GroupWriter {
     }
 }
 
-struct Pieces<'a> {
+struct ChunkWriter<'a> {
     buffer: &'a mut AlignedBuf,
     filled: usize,
     file: &'a dyn JournalFile,
     position: u64,
 }
 
-impl Pieces<'_> {
+impl ChunkWriter<'_> {
     fn append(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         while !bytes.is_empty() {
             let n = bytes.len().min(self.buffer.len() - self.filled);
@@ -122,7 +121,7 @@ impl Pieces<'_> {
         Ok(())
     }
 
-    /// Writes the rest, padded to a block, and notes what the last block holds.
+    /// Writes the remaining bytes, padded to a block, and saves the last block's contents in `block`.
     fn finish(&mut self, block: &mut Vec<u8>) -> io::Result<()> {
         let padded = self.filled.next_multiple_of(ALIGN);
         self.buffer.as_mut_slice()[self.filled..padded].fill(0);

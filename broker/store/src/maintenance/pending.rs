@@ -1,4 +1,4 @@
-//! Brings RocksDB's rows in line with what logs have become: truncated, trimmed, deleted.
+//! Applies durable truncations, log start offsets and deletions to the rows in RocksDB.
 
 use std::sync::Arc;
 
@@ -11,15 +11,15 @@ use crate::db::index::extents;
 use crate::log_state::Log;
 use crate::schema::{ExtentRow, Head};
 
-/// Rows are changed in steps of about this many bytes, however much was deleted at once.
+/// The approximate size limit of one write batch, however much was deleted at once.
 const STEP_BYTES: usize = 4 << 20;
 
-/// Applies truncations, raised log starts and deletions to the rows. The caller holds the catalogue.
+/// Updates the rows of every dirty log. The caller holds the catalogue lock.
 pub(crate) fn apply_pending(core: &Core, engine: &Engine, catalogue: &mut Catalogue) -> Result<(), StoreError> {
     let dirty = std::mem::take(&mut *core.dirty.lock());
-    // Deletions first and by themselves: a log made again under the same number must not find the old rows.
+    // Deletions commit first and separately, so that a log recreated with the same id cannot find the old rows.
     let (mut deleted, changed): (Vec<_>, Vec<_>) = dirty.into_iter().partition(|log| log.state.lock().durably_deleted);
-    // Deleted twice under one number: the same rows, to be taken off once.
+    // Logs deleted twice under one id have the same rows, whose bytes must be released only once.
     deleted.sort_by_key(|log| log.id);
     deleted.dedup_by_key(|log| log.id);
     let first = apply_all(core, engine, catalogue, &deleted);
@@ -50,7 +50,7 @@ fn apply_all(
     Ok(())
 }
 
-/// Applies as many as fit into one step, at least one; returns how many.
+/// Applies as many logs as fit into one write batch, at least one, and returns their number.
 fn apply_some(
     core: &Core,
     engine: &Engine,
@@ -70,19 +70,19 @@ fn apply_some(
     let applied = done.len();
     for (log, effect) in dirty.iter().zip(done) {
         let state = &mut *log.state.lock();
-        if state.pending_cut.as_deref() == effect.cut.as_ref() {
-            state.pending_cut = None;
+        if state.pending_truncation.as_deref() == effect.truncation.as_ref() {
+            state.pending_truncation = None;
         }
         state.trimmed_to = effect.trimmed_to;
-        state.stored_bytes = state.stored_bytes.saturating_sub(effect.cut_bytes);
+        state.stored_bytes = state.stored_bytes.saturating_sub(effect.truncated_bytes);
         state.head_end = effect.head_end;
     }
     Ok(applied)
 }
 
 struct Effect {
-    cut: Option<i64>,
-    cut_bytes: u64,
+    truncation: Option<i64>,
+    truncated_bytes: u64,
     trimmed_to: i64,
     head_end: i64,
 }
@@ -93,14 +93,15 @@ fn apply(
     (catalogue, changes): (&Catalogue, &mut Changes),
     log: &Arc<Log>,
 ) -> Result<Effect, StoreError> {
-    let (mut head, cut, deleted) = {
+    let (mut head, truncation, deleted) = {
         let state = log.state.lock();
-        let head = state.head(log.class(), core.cut_of(log.id));
-        (head, state.pending_cut.as_deref().copied(), state.durably_deleted)
+        let head = state.head(log.class(), core.truncation_of(log.id));
+        (head, state.pending_truncation.as_deref().copied(), state.durably_deleted)
     };
-    // What is not counted yet still is.
-    let gone_to = head.log_start.min(head.counted_from);
-    let mut effect = Effect { cut, cut_bytes: 0, trimmed_to: head.trimmed_to.max(gone_to), head_end: head.end };
+    // Extents must stay until their bytes have been counted.
+    let trim_to = head.log_start.min(head.counted_from);
+    let mut effect =
+        Effect { truncation, truncated_bytes: 0, trimmed_to: head.trimmed_to.max(trim_to), head_end: head.end };
     if deleted {
         let live = &mut |key: &[u8], row: &ExtentRow| {
             changes.bucket(catalogue, row.bucket).release(row.file, row.bytes());
@@ -111,21 +112,21 @@ fn apply(
         return Ok(effect);
     }
     extents(engine, log.id, head.trimmed_to, &mut |last, row| {
-        if last >= gone_to {
+        if last >= trim_to {
             return Ok(false);
         }
         changes.bucket(catalogue, row.bucket).release(row.file, row.bytes());
         changes.delete(engine, &ExtentRow::key(log.id, last))?;
         Ok(true)
     })?;
-    if let Some(to) = cut {
+    if let Some(to) = truncation {
         let from = to.max(head.log_start);
         extents(engine, log.id, from, &mut |last, mut row| {
             let all = row.bytes();
             row.batches.retain(|b| {
                 let keep = b.last_offset < to;
                 if !keep && b.last_offset >= head.log_start {
-                    effect.cut_bytes += u64::from(b.size);
+                    effect.truncated_bytes += u64::from(b.size);
                 }
                 keep
             });
@@ -140,7 +141,7 @@ fn apply(
         effect.head_end = head.end;
     }
     head.trimmed_to = effect.trimmed_to;
-    head.stored_bytes = head.stored_bytes.saturating_sub(effect.cut_bytes);
+    head.stored_bytes = head.stored_bytes.saturating_sub(effect.truncated_bytes);
     changes.put(engine, &Head::key(log.id), &head.encode())?;
     Ok(effect)
 }

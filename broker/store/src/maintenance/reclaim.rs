@@ -1,5 +1,5 @@
-//! Gives disk space back: removes files of which nothing can be reached any more, and copies together what is left of
-//! others. Works in small steps, between ingestions.
+//! Reclaims disk space: removes files without live batches, and merges the live batches of sparse files. Runs in small
+//! steps between ingestions.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,32 +17,32 @@ use crate::db::engine::Engine;
 use crate::db::index;
 use crate::maintenance::pending;
 use crate::options::StoreOptions;
-use crate::schema::{self, BucketId, BucketRow, ExtentRow, FileId, Share, data_key};
+use crate::schema::{self, BucketId, BucketRow, ExtentRow, FileBytes, FileId, data_key};
 
-/// For each 100 bytes that can be reached, files may hold this many that cannot …
+/// Files may hold this many dead bytes per 100 live bytes.
 const DEAD_PERCENT: u64 = 30;
-/// … and as much as this many journal segments on top: what expires in the order in which it came is never copied.
+/// Further dead bytes allowed, in journal segments, so that data which expires in write order is never merged.
 const DEAD_SEGMENTS: u64 = 4;
-/// A file of which at least this much can be reached (percent) is not worth a copy.
+/// A file with at least this percentage of live bytes is not worth merging.
 const DENSE_PERCENT: u64 = 90;
-/// A bucket with this many small files gets them copied together …
+/// A bucket's small files are merged once there are this many. A low-traffic class gets one per segment.
 const SMALL_FILES: usize = 128;
-/// … which are those below this share (1/n) of a segment: a class that gets little has one for every segment.
-const SMALL_SHARE: u64 = 32;
+/// A file is small below 1/n of a segment.
+const SMALL_DIVISOR: u64 = 32;
 
-/// A MiB is copied in this time at least, so that the disk is there for others as well …
-const COPY_STEP: Duration = Duration::from_millis(25);
-/// … or in this one, when copying does not keep pace with what dies.
-const PRESSED_STEP: Duration = Duration::from_millis(5);
-/// Whoever needs the space, or this thread, waits for as many files as are removed in this time.
+/// The minimum time to merge one MiB, which leaves disk bandwidth to other work.
+const MERGE_STEP: Duration = Duration::from_millis(25);
+/// The same, when merging falls behind.
+const FAST_MERGE_STEP: Duration = Duration::from_millis(5);
+/// How long file removal continues while a thread is waiting for the space or for the ingester.
 const REMOVE_TURN: Duration = Duration::from_millis(50);
 
-/// Removes a dead file; if there is none, copies one file's worth together if that has been due for `copy_after`, if at all.
-/// Returns after which time more may be due, if so.
-pub(crate) fn step(core: &Core, copy_after: Option<Duration>) -> Result<Option<Duration>, StoreError> {
+/// Removes a dead file. If there is none, writes one merged file, provided a merge has been due for `merge_after`;
+/// `None` disables merging. Returns when more work may be due.
+pub(crate) fn step(core: &Core, merge_after: Option<Duration>) -> Result<Option<Duration>, StoreError> {
     core.status.check()?;
     let engine = core.engine()?;
-    // To give space back takes some rows. Copies need more, and look for themselves.
+    // Reclaiming needs space for a few rows. Merges need more, and check that themselves.
     let rows = core.options.reserve_bytes / 16;
     if core.free() < rows {
         return Err(core.full(rows));
@@ -52,47 +52,48 @@ pub(crate) fn step(core: &Core, copy_after: Option<Duration>) -> Result<Option<D
     if remove_dead(core, &engine, catalogue)? {
         return Ok(Some(Duration::ZERO));
     }
-    // A copy may use half of the reserve: more than that comes back at once.
+    // A merge may use half of the reserve, because it frees more than that right away.
     let spare = core.free().saturating_sub(core.options.reserve_bytes / 2);
-    let Some(copy_after) = copy_after else {
+    let Some(merge_after) = merge_after else {
         return Ok(None);
     };
-    let Some(Due { sources, step, urgent }) = due(catalogue, &core.options, (core.room(), spare)) else {
-        catalogue.copies_since = None;
+    let Some(MergePlan { sources, step, urgent }) =
+        plan_merge(catalogue, &core.options, (core.refresh_available(), spare))
+    else {
+        catalogue.merge_due_since = None;
         return Ok(None);
     };
-    let waited = catalogue.copies_since.get_or_insert_with(Instant::now).elapsed();
-    if !urgent && waited < copy_after {
-        return Ok(Some(copy_after - waited));
+    let waited = catalogue.merge_due_since.get_or_insert_with(Instant::now).elapsed();
+    if !urgent && waited < merge_after {
+        return Ok(Some(merge_after - waited));
     }
     match merge(core, &engine, catalogue, (&sources, step)) {
         Ok(()) => {}
         Err(error @ StoreError::Corrupt { .. }) => {
-            // Readers meet it as well. Trying again would hold up everything else.
-            tracing::error!(%error, "some data cannot be copied; its space is not given back");
-            catalogue.spoiled.extend(sources);
+            // Readers hit the same error. Retrying would block all other work.
+            tracing::error!(%error, "failed to merge data files; their space is not reclaimed");
+            catalogue.unreadable.extend(sources);
         }
         Err(error) => return Err(error),
     }
     Ok(Some(Duration::ZERO))
 }
 
-/// Removes a file of which nothing can be reached, or several if somebody waits, and closed buckets that have none left.
-/// Returns whether there was one.
+/// Removes one dead file, or several if a thread is waiting, and drops empty closed buckets. Returns whether there was
+/// a dead file.
 fn remove_dead(core: &Core, engine: &Engine, catalogue: &mut Catalogue) -> Result<bool, StoreError> {
-    let files =
-        catalogue.buckets.iter().flat_map(|(id, row)| row.files.iter().map(|(file, share)| (*id, *file, share)));
-    let dead: Vec<FileId> = files.filter(|(.., share)| share.live == 0).map(|(id, file, _)| (id, file)).collect();
+    let files = catalogue.buckets.iter().flat_map(|(id, row)| row.files.iter().map(|(file, size)| (*id, *file, size)));
+    let dead: Vec<FileId> = files.filter(|(.., size)| size.live == 0).map(|(id, file, _)| (id, file)).collect();
     let begun = Instant::now();
     for (id, file) in &dead {
-        // The rows go after the file, so that a crash in between leaves a file that is known to be dead.
+        // The rows are deleted after the file, so that a crash in between leaves a file that is known to be dead.
         writer::remove(engine, (*id, *file))?;
-        core.remains.add((*id, *file));
+        core.deleter.schedule((*id, *file));
         let mut changes = Changes::default();
         changes.delete(engine, &schema::contents_key(*id, *file))?;
         changes.bucket(catalogue, *id).files.remove(file);
         changes.commit(engine, catalogue, false)?;
-        if !core.is_pressed() || begun.elapsed() > REMOVE_TURN {
+        if !core.has_waiters() || begun.elapsed() > REMOVE_TURN {
             break;
         }
     }
@@ -101,7 +102,7 @@ fn remove_dead(core: &Core, engine: &Engine, catalogue: &mut Catalogue) -> Resul
     for id in empty {
         let mut changes = Changes::default();
         changes.delete(engine, &id.key(b'B'))?;
-        // Synced before the family goes: a row without its family would be taken for lost data.
+        // Synced before the column family is dropped: recovery treats a row without its family as lost data.
         changes.commit(engine, catalogue, true)?;
         catalogue.buckets.remove(&id);
         engine.db.drop_cf(&id.name()).map_err(|e| write_failed(engine.path(), &e))?;
@@ -110,49 +111,48 @@ fn remove_dead(core: &Core, engine: &Engine, catalogue: &mut Catalogue) -> Resul
     Ok(!dead.is_empty())
 }
 
-/// What is to be copied together next.
-struct Due {
+/// The next merge.
+struct MergePlan {
     /// All of one class.
     sources: Vec<FileId>,
-    /// How long a MiB of them takes at least.
+    /// The minimum time per MiB.
     step: Duration,
-    /// Whether space is short.
+    /// Disk space is short.
     urgent: bool,
 }
 
-fn due(catalogue: &Catalogue, options: &StoreOptions, (room, spare): (u64, u64)) -> Option<Due> {
-    let usable = |file: &(FileId, Share)| !catalogue.spoiled.contains(&file.0);
-    let files =
-        || catalogue.buckets.iter().flat_map(|(id, row)| row.files.iter().map(|(n, share)| ((*id, *n), *share)));
-    let (total, live) = files().fold((0, 0), |sum, (_, share)| (sum.0 + share.total, sum.1 + share.live));
-    // The less room is left, the less of it may be wasted.
-    let allowed = (live * DEAD_PERCENT / 100 + DEAD_SEGMENTS * options.segment_bytes).min(room);
-    let mut candidates: Vec<(FileId, Share)> = if total - live > allowed {
-        files().filter(|(_, share)| share.live * 100 < share.total * DENSE_PERCENT).filter(usable).collect()
+fn plan_merge(catalogue: &Catalogue, options: &StoreOptions, (available, spare): (u64, u64)) -> Option<MergePlan> {
+    let usable = |file: &(FileId, FileBytes)| !catalogue.unreadable.contains(&file.0);
+    let files = || catalogue.buckets.iter().flat_map(|(id, row)| row.files.iter().map(|(n, size)| ((*id, *n), *size)));
+    let (total, live) = files().fold((0, 0), |sum, (_, size)| (sum.0 + size.total, sum.1 + size.live));
+    // The less space is available, the less may be dead.
+    let allowed = (live * DEAD_PERCENT / 100 + DEAD_SEGMENTS * options.segment_bytes).min(available);
+    let mut candidates: Vec<(FileId, FileBytes)> = if total - live > allowed {
+        files().filter(|(_, size)| size.live * 100 < size.total * DENSE_PERCENT).filter(usable).collect()
     } else {
         let small = |(id, row): (&BucketId, &BucketRow)| {
-            let small = row.files.iter().filter(|(_, share)| share.total < options.segment_bytes / SMALL_SHARE);
-            let small: Vec<_> = small.map(|(n, share)| ((*id, *n), *share)).filter(usable).collect();
+            let small = row.files.iter().filter(|(_, size)| size.total < options.segment_bytes / SMALL_DIVISOR);
+            let small: Vec<_> = small.map(|(n, size)| ((*id, *n), *size)).filter(usable).collect();
             (small.len() >= SMALL_FILES).then_some(small)
         };
         catalogue.buckets.iter().find_map(small).unwrap_or_default()
     };
-    // Those that free the most for what they cost come first.
-    candidates.sort_by_key(|(_, share)| share.live * 1000 / share.total.max(1));
+    // The sparsest files free the most space per byte copied.
+    candidates.sort_by_key(|(_, size)| size.live * 1000 / size.total.max(1));
     let class = candidates.first().map(|((id, _), _)| id.class);
     let mut bytes = 0;
-    let mut fits = |share: &Share| {
+    let mut fits = |size: &FileBytes| {
         let first = bytes == 0;
-        bytes += share.live;
+        bytes += size.live;
         first || bytes <= options.segment_bytes.min(spare)
     };
     let of_class = candidates.iter().filter(|((id, _), _)| Some(id.class) == class);
-    let sources: Vec<FileId> = of_class.take_while(|(_, share)| fits(share)).map(|(file, _)| *file).collect();
-    let step = if total - live > 2 * allowed { PRESSED_STEP } else { COPY_STEP };
-    (!sources.is_empty()).then_some(Due { sources, step, urgent: total - live > room })
+    let sources: Vec<FileId> = of_class.take_while(|(_, size)| fits(size)).map(|(file, _)| *file).collect();
+    let step = if total - live > 2 * allowed { FAST_MERGE_STEP } else { MERGE_STEP };
+    (!sources.is_empty()).then_some(MergePlan { sources, step, urgent: total - live > available })
 }
 
-/// Copies what can be reached of the files, all of one class, into a new one. The caller holds the catalogue.
+/// Copies the live batches of `sources`, all of one class, into a new file. The caller holds the catalogue lock.
 fn merge(
     core: &Core,
     engine: &Engine,
@@ -161,16 +161,16 @@ fn merge(
 ) -> Result<(), StoreError> {
     let mut extents = Vec::new();
     for source in sources {
-        reachable(engine, *source, &mut extents)?;
+        live_extents(engine, *source, &mut extents)?;
     }
     extents.sort_unstable_by_key(|(log, last, _)| (*log, *last));
     let bytes: u64 = extents.iter().map(|(_, _, row)| row.bytes()).sum();
     let known: u64 = sources.iter().map(|(id, file)| catalogue.buckets[id].files[file].live).sum();
     if bytes != known {
-        let what = format!("{} files hold {bytes} bytes that can be reached instead of {known}", sources.len());
+        let what = format!("{} files hold {bytes} live bytes instead of {known}", sources.len());
         return Err(corrupt(engine.path(), what));
     }
-    let _promise = core.pool.promise(bytes);
+    let _hold = core.pool.hold_space(bytes);
     let needed = core.options.reserve_bytes / 2 + bytes;
     if core.free() < needed {
         return Err(core.full(needed));
@@ -184,7 +184,7 @@ fn merge(
     let path = core.path.join("ingest").join(format!("{file:x}.sst"));
     let pacing = Pacing::per_mib(&core.pool, step);
     let copied = copy(engine, pacing, sources, &extents, (file, &path))
-        .and_then(|()| writer::ingest(&core.remains, engine, (bucket, file), &path));
+        .and_then(|()| writer::ingest(&core.deleter, engine, (bucket, file), &path));
     remove_leftover(&path)?;
     copied?;
     let mut contents = Vec::with_capacity(extents.len());
@@ -196,12 +196,12 @@ fn merge(
     changes.put(engine, &schema::contents_key(bucket, file), &schema::encode_contents(&contents))?;
     changes.bucket(catalogue, bucket).add(file, bytes);
     changes.commit(engine, catalogue, true)?;
-    core.stats.evacuate(bytes);
+    core.stats.merge(bytes);
     Ok(())
 }
 
-/// Adds the extents of a file that can still be reached: log, last offset, row.
-fn reachable(
+/// Adds a file's live extents to `out`, as log, last offset and row.
+fn live_extents(
     engine: &Engine,
     (bucket, file): FileId,
     out: &mut Vec<(PlogId, i64, ExtentRow)>,
@@ -219,7 +219,7 @@ fn reachable(
     Ok(())
 }
 
-/// Writes the batches of the extents, which are in key order, into a new file under its number.
+/// Writes the batches of `extents`, which must be in key order, to a new file.
 fn copy(
     engine: &Engine,
     pacing: Pacing<'_>,

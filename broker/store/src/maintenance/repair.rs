@@ -54,7 +54,7 @@ pub(crate) fn repair(core: &Core, damage: &Damage, copies: &[Bytes]) -> Result<(
         batches.iter().try_for_each(|(meta, bytes)| sst.put(&data_key(file, log, meta.last_offset), bytes, false))
     };
     let written = SstFile::with(&engine, &path, Pacing::per_mib(&core.pool, Duration::ZERO), fill)
-        .and_then(|()| writer::ingest(&core.remains, &engine, (bucket, file), &path));
+        .and_then(|()| writer::ingest(&core.deleter, &engine, (bucket, file), &path));
     remove_leftover(&path)?;
     written?;
     let new = ExtentRow { bucket, file, batches: batches.iter().map(|(meta, _)| *meta).collect() };
@@ -64,7 +64,7 @@ pub(crate) fn repair(core: &Core, damage: &Damage, copies: &[Bytes]) -> Result<(
     changes.put(&engine, &ExtentRow::key(log, last), &new.encode())?;
     changes.put(&engine, &schema::contents_key(bucket, file), &schema::encode_contents(&contents))?;
     changes.commit(&engine, catalogue, true)?;
-    catalogue.spoiled.remove(&(old.bucket, old.file));
-    core.pool.look_soon();
+    catalogue.unreadable.remove(&(old.bucket, old.file));
+    core.pool.schedule_reclaim();
     Ok(())
 }

@@ -22,7 +22,7 @@ pub(crate) fn scrub(
     engine.scan(META, &log_key(b'X', from.0, from.1), b"Y", &mut |key, value| {
         let (Some(([log, last], [])), Some(row)) = (key.get(1..).map(<[u8]>::as_chunks), ExtentRow::decode(value))
         else {
-            return Err(corrupt(engine.path(), "an extent row has an unknown shape"));
+            return Err(corrupt(engine.path(), "malformed extent row"));
         };
         let position = (u64::from_be_bytes(*log), i64::from_be_bytes(*last));
         if bytes >= max_bytes {

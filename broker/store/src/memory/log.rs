@@ -1,4 +1,4 @@
-//! One log of the in-memory twin.
+//! [`Plog`] for the in-memory store.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use millrace_kv::StoreError;
 
-use super::{Committer, Shared, World};
+use super::{Committer, Shared, State};
 use crate::api::{Batch, BatchMeta, Bounds, Extent, Plog, PlogId, ReadChunk, ReadSpec, RetentionClass, TailRead};
 use crate::batch_rules::{self, ReadBudget};
 
@@ -14,14 +14,14 @@ use crate::batch_rules::{self, ReadBudget};
 #[derive(Clone)]
 pub(super) enum Op {
     Append(Batch),
-    /// Target and the end that results.
+    /// The target offset and the resulting log end.
     Truncate(i64, i64),
-    /// The new start, and whether the log goes on there.
+    /// The new start offset, and whether it is beyond the log end.
     LogStart(i64, bool),
     Delete,
 }
 
-/// What the observer hears of an [`Op`].
+/// What an [`Op`] reports to the observer.
 pub(super) enum Effect {
     End(i64),
     Nothing,
@@ -84,8 +84,8 @@ impl Image {
         }
     }
 
-    /// After a replay: everything that was read is durable.
-    pub(super) fn settle(&mut self) {
+    /// Marks everything that was replayed as durable.
+    pub(super) fn finish_replay(&mut self) {
         self.durable_end = self.end;
     }
 
@@ -111,7 +111,7 @@ impl Image {
         copy
     }
 
-    /// Drops stored batches that can no longer be reached.
+    /// Drops stored batches below the log start offset.
     pub(super) fn reclaim(&mut self) {
         let dead = self.batches[..self.stored].partition_point(|b| b.last_offset < self.log_start);
         self.batches.drain(..dead);
@@ -141,7 +141,6 @@ impl Image {
     }
 }
 
-/// Handle of a log in the twin.
 pub(super) struct MemoryPlog {
     pub(super) id: PlogId,
     pub(super) shared: Arc<Shared>,
@@ -151,27 +150,25 @@ pub(super) struct MemoryPlog {
 
 impl MemoryPlog {
     fn read_image<T>(&self, f: impl FnOnce(&Image) -> T) -> Result<T, StoreError> {
-        let world = self.shared.world.lock();
+        let state = self.shared.state.lock();
         // A poisoned store still serves reads; a closed one does not.
-        if let Some(StoreError::Closed) = world.fate {
+        if let Some(StoreError::Closed) = state.stopped {
             return Err(StoreError::Closed);
         }
-        world.logs.get(&self.id).map(f).ok_or(StoreError::Closed)
+        state.logs.get(&self.id).map(f).ok_or(StoreError::Closed)
     }
 
     fn change<T>(&self, f: impl FnOnce(&mut Image) -> Result<(Op, T), StoreError>) -> Result<T, StoreError> {
-        let world = &mut *self.shared.world.lock();
-        if let Some(fate) = &world.fate {
-            return Err(fate.clone());
-        }
-        let image = world.logs.get_mut(&self.id).ok_or(StoreError::Closed)?;
+        let state = &mut *self.shared.state.lock();
+        state.check()?;
+        let image = state.logs.get_mut(&self.id).ok_or(StoreError::Closed)?;
         let (op, out) = f(image)?;
-        self.enqueue(world, op);
+        self.enqueue(state, op);
         Ok(out)
     }
 
-    fn enqueue(&self, world: &mut World, op: Op) {
-        world.queue.push((self.id, op));
+    fn enqueue(&self, state: &mut State, op: Op) {
+        state.queue.push((self.id, op));
         self.shared.wake.notify_all();
     }
 }
@@ -187,7 +184,7 @@ impl Plog for MemoryPlog {
     }
 
     fn append(&self, batch: Batch) -> Result<(), StoreError> {
-        if self.shared.world.lock().full {
+        if self.shared.state.lock().full {
             return Err(StoreError::Full { path: "memory".into(), free: 0, needed: batch.bytes.len() as u64 });
         }
         self.change(|image| {
@@ -219,18 +216,16 @@ impl Plog for MemoryPlog {
     }
 
     fn delete(&self) -> Result<(), StoreError> {
-        let world = &mut *self.shared.world.lock();
-        if let Some(fate) = &world.fate {
-            return Err(fate.clone());
-        }
-        world.logs.remove(&self.id).ok_or(StoreError::Closed)?;
-        world.observers.remove(&self.id);
-        self.enqueue(world, Op::Delete);
+        let state = &mut *self.shared.state.lock();
+        state.check()?;
+        state.logs.remove(&self.id).ok_or(StoreError::Closed)?;
+        state.observers.remove(&self.id);
+        self.enqueue(state, Op::Delete);
         Ok(())
     }
 
     fn set_class(&self, class: RetentionClass) {
-        if let Some(image) = self.shared.world.lock().logs.get_mut(&self.id) {
+        if let Some(image) = self.shared.state.lock().logs.get_mut(&self.id) {
             image.class = Some(class);
         }
     }
@@ -243,14 +238,14 @@ impl Plog for MemoryPlog {
     }
 
     fn read_tail(&self, spec: ReadSpec) -> TailRead {
-        let answer = self.read_image(|image| {
+        let result = self.read_image(|image| {
             let stored_end = image.batches[..image.stored].last().map_or(0, |b| b.last_offset + 1);
             if spec.from.max(image.log_start) < stored_end {
                 return TailRead::Below;
             }
             TailRead::Hit(image.read(&spec))
         });
-        answer.unwrap_or(TailRead::Below)
+        result.unwrap_or(TailRead::Below)
     }
 
     fn read(&self, spec: ReadSpec) -> Result<ReadChunk, StoreError> {

@@ -1,5 +1,5 @@
-//! In-memory twin of the log store, for tests: same rules, a disk that forgets what was not synced, and faults on
-//! demand. A [`MemoryDisk`] outlives the [`MemoryStore`]s that are opened on it, as a directory outlives a process.
+//! An in-memory log store for tests, with the same rules as the real one, simulated crashes and fault injection. A
+//! [`MemoryDisk`] outlives the [`MemoryStore`]s opened on it, as a directory outlives a process.
 
 mod log;
 
@@ -35,7 +35,7 @@ impl MemoryDisk {
         Self::default()
     }
 
-    /// Whether the last store on this disk was closed in order.
+    /// Whether the last store on this disk was closed cleanly.
     pub fn is_clean(&self) -> bool {
         self.state.lock().clean
     }
@@ -45,7 +45,7 @@ impl MemoryDisk {
 #[derive(Clone)]
 pub struct MemoryStore {
     shared: Arc<Shared>,
-    /// Present when commits happen by themselves.
+    /// `None` if the store commits manually.
     committer: Option<Arc<Committer>>,
 }
 
@@ -56,12 +56,12 @@ struct Committer {
 
 impl Drop for Committer {
     fn drop(&mut self) {
-        self.shared.world.lock().fate.get_or_insert(StoreError::Closed);
+        self.shared.state.lock().stopped.get_or_insert(StoreError::Closed);
         self.shared.wake.notify_all();
         if let Some(thread) = self.thread.lock().take()
             && thread.thread().id() != std::thread::current().id()
         {
-            // A panic of an observer has already been reported by the thread itself.
+            // The thread has already reported an observer's panic.
             let _ = thread.join();
         }
         self.shared.disk.state.lock().locked = false;
@@ -71,32 +71,38 @@ impl Drop for Committer {
 struct Shared {
     disk: MemoryDisk,
     derive: Arc<dyn Derive>,
-    world: Mutex<World>,
+    state: Mutex<State>,
     wake: Condvar,
-    /// Held by whoever commits, so that observers are told in order although the world is not locked meanwhile.
+    /// Held during a commit, so that observers are notified in order although `state` is unlocked.
     committing: Mutex<()>,
     paused: AtomicBool,
 }
 
 #[derive(Default)]
-struct World {
+struct State {
     logs: BTreeMap<PlogId, Image>,
     observers: BTreeMap<PlogId, Arc<dyn Observer>>,
     /// Queued, not yet durable.
     queue: Vec<(PlogId, Op)>,
-    /// Why nothing is taken any more.
-    fate: Option<StoreError>,
+    /// The error that stopped the store.
+    stopped: Option<StoreError>,
     full: bool,
     fail_next_sync: bool,
 }
 
+impl State {
+    fn check(&self) -> Result<(), StoreError> {
+        self.stopped.clone().map_or(Ok(()), Err)
+    }
+}
+
 impl MemoryStore {
-    /// A store that commits by itself, on a thread of its own, on a fresh disk.
+    /// Like [`MemoryStore::open`], on a new disk.
     pub fn new(derive: Arc<dyn Derive>) -> Result<Self, StoreError> {
         Self::open(&MemoryDisk::new(), derive)
     }
 
-    /// A store that commits by itself, on a thread of its own.
+    /// Opens a store that commits on a background thread.
     pub fn open(disk: &MemoryDisk, derive: Arc<dyn Derive>) -> Result<Self, StoreError> {
         let mut store = Self::open_manual(disk, derive)?;
         let shared = store.shared.clone();
@@ -105,42 +111,46 @@ impl MemoryStore {
             .spawn(move || {
                 loop {
                     {
-                        let mut world = shared.world.lock();
-                        while world.fate.is_none() && (world.queue.is_empty() || shared.paused.load(Ordering::Acquire))
+                        let mut state = shared.state.lock();
+                        while state.stopped.is_none()
+                            && (state.queue.is_empty() || shared.paused.load(Ordering::Acquire))
                         {
-                            shared.wake.wait(&mut world);
+                            shared.wake.wait(&mut state);
                         }
-                        if world.fate.is_some() {
+                        if state.stopped.is_some() {
                             return;
                         }
                     }
                     shared.commit();
                 }
             })
-            .map_err(|e| StoreError::Refused { path: "memory".into(), what: format!("no thread: {e}") })?;
+            .map_err(|e| StoreError::Refused {
+                path: "memory".into(),
+                what: format!("failed to start a thread: {e}"),
+            })?;
         store.committer = Some(Arc::new(Committer { shared: store.shared.clone(), thread: Mutex::new(Some(thread)) }));
         Ok(store)
     }
 
-    /// A store that commits only when told: by [`MemoryStore::commit`], `sync`, `truncate` or `close`.
+    /// Opens a store that commits only in [`MemoryStore::commit`], `sync`, `truncate` and `close`.
     pub fn open_manual(disk: &MemoryDisk, derive: Arc<dyn Derive>) -> Result<Self, StoreError> {
-        let state = &mut *disk.state.lock();
-        if state.locked {
+        let stored = &mut *disk.state.lock();
+        if stored.locked {
             return Err(StoreError::Refused { path: "memory".into(), what: "in use by another store".into() });
         }
-        state.locked = true;
-        state.clean = false;
-        let mut logs = state.logs.clone();
-        for (id, op) in &state.journal {
+        stored.locked = true;
+        stored.clean = false;
+        let mut logs = stored.logs.clone();
+        for (id, op) in &stored.journal {
             log::replay(&mut logs, *id, op);
         }
         for image in logs.values_mut() {
-            image.settle();
+            image.finish_replay();
         }
         let shared = Shared {
             disk: disk.clone(),
             derive,
-            world: Mutex::new(World { logs, ..World::default() }),
+            state: Mutex::new(State { logs, ..State::default() }),
             wake: Condvar::new(),
             committing: Mutex::new(()),
             paused: AtomicBool::new(false),
@@ -148,12 +158,12 @@ impl MemoryStore {
         Ok(MemoryStore { shared: Arc::new(shared), committer: None })
     }
 
-    /// Makes everything queued durable and tells the observers.
+    /// Makes every queued write durable and notifies the observers.
     pub fn commit(&self) {
         self.shared.commit();
     }
 
-    /// Holds back the commits of a store that commits by itself.
+    /// Pauses or resumes background commits.
     pub fn pause(&self, paused: bool) {
         self.shared.paused.store(paused, Ordering::Release);
         self.shared.wake.notify_all();
@@ -166,36 +176,37 @@ impl MemoryStore {
         self.shared.ingest()
     }
 
-    /// The process dies: what was not durable is forgotten. Handles answer `Closed`; open the disk again.
+    /// Simulates a crash: writes that are not durable are lost, and handles return `Closed`. Reopen the disk to
+    /// continue.
     pub fn crash(&self) {
         self.crash_keeping(0);
     }
 
-    /// As [`MemoryStore::crash`], but the first `keep` queued writes have reached the disk all the same (a torn
-    /// tail), and the first `keep` row batches that were not synced.
+    /// Like [`MemoryStore::crash`], but the first `keep` queued writes and the first `keep` unsynced row batches
+    /// survive.
     pub fn crash_keeping(&self, keep: usize) {
         let _order = self.shared.committing.lock();
-        let world = &mut *self.shared.world.lock();
+        let state = &mut *self.shared.state.lock();
         let disk = &mut *self.shared.disk.state.lock();
-        if world.fate.is_none() {
-            disk.journal.extend(world.queue.drain(..).take(keep));
+        if state.stopped.is_none() {
+            disk.journal.extend(state.queue.drain(..).take(keep));
         }
         self.shared.disk.rows.crash_keeping(keep);
-        world.fate = Some(StoreError::Closed);
-        world.queue.clear();
-        world.observers.clear();
+        state.stopped = Some(StoreError::Closed);
+        state.queue.clear();
+        state.observers.clear();
         disk.locked = false;
         self.shared.wake.notify_all();
     }
 
-    /// The next sync fails: the store is poisoned, the observers are told, nothing is kept of that group.
+    /// Fails the next sync, which discards its group, poisons the store and notifies the observers.
     pub fn fail_next_sync(&self) {
-        self.shared.world.lock().fail_next_sync = true;
+        self.shared.state.lock().fail_next_sync = true;
     }
 
-    /// While full, appends answer [`StoreError::Full`]; reads, truncation and retention go on.
+    /// While full, appends return [`StoreError::Full`]; reads, truncation and retention still work.
     pub fn set_full(&self, full: bool) {
-        self.shared.world.lock().full = full;
+        self.shared.state.lock().full = full;
     }
 }
 
@@ -204,15 +215,15 @@ impl Shared {
         let _order = self.committing.lock();
         let mut calls: Vec<(Arc<dyn Observer>, Result<i64, StoreError>)> = Vec::new();
         {
-            let world = &mut *self.world.lock();
-            if world.queue.is_empty() || world.fate.is_some() {
+            let state = &mut *self.state.lock();
+            if state.queue.is_empty() || state.stopped.is_some() {
                 return;
             }
-            let group = std::mem::take(&mut world.queue);
-            if std::mem::take(&mut world.fail_next_sync) {
+            let group = std::mem::take(&mut state.queue);
+            if std::mem::take(&mut state.fail_next_sync) {
                 let error = StoreError::Poisoned { path: "memory".into(), what: "injected sync failure".into() };
-                world.fate = Some(error.clone());
-                calls.extend(world.observers.values().map(|o| (o.clone(), Err(error.clone()))));
+                state.stopped = Some(error.clone());
+                calls.extend(state.observers.values().map(|o| (o.clone(), Err(error.clone()))));
             } else {
                 let mut ends: BTreeMap<PlogId, i64> = BTreeMap::new();
                 for (id, op) in &group {
@@ -222,11 +233,11 @@ impl Shared {
                 }
                 self.disk.state.lock().journal.extend(group);
                 for (id, end) in ends {
-                    let Some(image) = world.logs.get_mut(&id) else {
+                    let Some(image) = state.logs.get_mut(&id) else {
                         continue;
                     };
                     image.durable_end = image.durable_end.max(end.min(image.end));
-                    if let Some(observer) = world.observers.get(&id) {
+                    if let Some(observer) = state.observers.get(&id) {
                         calls.push((observer.clone(), Ok(image.durable_end)));
                     }
                 }
@@ -242,12 +253,10 @@ impl Shared {
 
     fn ingest(&self) -> Result<(), StoreError> {
         let _order = self.committing.lock();
-        let world = &mut *self.world.lock();
-        if let Some(fate) = &world.fate {
-            return Err(fate.clone());
-        }
+        let state = &mut *self.state.lock();
+        state.check()?;
         let mut rows = KvBatch::default();
-        for (id, image) in &world.logs {
+        for (id, image) in &state.logs {
             let tail = image.durable_tail();
             if !tail.is_empty() {
                 self.derive.derive(*id, &tail, &self.disk.rows, &mut rows)?;
@@ -257,7 +266,7 @@ impl Shared {
         let disk = &mut *self.disk.state.lock();
         disk.journal.clear();
         disk.logs.clear();
-        for (id, image) in &mut world.logs {
+        for (id, image) in &mut state.logs {
             image.ingest();
             if image.exists() {
                 disk.logs.insert(*id, image.durable_copy());
@@ -266,13 +275,10 @@ impl Shared {
         Ok(())
     }
 
-    /// Waits until everything queued so far is durable; in a manual store, makes it so.
+    /// Commits every queued write.
     fn sync(&self) -> Result<(), StoreError> {
         self.commit();
-        match &self.world.lock().fate {
-            Some(fate) => Err(fate.clone()),
-            None => Ok(()),
-        }
+        self.state.lock().check()
     }
 }
 
@@ -283,21 +289,17 @@ impl LogStore for MemoryStore {
         class: RetentionClass,
         observer: Arc<dyn Observer>,
     ) -> Result<Arc<dyn Plog>, StoreError> {
-        let world = &mut *self.shared.world.lock();
-        if let Some(fate) = &world.fate {
-            return Err(fate.clone());
-        }
-        world.logs.entry(id).or_default().class = Some(class);
-        world.observers.insert(id, observer);
+        let state = &mut *self.shared.state.lock();
+        state.check()?;
+        state.logs.entry(id).or_default().class = Some(class);
+        state.observers.insert(id, observer);
         Ok(Arc::new(MemoryPlog { id, shared: self.shared.clone(), _committer: self.committer.clone() }))
     }
 
     fn plogs(&self) -> Result<Vec<PlogId>, StoreError> {
-        let world = self.shared.world.lock();
-        match &world.fate {
-            Some(fate) => Err(fate.clone()),
-            None => Ok(world.logs.keys().copied().collect()),
-        }
+        let state = self.shared.state.lock();
+        state.check()?;
+        Ok(state.logs.keys().copied().collect())
     }
 
     fn rows(&self) -> Arc<dyn Kv> {
@@ -309,12 +311,12 @@ impl LogStore for MemoryStore {
     }
 
     fn is_full(&self) -> bool {
-        self.shared.world.lock().full
+        self.shared.state.lock().full
     }
 
     fn usage(&self) -> Usage {
-        let world = self.shared.world.lock();
-        let used = world.logs.values().map(Image::bytes).sum();
+        let state = self.shared.state.lock();
+        let used = state.logs.values().map(Image::bytes).sum();
         Usage { total: 1 << 40, free: (1 << 40) - used, used_by_store: used, tail_memory: used }
     }
 
@@ -325,13 +327,13 @@ impl LogStore for MemoryStore {
 
     fn close(&self) -> Result<(), StoreError> {
         self.shared.sync()?;
-        let world = &mut *self.shared.world.lock();
+        let state = &mut *self.shared.state.lock();
         self.shared.disk.rows.write(KvBatch::default(), true)?;
         let disk = &mut *self.shared.disk.state.lock();
-        disk.clean = world.fate.is_none();
+        disk.clean = state.stopped.is_none();
         disk.locked = false;
-        world.fate.get_or_insert(StoreError::Closed);
-        world.observers.clear();
+        state.stopped.get_or_insert(StoreError::Closed);
+        state.observers.clear();
         self.shared.wake.notify_all();
         Ok(())
     }

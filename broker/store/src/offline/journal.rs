@@ -29,7 +29,7 @@ pub(super) fn replay(dir: &Path, (first_segment, end_group): (u64, u64), logs: &
     groups.dedup_by_key(|group| group.header.group);
     let mut incarnation = 0;
     for group in groups {
-        // A lower incarnation lay behind a torn write and was never acknowledged.
+        // A group with a lower incarnation followed a torn write and was never acknowledged.
         if group.header.incarnation >= incarnation {
             incarnation = group.header.incarnation;
             apply_group(&group, logs);

@@ -39,7 +39,7 @@ pub struct StoredBatch {
 
 #[derive(Debug, Clone)]
 enum Source {
-    /// Named by an extent row.
+    /// Referenced by an extent row.
     Extent(FileId),
     /// Found by scanning the data file with this number.
     Scanned(u64),
@@ -80,19 +80,19 @@ impl OfflineStore {
         let _lock = directory::claim_read_only(path)?;
         let options = StoreOptions { expect: Expect::Intact, io: Arc::new(ReadOnlyIo), ..StoreOptions::default() };
         let mut store = OfflineStore { logs: Logs::new(), problems: Vec::new(), engine: None, data_files: None, _lock };
-        store.note(directory::check_format(path))?;
-        store.note(inspect::inspect(path, &options))?;
-        store.engine = store.note(inspect::open_existing(path, Access::Salvage, Expect::Intact))?.flatten();
+        store.record_damage(directory::check_format(path))?;
+        store.record_damage(inspect::inspect(path, &options))?;
+        store.engine = store.record_damage(inspect::open_existing(path, Access::Salvage, Expect::Intact))?.flatten();
         let indexed = store.engine.as_ref().map(|engine| read_index(path, engine)).transpose();
-        let (first_segment, end_group) = match store.note(indexed)?.flatten() {
+        let (first_segment, end_group) = match store.record_damage(indexed)?.flatten() {
             Some((logs, checkpoint)) => {
                 store.logs = logs;
                 let scan = scan::scan(path, &options, checkpoint)?;
-                let intact = store.note(scan.loss.map_or(Ok(()), Err))?.is_some();
+                let intact = store.record_damage(scan.loss.map_or(Ok(()), Err))?.is_some();
                 (checkpoint.next_segment, if intact { scan.next_group } else { u64::MAX })
             }
             None => {
-                // Log starts are worth having even from rows that are out of date.
+                // Even stale rows give useful log start offsets.
                 store.logs = store.engine.as_ref().and_then(|engine| heads(engine).ok()).unwrap_or_default();
                 let files = store.data_files.insert(DataFiles::open(&path.join("db"))?);
                 (files.scan(&mut store.logs), u64::MAX)
@@ -106,7 +106,7 @@ impl OfflineStore {
     }
 
     /// Records damage, and passes other errors on.
-    fn note<T>(&mut self, result: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
+    fn record_damage<T>(&mut self, result: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
         match result {
             Err(error @ StoreError::Corrupt { .. }) => {
                 if self.problems.iter().all(|known| known.to_string() != error.to_string()) {

@@ -23,7 +23,7 @@ pub(crate) const DB_MARK: &str = "SYNCED_DB";
 /// Up to this size, the SSTs of `meta` and `rows` are verified at every open.
 const QUICK_VERIFY_BYTES: usize = 2 << 20;
 
-/// What recovery continues from.
+/// The input of recovery.
 pub(crate) struct Inspection {
     pub ledger: LedgerState,
     pub catalogue: Catalogue,
@@ -88,7 +88,7 @@ pub(crate) fn check_manifest(engine: &Engine, catalogue: &Catalogue, files: &[Li
     let present: HashSet<_> = files.iter().map(|sst| (sst.column_family_name.as_str(), file_number(sst))).collect();
     for (bucket, row) in &catalogue.buckets {
         let name = bucket.name();
-        let mut live = row.files.iter().filter(|(_, share)| share.live > 0).map(|(number, _)| *number);
+        let mut live = row.files.iter().filter(|(_, size)| size.live > 0).map(|(number, _)| *number);
         if let Some(number) = live.find(|number| !present.contains(&(&name, Some(*number)))) {
             let what = format!("the MANIFEST file is damaged: it lacks data file {number} of {name}");
             return Err(corrupt(engine.path(), what));

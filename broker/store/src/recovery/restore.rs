@@ -1,4 +1,4 @@
-//! Opens what a directory holds: rows first, then the journal from the checkpoint on.
+//! Rebuilds the in-memory state at startup: loads the head rows, then replays the journal from the checkpoint.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -29,7 +29,7 @@ pub(crate) fn load_heads(engine: &Engine) -> Result<HashMap<PlogId, Arc<Log>>, S
     engine.scan(META, b"H", b"I", &mut |key, value| {
         let id = key.last_chunk::<8>().map(|b| u64::from_be_bytes(*b));
         let (Some(id), Some(head)) = (id, Head::decode(value)) else {
-            return Err(corrupt(engine.path(), "a head row has an unknown shape"));
+            return Err(corrupt(engine.path(), "malformed head row"));
         };
         let log = Log::new(id, head.class);
         {
@@ -50,7 +50,7 @@ pub(crate) fn load_heads(engine: &Engine) -> Result<HashMap<PlogId, Arc<Log>>, S
     Ok(logs)
 }
 
-/// Removes column families without a row and rows without a column family: traces of a crash amid a change.
+/// Drops column families without a bucket row, which a crash can leave. A row without its family is data loss.
 pub(crate) fn reconcile_buckets(
     engine: &Engine,
     catalogue: &mut Catalogue,
@@ -87,11 +87,11 @@ pub(crate) fn journal(core: &Arc<Core>, engine: &Engine, scan: Scan) -> Result<C
     if scan.synced_group < scan.next_group {
         scan::sync_segments(&core.path).map_err(io_error)?;
     }
-    settle(core, engine, incarnation)?;
+    finish_replay(core, engine, incarnation)?;
     let words = scan::mark(scan.next_group, incarnation, core.options.flush);
     let mark = SyncMark::create(&core.path.join(scan::JOURNAL_MARK), words)?;
     let active = match used.pop() {
-        // Continues where the last group ended: what may lie behind it has a lower incarnation.
+        // Continues after the last group. Any stale groups beyond it have a lower incarnation.
         Some(segment) => segment,
         None => {
             next_segment += 1;
@@ -117,10 +117,10 @@ pub(crate) fn journal(core: &Arc<Core>, engine: &Engine, scan: Scan) -> Result<C
 }
 
 fn first_failed(dir: &Path, error: &std::io::Error) -> StoreError {
-    refused(dir, format!("cannot make the journal ({error}); free some space, or choose another directory"))
+    refused(dir, format!("cannot create the journal ({error}); free some space, or choose another directory"))
 }
 
-/// Does again what a journal frame says.
+/// Replays one journal frame.
 fn apply(core: &Arc<Core>, segment: &mut Segment, entry: Entry, body: Bytes) {
     let logs = &mut *core.logs.write();
     let log = logs.entry(entry.log).or_insert_with(|| Arc::new(Log::new(entry.log, entry.class))).clone();
@@ -138,25 +138,25 @@ fn apply(core: &Arc<Core>, segment: &mut Segment, entry: Entry, body: Bytes) {
                 max_timestamp: entry.max_timestamp,
                 bytes: body,
             };
-            let no = state.push(batch, false);
-            segment.touch(&log, Some(no), Some(entry.end));
+            let seq = state.push(batch, false);
+            segment.touch(&log, Some(seq), Some(entry.end));
         }
         Kind::Truncate => {
             let before = state.tail_bytes;
-            state.cut(entry.base, entry.end);
+            state.truncate(entry.base, entry.end);
             core.stats.tail.fetch_sub(before.saturating_sub(state.tail_bytes), Ordering::Relaxed);
-            state.note_cut(entry.base);
+            state.commit_truncation(entry.base);
             core.mark_dirty(&log, &mut state.dirty);
             segment.touch(&log, None, Some(entry.end));
         }
         Kind::LogStart => {
-            state.raise_start(entry.base);
+            state.advance_start(entry.base);
             state.durable_start = entry.base.max(state.durable_start);
             core.mark_dirty(&log, &mut state.dirty);
             segment.touch(&log, None, Some(entry.end));
         }
         Kind::Delete => {
-            core.stats.tail.fetch_sub(state.note_deletion(), Ordering::Relaxed);
+            core.stats.tail.fetch_sub(state.commit_deletion(), Ordering::Relaxed);
             core.mark_dirty(&log, &mut state.dirty);
             segment.touch(&log, None, None);
             logs.remove(&entry.log);
@@ -164,9 +164,9 @@ fn apply(core: &Arc<Core>, segment: &mut Segment, entry: Entry, body: Bytes) {
     }
 }
 
-/// After the replay: everything read is durable, rows follow what the journal changed, byte counts are right, and the
-/// new incarnation is on the disk before anything is written under it.
-fn settle(core: &Arc<Core>, engine: &Engine, incarnation: u64) -> Result<(), StoreError> {
+/// Marks the replayed data as durable, applies it to the rows, recounts bytes, and syncs the new incarnation before any
+/// group uses it.
+fn finish_replay(core: &Arc<Core>, engine: &Engine, incarnation: u64) -> Result<(), StoreError> {
     let catalogue = &mut *core.catalogue();
     pending::apply_pending(core, engine, catalogue)?;
     for log in core.logs.read().values() {
@@ -175,7 +175,7 @@ fn settle(core: &Arc<Core>, engine: &Engine, incarnation: u64) -> Result<(), Sto
         if state.counted_from != state.log_start {
             state.stored_bytes = stored_bytes(engine, log.id, state.log_start, state.stored_end)?;
             state.counted_from = state.log_start;
-            // Rows below the new start had to stay until now.
+            // The rows below the new start offset had to stay until they were counted.
             core.mark_dirty(log, &mut state.dirty);
         }
     }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use super::codec::{Parts, VERSION, put_varint};
+use super::codec::{Reader, VERSION, put_varint};
 use crate::api::RetentionClass;
 
 /// Names a data column family.
@@ -32,80 +32,81 @@ impl BucketId {
     }
 
     pub(crate) fn of_key(key: &[u8]) -> Option<BucketId> {
-        let mut parts = Parts(key.get(1..)?);
-        let class = RetentionClass::from_number(parts.u8()?)?;
-        Some(BucketId { class, number: u32::from_be_bytes(parts.take()?) })
+        let mut reader = Reader(key.get(1..)?);
+        let class = RetentionClass::from_number(reader.u8()?)?;
+        Some(BucketId { class, number: u32::from_be_bytes(reader.take()?) })
     }
 }
 
-/// Bytes of the batches in a file, and of those that can be reached.
+/// The bytes of all batches in a file, and of the live ones, which an extent row references.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Share {
+pub(crate) struct FileBytes {
     pub total: u64,
     pub live: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct BucketRow {
-    /// Takes no more data.
+    /// The bucket accepts no more files.
     pub sealed: bool,
-    /// Its files by the number that their keys start with: that of a journal segment, or one from [`MERGED`] on.
-    pub files: BTreeMap<u64, Share>,
+    /// By file number: that of the journal segment, or one from [`MERGED`] on.
+    pub files: BTreeMap<u64, FileBytes>,
 }
 
-/// Stands for all files of a bucket whose row was written before there was a list of them.
+/// Represents all files of a bucket whose row was written before rows listed their files.
 pub(crate) const UNLISTED: u64 = u64::MAX;
-/// Files made of what is left of others have numbers from here on.
+/// Merged files are numbered from here.
 pub(crate) const MERGED: u64 = 1 << 63;
 
 impl BucketRow {
     pub(crate) fn total(&self) -> u64 {
-        self.files.values().map(|share| share.total).sum()
+        self.files.values().map(|size| size.total).sum()
     }
 
     pub(crate) fn live(&self) -> u64 {
-        self.files.values().map(|share| share.live).sum()
+        self.files.values().map(|size| size.live).sum()
     }
 
-    /// Adds a file of which everything can be reached.
+    /// Adds a file that is entirely live.
     pub(crate) fn add(&mut self, file: u64, bytes: u64) {
-        self.files.insert(file, Share { total: bytes, live: bytes });
+        self.files.insert(file, FileBytes { total: bytes, live: bytes });
     }
 
-    /// Notes that `bytes` in a file can no longer be reached.
+    /// Marks `bytes` of a file as dead.
     pub(crate) fn release(&mut self, file: u64, bytes: u64) {
-        if let Some(share) = self.files.get_mut(&file) {
-            share.live = share.live.saturating_sub(bytes);
+        if let Some(size) = self.files.get_mut(&file) {
+            size.live = size.live.saturating_sub(bytes);
         }
     }
 
-    /// The sums come first and the list last: versions without a list read the sums and leave it out.
+    /// The totals precede the file list, so that releases without the list can still read the row.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = vec![VERSION, u8::from(self.sealed)];
         out.extend_from_slice(&self.total().to_le_bytes());
         out.extend_from_slice(&self.live().to_le_bytes());
         put_varint(&mut out, self.files.len() as u64);
-        for (file, share) in &self.files {
+        for (file, size) in &self.files {
             out.extend_from_slice(&file.to_le_bytes());
-            put_varint(&mut out, share.total);
-            put_varint(&mut out, share.live);
+            put_varint(&mut out, size.total);
+            put_varint(&mut out, size.live);
         }
         out
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<BucketRow> {
-        let mut parts = Parts(bytes);
-        if parts.u8()? != VERSION {
+        let mut reader = Reader(bytes);
+        if reader.u8()? != VERSION {
             return None;
         }
-        let sealed = parts.u8()? != 0;
-        let sums = Share { total: u64::from_le_bytes(parts.take()?), live: u64::from_le_bytes(parts.take()?) };
-        if parts.0.is_empty() {
+        let sealed = reader.u8()? != 0;
+        let sums = FileBytes { total: u64::from_le_bytes(reader.take()?), live: u64::from_le_bytes(reader.take()?) };
+        if reader.0.is_empty() {
             return Some(BucketRow { sealed, files: BTreeMap::from([(UNLISTED, sums)]) });
         }
-        let count = parts.varint()?;
-        let mut next =
-            || Some((u64::from_le_bytes(parts.take()?), Share { total: parts.varint()?, live: parts.varint()? }));
+        let count = reader.varint()?;
+        let mut next = || {
+            Some((u64::from_le_bytes(reader.take()?), FileBytes { total: reader.varint()?, live: reader.varint()? }))
+        };
         let files = (0..count).map(|_| next()).collect::<Option<_>>()?;
         Some(BucketRow { sealed, files })
     }
@@ -117,7 +118,8 @@ mod tests {
 
     #[test]
     fn bucket_rows_round_trip() {
-        let files = BTreeMap::from([(3, Share { total: 900, live: 800 }), (MERGED, Share { total: 7, live: 0 })]);
+        let files =
+            BTreeMap::from([(3, FileBytes { total: 900, live: 800 }), (MERGED, FileBytes { total: 7, live: 0 })]);
         for files in [files, BTreeMap::new()] {
             let bucket = BucketRow { sealed: true, files };
             assert_eq!(BucketRow::decode(&bucket.encode()), Some(bucket));

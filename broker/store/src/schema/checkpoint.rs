@@ -4,18 +4,18 @@
 //! 'J'  →  version u8 ‖ next group u64 ‖ next segment u64 ‖ incarnation u64
 //! ```
 
-use super::codec::{Parts, VERSION};
+use super::codec::{Reader, VERSION};
 
 pub(crate) const CHECKPOINT_KEY: &[u8] = b"J";
 
-/// How far the journal has been moved into RocksDB.
+/// How far the journal has been ingested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Checkpoint {
     /// The first group that is not in RocksDB.
     pub next_group: u64,
-    /// Segments below this number are done.
+    /// Segments below this number are ingested.
     pub next_segment: u64,
-    /// Rises with every opening, see [`crate::journal::frame`].
+    /// Increases with every open; see [`crate::journal::frame`].
     pub incarnation: u64,
 }
 
@@ -29,11 +29,11 @@ impl Checkpoint {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Checkpoint> {
-        let mut parts = Parts(bytes);
-        if parts.u8()? != VERSION {
+        let mut reader = Reader(bytes);
+        if reader.u8()? != VERSION {
             return None;
         }
-        let mut next = || Some(u64::from_le_bytes(parts.take()?));
+        let mut next = || Some(u64::from_le_bytes(reader.take()?));
         Some(Checkpoint { next_group: next()?, next_segment: next()?, incarnation: next()? })
     }
 }

@@ -3,10 +3,10 @@
 /// The first byte of a versioned value.
 pub(super) const VERSION: u8 = 1;
 
-/// Reads a value part by part; every method answers `None` at the end.
-pub(super) struct Parts<'a>(pub &'a [u8]);
+/// Reads a value field by field. Every method returns `None` at the end of the input.
+pub(super) struct Reader<'a>(pub &'a [u8]);
 
-impl Parts<'_> {
+impl Reader<'_> {
     pub(super) fn take<const N: usize>(&mut self) -> Option<[u8; N]> {
         let (part, rest) = self.0.split_first_chunk::<N>()?;
         self.0 = rest;

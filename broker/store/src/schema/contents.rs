@@ -5,24 +5,23 @@
 //! ```
 
 use super::bucket::BucketId;
-use super::codec::Parts;
+use super::codec::Reader;
 use crate::api::PlogId;
 
-/// Key of the row that lists what a file of a bucket holds.
 pub(crate) fn contents_key(bucket: BucketId, file: u64) -> Vec<u8> {
     let mut key = bucket.key(b'S');
     key.extend_from_slice(&file.to_be_bytes());
     key
 }
 
-/// Extents are named by the base offset of their first batch, which a truncation of their end does not change.
+/// An extent is identified by its first base offset, which truncation does not change.
 pub(crate) fn encode_contents(contents: &[(PlogId, i64)]) -> Vec<u8> {
     contents.iter().flat_map(|(log, base)| [log.to_le_bytes(), base.to_le_bytes()]).flatten().collect()
 }
 
 pub(crate) fn decode_contents(bytes: &[u8]) -> Vec<(PlogId, i64)> {
-    let mut parts = Parts(bytes);
-    let mut next = || Some((u64::from_le_bytes(parts.take()?), i64::from_le_bytes(parts.take()?)));
+    let mut reader = Reader(bytes);
+    let mut next = || Some((u64::from_le_bytes(reader.take()?), i64::from_le_bytes(reader.take()?)));
     std::iter::from_fn(&mut next).collect()
 }
 

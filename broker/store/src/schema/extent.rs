@@ -7,7 +7,7 @@
 
 use super::batch::data_key;
 use super::bucket::BucketId;
-use super::codec::{Parts, VERSION, put_varint, unzigzag, zigzag};
+use super::codec::{Reader, VERSION, put_varint, unzigzag, zigzag};
 use crate::api::{BatchMeta, PlogId, RetentionClass};
 
 /// A run of batches of one log in one file.
@@ -23,7 +23,7 @@ impl ExtentRow {
         log_key(b'X', log, last_offset)
     }
 
-    /// Key of a batch in its bucket: file, log, last offset. So files never overlap.
+    /// The key of one of the extent's batches.
     pub(crate) fn data_key(&self, log: PlogId, last_offset: i64) -> [u8; 24] {
         data_key(self.file, log, last_offset)
     }
@@ -51,22 +51,22 @@ impl ExtentRow {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<ExtentRow> {
-        let mut parts = Parts(bytes);
-        if parts.u8()? != VERSION {
+        let mut reader = Reader(bytes);
+        if reader.u8()? != VERSION {
             return None;
         }
-        let class = RetentionClass::from_number(parts.u8()?)?;
-        let bucket = BucketId { class, number: u32::from_le_bytes(parts.take()?) };
-        let file = u64::from_le_bytes(parts.take()?);
-        let count = parts.varint()? as usize;
+        let class = RetentionClass::from_number(reader.u8()?)?;
+        let bucket = BucketId { class, number: u32::from_le_bytes(reader.take()?) };
+        let file = u64::from_le_bytes(reader.take()?);
+        let count = reader.varint()? as usize;
         let mut batches = Vec::with_capacity(count.min(bytes.len()));
         let (mut last, mut epoch, mut timestamp) = (-1i64, 0i64, 0i64);
         for _ in 0..count {
-            let base = last + 1 + unzigzag(parts.varint()?);
-            last = base + unzigzag(parts.varint()?);
-            epoch += unzigzag(parts.varint()?);
-            timestamp = timestamp.wrapping_add(unzigzag(parts.varint()?));
-            let size = parts.varint()? as u32;
+            let base = last + 1 + unzigzag(reader.varint()?);
+            last = base + unzigzag(reader.varint()?);
+            epoch += unzigzag(reader.varint()?);
+            timestamp = timestamp.wrapping_add(unzigzag(reader.varint()?));
+            let size = reader.varint()? as u32;
             batches.push(BatchMeta {
                 base_offset: base,
                 last_offset: last,

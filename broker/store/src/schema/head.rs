@@ -1,13 +1,14 @@
 //! Head rows: the bounds of a log as of the checkpoint.
 //!
 //! ```text
-//! 'H' ‖ log u64  →  version u8 ‖ class u8 ‖ log start ‖ end ‖ stored end ‖ stored bytes ‖ counted from ‖ trimmed to (i64 each)
+//! 'H' ‖ log u64  →  version u8 ‖ class u8 ‖ log start ‖ end ‖ stored end ‖
+//!                   stored bytes ‖ counted from ‖ trimmed to (i64 each)
 //! ```
 
-use super::codec::{Parts, VERSION};
+use super::codec::{Reader, VERSION};
 use crate::api::{PlogId, RetentionClass};
 
-/// No log starts here.
+/// A `counted_from` that equals no log start offset, and so forces a recount.
 pub(crate) const UNCOUNTED: i64 = -1;
 
 /// Bounds of a log as of the checkpoint; journal frames after it change them.
@@ -17,7 +18,7 @@ pub(crate) struct Head {
     pub log_start: i64,
     pub end: i64,
     pub stored_end: i64,
-    /// Bytes in RocksDB at or after `counted_from`; to be counted anew if that is not the log start.
+    /// Bytes in RocksDB at or after `counted_from`. Recovery recounts them if that is not the log start offset.
     pub stored_bytes: u64,
     pub counted_from: i64,
     pub trimmed_to: i64,
@@ -40,12 +41,12 @@ impl Head {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Head> {
-        let mut parts = Parts(bytes);
-        if parts.u8()? != VERSION {
+        let mut reader = Reader(bytes);
+        if reader.u8()? != VERSION {
             return None;
         }
-        let class = RetentionClass::from_number(parts.u8()?)?;
-        let mut next = || Some(i64::from_le_bytes(parts.take()?));
+        let class = RetentionClass::from_number(reader.u8()?)?;
+        let mut next = || Some(i64::from_le_bytes(reader.take()?));
         Some(Head {
             class,
             log_start: next()?,

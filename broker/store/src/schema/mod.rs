@@ -10,7 +10,7 @@ mod extent;
 mod head;
 
 pub(crate) use batch::data_key;
-pub(crate) use bucket::{BucketId, BucketRow, FileId, MERGED, Share, UNLISTED};
+pub(crate) use bucket::{BucketId, BucketRow, FileBytes, FileId, MERGED, UNLISTED};
 pub(crate) use checkpoint::{CHECKPOINT_KEY, Checkpoint};
 pub(crate) use contents::{contents_key, decode_contents, encode_contents};
 pub(crate) use extent::{ExtentRow, log_key};

@@ -1,4 +1,4 @@
-//! The commit queue and the thread that drains it: everything queued becomes one group, one write, one sync.
+//! The committer thread: drains the commit queue into groups, with one write and one sync each.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,16 +18,15 @@ use crate::journal::writer::{GroupWriter, padded_len};
 use crate::log_state::Log;
 use crate::options::{GROUP_BYTES, TAIL_ENTRY_COST};
 
-/// State of the committer thread.
 pub(crate) struct Committer {
     pub core: Arc<Core>,
-    /// The segment that is written; none only while waiting for the next.
+    /// The segment being written. `None` only while waiting for the next one.
     pub active: Option<Segment>,
     pub group: u64,
     pub mark: SyncMark,
     pub next_segment: u64,
     pub incarnation: u64,
-    /// What the active segment's last block holds.
+    /// The contents of the active segment's last, partial block.
     pub open_block: Vec<u8>,
 }
 
@@ -59,7 +58,7 @@ impl Committer {
         if clean && self.core.options.flush == FlushPolicy::Os && scan::sync_segments(&self.core.path).is_ok() {
             self.mark.set(scan::mark(self.group, self.incarnation, FlushPolicy::Os));
         }
-        // Stopped: at once, or while waiting for a segment.
+        // The store may have stopped before this group was written.
         fail_waiters(group, &StoreError::Closed);
         self.core.queue.fail(&StoreError::Closed);
     }
@@ -126,32 +125,32 @@ impl Committer {
         Ok(true)
     }
 
-    /// Records what the durable group changed and tells the observers and waiters; false if the store stopped meanwhile.
+    /// Applies a durable group and notifies observers and waiters. Returns false if the store stopped meanwhile.
     fn finish(&mut self, group: &mut Vec<Op>) -> std::io::Result<bool> {
         let mut ends: HashMap<PlogId, (Arc<Log>, i64)> = HashMap::new();
         let mut waiting = Vec::new();
-        let (mut roll, mut shortened) = (false, false);
+        let (mut roll, mut shrunk) = (false, false);
         let Some(active) = &mut self.active else {
             return Ok(false);
         };
         for op in group.drain(..) {
             match op {
-                Op::Append { log, no, batch } => {
+                Op::Append { log, seq, batch } => {
                     active.memory += batch.bytes.len() as u64 + TAIL_ENTRY_COST;
-                    active.touch(&log, Some(no), Some(batch.last_offset + 1));
+                    active.touch(&log, Some(seq), Some(batch.last_offset + 1));
                     ends.insert(log.id, (log, batch.last_offset + 1));
                 }
                 Op::Truncate { log, to, end } => {
-                    shortened = true;
+                    shrunk = true;
                     let state = &mut *log.state.lock();
-                    state.note_cut(to);
-                    self.core.cutting.lock().remove(&log.id);
+                    state.commit_truncation(to);
+                    self.core.truncating.lock().remove(&log.id);
                     self.core.mark_dirty(&log, &mut state.dirty);
                     active.touch(&log, None, Some(end));
                     ends.insert(log.id, (log.clone(), end));
                 }
                 Op::LogStart { log, offset, end } => {
-                    shortened = true;
+                    shrunk = true;
                     {
                         let state = &mut *log.state.lock();
                         state.durable_start = offset;
@@ -159,16 +158,16 @@ impl Committer {
                     }
                     active.touch(&log, None, Some(end));
                     if offset == end {
-                        // The log goes on at its new start, and that counts as durable.
+                        // The log continues at its new start offset, which is now durable.
                         ends.insert(log.id, (log, end));
                     }
                 }
                 Op::Delete { log } => {
-                    shortened = true;
+                    shrunk = true;
                     let held = {
                         let state = &mut *log.state.lock();
                         self.core.mark_dirty(&log, &mut state.dirty);
-                        state.note_deletion()
+                        state.commit_deletion()
                     };
                     self.core.stats.tail.fetch_sub(held, Ordering::Relaxed);
                     active.touch(&log, None, None);
@@ -187,7 +186,7 @@ impl Committer {
                 if state.deleted {
                     continue;
                 }
-                // Never back: a log start beyond the end has moved it at once.
+                // Never decreases: a start offset beyond the end has already advanced it.
                 state.durable_end = state.durable_end.max(end.min(state.end));
                 (state.observer.clone(), state.durable_end)
             };
@@ -196,18 +195,18 @@ impl Committer {
             }
         }
         self.core.pool.prepare();
-        if shortened {
-            self.core.pool.look_soon();
+        if shrunk {
+            self.core.pool.schedule_reclaim();
         }
         let segment_bytes = self.core.options.segment_bytes;
-        // Many tiny batches take more memory than room in the segment.
+        // Tiny batches take more memory than segment space.
         let heavy = active.memory > segment_bytes + segment_bytes / 2;
         let rolls = active.position > 0 && (heavy || roll);
-        let goes_on = !rolls || self.roll(0)?;
+        let running = !rolls || self.roll(0)?;
         for done in waiting {
-            // Nobody waits any more if this fails.
+            // The waiter may be gone.
             let _ = done.send(Ok(()));
         }
-        Ok(goes_on)
+        Ok(running)
     }
 }

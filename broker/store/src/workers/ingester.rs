@@ -1,4 +1,4 @@
-//! Moves full journal segments into RocksDB.
+//! The ingester thread: moves sealed journal segments into RocksDB, and reclaims disk space in between.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::data_file::writer::{self, Pacing, SstFile, remove_leftover};
 use crate::db::catalogue::{Catalogue, Changes};
 use crate::db::engine::Engine;
 use crate::journal::pool::Next;
-use crate::journal::segment::{Segment, Touched};
+use crate::journal::segment::{Segment, SegmentLog};
 use crate::log_state::Log;
 use crate::maintenance::{pending, reclaim};
 use crate::options::{EXTENT_BATCHES, EXTENT_BYTES};
@@ -23,27 +23,27 @@ use crate::user_rows::Rows;
 
 /// Pause between attempts while the disk is full.
 const RETRY: Duration = Duration::from_millis(500);
-/// While segments wait, dead data is copied together only after every so many.
-const COPY_TURN: u32 = 4;
+/// While sealed segments are waiting, merges run only once per this many iterations.
+const MERGE_INTERVAL: u32 = 4;
 
-/// A segment takes at most so long on its way into RocksDB while the next one fills, and at most three quarters of the time
-/// that it took to fill: what is written at once keeps the journal waiting.
-const LONGEST: Duration = Duration::from_secs(2);
+/// Writing a segment's files is spread over three quarters of the time it took to fill, but at most this long. A burst
+/// would delay journal syncs.
+const MAX_WRITE_TIME: Duration = Duration::from_secs(2);
 
-/// Niceness of the ingestion thread.
+/// The ingester's nice value.
 const NICE: i32 = 5;
 
-/// What a segment holds of one log.
+/// One log's batches in a segment.
 struct Part {
     log: Arc<Log>,
-    last_no: Option<u64>,
+    last_seq: Option<u64>,
     end: i64,
     class: RetentionClass,
-    /// All of it, for [`crate::api::Derive`] …
+    /// All of them, for [`crate::api::Derive`].
     batches: Vec<Batch>,
-    /// … of which these are reachable and go into RocksDB.
+    /// The index of the first live batch. Only live batches go into RocksDB.
     live_from: usize,
-    /// Whether all of it came as a copy, which nobody is about to read here.
+    /// All batches are copies, which no consumer is about to read from this broker.
     copied: bool,
 }
 
@@ -53,25 +53,25 @@ impl Part {
     }
 }
 
-/// The ingestion thread: moves segments into RocksDB, and gives space back in between.
+/// Runs until the store stops or fails.
 pub(crate) fn run(core: &Arc<Core>) {
     // Linux applies this to the calling thread, so the committer does not wait for a core. A failure is harmless.
     let _ = rustix::process::setpriority_process(None, NICE);
     let known: Vec<FileId> = core.catalogue().files().collect();
-    if let Err(error) = core.remains.find(known.into_iter()) {
-        tracing::warn!(%error, path = %core.path.display(), "cannot look for removed data files");
+    if let Err(error) = core.deleter.schedule_orphans(known.into_iter()) {
+        tracing::warn!(%error, path = %core.path.display(), "failed to list deleted data files");
     }
     let mut blocked = None;
     let mut turn: u32 = 0;
-    let mut rest = Some(Duration::ZERO);
+    let mut timeout = Some(Duration::ZERO);
     loop {
         let next = match blocked.take() {
             Some(segment) => Next::Segment(segment),
-            None => core.pool.next(rest),
+            None => core.pool.next(timeout),
         };
         let done = match next {
             Next::Stop => return,
-            Next::Look => Ok(()),
+            Next::Reclaim => Ok(()),
             Next::Segment(segment) => match ingest(core, &segment) {
                 Err(StoreError::Full { .. }) => {
                     blocked = Some(segment);
@@ -86,42 +86,42 @@ pub(crate) fn run(core: &Arc<Core>) {
         };
         core.pool.set_blocked(blocked.is_some());
         turn = turn.wrapping_add(1);
-        // Segments that wait come first, unless it is for lack of space.
-        let copying = core.pool.sealed() == 0 || turn.is_multiple_of(COPY_TURN);
-        let copy_after = match core.status.is_full() || blocked.is_some() {
+        // Waiting segments take priority over merges, unless they are waiting for disk space.
+        let may_merge = core.pool.sealed() == 0 || turn.is_multiple_of(MERGE_INTERVAL);
+        let merge_after = match core.status.is_full() || blocked.is_some() {
             true => Some(Duration::ZERO),
-            false => copying.then_some(core.options.copy_after),
+            false => may_merge.then_some(core.options.merge_after),
         };
-        rest = match done.and_then(|()| tidy(core, copy_after)) {
-            Ok(rest) => rest,
+        timeout = match done.and_then(|()| reclaim_space(core, merge_after)) {
+            Ok(timeout) => timeout,
             // Closed, or failed elsewhere.
             Err(_) if core.status.check().is_err() => return,
             Err(error) => return core.poison(as_poison(core, error)),
         };
-        if blocked.is_some() && core.pool.pause(rest.unwrap_or(RETRY)) {
+        if blocked.is_some() && core.pool.pause(timeout.unwrap_or(RETRY)) {
             return;
         }
     }
 }
 
-/// Gives space back, and decides whether appends are taken. Returns after which time to come again by itself.
-fn tidy(core: &Core, copy_after: Option<Duration>) -> Result<Option<Duration>, StoreError> {
-    let more = match reclaim::step(core, copy_after) {
+/// Reclaims disk space and updates the disk-full state. Returns when to run again.
+fn reclaim_space(core: &Core, merge_after: Option<Duration>) -> Result<Option<Duration>, StoreError> {
+    let more = match reclaim::step(core, merge_after) {
         Err(StoreError::Full { .. }) => None,
         more => more?,
     };
-    let hurry = core.is_pressed().then(|| core.pool.hurry());
-    let left = core.remains.give_back(&core.pool);
-    drop(hurry);
-    let full = core.room() < core.options.reserve_bytes / 16 || core.pool.is_blocked();
+    let unthrottled = core.has_waiters().then(|| core.pool.unthrottle());
+    let left = core.deleter.delete_scheduled(&core.pool);
+    drop(unthrottled);
+    let full = core.refresh_available() < core.options.reserve_bytes / 16 || core.pool.is_blocked();
     if core.status.set_full(full) {
         let path = core.path.display();
         match full {
             true => tracing::error!(%path, free = core.free(), "disk full: appends are refused until there is space"),
-            false => tracing::info!(%path, "there is space again: appends are taken"),
+            false => tracing::info!(%path, "disk space is available again: accepting appends"),
         }
     }
-    let next = copy_after.is_none().then_some(Duration::ZERO);
+    let next = merge_after.is_none().then_some(Duration::ZERO);
     Ok([more, left, full.then_some(RETRY)].into_iter().flatten().min().or(next))
 }
 
@@ -134,20 +134,20 @@ fn as_poison(core: &Core, error: StoreError) -> StoreError {
     }
 }
 
-/// Moves one segment into RocksDB; on an error it can be called again.
+/// Moves one segment into RocksDB. It can be retried after an error.
 fn ingest(core: &Arc<Core>, segment: &Segment) -> Result<(), StoreError> {
     let started = Instant::now();
     let engine = core.engine()?;
     let mut parts = parts(core, segment);
-    // It was taken when there was room for it. RocksDB's own rows and whoever else uses the disk may have taken a little of
-    // that since.
+    // The batches fitted when they were accepted, but RocksDB's own rows or another process may have used some of that
+    // space since.
     let bytes: u64 = parts.iter().flat_map(|part| part.live()).map(|batch| batch.bytes.len() as u64).sum();
     let needed = core.options.reserve_bytes / 4 * 3 + bytes;
     if core.free() < needed {
         return Err(core.full(needed));
     }
-    let pacing = Pacing::over(&core.pool, (core.pool.fill() * 3 / 4).min(LONGEST), segment.position);
-    // Before the catalogue is taken, as it takes its time.
+    let pacing = Pacing::over(&core.pool, (core.pool.fill_time() * 3 / 4).min(MAX_WRITE_TIME), segment.position);
+    // Writing is slow, so it happens before taking the catalogue lock.
     let mut files = Vec::new();
     for (class, of_class) in by_class(&parts) {
         files.push(file_name(core, segment.number, class));
@@ -155,12 +155,12 @@ fn ingest(core: &Arc<Core>, segment: &Segment) -> Result<(), StoreError> {
     }
     let catalogue = &mut *core.catalogue();
     pending::apply_pending(core, &engine, catalogue)?;
-    // What was cut off meanwhile is in the files, and no row names it.
-    parts.retain_mut(|part| part.look(core));
+    // Batches truncated meanwhile stay in the files, but no extent row references them.
+    parts.retain_mut(|part| part.refresh(core));
     let mut changes = Changes::default();
     let mut bytes = 0;
     for (class, of_class) in by_class(&parts) {
-        bytes += take_in(core, &engine, catalogue, &mut changes, (segment.number, class, &of_class))?;
+        bytes += ingest_file(core, &engine, catalogue, &mut changes, (segment.number, class, &of_class))?;
     }
     let mut rows = KvBatch::default();
     for part in &parts {
@@ -178,23 +178,23 @@ fn ingest(core: &Arc<Core>, segment: &Segment) -> Result<(), StoreError> {
         incarnation: catalogue.checkpoint.incarnation,
     });
     changes.commit(&engine, catalogue, true)?;
-    // Of those, too, that nothing is left of.
+    // Includes the files that had no live batches left to ingest.
     files.iter().try_for_each(|path| remove_leftover(path))?;
     let mut freed = 0;
     for part in parts {
         part.finish(&mut freed);
     }
-    core.pool.lower_ceiling(freed);
+    core.pool.lower_tail_limit(freed);
     core.stats.tail.fetch_sub(freed, Ordering::Relaxed);
     core.stats.ingest(bytes, started.elapsed());
     Ok(())
 }
 
-/// What the segment holds, by log, in key order; logs deleted meanwhile are left out.
+/// The segment's batches by log, in key order, without logs that have been deleted since.
 fn parts(core: &Core, segment: &Segment) -> Vec<Part> {
-    let part = |t: &Touched| Part {
+    let part = |t: &SegmentLog| Part {
         log: t.log.clone(),
-        last_no: t.last_no,
+        last_seq: t.last_seq,
         end: t.end,
         class: t.log.class(),
         batches: Vec::new(),
@@ -203,11 +203,11 @@ fn parts(core: &Core, segment: &Segment) -> Vec<Part> {
     };
     let mut parts: Vec<Part> = segment.touched.values().map(part).collect();
     parts.sort_unstable_by_key(|part| part.log.id);
-    parts.retain_mut(|part| part.look(core));
+    parts.retain_mut(|part| part.refresh(core));
     parts
 }
 
-/// The parts that have something for RocksDB.
+/// Groups the parts that have live batches by retention class.
 fn by_class(parts: &[Part]) -> Vec<(RetentionClass, Vec<&Part>)> {
     let mut classes = Vec::new();
     for class in RetentionClass::ALL {
@@ -220,22 +220,24 @@ fn by_class(parts: &[Part]) -> Vec<(RetentionClass, Vec<&Part>)> {
 }
 
 impl Part {
-    /// Finds the batches that are still there; false if the log is gone.
-    fn look(&mut self, core: &Core) -> bool {
+    /// Collects the segment's batches that are still in the tail. Returns false if the log is deleted.
+    fn refresh(&mut self, core: &Core) -> bool {
         let state = &*self.log.state.lock();
-        let in_segment = state.tail.iter().take_while(|e| self.last_no.is_some_and(|last| e.no <= last));
+        let in_segment = state.tail.iter().take_while(|e| self.last_seq.is_some_and(|last| e.seq <= last));
         self.copied = in_segment.clone().all(|e| e.copied);
         self.batches = in_segment.map(|e| e.batch.clone()).collect();
         self.live_from = self.batches.partition_point(|b| b.last_offset < state.durable_start);
-        // A crash may undo the cut, but bring back only what RocksDB has: the log must end there.
-        self.end = core.cut_of(self.log.id).map_or(self.end, |cut| self.end.min(cut.end.max(cut.stored)));
+        // A crash may undo the truncation, but can restore only what RocksDB has, so the log must end there.
+        self.end = core
+            .truncation_of(self.log.id)
+            .map_or(self.end, |truncation| self.end.min(truncation.end.max(truncation.stored)));
         !state.durably_deleted
     }
 
-    /// Bounds with this part ingested.
+    /// The log's head row after this part is ingested.
     fn head(&self, core: &Core) -> Head {
         let state = self.log.state.lock();
-        let before = state.head(self.class, core.cut_of(self.log.id));
+        let before = state.head(self.class, core.truncation_of(self.log.id));
         Head {
             end: self.end,
             stored_end: self.stored_end(before.stored_end),
@@ -252,13 +254,13 @@ impl Part {
         self.live().iter().filter(|b| b.last_offset >= offset).map(|b| b.bytes.len() as u64).sum()
     }
 
-    /// Takes the part out of the tail once its rows are durable. The log may have been truncated or its start raised
-    /// since the part was taken: a truncation corrects the rows itself afterwards, as it waits for the catalogue.
+    /// Removes the part from the tail once its rows are durable. The log may have been truncated or its start offset
+    /// advanced since. A truncation corrects the rows itself afterwards, because it waits for the catalogue lock.
     fn finish(self, freed: &mut u64) {
         let state = &mut *self.log.state.lock();
-        if let Some(last_no) = self.last_no {
+        if let Some(last_seq) = self.last_seq {
             let before = state.tail.len();
-            state.pop_stored(last_no);
+            state.pop_stored(last_seq);
             let popped = before - state.tail.len();
             *freed += self.batches.iter().take(popped).map(|b| b.bytes.len() as u64).sum::<u64>();
         }
@@ -295,7 +297,7 @@ fn write_file(
 }
 
 /// Ingests the file of one class and adds the extent rows. Returns the bytes of the batches.
-fn take_in(
+fn ingest_file(
     core: &Core,
     engine: &Engine,
     catalogue: &mut Catalogue,
@@ -304,7 +306,7 @@ fn take_in(
 ) -> Result<u64, StoreError> {
     let bucket = catalogue.active(engine, changes, class, core.options.bucket_bytes)?;
     let path = file_name(core, segment, class);
-    if let Err(error) = writer::ingest(&core.remains, engine, (bucket, segment), &path) {
+    if let Err(error) = writer::ingest(&core.deleter, engine, (bucket, segment), &path) {
         remove_leftover(&path)?;
         return Err(error);
     }

@@ -1,4 +1,4 @@
-//! What the tests of both stores share: batches, an observer, and a store that can crash and be opened again.
+//! Fixtures for both stores: batches, an observer, and stores that can crash and reopen.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use parking_lot::{Condvar, Mutex};
 
 pub const DAY: RetentionClass = RetentionClass::Day;
 
-/// A batch with recognisable contents. Even-sized ones look like Kafka's format 2 with a right checksum.
+/// A batch with recognizable contents. Even sizes get a Kafka v2 header with a valid CRC.
 pub fn batch(base: i64, count: i64, size: usize) -> Batch {
     let mut bytes: Vec<u8> = (0..size).map(|i| (i as i64 * 31 + base * 7) as u8).collect();
     bytes[..8.min(size)].copy_from_slice(&base.to_be_bytes()[..8.min(size)]);
@@ -31,14 +31,14 @@ pub fn batch(base: i64, count: i64, size: usize) -> Batch {
     }
 }
 
-/// Remembers what it was told.
+/// An observer that records its calls.
 #[derive(Default)]
-pub struct Watch {
+pub struct Recorder {
     state: Mutex<(Vec<i64>, Option<StoreError>)>,
     changed: Condvar,
 }
 
-impl Watch {
+impl Recorder {
     pub fn new() -> Arc<Self> {
         Arc::default()
     }
@@ -70,7 +70,7 @@ impl Watch {
     }
 }
 
-impl Observer for Watch {
+impl Observer for Recorder {
     fn durable(&self, end: i64) {
         self.state.lock().0.push(end);
         self.changed.notify_all();
@@ -101,33 +101,33 @@ impl Derive for LargestBase {
     }
 }
 
-/// One of the two stores under test, on a disk that survives it.
+/// A store under test, on a disk that outlives it.
 pub trait Subject {
     fn store(&self) -> &dyn LogStore;
-    /// Moves everything durable so far out of the tail.
+    /// Moves all durable batches out of the tail.
     fn ingest(&self);
-    /// Gives all space back that can be given back.
+    /// Reclaims all reclaimable disk space.
     fn reclaim(&self);
-    /// Ends the process; what was durable is kept, the rest may be.
+    /// Simulates a crash. Durable writes survive, and others may.
     fn crash(&mut self);
     fn close(&mut self);
     fn reopen(&mut self);
 }
 
-pub struct Twin {
+pub struct InMemory {
     disk: MemoryDisk,
     store: Option<MemoryStore>,
 }
 
-impl Twin {
+impl InMemory {
     pub fn new() -> Self {
         let disk = MemoryDisk::new();
         let store = MemoryStore::open(&disk, Arc::new(LargestBase)).unwrap();
-        Twin { disk, store: Some(store) }
+        InMemory { disk, store: Some(store) }
     }
 }
 
-impl Subject for Twin {
+impl Subject for InMemory {
     fn store(&self) -> &dyn LogStore {
         self.store.as_ref().unwrap()
     }
@@ -146,21 +146,21 @@ impl Subject for Twin {
     }
 }
 
-pub struct Real {
+pub struct OnDisk {
     pub dir: tempfile::TempDir,
     pub options: StoreOptions,
     pub store: Option<Arc<RocksLogStore>>,
 }
 
-impl Real {
+impl OnDisk {
     pub fn new() -> Self {
         Self::with(StoreOptions::small())
     }
 
     pub fn with(options: StoreOptions) -> Self {
-        let mut real = Real { dir: tempfile::tempdir().unwrap(), options, store: None };
-        real.reopen();
-        real
+        let mut on_disk = OnDisk { dir: tempfile::tempdir().unwrap(), options, store: None };
+        on_disk.reopen();
+        on_disk
     }
 
     pub fn path(&self) -> &Path {
@@ -172,7 +172,7 @@ impl Real {
     }
 }
 
-impl Subject for Real {
+impl Subject for OnDisk {
     fn store(&self) -> &dyn LogStore {
         &**self.store.as_ref().unwrap()
     }
@@ -181,7 +181,7 @@ impl Subject for Real {
     }
     fn reclaim(&self) {
         self.get().reclaim().unwrap();
-        assert_eq!(self.get().stats().spoiled_files, 0);
+        assert_eq!(self.get().stats().unreadable_files, 0);
     }
     fn crash(&mut self) {
         drop(self.store.take());
@@ -203,4 +203,9 @@ pub fn bases(log: &dyn Plog, from: i64) -> Vec<i64> {
     let chunk = log.read(spec(from, i64::MAX)).unwrap();
     assert_eq!(chunk.bytes, chunk.batches.iter().map(|b| b.len()).sum::<usize>());
     chunk.batches.iter().map(|b| base_of(b)).collect()
+}
+
+pub fn open(s: &dyn Subject, id: PlogId) -> (Arc<dyn Plog>, Arc<Recorder>) {
+    let recorder = Recorder::new();
+    (s.store().open(id, DAY, recorder.clone()).unwrap(), recorder)
 }
