@@ -1,11 +1,11 @@
 # shellcheck shell=bash
-# The README's chapter on a cluster in containers, typed line by line by somebody who has only that.
+# The walkthrough of docs/docker.md, typed line by line by somebody who has only that.
 
-CHAPTER='A cluster in containers'
+CHAPTER='Compose cluster walkthrough'
 
-# The indented lines of the chapter that are no answers.
+# The commands in the section's fenced blocks.
 typed() {
-  awk -v "chapter=## $CHAPTER" '/^## / { inside = $0 == chapter } inside && sub(/^    /, "") && !/^# /' README.md
+  awk -v "chapter=## $CHAPTER" '/^## / { inside = $0 == chapter } /^```/ { fenced = !fenced; next } inside && fenced && !/^# /' docs/docker.md
 }
 
 # What the person has: the folder `docker`, the programs, and `docker compose` also where only the older docker-compose is there.

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What the README tells people to type: its section "Use", and the chapters on security.
+# Runs the examples of the README, docs/kafka-compatibility.md and docs/security.md.
 set -uo pipefail
 . "$(dirname "$0")/lib.sh"
 python_ready || exit 1
@@ -25,7 +25,8 @@ said=\$(mktemp ready.XXXX)
 until grep ready "\$said"; do kill -0 \$! || exit 1; sleep 0.05; done
 END
 chmod +x "$BIN/millrace-broker"
+ln -s "$(dirname "$(realpath "$MILLRACE_BROKER")")/millrace" "$BIN/millrace"
 export PATH=$BIN:$PATH CLASSPATH=$MSK_LIBS/*
-"$PYTHON" "$HERE/python/readme.py" "$HERE/../../README.md" 2>>"${RAW_LOG:-/dev/null}"
-"$PYTHON" "$HERE/python/chapters.py" "$HERE/../../README.md" 2>>"${RAW_LOG:-/dev/null}"
+MILLRACE_BOOTSTRAP_SERVER=$BROKERS "$PYTHON" "$HERE/python/readme.py" "$HERE/../.." 2>>"${RAW_LOG:-/dev/null}"
+"$PYTHON" "$HERE/python/chapters.py" "$HERE/../../docs/security.md" 2>>"${RAW_LOG:-/dev/null}"
 exit 0

@@ -1,5 +1,5 @@
-//! The table of clients in the root README is what the suite `secured` expects of them. With `MILLRACE_UPDATE_README` set it
-//! is written instead of compared.
+//! Checks the client table in `docs/kafka-compatibility.md` against the expected results of the `secured` suite.
+//! With `MILLRACE_UPDATE_README` set, the test rewrites the table instead.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,8 @@ use millrace_tests::harness::repo_root;
 const BEGIN: &str = "<!-- clients -->\n";
 const END: &str = "<!-- /clients -->\n";
 const CLIENTS: [&str; 7] = ["java", "confluent-kafka", "kcat", "franz-go", "kafka-python", "aiokafka", "kafkajs"];
-/// What the reader knows, and the cases that prove it: without TLS, and with it.
-const WAYS: [(&str, &[&str]); 7] = [
+/// Each row's label and the suite cases behind it: without TLS, then with TLS.
+const METHODS: [(&str, &[&str]); 7] = [
     ("TLS", &["ssl"]),
     ("TLS, client certificate", &["ssl_certificate"]),
     ("PLAIN", &["sasl_plaintext.plain", "sasl_ssl.plain"]),
@@ -37,19 +37,21 @@ fn table() -> String {
     };
     let line = |first: &str, cells: Vec<String>| format!("| {first} | {} |\n", cells.join(" | "));
     let head = line("", CLIENTS.map(str::to_owned).to_vec()) + &"|---".repeat(CLIENTS.len() + 1) + "|\n";
-    WAYS.iter().fold(head, |out, (way, cases)| out + &line(way, CLIENTS.map(|client| cell(client, cases)).to_vec()))
+    METHODS
+        .iter()
+        .fold(head, |out, (name, cases)| out + &line(name, CLIENTS.map(|client| cell(client, cases)).to_vec()))
 }
 
 #[test]
-fn the_readme_says_which_client_can_log_in_how() {
-    let path = repo_root().join("README.md");
+fn the_manual_lists_the_mechanisms_of_each_client() {
+    let path = repo_root().join("docs/kafka-compatibility.md");
     let text = std::fs::read_to_string(&path).unwrap();
-    let (before, rest) = text.split_once(BEGIN).expect("the README has a place for the table");
-    let (old, after) = rest.split_once(END).expect("the table has an end");
+    let (before, rest) = text.split_once(BEGIN).expect("the table's start marker");
+    let (old, after) = rest.split_once(END).expect("the table's end marker");
     let new = table();
     if std::env::var_os("MILLRACE_UPDATE_README").is_some() {
         std::fs::write(&path, [before, BEGIN, &new, END, after].concat()).unwrap();
     } else {
-        assert_eq!(old, new, "`make fix` brings the README up to date");
+        assert_eq!(old, new, "run `make fix` to regenerate the table");
     }
 }

@@ -1,5 +1,5 @@
-//! The table of APIs in the root README is what the API table says. With `MILLRACE_UPDATE_README` set it is written
-//! instead of compared.
+//! Checks the API table in `docs/kafka-compatibility.md` against the versions that the broker serves.
+//! With `MILLRACE_UPDATE_README` set, the test rewrites the table instead.
 
 use std::fmt::Write;
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use millrace_broker::api::table::ROWS;
 
 const BEGIN: &str = "<!-- apis -->\n";
 const END: &str = "<!-- /apis -->\n";
-/// APIs side by side in one line of the table.
+/// APIs per table row.
 const COLUMNS: usize = 3;
 
 fn table() -> String {
@@ -20,7 +20,7 @@ fn table() -> String {
         out.push('|');
         for column in 0..COLUMNS {
             match ROWS.get(column * lines + line) {
-                Some(row) => write!(out, " {} | {}–{} |", row.name, row.advertised_min(), row.max).unwrap(),
+                Some(row) => write!(out, " {} | {}–{} |", row.name, row.min, row.max).unwrap(),
                 None => out.push_str(" | |"),
             }
         }
@@ -30,15 +30,15 @@ fn table() -> String {
 }
 
 #[test]
-fn the_readme_lists_the_apis_that_are_served() {
-    let path = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../README.md"));
+fn the_manual_lists_the_served_apis() {
+    let path = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/kafka-compatibility.md"));
     let text = std::fs::read_to_string(&path).unwrap();
-    let (before, rest) = text.split_once(BEGIN).expect("the README has a place for the table");
-    let (old, after) = rest.split_once(END).expect("the table has an end");
+    let (before, rest) = text.split_once(BEGIN).expect("the table's start marker");
+    let (old, after) = rest.split_once(END).expect("the table's end marker");
     let new = table();
     if std::env::var_os("MILLRACE_UPDATE_README").is_some() {
         std::fs::write(&path, [before, BEGIN, &new, END, after].concat()).unwrap();
     } else {
-        assert_eq!(old, new, "`make fix` brings the README up to date");
+        assert_eq!(old, new, "run `make fix` to regenerate the table");
     }
 }

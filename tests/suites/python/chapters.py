@@ -1,4 +1,4 @@
-"""Runs the commands of the README's chapters on security as somebody who copies them: each part in an empty folder, on a machine
+"""Runs the commands of docs/security.md as somebody who copies them: each part in an empty folder, on a machine
 where nothing else listens. What it starts ends with it.
 
 `millrace-broker` returns when it is ready (`readme.sh`). A comment line is what the commands print. Prints
@@ -10,24 +10,18 @@ import sys
 import tempfile
 from pathlib import Path
 
+from examples import example
+
 LIMIT_SECONDS = 180
 ALONE = ["unshare", "--net", "--pid", "--fork", "--kill-child", "bash", "-c"]
-# Chapter, the words in bold that the part begins with (none for its beginning), and what is there already.
+# Heading, and the command that runs before its examples.
 PARTS = [
-    ("A secure cluster", "", ""),
-    ("TLS", "", ""),
-    ("Users", "Clients for Amazon MSK", ""),
-    ("Who may do what", "", ""),
-    ("Who may use how much", "", "millrace-broker"),
+    ("A secure cluster", ""),
+    ("TLS", ""),
+    ("AWS IAM", ""),
+    ("Authorization (ACLs)", ""),
+    ("Client quotas", "millrace-broker"),
 ]
-
-
-def code(page, chapter, bold):
-    """The indented lines of one part."""
-    text = page.split(f"\n## {chapter}\n", 1)[1].split("\n## ", 1)[0]
-    parts = re.split(r"^\*\*(.+?)\*\*", text, flags=re.MULTILINE)
-    named = dict(zip(["", *parts[1::2]], parts[0::2]))
-    return "\n".join(line[4:] for line in named[bold].splitlines() if line.startswith("    "))
 
 
 def run(commands, before, folder):
@@ -41,14 +35,13 @@ def run(commands, before, folder):
 
 
 def main():
-    page = Path(sys.argv[1]).read_text(encoding="utf-8")
-    for chapter, bold, before in PARTS:
+    for heading, before in PARTS:
         with tempfile.TemporaryDirectory() as folder:
             try:
-                wrong = run(code(page, chapter, bold), before, folder)
+                wrong = run(example(Path(sys.argv[1]), heading), before, folder)
             except (subprocess.TimeoutExpired, KeyError) as error:
                 wrong = repr(error)
-        name = re.sub(r"\W+", "_", (bold or chapter).lower())
+        name = re.sub(r"\W+", "_", heading.lower()).strip("_")
         print(f"readme.{name}", "fail" if wrong else "pass", " ".join(wrong.split())[-400:], sep="\t", flush=True)
 
 

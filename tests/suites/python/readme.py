@@ -1,4 +1,4 @@
-"""Runs the code blocks of the README's section "Use", in their order, against BROKERS instead of the printed address.
+"""Runs the client examples of the manual, in their order, against BROKERS instead of the printed address.
 
 A comment line below a command is what it prints. Prints `readme.BLOCK TAB pass|fail TAB detail`.
 """
@@ -6,23 +6,19 @@ import os
 import re
 import subprocess
 import sys
+from pathlib import Path
+
+from examples import example
 
 PRINTED = "localhost:9092"
 LIMIT_SECONDS = 90
-
-
-def blocks(page):
-    """Titles, which are printed in bold, and the lines of the indented code below them."""
-    use = page.split("\n## Use\n", 1)[1].split("\n## ", 1)[0]
-    title, found = None, {}
-    for line in use.splitlines():
-        if bold := re.match(r"\*\*(.+?)\*\*", line):
-            title = bold[1]
-        elif line.startswith("    "):
-            found.setdefault(title, []).append(line[4:])
-        elif not line and title in found:
-            found[title].append("")
-    return found
+# Page and heading.
+SECTIONS = [
+    ("README.md", "First record"),
+    ("docs/kafka-compatibility.md", "kcat"),
+    ("docs/kafka-compatibility.md", "Kafka scripts"),
+    ("docs/kafka-compatibility.md", "Python"),
+]
 
 
 def steps(title, lines):
@@ -51,12 +47,11 @@ def run(command, printed):
 
 
 def main():
-    with open(sys.argv[1], encoding="utf-8") as page:
-        found = blocks(page.read())
-    for title, lines in found.items():
+    for page, title in SECTIONS:
         try:
+            lines = example(Path(sys.argv[1], page), title).splitlines()
             wrong = next(filter(None, (run(*step) for step in steps(title, lines))), "")
-        except (subprocess.TimeoutExpired, IndexError) as error:
+        except (subprocess.TimeoutExpired, LookupError) as error:
             wrong = repr(error)
         name = re.sub(r"\W+", "_", title.lower())
         print(f"readme.{name}", "fail" if wrong else "pass", " ".join(wrong.split())[-400:], sep="\t", flush=True)
