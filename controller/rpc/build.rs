@@ -4,7 +4,7 @@ use std::error::Error;
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=proto");
-    let names = ["record", "command", "raft", "service", "quorum", "greeting"];
+    let names = ["record", "command", "raft", "service", "quorum", "handshake"];
     let files = names.map(|name| format!("proto/{name}.proto"));
     let descriptors = protox::compile(files, ["proto"])?;
     tonic_prost_build::configure().compile_fds(descriptors)?;

@@ -1,13 +1,13 @@
 //! The controller as a whole, on the store that forgets what was not synced.
 
+mod bootstrap;
 mod failover;
-mod follow;
-mod formation;
-mod levels;
+mod feature_levels;
 mod process;
 mod quorum;
+mod remote;
 mod scale;
-mod suite;
+mod storage;
 mod voters;
 
 use std::sync::Arc;

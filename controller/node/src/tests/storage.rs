@@ -173,7 +173,7 @@ async fn a_killed_process_keeps_what_it_reported() {
     let dir = tempfile::tempdir().unwrap();
     for round in 0..5u64 {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "tests::suite::a_killed_process_keeps_what_it_reported", "--nocapture"])
+            .args(["--exact", "tests::storage::a_killed_process_keeps_what_it_reported", "--nocapture"])
             .env(CHILD, dir.path())
             .stdout(Stdio::piped())
             .spawn()
