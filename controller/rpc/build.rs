@@ -1,4 +1,4 @@
-//! Compiles the `.proto` files in Rust alone: no `protoc` is needed.
+//! Compiles the `.proto` files with `protox`, so that the build needs no `protoc`.
 
 use std::error::Error;
 

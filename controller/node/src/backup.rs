@@ -1,4 +1,4 @@
-//! The metadata in a backup: an image as the records of one Raft entry, with which a new quorum begins.
+//! Metadata backups: an image encoded as the records of one Raft entry, which bootstraps a new quorum.
 
 use millrace_metadata::{Image, IncarnationId, Record};
 use millrace_rpc::{decode, encode, pb, record_from_pb, record_to_pb};

@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-/// Where the time comes from, in ms since 1970.
+/// Returns the wall-clock time in Unix ms.
 pub type Clock = Arc<dyn Fn() -> i64 + Send + Sync>;
 
-/// A steady clock, in ms since it was made: no change of the time of day touches it.
+/// Milliseconds since its creation, unaffected by changes of the wall clock.
 #[derive(Debug, Clone, Copy)]
-pub struct Steady(Instant);
+pub struct MonotonicClock(Instant);
 
-impl Steady {
-    pub fn new() -> Steady {
-        Steady(Instant::now())
+impl MonotonicClock {
+    pub fn new() -> MonotonicClock {
+        MonotonicClock(Instant::now())
     }
 
     pub fn now_ms(&self) -> i64 {
@@ -26,9 +26,9 @@ impl Steady {
 }
 
 #[cfg(test)]
-impl Steady {
+impl MonotonicClock {
     /// A clock that reads 0 throughout a test, because it starts tomorrow.
-    pub fn frozen() -> Steady {
-        Steady(Instant::now() + std::time::Duration::from_secs(86_400))
+    pub fn frozen() -> MonotonicClock {
+        MonotonicClock(Instant::now() + std::time::Duration::from_secs(86_400))
     }
 }

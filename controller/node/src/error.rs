@@ -4,7 +4,7 @@ use millrace_metadata::NodeId;
 use millrace_metadata::features::TooNew;
 use millrace_store::StoreError;
 
-/// Why a controller does not start. Nothing was changed.
+/// Why a controller failed to start. Nothing has been changed.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     #[error("cannot open the metadata log: {0}")]
@@ -18,23 +18,23 @@ pub enum StartError {
     )]
     WrongNode { dir: String, found: NodeId, wanted: NodeId },
     #[error(
-        "{dir}: there is no metadata, but this node belongs to a cluster; set metadata.log.dir to where it was, or restore it from a backup (without it every topic would be unknown; to begin anew, choose empty directories)"
+        "{dir}: there is no metadata, but this node belongs to a cluster; set metadata.log.dir to where it was, or restore it from a backup (without it every topic would be unknown; to create a new cluster, use empty directories)"
     )]
     Missing { dir: String },
     #[error(
         "{dir}: the metadata log cannot be read ({what}); correct the cause, or restore the directory from a backup; see docs/recovery.md"
     )]
     Unreadable { dir: String, what: String },
-    #[error("the metadata log does not work: {0}")]
+    #[error("the metadata log failed: {0}")]
     Raft(String),
-    #[error("node {node} is none of the voters in controller.quorum.voters; name it there, or correct node.id")]
+    #[error("node {node} is not listed in controller.quorum.voters; add it there, or correct node.id")]
     NotAVoter { node: NodeId },
-    #[error("the controllers were given different cluster ids ({found}); give all of them the same one, or none")]
+    #[error("the controllers have different cluster ids ({found}); configure the same one on all of them, or none")]
     ClusterIds { found: String },
-    #[error("controllers at different addresses have the same id {node}; give each a node.id of its own")]
+    #[error("controllers at different addresses have the same id {node}; give each a unique node.id")]
     SameId { node: NodeId },
     #[error(
-        "the cluster runs at {name}={level}, and this version knows levels up to {known}; start the version that the other nodes run"
+        "the cluster runs at {name}={level}, and this version supports levels up to {known}; start the version that the other nodes run"
     )]
     TooNew { name: String, level: i16, known: i16 },
     #[error("no leader was elected within {0} s")]

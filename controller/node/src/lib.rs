@@ -1,4 +1,4 @@
-//! The controller: agrees on the cluster's metadata. See `README.md`.
+//! The controller: replicates the cluster's metadata with Raft. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod backup;
@@ -17,14 +17,18 @@ mod tests;
 mod transport;
 
 pub use backup::export_metadata;
-pub use client::heartbeat::{Attendance, Heard};
+pub use client::heartbeat::{HeartbeatResponse, HeartbeatSession};
 pub use client::metadata_follower::RemoteOptions;
 pub use clock::Clock;
 pub use controller::Controller;
 pub use error::StartError;
 pub use link::ControllerLink;
-pub use options::{ControllerOptions, DutyOptions, VoterAddress};
+pub use options::{ControllerOptions, PeriodicTaskOptions, VoterAddress};
 pub use quorum::describe::{QuorumInfo, Voter};
 pub use quorum::voter_change::{NewVoter, VoterId};
 pub use transport::dialer::Dialer;
 pub use transport::security::{Caller, NodeAuthorizer, NodeSasl, NodeTls, SaslExchange, SaslStep};
+
+// Former names.
+#[doc(hidden)]
+pub use self::{HeartbeatResponse as Heard, HeartbeatSession as Attendance, PeriodicTaskOptions as DutyOptions};

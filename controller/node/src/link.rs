@@ -1,4 +1,4 @@
-//! How a broker reaches the controllers: through the one in its own process, or over the network.
+//! The broker's interface to the controllers, through the one in its own process or over the network.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,148 +6,146 @@ use std::time::Duration;
 use millrace_metadata::{ApiError, Command, Image, Reply};
 use tokio::sync::watch;
 
-use crate::client::heartbeat::Attendance;
+use crate::client::active_controller::ActiveController;
+use crate::client::heartbeat::HeartbeatSession;
 use crate::client::metadata_follower::{Remote, RemoteOptions};
-use crate::client::voter_change::change;
+use crate::client::voter_change::change_voters;
 use crate::controller::Controller;
 use crate::error::StartError;
 use crate::quorum::describe::QuorumInfo;
 use crate::quorum::voter_change::{Change, Kind, NewVoter, VoterId};
 
-/// The way to the controllers.
+/// A broker's handle to the controller quorum.
 pub struct ControllerLink {
-    way: Way,
+    route: Route,
 }
 
-enum Way {
+enum Route {
     Local(Box<Controller>),
     Remote(Box<Remote>),
 }
 
 impl ControllerLink {
-    /// Through the controller in this process.
+    /// Uses the controller in this process.
     pub fn local(controller: Controller) -> ControllerLink {
-        ControllerLink { way: Way::Local(Box::new(controller)) }
+        ControllerLink { route: Route::Local(Box::new(controller)) }
     }
 
-    /// Through the network; returns when there is an image. Waits for the controllers as long as it takes, and says
-    /// from time to time whom it waits for.
+    /// Connects to remote controllers and returns once there is an image. Waits without a timeout, and periodically
+    /// logs which controllers are unreachable.
     ///
     /// # Errors
-    /// [`StartError::WrongCluster`] if the controllers belong to another cluster than the one that is wanted.
+    /// [`StartError::WrongCluster`] if the controllers belong to a different cluster than the configured one.
     pub async fn connect(options: RemoteOptions) -> Result<ControllerLink, StartError> {
-        Ok(ControllerLink { way: Way::Remote(Box::new(Remote::connect(options).await?)) })
+        Ok(ControllerLink { route: Route::Remote(Box::new(Remote::connect(options).await?)) })
+    }
+
+    fn active(&self) -> &ActiveController {
+        match &self.route {
+            Route::Local(controller) => controller.active(),
+            Route::Remote(remote) => &remote.active,
+        }
     }
 
     /// The cluster's id, 22 characters.
     pub fn cluster_id(&self) -> &str {
-        match &self.way {
-            Way::Local(controller) => controller.cluster_id(),
-            Way::Remote(remote) => &remote.cluster_id,
+        match &self.route {
+            Route::Local(controller) => controller.cluster_id(),
+            Route::Remote(remote) => &remote.cluster_id,
         }
     }
 
-    /// The latest image, and word of each new one. It never goes back, whichever controller it comes from. A watcher
-    /// that is slow skips images and misses no facts.
+    /// Watches the latest image, which never regresses, whichever controller supplies it. A slow receiver skips
+    /// intermediate images but misses no change.
     pub fn images(&self) -> watch::Receiver<Arc<Image>> {
-        match &self.way {
-            Way::Local(controller) => controller.images(),
-            Way::Remote(remote) => remote.images(),
-        }
+        self.active().images.clone()
     }
 
-    /// Has the active controller decide the command; the answer comes when its effect is agreed and the image here
-    /// shows it.
+    /// Submits a command to the active controller and returns once its records are committed and in the local image.
     ///
     /// # Errors
-    /// `NOT_CONTROLLER` if there was no active controller for a while: nothing was done. `REQUEST_TIMED_OUT` or
-    /// `UNKNOWN_SERVER_ERROR`: what became of the command is unknown.
+    /// `NOT_CONTROLLER` if no leader appeared in time: the command was not executed. `REQUEST_TIMED_OUT` or
+    /// `UNKNOWN_SERVER_ERROR`: the outcome is unknown.
     pub async fn submit(&self, command: Command) -> Result<Reply, ApiError> {
-        match &self.way {
-            Way::Local(controller) => controller.submit(command).await,
-            Way::Remote(remote) => remote.active.submit(command).await,
-        }
+        self.active().submit(command).await
     }
 
-    /// The state of the quorum, as the active controller knows it.
+    /// The active controller's view of the quorum.
     ///
     /// # Errors
     /// `NOT_CONTROLLER` if there is no active controller.
     pub async fn quorum(&self) -> Result<QuorumInfo, ApiError> {
-        match &self.way {
-            Way::Local(controller) if controller.leads() => Ok(controller.quorum()),
-            Way::Local(controller) => controller.active().quorum().await,
-            Way::Remote(remote) => remote.active.quorum().await,
+        match self.controller() {
+            Some(controller) if controller.leads() => Ok(controller.quorum()),
+            _ => self.active().quorum().await,
         }
     }
 
-    /// Whether the controller in this process is the only one, so that nothing is agreed without it.
+    /// Whether the controller in this process is the only one, so that nothing can commit without it.
     pub fn decides_alone(&self) -> bool {
-        self.controller().is_some_and(|controller| controller.leads() && controller.active().is_alone())
+        self.controller().is_some_and(|controller| controller.leads() && controller.active().is_standalone())
     }
 
-    /// Makes this broker present at the active controller: see [`Attendance`].
+    /// Opens a [`HeartbeatSession`] with the active controller.
     ///
     /// # Errors
-    /// `NOT_CONTROLLER` if there is none at the moment.
-    pub async fn attend(&self) -> Result<Attendance, ApiError> {
-        match &self.way {
-            Way::Local(controller) => controller.active().attend().await,
-            Way::Remote(remote) => remote.active.attend().await,
-        }
+    /// `NOT_CONTROLLER` if there is none.
+    pub async fn attend(&self) -> Result<HeartbeatSession, ApiError> {
+        self.active().open_heartbeat_session().await
     }
 
-    /// Makes another controller a voter: see [`Controller::add_voter`].
+    /// Adds a voter.
     ///
     /// # Errors
-    /// As there.
+    /// As [`Controller::add_voter`].
     pub async fn add_voter(&self, voter: NewVoter, limit: Duration) -> Result<(), ApiError> {
-        match &self.way {
-            Way::Local(controller) => controller.add_voter(voter, limit).await,
-            Way::Remote(remote) => change(&remote.active, None, Change::add(voter, limit)).await,
+        match &self.route {
+            Route::Local(controller) => controller.add_voter(voter, limit).await,
+            Route::Remote(remote) => change_voters(&remote.active, None, Change::add(voter, limit)).await,
         }
     }
 
-    /// Takes a voter's vote away: see [`Controller::remove_voter`].
+    /// Removes a voter.
     ///
     /// # Errors
-    /// As there.
+    /// As [`Controller::remove_voter`].
     pub async fn remove_voter(&self, voter: VoterId, limit: Duration) -> Result<(), ApiError> {
-        match &self.way {
-            Way::Local(controller) => controller.remove_voter(voter, limit).await,
-            Way::Remote(remote) => change(&remote.active, None, Change { kind: Kind::Remove(voter), limit }).await,
+        match &self.route {
+            Route::Local(controller) => controller.remove_voter(voter, limit).await,
+            Route::Remote(remote) => {
+                change_voters(&remote.active, None, Change { kind: Kind::Remove(voter), limit }).await
+            }
         }
     }
 
-    /// A leader of the quorum in this process hands over to another voter, if there is one.
+    /// Transfers Raft leadership to another voter, if the controller in this process is the leader.
     pub async fn hand_over(&self) {
-        match &self.way {
-            Way::Local(controller) => controller.hand_over().await,
-            Way::Remote(_) => {}
+        if let Some(controller) = self.controller() {
+            controller.hand_over().await;
         }
     }
 
-    /// Returns why, when a controller in this process failed for good.
+    /// Returns the cause once the controller in this process fails permanently.
     pub async fn failed(&self) -> String {
-        match &self.way {
-            Way::Local(controller) => controller.failed().await,
-            Way::Remote(_) => std::future::pending().await,
+        match &self.route {
+            Route::Local(controller) => controller.failed().await,
+            Route::Remote(_) => std::future::pending().await,
         }
     }
 
     /// The controller of this process, if there is one.
     pub fn controller(&self) -> Option<&Controller> {
-        match &self.way {
-            Way::Local(controller) => Some(controller),
-            Way::Remote(_) => None,
+        match &self.route {
+            Route::Local(controller) => Some(controller),
+            Route::Remote(_) => None,
         }
     }
 
-    /// Lets go of the controllers; one in this process stops.
+    /// Disconnects from the controllers, or stops the one in this process.
     pub async fn shutdown(self) {
-        match self.way {
-            Way::Local(controller) => controller.shutdown().await,
-            Way::Remote(remote) => drop(remote),
+        match self.route {
+            Route::Local(controller) => controller.shutdown().await,
+            Route::Remote(remote) => drop(remote),
         }
     }
 }

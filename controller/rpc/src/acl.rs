@@ -1,21 +1,21 @@
-//! Access rules and filters for them to protobuf and back.
+//! Converts ACLs and ACL filters to and from protobuf.
 
 use millrace_metadata::acl::{Acl, AclFilter, Operation, Pattern, PatternFilter, Permission, ResourceKind};
 
 use crate::{DecodeError, pb};
 
-/// Numbers of a filter's pattern that no rule has.
+/// Pattern codes that only filters use.
 const ANY: i32 = 0;
 const MATCH: i32 = 2;
 
-/// The variant of this number.
-fn known<T>(code: i32, from: fn(i8) -> Option<T>, what: &'static str) -> Result<T, DecodeError> {
+/// Decodes one of Kafka's enum codes.
+fn from_code<T>(code: i32, from: fn(i8) -> Option<T>, what: &'static str) -> Result<T, DecodeError> {
     i8::try_from(code).ok().and_then(from).ok_or(DecodeError::Unknown(what))
 }
 
-/// As [`known`], where 0 means any.
+/// As [`from_code`], but 0 matches anything.
 fn any<T>(code: i32, from: fn(i8) -> Option<T>, what: &'static str) -> Result<Option<T>, DecodeError> {
-    if code == ANY { Ok(None) } else { known(code, from, what).map(Some) }
+    if code == ANY { Ok(None) } else { from_code(code, from, what).map(Some) }
 }
 
 pub(crate) fn acl_to_pb(acl: &Acl) -> pb::Acl {
@@ -32,13 +32,13 @@ pub(crate) fn acl_to_pb(acl: &Acl) -> pb::Acl {
 
 pub(crate) fn acl_from_pb(acl: pb::Acl) -> Result<Acl, DecodeError> {
     Ok(Acl {
-        kind: known(acl.kind, ResourceKind::from_code, "resource kind")?,
-        pattern: known(acl.pattern, Pattern::from_code, "pattern")?,
+        kind: from_code(acl.kind, ResourceKind::from_code, "resource kind")?,
+        pattern: from_code(acl.pattern, Pattern::from_code, "pattern")?,
         name: acl.name,
         principal: acl.principal,
         host: acl.host,
-        operation: known(acl.operation, Operation::from_code, "operation")?,
-        permission: known(acl.permission, Permission::from_code, "permission")?,
+        operation: from_code(acl.operation, Operation::from_code, "operation")?,
+        permission: from_code(acl.permission, Permission::from_code, "permission")?,
     })
 }
 
@@ -64,7 +64,7 @@ pub(crate) fn filter_from_pb(filter: pb::AclFilter) -> Result<AclFilter, DecodeE
         pattern: match filter.pattern {
             ANY => PatternFilter::Any,
             MATCH => PatternFilter::Match,
-            code => PatternFilter::Only(known(code, Pattern::from_code, "pattern")?),
+            code => PatternFilter::Only(from_code(code, Pattern::from_code, "pattern")?),
         },
         name: filter.name,
         principal: filter.principal,

@@ -1,4 +1,4 @@
-//! Commands to protobuf and back.
+//! Converts commands to and from protobuf.
 
 use millrace_metadata::Command;
 use millrace_metadata::command::{
@@ -21,7 +21,10 @@ fn map<T, U>(items: &[T], each: impl FnMut(&T) -> U) -> Vec<U> {
     items.iter().map(each).collect()
 }
 
-fn try_map<T, U>(items: Vec<T>, each: impl FnMut(T) -> Result<U, DecodeError>) -> Result<Vec<U>, DecodeError> {
+pub(crate) fn try_map<T, U>(
+    items: Vec<T>,
+    each: impl FnMut(T) -> Result<U, DecodeError>,
+) -> Result<Vec<U>, DecodeError> {
     items.into_iter().map(each).collect()
 }
 

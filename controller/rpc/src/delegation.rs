@@ -1,10 +1,10 @@
-//! Delegation tokens to protobuf and back.
+//! Converts delegation tokens to and from protobuf.
 
 use millrace_metadata::TokenId;
 use millrace_metadata::delegation::{DelegationToken, TokenCommand, TokenWish};
 
-use crate::ids::sixteen;
-use crate::pb::token_command::Wish;
+use crate::ids::id_bytes;
+use crate::pb::token_command::Action;
 use crate::{DecodeError, pb};
 
 pub(crate) fn token_to_pb(token: &DelegationToken) -> pb::DelegationToken {
@@ -20,7 +20,7 @@ pub(crate) fn token_to_pb(token: &DelegationToken) -> pb::DelegationToken {
 }
 
 pub(crate) fn id_from_pb(id: &[u8]) -> Result<TokenId, DecodeError> {
-    sixteen(id, "delegation token").map(TokenId)
+    id_bytes(id, "delegation token").map(TokenId)
 }
 
 pub(crate) fn token_from_pb(token: pb::DelegationToken) -> Result<DelegationToken, DecodeError> {
@@ -37,25 +37,25 @@ pub(crate) fn token_from_pb(token: pb::DelegationToken) -> Result<DelegationToke
 
 pub(crate) fn command_to_pb(command: &TokenCommand) -> pb::TokenCommand {
     let period = |id: &TokenId, period_ms: &i64| pb::TokenPeriod { id: id.0.to_vec(), period_ms: *period_ms };
-    let wish = match &command.wish {
-        TokenWish::Create { owner, renewers, max_lifetime_ms } => Wish::Create(pb::NewToken {
+    let action = match &command.wish {
+        TokenWish::Create { owner, renewers, max_lifetime_ms } => Action::Create(pb::NewToken {
             owner: owner.clone(),
             renewers: renewers.clone(),
             max_lifetime_ms: *max_lifetime_ms,
         }),
-        TokenWish::Renew { id, period_ms } => Wish::Renew(period(id, period_ms)),
-        TokenWish::Expire { id, period_ms } => Wish::Expire(period(id, period_ms)),
+        TokenWish::Renew { id, period_ms } => Action::Renew(period(id, period_ms)),
+        TokenWish::Expire { id, period_ms } => Action::Expire(period(id, period_ms)),
     };
-    pb::TokenCommand { requester: command.requester.clone(), wish: Some(wish) }
+    pb::TokenCommand { requester: command.requester.clone(), action: Some(action) }
 }
 
 pub(crate) fn command_from_pb(command: pb::TokenCommand) -> Result<TokenCommand, DecodeError> {
-    let wish = match command.wish.ok_or(DecodeError::Unknown("wish for a delegation token"))? {
-        Wish::Create(new) => {
+    let wish = match command.action.ok_or(DecodeError::Unknown("delegation token action"))? {
+        Action::Create(new) => {
             TokenWish::Create { owner: new.owner, renewers: new.renewers, max_lifetime_ms: new.max_lifetime_ms }
         }
-        Wish::Renew(wish) => TokenWish::Renew { id: id_from_pb(&wish.id)?, period_ms: wish.period_ms },
-        Wish::Expire(wish) => TokenWish::Expire { id: id_from_pb(&wish.id)?, period_ms: wish.period_ms },
+        Action::Renew(period) => TokenWish::Renew { id: id_from_pb(&period.id)?, period_ms: period.period_ms },
+        Action::Expire(period) => TokenWish::Expire { id: id_from_pb(&period.id)?, period_ms: period.period_ms },
     };
     Ok(TokenCommand { requester: command.requester, wish })
 }

@@ -1,16 +1,16 @@
-//! Why bytes are not what they should be.
+//! Decoding errors.
 
-/// Bytes that were written by something else, or are damaged.
+/// The bytes are corrupt, or come from a newer version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    #[error("version {found} of the format is newer than {known}, the newest one that this software reads")]
+    #[error("format version {found} is newer than {known}, the highest that this version reads")]
     Version { found: u8, known: u8 },
-    #[error("there are no bytes")]
+    #[error("the value is empty")]
     Empty,
     #[error("malformed: {0}")]
     Malformed(String),
-    /// A field that must be there is not, or has a value that nobody knows: written by newer software.
-    #[error("{0} is missing, or newer software wrote it")]
+    /// A required field is missing or has an unknown value, probably because a newer version wrote it.
+    #[error("{0} is missing, or a newer version wrote it")]
     Unknown(&'static str),
 }
 

@@ -1,4 +1,4 @@
-//! Ids as bytes.
+//! Encodes ids as 16 raw bytes.
 
 use millrace_metadata::{DirId, TopicId};
 
@@ -6,20 +6,20 @@ use crate::DecodeError;
 
 pub(crate) const ID_LEN: usize = 16;
 
-pub(crate) fn sixteen(bytes: &[u8], what: &'static str) -> Result<[u8; ID_LEN], DecodeError> {
+pub(crate) fn id_bytes(bytes: &[u8], what: &'static str) -> Result<[u8; ID_LEN], DecodeError> {
     bytes.try_into().map_err(|_| DecodeError::Unknown(what))
 }
 
 pub(crate) fn topic_id(bytes: &[u8]) -> Result<TopicId, DecodeError> {
-    sixteen(bytes, "topic id").map(TopicId)
+    id_bytes(bytes, "topic id").map(TopicId)
 }
 
 /// A directory id of 16 bytes.
 pub fn dir_id(bytes: &[u8]) -> Result<DirId, DecodeError> {
-    sixteen(bytes, "directory id").map(DirId)
+    id_bytes(bytes, "directory id").map(DirId)
 }
 
-/// Several directories, one after the other.
+/// Concatenates directory ids.
 pub(crate) fn dirs_to_bytes<'a>(dirs: impl IntoIterator<Item = &'a DirId>) -> Vec<u8> {
     dirs.into_iter().flat_map(|d| d.0).collect()
 }

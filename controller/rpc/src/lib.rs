@@ -1,4 +1,4 @@
-//! Encodings of what controllers keep and send. See `README.md`.
+//! The protobuf encodings and gRPC services of the controllers. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod acl;

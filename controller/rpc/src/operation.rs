@@ -1,4 +1,4 @@
-//! Configurations and operations to protobuf and back.
+//! Converts configurations and operations to and from protobuf.
 
 use millrace_metadata::configuration::{
     Applied, ConfigurationCommand, NewRevision, Revision, RevisionId, RevisionReport,
@@ -7,9 +7,9 @@ use millrace_metadata::operation::{
     Holder, Operation, OperationCommand, OperationKind, OperationState, OperationWish, Pace, Placement, Step, StepState,
 };
 
-use crate::pb::configuration_command::Wish as ConfigurationWish;
+use crate::pb::configuration_command::Action as ConfigurationAction;
 use crate::pb::operation::Kind;
-use crate::pb::operation_command::Wish;
+use crate::pb::operation_command::Action;
 use crate::{DecodeError, dir_id, pb};
 
 fn id_to_pb(id: &RevisionId) -> pb::RevisionId {
@@ -20,7 +20,7 @@ fn id_from_pb(id: pb::RevisionId) -> RevisionId {
     RevisionId { configuration: id.configuration, number: id.number }
 }
 
-fn id_that_is_there(id: Option<pb::RevisionId>) -> Result<RevisionId, DecodeError> {
+fn required_id(id: Option<pb::RevisionId>) -> Result<RevisionId, DecodeError> {
     id.map(id_from_pb).ok_or(DecodeError::Unknown("revision"))
 }
 
@@ -31,7 +31,7 @@ pub(crate) fn revision_to_pb(new: &NewRevision) -> pb::NewRevision {
 
 pub(crate) fn revision_from_pb(new: pb::NewRevision) -> Result<NewRevision, DecodeError> {
     let revision = Revision { created_ms: new.created_ms, description: new.description, properties: new.properties };
-    Ok(NewRevision { id: id_that_is_there(new.id)?, revision })
+    Ok(NewRevision { id: required_id(new.id)?, revision })
 }
 
 pub(crate) fn applied_to_pb(applied: &Applied) -> pb::AppliedRevision {
@@ -75,7 +75,7 @@ pub(crate) fn holder_to_pb(holder: &Holder) -> pb::Holder {
 }
 
 pub(crate) fn holder_from_pb(holder: Option<pb::Holder>) -> Result<Holder, DecodeError> {
-    let holder = holder.ok_or(DecodeError::Unknown("holder of replicas"))?;
+    let holder = holder.ok_or(DecodeError::Unknown("broker or directory"))?;
     Ok(Holder { broker: holder.broker, dir: holder.dir.map(|dir| dir_id(&dir)).transpose()? })
 }
 
@@ -165,13 +165,13 @@ pub(crate) fn operation_from_pb(operation: pb::Operation) -> Result<Operation, D
     let state = OperationState::ALL.into_iter().find(|state| i32::from(state_to_pb(*state)) == operation.state);
     let step = |step: pb::Step| {
         let state = StepState::ALL.into_iter().find(|state| i32::from(step_to_pb(*state)) == step.state);
-        let state = state.ok_or(DecodeError::Unknown("state of a step"))?;
+        let state = state.ok_or(DecodeError::Unknown("step state"))?;
         Ok(Step { broker: step.broker, state, since_ms: step.since_ms })
     };
     Ok(Operation {
         id: operation.id,
         kind,
-        state: state.ok_or(DecodeError::Unknown("state of an operation"))?,
+        state: state.ok_or(DecodeError::Unknown("operation state"))?,
         paused: operation.paused,
         steps: operation.steps.into_iter().map(step).collect::<Result<_, DecodeError>>()?,
         reason: operation.reason,
@@ -189,63 +189,63 @@ pub(crate) fn configuration_to_pb(command: &ConfigurationCommand, validate_only:
         description: description.clone(),
         properties: properties.clone(),
     };
-    let wish = match command {
+    let action = match command {
         ConfigurationCommand::Create { name, description, properties } => {
-            ConfigurationWish::Create(text(name, description, properties))
+            ConfigurationAction::Create(text(name, description, properties))
         }
         ConfigurationCommand::Revise { name, description, properties } => {
-            ConfigurationWish::Revise(text(name, description, properties))
+            ConfigurationAction::Revise(text(name, description, properties))
         }
-        ConfigurationCommand::Delete { name } => ConfigurationWish::Delete(name.clone()),
-        ConfigurationCommand::Report(report) => ConfigurationWish::Report(report_to_pb(report)),
+        ConfigurationCommand::Delete { name } => ConfigurationAction::Delete(name.clone()),
+        ConfigurationCommand::Report(report) => ConfigurationAction::Report(report_to_pb(report)),
     };
-    pb::ConfigurationCommand { wish: Some(wish), validate_only }
+    pb::ConfigurationCommand { action: Some(action), validate_only }
 }
 
 pub(crate) fn configuration_from_pb(command: pb::ConfigurationCommand) -> Result<ConfigurationCommand, DecodeError> {
-    Ok(match command.wish.ok_or(DecodeError::Unknown("wish for a configuration"))? {
-        ConfigurationWish::Create(pb::RevisionText { name, description, properties }) => {
+    Ok(match command.action.ok_or(DecodeError::Unknown("configuration action"))? {
+        ConfigurationAction::Create(pb::RevisionText { name, description, properties }) => {
             ConfigurationCommand::Create { name, description, properties }
         }
-        ConfigurationWish::Revise(pb::RevisionText { name, description, properties }) => {
+        ConfigurationAction::Revise(pb::RevisionText { name, description, properties }) => {
             ConfigurationCommand::Revise { name, description, properties }
         }
-        ConfigurationWish::Delete(name) => ConfigurationCommand::Delete { name },
-        ConfigurationWish::Report(report) => ConfigurationCommand::Report(report_from_pb(report)),
+        ConfigurationAction::Delete(name) => ConfigurationCommand::Delete { name },
+        ConfigurationAction::Report(report) => ConfigurationCommand::Report(report_from_pb(report)),
     })
 }
 
 pub(crate) fn command_to_pb(command: &OperationCommand, validate_only: bool) -> pb::OperationCommand {
-    let wish = match &command.wish {
-        OperationWish::Apply(id) => Wish::Apply(id_to_pb(id)),
-        OperationWish::RollBack => Wish::RollBack(true),
+    let action = match &command.wish {
+        OperationWish::Apply(id) => Action::Apply(id_to_pb(id)),
+        OperationWish::RollBack => Action::RollBack(true),
         OperationWish::Drain { holder, path, bytes_per_second } => {
-            Wish::Drain(drain_to_pb(holder, path, *bytes_per_second, &[]))
+            Action::Drain(drain_to_pb(holder, path, *bytes_per_second, &[]))
         }
-        OperationWish::Undrain(holder) => Wish::Undrain(holder_to_pb(holder)),
-        OperationWish::Pause(id) => Wish::Pause(*id),
-        OperationWish::Resume(id) => Wish::Resume(*id),
-        OperationWish::Cancel(id) => Wish::Cancel(*id),
-        OperationWish::Rebalance { plan, pace } => Wish::Rebalance(rebalance_to_pb(0, plan, pace)),
+        OperationWish::Undrain(holder) => Action::Undrain(holder_to_pb(holder)),
+        OperationWish::Pause(id) => Action::Pause(*id),
+        OperationWish::Resume(id) => Action::Resume(*id),
+        OperationWish::Cancel(id) => Action::Cancel(*id),
+        OperationWish::Rebalance { plan, pace } => Action::Rebalance(rebalance_to_pb(0, plan, pace)),
     };
     let (requester, paused) = (command.requester.clone(), command.paused);
-    pb::OperationCommand { requester, wish: Some(wish), validate_only, paused }
+    pb::OperationCommand { requester, action: Some(action), validate_only, paused }
 }
 
 pub(crate) fn command_from_pb(command: pb::OperationCommand) -> Result<OperationCommand, DecodeError> {
-    let wish = match command.wish.ok_or(DecodeError::Unknown("wish for an operation"))? {
-        Wish::Apply(id) => OperationWish::Apply(id_from_pb(id)),
-        Wish::RollBack(_) => OperationWish::RollBack,
-        Wish::Drain(drain) => OperationWish::Drain {
+    let wish = match command.action.ok_or(DecodeError::Unknown("operation action"))? {
+        Action::Apply(id) => OperationWish::Apply(id_from_pb(id)),
+        Action::RollBack(_) => OperationWish::RollBack,
+        Action::Drain(drain) => OperationWish::Drain {
             holder: holder_from_pb(drain.holder)?,
             path: drain.path,
             bytes_per_second: drain.bytes_per_second,
         },
-        Wish::Undrain(holder) => OperationWish::Undrain(holder_from_pb(Some(holder))?),
-        Wish::Pause(id) => OperationWish::Pause(id),
-        Wish::Resume(id) => OperationWish::Resume(id),
-        Wish::Cancel(id) => OperationWish::Cancel(id),
-        Wish::Rebalance(rebalance) => {
+        Action::Undrain(holder) => OperationWish::Undrain(holder_from_pb(Some(holder))?),
+        Action::Pause(id) => OperationWish::Pause(id),
+        Action::Resume(id) => OperationWish::Resume(id),
+        Action::Cancel(id) => OperationWish::Cancel(id),
+        Action::Rebalance(rebalance) => {
             let (_, plan, pace) = rebalance_from_pb(rebalance);
             OperationWish::Rebalance { plan, pace }
         }

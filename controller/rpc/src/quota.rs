@@ -1,4 +1,4 @@
-//! Client quotas to protobuf and back.
+//! Converts client quotas to and from protobuf.
 
 use millrace_metadata::quota::{ClientQuota, QuotaChange, QuotaEntity, QuotaKey, QuotaValue};
 
@@ -20,7 +20,7 @@ fn limit_from_pb(
 ) -> Result<(QuotaKey, Option<QuotaValue>), DecodeError> {
     let key = QuotaKey::of(entity, key).map_err(|_| DecodeError::Unknown("quota"))?;
     let value = value.map(|value| key.value(value)).transpose();
-    Ok((key, value.map_err(|_| DecodeError::Unknown("value of a quota"))?))
+    Ok((key, value.map_err(|_| DecodeError::Unknown("quota value"))?))
 }
 
 pub(crate) fn quota_to_pb(quota: &ClientQuota) -> pb::ClientQuota {

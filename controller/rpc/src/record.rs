@@ -1,4 +1,4 @@
-//! Records to protobuf and back.
+//! Converts metadata records to and from protobuf.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use millrace_metadata::{ConfigResource, Endpoint, PartitionImage, Record, Resour
 
 use crate::acl::{acl_from_pb, acl_to_pb};
 use crate::delegation::{id_from_pb, token_from_pb, token_to_pb};
-use crate::ids::{dir_id, dirs_from_bytes, dirs_to_bytes, sixteen, topic_id};
+use crate::ids::{dir_id, dirs_from_bytes, dirs_to_bytes, id_bytes, topic_id};
 use crate::operation::{
     applied_from_pb, applied_to_pb, holder_from_pb, holder_to_pb, operation_from_pb, operation_to_pb, report_from_pb,
     report_to_pb, revision_from_pb, revision_to_pb,
@@ -158,7 +158,7 @@ pub(crate) fn int16(value: i32, what: &'static str) -> Result<i16, DecodeError> 
     i16::try_from(value).map_err(|_| DecodeError::Unknown(what))
 }
 
-/// Levels that a node supports.
+/// Encodes the feature levels that a node supports.
 pub fn ranges_to_pb(ranges: &[FeatureRange]) -> Vec<pb::FeatureRange> {
     let one = |f: &FeatureRange| pb::FeatureRange { name: f.name.clone(), min: f.min.into(), max: f.max.into() };
     ranges.iter().map(one).collect()
@@ -171,7 +171,7 @@ pub fn ranges_from_pb(ranges: Vec<pb::FeatureRange>) -> Result<Vec<FeatureRange>
     ranges.into_iter().map(one).collect()
 }
 
-/// Levels that a cluster runs at.
+/// Encodes a cluster's finalized feature levels.
 pub fn levels_to_pb(levels: &BTreeMap<String, i16>) -> Vec<pb::FeatureLevel> {
     levels.iter().map(|(name, level)| pb::FeatureLevel { name: name.clone(), level: (*level).into() }).collect()
 }
@@ -217,7 +217,7 @@ pub(crate) fn registration_from_pb(r: Option<pb::BrokerRegistration>) -> Result<
     };
     Ok(BrokerRegistration {
         id: r.id,
-        incarnation: IncarnationId(sixteen(&r.incarnation, "incarnation")?),
+        incarnation: IncarnationId(id_bytes(&r.incarnation, "incarnation")?),
         endpoints: r.endpoints.into_iter().map(endpoint).collect::<Result<_, DecodeError>>()?,
         rack: r.rack,
         dirs: dirs_from_bytes(&r.dirs)?,

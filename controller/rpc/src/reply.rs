@@ -1,4 +1,4 @@
-//! Replies to protobuf and back.
+//! Converts replies to and from protobuf.
 
 use millrace_metadata::acl::Acl;
 use millrace_metadata::command::{
@@ -9,14 +9,13 @@ use millrace_metadata::record::Nodes;
 use millrace_metadata::{ApiError, ErrorCode, Reply, TopicId};
 
 use crate::acl::{acl_from_pb, acl_to_pb};
-use crate::command::{topic_ref, topic_ref_from_pb};
+use crate::command::{topic_ref, topic_ref_from_pb, try_map};
 use crate::delegation::{token_from_pb, token_to_pb};
 use crate::ids::topic_id;
 use crate::pb::reply::Kind;
 use crate::record::{int16, resource_from_pb, resource_to_pb};
 use crate::{DecodeError, pb};
 
-/// An error as protobuf.
 pub fn error_to_pb(error: &ApiError) -> pb::Error {
     pb::Error { code: error.code.code().into(), message: error.message.clone() }
 }
@@ -30,7 +29,7 @@ fn failure<T>(result: &Result<T, ApiError>) -> Option<pb::Error> {
     result.as_ref().err().map(error_to_pb)
 }
 
-/// The value, unless there is an error.
+/// Decodes the error if there is one, and otherwise the value.
 fn outcome<T>(
     error: Option<pb::Error>,
     value: impl FnOnce() -> Result<T, DecodeError>,
@@ -233,7 +232,7 @@ pub fn reply_from_pb(reply: pb::Reply) -> Result<Reply, DecodeError> {
             token_from_pb(r.token.ok_or(DecodeError::Unknown("delegation token"))?)
         })?),
         Kind::Configuration(r) => Reply::Configuration(outcome(r.error, || {
-            i32::try_from(r.number).map_err(|_| DecodeError::Unknown("number of a revision"))
+            i32::try_from(r.number).map_err(|_| DecodeError::Unknown("revision number"))
         })?),
         Kind::Operation(r) => Reply::Operation(outcome(r.error, || Ok(r.number))?),
         Kind::DeleteAcls(r) => {
@@ -247,10 +246,6 @@ pub fn reply_from_pb(reply: pb::Reply) -> Result<Reply, DecodeError> {
             try_map(r.partitions, |p| Ok((partition_from_pb(p.partition)?, unit(p.error)?)))
         })?),
     })
-}
-
-fn try_map<T, U>(items: Vec<T>, each: impl FnMut(T) -> Result<U, DecodeError>) -> Result<Vec<U>, DecodeError> {
-    items.into_iter().map(each).collect()
 }
 
 fn created_from_pb(t: pb::CreatedTopic) -> Result<TopicResult<CreatedTopic>, DecodeError> {

@@ -1,4 +1,4 @@
-//! One of everything that has to do with configurations and operations, for the test of the encodings.
+//! Samples of every configuration and operation message, for the round-trip tests.
 
 use millrace_metadata::configuration::{
     Applied, ConfigurationCommand, NewRevision, Revision, RevisionId, RevisionReport,
@@ -84,7 +84,7 @@ fn configurations() -> [ConfigurationCommand; 4] {
     ]
 }
 
-fn wishes() -> [OperationWish; 8] {
+fn operation_actions() -> [OperationWish; 8] {
     [
         OperationWish::Apply(revision(2)),
         OperationWish::RollBack,
@@ -98,7 +98,7 @@ fn wishes() -> [OperationWish; 8] {
 }
 
 pub fn commands() -> impl Iterator<Item = Command> {
-    let operations = wishes().map(|wish| {
+    let operations = operation_actions().map(|wish| {
         let command = OperationCommand { requester: "User:a".into(), wish, paused: true };
         Command::Operation { command, validate_only: true }
     });

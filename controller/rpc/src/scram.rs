@@ -1,4 +1,4 @@
-//! SCRAM users to protobuf and back.
+//! Converts SCRAM credentials to and from protobuf.
 
 use millrace_metadata::Command;
 use millrace_metadata::command::{ScramDeletion, ScramUpsertion};

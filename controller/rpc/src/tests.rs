@@ -1,4 +1,4 @@
-//! Whatever goes in comes out.
+//! Round-trip tests of every record, command and reply.
 
 use millrace_metadata::acl::{self, Acl, AclFilter, Operation, Pattern, PatternFilter, Permission};
 use millrace_metadata::command::*;
@@ -88,16 +88,9 @@ fn partition() -> impl Strategy<Value = PartitionImage> {
 fn delta() -> impl Strategy<Value = PartitionDelta> {
     let some = || option::of(nodes());
     let lists = (some(), option::of(dirs::<Box<[DirId]>>()), some(), some(), some(), some(), some());
-    (lists, option::of(any::<i32>()), option::of(any::<bool>())).prop_map(|(l, leader, recovering)| PartitionDelta {
-        replicas: l.0,
-        dirs: l.1,
-        isr: l.2,
-        elr: l.3,
-        last_known_elr: l.4,
-        adding: l.5,
-        removing: l.6,
-        leader,
-        recovering,
+    (lists, option::of(any::<i32>()), option::of(any::<bool>())).prop_map(|(lists, leader, recovering)| {
+        let (replicas, dirs, isr, elr, last_known_elr, adding, removing) = lists;
+        PartitionDelta { replicas, dirs, isr, elr, last_known_elr, adding, removing, leader, recovering }
     })
 }
 
@@ -136,8 +129,8 @@ fn record() -> impl Strategy<Value = Record> {
         (any::<i64>(), any::<u64>())
             .prop_map(|(last_broker_epoch, features_index)| { Record::Counters { last_broker_epoch, features_index } }),
         controller().prop_map(|c| Record::RegisterController(Box::new(c))),
-        any::<String>().prop_map(|name| Record::Acl(Box::new(rule(Pattern::Prefixed, &name)))),
-        any::<String>().prop_map(|name| Record::RemoveAcl(Box::new(rule(Pattern::Literal, &name)))),
+        any::<String>().prop_map(|name| Record::Acl(Box::new(sample_acl(Pattern::Prefixed, &name)))),
+        any::<String>().prop_map(|name| Record::RemoveAcl(Box::new(sample_acl(Pattern::Literal, &name)))),
         (any::<String>(), any::<i32>()).prop_map(|(name, iterations)| {
             let (mechanism, credential) = (ScramMechanism::Sha512, credential(iterations));
             Record::ScramUser(Box::new(ScramUser { name, mechanism, credential }))
@@ -164,7 +157,7 @@ proptest! {
     }
 
     #[test]
-    fn damage_is_an_error_and_no_panic(bytes: Vec<u8>) {
+    fn arbitrary_bytes_never_panic(bytes: Vec<u8>) {
         if let Ok(records) = decode::<pb::Records>(&bytes) {
             drop(records_from_pb(records.records));
         }
@@ -256,10 +249,14 @@ fn commands() -> Vec<Command> {
             features: vec![FeatureRange { name: "f".into(), min: 0, max: 2 }],
         }),
         Command::AlterClientQuotas { changes: vec![quota("alice"), quota("bob")], validate_only: true },
-        Command::CreateAcls { acls: vec![rule(Pattern::Literal, "*"), rule(Pattern::Prefixed, "t")] },
-        wish(TokenWish::Create { owner: "User:a".into(), renewers: vec!["User:b".into()], max_lifetime_ms: -1 }),
-        wish(TokenWish::Renew { id: TokenId([1; 16]), period_ms: 5 }),
-        wish(TokenWish::Expire { id: TokenId([2; 16]), period_ms: -1 }),
+        Command::CreateAcls { acls: vec![sample_acl(Pattern::Literal, "*"), sample_acl(Pattern::Prefixed, "t")] },
+        token_command(TokenWish::Create {
+            owner: "User:a".into(),
+            renewers: vec!["User:b".into()],
+            max_lifetime_ms: -1,
+        }),
+        token_command(TokenWish::Renew { id: TokenId([1; 16]), period_ms: 5 }),
+        token_command(TokenWish::Expire { id: TokenId([2; 16]), period_ms: -1 }),
         Command::AlterScram {
             deletions: vec![ScramDeletion { name: "alice".into(), mechanism: 7 }],
             upsertions: vec![ScramUpsertion { name: "bob".into(), mechanism: -1, credential: credential(4096) }],
@@ -296,7 +293,7 @@ fn token(owner: &str) -> DelegationToken {
     }
 }
 
-fn wish(wish: TokenWish) -> Command {
+fn token_command(wish: TokenWish) -> Command {
     Command::DelegationToken(TokenCommand { requester: "User:r".into(), wish })
 }
 
@@ -309,7 +306,7 @@ fn quota(user: &str) -> QuotaChange {
     }
 }
 
-fn rule(pattern: Pattern, name: &str) -> Acl {
+fn sample_acl(pattern: Pattern, name: &str) -> Acl {
     Acl {
         kind: acl::ResourceKind::Topic,
         pattern,
@@ -369,7 +366,7 @@ fn replies() -> Vec<Reply> {
         Reply::Configuration(Err(error())),
         Reply::Operation(Ok(4)),
         Reply::Operation(Err(error())),
-        Reply::DeleteAcls(vec![Ok(vec![]), Ok(vec![rule(Pattern::Literal, "t")]), Err(error())]),
+        Reply::DeleteAcls(vec![Ok(vec![]), Ok(vec![sample_acl(Pattern::Literal, "t")]), Err(error())]),
     ]
 }
 
@@ -386,7 +383,7 @@ fn commands_and_replies() {
 }
 
 #[test]
-fn what_nobody_knows_is_refused() {
+fn unknown_kinds_and_codes_are_rejected() {
     assert_eq!(record_from_pb(pb::Record { kind: None }), Err(DecodeError::Unknown("kind of record")));
     assert!(matches!(command_from_pb(pb::Command { kind: None }), Err(DecodeError::Unknown(_))));
     assert!(matches!(reply_from_pb(pb::Reply { kind: None }), Err(DecodeError::Unknown(_))));

@@ -1,4 +1,4 @@
-//! The version byte in front of everything that is kept on a disk.
+//! The version byte that precedes every stored value.
 //!
 //! ```text
 //! ┌─────────┬──────────────────────────────┐
@@ -9,15 +9,15 @@
 
 use crate::DecodeError;
 
-/// The version that is written, and the newest one that is read.
+/// The version that this binary writes, and the highest that it reads.
 const VERSION: u8 = 1;
 
-/// Bytes that [`encode`] gives for the message, without its version.
+/// The length of [`encode`]'s output, without the version byte.
 pub fn encoded_len(message: &impl prost::Message) -> usize {
     message.encoded_len()
 }
 
-/// The message with the version byte in front.
+/// Encodes the message after a version byte.
 pub fn encode(message: &impl prost::Message) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(1 + message.encoded_len());
     bytes.push(VERSION);
@@ -26,7 +26,7 @@ pub fn encode(message: &impl prost::Message) -> Vec<u8> {
 }
 
 /// # Errors
-/// [`DecodeError::Version`] for what newer software wrote; else that the bytes are damaged.
+/// [`DecodeError::Version`] if a newer version wrote the bytes; any other error means corruption.
 pub fn decode<M: prost::Message + Default>(bytes: &[u8]) -> Result<M, DecodeError> {
     match bytes.split_first() {
         None => Err(DecodeError::Empty),

@@ -1,4 +1,4 @@
-//! The way to the active controller, whichever node that is at the moment.
+//! Finds the active controller and sends it commands, retrying when that is safe.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,44 +14,44 @@ use tokio::time::Instant;
 use tonic::Code;
 use tonic::transport::Channel;
 
-use crate::client::heartbeat::Attendance;
-use crate::leader::decision_loop::Asker;
+use crate::client::heartbeat::HeartbeatSession;
+use crate::leader::decision_loop::DecisionHandle;
 use crate::quorum::describe::{QuorumInfo, quorum_from_pb};
-use crate::quorum::leader_info::Standing;
+use crate::quorum::leader_info::LeaderInfo;
 use crate::raft::{Peer, RaftId};
 use crate::transport::dialer::Dialer;
 use crate::transport::rpc::{MESSAGE_MAX, addressed};
 
-/// How long a command waits for somebody who leads.
-const LEADER_WAIT: Duration = Duration::from_secs(10);
-/// Between two attempts, unless there is news of a leader before.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// How long the active controller may take to answer.
-const ANSWER_WAIT: Duration = Duration::from_secs(30);
-/// How long the image here may take to show what was decided.
-const IMAGE_WAIT: Duration = Duration::from_secs(10);
+/// How long a command waits for a leader.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Backoff between attempts; a leader change ends it early.
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+/// Timeout for the active controller's response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the local image may take to reach the committed index.
+const IMAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Client = ControllerClient<Channel>;
 
-/// Finds the active controller and asks it.
-pub struct Active {
+/// A client of whichever node is the active controller.
+pub struct ActiveController {
     pub cluster: Arc<str>,
     pub dialer: Dialer,
-    pub standings: watch::Receiver<Standing>,
+    pub leader_info: watch::Receiver<LeaderInfo>,
     pub images: watch::Receiver<Arc<Image>>,
-    /// The controller in this process, which may be the active one.
-    pub local: Option<Asker>,
-    /// The newest Raft index that the active controller is known to have applied.
-    pub newest: Arc<AtomicU64>,
+    /// The controller in this process, if any.
+    pub local: Option<DecisionHandle>,
+    /// The highest Raft index that the active controller is known to have applied.
+    pub leader_index: Arc<AtomicU64>,
     client: Mutex<Option<(RaftId, Peer, Client)>>,
 }
 
-/// What became of one attempt.
+/// The outcome of one attempt.
 enum Attempt {
-    Answered(Result<Reply, ApiError>),
-    /// Nothing was done.
-    NotDone(ApiError),
-    /// It may have been done.
+    Completed(Result<Reply, ApiError>),
+    /// The command was not executed.
+    NotExecuted(ApiError),
+    /// The command may have been executed.
     Unknown(ApiError),
 }
 
@@ -63,27 +63,28 @@ fn unknown(what: impl std::fmt::Display) -> ApiError {
     ApiError::new(ErrorCode::UnknownServerError, what.to_string())
 }
 
-fn lost(what: impl std::fmt::Display) -> ApiError {
-    let text =
-        format!("The active controller was lost before it answered; the change may or may not be done ({what}).");
+fn connection_lost(what: impl std::fmt::Display) -> ApiError {
+    let text = format!(
+        "The active controller was lost before it responded; the change may or may not have been applied ({what})."
+    );
     ApiError::new(ErrorCode::RequestTimedOut, text)
 }
 
-impl Active {
+impl ActiveController {
     pub fn new(
         (cluster, dialer): (Arc<str>, Dialer),
-        standings: watch::Receiver<Standing>,
+        leader_info: watch::Receiver<LeaderInfo>,
         images: watch::Receiver<Arc<Image>>,
-        local: Option<Asker>,
-        newest: Arc<AtomicU64>,
-    ) -> Active {
-        Active { cluster, dialer, standings, images, local, newest, client: Mutex::new(None) }
+        local: Option<DecisionHandle>,
+        leader_index: Arc<AtomicU64>,
+    ) -> ActiveController {
+        ActiveController { cluster, dialer, leader_info, images, local, leader_index, client: Mutex::new(None) }
     }
 
-    /// The active controller, if it is another process and known.
+    /// A gRPC client for the active controller, if its address is known.
     fn client(&self) -> Option<(RaftId, Client)> {
-        let standings = self.standings.borrow();
-        let (id, peer) = standings.active()?;
+        let leader_info = self.leader_info.borrow();
+        let (id, peer) = leader_info.active()?;
         let mut cached = self.client.lock();
         match &*cached {
             Some((known, at, client)) if *known == id && at == peer => Some((id, client.clone())),
@@ -97,118 +98,118 @@ impl Active {
         }
     }
 
-    /// Has the command decided; returns when the image here shows the effect.
+    /// Submits the command and returns once the local image reflects it.
     pub async fn submit(&self, command: Command) -> Result<Reply, ApiError> {
-        let deadline = Instant::now() + LEADER_WAIT;
-        let mut standings = self.standings.clone();
+        let deadline = Instant::now() + LEADER_TIMEOUT;
+        let mut leader_info = self.leader_info.clone();
         loop {
-            standings.borrow_and_update();
+            leader_info.borrow_and_update();
             let error = match self.attempt(&command).await {
-                Attempt::Answered(answer) => return answer,
-                Attempt::NotDone(error) => error,
-                Attempt::Unknown(error) if may_repeat(&command) => error,
+                Attempt::Completed(result) => return result,
+                Attempt::NotExecuted(error) => error,
+                Attempt::Unknown(error) if is_idempotent(&command) => error,
                 Attempt::Unknown(error) => return Err(error),
             };
             if Instant::now() >= deadline {
                 return Err(error);
             }
-            if let Ok(Err(_)) = tokio::time::timeout(RETRY_PAUSE, standings.changed()).await {
+            if let Ok(Err(_)) = tokio::time::timeout(RETRY_BACKOFF, leader_info.changed()).await {
                 return Err(unknown("the controller is shutting down"));
             }
         }
     }
 
     async fn attempt(&self, command: &Command) -> Attempt {
-        let leader = self.standings.borrow().leader;
-        // A controller that was deposed may still wait for what it proposed.
-        if let Some(asker) = self.local.as_ref().filter(|local| leader.is_none_or(|id| id == local.node)) {
-            match asker.ask(command.clone()).await {
-                // Nothing was done here: another controller may do it.
+        let leader = self.leader_info.borrow().leader;
+        // Skip a deposed local controller: it may still be blocked on an earlier proposal.
+        if let Some(decisions) = self.local.as_ref().filter(|local| leader.is_none_or(|id| id == local.node)) {
+            match decisions.submit(command.clone()).await {
+                // The command was not executed here, so another controller may execute it.
                 Err(error) if error.code == ErrorCode::NotController => {}
-                answer => return Attempt::Answered(answer),
+                result => return Attempt::Completed(result),
             }
         }
         let Some((id, mut client)) = self.client() else {
-            return Attempt::NotDone(not_controller());
+            return Attempt::NotExecuted(not_controller());
         };
         let sent = client.submit(addressed(command_to_pb(command), &self.cluster, id));
-        let answer = tokio::select! {
-            answer = tokio::time::timeout(ANSWER_WAIT, sent) => answer,
-            () = self.deposed(id) => return Attempt::Unknown(lost("another one took over")),
+        let result = tokio::select! {
+            result = tokio::time::timeout(RESPONSE_TIMEOUT, sent) => result,
+            () = self.deposed(id) => return Attempt::Unknown(connection_lost("the leader changed")),
         };
-        match answer {
-            Ok(Ok(response)) => self.take_in(response.into_inner()).await,
-            // Refused before anything was done: the address is another node's by now.
-            Ok(Err(status)) if status.code() == Code::PermissionDenied => Attempt::NotDone(not_controller()),
-            Ok(Err(status)) => Attempt::Unknown(lost(status.message())),
-            Err(_) => Attempt::Unknown(lost("no answer in time")),
+        match result {
+            Ok(Ok(response)) => self.handle_response(response.into_inner()).await,
+            // Rejected before execution: the address now belongs to another node.
+            Ok(Err(status)) if status.code() == Code::PermissionDenied => Attempt::NotExecuted(not_controller()),
+            Ok(Err(status)) => Attempt::Unknown(connection_lost(status.message())),
+            Err(_) => Attempt::Unknown(connection_lost("the request timed out")),
         }
     }
 
-    async fn take_in(&self, answer: pb::SubmitReply) -> Attempt {
-        if let Some(error) = answer.error {
+    async fn handle_response(&self, response: pb::SubmitReply) -> Attempt {
+        if let Some(error) = response.error {
             let error = error_from_pb(error).unwrap_or_else(unknown);
-            let not_done = error.code == ErrorCode::NotController;
-            return if not_done { Attempt::NotDone(error) } else { Attempt::Answered(Err(error)) };
+            let not_executed = error.code == ErrorCode::NotController;
+            return if not_executed { Attempt::NotExecuted(error) } else { Attempt::Completed(Err(error)) };
         }
-        self.newest.fetch_max(answer.index, Ordering::Relaxed);
+        self.leader_index.fetch_max(response.index, Ordering::Relaxed);
         let mut images = self.images.clone();
-        let shown = images.wait_for(|image| image.index >= answer.index);
-        if !matches!(tokio::time::timeout(IMAGE_WAIT, shown).await, Ok(Ok(_))) {
-            let text = "It is done, but this node has not heard of it yet.";
-            return Attempt::Answered(Err(ApiError::new(ErrorCode::RequestTimedOut, text)));
+        let applied = images.wait_for(|image| image.index >= response.index);
+        if !matches!(tokio::time::timeout(IMAGE_TIMEOUT, applied).await, Ok(Ok(_))) {
+            let text = "The change is committed, but this node has not applied it yet.";
+            return Attempt::Completed(Err(ApiError::new(ErrorCode::RequestTimedOut, text)));
         }
-        let reply = answer.reply.ok_or_else(|| unknown("the active controller gave no reply"));
-        Attempt::Answered(reply.and_then(|reply| reply_from_pb(reply).map_err(unknown)))
+        let reply = response.reply.ok_or_else(|| unknown("the active controller sent no reply"));
+        Attempt::Completed(reply.and_then(|reply| reply_from_pb(reply).map_err(unknown)))
     }
 
-    /// Whether the quorum has no other member than this process.
-    pub fn is_alone(&self) -> bool {
-        let standings = self.standings.borrow();
-        self.local.as_ref().is_some_and(|local| standings.nodes.keys().eq([&local.node]))
+    /// Whether this process is the only member of the quorum.
+    pub fn is_standalone(&self) -> bool {
+        let leader_info = self.leader_info.borrow();
+        self.local.as_ref().is_some_and(|local| leader_info.nodes.keys().eq([&local.node]))
     }
 
-    /// Returns when another node than this one leads.
+    /// Returns when a node other than `id` becomes the leader.
     async fn deposed(&self, id: RaftId) {
-        let mut standings = self.standings.clone();
-        if standings.wait_for(|s| s.leader.is_some_and(|leader| leader != id)).await.is_err() {
-            // Nobody can tell any more; whoever waits has a limit of its own.
+        let mut leader_info = self.leader_info.clone();
+        if leader_info.wait_for(|s| s.leader.is_some_and(|leader| leader != id)).await.is_err() {
+            // No more leader updates will arrive; the caller has its own timeout.
             std::future::pending::<()>().await;
         }
     }
 
-    /// What another controller, which is the active one, says of the quorum.
+    /// Fetches the quorum description from the active controller.
     pub async fn quorum(&self) -> Result<QuorumInfo, ApiError> {
         let (id, mut client) = self.client().ok_or_else(not_controller)?;
-        let asked = client.quorum(addressed(pb::Blank {}, &self.cluster, id));
-        let answer = tokio::time::timeout(IMAGE_WAIT, asked).await.map_err(|_| not_controller())?;
-        let reply = answer.map_err(|_| not_controller())?.into_inner();
+        let request = client.quorum(addressed(pb::Blank {}, &self.cluster, id));
+        let result = tokio::time::timeout(IMAGE_TIMEOUT, request).await.map_err(|_| not_controller())?;
+        let reply = result.map_err(|_| not_controller())?.into_inner();
         match reply.error {
             Some(error) => Err(error_from_pb(error).unwrap_or_else(unknown)),
             None => quorum_from_pb(reply).map_err(unknown),
         }
     }
 
-    /// Makes a broker present at the active controller.
+    /// Opens a heartbeat session with the active controller.
     ///
     /// # Errors
-    /// `NOT_CONTROLLER` if there is none at the moment.
-    pub async fn attend(&self) -> Result<Attendance, ApiError> {
-        let here = {
-            let standings = self.standings.borrow();
-            self.local.as_ref().filter(|local| standings.leader == Some(local.node))
+    /// `NOT_CONTROLLER` if there is none.
+    pub async fn open_heartbeat_session(&self) -> Result<HeartbeatSession, ApiError> {
+        let local_leader = {
+            let leader_info = self.leader_info.borrow();
+            self.local.as_ref().filter(|local| leader_info.leader == Some(local.node))
         };
-        if let Some(local) = here {
-            return Ok(Attendance::local(local.clone(), self.images.clone(), self.standings.clone()));
+        if let Some(local) = local_leader {
+            return Ok(HeartbeatSession::local(local.clone(), self.images.clone(), self.leader_info.clone()));
         }
         let (id, client) = self.client().ok_or_else(not_controller)?;
-        let newest = Arc::clone(&self.newest);
-        Attendance::open(client, (&self.cluster, id), self.standings.clone(), newest).await
+        let leader_index = Arc::clone(&self.leader_index);
+        HeartbeatSession::open(client, (&self.cluster, id), self.leader_info.clone(), leader_index).await
     }
 }
 
-/// Whether doing the command twice has the effect of doing it once.
-fn may_repeat(command: &Command) -> bool {
+/// Whether the command can be retried after an unknown outcome.
+fn is_idempotent(command: &Command) -> bool {
     match command {
         Command::CreateTopics { validate_only, .. }
         | Command::CreatePartitions { validate_only, .. }
@@ -217,9 +218,9 @@ fn may_repeat(command: &Command) -> bool {
             let plain = |kind| matches!(kind, ConfigOpKind::Set | ConfigOpKind::Delete);
             changes.iter().flat_map(|c| &c.ops).all(|op| plain(op.op))
         }
-        // The second time there is no credential to delete.
+        // A retry would find no credential to delete.
         Command::AlterScram { deletions, .. } => deletions.is_empty(),
-        // A block of producer ids may be lost; there are enough.
+        // A retry may leak a block of producer ids, which is harmless.
         Command::AllocateProducerIds { .. }
         | Command::RegisterBroker { .. }
         | Command::BrokerHeartbeat(_)
@@ -232,14 +233,14 @@ fn may_repeat(command: &Command) -> bool {
         | Command::ElectLeaders { .. }
         | Command::AlterPartitionReassignments { .. }
         | Command::UnregisterBroker { .. }
-        // The second time there is nothing left to tell of.
+        // A retry would report no deleted ACLs.
         | Command::DeleteAcls { .. }
-        // There would be two tokens, or one that is gone.
+        // A retry would create a second token, or miss the expired one.
         | Command::DelegationToken(_)
-        // There would be two revisions, or two operations.
+        // A retry would create a second revision or operation.
         | Command::Configuration { .. }
         | Command::Operation { .. }
-        // The leader must know that the outcome is unknown.
+        // The partition leader must learn that the outcome is unknown.
         | Command::AlterPartition { .. } => false,
     }
 }

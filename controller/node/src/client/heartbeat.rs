@@ -1,5 +1,5 @@
-//! A broker's presence at the active controller: one stream that carries its heartbeats, and whose end says that it is
-//! gone.
+//! The broker's side of the heartbeat stream to the active controller. The controller treats the end of the stream as a
+//! sign that the broker died.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,116 +13,119 @@ use tokio::sync::{mpsc, watch};
 use tonic::Streaming;
 use tonic::transport::Channel;
 
-use crate::leader::decision_loop::Asker;
+use crate::leader::decision_loop::DecisionHandle;
 use crate::leader::heartbeat::unexpected;
-use crate::quorum::leader_info::Standing;
+use crate::quorum::leader_info::LeaderInfo;
 use crate::raft::RaftId;
 use crate::transport::rpc::{addressed, stream};
 
-/// Heartbeats and answers that wait: one is under way at a time.
+/// Queued heartbeats; only one is in flight at a time.
 const QUEUE: usize = 2;
-/// How long a stream may take to open.
-const OPEN_WAIT: Duration = Duration::from_secs(2);
-/// How long the active controller may take to answer a heartbeat before another one is looked for.
-const BEAT_WAIT: Duration = Duration::from_secs(2);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for a heartbeat response, after which the broker looks for another controller.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A broker at the active controller.
-pub struct Attendance {
-    way: Way,
-    standings: watch::Receiver<Standing>,
+/// A broker's heartbeat session with the active controller.
+pub struct HeartbeatSession {
+    route: Route,
+    leader_info: watch::Receiver<LeaderInfo>,
 }
 
-/// The active controller's answer to a heartbeat.
+/// The active controller's response to a heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Heard {
-    /// What it thinks of this broker.
+pub struct HeartbeatResponse {
+    /// The broker's state, as the controller sees it.
     pub state: HeartbeatState,
-    /// An image of this index shows all that was agreed before the answer. `None` if the controller was not sure that
-    /// no other one had taken over.
+    /// An image at this index includes everything committed before the response. `None` if the controller held no
+    /// leader lease, so that another one may have taken over.
     pub agreed: Option<u64>,
 }
 
-enum Way {
-    Local(Asker, watch::Receiver<Arc<Image>>),
+enum Route {
+    Local(DecisionHandle, watch::Receiver<Arc<Image>>),
     Remote {
-        at: RaftId,
-        out: mpsc::Sender<pb::Heartbeat>,
-        answers: Box<Streaming<pb::AttendReply>>,
-        newest: Arc<AtomicU64>,
+        leader_id: RaftId,
+        sender: mpsc::Sender<pb::Heartbeat>,
+        responses: Box<Streaming<pb::HeartbeatStreamReply>>,
+        leader_index: Arc<AtomicU64>,
     },
 }
 
-fn gone(what: impl std::fmt::Display) -> ApiError {
-    ApiError::new(ErrorCode::NotController, format!("The active controller went away: {what}."))
+fn disconnected(what: impl std::fmt::Display) -> ApiError {
+    ApiError::new(ErrorCode::NotController, format!("Lost the connection to the active controller: {what}."))
 }
 
-impl Attendance {
-    /// At the controller of this process.
+impl HeartbeatSession {
+    /// A session with the controller in this process.
     pub fn local(
-        asker: Asker,
+        decisions: DecisionHandle,
         images: watch::Receiver<Arc<Image>>,
-        standings: watch::Receiver<Standing>,
-    ) -> Attendance {
-        Attendance { way: Way::Local(asker, images), standings }
+        leader_info: watch::Receiver<LeaderInfo>,
+    ) -> HeartbeatSession {
+        HeartbeatSession { route: Route::Local(decisions, images), leader_info }
     }
 
-    /// At another one.
+    /// Opens a stream to a remote controller.
     pub async fn open(
         mut client: ControllerClient<Channel>,
-        (cluster, at): (&str, RaftId),
-        standings: watch::Receiver<Standing>,
-        newest: Arc<AtomicU64>,
-    ) -> Result<Attendance, ApiError> {
-        let (out, beats) = mpsc::channel(QUEUE);
-        let opening = client.attend(addressed(stream(beats), cluster, at));
-        let opened = tokio::time::timeout(OPEN_WAIT, opening).await.map_err(|_| gone("no answer in time"))?;
-        let answers = Box::new(opened.map_err(|status| gone(status.message()))?.into_inner());
-        Ok(Attendance { way: Way::Remote { at, out, answers, newest }, standings })
+        (cluster, leader_id): (&str, RaftId),
+        leader_info: watch::Receiver<LeaderInfo>,
+        leader_index: Arc<AtomicU64>,
+    ) -> Result<HeartbeatSession, ApiError> {
+        let (sender, requests) = mpsc::channel(QUEUE);
+        let opening = client.attend(addressed(stream(requests), cluster, leader_id));
+        let opened =
+            tokio::time::timeout(OPEN_TIMEOUT, opening).await.map_err(|_| disconnected("the request timed out"))?;
+        let responses = Box::new(opened.map_err(|status| disconnected(status.message()))?.into_inner());
+        Ok(HeartbeatSession { route: Route::Remote { leader_id, sender, responses, leader_index }, leader_info })
     }
 
-    /// Reports, and learns what the controller thinks of this broker.
+    /// Sends one heartbeat and waits for the response.
     ///
     /// # Errors
-    /// `STALE_BROKER_EPOCH` if the broker must register again. With any error this attendance has ended.
-    pub async fn beat(&mut self, beat: Heartbeat) -> Result<Heard, ApiError> {
-        let answered = async {
-            match &mut self.way {
-                Way::Local(asker, images) => {
-                    let reply = asker.ask(Command::BrokerHeartbeat(beat)).await?;
-                    let sure = asker.is_sure().await;
-                    Ok((reply, sure.then(|| images.borrow().index)))
+    /// `STALE_BROKER_EPOCH` if the broker must register again. Any error ends the session.
+    pub async fn beat(&mut self, beat: Heartbeat) -> Result<HeartbeatResponse, ApiError> {
+        let result = async {
+            match &mut self.route {
+                Route::Local(decisions, images) => {
+                    let reply = decisions.submit(Command::BrokerHeartbeat(beat)).await?;
+                    let has_lease = decisions.has_lease().await;
+                    Ok((reply, has_lease.then(|| images.borrow().index)))
                 }
-                Way::Remote { out, answers, newest, .. } => {
-                    out.send(heartbeat_to_pb(beat).ok_or_else(unexpected)?).await.map_err(|_| gone("closed"))?;
-                    let answer = answers.message().await.map_err(|status| gone(status.message()))?;
-                    let answer = answer.ok_or_else(|| gone("it stopped"))?;
-                    newest.fetch_max(answer.index, Ordering::Relaxed);
-                    let agreed = answer.sure.then_some(answer.index);
-                    Ok((answer_from_pb(answer)?, agreed))
+                Route::Remote { sender, responses, leader_index, .. } => {
+                    sender
+                        .send(heartbeat_to_pb(beat).ok_or_else(unexpected)?)
+                        .await
+                        .map_err(|_| disconnected("closed"))?;
+                    let response = responses.message().await.map_err(|status| disconnected(status.message()))?;
+                    let response = response.ok_or_else(|| disconnected("it stopped"))?;
+                    leader_index.fetch_max(response.index, Ordering::Relaxed);
+                    let agreed = response.has_lease.then_some(response.index);
+                    Ok((response_from_pb(response)?, agreed))
                 }
             }
         };
-        let answered: Result<(Reply, Option<u64>), ApiError> =
-            tokio::time::timeout(BEAT_WAIT, answered).await.map_err(|_| gone("no answer in time"))?;
-        match answered? {
-            (Reply::BrokerHeartbeat(state), agreed) => Ok(Heard { state: state?, agreed }),
+        let result: Result<(Reply, Option<u64>), ApiError> =
+            tokio::time::timeout(HEARTBEAT_TIMEOUT, result).await.map_err(|_| disconnected("the request timed out"))?;
+        match result? {
+            (Reply::BrokerHeartbeat(state), agreed) => Ok(HeartbeatResponse { state: state?, agreed }),
             _ => Err(unexpected()),
         }
     }
 
-    /// Returns when the controller went away, or another one leads. Between heartbeats only.
+    /// Returns when the stream closes or the leader changes. Call it only between heartbeats.
     pub async fn ended(&mut self) {
-        let at = match &self.way {
-            Way::Local(asker, _) => asker.node,
-            Way::Remote { at, .. } => *at,
+        let leader_id = match &self.route {
+            Route::Local(decisions, _) => decisions.node,
+            Route::Remote { leader_id, .. } => *leader_id,
         };
-        let deposed = self.standings.wait_for(|s| s.leader.is_some_and(|leader| leader != at));
-        match &mut self.way {
-            Way::Local(..) => drop(deposed.await),
-            Way::Remote { answers, .. } => {
+        let deposed = self.leader_info.wait_for(|s| s.leader.is_some_and(|leader| leader != leader_id));
+        match &mut self.route {
+            Route::Local(..) => drop(deposed.await),
+            Route::Remote { responses, .. } => {
                 tokio::select! {
-                    // Nothing is due: whatever comes means that the stream is of no use any more.
-                    _ = answers.message() => {}
+                    // No response is outstanding, so any event means that the stream is unusable.
+                    _ = responses.message() => {}
                     _ = deposed => {}
                 }
             }
@@ -137,10 +140,10 @@ fn heartbeat_to_pb(beat: Heartbeat) -> Option<pb::Heartbeat> {
     }
 }
 
-fn answer_from_pb(answer: pb::AttendReply) -> Result<Reply, ApiError> {
-    if let Some(error) = answer.error {
+fn response_from_pb(response: pb::HeartbeatStreamReply) -> Result<Reply, ApiError> {
+    if let Some(error) = response.error {
         return Err(error_from_pb(error).unwrap_or_else(|_| unexpected()));
     }
-    let kind = answer.reply.map(pb::reply::Kind::Heartbeat);
+    let kind = response.reply.map(pb::reply::Kind::Heartbeat);
     reply_from_pb(pb::Reply { kind }).map_err(|_| unexpected())
 }

@@ -1,5 +1,5 @@
-//! The controllers as a broker without one sees them: it follows the metadata at one of them, at another one when that
-//! is gone or falls behind, and asks the active one.
+//! Replicates the metadata to a broker without a local controller. The broker watches one controller, and switches to
+//! another when that one fails or lags.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,110 +17,110 @@ use tokio::time::Instant;
 use tonic::metadata::MetadataValue;
 use tonic::{Request, Status, Streaming};
 
-use crate::client::active_controller::Active;
+use crate::client::active_controller::ActiveController;
 use crate::error::StartError;
-use crate::quorum::leader_info::Standing;
+use crate::quorum::leader_info::LeaderInfo;
 use crate::raft::snapshot;
 use crate::transport::dialer::Dialer;
 use crate::transport::rpc::{CLUSTER_KEY, KEEPALIVE, MESSAGE_MAX, reason};
 
-/// How long a controller may take to begin.
-const GREETING_WAIT: Duration = Duration::from_secs(2);
-/// Silence after which another controller is followed.
-const SILENCE: Duration = KEEPALIVE.saturating_mul(3);
-/// A controller that lacks for so long what the active one has is left for another one.
+/// Timeout for opening a watch.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
+/// Silence after which the broker switches controllers.
+const SILENCE_TIMEOUT: Duration = KEEPALIVE.saturating_mul(3);
+/// How long a controller may lag behind the active one before the broker switches.
 const LAG_MAX: Duration = Duration::from_secs(2);
-/// After every controller was tried in vain.
-const ROUND_PAUSE: Duration = Duration::from_millis(100);
-/// Between two lines that say who is waited for.
-const COMPLAIN_EVERY: Duration = Duration::from_secs(5);
-/// Events that are taken in before the image is shown.
+/// Backoff after every controller has failed.
+const ROUND_BACKOFF: Duration = Duration::from_millis(100);
+/// Interval between the log lines that name the unreachable controllers.
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
+/// Events applied before the image is published.
 const BATCH: usize = 256;
 
-/// What a broker must know to find the controllers.
+/// The settings of a broker's connection to remote controllers.
 #[derive(Debug, Clone)]
 pub struct RemoteOptions {
-    /// Host and port of some or all of them.
+    /// Host and port of some or all controllers.
     pub servers: Vec<(String, u16)>,
-    /// The cluster to belong to, if that is known already.
+    /// The expected cluster id, if known.
     pub cluster_id: Option<String>,
-    /// What this software supports.
+    /// The features that this binary supports.
     pub features: &'static [Feature],
-    /// How this node connects to them.
     pub dialer: Dialer,
 }
 
-/// The controllers, elsewhere.
+/// A connection to a remote quorum.
 pub struct Remote {
-    pub active: Active,
+    pub active: ActiveController,
     pub cluster_id: String,
     task: JoinHandle<()>,
 }
 
-/// Why a controller is not followed any longer.
+/// Why a watch ended.
 #[derive(Debug, thiserror::Error)]
-enum Ended {
+enum WatchEnd {
     #[error("{0}")]
-    Refused(String),
-    #[error("silent")]
-    Silent,
+    Failed(String),
+    #[error("no response")]
+    TimedOut,
     #[error("behind the active controller")]
-    Behind,
-    #[error("it sent what cannot be understood: {0}")]
+    Lagging,
+    #[error("it sent an invalid event: {0}")]
     Malformed(#[from] DecodeError),
     #[error("it belongs to cluster {0}")]
-    Foreign(String),
+    WrongCluster(String),
     #[error("its cluster runs at {}={}", .0.name, .0.level)]
     TooNew(TooNew),
 }
 
-impl From<Status> for Ended {
+impl From<Status> for WatchEnd {
     fn from(status: Status) -> Self {
-        Ended::Refused(reason(&status))
+        WatchEnd::Failed(reason(&status))
     }
 }
 
 impl Remote {
-    /// Follows the metadata; returns when there is an image. Waits for the controllers as long as it takes, and says
-    /// from time to time whom it waits for.
+    /// Starts following the metadata and returns once there is an image. Waits without a timeout.
     ///
     /// # Errors
-    /// [`StartError::WrongCluster`] if the controllers belong to another cluster, [`StartError::TooNew`] if it runs at a
-    /// level that this software does not know.
+    /// [`StartError::WrongCluster`] if the controllers belong to another cluster; [`StartError::TooNew`] if this binary
+    /// does not support the cluster's feature levels.
     pub async fn connect(options: RemoteOptions) -> Result<Remote, StartError> {
-        let (images, mut seen) = watch::channel(Arc::new(Image::default()));
-        let (standing, standings) = watch::channel(Standing::default());
-        let newest = Arc::new(AtomicU64::new(0));
-        let (hopeless, is_hopeless) = oneshot::channel();
+        let (images, mut image_receiver) = watch::channel(Arc::new(Image::default()));
+        let (leader_view, leader_info) = watch::channel(LeaderInfo::default());
+        let leader_index = Arc::new(AtomicU64::new(0));
+        let (fatal_error, fatal_errors) = oneshot::channel();
         let dialer = options.dialer.clone();
         let follower = Follower {
             options,
             image: Image::default(),
             images,
-            standing,
-            newest: Arc::clone(&newest),
-            hopeless: Some(hopeless),
+            leader_view,
+            leader_index: Arc::clone(&leader_index),
+            fatal_error: Some(fatal_error),
             next: 0,
-            complained: Instant::now(),
+            last_logged: Instant::now(),
         };
         let task = tokio::spawn(follower.run());
-        let ready = seen.wait_for(|image| !image.cluster_id.is_empty());
-        let why = tokio::select! {
-            why = is_hopeless => why.ok(),
-            // Its sender lives in the task above.
+        let ready = image_receiver.wait_for(|image| !image.cluster_id.is_empty());
+        let error = tokio::select! {
+            error = fatal_errors => error.ok(),
+            // The follower task owns the sender, so this cannot fail.
             ready = ready => { drop(ready); None }
         };
-        if let Some(why) = why {
+        if let Some(error) = error {
             task.abort();
-            return Err(why);
+            return Err(error);
         }
-        let cluster_id = seen.borrow().cluster_id.to_string();
-        let active = Active::new((Arc::from(cluster_id.as_str()), dialer), standings, seen, None, newest);
+        let cluster_id = image_receiver.borrow().cluster_id.to_string();
+        let active = ActiveController::new(
+            (Arc::from(cluster_id.as_str()), dialer),
+            leader_info,
+            image_receiver,
+            None,
+            leader_index,
+        );
         Ok(Remote { active, cluster_id, task })
-    }
-
-    pub fn images(&self) -> watch::Receiver<Arc<Image>> {
-        self.active.images.clone()
     }
 }
 
@@ -132,16 +132,16 @@ impl Drop for Remote {
 
 struct Follower {
     options: RemoteOptions,
-    /// As far as it was followed; newer than what is shown only within one batch.
+    /// The working image; ahead of the published one only within a batch.
     image: Image,
     images: watch::Sender<Arc<Image>>,
-    standing: watch::Sender<Standing>,
-    newest: Arc<AtomicU64>,
-    /// Takes the reason why there can be no image here.
-    hopeless: Option<oneshot::Sender<StartError>>,
-    /// Whose turn it is.
+    leader_view: watch::Sender<LeaderInfo>,
+    leader_index: Arc<AtomicU64>,
+    /// Fails `connect` when this node can never get an image.
+    fatal_error: Option<oneshot::Sender<StartError>>,
+    /// Round-robin position in `servers()`.
     next: usize,
-    complained: Instant,
+    last_logged: Instant,
 }
 
 impl Follower {
@@ -151,55 +151,55 @@ impl Follower {
             let servers = self.servers();
             let (host, port) = servers[self.next % servers.len()].clone();
             let before = self.image.index;
-            let ended = match self.follow(&host, port).await {
+            let cause = match self.follow(&host, port).await {
                 Ok(never) => never,
-                Err(ended) => ended,
+                Err(cause) => cause,
             };
             self.next = self.next.wrapping_add(1);
             if self.image.index > before {
-                tracing::info!(host, port, %ended, "following the metadata at another controller");
+                tracing::info!(host, port, %cause, "switching to another controller for metadata");
                 failures.clear();
-                self.complained = Instant::now();
+                self.last_logged = Instant::now();
                 continue;
             }
-            if let Some(why) = self.hopeless_for(&ended)
-                && let Some(hopeless) = self.hopeless.take()
+            if let Some(error) = self.to_fatal_error(&cause)
+                && let Some(fatal_error) = self.fatal_error.take()
             {
-                // Nobody waits for it once there is an image.
-                hopeless.send(why).ok();
+                // There is no receiver once `connect` has returned.
+                fatal_error.send(error).ok();
             }
-            failures.push(format!("{host}:{port} ({ended})"));
+            failures.push(format!("{host}:{port} ({cause})"));
             if failures.len() >= servers.len() {
-                self.complain(&failures);
+                self.log_failures(&failures);
                 failures.clear();
-                tokio::time::sleep(ROUND_PAUSE).await;
+                tokio::time::sleep(ROUND_BACKOFF).await;
             }
         }
     }
 
-    fn hopeless_for(&self, ended: &Ended) -> Option<StartError> {
-        match ended {
-            Ended::Foreign(found) => Some(StartError::WrongCluster {
+    fn to_fatal_error(&self, cause: &WatchEnd) -> Option<StartError> {
+        match cause {
+            WatchEnd::WrongCluster(found) => Some(StartError::WrongCluster {
                 dir: "the controllers".to_owned(),
                 found: found.clone(),
                 wanted: self.options.cluster_id.clone().unwrap_or_default(),
             }),
-            Ended::TooNew(newer) => Some(newer.clone().into()),
-            Ended::Refused(_) | Ended::Silent | Ended::Behind | Ended::Malformed(_) => None,
+            WatchEnd::TooNew(newer) => Some(newer.clone().into()),
+            WatchEnd::Failed(_) | WatchEnd::TimedOut | WatchEnd::Lagging | WatchEnd::Malformed(_) => None,
         }
     }
 
-    fn complain(&mut self, failures: &[String]) {
-        if self.complained.elapsed() >= COMPLAIN_EVERY {
-            self.complained = Instant::now();
+    fn log_failures(&mut self, failures: &[String]) {
+        if self.last_logged.elapsed() >= LOG_INTERVAL {
+            self.last_logged = Instant::now();
             tracing::info!("waiting for a controller: {}", failures.join(", "));
         }
     }
 
-    /// Those that the settings name, and all that were heard of.
+    /// The configured controllers, and those learned from the quorum.
     fn servers(&self) -> Vec<(String, u16)> {
         let mut servers = self.options.servers.clone();
-        for peer in self.standing.borrow().nodes.values() {
+        for peer in self.leader_view.borrow().nodes.values() {
             let server = (peer.host.clone(), peer.port);
             if peer.port != 0 && !servers.contains(&server) {
                 servers.push(server);
@@ -208,67 +208,68 @@ impl Follower {
         servers
     }
 
-    async fn open(&self, host: &str, port: u16) -> Result<Streaming<pb::WatchEvent>, Ended> {
+    async fn open(&self, host: &str, port: u16) -> Result<Streaming<pb::WatchEvent>, WatchEnd> {
         let channel =
-            self.options.dialer.channel(host, port).ok_or_else(|| Ended::Refused("this is no address".to_owned()))?;
+            self.options.dialer.channel(host, port).ok_or_else(|| WatchEnd::Failed("invalid address".to_owned()))?;
         let mut client = ControllerClient::new(channel).max_decoding_message_size(MESSAGE_MAX);
         let mut request = Request::new(pb::WatchRequest { index: self.image.index, term: self.image.term });
         let known = Some(&*self.image.cluster_id).filter(|id| !id.is_empty()).or(self.options.cluster_id.as_deref());
         if let Some(cluster) = known.and_then(|id| MetadataValue::try_from(id).ok()) {
             request.metadata_mut().insert(CLUSTER_KEY, cluster);
         }
-        let opened = tokio::time::timeout(GREETING_WAIT, client.watch(request)).await;
-        Ok(opened.map_err(|_| Ended::Silent)??.into_inner())
+        let opened = tokio::time::timeout(OPEN_TIMEOUT, client.watch(request)).await;
+        Ok(opened.map_err(|_| WatchEnd::TimedOut)??.into_inner())
     }
 
-    /// Follows one controller until it ends.
-    async fn follow(&mut self, host: &str, port: u16) -> Result<Ended, Ended> {
+    /// Follows one controller until the watch ends.
+    async fn follow(&mut self, host: &str, port: u16) -> Result<WatchEnd, WatchEnd> {
         let mut events = self.open(host, port).await?;
-        let mut arriving: Option<Image> = None;
+        let mut pending_image: Option<Image> = None;
         let mut behind_since: Option<Instant> = None;
         loop {
-            let waited = tokio::time::timeout(SILENCE, events.message()).await.map_err(|_| Ended::Silent)?;
-            let mut next = waited?;
+            let received =
+                tokio::time::timeout(SILENCE_TIMEOUT, events.message()).await.map_err(|_| WatchEnd::TimedOut)?;
+            let mut next = received?;
             for _ in 0..BATCH {
-                let event = next.take().ok_or_else(|| Ended::Refused("it stopped".to_owned()))?;
-                self.take_in(event, &mut arriving)?;
+                let event = next.take().ok_or_else(|| WatchEnd::Failed("it stopped".to_owned()))?;
+                self.apply_event(event, &mut pending_image)?;
                 match events.message().now_or_never() {
                     Some(event) => next = event?,
                     None => break,
                 }
             }
-            // What the last turn of the loop fetched must not be lost.
+            // The last iteration may have fetched an event that it did not apply.
             if let Some(event) = next {
-                self.take_in(event, &mut arriving)?;
+                self.apply_event(event, &mut pending_image)?;
             }
-            self.show();
-            if self.image.index >= self.newest.load(Ordering::Relaxed) {
+            self.publish();
+            if self.image.index >= self.leader_index.load(Ordering::Relaxed) {
                 behind_since = None;
             } else if behind_since.get_or_insert_with(Instant::now).elapsed() > LAG_MAX {
-                return Ok(Ended::Behind);
+                return Ok(WatchEnd::Lagging);
             }
         }
     }
 
-    fn take_in(&mut self, event: pb::WatchEvent, arriving: &mut Option<Image>) -> Result<(), Ended> {
+    fn apply_event(&mut self, event: pb::WatchEvent, pending_image: &mut Option<Image>) -> Result<(), WatchEnd> {
         match event.kind.ok_or(DecodeError::Unknown("event"))? {
             Kind::Cluster(cluster) => {
                 let ours = Some(&*self.image.cluster_id).filter(|id| !id.is_empty());
                 match ours.or(self.options.cluster_id.as_deref()) {
-                    Some(ours) if ours != cluster.id => return Err(Ended::Foreign(cluster.id)),
+                    Some(ours) if ours != cluster.id => return Err(WatchEnd::WrongCluster(cluster.id)),
                     _ => {}
                 }
             }
-            Kind::Standing(mut standing) => {
-                let levels = levels_from_pb(std::mem::take(&mut standing.levels))?;
+            Kind::LeaderInfo(mut leader_view) => {
+                let levels = levels_from_pb(std::mem::take(&mut leader_view.levels))?;
                 if let Some(newer) = too_new(self.options.features, &levels) {
-                    return Err(Ended::TooNew(newer));
+                    return Err(WatchEnd::TooNew(newer));
                 }
-                let standing = Standing::from_pb(standing)?;
-                self.standing.send_if_modified(|known| known.learn(standing));
+                let leader_view = LeaderInfo::from_pb(leader_view)?;
+                self.leader_view.send_if_modified(|known| known.merge(leader_view));
             }
             Kind::Entry(entry) => {
-                // Never backwards, and never with a gap.
+                // Skip entries that are already applied; the stream has no gaps.
                 if entry.index <= self.image.index {
                     return Ok(());
                 }
@@ -277,13 +278,13 @@ impl Follower {
                 self.image.term = entry.term;
                 records.iter().for_each(|record| self.image.apply(record));
             }
-            Kind::Image(head) => *arriving = Some(Image::at(head.index, head.term)),
+            Kind::Image(head) => *pending_image = Some(Image::at(head.index, head.term)),
             Kind::Chunk(chunk) => {
-                let image = arriving.as_mut().ok_or(DecodeError::Unknown("beginning of the image"))?;
-                snapshot::apply(image, chunk.records).map_err(|e| Ended::Refused(e.to_string()))?;
+                let image = pending_image.as_mut().ok_or(DecodeError::Unknown("image header"))?;
+                snapshot::apply(image, chunk.records).map_err(|e| WatchEnd::Failed(e.to_string()))?;
             }
             Kind::ImageEnd(pb::Blank {}) => {
-                let image = arriving.take().ok_or(DecodeError::Unknown("beginning of the image"))?;
+                let image = pending_image.take().ok_or(DecodeError::Unknown("image header"))?;
                 if image.index > self.image.index {
                     self.image = image;
                 }
@@ -292,7 +293,7 @@ impl Follower {
         Ok(())
     }
 
-    fn show(&self) {
+    fn publish(&self) {
         if self.image.index > self.images.borrow().index {
             self.images.send_replace(Arc::new(self.image.clone()));
         }

@@ -5,40 +5,48 @@ use std::time::Duration;
 use millrace_metadata::{ApiError, ErrorCode};
 use tokio::time::Instant;
 
-use crate::client::active_controller::Active;
-use crate::quorum::membership::Members;
+use crate::client::active_controller::ActiveController;
+use crate::quorum::membership::MembershipManager;
 use crate::quorum::voter_change::{Change, send};
 
-/// Between two attempts to find a controller that leads.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// Backoff while there is no leader.
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Has the active controller make a change, whichever that is; `here` is the controller of this process.
+/// Executes a change on the active controller. `local_manager` belongs to the controller in this process, if any.
 ///
 /// # Errors
-/// As [`Members::change`]; `NOT_CONTROLLER` if nobody led within the change's limit.
-pub async fn change(active: &Active, here: Option<&Members>, change: Change) -> Result<(), ApiError> {
+/// As [`MembershipManager::change`]; `NOT_CONTROLLER` if there was no leader within the change's timeout.
+pub async fn change_voters(
+    active: &ActiveController,
+    local_manager: Option<&MembershipManager>,
+    change: Change,
+) -> Result<(), ApiError> {
     let deadline = Instant::now() + change.limit;
     loop {
-        let local = match here {
-            Some(members) => members.change(change.clone()).await,
+        let local = match local_manager {
+            Some(manager) => manager.change(change.clone()).await,
             None => Err(ErrorCode::NotController.into()),
         };
-        let done = match local {
-            Err(error) if error.code == ErrorCode::NotController => elsewhere(active, here, &change).await,
-            done => done,
+        let result = match local {
+            Err(error) if error.code == ErrorCode::NotController => forward(active, local_manager, &change).await,
+            result => result,
         };
-        match done {
+        match result {
             Err(error) if error.code == ErrorCode::NotController && Instant::now() < deadline => {
-                tokio::time::sleep(RETRY_PAUSE).await;
+                tokio::time::sleep(RETRY_BACKOFF).await;
             }
-            done => return done,
+            result => return result,
         }
     }
 }
 
-async fn elsewhere(active: &Active, here: Option<&Members>, change: &Change) -> Result<(), ApiError> {
-    let leader = active.standings.borrow().active().map(|(id, peer)| (id, peer.clone()));
-    let me = here.map(|members| *members.raft.node_id());
+async fn forward(
+    active: &ActiveController,
+    local_manager: Option<&MembershipManager>,
+    change: &Change,
+) -> Result<(), ApiError> {
+    let leader = active.leader_info.borrow().active().map(|(id, peer)| (id, peer.clone()));
+    let me = local_manager.map(|manager| *manager.raft.node_id());
     match leader.filter(|(id, _)| Some(*id) != me) {
         Some((id, peer)) => send(&active.dialer, (&active.cluster, id), (&peer.host, peer.port), change).await,
         None => Err(ErrorCode::NotController.into()),

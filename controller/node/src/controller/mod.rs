@@ -1,4 +1,4 @@
-//! A controller from start to end.
+//! The controller's public interface, and its shutdown.
 
 mod startup;
 mod storage;
@@ -13,32 +13,32 @@ use millrace_metadata::{ApiError, Command, DirId, Image, Reply};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use crate::client::active_controller::Active;
-use crate::client::voter_change::change;
-use crate::leader::broker_liveness::Presence;
-use crate::leader::observers::add_observers;
-use crate::quorum::describe::{QuorumInfo, quorum_info};
+use crate::client::active_controller::ActiveController;
+use crate::client::voter_change::change_voters;
+use crate::leader::broker_liveness::BrokerLiveness;
+use crate::leader::observers::describe_quorum;
+use crate::quorum::describe::QuorumInfo;
 use crate::quorum::identity::Identity;
-use crate::quorum::membership::Members;
+use crate::quorum::membership::MembershipManager;
 use crate::quorum::voter_change::{Change, Kind, NewVoter, VoterId};
 use crate::raft::Raft;
-use crate::raft::leadership::{backed_term, died, hand_over};
-use crate::raft::peer_activity::Contacts;
+use crate::raft::leadership::{hand_over, leader_term_with_quorum, wait_for_failure};
+use crate::raft::peer_activity::PeerActivity;
 
-/// How long a shutdown waits for the store to close.
-const CLOSE_WAIT: Duration = Duration::from_secs(2);
+/// How long shutdown waits for the store to close.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A running controller.
 pub struct Controller {
     raft: Raft,
     identity: Identity,
-    active: Active,
+    active: ActiveController,
     stop_serving: Option<watch::Sender<()>>,
     images: watch::Receiver<Arc<Image>>,
     tasks: Vec<JoinHandle<()>>,
-    members: Members,
-    contacts: Arc<Contacts>,
-    presence: Arc<Presence>,
+    members: MembershipManager,
+    activity: Arc<PeerActivity>,
+    liveness: Arc<BrokerLiveness>,
     features: &'static [Feature],
     handed_over: AtomicBool,
     unclean_elections: Arc<AtomicU64>,
@@ -51,65 +51,60 @@ impl Controller {
         &self.identity.cluster_id
     }
 
-    /// The latest image, and word of each new one. A watcher that is slow skips images and misses no facts.
+    /// Watches the latest image. A slow receiver skips intermediate images but misses no change.
     pub fn images(&self) -> watch::Receiver<Arc<Image>> {
         self.images.clone()
     }
 
-    /// Has the command decided. The answer comes when its effect is agreed and the local image shows it.
+    /// Submits a command and returns once its records are committed and in the local image.
     ///
     /// # Errors
-    /// `NOT_CONTROLLER` if nobody led for a while: nothing was done. `REQUEST_TIMED_OUT` if the active controller was
-    /// lost meanwhile, `UNKNOWN_SERVER_ERROR` if the metadata log failed: what became of the command is unknown.
+    /// `NOT_CONTROLLER` if no leader appeared in time: the command was not executed. `REQUEST_TIMED_OUT` if the active
+    /// controller was lost, `UNKNOWN_SERVER_ERROR` if the metadata log failed: the outcome is unknown.
     pub async fn submit(&self, command: Command) -> Result<Reply, ApiError> {
         self.active.submit(command).await
     }
 
-    /// The state of the quorum, as this node knows it.
+    /// This node's view of the quorum.
     pub fn quorum(&self) -> QuorumInfo {
-        let mut quorum = quorum_info(&self.raft, &self.images, &self.contacts);
-        let image = Arc::clone(&self.images.borrow());
-        add_observers(&mut quorum, &image, &self.presence, self.contacts.now_ms());
-        quorum
+        describe_quorum(&self.raft, &self.images, &self.activity, &self.liveness)
     }
 
-    /// Whether this node is the active controller, as far as it knows, and able to decide.
+    /// Whether this node is the active controller and in contact with a majority.
     pub fn leads(&self) -> bool {
-        backed_term(&self.raft, self.lease).is_some()
+        leader_term_with_quorum(&self.raft, self.lease).is_some()
     }
 
-    /// Leaders that this node chose among replicas that were not in sync, since it started.
+    /// The number of unclean leader elections that this node has made since it started.
     pub fn unclean_elections(&self) -> u64 {
         self.unclean_elections.load(Ordering::Relaxed)
     }
 
-    /// Returns why, when the metadata log failed: nothing is agreed or applied here any more until a restart.
+    /// Returns the cause once the metadata log fails. Nothing is committed or applied after that until a restart.
     pub async fn failed(&self) -> String {
-        died(&self.raft).await
+        wait_for_failure(&self.raft).await
     }
 
-    /// The way to the active controller.
-    pub(crate) fn active(&self) -> &Active {
+    pub(crate) fn active(&self) -> &ActiveController {
         &self.active
     }
 
-    /// Makes another controller a voter; returns when that is agreed. The active controller does it, whichever that is
-    /// (KIP-853).
+    /// Adds a voter through the active controller and returns once that is committed (KIP-853).
     ///
     /// # Errors
-    /// `DUPLICATE_VOTER`; `INVALID_REQUEST` or `INCONSISTENT_CLUSTER_ID` if it is not what was said of it;
-    /// `REQUEST_TIMED_OUT` if it cannot be reached or did not catch up within `limit`.
+    /// `DUPLICATE_VOTER`; `INVALID_REQUEST` or `INCONSISTENT_CLUSTER_ID` if its directory id or cluster id differs;
+    /// `REQUEST_TIMED_OUT` if it is unreachable or does not catch up within `limit`.
     pub async fn add_voter(&self, voter: NewVoter, limit: Duration) -> Result<(), ApiError> {
-        change(&self.active, Some(&self.members), Change::add(voter, limit)).await
+        change_voters(&self.active, Some(&self.members), Change::add(voter, limit)).await
     }
 
-    /// Takes a voter's vote away; a leader hands over first (KIP-853).
+    /// Removes a voter (KIP-853). A leader transfers its leadership first.
     ///
     /// # Errors
-    /// `VOTER_NOT_FOUND`; `INVALID_REQUEST` for the last voter; `REQUEST_TIMED_OUT` if it was not agreed within
-    /// `limit`.
+    /// `VOTER_NOT_FOUND`; `INVALID_REQUEST` for the last voter; `REQUEST_TIMED_OUT` if the change is not committed
+    /// within `limit`.
     pub async fn remove_voter(&self, voter: VoterId, limit: Duration) -> Result<(), ApiError> {
-        change(&self.active, Some(&self.members), Change { kind: Kind::Remove(voter), limit }).await
+        change_voters(&self.active, Some(&self.members), Change { kind: Kind::Remove(voter), limit }).await
     }
 
     /// The id of this controller's metadata directory.
@@ -117,31 +112,31 @@ impl Controller {
         self.identity.dir
     }
 
-    /// A leader hands its leadership to the voter that is the furthest, so that nobody waits for an election timeout.
+    /// Transfers leadership, if this node has it, so that the quorum need not wait for an election timeout.
     pub(crate) async fn hand_over(&self) {
-        // Once is enough: nobody who did not take it then will take it now.
+        // Try only once: a second attempt would fail for the same reason.
         if !self.handed_over.swap(true, Ordering::Relaxed) {
             hand_over(&self.raft).await;
         }
     }
 
-    /// Stops. What was answered is durable already, so there is nothing to lose.
+    /// Stops the controller. Every acknowledged change is already durable.
     pub async fn shutdown(mut self) {
         self.hand_over().await;
         drop(self.stop_serving.take());
         drop(self.active);
         if let Err(error) = self.raft.shutdown().await {
-            tracing::warn!(%error, "the metadata log did not stop cleanly");
+            tracing::warn!(%error, "the metadata log did not shut down cleanly");
         }
         for task in self.tasks {
             task.abort();
-            // Cancelled is what it shall be.
+            // A cancellation error is expected.
             drop(task.await);
         }
         drop(self.raft);
-        // Until the last reader has let go, the directory is locked.
-        if tokio::time::timeout(CLOSE_WAIT, self.closed).await.is_err() {
-            tracing::warn!("the metadata log is still in use after {CLOSE_WAIT:?}");
+        // The directory stays locked until the last reference to the store is dropped.
+        if tokio::time::timeout(CLOSE_TIMEOUT, self.closed).await.is_err() {
+            tracing::warn!("the metadata log is still in use after {CLOSE_TIMEOUT:?}");
         }
     }
 }

@@ -13,24 +13,24 @@ use crate::controller::Controller;
 use crate::controller::storage::{Opened, open};
 use crate::controller::tasks::{listen, registration};
 use crate::error::StartError;
-use crate::options::ControllerOptions;
-use crate::quorum::bootstrap::agree;
+use crate::options::{ControllerOptions, VoterAddress};
+use crate::quorum::bootstrap::bootstrap_quorum;
 use crate::quorum::damaged_log::set_aside;
-use crate::quorum::first_leader::{Entry, campaign, found, ready, single};
+use crate::quorum::first_leader::{StartMode, propose_initial_records, single_voter, start_quorum, wait_until_ready};
 use crate::quorum::identify::{Address, addresses, identify_all};
 use crate::quorum::identity::Identity;
-use crate::raft::close_notifier::Lease;
+use crate::raft::close_notifier::CloseNotifier;
 use crate::raft::snapshot_trigger::RECORDS_MAX;
 
 impl Controller {
-    /// Starts the controller with its store in `options.dir`; returns when it leads and its image is ready.
+    /// Starts the controller with its store in `options.dir`. Returns once there is a leader and the image is ready.
     ///
     /// # Errors
-    /// See [`StartError`]; nothing is changed then.
+    /// See [`StartError`]; nothing has been changed.
     pub async fn start(options: ControllerOptions) -> Result<Controller, StartError> {
         let dir = options.dir.clone();
-        if options.must_find() && !dir.exists() {
-            // Nothing is left where the metadata may be moved to.
+        if options.requires_metadata() && !dir.exists() {
+            // Do not create the directory: the operator may want to move the metadata there.
             return Err(options.missing());
         }
         let open = async |dir| {
@@ -47,7 +47,7 @@ impl Controller {
         Controller::start_on(Arc::new(kv), options, RECORDS_MAX).await
     }
 
-    /// As [`Controller::start`], on a store that is open already.
+    /// As [`Controller::start`], with an open store.
     pub(crate) async fn start_on(
         kv: Arc<dyn Kv>,
         mut options: ControllerOptions,
@@ -58,16 +58,16 @@ impl Controller {
             options.cluster_id.get_or_insert_with(|| id.clone());
         }
         let for_open = options.clone();
-        let (kv, closed) = Lease::on(kv);
+        let (kv, closed) = CloseNotifier::wrap(kv);
         let store = Arc::clone(&kv);
         let opened = tokio::task::spawn_blocking(move || open(kv, &for_open, snapshot_after)).await;
         let mut opened = opened.map_err(|e| StartError::Raft(e.to_string()))??;
-        let entry = enter(&store, &options, &mut opened).await?;
+        let mode = discover_quorum(&store, &options, &mut opened).await?;
         drop(store);
-        let others = if options.is_alone() { Vec::new() } else { addresses(&options) };
-        let first = restored.unwrap_or_else(|| first_records(&opened.identity, &options));
-        let (controller, hopeless) = Controller::assemble(opened, options, closed).await?;
-        match controller.form(entry, &others, first, hopeless).await {
+        let others = if options.is_standalone() { Vec::new() } else { addresses(&options) };
+        let first = restored.unwrap_or_else(|| initial_records(&opened.identity, &options));
+        let (controller, fatal_error) = Controller::assemble(opened, options, closed).await?;
+        match controller.await_ready(mode, &others, first, fatal_error).await {
             Ok(()) => Ok(controller),
             Err(error) => {
                 controller.shutdown().await;
@@ -76,23 +76,23 @@ impl Controller {
         }
     }
 
-    async fn form(
+    async fn await_ready(
         &self,
-        entry: Entry,
+        mode: StartMode,
         others: &[Address],
         first: Vec<Record>,
-        hopeless: oneshot::Receiver<StartError>,
+        fatal_error: oneshot::Receiver<StartError>,
     ) -> Result<(), StartError> {
-        let alone = campaign(&self.raft, entry).await?;
+        let alone = start_quorum(&self.raft, mode).await?;
         if alone {
-            self.check_alone(others).await?;
+            self.check_cluster_ids(others).await?;
         }
-        let founding = found(self.raft.clone(), self.images.clone(), first);
+        let proposing = propose_initial_records(self.raft.clone(), self.images.clone(), first);
         tokio::select! {
-            // Founding ends when the image has the first records, as it must for being ready.
-            done = ready(&self.raft, &self.images, &self.contacts, alone) => done?,
-            Err(error) = founding => return Err(StartError::Raft(error.to_string())),
-            Ok(error) = hopeless => return Err(error),
+            // Only an error of `proposing` matters: readiness already implies that the initial records are applied.
+            done = wait_until_ready(&self.raft, &self.images, &self.activity, alone) => done?,
+            Err(error) = proposing => return Err(StartError::Raft(error.to_string())),
+            Ok(error) = fatal_error => return Err(error),
         }
         let image = Arc::clone(&self.images.borrow());
         if let Some(newer) = too_new(self.features, &image.features) {
@@ -106,16 +106,16 @@ impl Controller {
         Err(StartError::WrongCluster { dir: "the quorum".to_owned(), found, wanted })
     }
 
-    /// The only voter of a quorum, whose settings name others, must not take their place.
-    async fn check_alone(&self, others: &[Address]) -> Result<(), StartError> {
+    /// Fails if this node is the only voter while its configured peers belong to another cluster.
+    async fn check_cluster_ids(&self, others: &[Address]) -> Result<(), StartError> {
         let round = identify_all(&self.active.dialer, others).await;
-        let foreign = round.iter().filter_map(|(address, seen)| Some((address, seen.as_ref().ok()?)));
+        let foreign = round.iter().filter_map(|(address, info)| Some((address, info.as_ref().ok()?)));
         let mut foreign =
-            foreign.filter(|(_, seen)| !seen.cluster_id.is_empty() && seen.cluster_id != self.identity.cluster_id);
+            foreign.filter(|(_, info)| !info.cluster_id.is_empty() && info.cluster_id != self.identity.cluster_id);
         match foreign.next() {
-            Some((address, seen)) => Err(StartError::WrongCluster {
+            Some((address, info)) => Err(StartError::WrongCluster {
                 dir: format!("controller {address}"),
-                found: seen.cluster_id.clone(),
+                found: info.cluster_id.clone(),
                 wanted: self.identity.cluster_id.clone(),
             }),
             None => Ok(()),
@@ -123,32 +123,35 @@ impl Controller {
     }
 }
 
-/// Finds the others if this controller has no quorum yet; its cluster id is known on return.
-async fn enter(kv: &Arc<dyn Kv>, options: &ControllerOptions, opened: &mut Opened) -> Result<Entry, StartError> {
+/// Bootstraps or discovers the quorum if this controller has none yet. The cluster id is known on return.
+async fn discover_quorum(
+    kv: &Arc<dyn Kv>,
+    options: &ControllerOptions,
+    opened: &mut Opened,
+) -> Result<StartMode, StartError> {
     let identity = &mut opened.identity;
     if !opened.log.is_pristine() {
-        return Ok(Entry::Wait);
+        return Ok(StartMode::Join);
     }
-    if options.must_find() {
+    if options.requires_metadata() {
         return Err(options.missing());
     }
-    let named = |v: &crate::options::VoterAddress| v.node_id == options.node_id;
+    let named = |v: &VoterAddress| v.node_id == options.node_id;
     if !options.voters.is_empty() && !options.voters.iter().any(named) {
         return Err(StartError::NotAVoter { node: options.node_id });
     }
-    if options.is_alone() {
-        let place = options.voters.first().map(|v| (v.host.clone(), v.port)).or_else(|| options.advertised.clone());
-        return Ok(Entry::Begin(single(identity, place)));
+    if options.is_standalone() {
+        let address = options.voters.first().map(|v| (v.host.clone(), v.port)).or_else(|| options.advertised.clone());
+        return Ok(StartMode::Initialize(single_voter(identity, address)));
     }
     let listener = options.listener.as_ref().map(|l| listen(l)).transpose();
     let listener = listener.map_err(|e| StartError::Raft(e.to_string()))?;
-    let agreed = agree(kv, options, identity, listener).await?;
-    identity.cluster_id = agreed.cluster_id;
-    Ok(agreed.members.map_or(Entry::Wait, Entry::Begin))
+    let result = bootstrap_quorum(kv, options, identity, listener).await?;
+    identity.cluster_id = result.cluster_id;
+    Ok(result.members.map_or(StartMode::Join, StartMode::Initialize))
 }
 
-/// The records that a new cluster begins with.
-fn first_records(identity: &Identity, options: &ControllerOptions) -> Vec<Record> {
+fn initial_records(identity: &Identity, options: &ControllerOptions) -> Vec<Record> {
     let features = options.defaults.features;
     let mut records = bootstrap(&identity.cluster_id, features, Some(registration(identity, features)));
     records.extend(first_users(&options.first_users, rand::random()));

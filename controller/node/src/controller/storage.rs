@@ -13,17 +13,17 @@ use crate::error::StartError;
 use crate::options::ControllerOptions;
 use crate::quorum::identity::{self, Identity};
 use crate::raft::log::Log;
-use crate::raft::recent_entries::Feed;
-use crate::raft::snapshot_trigger::Growth;
-use crate::raft::state_machine::{Machine, Outlet};
+use crate::raft::recent_entries::RecentEntries;
+use crate::raft::snapshot_trigger::SnapshotTrigger;
+use crate::raft::state_machine::{Outputs, StateMachine};
 
 pub struct Opened {
     pub identity: Identity,
     pub log: Log,
-    pub machine: Machine,
+    pub machine: StateMachine,
     pub images: watch::Receiver<Arc<Image>>,
-    pub growth: Arc<Growth>,
-    pub feed: Arc<Feed>,
+    pub snapshot_trigger: Arc<SnapshotTrigger>,
+    pub recent_entries: Arc<RecentEntries>,
     pub rng: StdRng,
 }
 
@@ -33,10 +33,14 @@ pub fn open(kv: Arc<dyn Kv>, options: &ControllerOptions, snapshot_after: usize)
     let unreadable =
         |e: io::Error| StartError::Unreadable { dir: options.dir.display().to_string(), what: e.to_string() };
     let (sender, images) = watch::channel(Arc::new(Image::default()));
-    let growth = Arc::new(Growth::new(snapshot_after));
-    let feed = Arc::new(Feed::default());
-    let outlet = Outlet { images: sender, growth: Arc::clone(&growth), feed: Arc::clone(&feed) };
-    let machine = Machine::open(Arc::clone(&kv), outlet).map_err(unreadable)?;
+    let snapshot_trigger = Arc::new(SnapshotTrigger::new(snapshot_after));
+    let recent_entries = Arc::new(RecentEntries::default());
+    let outputs = Outputs {
+        images: sender,
+        snapshot_trigger: Arc::clone(&snapshot_trigger),
+        recent_entries: Arc::clone(&recent_entries),
+    };
+    let machine = StateMachine::open(Arc::clone(&kv), outputs).map_err(unreadable)?;
     let log = Log::open(kv).map_err(unreadable)?;
-    Ok(Opened { identity, log, machine, images, growth, feed, rng })
+    Ok(Opened { identity, log, machine, images, snapshot_trigger, recent_entries, rng })
 }

@@ -4,216 +4,193 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use millrace_metadata::Image;
 use millrace_metadata::features::{self, Feature};
 use millrace_metadata::record::ControllerRegistration;
 use millrace_state::Sessions;
 use rand::rngs::StdRng;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
-use tokio::task::JoinHandle;
 
-use crate::client::active_controller::Active;
-use crate::client::registration::stay_registered;
-use crate::clock::Steady;
+use crate::client::active_controller::ActiveController;
+use crate::client::registration::keep_registered;
+use crate::clock::MonotonicClock;
 use crate::controller::Controller;
 use crate::controller::storage::Opened;
 use crate::error::StartError;
-use crate::leader::broker_liveness::Presence;
-use crate::leader::decision_loop::{Ask, Asker, Decider};
-use crate::leader::heartbeat::Reception;
-use crate::leader::periodic_tasks::Duties;
+use crate::leader::broker_liveness::BrokerLiveness;
+use crate::leader::decision_loop::{DecisionHandle, DecisionLoop, PendingCommand};
+use crate::leader::heartbeat::HeartbeatServer;
+use crate::leader::periodic_tasks::PeriodicTasks;
 use crate::options::ControllerOptions;
-use crate::quorum::failure_detector::Pulse;
-use crate::quorum::feature_support::Census;
+use crate::quorum::failure_detector::FailureDetector;
+use crate::quorum::feature_support::FeatureSupport;
 use crate::quorum::identify::addresses;
 use crate::quorum::identity::Identity;
-use crate::quorum::join::Attach;
-use crate::quorum::leader_info::{Standing, follow};
-use crate::quorum::membership::Members;
+use crate::quorum::join::QuorumJoiner;
+use crate::quorum::leader_info::{LeaderInfo, publish_leader_info};
+use crate::quorum::membership::MembershipManager;
 use crate::raft::config::{Timing, raft_config};
-use crate::raft::leadership::watch_quorum;
+use crate::raft::leadership::log_quorum_loss;
 use crate::raft::log::Log;
-use crate::raft::peer_activity::Contacts;
-use crate::raft::recent_entries::Feed;
-use crate::raft::snapshot_trigger::compact;
+use crate::raft::peer_activity::PeerActivity;
+use crate::raft::recent_entries::RecentEntries;
+use crate::raft::snapshot_trigger::trigger_snapshots;
 use crate::raft::{Peer, Raft, raft_id};
-use crate::server::metadata_stream::{Teller, WATCHERS_MAX};
-use crate::server::{Serving, serve};
-use crate::transport::address_book::Places;
+use crate::server::metadata_stream::{WATCHERS_MAX, WatchServer};
+use crate::server::{Services, serve};
 use crate::transport::raft_client::Network;
 
 impl Controller {
-    /// Puts the parts together; what comes from others is served from now on.
+    /// Builds the components and starts serving requests.
     pub(super) async fn assemble(
         opened: Opened,
         options: ControllerOptions,
         closed: oneshot::Receiver<()>,
     ) -> Result<(Controller, oneshot::Receiver<StartError>), StartError> {
-        let Opened { identity, log, machine, images, growth, feed, rng } = opened;
+        let Opened { identity, log, machine, images, snapshot_trigger, recent_entries, rng } = opened;
         let id = raft_id(identity.node_id, identity.dir);
         let failed = |e: &dyn std::fmt::Display| StartError::Raft(e.to_string());
         let cluster: Arc<str> = Arc::from(identity.cluster_id.as_str());
-        let contacts = Arc::new(Contacts::new(Arc::clone(&options.clock)));
-        let places = options.places();
+        let activity = Arc::new(PeerActivity::new(Arc::clone(&options.clock)));
+        let address_book = options.address_book();
         let network = Network {
             cluster: Arc::clone(&cluster),
-            places: places.clone(),
-            contacts: Arc::clone(&contacts),
+            address_book: address_book.clone(),
+            activity: Arc::clone(&activity),
             log: log.clone(),
         };
-        let logged = log.clone();
         let timing = Timing::of_fetch_timeout(options.fetch_timeout_ms);
-        let raft =
-            Raft::new(id, Arc::new(raft_config(timing)?), network, log, machine).await.map_err(|e| failed(&e))?;
-        let members = Members::new(raft.clone(), Arc::clone(&cluster), images.clone(), places.dialer.clone());
-        let features = options.defaults.features;
+        let config = Arc::new(raft_config(timing)?);
+        let raft = Raft::new(id, config, network, log.clone(), machine).await.map_err(|e| failed(&e))?;
 
-        let (asker, asks) = Asker::new(id, Census { raft: raft.clone(), places: Arc::new(places.clone()) });
-        let clock = Steady::new();
-        let presence = Arc::new(Presence::new(clock, options.duties.suspicion_grace_ms));
-        let decider = decider(&options, &raft, (asks, images.clone()), (&presence, &contacts), (rng, clock));
-        let unclean_elections = Arc::clone(&decider.unclean_elections);
-        let (standing, standings) = watch::channel(Standing::default());
-        let mut tasks = vec![tokio::spawn(decider.run()), tokio::spawn(compact(raft.clone(), growth))];
-        tasks.extend(followers(&raft, standing, &logged, timing));
-        let mut stop_serving = None;
-        if let Some(listener) = &options.listener {
-            let listener = listen(listener).map_err(|e| failed(&e))?;
-            let (stop, stopping) = watch::channel(());
-            let teller = teller(&cluster, (feed, images.clone()), standings.clone(), stopping.clone());
-            let reception = Reception {
-                asker: asker.clone(),
-                presence: Arc::clone(&presence),
-                images: images.clone(),
-                stopping: stopping.clone(),
-            };
-            let serving = Serving {
-                raft: raft.clone(),
-                cluster: Arc::clone(&cluster),
-                me: id,
-                reception,
-                teller,
-                images: images.clone(),
-                dir: identity.dir,
-                contacts: Arc::clone(&contacts),
-                members: members.clone(),
-                places: places.clone(),
-                log: logged.clone(),
-                features,
-                lease: timing.lease(),
-                door: options.door(Some((raft.clone(), images.clone()))),
-                stopping: stopping.clone(),
-            };
-            tasks.push(tokio::spawn(serve(serving, listener, stopping)));
-            stop_serving = Some(stop);
-        }
-        let (hopeless, is_hopeless) = oneshot::channel();
-        tasks.push(tokio::spawn(attach(&options, &identity, &members, (&contacts, hopeless)).run()));
-        let way = || {
-            let whom = (Arc::clone(&cluster), places.dialer.clone());
-            Active::new(whom, standings.clone(), images.clone(), Some(asker.clone()), Arc::default())
+        let feature_support = FeatureSupport { raft: raft.clone(), address_book: Arc::new(address_book.clone()) };
+        let (decisions, commands) = DecisionHandle::new(id, feature_support);
+        let (leader_sender, leader_info) = watch::channel(LeaderInfo::default());
+        let dialer = || address_book.dialer.clone();
+        let new_client = || {
+            let target = (Arc::clone(&cluster), dialer());
+            ActiveController::new(target, leader_info.clone(), images.clone(), Some(decisions.clone()), Arc::default())
         };
-        tasks.push(tokio::spawn(stay_registered(way(), registration(&identity, features))));
-        let active = way();
-        tasks.push(tokio::spawn(pulse(&raft, (&cluster, &standings), (places, logged)).run()));
-        let controller = Controller {
-            raft,
+        let (clock, features) = (MonotonicClock::new(), options.defaults.features);
+        let registering = keep_registered(new_client(), registration(&identity, features));
+        let mut controller = Controller {
+            raft: raft.clone(),
             identity,
-            active,
-            stop_serving,
+            active: new_client(),
+            stop_serving: None,
+            members: MembershipManager::new(raft.clone(), Arc::clone(&cluster), images.clone(), dialer()),
             images,
-            tasks,
-            members,
-            contacts,
-            presence,
+            tasks: Vec::new(),
+            activity,
+            liveness: Arc::new(BrokerLiveness::new(clock, options.duties.suspicion_grace_ms)),
             features,
             handed_over: AtomicBool::new(false),
-            unclean_elections,
+            unclean_elections: Arc::default(),
             lease: timing.lease(),
             closed,
         };
-        Ok((controller, is_hopeless))
+
+        controller.spawn(controller.decision_loop(&options, commands, rng, clock).run());
+        controller.spawn(trigger_snapshots(raft.clone(), snapshot_trigger));
+        controller.spawn(publish_leader_info(raft.clone(), leader_sender));
+        controller.spawn(log.alone.clone().track(raft.clone()));
+        controller.spawn(log_quorum_loss(raft.clone(), timing.lease()));
+        if let Some(listener) = &options.listener {
+            let listener = listen(listener).map_err(|e| failed(&e))?;
+            let (stop, stopping) = watch::channel(());
+            let services = controller.services(&options, decisions, recent_entries, log.clone(), stopping.clone());
+            controller.spawn(serve(services, listener, stopping));
+            controller.stop_serving = Some(stop);
+        }
+        let (error_sender, fatal_error) = oneshot::channel();
+        controller.spawn(controller.joiner(&options, error_sender).run());
+        controller.spawn(registering);
+        controller.spawn(FailureDetector { raft, cluster, leader_info, address_book, log }.run());
+        Ok((controller, fatal_error))
+    }
+
+    fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.push(tokio::spawn(task));
+    }
+
+    fn decision_loop(
+        &self,
+        options: &ControllerOptions,
+        commands: mpsc::Receiver<PendingCommand>,
+        rng: StdRng,
+        clock: MonotonicClock,
+    ) -> DecisionLoop {
+        DecisionLoop {
+            raft: self.raft.clone(),
+            commands,
+            images: self.images.clone(),
+            defaults: options.defaults.clone(),
+            sessions: Sessions::new(options.broker_session_timeout_ms),
+            liveness: Arc::clone(&self.liveness),
+            activity: Arc::clone(&self.activity),
+            tasks: PeriodicTasks::new(options.duties),
+            rng,
+            clock,
+            wall_clock: Arc::clone(&options.clock),
+            last_led_term: 0,
+            is_leader: false,
+            unclean_elections: Arc::clone(&self.unclean_elections),
+        }
+    }
+
+    fn services(
+        &self,
+        options: &ControllerOptions,
+        decisions: DecisionHandle,
+        recent_entries: Arc<RecentEntries>,
+        log: Log,
+        stopping: watch::Receiver<()>,
+    ) -> Services {
+        let (cluster, liveness) = (&self.active.cluster, Arc::clone(&self.liveness));
+        Services {
+            raft: self.raft.clone(),
+            cluster: Arc::clone(cluster),
+            me: *self.raft.node_id(),
+            heartbeats: HeartbeatServer { decisions, liveness, images: self.images(), stopping: stopping.clone() },
+            watch_server: WatchServer {
+                cluster: Arc::clone(cluster),
+                recent_entries,
+                images: self.images(),
+                leader_info: self.active.leader_info.clone(),
+                stopping: stopping.clone(),
+                permits: Arc::new(Semaphore::new(WATCHERS_MAX)),
+            },
+            images: self.images(),
+            dir: self.identity.dir,
+            activity: Arc::clone(&self.activity),
+            members: self.members.clone(),
+            address_book: options.address_book(),
+            log,
+            features: self.features,
+            lease: self.lease,
+            authenticator: options.authenticator(Some((self.raft.clone(), self.images()))),
+            stopping,
+        }
+    }
+
+    fn joiner(&self, options: &ControllerOptions, fatal_error: oneshot::Sender<StartError>) -> QuorumJoiner {
+        let (host, port) = options.own_address().unwrap_or_default();
+        QuorumJoiner {
+            members: self.members.clone(),
+            activity: Arc::clone(&self.activity),
+            me: Peer { controller: self.identity.node_id, dir: self.identity.dir, host, port },
+            is_pinned: options.voters.iter().any(|v| v.node_id == options.node_id),
+            addresses: addresses(options),
+            address_book: options.address_book(),
+            auto_join: options.auto_join,
+            features: self.features,
+            fatal_error: Some(fatal_error),
+        }
     }
 }
 
-/// What this controller tells of itself.
 pub fn registration(identity: &Identity, table: &[Feature]) -> ControllerRegistration {
     ControllerRegistration { id: identity.node_id, dir: identity.dir, features: features::ranges(table) }
-}
-
-/// The decision loop, before it runs.
-fn decider(
-    options: &ControllerOptions,
-    raft: &Raft,
-    (asks, images): (mpsc::Receiver<Ask>, watch::Receiver<Arc<Image>>),
-    (presence, contacts): (&Arc<Presence>, &Arc<Contacts>),
-    (rng, clock): (StdRng, Steady),
-) -> Decider {
-    Decider {
-        raft: raft.clone(),
-        asks,
-        images,
-        defaults: options.defaults.clone(),
-        sessions: Sessions::new(options.broker_session_timeout_ms),
-        presence: Arc::clone(presence),
-        contacts: Arc::clone(contacts),
-        duties: Duties::new(options.duties),
-        rng,
-        clock,
-        time_of_day: Arc::clone(&options.clock),
-        led: 0,
-        leads: false,
-        unclean_elections: Arc::default(),
-    }
-}
-
-/// Tasks that go by what Raft tells of itself.
-fn followers(raft: &Raft, standing: watch::Sender<Standing>, log: &Log, timing: Timing) -> [JoinHandle<()>; 3] {
-    [
-        tokio::spawn(follow(raft.clone(), standing)),
-        tokio::spawn(log.alone.clone().follow(raft.clone())),
-        tokio::spawn(watch_quorum(raft.clone(), timing.lease())),
-    ]
-}
-
-fn teller(
-    cluster: &Arc<str>,
-    (feed, images): (Arc<Feed>, watch::Receiver<Arc<Image>>),
-    standings: watch::Receiver<Standing>,
-    stopping: watch::Receiver<()>,
-) -> Teller {
-    let room = Arc::new(Semaphore::new(WATCHERS_MAX));
-    Teller { cluster: Arc::clone(cluster), feed, images, standings, stopping, room }
-}
-
-fn attach(
-    options: &ControllerOptions,
-    identity: &Identity,
-    members: &Members,
-    (contacts, hopeless): (&Arc<Contacts>, oneshot::Sender<StartError>),
-) -> Attach {
-    let is_pinned = options.voters.iter().any(|v| v.node_id == options.node_id);
-    let (host, port) = options.place().unwrap_or_default();
-    Attach {
-        members: members.clone(),
-        contacts: Arc::clone(contacts),
-        me: Peer { controller: identity.node_id, dir: identity.dir, host, port },
-        is_pinned,
-        addresses: addresses(options),
-        places: options.places(),
-        auto_join: options.auto_join,
-        features: options.defaults.features,
-        hopeless: Some(hopeless),
-    }
-}
-
-fn pulse(
-    raft: &Raft,
-    (cluster, standings): (&Arc<str>, &watch::Receiver<Standing>),
-    (places, log): (Places, Log),
-) -> Pulse {
-    Pulse { raft: raft.clone(), cluster: Arc::clone(cluster), standings: standings.clone(), places, log }
 }
 
 pub fn listen(listener: &std::net::TcpListener) -> io::Result<TcpListener> {

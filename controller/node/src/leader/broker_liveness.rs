@@ -1,5 +1,6 @@
-//! Which brokers are connected to the active controller. A connection that breaks is the first sign of a process that
-//! died, long before its session runs out.
+//! Detects dead brokers. A broken heartbeat stream or a refused probe makes a broker a suspect, long before its session
+//! expires. A suspect that does not reconnect within the grace period is dead, and the decision loop fences it. Brokers
+//! that are only silent expire through `millrace_state::Sessions`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,163 +12,167 @@ use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
-use crate::clock::Steady;
+use crate::clock::MonotonicClock;
 
-/// A probe that gets no answer says nothing.
-const PROBE_WAIT: Duration = Duration::from_millis(500);
-/// Probes at the same time.
-const PROBES: usize = 32;
+/// A probe that times out proves nothing.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+const CONCURRENT_PROBES: usize = 32;
 
-/// A broker's connections.
+/// The heartbeat streams of one broker epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Here {
+struct Connections {
     epoch: i64,
     streams: usize,
-    /// Since when it is a suspect.
+    /// When the broker became a suspect.
     suspect_ms: Option<i64>,
 }
 
-/// A broker's last word.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Beat {
-    /// Raft index of its image then.
+pub struct LastHeartbeat {
+    /// The Raft index of the broker's image.
     pub applied: u64,
     at_ms: i64,
 }
 
-/// Brokers that are or were connected; at most one entry for each.
-pub struct Presence {
-    brokers: Mutex<BTreeMap<NodeId, Here>>,
-    beats: Mutex<BTreeMap<NodeId, Beat>>,
+/// The connection state of current and former brokers, with at most one entry each.
+pub struct BrokerLiveness {
+    brokers: Mutex<BTreeMap<NodeId, Connections>>,
+    heartbeats: Mutex<BTreeMap<NodeId, LastHeartbeat>>,
     changed: Notify,
-    clock: Steady,
+    clock: MonotonicClock,
     grace_ms: i64,
 }
 
-/// A connection of a broker; it ends when this is dropped.
-pub struct Stay {
-    presence: Arc<Presence>,
+/// Counts as an open heartbeat stream until it is dropped.
+pub struct StreamGuard {
+    liveness: Arc<BrokerLiveness>,
     broker: NodeId,
     epoch: i64,
 }
 
-impl Presence {
-    /// A suspect that does not come back within `grace_ms` counts as dead.
-    pub fn new(clock: Steady, grace_ms: i64) -> Presence {
-        Presence { brokers: Mutex::default(), beats: Mutex::default(), changed: Notify::new(), clock, grace_ms }
-    }
-
-    /// The broker is connected, in this epoch.
-    pub fn come(self: &Arc<Self>, broker: NodeId, epoch: i64) -> Stay {
-        let mut brokers = self.brokers.lock();
-        let here = brokers.entry(broker).or_insert(Here { epoch, streams: 0, suspect_ms: None });
-        if here.epoch != epoch {
-            *here = Here { epoch, streams: 0, suspect_ms: None };
+impl BrokerLiveness {
+    /// A suspect that does not reconnect within `grace_ms` counts as dead.
+    pub fn new(clock: MonotonicClock, grace_ms: i64) -> BrokerLiveness {
+        BrokerLiveness {
+            brokers: Mutex::default(),
+            heartbeats: Mutex::default(),
+            changed: Notify::new(),
+            clock,
+            grace_ms,
         }
-        here.streams += 1;
-        here.suspect_ms = None;
-        Stay { presence: Arc::clone(self), broker, epoch }
     }
 
-    /// Nothing listens at the broker's address.
-    pub fn refused(&self, broker: NodeId, epoch: i64) {
+    /// Records an open heartbeat stream of this broker epoch.
+    pub fn connect(self: &Arc<Self>, broker: NodeId, epoch: i64) -> StreamGuard {
+        let mut brokers = self.brokers.lock();
+        let state = brokers.entry(broker).or_insert(Connections { epoch, streams: 0, suspect_ms: None });
+        if state.epoch != epoch {
+            *state = Connections { epoch, streams: 0, suspect_ms: None };
+        }
+        state.streams += 1;
+        state.suspect_ms = None;
+        StreamGuard { liveness: Arc::clone(self), broker, epoch }
+    }
+
+    /// Records that the broker's endpoints refuse connections.
+    pub fn record_refused(&self, broker: NodeId, epoch: i64) {
         let suspect_ms = Some(self.clock.now_ms());
         let mut brokers = self.brokers.lock();
-        let here = brokers.entry(broker).or_insert(Here { epoch, streams: 0, suspect_ms });
-        if here.epoch == epoch && here.streams == 0 {
-            here.suspect_ms = here.suspect_ms.or(suspect_ms);
+        let state = brokers.entry(broker).or_insert(Connections { epoch, streams: 0, suspect_ms });
+        if state.epoch == epoch && state.streams == 0 {
+            state.suspect_ms = state.suspect_ms.or(suspect_ms);
             self.changed.notify_one();
         }
     }
 
-    fn leave(&self, broker: NodeId, epoch: i64) {
+    fn disconnect(&self, broker: NodeId, epoch: i64) {
         let mut brokers = self.brokers.lock();
-        let Some(here) = brokers.get_mut(&broker).filter(|here| here.epoch == epoch) else { return };
-        here.streams = here.streams.saturating_sub(1);
-        if here.streams == 0 {
-            here.suspect_ms = Some(self.clock.now_ms());
+        let Some(state) = brokers.get_mut(&broker).filter(|state| state.epoch == epoch) else { return };
+        state.streams = state.streams.saturating_sub(1);
+        if state.streams == 0 {
+            state.suspect_ms = Some(self.clock.now_ms());
             self.changed.notify_one();
         }
     }
 
-    /// The broker was heard of. If it is a suspect, it gets its time to come back anew: what it said may have waited, as
-    /// its new connection does.
-    pub fn note(&self, broker: NodeId, epoch: i64, applied: u64) {
+    /// Records a heartbeat. It restarts a suspect's grace period: the heartbeat may have been delayed, and so may the
+    /// broker's new connection.
+    pub fn record_heartbeat(&self, broker: NodeId, epoch: i64, applied: u64) {
         let now_ms = self.clock.now_ms();
-        self.beats.lock().insert(broker, Beat { applied, at_ms: now_ms });
-        if let Some(here) = self.brokers.lock().get_mut(&broker).filter(|here| here.epoch == epoch) {
-            here.suspect_ms = here.suspect_ms.map(|_| now_ms);
+        self.heartbeats.lock().insert(broker, LastHeartbeat { applied, at_ms: now_ms });
+        if let Some(state) = self.brokers.lock().get_mut(&broker).filter(|state| state.epoch == epoch) {
+            state.suspect_ms = state.suspect_ms.map(|_| now_ms);
         }
     }
 
-    /// What the broker last said, and how many ms ago.
-    pub fn last_beat(&self, broker: NodeId) -> Option<(u64, i64)> {
-        let beat = self.beats.lock().get(&broker).copied()?;
-        Some((beat.applied, self.clock.now_ms() - beat.at_ms))
+    /// The applied index in the broker's last heartbeat, and its age in ms.
+    pub fn last_heartbeat(&self, broker: NodeId) -> Option<(u64, i64)> {
+        let heartbeat = self.heartbeats.lock().get(&broker).copied()?;
+        Some((heartbeat.applied, self.clock.now_ms() - heartbeat.at_ms))
     }
 
-    /// This controller begins anew: whoever left when it did not lead may be with another one.
-    pub fn begin(&self) {
-        self.brokers.lock().retain(|_, here| here.streams > 0);
-        self.beats.lock().clear();
+    /// Forgets suspects when this controller becomes active: they may have left for another leader.
+    pub fn reset(&self) {
+        self.brokers.lock().retain(|_, state| state.streams > 0);
+        self.heartbeats.lock().clear();
     }
 
-    pub fn is_here(&self, broker: NodeId, epoch: i64) -> bool {
-        self.brokers.lock().get(&broker).is_some_and(|here| here.epoch == epoch && here.streams > 0)
+    pub fn is_connected(&self, broker: NodeId, epoch: i64) -> bool {
+        self.brokers.lock().get(&broker).is_some_and(|state| state.epoch == epoch && state.streams > 0)
     }
 
-    /// A suspect whose grace is over: broker and epoch. It is forgotten with this.
+    /// Removes and returns the id and epoch of a suspect whose grace period has expired.
     pub fn take_dead(&self, now_ms: i64) -> Option<(NodeId, i64)> {
         let mut brokers = self.brokers.lock();
-        let over = |here: &Here| here.suspect_ms.is_some_and(|since| now_ms - since >= self.grace_ms);
-        let (id, here) = brokers.iter().find(|(_, here)| over(here)).map(|(id, here)| (*id, *here))?;
+        let expired = |state: &Connections| state.suspect_ms.is_some_and(|since| now_ms - since >= self.grace_ms);
+        let (id, state) = brokers.iter().find(|(_, state)| expired(state)).map(|(id, state)| (*id, *state))?;
         brokers.remove(&id);
-        Some((id, here.epoch))
+        Some((id, state.epoch))
     }
 
-    /// The brokers whose connections have broken and whose grace is not over yet.
+    /// The suspects that have not been declared dead yet.
     pub fn suspects(&self) -> Vec<NodeId> {
-        self.brokers.lock().iter().filter(|(_, here)| here.suspect_ms.is_some()).map(|(id, _)| *id).collect()
+        self.brokers.lock().iter().filter(|(_, state)| state.suspect_ms.is_some()).map(|(id, _)| *id).collect()
     }
 
-    /// When the next grace is over, in ms of the steady clock.
-    pub fn next_ms(&self) -> Option<i64> {
-        self.brokers.lock().values().filter_map(|here| here.suspect_ms).min().map(|since| since + self.grace_ms)
+    /// When the next grace period expires, on the monotonic clock.
+    pub fn next_expiry_ms(&self) -> Option<i64> {
+        self.brokers.lock().values().filter_map(|state| state.suspect_ms).min().map(|since| since + self.grace_ms)
     }
 
-    /// Returns when a broker became a suspect.
+    /// Returns when a broker becomes a suspect.
     pub async fn changed(&self) {
         self.changed.notified().await;
     }
 }
 
-impl Drop for Stay {
+impl Drop for StreamGuard {
     fn drop(&mut self) {
-        self.presence.leave(self.broker, self.epoch);
+        self.liveness.disconnect(self.broker, self.epoch);
     }
 }
 
-/// Asks at the addresses of brokers that should be alive whether anybody listens there: a new active controller finds
-/// out in this way who died with its predecessor. A refusal makes a suspect, which may still come.
-pub async fn probe(image: Arc<Image>, me: NodeId, presence: Arc<Presence>) {
-    let absent = |b: &&Arc<BrokerImage>| b.id != me && !presence.is_here(b.id, b.epoch);
+/// Probes the endpoints of unfenced brokers that have not connected. This is how a new active controller finds brokers
+/// that died with its predecessor. A refused connection makes the broker a suspect, which may still reconnect.
+pub async fn probe(image: Arc<Image>, me: NodeId, liveness: Arc<BrokerLiveness>) {
+    let absent = |b: &&Arc<BrokerImage>| b.id != me && !liveness.is_connected(b.id, b.epoch);
     let brokers: Vec<Arc<BrokerImage>> = image.live_brokers().filter(absent).cloned().collect();
     let probes = brokers.into_iter().map(|broker| {
-        let presence = Arc::clone(&presence);
+        let liveness = Arc::clone(&liveness);
         async move {
-            if is_dead(&broker).await {
-                presence.refused(broker.id, broker.epoch);
+            if refuses_all_connections(&broker).await {
+                liveness.record_refused(broker.id, broker.epoch);
             }
         }
     });
-    futures::stream::iter(probes).buffer_unordered(PROBES).collect::<()>().await;
+    futures::stream::iter(probes).buffer_unordered(CONCURRENT_PROBES).collect::<()>().await;
 }
 
-/// Whether the broker's machine says that nobody listens at any of the broker's addresses.
-async fn is_dead(broker: &BrokerImage) -> bool {
+/// Whether every endpoint of the broker refuses connections.
+async fn refuses_all_connections(broker: &BrokerImage) -> bool {
     for endpoint in &broker.endpoints {
         let connecting = TcpStream::connect((endpoint.host.as_str(), endpoint.port));
-        match tokio::time::timeout(PROBE_WAIT, connecting).await {
+        match tokio::time::timeout(PROBE_TIMEOUT, connecting).await {
             Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => {}
             _ => return false,
         }
@@ -182,53 +187,53 @@ mod tests {
     const LATE: i64 = 1_000_000;
 
     #[test]
-    fn a_broken_connection_makes_a_suspect_and_a_new_one_clears_it() {
-        let clock = Steady::new();
-        let presence = Arc::new(Presence::new(clock, 200));
-        let first = presence.come(1, 7);
-        let second = presence.come(1, 7);
+    fn disconnect_makes_a_suspect_and_reconnect_clears_it() {
+        let clock = MonotonicClock::new();
+        let liveness = Arc::new(BrokerLiveness::new(clock, 200));
+        let first = liveness.connect(1, 7);
+        let second = liveness.connect(1, 7);
         drop(first);
-        assert_eq!(presence.next_ms(), None);
+        assert_eq!(liveness.next_expiry_ms(), None);
         drop(second);
-        let over = presence.next_ms().unwrap();
-        assert!(over >= 200 && presence.take_dead(over - 1).is_none());
-        let third = presence.come(1, 7);
-        assert_eq!((presence.next_ms(), presence.take_dead(LATE)), (None, None));
+        let expired = liveness.next_expiry_ms().unwrap();
+        assert!(expired >= 200 && liveness.take_dead(expired - 1).is_none());
+        let third = liveness.connect(1, 7);
+        assert_eq!((liveness.next_expiry_ms(), liveness.take_dead(LATE)), (None, None));
         drop(third);
-        assert_eq!(presence.take_dead(LATE), Some((1, 7)));
-        assert_eq!(presence.take_dead(LATE), None);
+        assert_eq!(liveness.take_dead(LATE), Some((1, 7)));
+        assert_eq!(liveness.take_dead(LATE), None);
     }
 
     #[test]
-    fn whoever_is_heard_of_has_his_time_to_come_back_anew() {
-        let clock = Steady::new();
-        let presence = Arc::new(Presence::new(clock, 200));
-        drop(presence.come(1, 7));
-        let over = presence.next_ms().unwrap();
+    fn heartbeat_restarts_the_grace_period() {
+        let clock = MonotonicClock::new();
+        let liveness = Arc::new(BrokerLiveness::new(clock, 200));
+        drop(liveness.connect(1, 7));
+        let expired = liveness.next_expiry_ms().unwrap();
         std::thread::sleep(std::time::Duration::from_millis(2));
-        presence.note(1, 6, 0);
-        assert_eq!(presence.next_ms(), Some(over), "that was an earlier one");
-        presence.note(1, 7, 0);
-        assert!(presence.take_dead(over).is_none());
-        assert_eq!(presence.take_dead(LATE), Some((1, 7)));
+        liveness.record_heartbeat(1, 6, 0);
+        assert_eq!(liveness.next_expiry_ms(), Some(expired), "a heartbeat of an earlier epoch does not count");
+        liveness.record_heartbeat(1, 7, 0);
+        assert!(liveness.take_dead(expired).is_none());
+        assert_eq!(liveness.take_dead(LATE), Some((1, 7)));
     }
 
     #[test]
-    fn only_the_present_incarnation_counts() {
-        let presence = Arc::new(Presence::new(Steady::new(), 0));
-        let old = presence.come(1, 7);
-        let new = presence.come(1, 8);
+    fn only_the_current_broker_epoch_counts() {
+        let liveness = Arc::new(BrokerLiveness::new(MonotonicClock::new(), 0));
+        let old = liveness.connect(1, 7);
+        let new = liveness.connect(1, 8);
         drop(old);
-        assert!(presence.is_here(1, 8) && presence.take_dead(LATE).is_none());
-        presence.refused(1, 8);
-        presence.refused(2, 3);
-        assert_eq!((presence.take_dead(LATE), presence.take_dead(LATE)), (Some((2, 3)), None));
+        assert!(liveness.is_connected(1, 8) && liveness.take_dead(LATE).is_none());
+        liveness.record_refused(1, 8);
+        liveness.record_refused(2, 3);
+        assert_eq!((liveness.take_dead(LATE), liveness.take_dead(LATE)), (Some((2, 3)), None));
         drop(new);
-        assert_eq!(presence.take_dead(LATE), Some((1, 8)));
+        assert_eq!(liveness.take_dead(LATE), Some((1, 8)));
     }
 
     #[tokio::test]
-    async fn only_a_refusal_proves_a_death() {
+    async fn probe_needs_a_refused_connection() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         let endpoint = |port| millrace_metadata::record::Endpoint {
@@ -251,8 +256,8 @@ mod tests {
             shutdown_at: 0,
         });
         let broker = image.broker(1).unwrap().clone();
-        assert!(!is_dead(&broker).await);
+        assert!(!refuses_all_connections(&broker).await);
         drop(listener);
-        assert!(is_dead(&broker).await);
+        assert!(refuses_all_connections(&broker).await);
     }
 }

@@ -7,66 +7,78 @@ use millrace_rpc::{command_from_pb, error_to_pb, pb, reply_to_pb};
 use tokio::sync::{mpsc, watch};
 use tonic::{Status, Streaming};
 
-use crate::leader::broker_liveness::{Presence, Stay};
-use crate::leader::decision_loop::Asker;
-use crate::transport::peer_identity::{Badge, must_be};
+use crate::leader::broker_liveness::{BrokerLiveness, StreamGuard};
+use crate::leader::decision_loop::DecisionHandle;
+use crate::transport::peer_identity::{PeerIdentity, require_node};
 
-pub type Answers = mpsc::Sender<Result<pb::AttendReply, Status>>;
+pub type Responses = mpsc::Sender<Result<pb::HeartbeatStreamReply, Status>>;
 
 pub fn unexpected() -> ApiError {
-    ApiError::new(ErrorCode::UnknownServerError, "The active controller gave an unexpected answer.")
+    ApiError::new(ErrorCode::UnknownServerError, "The active controller sent an unexpected response.")
 }
 
-fn answer_to_pb(answer: &Result<Reply, ApiError>, index: u64, sure: bool) -> pb::AttendReply {
-    let error = |error: &ApiError| pb::AttendReply { error: Some(error_to_pb(error)), reply: None, index, sure: false };
-    match answer {
-        Ok(Reply::BrokerHeartbeat(Err(refused))) | Err(refused) => error(refused),
+fn response_to_pb(result: &Result<Reply, ApiError>, index: u64, has_lease: bool) -> pb::HeartbeatStreamReply {
+    let error = |error: &ApiError| pb::HeartbeatStreamReply {
+        error: Some(error_to_pb(error)),
+        reply: None,
+        index,
+        has_lease: false,
+    };
+    match result {
+        Ok(Reply::BrokerHeartbeat(Err(rejected))) | Err(rejected) => error(rejected),
         Ok(reply) => match reply_to_pb(reply).kind {
-            Some(pb::reply::Kind::Heartbeat(reply)) => pb::AttendReply { error: None, reply: Some(reply), index, sure },
+            Some(pb::reply::Kind::Heartbeat(reply)) => {
+                pb::HeartbeatStreamReply { error: None, reply: Some(reply), index, has_lease }
+            }
             _ => error(&unexpected()),
         },
     }
 }
 
-/// What receiving brokers needs.
+/// The controller's side of heartbeat streams.
 #[derive(Clone)]
-pub struct Reception {
-    pub asker: Asker,
-    pub presence: Arc<Presence>,
+pub struct HeartbeatServer {
+    pub decisions: DecisionHandle,
+    pub liveness: Arc<BrokerLiveness>,
     pub images: watch::Receiver<Arc<Image>>,
-    /// Its sender is dropped when the controller stops.
+    /// Closes when the controller stops.
     pub stopping: watch::Receiver<()>,
 }
 
-impl Reception {
-    /// Serves one broker's stream to its end, which is the first refusal at the latest.
-    pub async fn serve(mut self, mut beats: Streaming<pb::Heartbeat>, badge: Option<Badge>, out: Answers) {
-        let mut stay: Option<Stay> = None;
+impl HeartbeatServer {
+    /// Serves one broker's stream until it closes or a heartbeat is rejected.
+    pub async fn serve(
+        mut self,
+        mut requests: Streaming<pb::Heartbeat>,
+        identity: Option<PeerIdentity>,
+        out: Responses,
+    ) {
+        let mut guard: Option<StreamGuard> = None;
         loop {
             let beat = tokio::select! {
-                beat = beats.message() => beat,
+                beat = requests.message() => beat,
                 _ = self.stopping.changed() => return,
             };
             let Ok(Some(beat)) = beat else { return };
             let command = command_from_pb(pb::Command { kind: Some(pb::command::Kind::Heartbeat(beat)) });
             let Ok(Command::BrokerHeartbeat(beat)) = command else {
-                drop(out.send(Err(Status::invalid_argument("this is no heartbeat"))).await);
+                drop(out.send(Err(Status::invalid_argument("invalid heartbeat"))).await);
                 return;
             };
             let (broker, epoch) = (beat.broker, beat.broker_epoch);
-            if let Err(stranger) = must_be(badge.as_ref(), broker) {
-                drop(out.send(Err(stranger)).await);
+            if let Err(denied) = require_node(identity.as_ref(), broker) {
+                drop(out.send(Err(denied)).await);
                 return;
             }
-            let answer = self.asker.ask(Command::BrokerHeartbeat(beat)).await;
-            let refused = !matches!(answer, Ok(Reply::BrokerHeartbeat(Ok(_))));
-            // In this order: the image is at least as new as what the controller is sure of.
-            let sure = !refused && self.asker.is_sure().await;
+            let result = self.decisions.submit(Command::BrokerHeartbeat(beat)).await;
+            let rejected = !matches!(result, Ok(Reply::BrokerHeartbeat(Ok(_))));
+            // Check the lease before reading the index, so that the image is at least as new as the lease check.
+            let has_lease = !rejected && self.decisions.has_lease().await;
             let index = self.images.borrow().index;
-            if !refused && stay.is_none() {
-                stay = Some(self.presence.come(broker, epoch));
+            if !rejected && guard.is_none() {
+                guard = Some(self.liveness.connect(broker, epoch));
             }
-            if out.send(Ok(answer_to_pb(&answer, index, sure))).await.is_err() || refused {
+            if out.send(Ok(response_to_pb(&result, index, has_lease))).await.is_err() || rejected {
                 return;
             }
         }

@@ -1,15 +1,27 @@
-//! The state of the quorum as it is sent.
+//! Lists the brokers as observers in the quorum description.
+
+use std::sync::Arc;
 
 use millrace_metadata::{BrokerImage, Image};
+use tokio::sync::watch;
 
-use crate::leader::broker_liveness::Presence;
-use crate::quorum::describe::{QuorumInfo, Voter};
+use crate::leader::broker_liveness::BrokerLiveness;
+use crate::quorum::describe::{QuorumInfo, Voter, quorum_info};
+use crate::raft::Raft;
+use crate::raft::peer_activity::PeerActivity;
 
-/// Adds the brokers that follow the metadata and have no vote, as far as they were heard of here. `now_ms`: since 1970.
-pub fn add_observers(quorum: &mut QuorumInfo, image: &Image, presence: &Presence, now_ms: i64) {
+/// The controllers, plus the brokers that have sent this node a heartbeat, as observers.
+pub fn describe_quorum(
+    raft: &Raft,
+    images: &watch::Receiver<Arc<Image>>,
+    activity: &PeerActivity,
+    liveness: &BrokerLiveness,
+) -> QuorumInfo {
+    let mut quorum = quorum_info(raft, images, activity);
+    let (image, now_ms) = (Arc::clone(&images.borrow()), activity.now_ms());
     let caught_up = u64::try_from(quorum.high_watermark - 1).unwrap_or_default();
-    let observer = |broker: &std::sync::Arc<BrokerImage>| {
-        let (applied, ago_ms) = presence.last_beat(broker.id)?;
+    let observer = |broker: &Arc<BrokerImage>| {
+        let (applied, ago_ms) = liveness.last_heartbeat(broker.id)?;
         let at_ms = now_ms - ago_ms;
         Some(Voter {
             id: broker.id,
@@ -22,4 +34,5 @@ pub fn add_observers(quorum: &mut QuorumInfo, image: &Image, presence: &Presence
     let known: Vec<_> = quorum.voters.iter().chain(&quorum.observers).map(|v| v.id).collect();
     let others = image.brokers().filter(|broker| !known.contains(&broker.id));
     quorum.observers.extend(others.filter_map(observer));
+    quorum
 }

@@ -1,7 +1,7 @@
-//! How controllers without a quorum find each other and agree on who they are. Each tells who asks who it is. The one
-//! with the lowest id begins: once all have answered, it tells the others the cluster id and the members, each makes
-//! that durable, and only then starts Raft. So whatever is heard afterwards names cluster and node, and a controller
-//! that finds a quorum never makes another one.
+//! Bootstraps a new quorum. Controllers identify each other through `Quorum.Identify`. Once all have responded, the one
+//! with the lowest id sends the cluster id and the members to the others, and each persists the cluster id before it
+//! starts Raft. Every later request therefore names a cluster and a node, and a controller that finds an existing
+//! quorum never creates a second one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,157 +21,170 @@ use tonic::{Request, Response, Status};
 
 use crate::error::StartError;
 use crate::options::ControllerOptions;
-use crate::quorum::identify::{Address, Seen, addresses, identify_all, missing, nodes_from_pb, peer_to_pb};
+use crate::quorum::identify::{Address, PeerInfo, addresses, identify_all, missing, peers_from_pb};
 use crate::quorum::identity::{self, Identity};
+use crate::raft::codec::peer_to_pb;
 use crate::raft::{Peer, RaftId, raft_id};
 use crate::transport::dialer::Dialer;
 use crate::transport::peer_auth::serve_at;
 
-/// Between two rounds of questions.
-const ROUND_PAUSE: Duration = Duration::from_millis(100);
-/// Between two lines that say who is waited for.
-pub const COMPLAIN_EVERY: Duration = Duration::from_secs(5);
-/// Before the first one.
-const COMPLAIN_FIRST: Duration = Duration::from_secs(2);
-/// How long another controller may take to make the cluster id durable.
-const FOUND_WAIT: Duration = Duration::from_secs(5);
+/// Backoff between rounds of `Identify` requests.
+const ROUND_BACKOFF: Duration = Duration::from_millis(100);
+/// Interval between the log lines that name the missing controllers.
+pub const LOG_INTERVAL: Duration = Duration::from_secs(5);
+/// Delay before the first such line.
+const FIRST_LOG_DELAY: Duration = Duration::from_secs(2);
+/// How long a peer may take to persist the cluster id.
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(5);
 
-type Round = [(Address, Result<Seen, String>)];
+type Round = [(Address, Result<PeerInfo, String>)];
 type Members = BTreeMap<RaftId, Peer>;
 
-/// What the controllers agreed on.
 #[derive(Debug)]
-pub struct Agreed {
+pub struct BootstrapResult {
     pub cluster_id: String,
-    /// The voters of a new quorum, if it is this node that begins it.
+    /// The voters of the new quorum, if this node initializes it.
     pub members: Option<Members>,
 }
 
-/// What a round of questions leads to.
+/// The decision after a round of `Identify` requests.
 #[derive(Debug)]
 enum Step {
     Wait(Vec<String>),
-    /// There is a quorum already, or others see to it.
-    Follow(String),
-    /// This node begins.
-    Begin(String, Members),
+    /// A quorum with this cluster id already exists.
+    Join(String),
+    /// This node initializes the quorum.
+    Initialize(String, Members),
 }
 
-/// Waits until the controllers have agreed, as long as it takes; serves on the listener meanwhile.
+/// Waits without a timeout until the controllers agree on a cluster id, and serves the listener meanwhile.
 ///
 /// # Errors
-/// If they cannot agree: other cluster ids, one node id twice.
-pub async fn agree(
+/// If cluster ids conflict, or two controllers have the same node id.
+pub async fn bootstrap_quorum(
     kv: &Arc<dyn Kv>,
     options: &ControllerOptions,
     identity: &Identity,
     listener: Option<TcpListener>,
-) -> Result<Agreed, StartError> {
+) -> Result<BootstrapResult, StartError> {
     let (adopted, mut is_adopted) = watch::channel(None);
-    let wanted = options.cluster_id.clone().unwrap_or_default();
+    let configured_cluster_id = options.cluster_id.clone().unwrap_or_default();
     let features = options.defaults.features;
-    let hall = Hall { kv: Arc::clone(kv), identity: identity.clone(), wanted, features, adopted: Arc::new(adopted) };
+    let service = BootstrapService {
+        kv: Arc::clone(kv),
+        identity: identity.clone(),
+        configured_cluster_id,
+        features,
+        adopted: Arc::new(adopted),
+    };
     let (stop, mut stopped) = watch::channel(());
     if let Some(listener) = listener {
-        let serving = Server::builder().add_service(QuorumServer::new(hall.clone()));
-        // It lets go of the port at once, and finishes the answers that it has begun.
+        let router = Server::builder().add_service(QuorumServer::new(service.clone()));
+        // On `stop` the server releases the port at once, and finishes the requests in flight.
         let stop = async move { drop(stopped.changed().await) };
-        tokio::spawn(serve_at(serving, (listener, options.door(None)), stop));
+        tokio::spawn(serve_at(router, (listener, options.authenticator(None)), stop));
     }
-    let asking = ask(options, identity, &hall);
-    let agreed = tokio::select! {
-        agreed = asking => agreed?,
-        adopted = is_adopted.wait_for(Option::is_some) => Agreed {
+    let polling = poll_peers(options, identity, &service);
+    let result = tokio::select! {
+        result = polling => result?,
+        adopted = is_adopted.wait_for(Option::is_some) => BootstrapResult {
             cluster_id: adopted.ok().and_then(|id| id.clone()).unwrap_or_default(),
             members: None,
         },
     };
     drop(stop);
-    let (store, row, cluster_id) = (Arc::clone(kv), identity.clone(), agreed.cluster_id.clone());
+    let (store, row, cluster_id) = (Arc::clone(kv), identity.clone(), result.cluster_id.clone());
     let stored = tokio::task::spawn_blocking(move || identity::adopt(&*store, &row, &cluster_id)).await;
     stored.map_err(|e| StartError::Raft(e.to_string()))??;
-    Ok(agreed)
+    Ok(result)
 }
 
-/// Asks around until something follows from it.
-async fn ask(options: &ControllerOptions, identity: &Identity, hall: &Hall) -> Result<Agreed, StartError> {
-    let mut complain_at = Instant::now() + COMPLAIN_FIRST;
+/// Polls the peers until this node can join or initialize a quorum.
+async fn poll_peers(
+    options: &ControllerOptions,
+    identity: &Identity,
+    service: &BootstrapService,
+) -> Result<BootstrapResult, StartError> {
+    let mut next_log_at = Instant::now() + FIRST_LOG_DELAY;
     let others: Vec<Address> =
         addresses(options).into_iter().filter(|address| address.node != Some(options.node_id)).collect();
-    let dialer = options.places().dialer;
+    let dialer = options.address_book().dialer;
     loop {
         let round = identify_all(&dialer, &others).await;
         let waiting = match step(options, identity, &round)? {
-            Step::Follow(cluster_id) => return Ok(Agreed { cluster_id, members: None }),
-            Step::Begin(cluster_id, members) => match tell(&dialer, &members, identity, &cluster_id).await {
-                Ok(()) => return Ok(Agreed { cluster_id, members: Some(members) }),
-                Err(why) => vec![why],
-            },
+            Step::Join(cluster_id) => return Ok(BootstrapResult { cluster_id, members: None }),
+            Step::Initialize(cluster_id, members) => {
+                match send_bootstrap(&dialer, &members, identity, &cluster_id).await {
+                    Ok(()) => return Ok(BootstrapResult { cluster_id, members: Some(members) }),
+                    Err(why) => vec![why],
+                }
+            }
             Step::Wait(why) => why,
         };
-        if Instant::now() >= complain_at {
-            complain_at = Instant::now() + COMPLAIN_EVERY;
+        if Instant::now() >= next_log_at {
+            next_log_at = Instant::now() + LOG_INTERVAL;
             tracing::warn!("the quorum is not formed yet; waiting for {}", waiting.join(", "));
         }
-        let mut adopted = hall.adopted.subscribe();
-        drop(tokio::time::timeout(ROUND_PAUSE, adopted.changed()).await);
+        let mut adopted = service.adopted.subscribe();
+        drop(tokio::time::timeout(ROUND_BACKOFF, adopted.changed()).await);
     }
 }
 
-/// What follows from the answers.
 fn step(options: &ControllerOptions, identity: &Identity, round: &Round) -> Result<Step, StartError> {
-    let seen: Vec<(&Address, &Seen)> = round.iter().filter_map(|(a, s)| Some((a, s.as_ref().ok()?))).collect();
+    let peers: Vec<(&Address, &PeerInfo)> = round.iter().filter_map(|(a, s)| Some((a, s.as_ref().ok()?))).collect();
     let me = raft_id(identity.node_id, identity.dir);
-    if let Some((_, twin)) = seen.iter().find(|(a, s)| a.node.is_none() && s.node == identity.node_id && s.id() != me) {
-        return Err(StartError::SameId { node: twin.node });
+    if let Some((_, duplicate)) =
+        peers.iter().find(|(a, s)| a.node.is_none() && s.node == identity.node_id && s.id() != me)
+    {
+        return Err(StartError::SameId { node: duplicate.node });
     }
     let wanted = options.cluster_id.as_ref();
-    if let Some((_, member)) = seen.iter().find(|(_, s)| !s.nodes.is_empty()) {
+    if let Some((_, member)) = peers.iter().find(|(_, s)| !s.nodes.is_empty()) {
         return match wanted.filter(|wanted| **wanted != member.cluster_id) {
             Some(wanted) => Err(StartError::WrongCluster {
                 dir: "the quorum".to_owned(),
                 found: member.cluster_id.clone(),
                 wanted: wanted.clone(),
             }),
-            None => Ok(Step::Follow(member.cluster_id.clone())),
+            None => Ok(Step::Join(member.cluster_id.clone())),
         };
     }
     let absent = missing(round);
     if !absent.is_empty() {
         return Ok(Step::Wait(absent));
     }
-    let torn = |(address, seen): &(&Address, &Seen)| {
-        (!seen.pristine).then(|| {
-            format!("controller {address} (it has voted before and lost its log; empty its metadata directory)")
+    let lost_log = |(address, info): &(&Address, &PeerInfo)| {
+        (!info.pristine).then(|| {
+            format!("controller {address} (it has voted before but lost its log; empty its metadata directory)")
         })
     };
-    let torn: Vec<String> = seen.iter().filter_map(torn).collect();
-    if !torn.is_empty() {
-        return Ok(Step::Wait(torn));
+    let lost_log: Vec<String> = peers.iter().filter_map(lost_log).collect();
+    if !lost_log.is_empty() {
+        return Ok(Step::Wait(lost_log));
     }
-    let members = members(options, identity, &seen)?;
+    let members = members(options, identity, &peers)?;
     if members.keys().next() != Some(&me) {
         let first = members.values().next().map_or(0, |peer| peer.controller);
         return Ok(Step::Wait(vec![match members.contains_key(&me) {
-            true => format!("controller {first} to begin"),
+            true => format!("controller {first} to initialize the quorum"),
             false => "a quorum; this controller is not in controller.quorum.bootstrap.servers".to_owned(),
         }]));
     }
-    Ok(Step::Begin(common_cluster(wanted, identity, &seen)?, members))
+    Ok(Step::Initialize(choose_cluster_id(wanted, identity, &peers)?, members))
 }
 
-/// Everybody who was named and answered, this node among them if it was named.
+/// Every configured controller that responded, including this node if it is configured.
 fn members(
     options: &ControllerOptions,
     identity: &Identity,
-    seen: &[(&Address, &Seen)],
+    peers: &[(&Address, &PeerInfo)],
 ) -> Result<Members, StartError> {
     let mut members = Members::new();
     let mut nodes = BTreeSet::new();
     let peer = |node, dir, host: &str, port| Peer { controller: node, dir, host: host.to_owned(), port };
     let own = options.voters.iter().find(|v| v.node_id == identity.node_id);
     let own = own.map(|v| peer(identity.node_id, identity.dir, &v.host, v.port));
-    let others = seen.iter().map(|(a, s)| peer(s.node, s.dir, &a.host, a.port));
+    let others = peers.iter().map(|(a, s)| peer(s.node, s.dir, &a.host, a.port));
     for peer in own.into_iter().chain(others) {
         let id = raft_id(peer.controller, peer.dir);
         if members.contains_key(&id) {
@@ -185,13 +198,13 @@ fn members(
     Ok(members)
 }
 
-/// The id that somebody has or wants, or else a new one.
-fn common_cluster(
+/// The cluster id that any controller has stored or configured, or else a random one.
+fn choose_cluster_id(
     wanted: Option<&String>,
     identity: &Identity,
-    seen: &[(&Address, &Seen)],
+    peers: &[(&Address, &PeerInfo)],
 ) -> Result<String, StartError> {
-    let others = seen.iter().flat_map(|(_, s)| [&s.cluster_id, &s.wanted]);
+    let others = peers.iter().flat_map(|(_, s)| [&s.cluster_id, &s.configured_cluster_id]);
     let ids: BTreeSet<&String> =
         others.chain(wanted).chain([&identity.cluster_id]).filter(|id| !id.is_empty()).collect();
     let mut ids = ids.into_iter();
@@ -202,63 +215,68 @@ fn common_cluster(
     }
 }
 
-/// Tells the others; returns when all have made it durable.
-async fn tell(dialer: &Dialer, members: &Members, identity: &Identity, cluster_id: &str) -> Result<(), String> {
+/// Sends the cluster id and members to the peers. Returns once all have persisted the cluster id.
+async fn send_bootstrap(
+    dialer: &Dialer,
+    members: &Members,
+    identity: &Identity,
+    cluster_id: &str,
+) -> Result<(), String> {
     let me = raft_id(identity.node_id, identity.dir);
-    let founding =
-        pb::Founding { cluster_id: cluster_id.to_owned(), members: members.values().map(peer_to_pb).collect() };
-    let tell_one = async |peer: &Peer| {
+    let bootstrap =
+        pb::BootstrapRequest { cluster_id: cluster_id.to_owned(), members: members.values().map(peer_to_pb).collect() };
+    let send_one = async |peer: &Peer| {
         let failed = |why: &str| format!("controller {} at {}:{} ({why})", peer.controller, peer.host, peer.port);
-        let channel = dialer.channel(&peer.host, peer.port).ok_or_else(|| failed("not an address"))?;
+        let channel = dialer.channel(&peer.host, peer.port).ok_or_else(|| failed("invalid address"))?;
         let mut client = QuorumClient::new(channel);
-        let told = tokio::time::timeout(FOUND_WAIT, client.found(founding.clone())).await;
-        match told {
+        let sent = tokio::time::timeout(BOOTSTRAP_TIMEOUT, client.found(bootstrap.clone())).await;
+        match sent {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(status)) => Err(failed(status.message())),
-            Err(_) => Err(failed("no answer")),
+            Err(_) => Err(failed("no response")),
         }
     };
-    let others = members.iter().filter(|(id, _)| **id != me).map(|(_, peer)| tell_one(peer));
+    let others = members.iter().filter(|(id, _)| **id != me).map(|(_, peer)| send_one(peer));
     futures::future::join_all(others).await.into_iter().collect()
 }
 
-/// What a controller without a quorum serves.
+/// The `Quorum` service of a controller that has no quorum yet.
 #[derive(Clone)]
-struct Hall {
+struct BootstrapService {
     kv: Arc<dyn Kv>,
     identity: Identity,
-    wanted: String,
+    configured_cluster_id: String,
     features: &'static [Feature],
     adopted: Arc<watch::Sender<Option<String>>>,
 }
 
-impl Hall {
-    async fn take(&self, founding: pb::Founding) -> Result<(), Status> {
+impl BootstrapService {
+    async fn accept(&self, bootstrap: pb::BootstrapRequest) -> Result<(), Status> {
         let malformed = |e: DecodeError| Status::invalid_argument(e.to_string());
-        let members = nodes_from_pb(founding.members).map_err(malformed)?;
+        let members = peers_from_pb(bootstrap.members).map_err(malformed)?;
         if !members.contains_key(&raft_id(self.identity.node_id, self.identity.dir)) {
-            return Err(Status::permission_denied("it has another directory by now"));
+            return Err(Status::permission_denied("its directory id has changed"));
         }
-        let known = [&self.wanted, &self.identity.cluster_id];
-        if let Some(other) = known.into_iter().find(|id| !id.is_empty() && **id != founding.cluster_id) {
+        let known = [&self.configured_cluster_id, &self.identity.cluster_id];
+        if let Some(other) = known.into_iter().find(|id| !id.is_empty() && **id != bootstrap.cluster_id) {
             return Err(Status::permission_denied(format!("it belongs to cluster {other}")));
         }
-        let (kv, identity, cluster_id) = (Arc::clone(&self.kv), self.identity.clone(), founding.cluster_id.clone());
+        let (kv, identity, cluster_id) = (Arc::clone(&self.kv), self.identity.clone(), bootstrap.cluster_id.clone());
         let stored = tokio::task::spawn_blocking(move || identity::adopt(&*kv, &identity, &cluster_id)).await;
         stored.map_err(|e| Status::internal(e.to_string()))?.map_err(|e| Status::internal(e.to_string()))?;
-        self.adopted.send_replace(Some(founding.cluster_id));
+        self.adopted.send_replace(Some(bootstrap.cluster_id));
         Ok(())
     }
 }
 
 #[tonic::async_trait]
-impl QuorumService for Hall {
-    async fn identify(&self, _: Request<pb::Blank>) -> Result<Response<pb::Identified>, Status> {
-        let seen = Seen {
+impl QuorumService for BootstrapService {
+    async fn identify(&self, _: Request<pb::Blank>) -> Result<Response<pb::IdentifyResponse>, Status> {
+        let info = PeerInfo {
             node: self.identity.node_id,
             dir: self.identity.dir,
             cluster_id: self.identity.cluster_id.clone(),
-            wanted: self.wanted.clone(),
+            configured_cluster_id: self.configured_cluster_id.clone(),
             pristine: true,
             nodes: Members::new(),
             voters: BTreeSet::new(),
@@ -267,15 +285,15 @@ impl QuorumService for Hall {
             features: ranges(self.features),
             levels: BTreeMap::new(),
         };
-        Ok(Response::new(seen.to_pb(0)))
+        Ok(Response::new(info.to_pb(0)))
     }
 
-    async fn found(&self, request: Request<pb::Founding>) -> Result<Response<pb::Blank>, Status> {
-        self.take(request.into_inner()).await?;
+    async fn found(&self, request: Request<pb::BootstrapRequest>) -> Result<Response<pb::Blank>, Status> {
+        self.accept(request.into_inner()).await?;
         Ok(Response::new(pb::Blank {}))
     }
 
-    async fn change(&self, _: Request<pb::QuorumChange>) -> Result<Response<pb::QuorumChanged>, Status> {
+    async fn change(&self, _: Request<pb::QuorumChange>) -> Result<Response<pb::QuorumChangeReply>, Status> {
         Err(Status::unavailable("there is no quorum yet"))
     }
 
@@ -300,12 +318,12 @@ mod tests {
         Identity { node_id: node, dir: DirId([node as u8; 16]), cluster_id: String::new() }
     }
 
-    fn seen(node: i32) -> (Address, Result<Seen, String>) {
-        let seen = Seen {
+    fn info(node: i32) -> (Address, Result<PeerInfo, String>) {
+        let info = PeerInfo {
             node,
             dir: DirId([node as u8; 16]),
             cluster_id: String::new(),
-            wanted: String::new(),
+            configured_cluster_id: String::new(),
             pristine: true,
             nodes: Members::new(),
             voters: BTreeSet::new(),
@@ -314,13 +332,13 @@ mod tests {
             features: Vec::new(),
             levels: BTreeMap::new(),
         };
-        (Address { node: Some(node), host: "h".into(), port: node as u16 }, Ok(seen))
+        (Address { node: Some(node), host: "h".into(), port: node as u16 }, Ok(info))
     }
 
-    fn with(node: i32, change: impl FnOnce(&mut Seen)) -> (Address, Result<Seen, String>) {
-        let (address, mut seen) = seen(node);
-        change(seen.as_mut().unwrap());
-        (address, seen)
+    fn with(node: i32, change: impl FnOnce(&mut PeerInfo)) -> (Address, Result<PeerInfo, String>) {
+        let (address, mut info) = info(node);
+        change(info.as_mut().unwrap());
+        (address, info)
     }
 
     fn after(node: i32, round: &Round) -> Result<Step, StartError> {
@@ -328,35 +346,35 @@ mod tests {
     }
 
     #[test]
-    fn the_lowest_begins_when_all_are_there() {
-        let gone = (Address { node: Some(3), host: "h".into(), port: 3 }, Err("connection refused".to_owned()));
-        let Ok(Step::Wait(why)) = after(1, &[seen(2), gone]) else { panic!() };
+    fn lowest_id_initializes_once_all_respond() {
+        let unreachable = (Address { node: Some(3), host: "h".into(), port: 3 }, Err("connection refused".to_owned()));
+        let Ok(Step::Wait(why)) = after(1, &[info(2), unreachable]) else { panic!() };
         assert_eq!(why, ["controller 3 at h:3 (connection refused)"]);
-        let Ok(Step::Begin(cluster, members)) = after(1, &[seen(2), seen(3)]) else { panic!() };
+        let Ok(Step::Initialize(cluster, members)) = after(1, &[info(2), info(3)]) else { panic!() };
         assert_eq!((cluster.len(), members.len()), (22, 3));
-        assert!(matches!(after(2, &[seen(1), seen(3)]), Ok(Step::Wait(_))));
-        // Somebody voted and has no log: what it knew may be lost.
-        let torn = with(3, |s| s.pristine = false);
-        assert!(matches!(after(1, &[seen(2), torn]), Ok(Step::Wait(_))));
+        assert!(matches!(after(2, &[info(1), info(3)]), Ok(Step::Wait(_))));
+        // A peer has voted but has no log, so committed entries may be lost.
+        let lost_log = with(3, |s| s.pristine = false);
+        assert!(matches!(after(1, &[info(2), lost_log]), Ok(Step::Wait(_))));
     }
 
     #[test]
-    fn one_cluster_id_for_all() {
-        let wants = |node, id: &str| with(node, |s| s.wanted = id.to_owned());
-        let Ok(Step::Begin(cluster, _)) = after(1, &[wants(2, "A"), seen(3)]) else { panic!() };
+    fn configured_cluster_ids_must_match() {
+        let wants = |node, id: &str| with(node, |s| s.configured_cluster_id = id.to_owned());
+        let Ok(Step::Initialize(cluster, _)) = after(1, &[wants(2, "A"), info(3)]) else { panic!() };
         assert_eq!(cluster, "A");
         assert!(matches!(after(1, &[wants(2, "A"), wants(3, "B")]), Err(StartError::ClusterIds { .. })));
     }
 
     #[test]
-    fn a_quorum_that_exists_is_followed_and_never_founded_again() {
+    fn existing_quorum_is_joined_not_initialized() {
         let member = || {
             with(2, |s| {
                 s.cluster_id = "C".to_owned();
                 s.nodes = Members::from([(7, Peer::default())]);
             })
         };
-        assert!(matches!(after(1, &[member(), seen(3)]), Ok(Step::Follow(id)) if id == "C"));
+        assert!(matches!(after(1, &[member(), info(3)]), Ok(Step::Join(id)) if id == "C"));
         let mut other = options(1);
         other.cluster_id = Some("D".to_owned());
         let refused = step(&other, &identity(1), &[member()]);
@@ -364,17 +382,17 @@ mod tests {
     }
 
     #[test]
-    fn bootstrap_servers_make_the_quorum_if_this_node_is_among_them() {
-        let at = |(mut address, seen): (Address, Result<Seen, String>)| {
+    fn bootstrap_servers_form_the_quorum_if_they_include_this_node() {
+        let at = |(mut address, info): (Address, Result<PeerInfo, String>)| {
             address.node = None;
-            (address, seen)
+            (address, info)
         };
         let servers =
             ControllerOptions { bootstrap: vec![("h".into(), 1), ("h".into(), 2)], voters: Vec::new(), ..options(1) };
-        let both = [at(seen(1)), at(seen(2))];
-        assert!(matches!(step(&servers, &identity(1), &both), Ok(Step::Begin(_, m)) if m.len() == 2));
+        let both = [at(info(1)), at(info(2))];
+        assert!(matches!(step(&servers, &identity(1), &both), Ok(Step::Initialize(_, m)) if m.len() == 2));
         assert!(matches!(step(&servers, &identity(9), &both), Ok(Step::Wait(_))));
-        let twin = [at(seen(1)), at(with(1, |s| s.dir = DirId([8; 16])))];
-        assert!(matches!(step(&servers, &identity(1), &twin), Err(StartError::SameId { node: 1 })));
+        let duplicate = [at(info(1)), at(with(1, |s| s.dir = DirId([8; 16])))];
+        assert!(matches!(step(&servers, &identity(1), &duplicate), Err(StartError::SameId { node: 1 })));
     }
 }

@@ -1,9 +1,10 @@
-//! Notices at once that the leader's process died. Its connections break then, and nothing listens at its address any
-//! more: that is proof, and nobody has to wait until its lease runs out. A leader that is only silent keeps its lease,
-//! and the election timeout decides.
+//! Detects the death of the active controller's process without waiting for its lease. A broken connection followed by
+//! a refused one proves that the process is gone. A leader that is only silent keeps its lease until the election
+//! timeout. Dead brokers are detected in `leader/broker_liveness.rs`.
 //!
-//! A voter that has this proof campaigns at once, and one that is asked for its vote looks for itself before it passes
-//! over the lease (`server.rs`). The lease serves only to keep elections rare; what is agreed does not rest on it.
+//! A voter with this proof starts an election at once. A voter that receives the vote request probes the leader itself
+//! before it ignores the lease (`server/raft_service.rs`). The lease only keeps elections rare; the safety of committed
+//! entries does not depend on it.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -16,79 +17,79 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 
 use crate::quorum::identify::{Address, identify};
-use crate::quorum::leader_info::Standing;
+use crate::quorum::leader_info::LeaderInfo;
 use crate::raft::log::Log;
 use crate::raft::{Peer, Raft, RaftId};
-use crate::transport::address_book::Places;
+use crate::transport::address_book::AddressBook;
 use crate::transport::rpc::addressed;
 
-/// How long an address may take to refuse or to accept.
-const PROBE_WAIT: Duration = Duration::from_millis(300);
-/// A process that dies closes its sockets one by one: looks until the last one must be closed.
+/// How long an address may take to accept or refuse a connection.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
+/// A dying process closes its sockets one by one, so probe until its listener must be closed too.
 const PROBES: usize = 6;
-const PROBE_PAUSE: Duration = Duration::from_millis(15);
-/// Before the leader is connected to once more.
-const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
-/// Campaigns before the election timeout is left to decide.
+const PROBE_INTERVAL: Duration = Duration::from_millis(15);
+/// Backoff before reconnecting to the leader.
+const RECONNECT_BACKOFF: Duration = Duration::from_millis(100);
+/// Election attempts before falling back to the election timeout.
 const CAMPAIGNS: u32 = 4;
-/// Between the campaigns of one voter, and between those of two.
-const CAMPAIGN_PAUSE: Duration = Duration::from_millis(250);
+/// The backoff between one voter's attempts, and the offset between voters.
+const CAMPAIGN_BACKOFF: Duration = Duration::from_millis(250);
 const STAGGER: Duration = Duration::from_millis(80);
 
-/// Whether nothing listens at the peer's address: its process is gone.
-pub async fn is_gone(host: &str, port: u16) -> bool {
+/// Whether the address refuses connections, which proves that the process is gone.
+pub async fn refuses_connections(host: &str, port: u16) -> bool {
     for _ in 0..PROBES {
-        match tokio::time::timeout(PROBE_WAIT, TcpStream::connect((host, port))).await {
+        match tokio::time::timeout(PROBE_TIMEOUT, TcpStream::connect((host, port))).await {
             Ok(Err(error)) => return error.kind() == ErrorKind::ConnectionRefused,
             Err(_) => return false,
-            Ok(Ok(_)) => tokio::time::sleep(PROBE_PAUSE).await,
+            Ok(Ok(_)) => tokio::time::sleep(PROBE_INTERVAL).await,
         }
     }
     false
 }
 
-/// Watches whoever leads.
-pub struct Pulse {
+/// Monitors the current leader.
+pub struct FailureDetector {
     pub raft: Raft,
     pub cluster: Arc<str>,
-    pub standings: watch::Receiver<Standing>,
-    pub places: Places,
+    pub leader_info: watch::Receiver<LeaderInfo>,
+    pub address_book: AddressBook,
     pub log: Log,
 }
 
-impl Pulse {
+impl FailureDetector {
     /// Runs until the controller stops.
     pub async fn run(mut self) {
         let me = *self.raft.node_id();
         loop {
-            let active = self.standings.borrow_and_update().active().map(|(id, peer)| (id, peer.clone()));
+            let active = self.leader_info.borrow_and_update().active().map(|(id, peer)| (id, peer.clone()));
             let Some((leader, peer)) = active.filter(|(id, _)| *id != me) else {
-                if self.standings.changed().await.is_err() {
+                if self.leader_info.changed().await.is_err() {
                     return;
                 }
                 continue;
             };
-            let (host, port) = self.places.of(&peer);
-            let mut standings = self.standings.clone();
+            let (host, port) = self.address_book.address_of(&peer);
+            let mut leader_info = self.leader_info.clone();
             tokio::select! {
-                () = self.until_it_ends(leader, host, port) => {}
-                deposed = standings.wait_for(|s| s.leader != Some(leader)) => {
+                () = self.wait_for_disconnect(leader, host, port) => {}
+                deposed = leader_info.wait_for(|s| s.leader != Some(leader)) => {
                     if deposed.is_err() {
                         return;
                     }
                     continue;
                 }
             }
-            if is_gone(host, port).await {
+            if refuses_connections(host, port).await {
                 self.campaign(leader, &peer).await;
             }
-            tokio::time::sleep(RECONNECT_PAUSE).await;
+            tokio::time::sleep(RECONNECT_BACKOFF).await;
         }
     }
 
     /// Returns when the connection to the leader breaks.
-    async fn until_it_ends(&self, leader: RaftId, host: &str, port: u16) {
-        let Some(channel) = self.places.dialer.channel(host, port) else { return };
+    async fn wait_for_disconnect(&self, leader: RaftId, host: &str, port: u16) {
+        let Some(channel) = self.address_book.dialer.channel(host, port) else { return };
         let mut client = QuorumClient::new(channel);
         if let Ok(stream) = client.pulse(addressed(pb::Blank {}, &self.cluster, leader)).await {
             let mut stream = stream.into_inner();
@@ -105,20 +106,22 @@ impl Pulse {
             let others = membership.voter_ids().filter(|id| *id != dead && *id != now.id);
             let peers = others.filter_map(|id| membership.get_node(&id));
             let address = |(host, port): (&str, u16), node| Address { node: Some(node), host: host.to_owned(), port };
-            peers.map(|peer| address(self.places.of(peer), peer.controller)).collect()
+            peers.map(|peer| address(self.address_book.address_of(peer), peer.controller)).collect()
         };
-        let ask =
-            async |address: &Address| match tokio::time::timeout(PROBE_WAIT, identify(&self.places.dialer, address))
-                .await
-            {
-                Ok(Ok(seen)) => seen.last,
-                Ok(Err(_)) | Err(_) => (0, 0),
-            };
-        let theirs = futures::future::join_all(others.iter().map(ask)).await;
+        let last_entry = async |address: &Address| match tokio::time::timeout(
+            PROBE_TIMEOUT,
+            identify(&self.address_book.dialer, address),
+        )
+        .await
+        {
+            Ok(Ok(info)) => info.last,
+            Ok(Err(_)) | Err(_) => (0, 0),
+        };
+        let theirs = futures::future::join_all(others.iter().map(last_entry)).await;
         theirs.into_iter().any(|last| last > self.log.last())
     }
 
-    /// The voters take turns, the lowest one first, until somebody leads.
+    /// Starts elections until there is a new leader. Voters are staggered, lowest id first.
     async fn campaign(&self, dead: RaftId, peer: &Peer) {
         let metrics = self.raft.metrics();
         let rank = {
@@ -129,12 +132,12 @@ impl Pulse {
             voters.iter().position(|id| *id == now.id)
         };
         let Some(rank) = rank.and_then(|rank| u32::try_from(rank).ok()) else { return };
-        tracing::info!(controller = peer.controller, "the active controller's process is gone");
+        tracing::info!(controller = peer.controller, "the active controller's process has died");
         tokio::time::sleep(STAGGER * rank).await;
         for _ in 0..CAMPAIGNS {
-            // Whoever has less can win no vote of this one, and only gets in the way.
+            // A voter with a shorter log cannot win the other's vote, and would only disrupt the election.
             if self.is_behind(dead).await {
-                tokio::time::sleep(CAMPAIGN_PAUSE).await;
+                tokio::time::sleep(CAMPAIGN_BACKOFF).await;
                 continue;
             }
             if metrics.borrow_watched().current_leader.is_some_and(|leader| leader != dead) {
@@ -143,7 +146,7 @@ impl Pulse {
             if self.raft.trigger().elect(false).await.is_err() {
                 return;
             }
-            tokio::time::sleep(CAMPAIGN_PAUSE + STAGGER * rank).await;
+            tokio::time::sleep(CAMPAIGN_BACKOFF + STAGGER * rank).await;
         }
     }
 }

@@ -1,5 +1,4 @@
-//! What the controllers of the quorum support, asked one by one before a level of a feature is raised; and how each of
-//! them registers what it supports, so that it need not be there to be asked (KIP-919).
+//! Asks each controller which feature levels it supports, before a level is raised.
 
 use std::sync::Arc;
 
@@ -8,18 +7,17 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::quorum::identify::{Address, identify};
 use crate::raft::{Peer, Raft, RaftId};
-use crate::transport::address_book::Places;
+use crate::transport::address_book::AddressBook;
 
-/// Asks the others.
 #[derive(Clone)]
-pub struct Census {
+pub struct FeatureSupport {
     pub raft: Raft,
-    pub places: Arc<Places>,
+    pub address_book: Arc<AddressBook>,
 }
 
-impl Census {
-    /// The other controllers of the quorum, voters and observers. Who does not answer within a second is in there too.
-    pub async fn take(&self) -> Vec<Member> {
+impl FeatureSupport {
+    /// The other voters and observers. A controller that does not respond within a second is listed without features.
+    pub async fn collect(&self) -> Vec<Member> {
         let others: Vec<(RaftId, Peer, bool)> = {
             let metrics = self.raft.metrics();
             let now = metrics.borrow_watched();
@@ -28,14 +26,13 @@ impl Census {
             let others = membership.nodes().filter(|(id, _)| **id != now.id);
             others.map(|(id, peer)| (*id, peer.clone(), votes(*id))).collect()
         };
-        futures::future::join_all(others.iter().map(|(id, peer, votes)| self.ask(*id, peer, *votes))).await
+        futures::future::join_all(others.iter().map(|(id, peer, votes)| self.query(*id, peer, *votes))).await
     }
 
-    async fn ask(&self, id: RaftId, peer: &Peer, votes: bool) -> Member {
-        let (host, port) = self.places.of(peer);
+    async fn query(&self, id: RaftId, peer: &Peer, votes: bool) -> Member {
+        let (host, port) = self.address_book.address_of(peer);
         let address = Address { node: Some(peer.controller), host: host.to_owned(), port };
-        let said =
-            identify(&self.places.dialer, &address).await.ok().filter(|seen| seen.id() == id).map(|seen| seen.features);
-        Member { id: peer.controller, dir: peer.dir, votes, said }
+        let info = identify(&self.address_book.dialer, &address).await.ok().filter(|info| info.id() == id);
+        Member { id: peer.controller, dir: peer.dir, votes, said: info.map(|info| info.features) }
     }
 }

@@ -1,4 +1,4 @@
-//! Who the other controllers are, asked one by one.
+//! The client of `Quorum.Identify`, which asks a controller for its identity and its view of the quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,14 +10,14 @@ use millrace_rpc::pb::quorum_client::QuorumClient;
 use millrace_rpc::{DecodeError, dir_id, levels_from_pb, levels_to_pb, pb, ranges_from_pb, ranges_to_pb};
 
 use crate::options::ControllerOptions;
+use crate::raft::codec::{peer_from_pb, peer_to_pb};
 use crate::raft::{Peer, RaftId, raft_id};
 use crate::transport::dialer::Dialer;
 use crate::transport::rpc::{PROTOCOL, reason};
 
-/// How long a controller may take to say who it is.
-const ANSWER_WAIT: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Where a controller should be, and which one, if that is known.
+/// A controller's address, and its expected node id if known.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Address {
     pub node: Option<NodeId>,
@@ -34,63 +34,63 @@ impl fmt::Display for Address {
     }
 }
 
-/// The addresses that the settings name.
+/// The configured voters, or else the bootstrap servers.
 pub fn addresses(options: &ControllerOptions) -> Vec<Address> {
     let voters = options.voters.iter().map(|v| Address { node: Some(v.node_id), host: v.host.clone(), port: v.port });
     let servers = options.bootstrap.iter().map(|(host, port)| Address { node: None, host: host.clone(), port: *port });
     if options.voters.is_empty() { servers.collect() } else { voters.collect() }
 }
 
-/// What a controller said of itself.
+/// A controller's response to `Identify`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Seen {
+pub struct PeerInfo {
     pub node: NodeId,
     pub dir: DirId,
     /// Empty until one is agreed.
     pub cluster_id: String,
-    pub wanted: String,
+    pub configured_cluster_id: String,
     pub pristine: bool,
     pub nodes: BTreeMap<RaftId, Peer>,
     pub voters: BTreeSet<RaftId>,
     pub leader: Option<RaftId>,
-    /// Term and index of its newest log entry.
+    /// Term and index of its last log entry.
     pub last: (u64, u64),
-    /// Levels that it supports.
+    /// The feature levels that it supports.
     pub features: Vec<FeatureRange>,
-    /// Levels that its cluster runs at, as far as it knows.
+    /// The cluster's finalized feature levels, as far as it knows them.
     pub levels: BTreeMap<String, i16>,
 }
 
-impl Seen {
+impl PeerInfo {
     pub fn id(&self) -> RaftId {
         raft_id(self.node, self.dir)
     }
 
-    fn from_pb(seen: pb::Identified) -> Result<Seen, DecodeError> {
-        Ok(Seen {
-            node: seen.node_id,
-            dir: dir_id(&seen.dir)?,
-            cluster_id: seen.cluster_id,
-            wanted: seen.wanted,
-            pristine: seen.pristine,
-            nodes: nodes_from_pb(seen.nodes)?,
-            voters: seen.voters.into_iter().collect(),
-            leader: (seen.leader != 0).then_some(seen.leader),
-            last: (seen.last_term, seen.last_index),
-            features: match seen.features.is_empty() {
+    fn from_pb(info: pb::IdentifyResponse) -> Result<PeerInfo, DecodeError> {
+        Ok(PeerInfo {
+            node: info.node_id,
+            dir: dir_id(&info.dir)?,
+            cluster_id: info.cluster_id,
+            configured_cluster_id: info.configured_cluster_id,
+            pristine: info.pristine,
+            nodes: peers_from_pb(info.nodes)?,
+            voters: info.voters.into_iter().collect(),
+            leader: (info.leader != 0).then_some(info.leader),
+            last: (info.last_term, info.last_index),
+            features: match info.features.is_empty() {
                 true => features::ranges(features::UNSAID),
-                false => ranges_from_pb(seen.features)?,
+                false => ranges_from_pb(info.features)?,
             },
-            levels: levels_from_pb(seen.levels)?,
+            levels: levels_from_pb(info.levels)?,
         })
     }
 
-    pub fn to_pb(&self, term: u64) -> pb::Identified {
-        pb::Identified {
+    pub fn to_pb(&self, term: u64) -> pb::IdentifyResponse {
+        pb::IdentifyResponse {
             node_id: self.node,
             dir: self.dir.0.to_vec(),
             cluster_id: self.cluster_id.clone(),
-            wanted: self.wanted.clone(),
+            configured_cluster_id: self.configured_cluster_id.clone(),
             pristine: self.pristine,
             nodes: self.nodes.values().map(peer_to_pb).collect(),
             voters: self.voters.iter().copied().collect(),
@@ -105,49 +105,37 @@ impl Seen {
     }
 }
 
-pub fn peer_to_pb(peer: &Peer) -> pb::Voter {
-    pb::Voter {
-        node: raft_id(peer.controller, peer.dir),
-        controller_id: peer.controller,
-        dir: peer.dir.0.to_vec(),
-        host: peer.host.clone(),
-        port: peer.port.into(),
-    }
-}
-
-pub fn peer_from_pb(voter: pb::Voter) -> Result<Peer, DecodeError> {
-    let port = u16::try_from(voter.port).map_err(|_| DecodeError::Unknown("port"))?;
-    Ok(Peer { controller: voter.controller_id, dir: dir_id(&voter.dir)?, host: voter.host, port })
-}
-
-pub fn nodes_from_pb(voters: Vec<pb::Voter>) -> Result<BTreeMap<RaftId, Peer>, DecodeError> {
+/// Derives each Raft id from the peer, and ignores the one in the message.
+pub fn peers_from_pb(voters: Vec<pb::Voter>) -> Result<BTreeMap<RaftId, Peer>, DecodeError> {
     let one = |voter| peer_from_pb(voter).map(|peer| (raft_id(peer.controller, peer.dir), peer));
     voters.into_iter().map(one).collect()
 }
 
-/// Asks the controller at an address who it is; the error says in a few words why there is no answer.
-pub async fn identify(dialer: &Dialer, address: &Address) -> Result<Seen, String> {
-    let channel = dialer.channel(&address.host, address.port).ok_or("not an address")?;
+/// Identifies the controller at `address`. The error is a short reason for log lines.
+pub async fn identify(dialer: &Dialer, address: &Address) -> Result<PeerInfo, String> {
+    let channel = dialer.channel(&address.host, address.port).ok_or("invalid address")?;
     let mut client = QuorumClient::new(channel);
-    let answer = tokio::time::timeout(ANSWER_WAIT, client.identify(pb::Blank {})).await;
-    let answer = answer.map_err(|_| "no answer".to_owned())?.map_err(|status| reason(&status))?;
-    let seen = Seen::from_pb(answer.into_inner()).map_err(|e| e.to_string())?;
+    let response = tokio::time::timeout(RESPONSE_TIMEOUT, client.identify(pb::Blank {})).await;
+    let response = response.map_err(|_| "no response".to_owned())?.map_err(|status| reason(&status))?;
+    let info = PeerInfo::from_pb(response.into_inner()).map_err(|e| e.to_string())?;
     match address.node {
-        Some(node) if node != seen.node => Err(format!("node {} answers there; correct the address", seen.node)),
-        _ => Ok(seen),
+        Some(node) if node != info.node => {
+            Err(format!("node {} responds at that address; correct the address", info.node))
+        }
+        _ => Ok(info),
     }
 }
 
-/// Asks all at once; the answers in the order of the addresses.
-pub async fn identify_all(dialer: &Dialer, addresses: &[Address]) -> Vec<(Address, Result<Seen, String>)> {
+/// Identifies all addresses concurrently, and returns the results in the same order.
+pub async fn identify_all(dialer: &Dialer, addresses: &[Address]) -> Vec<(Address, Result<PeerInfo, String>)> {
     let one = async |address: &Address| (address.clone(), identify(dialer, address).await);
     futures::future::join_all(addresses.iter().map(one)).await
 }
 
-/// Names those who did not answer, and why.
-pub fn missing(round: &[(Address, Result<Seen, String>)]) -> Vec<String> {
-    let one = |(address, seen): &(Address, Result<Seen, String>)| {
-        seen.as_ref().err().map(|why| format!("controller {address} ({why})"))
+/// Describes each controller that did not respond, with the reason.
+pub fn missing(round: &[(Address, Result<PeerInfo, String>)]) -> Vec<String> {
+    let one = |(address, info): &(Address, Result<PeerInfo, String>)| {
+        info.as_ref().err().map(|why| format!("controller {address} ({why})"))
     };
     round.iter().filter_map(one).collect()
 }

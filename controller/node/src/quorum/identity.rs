@@ -1,4 +1,4 @@
-//! Who this controller is: written once, checked at every start.
+//! This controller's node id, directory id and cluster id: stored once, and verified at every start.
 
 use millrace_metadata::{DirId, NodeId};
 use millrace_rpc::pb;
@@ -17,9 +17,9 @@ pub struct Identity {
     pub cluster_id: String,
 }
 
-/// Reads the identity that the store has, or gives it one. A controller on its own chooses its cluster id too; its row
-/// is durable with the first durable write after it, and nothing counts before that. One of several must be known by
-/// its directory from now on.
+/// Loads the stored identity, or creates one. A standalone controller also chooses its cluster id; its row becomes
+/// durable with the next synced write, and nothing is acknowledged before that. A member of a larger quorum syncs at
+/// once, because its peers will know it by its directory id.
 pub fn load_or_create(kv: &dyn Kv, options: &ControllerOptions, rng: &mut dyn RngCore) -> Result<Identity, StartError> {
     if let Some(bytes) = kv.get(keys::IDENTITY)? {
         let found = decode(&bytes, options)?;
@@ -32,14 +32,14 @@ pub fn load_or_create(kv: &dyn Kv, options: &ControllerOptions, rng: &mut dyn Rn
     };
     let identity = Identity {
         node_id: options.node_id,
-        // A new one whenever the log is new: with its old id an empty log would be taken for what it was.
+        // Every new log gets a new directory id, so that an empty log is never mistaken for the lost one.
         dir: random(),
-        cluster_id: match options.is_alone() {
+        cluster_id: match options.is_standalone() {
             true => options.cluster_id.clone().unwrap_or_else(|| random().to_string()),
             false => String::new(),
         },
     };
-    store(kv, &identity, !options.is_alone())?;
+    store(kv, &identity, !options.is_standalone())?;
     Ok(identity)
 }
 
@@ -56,7 +56,7 @@ fn store(kv: &dyn Kv, identity: &Identity, durable: bool) -> Result<(), StoreErr
     kv.write(batch, durable)
 }
 
-/// Gives the store the cluster id that was agreed on; durable on return.
+/// Durably stores the agreed cluster id.
 pub fn adopt(kv: &dyn Kv, identity: &Identity, cluster_id: &str) -> Result<(), StoreError> {
     store(kv, &Identity { cluster_id: cluster_id.to_owned(), ..identity.clone() }, true)
 }

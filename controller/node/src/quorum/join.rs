@@ -1,5 +1,5 @@
-//! Keeps this controller in the quorum: finds the leader when none is heard of, follows without a vote when it has
-//! none, tells a new address, and says whom it waits for.
+//! Keeps this controller in the quorum: searches for a lost leader, joins as an observer, requests a vote, reports a
+//! changed address, and logs which controllers it is waiting for.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,125 +12,129 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::error::StartError;
-use crate::quorum::bootstrap::COMPLAIN_EVERY;
-use crate::quorum::identify::{Address, Seen, identify_all, missing};
-use crate::quorum::membership::Members;
+use crate::quorum::bootstrap::LOG_INTERVAL;
+use crate::quorum::identify::{Address, PeerInfo, identify_all, missing};
+use crate::quorum::membership::MembershipManager;
 use crate::quorum::voter_change::{Change, Kind, send};
-use crate::raft::peer_activity::Contacts;
+use crate::raft::peer_activity::PeerActivity;
 use crate::raft::{Membership, Peer, RaftId, raft_id};
-use crate::transport::address_book::Places;
+use crate::transport::address_book::AddressBook;
 
-/// How often the state is looked at.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// Silence after which the leader is looked for.
-const SILENCE: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Leader silence after which this controller searches for the leader.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What a controller knows of itself and of where the others should be.
-pub struct Attach {
-    pub members: Members,
-    pub contacts: Arc<Contacts>,
-    /// This controller; without an address if nobody but itself needs one.
+/// The background task that maintains this controller's membership.
+pub struct QuorumJoiner {
+    pub members: MembershipManager,
+    pub activity: Arc<PeerActivity>,
+    /// This controller. The address is empty if no other node connects to it.
     pub me: Peer,
-    /// Whether others must be told this address, even if the quorum has another one.
+    /// Whether `controller.quorum.voters` sets this address, which then replaces the one in the membership.
     pub is_pinned: bool,
     pub addresses: Vec<Address>,
-    pub places: Places,
+    pub address_book: AddressBook,
     pub auto_join: bool,
-    /// What this software supports.
+    /// The features that this binary supports.
     pub features: &'static [Feature],
-    /// Takes the reason why this controller can never be part of the quorum.
-    pub hopeless: Option<oneshot::Sender<StartError>>,
+    /// Fails the startup when this controller can never join the quorum.
+    pub fatal_error: Option<oneshot::Sender<StartError>>,
 }
 
-/// What the quorum thinks of this controller.
-enum Place {
+/// This controller's role in the current membership.
+enum Role {
     Leader,
     Voter,
     Observer,
     Unknown,
 }
 
-impl Attach {
+impl QuorumJoiner {
     fn id(&self) -> RaftId {
         raft_id(self.me.controller, self.me.dir)
     }
 
-    /// Runs until it is dropped.
+    /// Runs until the task is aborted.
     pub async fn run(mut self) {
-        let mut complain_at = Instant::now() + COMPLAIN_EVERY;
+        let mut next_log_at = Instant::now() + LOG_INTERVAL;
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             let (leader, membership) = {
                 let metrics = self.members.raft.metrics();
                 let now = metrics.borrow_watched();
                 (now.current_leader, now.membership_config.membership().clone())
             };
-            let may_complain = Instant::now() >= complain_at;
-            if may_complain {
-                complain_at = Instant::now() + COMPLAIN_EVERY;
+            let should_log = Instant::now() >= next_log_at;
+            if should_log {
+                next_log_at = Instant::now() + LOG_INTERVAL;
             }
             let leads = leader == Some(self.id());
             match leader {
-                Some(leader) if leads || self.contacts.heard_within(SILENCE) => {
-                    self.maintain(leader, &membership, may_complain).await;
+                Some(leader) if leads || self.activity.leader_seen_within(SILENCE_TIMEOUT) => {
+                    self.maintain(leader, &membership, should_log).await;
                 }
-                Some(_) | None => self.search(&membership, may_complain).await,
+                Some(_) | None => self.search(&membership, should_log).await,
             }
         }
     }
 
-    fn place(&self, leader: RaftId, membership: &Membership) -> Place {
+    fn role(&self, leader: RaftId, membership: &Membership) -> Role {
         let id = self.id();
         if leader == id {
-            Place::Leader
+            Role::Leader
         } else if membership.voter_ids().any(|voter| voter == id) {
-            Place::Voter
+            Role::Voter
         } else if membership.get_node(&id).is_some() {
-            Place::Observer
+            Role::Observer
         } else {
-            Place::Unknown
+            Role::Unknown
         }
     }
 
-    async fn maintain(&self, leader: RaftId, membership: &Membership, may_complain: bool) {
-        let done = match self.place(leader, membership) {
-            Place::Leader if membership.get_joint_config().len() > 1 => self.members.flatten().await,
-            Place::Leader | Place::Voter => self.tell_address(leader, membership).await,
-            Place::Observer => self.seek_vote(leader, membership, may_complain).await,
-            Place::Unknown => self.ask(leader, membership, Kind::Observe(self.me.clone())).await,
+    async fn maintain(&self, leader: RaftId, membership: &Membership, should_log: bool) {
+        let result = match self.role(leader, membership) {
+            Role::Leader if membership.get_joint_config().len() > 1 => self.members.finish_joint_change().await,
+            Role::Leader | Role::Voter => self.update_address(leader, membership).await,
+            Role::Observer => self.request_promotion(leader, membership, should_log).await,
+            Role::Unknown => self.request_change(leader, membership, Kind::Observe(self.me.clone())).await,
         };
-        if let Err(error) = done
-            && may_complain
+        if let Err(error) = result
+            && should_log
         {
-            tracing::info!(error = %error.message, "the quorum did not take this controller's word");
+            tracing::info!(error = %error.message, "failed to update this controller's quorum membership");
         }
     }
 
-    async fn tell_address(&self, leader: RaftId, membership: &Membership) -> Result<(), ApiError> {
+    async fn update_address(&self, leader: RaftId, membership: &Membership) -> Result<(), ApiError> {
         let known = membership.get_node(&self.id());
-        let is_right = known.is_none_or(|known| *known == self.me || (known.port != 0 && !self.is_pinned));
-        if is_right || self.me.port == 0 {
+        let is_current = known.is_none_or(|known| *known == self.me || (known.port != 0 && !self.is_pinned));
+        if is_current || self.me.port == 0 {
             return Ok(());
         }
-        self.ask(leader, membership, Kind::Observe(self.me.clone())).await
+        self.request_change(leader, membership, Kind::Observe(self.me.clone())).await
     }
 
-    /// A controller without a vote gets one where nobody has to decide that.
-    async fn seek_vote(&self, leader: RaftId, membership: &Membership, may_complain: bool) -> Result<(), ApiError> {
-        let named = self.places.named.contains_key(&self.me.controller);
-        let twin = membership.voter_ids().filter_map(|id| membership.get_node(&id));
-        let twin = twin.into_iter().find(|voter| voter.controller == self.me.controller);
-        match twin {
-            Some(_) if named => return self.ask(leader, membership, Kind::Replace(self.me.clone())).await,
-            None if self.auto_join => return self.ask(leader, membership, Kind::Add(self.me.clone())).await,
-            Some(twin) if may_complain => tracing::warn!(
-                "controller {} has a vote with directory {}, and this directory is {}: if that one is lost, remove the voter (kafka-metadata-quorum.sh remove-controller) and add this one (millrace cluster add-controller)",
-                twin.controller,
-                twin.dir,
+    /// Promotes this observer to a voter, where that needs no operator decision.
+    async fn request_promotion(
+        &self,
+        leader: RaftId,
+        membership: &Membership,
+        should_log: bool,
+    ) -> Result<(), ApiError> {
+        let named = self.address_book.static_voters.contains_key(&self.me.controller);
+        let previous = membership.voter_ids().filter_map(|id| membership.get_node(&id));
+        let previous = previous.into_iter().find(|voter| voter.controller == self.me.controller);
+        match previous {
+            Some(_) if named => return self.request_change(leader, membership, Kind::Replace(self.me.clone())).await,
+            None if self.auto_join => return self.request_change(leader, membership, Kind::Add(self.me.clone())).await,
+            Some(previous) if should_log => tracing::warn!(
+                "controller {} is a voter with directory {}, but this directory is {}: if the old one is lost, remove the voter (kafka-metadata-quorum.sh remove-controller) and add this one (millrace cluster add-controller)",
+                previous.controller,
+                previous.dir,
                 self.me.dir
             ),
-            None if may_complain => tracing::info!(
-                "this controller follows the quorum without a vote; give it one with `millrace cluster add-controller {} --address {}:{}`, or set controller.quorum.auto.join.enable",
+            None if should_log => tracing::info!(
+                "this controller is an observer; make it a voter with `millrace cluster add-controller {} --address {}:{}`, or set controller.quorum.auto.join.enable",
                 self.me.controller,
                 self.me.host,
                 self.me.port
@@ -140,25 +144,27 @@ impl Attach {
         Ok(())
     }
 
-    /// Has the leader make a change.
-    async fn ask(&self, leader: RaftId, membership: &Membership, kind: Kind) -> Result<(), ApiError> {
+    /// Asks the leader, local or remote, for a membership change.
+    async fn request_change(&self, leader: RaftId, membership: &Membership, kind: Kind) -> Result<(), ApiError> {
         if leader == self.id() {
             return self.members.change(Change::new(kind)).await;
         }
         match membership.get_node(&leader) {
-            Some(peer) => {
-                send(&self.places.dialer, (&self.members.cluster, leader), self.places.of(peer), &Change::new(kind))
-                    .await
-            }
+            Some(peer) => self.send_change(leader, peer, kind).await,
             None => Ok(()),
         }
     }
 
-    /// Nobody leads, as far as this controller knows: looks for a quorum that does without it.
-    async fn search(&mut self, membership: &Membership, may_complain: bool) {
+    async fn send_change(&self, leader: RaftId, peer: &Peer, kind: Kind) -> Result<(), ApiError> {
+        let address = self.address_book.address_of(peer);
+        send(&self.address_book.dialer, (&self.members.cluster, leader), address, &Change::new(kind)).await
+    }
+
+    /// With no known leader, looks for a quorum that runs without this controller.
+    async fn search(&mut self, membership: &Membership, should_log: bool) {
         let mut addresses: BTreeSet<Address> = self.addresses.iter().cloned().collect();
         for (_, peer) in membership.nodes().filter(|(_, peer)| peer.port != 0) {
-            let (host, port) = self.places.of(peer);
+            let (host, port) = self.address_book.address_of(peer);
             let known = |a: &Address| (a.host.as_str(), a.port) == (host, port);
             if !addresses.iter().any(known) {
                 addresses.insert(Address { node: Some(peer.controller), host: host.to_owned(), port });
@@ -167,59 +173,57 @@ impl Attach {
         let me = self.id();
         addresses.retain(|address| address.node != Some(self.me.controller));
         let addresses: Vec<Address> = addresses.into_iter().collect();
-        let round = identify_all(&self.places.dialer, &addresses).await;
-        let seen: Vec<&Seen> =
-            round.iter().filter_map(|(_, seen)| seen.as_ref().ok()).filter(|s| s.id() != me).collect();
+        let round = identify_all(&self.address_book.dialer, &addresses).await;
+        let peers: Vec<&PeerInfo> =
+            round.iter().filter_map(|(_, info)| info.as_ref().ok()).filter(|s| s.id() != me).collect();
         let cluster = Arc::clone(&self.members.cluster);
-        let ours = |seen: &&&Seen| seen.cluster_id.is_empty() || seen.cluster_id == *cluster;
-        let foreign: Vec<&&Seen> = seen.iter().filter(|seen| !ours(seen)).collect();
+        let ours = |info: &&&PeerInfo| info.cluster_id.is_empty() || info.cluster_id == *cluster;
+        let foreign: Vec<&&PeerInfo> = peers.iter().filter(|info| !ours(info)).collect();
         if let Some(found) = foreign.first() {
-            self.is_foreign(found, foreign.len() == seen.len() && foreign.len() * 2 >= addresses.len());
+            self.report_wrong_cluster(found, foreign.len() == peers.len() && foreign.len() * 2 >= addresses.len());
         }
-        if let Some(newer) = seen.iter().filter(ours).find_map(|seen| too_new(self.features, &seen.levels)) {
-            self.give_up(newer.into());
+        if let Some(newer) = peers.iter().filter(ours).find_map(|info| too_new(self.features, &info.levels)) {
+            self.fail(newer.into());
             return;
         }
-        let leading = seen.iter().filter(ours).find_map(|seen| {
-            let leader = seen.leader.filter(|leader| seen.voters.contains(leader))?;
-            Some((leader, seen.nodes.get(&leader)?, seen.nodes.contains_key(&me)))
+        let leading = peers.iter().filter(ours).find_map(|info| {
+            let leader = info.leader.filter(|leader| info.voters.contains(leader))?;
+            Some((leader, info.nodes.get(&leader)?, info.nodes.contains_key(&me)))
         });
         match leading {
             Some((leader, peer, false)) => {
-                let change = Change::new(Kind::Observe(self.me.clone()));
-                let asked =
-                    send(&self.places.dialer, (&self.members.cluster, leader), self.places.of(peer), &change).await;
-                if let (Err(error), true) = (asked, may_complain) {
-                    tracing::info!(error = %error.message, "the quorum does not take this controller in");
+                let result = self.send_change(leader, peer, Kind::Observe(self.me.clone())).await;
+                if let (Err(error), true) = (result, should_log) {
+                    tracing::info!(error = %error.message, "failed to join the quorum as an observer");
                 }
             }
             Some((_, _, true)) => {}
-            None if may_complain => {
+            None if should_log => {
                 let absent = missing(&round);
-                let whom = if absent.is_empty() { "an election".to_owned() } else { absent.join(", ") };
-                tracing::warn!("no controller is active; waiting for {whom}");
+                let pending = if absent.is_empty() { "an election".to_owned() } else { absent.join(", ") };
+                tracing::warn!("no controller is active; waiting for {pending}");
             }
             None => {}
         }
     }
 
-    /// Ends the start of this controller; one that runs already says it once and goes on looking.
-    fn give_up(&mut self, why: StartError) {
-        if let Some(hopeless) = self.hopeless.take()
-            && let Err(why) = hopeless.send(why)
+    /// Fails the startup. A controller that is already running logs the error once and keeps searching.
+    fn fail(&mut self, why: StartError) {
+        if let Some(fatal_error) = self.fatal_error.take()
+            && let Err(why) = fatal_error.send(why)
         {
-            tracing::error!("this controller cannot take part any more: {why}");
+            tracing::error!("this controller can no longer join the quorum: {why}");
         }
     }
 
-    fn is_foreign(&mut self, seen: &Seen, all: bool) {
-        let (found, wanted) = (seen.cluster_id.clone(), self.members.cluster.to_string());
-        if all && self.hopeless.is_some() {
-            self.give_up(StartError::WrongCluster { dir: format!("controller {}", seen.node), found, wanted });
+    fn report_wrong_cluster(&mut self, info: &PeerInfo, all: bool) {
+        let (found, wanted) = (info.cluster_id.clone(), self.members.cluster.to_string());
+        if all && self.fatal_error.is_some() {
+            self.fail(StartError::WrongCluster { dir: format!("controller {}", info.node), found, wanted });
         } else {
             tracing::error!(
-                "controller {} belongs to cluster {found}, and this one to {wanted}; correct the addresses, or give that one an empty metadata directory",
-                seen.node
+                "controller {} belongs to cluster {found}, but this one to {wanted}; correct the addresses, or give that controller an empty metadata directory",
+                info.node
             );
         }
     }

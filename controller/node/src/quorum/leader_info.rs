@@ -1,52 +1,46 @@
-//! Who leads, and where the controllers are: what has to be known to reach the active one.
+//! The current leader and the controllers' addresses: what a node needs to reach the active controller.
 
 use std::collections::BTreeMap;
 
 use millrace_metadata::Image;
-use millrace_rpc::{DecodeError, dir_id, levels_to_pb, pb};
+use millrace_rpc::{DecodeError, levels_to_pb, pb};
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::watch;
 
+use crate::raft::codec::{node_to_pb, nodes_from_pb};
 use crate::raft::{Peer, Raft, RaftId};
 
-/// The quorum as one controller sees it.
+/// One controller's view of the leader and the membership.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct LeaderInfo {
     pub term: u64,
     pub leader: Option<RaftId>,
     /// Voters and learners.
     pub nodes: BTreeMap<RaftId, Peer>,
 }
 
-impl Standing {
-    fn of(raft: &Raft) -> Standing {
+impl LeaderInfo {
+    fn of(raft: &Raft) -> LeaderInfo {
         let metrics = raft.metrics();
         let metrics = metrics.borrow_watched();
         let nodes = metrics.membership_config.membership().nodes();
-        Standing {
+        LeaderInfo {
             term: metrics.current_term,
             leader: metrics.current_leader,
             nodes: nodes.map(|(id, peer)| (*id, peer.clone())).collect(),
         }
     }
 
-    /// Who leads and where it is.
+    /// The leader and its address.
     pub fn active(&self) -> Option<(RaftId, &Peer)> {
         let leader = self.leader?;
         Some((leader, self.nodes.get(&leader)?))
     }
 
-    /// With what the image here says of itself.
-    pub fn to_pb(&self, image: &Image) -> pb::Standing {
-        let node = |(id, peer): (&RaftId, &Peer)| pb::Voter {
-            node: *id,
-            controller_id: peer.controller,
-            dir: peer.dir.0.to_vec(),
-            host: peer.host.clone(),
-            port: peer.port.into(),
-        };
-        let nodes = self.nodes.iter().map(node).collect();
-        pb::Standing {
+    /// Includes the image's index and feature levels.
+    pub fn to_pb(&self, image: &Image) -> pb::LeaderInfo {
+        let nodes = self.nodes.iter().map(node_to_pb).collect();
+        pb::LeaderInfo {
             term: self.term,
             leader: self.leader.unwrap_or_default(),
             nodes,
@@ -55,19 +49,14 @@ impl Standing {
         }
     }
 
-    pub fn from_pb(standing: pb::Standing) -> Result<Standing, DecodeError> {
-        let mut nodes = BTreeMap::new();
-        for node in standing.nodes {
-            let port = u16::try_from(node.port).map_err(|_| DecodeError::Unknown("port"))?;
-            let peer = Peer { controller: node.controller_id, dir: dir_id(&node.dir)?, host: node.host, port };
-            nodes.insert(node.node, peer);
-        }
-        let leader = (standing.leader != 0).then_some(standing.leader);
-        Ok(Standing { term: standing.term, leader, nodes })
+    pub fn from_pb(info: pb::LeaderInfo) -> Result<LeaderInfo, DecodeError> {
+        let nodes = nodes_from_pb(info.nodes)?;
+        let leader = (info.leader != 0).then_some(info.leader);
+        Ok(LeaderInfo { term: info.term, leader, nodes })
     }
 
-    /// Takes over what somebody else knows, unless it is older.
-    pub fn learn(&mut self, other: Standing) -> bool {
+    /// Adopts another node's view unless it is older. Returns whether anything changed.
+    pub fn merge(&mut self, other: LeaderInfo) -> bool {
         let older = other.term < self.term || (other.term == self.term && other.leader.is_none());
         let known = self.leader.is_some() || !self.nodes.is_empty();
         if (older && known) || *self == other {
@@ -78,13 +67,13 @@ impl Standing {
     }
 }
 
-/// Publishes each change of the standing until Raft stops.
-pub async fn follow(raft: Raft, out: watch::Sender<Standing>) {
+/// Publishes every change of the leader or the membership until Raft stops.
+pub async fn publish_leader_info(raft: Raft, out: watch::Sender<LeaderInfo>) {
     let mut metrics = raft.metrics();
     loop {
-        // Nobody tells of a state that was there before.
+        // Mark the metrics as seen before reading them, so that `changed` waits for a later update.
         metrics.borrow_and_update();
-        let now = Standing::of(&raft);
+        let now = LeaderInfo::of(&raft);
         out.send_if_modified(|known| {
             let changed = *known != now;
             *known = now;
@@ -100,18 +89,18 @@ pub async fn follow(raft: Raft, out: watch::Sender<Standing>) {
 mod tests {
     use super::*;
 
-    fn standing(term: u64, leader: Option<u64>) -> Standing {
-        Standing { term, leader, nodes: BTreeMap::from([(7, Peer { host: "a".into(), port: 1, ..Peer::default() })]) }
+    fn info(term: u64, leader: Option<u64>) -> LeaderInfo {
+        LeaderInfo { term, leader, nodes: BTreeMap::from([(7, Peer { host: "a".into(), port: 1, ..Peer::default() })]) }
     }
 
     #[test]
-    fn newer_knowledge_wins_and_older_is_dropped() {
-        let mut known = Standing::default();
-        assert!(known.learn(standing(3, None)));
-        assert!(known.learn(standing(3, Some(7))));
-        assert!(!known.learn(standing(3, None)) && !known.learn(standing(2, Some(7))));
+    fn merge_keeps_the_newer_view() {
+        let mut known = LeaderInfo::default();
+        assert!(known.merge(info(3, None)));
+        assert!(known.merge(info(3, Some(7))));
+        assert!(!known.merge(info(3, None)) && !known.merge(info(2, Some(7))));
         assert_eq!(known.active().map(|(id, peer)| (id, peer.port)), Some((7, 1)));
-        assert!(known.learn(standing(4, None)) && known.active().is_none());
-        assert_eq!(Standing::from_pb(known.to_pb(&Image::at(9, 4))), Ok(known));
+        assert!(known.merge(info(4, None)) && known.active().is_none());
+        assert_eq!(LeaderInfo::from_pb(known.to_pb(&Image::at(9, 4))), Ok(known));
     }
 }

@@ -1,5 +1,4 @@
-//! Changes of the quorum (KIP-853), decided by the active controller. One at a time: Raft itself refuses a second one, so
-//! whoever asks meanwhile waits for its turn.
+//! Executes voter changes (KIP-853) on the active controller. Raft rejects concurrent changes, so they are queued.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,45 +10,47 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
 use tokio::sync::watch;
 
-use crate::quorum::identify::{Address, Seen, identify, identify_all, missing};
+use crate::quorum::identify::{Address, PeerInfo, identify, identify_all, missing};
 use crate::quorum::voter_change::{Change, Kind, VoterId};
-use crate::raft::leadership::{hand_over, leading_term};
+use crate::raft::leadership::{hand_over, leader_term};
 use crate::raft::{Membership, Peer, Raft, RaftId, raft_id};
 use crate::transport::dialer::Dialer;
 
-/// Controllers without a vote that the leader keeps up to date.
+/// The number of observers to which the leader replicates.
 const OBSERVERS_MAX: usize = 16;
-fn refused(code: ErrorCode, why: String) -> ApiError {
-    ApiError::new(code, why)
-}
 
 fn address(peer: &Peer) -> Address {
     Address { node: Some(peer.controller), host: peer.host.clone(), port: peer.port }
 }
 
-/// Makes changes, as long as this node leads.
+/// Changes the membership while this node is the leader.
 #[derive(Clone)]
-pub struct Members {
+pub struct MembershipManager {
     pub raft: Raft,
     pub cluster: Arc<str>,
     pub images: watch::Receiver<Arc<Image>>,
     dialer: Dialer,
-    /// Whoever holds it changes the membership.
-    turn: Arc<tokio::sync::Mutex<()>>,
+    /// Serializes membership changes.
+    change_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
-impl Members {
-    pub fn new(raft: Raft, cluster: Arc<str>, images: watch::Receiver<Arc<Image>>, dialer: Dialer) -> Members {
-        Members { raft, cluster, images, dialer, turn: Arc::default() }
+impl MembershipManager {
+    pub fn new(
+        raft: Raft,
+        cluster: Arc<str>,
+        images: watch::Receiver<Arc<Image>>,
+        dialer: Dialer,
+    ) -> MembershipManager {
+        MembershipManager { raft, cluster, images, dialer, change_lock: Arc::default() }
     }
 
-    /// Makes the change; returns when it is agreed.
+    /// Returns once the change is committed.
     ///
     /// # Errors
-    /// `NOT_CONTROLLER`: nothing was done, ask the leader. `DUPLICATE_VOTER`, `VOTER_NOT_FOUND`, `INVALID_REQUEST`: it
-    /// cannot be done. `REQUEST_TIMED_OUT`: what became of it is unknown; asking again does no harm.
+    /// `NOT_CONTROLLER`: nothing was changed; ask the leader. `DUPLICATE_VOTER`, `VOTER_NOT_FOUND`, `INVALID_REQUEST`:
+    /// the change is invalid. `REQUEST_TIMED_OUT`: the outcome is unknown, and a retry is safe.
     pub async fn change(&self, change: Change) -> Result<(), ApiError> {
-        if leading_term(&self.raft).is_none() {
+        if leader_term(&self.raft).is_none() {
             return Err(ErrorCode::NotController.into());
         }
         let done = async {
@@ -60,8 +61,8 @@ impl Members {
                 Kind::Remove(voter) => self.remove(voter).await,
             }
         };
-        let late = || refused(ErrorCode::RequestTimedOut, "The quorum did not agree in time.".to_owned());
-        tokio::time::timeout(change.limit, done).await.map_err(|_| late())?
+        let timed_out = || ApiError::new(ErrorCode::RequestTimedOut, "The quorum did not commit the change in time.");
+        tokio::time::timeout(change.limit, done).await.map_err(|_| timed_out())?
     }
 
     fn membership(&self) -> Membership {
@@ -79,45 +80,45 @@ impl Members {
         let (stale, others): (BTreeSet<RaftId>, BTreeSet<RaftId>) =
             now.learner_ids().partition(|id| now.get_node(id).is_some_and(|p| p.controller == peer.controller));
         if others.len() >= OBSERVERS_MAX {
-            let why = format!("There are {OBSERVERS_MAX} controllers without a vote already.");
-            return Err(refused(ErrorCode::InvalidRequest, why));
+            let why = format!("The quorum already has {OBSERVERS_MAX} observers.");
+            return Err(ApiError::new(ErrorCode::InvalidRequest, why));
         }
-        // One that does not answer may still be starting; it is asked again before it gets a vote.
-        if let Ok(seen) = identify(&self.dialer, &address(&peer)).await
-            && seen.id() == id
+        // An unreachable controller may still be starting; its features are checked again before it becomes a voter.
+        if let Ok(info) = identify(&self.dialer, &address(&peer)).await
+            && info.id() == id
         {
-            self.supports(&peer, &seen)?;
+            self.check_features(&peer, &info)?;
         }
-        // The same controller with a directory that is gone.
+        // `stale` holds earlier directories of the same controller.
         let changes = vec![ChangeMembers::RemoveNodes(stale), ChangeMembers::AddNodes(BTreeMap::from([(id, peer)]))];
         self.apply(ChangeMembers::Batch(changes), true).await
     }
 
-    /// A controller that does not support what the cluster runs at could not read what it is sent.
-    fn supports(&self, peer: &Peer, seen: &Seen) -> Result<(), ApiError> {
-        let lack = unsupported(&self.images.borrow().features, &seen.features);
-        lack.map_or(Ok(()), |why| {
+    /// Rejects a controller that does not support the cluster's feature levels: it could not decode the log.
+    fn check_features(&self, peer: &Peer, info: &PeerInfo) -> Result<(), ApiError> {
+        let unsupported_level = unsupported(&self.images.borrow().features, &info.features);
+        unsupported_level.map_or(Ok(()), |why| {
             let why = format!("Controller {} at {}:{} is too old. {why}", peer.controller, peer.host, peer.port);
-            Err(refused(ErrorCode::UnsupportedVersion, why))
+            Err(ApiError::new(ErrorCode::UnsupportedVersion, why))
         })
     }
 
-    /// Brings a controller up to date before it gets a vote, so that it never holds up what the others agree on.
+    /// Replicates the log to a controller before it becomes a voter, so that it does not delay commits.
     async fn catch_up(&self, peer: &Peer) -> Result<RaftId, ApiError> {
         let id = raft_id(peer.controller, peer.dir);
-        let place = format!("Controller {} at {}:{}", peer.controller, peer.host, peer.port);
-        let seen = identify(&self.dialer, &address(peer)).await;
-        let seen =
-            seen.map_err(|why| refused(ErrorCode::RequestTimedOut, format!("{place} cannot be asked: {why}.")))?;
-        if seen.dir != peer.dir {
-            let why = format!("{place} has directory id {}, not {}.", seen.dir, peer.dir);
-            return Err(refused(ErrorCode::InvalidRequest, why));
+        let label = format!("Controller {} at {}:{}", peer.controller, peer.host, peer.port);
+        let info = identify(&self.dialer, &address(peer)).await;
+        let info =
+            info.map_err(|why| ApiError::new(ErrorCode::RequestTimedOut, format!("{label} is unreachable: {why}.")))?;
+        if info.dir != peer.dir {
+            let why = format!("{label} has directory id {}, not {}.", info.dir, peer.dir);
+            return Err(ApiError::new(ErrorCode::InvalidRequest, why));
         }
-        if seen.cluster_id != *self.cluster {
-            let why = format!("{place} belongs to cluster \"{}\", not {}.", seen.cluster_id, self.cluster);
-            return Err(refused(ErrorCode::InconsistentClusterId, why));
+        if info.cluster_id != *self.cluster {
+            let why = format!("{label} belongs to cluster \"{}\", not {}.", info.cluster_id, self.cluster);
+            return Err(ApiError::new(ErrorCode::InconsistentClusterId, why));
         }
-        self.supports(peer, &seen)?;
+        self.check_features(peer, &info)?;
         self.observe(peer.clone()).await?;
         let mut metrics = self.raft.metrics();
         let goal = metrics.borrow_watched().last_log_index;
@@ -130,7 +131,7 @@ impl Members {
                     return Ok(id);
                 }
             }
-            let closed = |e: &dyn std::fmt::Display| refused(ErrorCode::UnknownServerError, e.to_string());
+            let closed = |e: &dyn std::fmt::Display| ApiError::new(ErrorCode::UnknownServerError, e.to_string());
             metrics.changed().await.map_err(|e| closed(&e))?;
         }
     }
@@ -138,12 +139,12 @@ impl Members {
     async fn add(&self, peer: Peer) -> Result<(), ApiError> {
         let now = self.membership();
         let voters: Vec<&Peer> = now.voter_ids().filter_map(|id| now.get_node(&id)).collect();
-        if let Some(twin) = voters.iter().find(|voter| voter.controller == peer.controller) {
+        if let Some(same_controller) = voters.iter().find(|voter| voter.controller == peer.controller) {
             let why = format!(
-                "Controller {} is a voter already, with directory {}; remove that one first.",
-                twin.controller, twin.dir
+                "Controller {} is already a voter, with directory {}; remove that voter first.",
+                same_controller.controller, same_controller.dir
             );
-            return Err(refused(ErrorCode::DuplicateVoter, why));
+            return Err(ApiError::new(ErrorCode::DuplicateVoter, why));
         }
         let id = self.catch_up(&peer).await?;
         self.apply(ChangeMembers::AddVoterIds(BTreeSet::from([id])), true).await
@@ -153,97 +154,98 @@ impl Members {
         let id = raft_id(voter.id, voter.dir);
         let now = self.membership();
         if !now.voter_ids().any(|known| known == id) {
-            let why = format!("Controller {} with directory {} is no voter.", voter.id, voter.dir);
-            return Err(refused(ErrorCode::VoterNotFound, why));
+            let why = format!("Controller {} with directory {} is not a voter.", voter.id, voter.dir);
+            return Err(ApiError::new(ErrorCode::VoterNotFound, why));
         }
         if now.voter_ids().count() == 1 {
-            return Err(refused(ErrorCode::InvalidRequest, "The last voter cannot be removed.".to_owned()));
+            return Err(ApiError::new(ErrorCode::InvalidRequest, "The last voter cannot be removed."));
         }
         if id == *self.raft.node_id() {
-            // Whoever leads then removes this one, and nobody waits for an election.
+            // The successor removes this node, so the quorum never waits for an election timeout.
             hand_over(&self.raft).await;
             return Err(ErrorCode::NotController.into());
         }
-        self.can_go_on_without(&now, id).await?;
+        self.check_majority_without(&now, id).await?;
         self.apply(ChangeMembers::RemoveVoters(BTreeSet::from([id])), false).await
     }
 
-    /// Refuses to leave voters behind of whom too few answer: they would agree on nothing any more, not even on new ones.
-    async fn can_go_on_without(&self, now: &Membership, leaving: RaftId) -> Result<(), ApiError> {
+    /// Rejects a removal that leaves no reachable majority: nothing could commit afterwards, not even new voters.
+    async fn check_majority_without(&self, now: &Membership, leaving: RaftId) -> Result<(), ApiError> {
         let others = now.voter_ids().filter(|id| *id != leaving && id != self.raft.node_id());
         let others: Vec<(RaftId, Address)> = others.filter_map(|id| Some((id, address(now.get_node(&id)?)))).collect();
-        let places: Vec<Address> = others.iter().map(|(_, address)| address.clone()).collect();
-        let mut round = identify_all(&self.dialer, &places).await;
-        for ((voter, _), (_, seen)) in others.iter().zip(&mut round) {
-            // The vote is with the directory that it had.
-            if seen.as_ref().is_ok_and(|seen| seen.id() != *voter) {
-                *seen = Err("it has another directory by now".to_owned());
+        let addresses: Vec<Address> = others.iter().map(|(_, address)| address.clone()).collect();
+        let mut round = identify_all(&self.dialer, &addresses).await;
+        for ((voter, _), (_, info)) in others.iter().zip(&mut round) {
+            // The vote belongs to the original directory.
+            if info.as_ref().is_ok_and(|info| info.id() != *voter) {
+                *info = Err("its directory id has changed".to_owned());
             }
         }
-        let silent = missing(&round);
+        let unreachable = missing(&round);
         let left = others.len() + 1;
-        if left - silent.len() > left / 2 {
+        if left - unreachable.len() > left / 2 {
             return Ok(());
         }
         let why = format!(
-            "Without that voter, the {left} that are left could agree on nothing, as some do not answer: {}. Start them, or remove them first.",
-            silent.join(", ")
+            "Without that voter, the remaining {left} would have no majority, because some are unreachable: {}. Start them, or remove them first.",
+            unreachable.join(", ")
         );
-        Err(refused(ErrorCode::InvalidRequest, why))
+        Err(ApiError::new(ErrorCode::InvalidRequest, why))
     }
 
-    /// Gives the vote of a controller that lost its directory to the same controller with its new one.
+    /// Moves the vote of a controller that lost its directory to its new directory.
     ///
-    /// That is safe when the old directory can never come back at its address, because the new one answers there, and
-    /// when a majority of the old voters, of which the lost one is none, takes part: everything that was agreed is
-    /// with one of them, and they agree on the change under the old rules and the new ones together.
+    /// This is safe under two conditions. The new directory responds at the old address, so the old one cannot return
+    /// there. And a majority of the old voters, excluding the lost one, takes part: one of them has every committed
+    /// entry, and the joint configuration needs both the old and the new majority.
     async fn replace(&self, peer: Peer) -> Result<(), ApiError> {
         let now = self.membership();
         let id = raft_id(peer.controller, peer.dir);
         if now.voter_ids().any(|voter| voter == id) {
             return Ok(());
         }
-        let twin = now.voter_ids().find(|voter| now.get_node(voter).is_some_and(|p| p.controller == peer.controller));
-        let twin = twin.and_then(|voter| Some((voter, now.get_node(&voter)?)));
-        let Some((old, lost)) = twin else {
-            let why = format!("Controller {} is no voter that could be replaced.", peer.controller);
-            return Err(refused(ErrorCode::VoterNotFound, why));
+        let same_controller =
+            now.voter_ids().find(|voter| now.get_node(voter).is_some_and(|p| p.controller == peer.controller));
+        let same_controller = same_controller.and_then(|voter| Some((voter, now.get_node(&voter)?)));
+        let Some((old, lost)) = same_controller else {
+            let why = format!("Controller {} is not a voter, so it cannot be replaced.", peer.controller);
+            return Err(ApiError::new(ErrorCode::VoterNotFound, why));
         };
-        let there = Address { node: Some(peer.controller), host: lost.host.clone(), port: lost.port };
+        let old_address = Address { node: Some(peer.controller), host: lost.host.clone(), port: lost.port };
         if (&lost.host, lost.port) != (&peer.host, peer.port)
-            || !identify(&self.dialer, &there).await.is_ok_and(|seen| seen.dir == peer.dir)
+            || !identify(&self.dialer, &old_address).await.is_ok_and(|info| info.dir == peer.dir)
         {
             let why = format!(
-                "Controller {} has a vote with directory {} at {}:{}, which may come back; remove that voter first.",
+                "Controller {} is a voter with directory {} at {}:{}, which may come back; remove that voter first.",
                 lost.controller, lost.dir, lost.host, lost.port
             );
-            return Err(refused(ErrorCode::DuplicateVoter, why));
+            return Err(ApiError::new(ErrorCode::DuplicateVoter, why));
         }
         self.catch_up(&peer).await?;
         tracing::warn!(
             controller = peer.controller, lost = %lost.dir, new = %peer.dir,
-            "a voter lost its metadata directory; its vote goes to the new one"
+            "a voter lost its metadata directory; replacing it with the new directory"
         );
-        // Not as a list of all voters: others may have come or gone since.
+        // Send a delta, not the full voter set: other voters may have changed during the catch-up.
         let changes =
             vec![ChangeMembers::AddVoterIds(BTreeSet::from([id])), ChangeMembers::RemoveVoters(BTreeSet::from([old]))];
         self.apply(ChangeMembers::Batch(changes), false).await
     }
 
-    /// Ends a change whose leader was lost half-way; one that is under way ends by itself.
-    pub async fn flatten(&self) -> Result<(), ApiError> {
-        if self.turn.try_lock().is_err() {
+    /// Completes a joint configuration whose leader was lost midway. A change in progress completes by itself.
+    pub async fn finish_joint_change(&self) -> Result<(), ApiError> {
+        if self.change_lock.try_lock().is_err() {
             return Ok(());
         }
         self.apply(ChangeMembers::AddVoterIds(BTreeSet::new()), true).await
     }
 
-    /// Agrees on a change when the one before is done. Its two steps go on when the caller no longer waits.
+    /// Commits a change after the previous one. Both Raft steps continue even if the caller stops waiting.
     async fn apply(&self, changes: ChangeMembers<RaftId, Peer>, retain: bool) -> Result<(), ApiError> {
-        let unknown = |e: &dyn std::fmt::Display| refused(ErrorCode::UnknownServerError, e.to_string());
-        let (raft, turn) = (self.raft.clone(), Arc::clone(&self.turn).lock_owned().await);
+        let unknown = |e: &dyn std::fmt::Display| ApiError::new(ErrorCode::UnknownServerError, e.to_string());
+        let (raft, change_lock) = (self.raft.clone(), Arc::clone(&self.change_lock).lock_owned().await);
         let steps = async move {
-            let _turn = turn;
+            let _guard = change_lock;
             raft.change_membership(changes, retain).await
         };
         let changed = tokio::spawn(steps).await;
@@ -255,8 +257,8 @@ impl Members {
                 | ClientWriteError::PreconditionFailed(_)
                 | ClientWriteError::LogEntryDiscarded(_)),
             )) => {
-                let why = format!("Another change of the quorum is in progress, or came between ({e}).");
-                Err(refused(ErrorCode::RequestTimedOut, why))
+                let why = format!("Another voter change is in progress, or interrupted this one ({e}).");
+                Err(ApiError::new(ErrorCode::RequestTimedOut, why))
             }
             Err(RaftError::Fatal(e)) => Err(unknown(&e)),
         }

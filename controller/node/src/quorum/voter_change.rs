@@ -1,4 +1,4 @@
-//! Changes of the quorum as they are asked for, and the way to the controller that makes them.
+//! Requests to change the quorum's membership (KIP-853), and the RPC that sends them to the leader.
 
 use std::time::Duration;
 
@@ -6,22 +6,22 @@ use millrace_metadata::{ApiError, DirId, ErrorCode, NodeId};
 use millrace_rpc::pb::quorum_client::QuorumClient;
 use millrace_rpc::{DecodeError, dir_id, error_from_pb, pb};
 
-use crate::quorum::identify::{peer_from_pb, peer_to_pb};
+use crate::raft::codec::{peer_from_pb, peer_to_pb};
 use crate::raft::{Peer, RaftId};
 use crate::transport::dialer::Dialer;
 use crate::transport::rpc::addressed;
 
-/// A change that names no limit of its own is given up after so long.
-const CHANGE_WAIT: Duration = Duration::from_secs(30);
+/// The default and maximum timeout of a change.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A voter by its two ids.
+/// Identifies a voter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct VoterId {
     pub id: NodeId,
     pub dir: DirId,
 }
 
-/// A new voter and where it is.
+/// A voter to add, and its address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewVoter {
     pub id: NodeId,
@@ -31,18 +31,17 @@ pub struct NewVoter {
     pub port: u16,
 }
 
-/// What to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Kind {
-    /// Follow without a vote, or be found at a new address.
+    /// Join as an observer, or update the address.
     Observe(Peer),
-    /// Take the place of the voter with the same controller id, whose directory is gone.
+    /// Replace the voter that has the same controller id and lost its directory.
     Replace(Peer),
     Add(Peer),
     Remove(VoterId),
 }
 
-/// A change and how long it may take.
+/// A membership change and its timeout.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
     pub kind: Kind,
@@ -51,7 +50,7 @@ pub struct Change {
 
 impl Change {
     pub fn new(kind: Kind) -> Change {
-        Change { kind, limit: CHANGE_WAIT }
+        Change { kind, limit: CHANGE_TIMEOUT }
     }
 
     pub fn add(voter: NewVoter, limit: Duration) -> Change {
@@ -79,28 +78,28 @@ impl Change {
             P::Add(voter) => Kind::Add(peer_from_pb(voter)?),
             P::Remove(key) => Kind::Remove(VoterId { id: key.controller_id, dir: dir_id(&key.dir)? }),
         };
-        let limit = if change.timeout_ms == 0 { CHANGE_WAIT } else { Duration::from_millis(change.timeout_ms) };
-        Ok(Change { kind, limit: limit.min(CHANGE_WAIT) })
+        let limit = if change.timeout_ms == 0 { CHANGE_TIMEOUT } else { Duration::from_millis(change.timeout_ms) };
+        Ok(Change { kind, limit: limit.min(CHANGE_TIMEOUT) })
     }
 }
 
-/// Has the leader at that place make a change.
+/// Sends a change to the leader at `address`.
 pub async fn send(
     dialer: &Dialer,
     (cluster, leader): (&str, RaftId),
-    place: (&str, u16),
+    address: (&str, u16),
     change: &Change,
 ) -> Result<(), ApiError> {
-    let channel = dialer.channel(place.0, place.1).ok_or(ErrorCode::NotController)?;
+    let channel = dialer.channel(address.0, address.1).ok_or(ErrorCode::NotController)?;
     let mut client = QuorumClient::new(channel);
     let sent = tokio::time::timeout(change.limit, client.change(addressed(change.to_pb(), cluster, leader))).await;
-    let late = || ApiError::new(ErrorCode::RequestTimedOut, "The quorum did not agree in time.");
-    let answer = sent.map_err(|_| late())?.map_err(|status| match status.code() {
-        // Nothing was done: another node is there by now, or none.
+    let timed_out = || ApiError::new(ErrorCode::RequestTimedOut, "The quorum did not commit the change in time.");
+    let response = sent.map_err(|_| timed_out())?.map_err(|status| match status.code() {
+        // Rejected before execution: the address no longer belongs to that leader.
         tonic::Code::PermissionDenied => ApiError::from(ErrorCode::NotController),
         _ => ApiError::new(ErrorCode::RequestTimedOut, format!("The active controller was lost: {}", status.message())),
     })?;
-    match answer.into_inner().error {
+    match response.into_inner().error {
         None => Ok(()),
         Some(error) => {
             Err(error_from_pb(error).unwrap_or_else(|e| ApiError::new(ErrorCode::UnknownServerError, e.to_string())))

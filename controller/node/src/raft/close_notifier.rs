@@ -1,21 +1,21 @@
-//! Tells when the last user of the store has let go of it, which closes it.
+//! Signals when the last reference to the store is dropped, which closes it.
 
 use std::sync::Arc;
 
 use millrace_store::{Kv, KvBatch, StoreError};
 use tokio::sync::oneshot;
 
-/// A store whose end can be awaited.
-pub struct Lease {
-    /// Taken only when the lease is dropped.
+/// Wraps a store so that its closing can be awaited.
+pub struct CloseNotifier {
+    /// `None` only during drop.
     kv: Option<Arc<dyn Kv>>,
     closed: Option<oneshot::Sender<()>>,
 }
 
-impl Lease {
-    pub fn on(kv: Arc<dyn Kv>) -> (Arc<dyn Kv>, oneshot::Receiver<()>) {
+impl CloseNotifier {
+    pub fn wrap(kv: Arc<dyn Kv>) -> (Arc<dyn Kv>, oneshot::Receiver<()>) {
         let (sender, closed) = oneshot::channel();
-        (Arc::new(Lease { kv: Some(kv), closed: Some(sender) }), closed)
+        (Arc::new(CloseNotifier { kv: Some(kv), closed: Some(sender) }), closed)
     }
 
     fn kv(&self) -> Result<&dyn Kv, StoreError> {
@@ -23,7 +23,7 @@ impl Lease {
     }
 }
 
-impl Kv for Lease {
+impl Kv for CloseNotifier {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         self.kv()?.get(key)
     }
@@ -37,11 +37,11 @@ impl Kv for Lease {
     }
 }
 
-impl Drop for Lease {
+impl Drop for CloseNotifier {
     fn drop(&mut self) {
         drop(self.kv.take());
         if let Some(closed) = self.closed.take() {
-            // Nobody waits if the controller was dropped without a shutdown.
+            // There is no receiver if the controller was dropped without a shutdown.
             closed.send(()).ok();
         }
     }

@@ -1,4 +1,4 @@
-//! Raft's types to protobuf and back. What is persisted has a version byte in front.
+//! Converts Raft's types to and from protobuf. Stored values start with a version byte.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -8,9 +8,11 @@ use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 use openraft::vote::RaftLeaderId;
 
-use crate::raft::{Entry, LeaderId, LogId, Membership, Peer, Proposal, SnapshotMeta, StoredMembership, Vote};
+use crate::raft::{
+    Entry, LeaderId, LogId, Membership, Peer, Proposal, RaftId, SnapshotMeta, StoredMembership, Vote, raft_id,
+};
 
-/// A damaged or newer row, as Raft sees storage errors.
+/// Reports a corrupt row, or one from a newer version, as a Raft storage error.
 pub fn unreadable(what: &str, error: &DecodeError) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("{what} in the controller's store: {error}"))
 }
@@ -20,7 +22,7 @@ pub fn log_id_to_pb(id: &LogId) -> pb::LogId {
 }
 
 pub fn log_id_from_pb(id: &pb::LogId) -> LogId {
-    // The committed form of a leader's id keeps the term only.
+    // A committed leader id keeps only the term.
     LogId::new(LeaderId::new(id.term, 0).to_committed(), id.index)
 }
 
@@ -32,28 +34,39 @@ pub fn vote_from_pb(vote: &pb::Vote) -> Vote {
     Vote { leader_id: LeaderId::new(vote.term, vote.node), committed: vote.committed }
 }
 
-pub fn membership_to_pb(membership: &Membership) -> pb::Membership {
-    let set = |set: &std::collections::BTreeSet<u64>| pb::NodeSet { nodes: set.iter().copied().collect() };
-    let voter = |(id, peer): (&u64, &Peer)| pb::Voter {
+pub fn peer_to_pb(peer: &Peer) -> pb::Voter {
+    node_to_pb((&raft_id(peer.controller, peer.dir), peer))
+}
+
+pub fn node_to_pb((id, peer): (&RaftId, &Peer)) -> pb::Voter {
+    pb::Voter {
         node: *id,
         controller_id: peer.controller,
         dir: peer.dir.0.to_vec(),
         host: peer.host.clone(),
         port: peer.port.into(),
-    };
+    }
+}
+
+pub fn peer_from_pb(voter: pb::Voter) -> Result<Peer, DecodeError> {
+    let port = u16::try_from(voter.port).map_err(|_| DecodeError::Unknown("port"))?;
+    Ok(Peer { controller: voter.controller_id, dir: dir_id(&voter.dir)?, host: voter.host, port })
+}
+
+pub fn nodes_from_pb(nodes: Vec<pb::Voter>) -> Result<BTreeMap<RaftId, Peer>, DecodeError> {
+    nodes.into_iter().map(|voter| Ok((voter.node, peer_from_pb(voter)?))).collect()
+}
+
+pub fn membership_to_pb(membership: &Membership) -> pb::Membership {
+    let set = |set: &std::collections::BTreeSet<u64>| pb::NodeSet { nodes: set.iter().copied().collect() };
     pb::Membership {
         configs: membership.get_joint_config().iter().map(set).collect(),
-        nodes: membership.nodes().map(voter).collect(),
+        nodes: membership.nodes().map(node_to_pb).collect(),
     }
 }
 
 pub fn membership_from_pb(membership: pb::Membership) -> Result<Membership, DecodeError> {
-    let mut nodes = BTreeMap::new();
-    for voter in membership.nodes {
-        let port = u16::try_from(voter.port).map_err(|_| DecodeError::Unknown("port"))?;
-        let peer = Peer { controller: voter.controller_id, dir: dir_id(&voter.dir)?, host: voter.host, port };
-        nodes.insert(voter.node, peer);
-    }
+    let nodes = nodes_from_pb(membership.nodes)?;
     let configs = membership.configs.into_iter().map(|set| set.nodes.into_iter().collect()).collect();
     if nodes.is_empty() {
         return Ok(Membership::default());

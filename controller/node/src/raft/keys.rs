@@ -1,5 +1,4 @@
-//! Rows of the controller's own store. Each key starts with a tag byte; numbers are big-endian, so that key order is
-//! numerical order.
+//! Keys of the controller's store. Each starts with a tag byte; numbers are big-endian, so keys sort numerically.
 //!
 //! ```text
 //! 01                          identity of this controller
@@ -25,7 +24,7 @@ pub fn entry(index: u64) -> Vec<u8> {
     key
 }
 
-/// After every entry.
+/// The exclusive upper bound of all entry keys.
 pub fn entries_end() -> Vec<u8> {
     vec![ENTRY + 1]
 }
@@ -37,7 +36,7 @@ pub fn chunk(index: u64, chunk: u32) -> Vec<u8> {
     key
 }
 
-/// Before and after every chunk of every snapshot.
+/// The key range of all chunks of all snapshots.
 pub fn all_chunks() -> (Vec<u8>, Vec<u8>) {
     (vec![CHUNK], vec![CHUNK + 1])
 }

@@ -1,8 +1,8 @@
-//! What this node can tell and do as the Raft leader: leadership checks, proposals and leadership transfer.
+//! Operations of the Raft leader: leadership checks, proposals and leadership transfer.
 
 use std::time::Duration;
 
-use millrace_metadata::{ApiError, ErrorCode};
+use millrace_metadata::{ApiError, ErrorCode, Record};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::raft::ReadPolicy;
@@ -10,35 +10,36 @@ use openraft::{Instant, ServerState};
 
 use crate::raft::{Applied, Proposal, Raft, RaftId};
 
-/// So many leases without an answer of the others mean more than a slow network.
-const LEASES: u32 = 4;
-/// How long a leader that stops waits for another one.
-const HAND_OVER_WAIT: Duration = Duration::from_secs(1);
+/// Lease periods without a majority's response after which the quorum counts as lost, not just slow.
+const QUORUM_LOSS_LEASES: u32 = 4;
+/// How long a stopping leader waits for a successor.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The term that this node leads in, if it does.
-pub fn leading_term(raft: &Raft) -> Option<u64> {
+/// The current term, if this node is the leader.
+pub fn leader_term(raft: &Raft) -> Option<u64> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     (metrics.state == ServerState::Leader).then_some(metrics.current_term)
 }
 
-/// The same, as long as more than half of the voters have answered it lately: without them nothing can be agreed, and
-/// others may have elected another leader.
-pub fn backed_term(raft: &Raft, lease: Duration) -> Option<u64> {
-    let term = leading_term(raft)?;
+/// As [`leader_term`], but only while a majority of the voters has responded recently. Without one nothing commits, and
+/// the others may have elected a new leader.
+pub fn leader_term_with_quorum(raft: &Raft, lease: Duration) -> Option<u64> {
+    let term = leader_term(raft)?;
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let alone = metrics.membership_config.membership().voter_ids().count() == 1;
-    let heard = metrics.last_quorum_acked.as_ref().is_some_and(|at| at.elapsed() < lease * LEASES);
-    (alone || heard).then_some(term)
+    let acknowledged = metrics.last_quorum_acked.as_ref().is_some_and(|at| at.elapsed() < lease * QUORUM_LOSS_LEASES);
+    (alone || acknowledged).then_some(term)
 }
 
-pub async fn is_sure(raft: &Raft) -> bool {
+/// Whether a majority has acknowledged this leader within its lease.
+pub async fn has_lease(raft: &Raft) -> bool {
     raft.ensure_linearizable(ReadPolicy::LeaseRead).await.is_ok()
 }
 
-/// Makes records facts; returns when the local image has them.
-pub async fn propose(raft: &Raft, term: u64, records: Vec<millrace_metadata::Record>) -> Result<(), ApiError> {
+/// Commits records and returns once the local image has them.
+pub async fn propose(raft: &Raft, term: u64, records: Vec<Record>) -> Result<(), ApiError> {
     let proposal = Proposal { term, records: records.into() };
     match raft.client_write(proposal).await {
         Ok(response) => match response.data {
@@ -51,57 +52,56 @@ pub async fn propose(raft: &Raft, term: u64, records: Vec<millrace_metadata::Rec
         | Err(RaftError::APIError(e @ ClientWriteError::LogEntryDiscarded(_))) => {
             Err(ApiError::new(ErrorCode::UnknownServerError, e.to_string()))
         }
-        // Whether the entry survives is unknown: the client must look, not assume.
+        // The entry may or may not survive; the client must check.
         Err(RaftError::Fatal(e)) => Err(ApiError::new(ErrorCode::UnknownServerError, e.to_string())),
     }
 }
 
-/// A leader that stops hands its leadership to the voter that is the furthest, so that nobody waits for an election
-/// timeout.
+/// Transfers leadership to the most up-to-date voter, so that the quorum need not wait for an election timeout.
 pub async fn hand_over(raft: &Raft) {
     let mut metrics = raft.metrics();
-    let heir = {
+    let successor = {
         let now = metrics.borrow_and_update();
         let voters: Vec<RaftId> = now.membership_config.membership().voter_ids().collect();
         let progress = now.replication.iter().flatten();
         let others = progress.filter(|(id, _)| **id != now.id && voters.contains(id));
         others.max_by_key(|(_, matched)| matched.as_ref().map(|id| id.index())).map(|(id, _)| *id)
     };
-    let Some(heir) = heir else { return };
-    let handed = async {
-        raft.trigger().transfer_leader(heir).await.ok()?;
+    let Some(successor) = successor else { return };
+    let transferred = async {
+        raft.trigger().transfer_leader(successor).await.ok()?;
         while metrics.borrow_and_update().current_leader == Some(*raft.node_id()) {
             metrics.changed().await.ok()?;
         }
         Some(())
     };
-    if tokio::time::timeout(HAND_OVER_WAIT, handed).await.is_err() {
-        tracing::info!("no other controller took the leadership over in {HAND_OVER_WAIT:?}");
+    if tokio::time::timeout(TRANSFER_TIMEOUT, transferred).await.is_err() {
+        tracing::info!("no other controller took over the leadership within {TRANSFER_TIMEOUT:?}");
     }
 }
 
-/// Tells when the active controller here cannot decide any more, and when it can again.
-pub async fn watch_quorum(raft: Raft, lease: Duration) {
-    // A new leader, or one that slept, has no answer yet at the first look.
-    const SURE: u32 = 3;
-    let mut looks = 0;
+/// Logs when this leader loses contact with a majority, and when it regains it.
+pub async fn log_quorum_loss(raft: Raft, lease: Duration) {
+    // Require several checks: a new or briefly stalled leader has no responses at the first one.
+    const CHECKS_BEFORE_WARNING: u32 = 3;
+    let mut checks = 0;
     loop {
         tokio::time::sleep(lease).await;
-        let (leads, backed) = (leading_term(&raft).is_some(), backed_term(&raft, lease).is_some());
-        let before = looks;
-        looks = if leads && !backed { before + 1 } else { 0 };
-        if looks == SURE {
+        let (leads, has_quorum) = (leader_term(&raft).is_some(), leader_term_with_quorum(&raft, lease).is_some());
+        let before = checks;
+        checks = if leads && !has_quorum { before + 1 } else { 0 };
+        if checks == CHECKS_BEFORE_WARNING {
             tracing::warn!(
-                "half of the controllers or more do not answer this one, which is active: topics, leaders and settings cannot change until they do"
+                "the active controller lost contact with the quorum majority: topics, leaders and configs cannot change until it is restored"
             );
-        } else if before >= SURE && backed {
-            tracing::info!("more than half of the controllers answer again");
+        } else if before >= CHECKS_BEFORE_WARNING && has_quorum {
+            tracing::info!("the active controller regained contact with the quorum majority");
         }
     }
 }
 
-/// Returns why, when Raft stopped for good: it does not survive a log that cannot be written.
-pub async fn died(raft: &Raft) -> String {
+/// Returns the cause once Raft stops permanently, as it does when the log cannot be written.
+pub async fn wait_for_failure(raft: &Raft) -> String {
     let mut metrics = raft.metrics();
     loop {
         if let Err(fatal) = &metrics.borrow_and_update().running_state {

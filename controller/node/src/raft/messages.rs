@@ -1,4 +1,4 @@
-//! Raft's messages to protobuf and back.
+//! Converts Raft's requests and responses to and from protobuf.
 
 use millrace_rpc::{DecodeError, pb};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
@@ -6,7 +6,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeader
 use crate::raft::codec::{entry_from_pb, entry_to_pb, log_id_from_pb, log_id_to_pb, vote_from_pb, vote_to_pb};
 use crate::raft::{LogId, Types, Vote};
 
-pub fn needed_vote(vote: Option<pb::Vote>) -> Result<Vote, DecodeError> {
+pub fn required_vote(vote: Option<pb::Vote>) -> Result<Vote, DecodeError> {
     vote.as_ref().map(vote_from_pb).ok_or(DecodeError::Unknown("vote"))
 }
 
@@ -25,14 +25,14 @@ pub fn append_to_pb(request: &AppendEntriesRequest<Types>) -> pb::AppendRequest 
 
 pub fn append_from_pb(request: pb::AppendRequest) -> Result<AppendEntriesRequest<Types>, DecodeError> {
     Ok(AppendEntriesRequest {
-        vote: needed_vote(request.vote)?,
+        vote: required_vote(request.vote)?,
         prev_log_id: log_id(request.prev_log_id),
         entries: request.entries.into_iter().map(entry_from_pb).collect::<Result<_, _>>()?,
         leader_commit: log_id(request.committed),
     })
 }
 
-pub fn appended_to_pb(response: &AppendEntriesResponse<Types>) -> pb::AppendResponse {
+pub fn append_response_to_pb(response: &AppendEntriesResponse<Types>) -> pb::AppendResponse {
     use pb::append_response::Result as R;
     let result = match response {
         AppendEntriesResponse::Success => R::Success(pb::Blank {}),
@@ -45,7 +45,7 @@ pub fn appended_to_pb(response: &AppendEntriesResponse<Types>) -> pb::AppendResp
     pb::AppendResponse { result: Some(result) }
 }
 
-pub fn appended_from_pb(response: pb::AppendResponse) -> Result<AppendEntriesResponse<Types>, DecodeError> {
+pub fn append_response_from_pb(response: pb::AppendResponse) -> Result<AppendEntriesResponse<Types>, DecodeError> {
     use pb::append_response::Result as R;
     Ok(match response.result.ok_or(DecodeError::Unknown("append result"))? {
         R::Success(pb::Blank {}) => AppendEntriesResponse::Success,
@@ -64,12 +64,12 @@ pub fn vote_request_to_pb(request: &VoteRequest<Types>) -> pb::VoteRequest {
 }
 
 pub fn vote_request_from_pb(request: pb::VoteRequest) -> Result<VoteRequest<Types>, DecodeError> {
-    let mut decoded = VoteRequest::new(needed_vote(request.vote)?, log_id(request.last_log_id));
+    let mut decoded = VoteRequest::new(required_vote(request.vote)?, log_id(request.last_log_id));
     decoded.leadership_transfer = request.leader_transfer;
     Ok(decoded)
 }
 
-pub fn voted_to_pb(response: &VoteResponse<Types>) -> pb::VoteResponse {
+pub fn vote_response_to_pb(response: &VoteResponse<Types>) -> pb::VoteResponse {
     pb::VoteResponse {
         vote: Some(vote_to_pb(&response.vote)),
         granted: response.vote_granted,
@@ -77,8 +77,8 @@ pub fn voted_to_pb(response: &VoteResponse<Types>) -> pb::VoteResponse {
     }
 }
 
-pub fn voted_from_pb(response: pb::VoteResponse) -> Result<VoteResponse<Types>, DecodeError> {
-    let vote = needed_vote(response.vote)?;
+pub fn vote_response_from_pb(response: pb::VoteResponse) -> Result<VoteResponse<Types>, DecodeError> {
+    let vote = required_vote(response.vote)?;
     Ok(VoteResponse::new(vote, log_id(response.last_log_id), response.granted))
 }
 
@@ -91,5 +91,5 @@ pub fn transfer_to_pb(request: &TransferLeaderRequest<Types>) -> pb::TransferReq
 }
 
 pub fn transfer_from_pb(request: pb::TransferRequest) -> Result<TransferLeaderRequest<Types>, DecodeError> {
-    Ok(TransferLeaderRequest::new(needed_vote(request.from)?, request.to, log_id(request.last_log_id)))
+    Ok(TransferLeaderRequest::new(required_vote(request.from)?, request.to, log_id(request.last_log_id)))
 }

@@ -20,4 +20,4 @@ pub use types::{
     Types, Vote, controller_id, raft_id,
 };
 
-pub type Raft = openraft::Raft<Types, state_machine::Machine>;
+pub type Raft = openraft::Raft<Types, state_machine::StateMachine>;

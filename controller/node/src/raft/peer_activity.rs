@@ -1,4 +1,4 @@
-//! When other controllers were last in touch.
+//! Tracks when each follower last responded, and when the leader last contacted this node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,69 +9,69 @@ use tokio::time::Instant;
 use crate::clock::Clock;
 use crate::raft::RaftId;
 
-/// What the leader knows of a replica; ms since 1970.
+/// The leader's view of a follower. Times are Unix ms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Contact {
+pub struct FollowerProgress {
     pub fetched_ms: i64,
-    /// −1 if it was never seen caught up.
+    /// −1 if it has never caught up.
     pub caught_up_ms: i64,
 }
 
-/// Shared by the connections, the listener and whoever reports; one entry for each controller that was ever reached.
-pub struct Contacts {
+/// Shared by the Raft client, the Raft service and DescribeQuorum. Holds one entry per controller ever reached.
+pub struct PeerActivity {
     clock: Clock,
-    replicas: Mutex<BTreeMap<RaftId, Contact>>,
-    heard: Mutex<Option<Call>>,
+    replicas: Mutex<BTreeMap<RaftId, FollowerProgress>>,
+    last_append: Mutex<Option<LastAppend>>,
 }
 
-/// The last call of whoever led.
+/// The latest append request from a leader.
 #[derive(Debug, Clone, Copy)]
-struct Call {
+struct LastAppend {
     term: u64,
     leader: RaftId,
     at: Instant,
 }
 
-impl Contacts {
-    pub fn new(clock: Clock) -> Contacts {
-        Contacts { clock, replicas: Mutex::default(), heard: Mutex::default() }
+impl PeerActivity {
+    pub fn new(clock: Clock) -> PeerActivity {
+        PeerActivity { clock, replicas: Mutex::default(), last_append: Mutex::default() }
     }
 
     pub fn now_ms(&self) -> i64 {
         (self.clock)()
     }
 
-    /// A replica answered what was sent to it at `sent_ms`; `whole`: it then had all that the leader had.
-    pub fn answered(&self, id: RaftId, sent_ms: i64, whole: bool) {
+    /// Records a response to an append sent at `sent_ms`. `caught_up`: the follower then had the leader's whole log.
+    pub fn record_response(&self, id: RaftId, sent_ms: i64, caught_up: bool) {
         let fetched_ms = self.now_ms();
         let mut replicas = self.replicas.lock();
-        let contact = replicas.entry(id).or_insert(Contact { fetched_ms, caught_up_ms: -1 });
-        contact.fetched_ms = fetched_ms;
-        if whole {
-            contact.caught_up_ms = contact.caught_up_ms.max(sent_ms);
+        let progress = replicas.entry(id).or_insert(FollowerProgress { fetched_ms, caught_up_ms: -1 });
+        progress.fetched_ms = fetched_ms;
+        if caught_up {
+            progress.caught_up_ms = progress.caught_up_ms.max(sent_ms);
         }
     }
 
-    pub fn of(&self, id: RaftId) -> Option<Contact> {
+    pub fn progress(&self, id: RaftId) -> Option<FollowerProgress> {
         self.replicas.lock().get(&id).copied()
     }
 
-    /// The leader of `term` called. One that was deposed and does not know it is not the leader any more.
-    pub fn heard(&self, term: u64, leader: RaftId) {
-        let mut heard = self.heard.lock();
-        if heard.is_none_or(|last| last.term <= term) {
-            *heard = Some(Call { term, leader, at: Instant::now() });
+    /// Records an append from the leader of `term`. A stale leader of an earlier term is ignored.
+    pub fn record_append(&self, term: u64, leader: RaftId) {
+        let mut last_append = self.last_append.lock();
+        if last_append.is_none_or(|last| last.term <= term) {
+            *last_append = Some(LastAppend { term, leader, at: Instant::now() });
         }
     }
 
-    /// Whether the leader called so recently.
-    pub fn heard_within(&self, limit: Duration) -> bool {
-        self.heard.lock().is_some_and(|last| last.at.elapsed() <= limit)
+    /// Whether the leader contacted this node within `limit`.
+    pub fn leader_seen_within(&self, limit: Duration) -> bool {
+        self.last_append.lock().is_some_and(|last| last.at.elapsed() <= limit)
     }
 
-    /// Who called last as the leader of a term after `term`, and for how long nothing was heard of it.
+    /// The latest leader, if its term is after `term`, and how long it has been silent.
     pub fn leader_after(&self, term: u64) -> Option<(RaftId, Duration)> {
-        self.heard.lock().filter(|last| last.term > term).map(|last| (last.leader, last.at.elapsed()))
+        self.last_append.lock().filter(|last| last.term > term).map(|last| (last.leader, last.at.elapsed()))
     }
 }
 
@@ -81,15 +81,15 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn the_leader_of_the_latest_term_is_the_one_that_was_heard() {
-        let contacts = Contacts::new(Arc::new(|| 0));
-        let leader = |after| contacts.leader_after(after).map(|(leader, _)| leader);
-        assert!(leader(0).is_none() && !contacts.heard_within(Duration::MAX));
-        contacts.heard(3, 7);
-        contacts.heard(2, 8);
+    fn appends_from_a_stale_leader_are_ignored() {
+        let activity = PeerActivity::new(Arc::new(|| 0));
+        let leader = |after| activity.leader_after(after).map(|(leader, _)| leader);
+        assert!(leader(0).is_none() && !activity.leader_seen_within(Duration::MAX));
+        activity.record_append(3, 7);
+        activity.record_append(2, 8);
         assert_eq!((leader(0), leader(2), leader(3)), (Some(7), Some(7), None));
-        contacts.heard(4, 8);
+        activity.record_append(4, 8);
         assert_eq!((leader(3), leader(4)), (Some(8), None));
-        assert!(contacts.heard_within(Duration::MAX));
+        assert!(activity.leader_seen_within(Duration::MAX));
     }
 }

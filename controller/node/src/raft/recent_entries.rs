@@ -1,4 +1,4 @@
-//! The latest applied entries, for those who follow the metadata.
+//! A window of recently applied entries, from which metadata watches are served.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -6,47 +6,45 @@ use std::sync::Arc;
 use millrace_metadata::Record;
 use parking_lot::Mutex;
 
-/// Entries and records that are kept; whoever is further behind gets a whole image.
+/// The window's limits. A watcher that is further behind receives a full image.
 const ENTRIES_MAX: usize = 4096;
 const RECORDS_MAX: usize = 24_000;
-/// Entries that are handed out at a time.
+/// Entries returned per call.
 const BATCH: usize = 64;
 
-/// An entry that was applied here.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fed {
+pub struct AppliedEntry {
     pub index: u64,
     pub term: u64,
-    /// None for an entry of Raft's own, and for a proposal that came too late.
+    /// Empty for Raft's internal entries and for a proposal from a stale term.
     pub records: Arc<[Record]>,
 }
 
-/// What a follower at some index gets next.
+/// What a watcher at a given index receives next.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Next {
-    /// In order, without gaps; none if there is nothing new.
-    Entries(Vec<Fed>),
-    /// The entries are not here any more.
+    /// In order and without gaps; empty if the watcher is up to date.
+    Entries(Vec<AppliedEntry>),
+    /// The entries have left the window.
     TooFarBehind,
-    /// What it has applied is no part of this history.
-    OtherHistory,
+    /// The watcher's last entry has a different term here.
+    Diverged,
 }
 
 #[derive(Default)]
 struct Ring {
-    entries: VecDeque<Fed>,
+    entries: VecDeque<AppliedEntry>,
     records: usize,
 }
 
-/// A bounded window of the latest entries.
 #[derive(Default)]
-pub struct Feed {
+pub struct RecentEntries {
     ring: Mutex<Ring>,
 }
 
-impl Feed {
-    /// Entries come in order, without gaps.
-    pub fn push(&self, entry: Fed) {
+impl RecentEntries {
+    /// Entries must arrive in order, without gaps.
+    pub fn push(&self, entry: AppliedEntry) {
         let mut ring = self.ring.lock();
         ring.records += entry.records.len();
         ring.entries.push_back(entry);
@@ -57,12 +55,12 @@ impl Feed {
         }
     }
 
-    /// Forgets everything: the image made a leap.
+    /// Empties the window when a snapshot replaces the image.
     pub fn clear(&self) {
         *self.ring.lock() = Ring::default();
     }
 
-    /// What comes after the entry with this index and term.
+    /// The entries after the one with this index and term.
     pub fn after(&self, index: u64, term: u64) -> Next {
         let ring = self.ring.lock();
         let Some(first) = ring.entries.front().map(|e| e.index) else {
@@ -71,7 +69,7 @@ impl Feed {
         if index > 0 && index >= first {
             let at = usize::try_from(index - first).unwrap_or(usize::MAX);
             if ring.entries.get(at).is_some_and(|e| e.term != term) {
-                return Next::OtherHistory;
+                return Next::Diverged;
             }
         }
         if index + 1 < first {
@@ -86,9 +84,9 @@ impl Feed {
 mod tests {
     use super::*;
 
-    fn entry(index: u64, records: usize) -> Fed {
+    fn entry(index: u64, records: usize) -> AppliedEntry {
         let record = Record::ClusterId { id: "c".into() };
-        Fed { index, term: 1, records: vec![record; records].into() }
+        AppliedEntry { index, term: 1, records: vec![record; records].into() }
     }
 
     fn indexes(next: Next) -> Vec<u64> {
@@ -97,27 +95,27 @@ mod tests {
     }
 
     #[test]
-    fn followers_get_what_comes_next() {
-        let feed = Feed::default();
-        assert_eq!(feed.after(0, 0), Next::TooFarBehind);
-        (5..=8).for_each(|index| feed.push(entry(index, 1)));
-        assert_eq!(feed.after(3, 1), Next::TooFarBehind);
-        assert_eq!(indexes(feed.after(4, 1)), [5, 6, 7, 8]);
-        assert_eq!(indexes(feed.after(7, 1)), [8]);
-        assert!(indexes(feed.after(8, 1)).is_empty() && indexes(feed.after(20, 1)).is_empty());
-        assert_eq!(feed.after(7, 2), Next::OtherHistory);
+    fn returns_the_entries_after_an_index() {
+        let recent_entries = RecentEntries::default();
+        assert_eq!(recent_entries.after(0, 0), Next::TooFarBehind);
+        (5..=8).for_each(|index| recent_entries.push(entry(index, 1)));
+        assert_eq!(recent_entries.after(3, 1), Next::TooFarBehind);
+        assert_eq!(indexes(recent_entries.after(4, 1)), [5, 6, 7, 8]);
+        assert_eq!(indexes(recent_entries.after(7, 1)), [8]);
+        assert!(indexes(recent_entries.after(8, 1)).is_empty() && indexes(recent_entries.after(20, 1)).is_empty());
+        assert_eq!(recent_entries.after(7, 2), Next::Diverged);
     }
 
     #[test]
     fn the_window_is_bounded_and_keeps_the_newest() {
-        let feed = Feed::default();
-        feed.push(entry(1, RECORDS_MAX));
-        assert_eq!(indexes(feed.after(0, 0)), [1]);
-        feed.push(entry(2, RECORDS_MAX + 1));
-        assert_eq!(feed.after(0, 0), Next::TooFarBehind);
-        assert_eq!(indexes(feed.after(1, 1)), [2]);
-        (3..3 + ENTRIES_MAX as u64).for_each(|index| feed.push(entry(index, 0)));
-        assert_eq!(feed.after(1, 1), Next::TooFarBehind);
-        assert_eq!(indexes(feed.after(2, 1)).len(), BATCH);
+        let recent_entries = RecentEntries::default();
+        recent_entries.push(entry(1, RECORDS_MAX));
+        assert_eq!(indexes(recent_entries.after(0, 0)), [1]);
+        recent_entries.push(entry(2, RECORDS_MAX + 1));
+        assert_eq!(recent_entries.after(0, 0), Next::TooFarBehind);
+        assert_eq!(indexes(recent_entries.after(1, 1)), [2]);
+        (3..3 + ENTRIES_MAX as u64).for_each(|index| recent_entries.push(entry(index, 0)));
+        assert_eq!(recent_entries.after(1, 1), Next::TooFarBehind);
+        assert_eq!(indexes(recent_entries.after(2, 1)).len(), BATCH);
     }
 }

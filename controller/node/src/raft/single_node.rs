@@ -1,6 +1,6 @@
-//! What is different for the only controller of a quorum. Nobody waits for its heartbeats, so that its Raft clock stands
-//! still: it would wake an idle node thirty times a second. And nobody could take over, so that it waits for room on a
-//! full disk, where one of several gives up its place.
+//! Special handling for a quorum of one controller. No follower needs its heartbeats, so the Raft tick is disabled: it
+//! would wake an idle node thirty times a second. No other controller can take over, so on a full disk it waits for
+//! space, where a member of a larger quorum stops.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,25 +10,25 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::raft::Raft;
 
-/// Whether a controller leads and there is no other one, with or without a vote.
+/// Set while this controller is the leader and the quorum has no other voter or observer.
 #[derive(Debug, Clone, Default)]
-pub struct Alone(Arc<AtomicBool>);
+pub struct SingleNode(Arc<AtomicBool>);
 
-impl Alone {
-    pub fn is_so(&self) -> bool {
+impl SingleNode {
+    pub fn is_set(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 
-    /// Follows the membership until Raft stops or the future is dropped.
-    pub async fn follow(self, raft: Raft) {
-        let ended = Ended(self);
+    /// Tracks the membership until Raft stops or the future is dropped.
+    pub async fn track(self, raft: Raft) {
+        let guard = ClearOnDrop(self);
         let mut metrics = raft.metrics();
         loop {
             let alone = {
                 let now = metrics.borrow_and_update();
                 now.state == ServerState::Leader && now.membership_config.membership().nodes().count() == 1
             };
-            if ended.0.0.swap(alone, Ordering::Relaxed) != alone {
+            if guard.0.0.swap(alone, Ordering::Relaxed) != alone {
                 raft.runtime_config().tick(!alone);
             }
             if metrics.changed().await.is_err() {
@@ -38,10 +38,10 @@ impl Alone {
     }
 }
 
-/// Whoever waits because the controller is alone gives up when it stops.
-struct Ended(Alone);
+/// Clears the flag on shutdown, so that a write that waits for disk space gives up.
+struct ClearOnDrop(SingleNode);
 
-impl Drop for Ended {
+impl Drop for ClearOnDrop {
     fn drop(&mut self) {
         self.0.0.store(false, Ordering::Relaxed);
     }

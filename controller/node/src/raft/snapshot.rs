@@ -1,4 +1,4 @@
-//! Snapshots in the store: an image as records, in chunks, and one row that says which chunks count.
+//! Snapshot storage: the image's records in chunks, and one row that points to the current chunks.
 
 use std::io;
 use std::sync::Arc;
@@ -11,16 +11,16 @@ use millrace_store::{Kv, KvBatch, StoreError};
 use crate::raft::codec::{snapshot_meta_from_pb, snapshot_meta_to_pb, unreadable};
 use crate::raft::{Snapshot, keys};
 
-/// Records of one chunk at most …
+/// Records per chunk.
 const CHUNK_RECORDS: usize = 2000;
-/// … and bytes, after which no further record comes: whatever they hold, a chunk is one message.
+/// Encoded bytes after which a chunk takes no further record, so that it always fits in one gRPC message.
 const CHUNK_BYTES: usize = 1 << 20;
 
 fn failed(error: StoreError) -> io::Error {
     io::Error::other(error)
 }
 
-/// Groups records into chunks; also for the network.
+/// Splits an image into chunks, for storage and for the network.
 pub fn chunks(image: &Image) -> impl Iterator<Item = Vec<pb::Record>> + '_ {
     let mut records = snapshot_records(image).peekable();
     std::iter::from_fn(move || {
@@ -38,9 +38,9 @@ pub fn chunks(image: &Image) -> impl Iterator<Item = Vec<pb::Record>> + '_ {
     })
 }
 
-/// Writes the snapshot and then, in one step, makes it the current one and drops the one before. One that is older than
-/// the current one changes nothing: while it was built, a newer one came from the leader. Only one at a time, as each
-/// removes what it does not know.
+/// Writes the chunks, then atomically makes the snapshot current and deletes the previous one. A snapshot older than
+/// the current one is ignored: the leader sent a newer one while it was being built. Calls must not overlap, because
+/// each deletes all other chunks.
 pub fn store(kv: &dyn Kv, snapshot: &Snapshot) -> io::Result<()> {
     let image = &snapshot.snapshot;
     if current(kv)?.is_some_and(|current| current.index > image.index) {
@@ -73,7 +73,7 @@ fn current(kv: &dyn Kv) -> io::Result<Option<pb::StoredSnapshot>> {
     row.map(|bytes| decode(&bytes).map_err(|e| unreadable("the snapshot", &e))).transpose()
 }
 
-/// The current snapshot.
+/// Loads the current snapshot.
 pub fn load(kv: &dyn Kv) -> io::Result<Option<Snapshot>> {
     let Some(current) = current(kv)? else { return Ok(None) };
     let meta = current.meta.ok_or(millrace_rpc::DecodeError::Unknown("snapshot meta"));
@@ -104,7 +104,7 @@ mod tests {
 
     use super::*;
 
-    /// A cluster with so many settings of the largest size.
+    /// A snapshot with `settings` configs of the maximum size.
     fn snapshot(index: u64, settings: usize) -> Snapshot {
         let mut image = Image::at(index, 1);
         for n in 0..settings {
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_was_built_too_long_changes_nothing() {
+    fn older_snapshot_does_not_replace_a_newer_one() {
         let kv = MemoryKv::default();
         let newer = snapshot(9, 30);
         store(&kv, &newer).unwrap();
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn large_settings_make_more_chunks_and_no_larger_ones() {
+    fn chunk_size_is_bounded_with_large_configs() {
         let image = snapshot(1, 100).snapshot;
         let sizes: Vec<usize> = chunks(&image).map(|records| encoded_len(&pb::Records { records })).collect();
         assert!(sizes.len() >= 9 && sizes.iter().all(|size| *size < CHUNK_BYTES + 200_000), "{sizes:?}");

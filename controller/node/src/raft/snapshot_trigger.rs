@@ -1,5 +1,5 @@
-//! When the log is long enough for a snapshot. Counted in records and not in entries: one entry may create thousands
-//! of partitions, and a restart reads them all.
+//! Triggers snapshots. The log is measured in records, not entries: one entry may create thousands of partitions, and a
+//! restart replays them all.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -8,28 +8,28 @@ use tokio::sync::Notify;
 
 use crate::raft::Raft;
 
-/// Records in the log that start a snapshot: about 4 MiB.
+/// The number of records that triggers a snapshot: about 4 MiB.
 pub const RECORDS_MAX: usize = 50_000;
-/// Log entries that stay after a snapshot, for voters that are only a little behind.
+/// Log entries retained after a snapshot, so that a slightly lagging voter needs no snapshot.
 pub const ENTRIES_KEPT: u64 = 64;
 
-/// How much was applied since the last snapshot.
+/// Counts the records applied since the last snapshot.
 #[derive(Default)]
-pub struct Growth {
+pub struct SnapshotTrigger {
     records: AtomicUsize,
     limit: usize,
-    full: Notify,
+    due: Notify,
 }
 
-impl Growth {
-    pub fn new(limit: usize) -> Growth {
-        Growth { limit, ..Growth::default() }
+impl SnapshotTrigger {
+    pub fn new(limit: usize) -> SnapshotTrigger {
+        SnapshotTrigger { limit, ..SnapshotTrigger::default() }
     }
 
     pub fn add(&self, records: usize) {
-        // An entry has a cost of its own beside its records.
+        // The entry's own overhead counts as one record.
         if self.records.fetch_add(records + 1, Ordering::Relaxed) + records + 1 >= self.limit {
-            self.full.notify_one();
+            self.due.notify_one();
         }
     }
 
@@ -38,16 +38,16 @@ impl Growth {
     }
 
     /// Returns when a snapshot is due.
-    pub async fn full(&self) {
-        self.full.notified().await;
+    pub async fn wait_until_due(&self) {
+        self.due.notified().await;
     }
 }
 
-pub async fn compact(raft: Raft, growth: Arc<Growth>) {
+pub async fn trigger_snapshots(raft: Raft, snapshot_trigger: Arc<SnapshotTrigger>) {
     loop {
-        growth.full().await;
+        snapshot_trigger.wait_until_due().await;
         if let Err(error) = raft.trigger().snapshot().await {
-            tracing::warn!(%error, "no snapshot of the metadata");
+            tracing::warn!(%error, "failed to trigger a metadata snapshot");
             return;
         }
     }

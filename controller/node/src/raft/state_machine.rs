@@ -1,4 +1,5 @@
-//! The state machine: agreed entries become images. The image lives in memory; snapshots and the log restore it.
+//! The Raft state machine, which applies committed entries to the image. The image lives in memory and is restored from
+//! the snapshot and the log.
 
 use std::io;
 use std::sync::Arc;
@@ -11,22 +12,22 @@ use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::raft::recent_entries::{Fed, Feed};
-use crate::raft::snapshot_trigger::Growth;
+use crate::raft::recent_entries::{AppliedEntry, RecentEntries};
+use crate::raft::snapshot_trigger::SnapshotTrigger;
 use crate::raft::{Applied, LogId, Proposal, Snapshot, SnapshotMeta, StoredMembership, Types, snapshot};
 
-/// Images published to their watchers, and what a new snapshot is measured by.
+/// Where the state machine publishes images, applied entries and record counts.
 #[derive(Clone)]
-pub struct Outlet {
+pub struct Outputs {
     pub images: watch::Sender<Arc<Image>>,
-    pub growth: Arc<Growth>,
-    pub feed: Arc<Feed>,
+    pub snapshot_trigger: Arc<SnapshotTrigger>,
+    pub recent_entries: Arc<RecentEntries>,
 }
 
 /// Applies entries in order.
-pub struct Machine {
+pub struct StateMachine {
     kv: Arc<dyn Kv>,
-    outlet: Outlet,
+    outputs: Outputs,
     image: Image,
     applied: Option<LogId>,
     membership: StoredMembership,
@@ -35,13 +36,13 @@ pub struct Machine {
     storing: Arc<Mutex<()>>,
 }
 
-impl Machine {
+impl StateMachine {
     /// Starts from the snapshot in the store, if there is one. Blocks on the disk.
-    pub fn open(kv: Arc<dyn Kv>, outlet: Outlet) -> io::Result<Machine> {
+    pub fn open(kv: Arc<dyn Kv>, outputs: Outputs) -> io::Result<StateMachine> {
         let current = snapshot::load(&*kv)?;
-        let mut machine = Machine {
+        let mut machine = StateMachine {
             kv,
-            outlet,
+            outputs,
             image: Image::default(),
             applied: None,
             membership: StoredMembership::default(),
@@ -49,17 +50,17 @@ impl Machine {
             storing: Arc::default(),
         };
         if let Some(snapshot) = current {
-            machine.take_over(snapshot);
+            machine.restore(snapshot);
         }
         Ok(machine)
     }
 
-    fn take_over(&mut self, snapshot: Snapshot) {
+    fn restore(&mut self, snapshot: Snapshot) {
         self.image = (*snapshot.snapshot).clone();
         self.applied = snapshot.meta.last_log_id;
         self.membership = snapshot.meta.last_membership.clone();
-        self.outlet.feed.clear();
-        self.outlet.images.send_replace(Arc::clone(&snapshot.snapshot));
+        self.outputs.recent_entries.clear();
+        self.outputs.images.send_replace(Arc::clone(&snapshot.snapshot));
         *self.current.lock() = Some(snapshot);
     }
 
@@ -67,18 +68,18 @@ impl Machine {
         SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() }
     }
 
-    /// Whether the proposal became facts.
-    fn take_in(&mut self, proposal: &Proposal) -> bool {
+    /// Returns false, and applies nothing, if the proposal was decided in another term.
+    fn apply_proposal(&mut self, proposal: &Proposal) -> bool {
         if proposal.term != self.image.term {
             return false;
         }
         proposal.records.iter().for_each(|record| self.image.apply(record));
-        self.outlet.growth.add(proposal.records.len());
+        self.outputs.snapshot_trigger.add(proposal.records.len());
         true
     }
 }
 
-impl RaftStateMachine<Types> for Machine {
+impl RaftStateMachine<Types> for StateMachine {
     type SnapshotData = Arc<Image>;
     type SnapshotBuilder = Builder;
 
@@ -90,7 +91,7 @@ impl RaftStateMachine<Types> for Machine {
     where
         S: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
     {
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             self.applied = Some(entry.log_id);
@@ -100,7 +101,7 @@ impl RaftStateMachine<Types> for Machine {
             let applied = match &entry.payload {
                 EntryPayload::Blank => true,
                 EntryPayload::Normal(proposal) => {
-                    let applied = self.take_in(proposal);
+                    let applied = self.apply_proposal(proposal);
                     if applied {
                         records = Arc::clone(&proposal.records);
                     }
@@ -111,19 +112,19 @@ impl RaftStateMachine<Types> for Machine {
                     true
                 }
             };
-            self.outlet.feed.push(Fed { index: self.image.index, term: self.image.term, records });
-            answers.extend(responder.map(|responder| (responder, applied)));
+            self.outputs.recent_entries.push(AppliedEntry { index: self.image.index, term: self.image.term, records });
+            responses.extend(responder.map(|responder| (responder, applied)));
         }
-        // The image first: who gets an answer finds it in there.
-        self.outlet.images.send_replace(Arc::new(self.image.clone()));
-        for (responder, applied) in answers {
+        // Publish the image first, so that a caller that gets a response finds its change there.
+        self.outputs.images.send_replace(Arc::new(self.image.clone()));
+        for (responder, applied) in responses {
             responder.send(Applied(applied));
         }
         Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
-        self.outlet.growth.reset();
+        self.outputs.snapshot_trigger.reset();
         let snapshot = Snapshot { meta: self.meta(), snapshot: Arc::new(self.image.clone()) };
         let (kv, storing) = (Arc::clone(&self.kv), Arc::clone(&self.storing));
         Builder { kv, storing, snapshot, current: Arc::clone(&self.current) }
@@ -132,7 +133,7 @@ impl RaftStateMachine<Types> for Machine {
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, image: Arc<Image>) -> Result<(), io::Error> {
         let snapshot = Snapshot { meta: meta.clone(), snapshot: image };
         store(Arc::clone(&self.kv), Arc::clone(&self.storing), snapshot.clone()).await?;
-        self.take_over(snapshot);
+        self.restore(snapshot);
         Ok(())
     }
 
@@ -149,7 +150,7 @@ async fn store(kv: Arc<dyn Kv>, storing: Arc<Mutex<()>>, snapshot: Snapshot) -> 
     tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
 }
 
-/// Writes one snapshot while the machine goes on.
+/// Writes one snapshot while the state machine keeps applying entries.
 pub struct Builder {
     kv: Arc<dyn Kv>,
     storing: Arc<Mutex<()>>,

@@ -1,26 +1,25 @@
-//! openraft, filled in with our types. Nothing outside of this crate sees them.
+//! The type configuration for openraft. These types do not leave this crate.
 
 use std::fmt;
 use std::sync::Arc;
 
 use millrace_metadata::{DirId, NodeId, Record};
 
-/// A voter's id in Raft: made of its controller id and its directory, so that a controller that lost its disk comes
-/// back as somebody else. With its old id and an empty log it could vote for a leader that lacks committed entries.
+/// A Raft node id combines the controller id and the directory id, so that a controller that lost its disk returns as a
+/// new node. With its old id and an empty log, it could vote for a leader that lacks committed entries.
 pub type RaftId = u64;
 
-/// The id of the controller with this directory: the controller id in the upper half, so that it can be read in logs.
+/// Puts the controller id in the upper 32 bits, where it is recognizable in logs.
 pub fn raft_id(controller: NodeId, dir: DirId) -> RaftId {
     let [a, b, c, d, ..] = dir.0;
     (u64::from(controller as u32) << 32) | u64::from(u32::from_be_bytes([a, b, c, d]))
 }
 
-/// The controller that a Raft id belongs to.
 pub fn controller_id(id: RaftId) -> NodeId {
     (id >> 32) as NodeId
 }
 
-/// Where another controller can be reached.
+/// A member of the quorum and its address.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Peer {
     pub controller: NodeId,
@@ -29,11 +28,10 @@ pub struct Peer {
     pub port: u16,
 }
 
-/// Records that shall become facts together.
+/// Metadata records that commit atomically.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Proposal {
-    /// The term whose leader decided them: in a later term they may contradict what was agreed meanwhile, and are
-    /// not applied.
+    /// The term in which they were decided. In a later term they may contradict newer records, and are not applied.
     pub term: u64,
     pub records: Arc<[Record]>,
 }
@@ -44,7 +42,7 @@ impl fmt::Display for Proposal {
     }
 }
 
-/// Whether a proposal became facts.
+/// Whether a proposal was applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Applied(pub bool);
 
@@ -54,7 +52,7 @@ openraft::declare_raft_types!(
         R = Applied,
         NodeId = RaftId,
         Node = Peer,
-        // One leader in each term, so that the term can serve as the controller epoch.
+        // One leader per term, so that the term can serve as the controller epoch.
         LeaderId = openraft::impls::leader_id_std::LeaderId<u64, RaftId>,
 );
 

@@ -1,5 +1,5 @@
-//! What a controller tells those who follow the metadata: each applied entry in order, a whole image to whoever is too
-//! far behind, and who leads. Any controller tells it; a follower that has more than this one waits for it.
+//! Streams the metadata to watchers: each applied entry in order, a full image if the watcher is too far behind, and
+//! the current leader. Any controller serves watches; a watcher that is ahead waits for it to catch up.
 
 use std::sync::Arc;
 
@@ -9,117 +9,118 @@ use millrace_rpc::{pb, records_to_pb};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tonic::Status;
 
-use crate::quorum::leader_info::Standing;
-use crate::raft::recent_entries::{Fed, Feed, Next};
+use crate::quorum::leader_info::LeaderInfo;
+use crate::raft::recent_entries::{AppliedEntry, Next, RecentEntries};
 use crate::raft::snapshot;
 use crate::transport::rpc::KEEPALIVE;
 
-/// Followers that are told at the same time.
+/// Concurrent watches per controller.
 pub const WATCHERS_MAX: usize = 1024;
-/// Messages that wait for a slow follower; more wait where they are shared.
+/// Events queued per watcher; the rest stay in the shared window.
 const QUEUE: usize = 4;
 
 pub type Events = mpsc::Receiver<Result<pb::WatchEvent, Status>>;
 
-/// What telling needs.
+/// Serves `Controller.Watch`.
 #[derive(Clone)]
-pub struct Teller {
+pub struct WatchServer {
     pub cluster: Arc<str>,
-    pub feed: Arc<Feed>,
+    pub recent_entries: Arc<RecentEntries>,
     pub images: watch::Receiver<Arc<Image>>,
-    pub standings: watch::Receiver<Standing>,
-    /// Its sender is dropped when the controller stops.
+    pub leader_info: watch::Receiver<LeaderInfo>,
+    /// Closes when the controller stops.
     pub stopping: watch::Receiver<()>,
-    pub room: Arc<Semaphore>,
+    pub permits: Arc<Semaphore>,
 }
 
-/// The follower went away, or must go.
-struct Gone;
+/// The watch has ended, from either side.
+struct Closed;
 
-impl Teller {
-    /// Starts telling whoever has applied this much.
-    pub fn tell(&self, request: &pb::WatchRequest) -> Result<Events, Status> {
-        let room = Arc::clone(&self.room).try_acquire_owned();
-        let room = room.map_err(|_| Status::resource_exhausted("too many follow the metadata here"))?;
+impl WatchServer {
+    /// Starts a watch after the request's index.
+    pub fn subscribe(&self, request: &pb::WatchRequest) -> Result<Events, Status> {
+        let permit = Arc::clone(&self.permits).try_acquire_owned();
+        let permit = permit.map_err(|_| Status::resource_exhausted("too many metadata watches on this controller"))?;
         let (out, events) = mpsc::channel(QUEUE);
-        let telling = Telling { teller: self.clone(), out, index: request.index, term: request.term, _room: room };
-        tokio::spawn(telling.run());
+        let subscription =
+            Subscription { server: self.clone(), out, index: request.index, term: request.term, _permit: permit };
+        tokio::spawn(subscription.run());
         Ok(events)
     }
 }
 
-struct Telling {
-    teller: Teller,
+struct Subscription {
+    server: WatchServer,
     out: mpsc::Sender<Result<pb::WatchEvent, Status>>,
-    /// What the follower has.
+    /// The last entry that the watcher has.
     index: u64,
     term: u64,
-    _room: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
-impl Telling {
+impl Subscription {
     async fn run(mut self) {
-        let cluster = pb::ClusterId { id: self.teller.cluster.to_string() };
-        let greeted = self.send(Kind::Cluster(cluster)).await;
-        if greeted.is_ok() {
-            // Only what comes later counts as a change.
-            self.teller.standings.mark_changed();
+        let cluster = pb::ClusterId { id: self.server.cluster.to_string() };
+        let sent = self.send(Kind::Cluster(cluster)).await;
+        if sent.is_ok() {
+            // Send the leader first, even though it has not changed.
+            self.server.leader_info.mark_changed();
             while self.step().await.is_ok() {}
         }
     }
 
-    async fn send(&self, kind: Kind) -> Result<(), Gone> {
-        self.out.send(Ok(pb::WatchEvent { kind: Some(kind) })).await.map_err(|_| Gone)
+    async fn send(&self, kind: Kind) -> Result<(), Closed> {
+        self.out.send(Ok(pb::WatchEvent { kind: Some(kind) })).await.map_err(|_| Closed)
     }
 
-    async fn standing(&mut self) -> Result<(), Gone> {
-        let image = self.teller.images.borrow().clone();
-        let standing = self.teller.standings.borrow_and_update().to_pb(&image);
-        self.send(Kind::Standing(standing)).await
+    async fn send_leader_info(&mut self) -> Result<(), Closed> {
+        let image = self.server.images.borrow().clone();
+        let info = self.server.leader_info.borrow_and_update().to_pb(&image);
+        self.send(Kind::LeaderInfo(info)).await
     }
 
-    /// Tells what is new, or waits for it.
-    async fn step(&mut self) -> Result<(), Gone> {
-        if self.teller.standings.has_changed().map_err(|_| Gone)? {
-            self.standing().await?;
+    /// Sends pending events, or waits for some.
+    async fn step(&mut self) -> Result<(), Closed> {
+        if self.server.leader_info.has_changed().map_err(|_| Closed)? {
+            self.send_leader_info().await?;
         }
-        let image = self.teller.images.borrow_and_update().clone();
-        match self.teller.feed.after(self.index, self.term) {
+        let image = self.server.images.borrow_and_update().clone();
+        match self.server.recent_entries.after(self.index, self.term) {
             Next::Entries(entries) if !entries.is_empty() => {
                 for entry in entries {
-                    self.entry(&entry).await?;
+                    self.send_entry(&entry).await?;
                 }
                 return Ok(());
             }
-            Next::TooFarBehind if image.index > self.index => return self.image(&image).await,
+            Next::TooFarBehind if image.index > self.index => return self.send_image(&image).await,
             Next::Entries(_) | Next::TooFarBehind => {}
-            Next::OtherHistory => {
+            Next::Diverged => {
                 let why = format!("entry {} of term {} is not in this cluster's history", self.index, self.term);
                 drop(self.out.send(Err(Status::failed_precondition(why))).await);
-                return Err(Gone);
+                return Err(Closed);
             }
         }
-        let teller = &mut self.teller;
+        let server = &mut self.server;
         let quiet = tokio::select! {
-            changed = teller.images.changed() => changed.map(|()| false).map_err(|_| Gone)?,
-            changed = teller.standings.changed() => {
-                changed.map_err(|_| Gone)?;
+            changed = server.images.changed() => changed.map(|()| false).map_err(|_| Closed)?,
+            changed = server.leader_info.changed() => {
+                changed.map_err(|_| Closed)?;
                 true
             }
             () = tokio::time::sleep(KEEPALIVE) => true,
-            _ = teller.stopping.changed() => return Err(Gone),
-            () = self.out.closed() => return Err(Gone),
+            _ = server.stopping.changed() => return Err(Closed),
+            () = self.out.closed() => return Err(Closed),
         };
-        if quiet { self.standing().await } else { Ok(()) }
+        if quiet { self.send_leader_info().await } else { Ok(()) }
     }
 
-    async fn entry(&mut self, entry: &Fed) -> Result<(), Gone> {
+    async fn send_entry(&mut self, entry: &AppliedEntry) -> Result<(), Closed> {
         (self.index, self.term) = (entry.index, entry.term);
         let records = records_to_pb(entry.records.iter());
         self.send(Kind::Entry(pb::AppliedEntry { index: entry.index, term: entry.term, records })).await
     }
 
-    async fn image(&mut self, image: &Image) -> Result<(), Gone> {
+    async fn send_image(&mut self, image: &Image) -> Result<(), Closed> {
         self.send(Kind::Image(pb::ImageHead { index: image.index, term: image.term })).await?;
         for records in snapshot::chunks(image) {
             self.send(Kind::Chunk(pb::Records { records })).await?;

@@ -1,4 +1,4 @@
-//! What this controller serves: Raft to its peers, commands to brokers and other controllers.
+//! The gRPC server on the controller listener: Raft for other controllers, and commands and metadata for all nodes.
 
 mod controller_service;
 pub mod metadata_stream;
@@ -19,62 +19,61 @@ use tokio::sync::watch;
 use tonic::transport::Server;
 use tonic::{Request, Status};
 
-use crate::leader::heartbeat::Reception;
-use crate::quorum::membership::Members;
+use crate::leader::heartbeat::HeartbeatServer;
+use crate::quorum::membership::MembershipManager;
 use crate::raft::log::Log;
-use crate::raft::peer_activity::Contacts;
+use crate::raft::peer_activity::PeerActivity;
 use crate::raft::{Raft, RaftId};
-use crate::server::metadata_stream::Teller;
-use crate::transport::address_book::Places;
-use crate::transport::dialer::{PING_EVERY, PING_WAIT};
-use crate::transport::peer_auth::{Door, serve_at};
+use crate::server::metadata_stream::WatchServer;
+use crate::transport::address_book::AddressBook;
+use crate::transport::dialer::{PING_INTERVAL, PING_TIMEOUT};
+use crate::transport::peer_auth::{PeerAuthenticator, serve_at};
 use crate::transport::rpc::{CLUSTER_KEY, MESSAGE_MAX, NODE_KEY, check_protocol};
 
-/// Calls of one connection that are served at the same time.
+/// Concurrent requests per connection.
 const CALLS_PER_CONNECTION: usize = 256;
 
-/// What the services work on.
+/// The state that the three services share.
 #[derive(Clone)]
-pub struct Serving {
+pub struct Services {
     pub raft: Raft,
     pub cluster: Arc<str>,
     pub me: RaftId,
-    pub reception: Reception,
-    pub teller: Teller,
+    pub heartbeats: HeartbeatServer,
+    pub watch_server: WatchServer,
     pub images: watch::Receiver<Arc<Image>>,
     pub dir: DirId,
-    pub contacts: Arc<Contacts>,
-    pub members: Members,
-    pub places: Places,
+    pub activity: Arc<PeerActivity>,
+    pub members: MembershipManager,
+    pub address_book: AddressBook,
     pub log: Log,
-    /// What this software supports.
+    /// The features that this binary supports.
     pub features: &'static [Feature],
-    /// How long a voter keeps its word to a leader that is silent.
+    /// How long a voter honours the lease of a silent leader.
     pub lease: Duration,
-    /// Who comes in; `None`: everybody.
-    pub door: Option<Arc<Door>>,
-    /// Its sender is dropped when the controller stops.
+    /// `None` if the listener accepts every connection.
+    pub authenticator: Option<Arc<PeerAuthenticator>>,
+    /// Closes when the controller stops.
     pub stopping: watch::Receiver<()>,
 }
 
 /// Serves until the sender of `stop` is dropped.
-pub async fn serve(serving: Serving, listener: TcpListener, mut stop: watch::Receiver<()>) {
-    let raft = RaftServer::new(serving.clone()).max_decoding_message_size(MESSAGE_MAX);
-    let controller = ControllerServer::new(serving.clone()).max_decoding_message_size(MESSAGE_MAX);
-    let door = serving.door.clone();
-    let quorum = QuorumServer::new(serving);
-    let server = Server::builder()
+pub async fn serve(services: Services, listener: TcpListener, mut stop: watch::Receiver<()>) {
+    let raft = RaftServer::new(services.clone()).max_decoding_message_size(MESSAGE_MAX);
+    let controller = ControllerServer::new(services.clone()).max_decoding_message_size(MESSAGE_MAX);
+    let authenticator = services.authenticator.clone();
+    let quorum = QuorumServer::new(services);
+    let mut server = Server::builder()
         .concurrency_limit_per_connection(CALLS_PER_CONNECTION)
         .tcp_nodelay(true)
-        .http2_keepalive_interval(Some(PING_EVERY))
-        .http2_keepalive_timeout(Some(PING_WAIT));
-    let mut server = server;
+        .http2_keepalive_interval(Some(PING_INTERVAL))
+        .http2_keepalive_timeout(Some(PING_TIMEOUT));
     let router = server.add_service(raft).add_service(controller).add_service(quorum);
     let stopped = async {
         // Nothing is ever sent.
         stop.changed().await.ok();
     };
-    if let Err(error) = serve_at(router, (listener, door), stopped).await {
+    if let Err(error) = serve_at(router, (listener, authenticator), stopped).await {
         tracing::error!(%error, "the controller's listener stopped");
     }
 }
@@ -83,8 +82,8 @@ fn malformed(error: DecodeError) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
-impl Serving {
-    /// The message, if it is meant for this node of this cluster.
+impl Services {
+    /// Unwraps a request that is addressed to this node and cluster.
     pub fn accept<T>(&self, request: Request<T>) -> Result<T, Status> {
         let metadata = request.metadata();
         let cluster = metadata.get(CLUSTER_KEY).and_then(|v| v.to_str().ok());

@@ -8,30 +8,30 @@ use millrace_rpc::pb::raft_server::Raft as RaftService;
 use openraft::async_runtime::watch::WatchReceiver;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::quorum::failure_detector::is_gone;
+use crate::quorum::failure_detector::refuses_connections;
 use crate::raft::codec::{snapshot_meta_from_pb, vote_to_pb};
 use crate::raft::messages::{
-    append_from_pb, appended_to_pb, needed_vote, transfer_from_pb, vote_request_from_pb, voted_to_pb,
+    append_from_pb, append_response_to_pb, required_vote, transfer_from_pb, vote_request_from_pb, vote_response_to_pb,
 };
 use crate::raft::{RaftId, Snapshot, controller_id, snapshot};
-use crate::server::{Serving, malformed};
-use crate::transport::peer_identity::{Badge, must_be};
+use crate::server::{Services, malformed};
+use crate::transport::peer_identity::{PeerIdentity, require_node};
 
 fn fatal(error: impl std::fmt::Display) -> Status {
     Status::unavailable(error.to_string())
 }
 
-impl Serving {
-    /// As [`Serving::accept`], of a call whose sender says by a vote who it is.
+impl Services {
+    /// As [`Services::accept`], and checks that the peer is the node that the request's vote names.
     fn accept_from<T>(&self, request: Request<T>, vote: impl Fn(&T) -> Option<&pb::Vote>) -> Result<T, Status> {
-        let badge = Badge::of(&request);
+        let identity = PeerIdentity::of(&request);
         let message = self.accept(request)?;
-        must_be(badge.as_ref(), controller_id(vote(&message).map_or(0, |vote| vote.node)))?;
+        require_node(identity.as_ref(), controller_id(vote(&message).map_or(0, |vote| vote.node)))?;
         Ok(message)
     }
 
-    /// Whether the leader's process is known to be gone. Somebody else's word for it is not enough.
-    async fn leader_is_gone(&self, candidate: RaftId) -> bool {
+    /// Probes whether the leader's process is dead; the candidate's claim is not enough.
+    async fn leader_is_dead(&self, candidate: RaftId) -> bool {
         let leader = {
             let metrics = self.raft.metrics();
             let now = metrics.borrow_watched();
@@ -39,49 +39,49 @@ impl Serving {
             leader.and_then(|leader| now.membership_config.membership().get_node(&leader).cloned())
         };
         let Some(leader) = leader else { return false };
-        let (host, port) = self.places.of(&leader);
-        // A lease that ran out needs no proof.
-        self.contacts.heard_within(self.lease) && is_gone(host, port).await
+        let (host, port) = self.address_book.address_of(&leader);
+        // An expired lease needs no probe.
+        self.activity.leader_seen_within(self.lease) && refuses_connections(host, port).await
     }
 }
 
 #[tonic::async_trait]
-impl RaftService for Serving {
+impl RaftService for Services {
     async fn append(&self, request: Request<pb::AppendRequest>) -> Result<Response<pb::AppendResponse>, Status> {
         let request = append_from_pb(self.accept_from(request, |r| r.vote.as_ref())?).map_err(malformed)?;
-        self.contacts.heard(request.vote.leader_id.term, request.vote.leader_id.voted_for);
+        self.activity.record_append(request.vote.leader_id.term, request.vote.leader_id.voted_for);
         let response = self.raft.append_entries(request).await.map_err(fatal)?;
-        Ok(Response::new(appended_to_pb(&response)))
+        Ok(Response::new(append_response_to_pb(&response)))
     }
 
     async fn vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
         let mut request = vote_request_from_pb(self.accept_from(request, |r| r.vote.as_ref())?).map_err(malformed)?;
-        // The lease of a leader whose process is gone keeps nobody waiting.
-        request.leadership_transfer |= self.leader_is_gone(request.vote.leader_id.voted_for).await;
+        // Ignore the lease of a dead leader.
+        request.leadership_transfer |= self.leader_is_dead(request.vote.leader_id.voted_for).await;
         let response = self.raft.vote(request).await.map_err(fatal)?;
-        Ok(Response::new(voted_to_pb(&response)))
+        Ok(Response::new(vote_response_to_pb(&response)))
     }
 
     async fn pre_vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
         let request = vote_request_from_pb(self.accept_from(request, |r| r.vote.as_ref())?).map_err(malformed)?;
         let response = self.raft.pre_vote(request).await.map_err(fatal)?;
-        Ok(Response::new(voted_to_pb(&response)))
+        Ok(Response::new(vote_response_to_pb(&response)))
     }
 
     async fn snapshot(
         &self,
         request: Request<Streaming<pb::SnapshotChunk>>,
     ) -> Result<Response<pb::SnapshotResponse>, Status> {
-        let badge = Badge::of(&request);
+        let identity = PeerIdentity::of(&request);
         let mut chunks = self.accept(request)?;
-        let torn = || Status::invalid_argument("the snapshot is torn");
-        let head = chunks.message().await?.ok_or_else(torn)?;
-        let vote = needed_vote(head.vote).map_err(malformed)?;
-        must_be(badge.as_ref(), controller_id(vote.leader_id.voted_for))?;
-        let meta = head.meta.ok_or_else(torn).and_then(|m| snapshot_meta_from_pb(m).map_err(malformed))?;
+        let truncated = || Status::invalid_argument("the snapshot is truncated");
+        let head = chunks.message().await?.ok_or_else(truncated)?;
+        let vote = required_vote(head.vote).map_err(malformed)?;
+        require_node(identity.as_ref(), controller_id(vote.leader_id.voted_for))?;
+        let meta = head.meta.ok_or_else(truncated).and_then(|m| snapshot_meta_from_pb(m).map_err(malformed))?;
         let mut image = Image::at(head.index, head.term);
         loop {
-            let chunk = chunks.message().await?.ok_or_else(torn)?;
+            let chunk = chunks.message().await?.ok_or_else(truncated)?;
             if chunk.last {
                 break;
             }

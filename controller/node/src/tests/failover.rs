@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use super::process::{Process, has_fact, leader, machines, start_all, wait_for, write_fact};
+use super::process::{Process, has_marker, leader, machines, start_all, wait_for, write_marker};
 
-/// Writers that run until they are told to stop; they note what was acknowledged.
+/// Background writers that record their acknowledged writes.
 struct Load {
     stop: Arc<AtomicBool>,
     acknowledged: Arc<Mutex<Vec<String>>>,
@@ -21,7 +21,7 @@ impl Load {
         self.acknowledged.lock().unwrap().len()
     }
 
-    /// One more writer, through this process.
+    /// Adds a writer that submits through this process.
     fn through(&self, process: &Process, name: &str) {
         let (stop, acknowledged) = (self.stop.clone(), self.acknowledged.clone());
         let (controller, name) = (Arc::downgrade(process.controller()), name.to_owned());
@@ -30,16 +30,16 @@ impl Load {
             while !stop.load(Ordering::Relaxed) {
                 let Some(controller) = controller.upgrade() else { return };
                 n += 1;
-                let fact = format!("{name}-{n}");
-                if write_fact(&controller, &fact).await {
-                    acknowledged.lock().unwrap().push(fact);
+                let marker = format!("{name}-{n}");
+                if write_marker(&controller, &marker).await {
+                    acknowledged.lock().unwrap().push(marker);
                 }
             }
         });
     }
 }
 
-/// Facts that are written before a leader is killed.
+/// Writes that are acknowledged before a leader is killed.
 const ACKNOWLEDGED: usize = 20;
 
 fn rounds() -> usize {
@@ -58,23 +58,23 @@ fn a_killed_leader_is_replaced_and_nothing_is_lost() {
             for (n, process) in processes.iter().enumerate().filter(|(n, _)| *n != at) {
                 load.through(process, &format!("w{round}-{n}"));
             }
-            // In the middle of their work.
+            // Kill the leader while writes are in flight.
             let before = load.count();
-            wait_for("acknowledged facts", || (load.count() > before + ACKNOWLEDGED).then_some(()));
+            wait_for("acknowledged writes", || (load.count() > before + ACKNOWLEDGED).then_some(()));
             processes[at].kill();
             let survivor = processes.iter().find(|p| p.runs()).unwrap();
             let controller = survivor.controller().clone();
-            let decided = survivor.run(async { write_fact(&controller, &format!("after-{round}")).await });
+            let decided = survivor.run(async { write_marker(&controller, &format!("after-{round}")).await });
             assert!(decided);
             drop(controller);
             load.stop.store(true, Ordering::Relaxed);
             processes[at].start();
-            let facts = load.acknowledged.lock().unwrap().clone();
+            let markers = load.acknowledged.lock().unwrap().clone();
             for process in &processes {
-                let last = facts.last().unwrap();
-                wait_for("catching up", || has_fact(process, last).then_some(()));
+                let last = markers.last().unwrap();
+                wait_for("catching up", || has_marker(process, last).then_some(()));
                 let missing = wait_for("everything", || {
-                    let missing: Vec<&String> = facts.iter().filter(|f| !has_fact(process, f)).collect();
+                    let missing: Vec<&String> = markers.iter().filter(|f| !has_marker(process, f)).collect();
                     missing.is_empty().then_some(missing.len())
                 });
                 assert_eq!(missing, 0);
@@ -93,7 +93,7 @@ fn a_killed_leader_is_replaced_without_an_election_timeout() {
     processes.iter().for_each(|p| p.controller().disable_election_timeout());
     processes[at].kill();
     let next = &processes[wait_for("another leader", || leader(&processes))];
-    assert!(next.run(write_fact(next.controller(), "after")));
+    assert!(next.run(write_marker(next.controller(), "after")));
     processes.iter_mut().filter(|p| p.runs()).for_each(Process::kill);
 }
 
@@ -109,13 +109,13 @@ fn slow_disks_cause_no_election() {
     let epoch = processes[at].controller().quorum().epoch;
     processes.iter().for_each(|p| p.delay_ms.store(SYNC_MS, Ordering::Relaxed));
     for (n, process) in (0..=FETCH_TIMEOUT_MS / SYNC_MS).zip(processes.iter().cycle()) {
-        assert!(process.run(write_fact(process.controller(), &format!("slow-{n}"))), "write {n}");
+        assert!(process.run(write_marker(process.controller(), &format!("slow-{n}"))), "write {n}");
     }
     assert_eq!((leader(&processes), processes[at].controller().quorum().epoch), (Some(at), epoch));
     processes.iter_mut().for_each(Process::kill);
 }
 
-/// Keeps all threads of a process busy until what is returned is dropped: it is silent with its connections open.
+/// Blocks all threads of a process until the result is dropped. The process is silent, with its connections open.
 fn stall(process: &Process) -> Vec<std::sync::mpsc::Sender<()>> {
     let stuck = |_| {
         let (release, released) = std::sync::mpsc::channel();
@@ -126,7 +126,7 @@ fn stall(process: &Process) -> Vec<std::sync::mpsc::Sender<()>> {
 }
 
 #[test]
-fn a_silent_leader_keeps_its_place_for_as_long_as_the_setting_says() {
+fn silent_leader_is_kept_for_the_configured_fetch_timeout() {
     let mut processes = machines(3);
     processes.iter_mut().for_each(|p| p.options.fetch_timeout_ms = 6_000);
     start_all(&mut processes);
@@ -134,11 +134,11 @@ fn a_silent_leader_keeps_its_place_for_as_long_as_the_setting_says() {
     let controller = processes[at].controller().clone();
     // Every follower hears from the leader after this instant, so a slow machine cannot violate the lower bound.
     let begin = Instant::now();
-    assert!(processes[at].run(write_fact(&controller, "before")));
-    processes.iter().for_each(|p| wait_for("the fact everywhere", || has_fact(p, "before").then_some(())));
+    assert!(processes[at].run(write_marker(&controller, "before")));
+    processes.iter().for_each(|p| wait_for("replication of the marker", || has_marker(p, "before").then_some(())));
     let stalled = stall(&processes[at]);
     wait_for("another leader", || leader(&processes).filter(|now| *now != at));
-    // Half of it is the lease, five eighths of the other half pass in any case.
+    // The lease is half of the fetch timeout, and the election timeout at least five eighths of the other half.
     assert!(begin.elapsed() > Duration::from_millis(4_000), "{:?}", begin.elapsed());
     drop((stalled, controller));
     processes.iter_mut().for_each(Process::kill);

@@ -1,4 +1,4 @@
-//! The controller as a whole, on the store that forgets what was not synced.
+//! Tests of whole controllers, on an in-memory store that loses unsynced writes in a crash.
 
 mod bootstrap;
 mod failover;
@@ -103,7 +103,7 @@ async fn topics_and_configs_survive_a_restart() {
     controller.shutdown().await;
 }
 
-/// Cuts one controller off from its disk, which the next one then opens.
+/// Disconnects a controller from its store, which its successor then opens.
 struct Power {
     kv: Arc<MemoryKv>,
     off: RwLock<bool>,
@@ -148,7 +148,7 @@ async fn a_crash_at_any_point_loses_nothing_acknowledged() {
         for _ in 0..=round * 5 {
             acked.push(done.recv().await.unwrap());
         }
-        // The power goes: what was not synced is gone, and nothing more is written.
+        // Power failure: unsynced writes are lost, and later writes fail.
         *power.off.write() = true;
         kv.crash();
         while let Ok(name) = done.try_recv() {
@@ -164,17 +164,17 @@ async fn a_crash_at_any_point_loses_nothing_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn snapshots_cut_the_log_and_restore_the_image() {
+async fn snapshots_purge_the_log_and_restore_the_image() {
     let kv = Arc::new(MemoryKv::new());
     let controller = Controller::start_on(kv.clone(), options(), 100).await.unwrap();
     join(&controller, 1).await;
     for n in 0..300 {
         assert!(create(&controller, &[format!("t{n}")], 1).await);
     }
-    // The log is cut behind the back of the commands: wait until that is done.
+    // The log is purged in the background.
     let deadline = Instant::now() + std::time::Duration::from_secs(20);
     while controller.first_log_index() < 100 {
-        assert!(Instant::now() < deadline, "the log was not cut");
+        assert!(Instant::now() < deadline, "the log was not purged");
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
     let before = controller.images().borrow().clone();
@@ -205,10 +205,10 @@ async fn another_cluster_or_node_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_quorum_is_this_node() {
+async fn standalone_quorum_has_one_voter() {
     let kv = Arc::new(MemoryKv::new());
     let controller = start(&kv).await;
-    // What it wrote last may not be agreed yet.
+    // The last entry may not be committed yet.
     let settled = |quorum: &crate::QuorumInfo| quorum.voters.iter().all(|v| v.log_end == quorum.high_watermark);
     let deadline = Instant::now() + std::time::Duration::from_secs(20);
     let mut quorum = controller.quorum();
@@ -230,7 +230,7 @@ async fn a_single_voter_leads_without_waiting_for_an_election_timeout() {
         ControllerOptions { dir: dir.path().join("metadata"), fetch_timeout_ms: NEVER_MS.into(), ..options() };
     for round in ["fresh", "again", "third"] {
         let controller = Controller::start(options.clone()).await.unwrap();
-        assert!(process::write_fact(&controller, round).await, "{round}");
+        assert!(process::write_marker(&controller, round).await, "{round}");
         controller.shutdown().await;
     }
 }

@@ -1,5 +1,5 @@
-//! Controllers with a runtime each, so that one can be killed as a process is: its connections break, nothing listens
-//! at its address any more, and what it did not sync is gone.
+//! Controllers with one runtime each, so that a test can kill one like a process: its connections break, its port
+//! refuses connections, and its unsynced writes are lost.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -16,13 +16,13 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::{Controller, ControllerOptions, StartError, VoterAddress};
 
-/// Far beyond what an election takes.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+/// Much longer than an election takes.
+pub const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// One process' way to its disk, which can be cut and made slow.
+/// One process's access to its store, which a test can disconnect or slow down.
 struct Disk {
     kv: MemoryKv,
-    cut: RwLock<bool>,
+    disconnected: RwLock<bool>,
     delay_ms: Arc<AtomicU64>,
 }
 
@@ -39,30 +39,29 @@ impl Kv for Disk {
         if durable {
             std::thread::sleep(Duration::from_millis(self.delay_ms.load(Ordering::Relaxed)));
         }
-        let cut = self.cut.read();
-        if *cut { Err(StoreError::Closed) } else { self.kv.write(batch, durable) }
+        let disconnected = self.disconnected.read();
+        if *disconnected { Err(StoreError::Closed) } else { self.kv.write(batch, durable) }
     }
 }
 
-/// A controller that runs.
 struct Running {
     runtime: Runtime,
     disk: Arc<Disk>,
     controller: Arc<Controller>,
 }
 
-/// A machine for a controller: its disk and its address stay.
+/// A controller's host, whose store and address survive restarts.
 pub struct Process {
     pub options: ControllerOptions,
     pub port: Port,
     pub kv: MemoryKv,
-    /// How long each sync takes beyond what it does anyway.
+    /// Extra latency of each sync.
     pub delay_ms: Arc<AtomicU64>,
     running: Option<Running>,
 }
 
-/// A port that nobody else gets as long as this or a copy lives, also while its machine is down: the socket is bound,
-/// and does not listen.
+/// A port that stays reserved while any clone lives, even when its process is down: the socket is bound but does not
+/// listen.
 #[derive(Clone)]
 pub struct Port {
     pub number: u16,
@@ -72,7 +71,7 @@ pub struct Port {
 impl Port {
     fn reserve() -> Port {
         let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
-        // As listeners have it: two such sockets may share a port until one of them listens.
+        // Listeners set this too; two such sockets may share a port until one of them listens.
         socket.set_reuse_address(true).unwrap();
         socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into()).unwrap();
         let number = socket.local_addr().unwrap().as_socket().unwrap().port();
@@ -84,7 +83,7 @@ pub fn ports(count: usize) -> Vec<Port> {
     (0..count).map(|_| Port::reserve()).collect()
 }
 
-/// Machines whose settings name all of them as voters.
+/// Processes that are all configured as static voters.
 pub fn machines(count: usize) -> Vec<Process> {
     let ports = ports(count);
     let voters: Vec<VoterAddress> = (1..)
@@ -104,12 +103,13 @@ impl Process {
         self.options.node_id
     }
 
-    /// Starts it in the background; the receiver gets it when it is ready.
+    /// Starts the controller in the background; `Launched::started` receives the result.
     pub fn launch(&self) -> Launched {
         let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-        // Whoever was killed may still be letting go of it.
+        // A killed process may still hold the port.
         let listener = wait_for("the port", || TcpListener::bind(("127.0.0.1", self.port.number)).ok());
-        let disk = Arc::new(Disk { kv: self.kv.clone(), cut: RwLock::new(false), delay_ms: self.delay_ms.clone() });
+        let disk =
+            Arc::new(Disk { kv: self.kv.clone(), disconnected: RwLock::new(false), delay_ms: self.delay_ms.clone() });
         let options = ControllerOptions { listener: Some(Arc::new(listener)), ..self.options.clone() };
         let (ready, started) = std::sync::mpsc::channel();
         let kv = disk.clone();
@@ -119,29 +119,29 @@ impl Process {
         Launched { runtime, disk, started }
     }
 
-    /// Why it does not start.
-    pub fn refused(&self) -> StartError {
+    /// Starts the controller and returns its expected startup error.
+    pub fn start_error(&self) -> StartError {
         let launched = self.launch();
-        let error = launched.started.recv_timeout(PATIENCE).expect("it still tries").err().expect("it started");
+        let error = launched.started.recv_timeout(TIMEOUT).expect("it is still starting").err().expect("it started");
         launched.abandon();
         error
     }
 
-    pub fn settle(&mut self, launched: Launched) {
+    pub fn await_ready(&mut self, launched: Launched) {
         let Launched { runtime, disk, started } = launched;
-        let controller = Arc::new(started.recv_timeout(PATIENCE).expect("it does not start").unwrap());
+        let controller = Arc::new(started.recv_timeout(TIMEOUT).expect("it does not start").unwrap());
         self.running = Some(Running { runtime, disk, controller });
     }
 
     pub fn start(&mut self) {
         let launched = self.launch();
-        self.settle(launched);
+        self.await_ready(launched);
     }
 
-    /// As `kill -9` and a power failure in one.
+    /// Simulates `kill -9` together with a power failure.
     pub fn kill(&mut self) {
         let Running { runtime, disk, controller } = self.running.take().unwrap();
-        *disk.cut.write() = true;
+        *disk.disconnected.write() = true;
         self.kv.crash();
         runtime.shutdown_background();
         drop(controller);
@@ -155,7 +155,7 @@ impl Process {
         self.running.is_some()
     }
 
-    /// Runs something in this process.
+    /// Runs a future on this process's runtime.
     pub fn run<T>(&self, what: impl Future<Output = T>) -> T {
         self.running.as_ref().unwrap().runtime.block_on(what)
     }
@@ -174,17 +174,17 @@ pub struct Launched {
 
 impl Launched {
     pub fn abandon(self) {
-        *self.disk.cut.write() = true;
+        *self.disk.disconnected.write() = true;
         self.runtime.shutdown_background();
     }
 }
 
 pub fn start_all(processes: &mut [Process]) {
     let launched: Vec<Launched> = processes.iter().map(Process::launch).collect();
-    processes.iter_mut().zip(launched).for_each(|(process, launched)| process.settle(launched));
+    processes.iter_mut().zip(launched).for_each(|(process, launched)| process.await_ready(launched));
 }
 
-/// Whom a majority of those that run takes for the leader.
+/// The index of the leader that a majority of the running processes agrees on.
 pub fn leader(processes: &[Process]) -> Option<usize> {
     let mut votes: BTreeMap<i32, usize> = BTreeMap::new();
     let running: Vec<&Process> = processes.iter().filter(|p| p.runs()).collect();
@@ -197,10 +197,10 @@ pub fn leader(processes: &[Process]) -> Option<usize> {
     processes.iter().position(|p| p.id() == id && p.runs() && p.controller().leads())
 }
 
-pub fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+pub fn wait_for<T>(what: &str, mut check: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        if let Some(found) = look() {
+        if let Some(found) = check() {
             return found;
         }
         assert!(Instant::now() < deadline, "{what} did not happen");
@@ -208,8 +208,8 @@ pub fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// A fact that needs nothing but an active controller.
-pub async fn write_fact(controller: &Controller, name: &str) -> bool {
+/// Writes a group config as a marker, which needs no registered broker.
+pub async fn write_marker(controller: &Controller, name: &str) -> bool {
     let change = ConfigChange {
         resource: ConfigResource::new(ResourceKind::Group, name),
         ops: vec![ConfigOp {
@@ -223,7 +223,7 @@ pub async fn write_fact(controller: &Controller, name: &str) -> bool {
     matches!(reply, Ok(Reply::AlterConfigs(results)) if results[0].1.is_ok())
 }
 
-pub fn has_fact(process: &Process, name: &str) -> bool {
+pub fn has_marker(process: &Process, name: &str) -> bool {
     let images = process.controller().images();
     let image = images.borrow();
     image.config(&ConfigResource::new(ResourceKind::Group, name)).is_some()

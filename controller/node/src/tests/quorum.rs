@@ -1,4 +1,4 @@
-//! Three controllers on loopback: they agree, survive each other, and catch up.
+//! Three controllers on loopback: replication, failover and catching up.
 
 use std::collections::BTreeSet;
 use std::net::TcpListener;
@@ -10,8 +10,8 @@ use millrace_store::MemoryKv;
 use super::{NEVER_MS, join};
 use crate::{Controller, ControllerOptions, StartError, VoterAddress};
 
-/// Far beyond what an election takes.
-pub(super) const PATIENCE: Duration = Duration::from_secs(20);
+/// Much longer than an election takes.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) struct Node {
     pub kv: Arc<MemoryKv>,
@@ -26,7 +26,7 @@ impl Node {
     }
 }
 
-/// So many controllers that know each other by their settings alone, as processes would.
+/// Controllers that know each other only through their settings, as separate processes would.
 pub(super) fn several(count: i32, snapshot_after: usize) -> Vec<Node> {
     let listeners: Vec<TcpListener> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
     let voter = |(id, listener): (i32, &TcpListener)| VoterAddress {
@@ -38,7 +38,7 @@ pub(super) fn several(count: i32, snapshot_after: usize) -> Vec<Node> {
     let node = |(voter, listener): (&VoterAddress, TcpListener)| Node {
         kv: Arc::new(MemoryKv::new()),
         options: ControllerOptions {
-            // The others learn it.
+            // The other controllers adopt this cluster id.
             cluster_id: (voter.node_id == 1).then(|| "cluster".into()),
             voters: voters.clone(),
             listener: Some(Arc::new(listener)),
@@ -59,8 +59,8 @@ pub(super) async fn start_all(nodes: &[Node]) -> Vec<Controller> {
     futures::future::join_all(nodes.iter().map(Node::start)).await
 }
 
-/// Whom all of them take for the leader: its place in the list. An election may be under way at any time, as busy as
-/// machines are.
+/// Waits until all controllers agree on a leader, and returns its index. On a busy machine an election can start at any
+/// time.
 pub(super) async fn leader_of(controllers: &[Controller]) -> usize {
     let agreed = async {
         loop {
@@ -73,10 +73,10 @@ pub(super) async fn leader_of(controllers: &[Controller]) -> usize {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, agreed).await.expect("they do not agree on a leader")
+    tokio::time::timeout(TIMEOUT, agreed).await.expect("they do not agree on a leader")
 }
 
-/// Has a topic created, however often the leader changes meanwhile.
+/// Creates a topic, retrying across leader changes.
 async fn create(controller: &Controller, name: &str, partitions: i32) {
     let attempt = || async {
         let names = [name.to_owned()];
@@ -88,7 +88,7 @@ async fn create(controller: &Controller, name: &str, partitions: i32) {
 async fn has_topics(controller: &Controller, count: usize) {
     let mut images = controller.images();
     let seen = images.wait_for(|image| image.topic_count() == count);
-    tokio::time::timeout(PATIENCE, seen).await.expect("the image stays behind").unwrap();
+    tokio::time::timeout(TIMEOUT, seen).await.expect("the image stays behind").unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -97,7 +97,7 @@ async fn every_controller_takes_commands_and_has_the_same_image() {
     let controllers = start_all(&nodes).await;
     let follower = &controllers[(leader_of(&controllers).await + 1) % 3];
     join(follower, 1).await;
-    // The answer comes when the follower's own image shows the topic.
+    // The response waits until the follower's own image has the topic.
     create(follower, "a", 3).await;
     assert_eq!(follower.images().borrow().topic("a").unwrap().partitions.len(), 3);
     for controller in &controllers {
@@ -120,7 +120,7 @@ async fn a_new_leader_has_everything_and_a_late_voter_gets_a_snapshot() {
     for n in 0..200 {
         create(&controllers[0], &format!("t{n}"), 1).await;
     }
-    // The leader stops: it hands over, and none of those that stay can be alone a quorum.
+    // When the leader stops, the quorum needs both remaining voters, including the late one.
     controllers.push(nodes[absent].start().await);
     has_topics(&controllers[2], 200).await;
     let leader = leader_of(&controllers).await;
@@ -140,13 +140,13 @@ async fn eventually<F: Future<Output = bool>>(attempt: impl Fn() -> F) -> bool {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, tries).await.is_ok()
+    tokio::time::timeout(TIMEOUT, tries).await.is_ok()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_no_voter_does_not_start() {
+async fn node_missing_from_static_voters_fails_to_start() {
     let nodes = three(usize::MAX);
-    let stranger = ControllerOptions { node_id: 9, ..nodes[0].options.clone() };
-    let refused = Controller::start_on(Arc::new(MemoryKv::new()), stranger, usize::MAX).await;
+    let unlisted = ControllerOptions { node_id: 9, ..nodes[0].options.clone() };
+    let refused = Controller::start_on(Arc::new(MemoryKv::new()), unlisted, usize::MAX).await;
     assert!(matches!(refused, Err(StartError::NotAVoter { node: 9 })));
 }

@@ -1,5 +1,4 @@
-//! Brokers without a controller of their own: they follow the metadata, ask the active controller, and are missed when
-//! they go.
+//! Brokers without a local controller: following the metadata, submitting commands, and fencing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,9 +8,9 @@ use millrace_metadata::features::{CONFIGURATIONS, MILLRACE_VERSION, TABLE, UNSAI
 use millrace_metadata::{Command, ErrorCode, Image, Reply};
 use tokio::sync::watch;
 
-use super::quorum::{PATIENCE, leader_of, start_all, three};
+use super::quorum::{TIMEOUT, leader_of, start_all, three};
 use super::registration;
-use crate::{Attendance, Controller, ControllerLink, Dialer, RemoteOptions, StartError};
+use crate::{Controller, ControllerLink, Dialer, HeartbeatSession, RemoteOptions, StartError};
 
 fn servers(nodes: &[super::quorum::Node]) -> Vec<(String, u16)> {
     let port = |node: &super::quorum::Node| node.options.listener.as_ref().unwrap().local_addr().unwrap().port();
@@ -24,7 +23,7 @@ async fn connect(servers: &[(String, u16)]) -> ControllerLink {
     ControllerLink::connect(options).await.unwrap()
 }
 
-/// Has a topic created, however often the leader changes meanwhile.
+/// Creates a topic, retrying across leader changes.
 async fn create(link: &ControllerLink, name: &str) {
     let created = async {
         loop {
@@ -37,7 +36,7 @@ async fn create(link: &ControllerLink, name: &str) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, created).await.expect("a topic is not created");
+    tokio::time::timeout(TIMEOUT, created).await.expect("the topic was not created");
 }
 
 async fn register(link: &ControllerLink, incarnation: u8) -> i64 {
@@ -53,22 +52,22 @@ fn beat(link: &ControllerLink, broker_epoch: i64) -> Heartbeat {
     Heartbeat::new(1, broker_epoch, link.images().borrow().index)
 }
 
-async fn attend(link: &ControllerLink, epoch: i64) -> Attendance {
-    let attended = async {
+async fn attend(link: &ControllerLink, epoch: i64) -> HeartbeatSession {
+    let opened = async {
         loop {
-            if let Ok(mut attendance) = link.attend().await
-                && attendance.beat(beat(link, epoch)).await.is_ok()
+            if let Ok(mut session) = link.attend().await
+                && session.beat(beat(link, epoch)).await.is_ok()
             {
-                return attendance;
+                return session;
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, attended).await.unwrap()
+    tokio::time::timeout(TIMEOUT, opened).await.unwrap()
 }
 
 async fn until(images: &mut watch::Receiver<Arc<Image>>, what: impl FnMut(&Arc<Image>) -> bool) {
-    tokio::time::timeout(PATIENCE, images.wait_for(what)).await.expect("it never happened").unwrap();
+    tokio::time::timeout(TIMEOUT, images.wait_for(what)).await.expect("it never happened").unwrap();
 }
 
 fn is_fenced(image: &Image) -> bool {
@@ -76,23 +75,23 @@ fn is_fenced(image: &Image) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_survives_the_controllers_that_it_follows() {
+async fn watcher_fails_over_to_another_controller() {
     let nodes = three(usize::MAX);
     let mut controllers = start_all(&nodes).await;
     let link = connect(&servers(&nodes)).await;
     assert_eq!(link.cluster_id(), "cluster");
     let epoch = register(&link, 1).await;
-    let attendance = attend(&link, epoch).await;
+    let session = attend(&link, epoch).await;
     create(&link, "a").await;
     assert_eq!(*link.images().borrow().topic("a").unwrap(), *controllers[0].images().borrow().topic("a").unwrap());
-    // It is followed first, and may lead.
+    // The link watches this controller first, and it may be the leader.
     controllers.remove(0).shutdown().await;
-    drop(attendance);
-    let _attendance = attend(&link, epoch).await;
+    drop(session);
+    let _session = attend(&link, epoch).await;
     create(&link, "b").await;
     let quorum = link.quorum().await.unwrap();
     assert_eq!(quorum.voters.len(), 3);
-    // Nothing of what it applied comes again, and nothing is left out.
+    // No entry is applied twice or skipped.
     let behind = connect(&servers(&nodes)).await;
     let mut images = behind.images();
     until(&mut images, |image| image.topic("b").is_some()).await;
@@ -105,7 +104,7 @@ async fn a_follower_survives_the_controllers_that_it_follows() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_far_behind_gets_an_image_and_then_entries() {
+async fn lagging_watcher_gets_an_image_and_then_entries() {
     let nodes = three(20);
     let alone = &nodes[..1];
     let options = crate::ControllerOptions { voters: Vec::new(), cluster_id: None, ..nodes[0].options.clone() };
@@ -117,7 +116,7 @@ async fn who_is_far_behind_gets_an_image_and_then_entries() {
         create(&first, &format!("t{n}")).await;
     }
     first.shutdown().await;
-    // After a restart no entries are at hand, only the image.
+    // After a restart the window of recent entries is empty, so the watcher needs an image.
     let again = ControllerLink::local(start().await.unwrap());
     let link = connect(&servers(alone)).await;
     assert_eq!(link.images().borrow().topic_count(), 30);
@@ -130,7 +129,7 @@ async fn who_is_far_behind_gets_an_image_and_then_entries() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn strangers_are_told_apart() {
+async fn wrong_cluster_id_or_old_version_is_rejected() {
     let nodes = three(usize::MAX);
     let controllers = start_all(&nodes).await;
     let options = RemoteOptions {
@@ -157,31 +156,27 @@ async fn a_broken_connection_fences_and_a_change_of_controllers_does_not() {
     let mut controllers = start_all(&nodes).await;
     let link = connect(&servers(&nodes)).await;
     let epoch = register(&link, 1).await;
-    let mut attendance = attend(&link, epoch).await;
+    let mut session = attend(&link, epoch).await;
     let mut images = link.images();
     until(&mut images, |image| !is_fenced(image)).await;
-    // The active controller stops: the broker hears of it and goes to the next one within its grace.
+    // The active controller stops; the broker notices and reconnects within its grace period.
     let leader = leader_of(&controllers).await;
     let ended = tokio::spawn(async move {
-        tokio::time::timeout(PATIENCE, attendance.ended()).await.expect("nobody told the broker");
+        tokio::time::timeout(TIMEOUT, session.ended()).await.expect("the broker did not notice the shutdown");
     });
     controllers.remove(leader).shutdown().await;
     ended.await.unwrap();
-    let attendance = attend(&link, epoch).await;
+    let session = attend(&link, epoch).await;
     tokio::time::sleep(Duration::from_millis(600)).await;
     assert!(!is_fenced(&images.borrow()));
     // The session outlasts the test, so only the broken connection can fence the broker.
-    drop(attendance);
-    until(&mut images, is_fenced_arc).await;
-    // Its successor need not wait for the old session.
+    drop(session);
+    until(&mut images, |image| is_fenced(image)).await;
+    // The next incarnation need not wait for the old session to expire.
     assert!(register(&link, 2).await > epoch);
     let error = link.attend().await.unwrap().beat(beat(&link, epoch)).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::StaleBrokerEpoch);
     for controller in controllers {
         controller.shutdown().await;
     }
-}
-
-fn is_fenced_arc(image: &Arc<Image>) -> bool {
-    is_fenced(image)
 }

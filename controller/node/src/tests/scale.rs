@@ -41,7 +41,7 @@ async fn ten_thousand_partitions() {
         assert!(create(&controller, &[format!("t{n}")], 1000).await);
     }
     controller.shutdown().await;
-    // Each incarnation takes every leadership away and back: the log grows by 20,000 records, and is cut.
+    // Each incarnation resigns and regains every leadership: the log grows by 20,000 records and is purged.
     for incarnation in 2..6 {
         let controller = start().await.unwrap();
         join(&controller, incarnation).await;

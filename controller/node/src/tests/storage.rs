@@ -1,4 +1,4 @@
-//! openraft's own suite for storage, on both stores; and what a killed process and a torn write leave behind.
+//! openraft's storage test suite on both stores, and recovery from a killed process and from torn writes.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -16,25 +16,25 @@ use openraft::{RaftLogReader, StorageError};
 use tempfile::TempDir;
 use tokio::sync::{oneshot, watch};
 
-use crate::raft::close_notifier::Lease;
+use crate::raft::close_notifier::CloseNotifier;
 use crate::raft::log::Log;
-use crate::raft::snapshot_trigger::Growth;
-use crate::raft::state_machine::{Machine, Outlet};
+use crate::raft::snapshot_trigger::SnapshotTrigger;
+use crate::raft::state_machine::{Outputs, StateMachine};
 use crate::raft::{Entry, LeaderId, LogId, Types, Vote};
 
-fn pair(kv: Arc<dyn Kv>) -> (Log, Machine) {
-    let outlet = Outlet {
+fn pair(kv: Arc<dyn Kv>) -> (Log, StateMachine) {
+    let outputs = Outputs {
         images: watch::channel(Arc::new(Image::default())).0,
-        growth: Arc::new(Growth::new(usize::MAX)),
-        feed: Arc::default(),
+        snapshot_trigger: Arc::new(SnapshotTrigger::new(usize::MAX)),
+        recent_entries: Arc::default(),
     };
-    (Log::open(Arc::clone(&kv)).unwrap(), Machine::open(kv, outlet).unwrap())
+    (Log::open(Arc::clone(&kv)).unwrap(), StateMachine::open(kv, outputs).unwrap())
 }
 
 struct Memory;
 
-impl StoreBuilder<Types, Log, Machine> for Memory {
-    async fn build(&self) -> Result<((), Log, Machine), StorageError<Types>> {
+impl StoreBuilder<Types, Log, StateMachine> for Memory {
+    async fn build(&self) -> Result<((), Log, StateMachine), StorageError<Types>> {
         let (log, machine) = pair(Arc::new(MemoryKv::new()));
         Ok(((), log, machine))
     }
@@ -44,10 +44,10 @@ impl StoreBuilder<Types, Log, Machine> for Memory {
 #[derive(Clone, Default)]
 struct Disk(Arc<parking_lot::Mutex<Vec<oneshot::Receiver<()>>>>);
 
-impl StoreBuilder<Types, Log, Machine, TempDir> for Disk {
-    async fn build(&self) -> Result<(TempDir, Log, Machine), StorageError<Types>> {
+impl StoreBuilder<Types, Log, StateMachine, TempDir> for Disk {
+    async fn build(&self) -> Result<(TempDir, Log, StateMachine), StorageError<Types>> {
         let dir = tempfile::tempdir().unwrap();
-        let (kv, closed) = Lease::on(Arc::new(KvStore::open(dir.path()).unwrap()));
+        let (kv, closed) = CloseNotifier::wrap(Arc::new(KvStore::open(dir.path()).unwrap()));
         self.0.lock().push(closed);
         let (log, machine) = pair(kv);
         Ok((dir, log, machine))
@@ -85,8 +85,8 @@ fn openraft_flush() -> (IOFlushed<Types>, oneshot::Receiver<std::io::Result<()>>
     (IOFlushed::signal(sender), receiver)
 }
 
-/// The indexes that a log has after a restart; without gaps, or the store refuses.
-async fn left(dir: &Path) -> Option<(Option<Vote>, u64)> {
+/// Reopens the log, checks that it has no gaps, and returns its vote and next index. `None` if it cannot be opened.
+async fn recover(dir: &Path) -> Option<(Option<Vote>, u64)> {
     let mut log = Log::open(Arc::new(KvStore::open(dir).ok()?)).ok()?;
     let state = log.get_log_state().await.unwrap();
     let next = state.last_log_id.map_or(0, |id| id.index() + 1);
@@ -98,7 +98,7 @@ async fn left(dir: &Path) -> Option<(Option<Vote>, u64)> {
     Some((vote, next))
 }
 
-/// The log's writer lets go of the store on its own thread, after the log is dropped; until then nobody else can open it.
+/// The writer thread closes the store after the log is dropped; until then it cannot be reopened.
 fn wait_until_closed(dir: &Path) {
     let deadline = Instant::now() + Duration::from_secs(30);
     while let Err(error) = KvStore::open(dir) {
@@ -122,7 +122,7 @@ fn newest_wal(dir: &Path) -> std::path::PathBuf {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_torn_tail_costs_nothing_that_was_synced_and_leaves_no_gap() {
+async fn torn_tail_loses_no_synced_entry_and_leaves_no_gap() {
     const ENTRIES: u64 = 60;
     let dir = tempfile::tempdir().unwrap();
     let mut log = Log::open(Arc::new(KvStore::open(dir.path()).unwrap())).unwrap();
@@ -131,22 +131,22 @@ async fn a_torn_tail_costs_nothing_that_was_synced_and_leaves_no_gap() {
     for index in 0..ENTRIES {
         append(&mut log, index).await;
     }
-    // The power goes with half of the next write on the disk.
+    // A power failure leaves a partial write at the end.
     for garbage in [0usize, 1, 7, 100, 40_000] {
         let after = tempfile::tempdir().unwrap();
         copy(dir.path(), after.path());
         let mut wal = std::fs::OpenOptions::new().append(true).open(newest_wal(after.path())).unwrap();
         wal.write_all(&vec![0xa5; garbage]).unwrap();
-        assert_eq!(left(after.path()).await, Some((Some(vote), ENTRIES)), "{garbage} bytes of garbage");
+        assert_eq!(recover(after.path()).await, Some((Some(vote), ENTRIES)), "{garbage} bytes of garbage");
     }
-    // A disk that lied: what is left is a beginning, or the store is refused.
-    for cut in [1u64, 10, 333, 2000] {
+    // A disk that lost synced data: the log is a prefix, or the store fails to open.
+    for truncated in [1u64, 10, 333, 2000] {
         let after = tempfile::tempdir().unwrap();
         copy(dir.path(), after.path());
         let wal = std::fs::OpenOptions::new().write(true).open(newest_wal(after.path())).unwrap();
-        wal.set_len(wal.metadata().unwrap().len().saturating_sub(cut)).unwrap();
-        if let Some((_, next)) = left(after.path()).await {
-            assert!(next < ENTRIES, "{cut} bytes less");
+        wal.set_len(wal.metadata().unwrap().len().saturating_sub(truncated)).unwrap();
+        if let Some((_, next)) = recover(after.path()).await {
+            assert!(next < ENTRIES, "{truncated} bytes lost");
         }
     }
     drop(log);
@@ -166,14 +166,14 @@ async fn append_until_killed(dir: String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_killed_process_keeps_what_it_reported() {
+async fn killed_process_keeps_acknowledged_entries() {
     if let Ok(dir) = std::env::var(CHILD) {
         return append_until_killed(dir).await;
     }
     let dir = tempfile::tempdir().unwrap();
     for round in 0..5u64 {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "tests::storage::a_killed_process_keeps_what_it_reported", "--nocapture"])
+            .args(["--exact", "tests::storage::killed_process_keeps_acknowledged_entries", "--nocapture"])
             .env(CHILD, dir.path())
             .stdout(Stdio::piped())
             .spawn()
@@ -184,7 +184,7 @@ async fn a_killed_process_keeps_what_it_reported() {
         child.kill().unwrap();
         last = durable.last().unwrap_or(last);
         child.wait().unwrap();
-        let (_, next) = left(dir.path()).await.expect("the store opens");
+        let (_, next) = recover(dir.path()).await.expect("the store opens");
         assert!(next > last, "round {round}: {last} was durable, {next} are left");
     }
 }

@@ -1,10 +1,10 @@
-//! Voters come and go while the quorum works.
+//! Adding and removing voters in a running quorum.
 
 use std::sync::atomic::Ordering;
 
 use millrace_metadata::ErrorCode;
 
-use super::process::{PATIENCE, Process, has_fact, leader, machines, ports, start_all, wait_for, write_fact};
+use super::process::{Process, TIMEOUT, has_marker, leader, machines, ports, start_all, wait_for, write_marker};
 use crate::{ControllerOptions, NewVoter, VoterId};
 
 fn voters(process: &Process) -> Vec<i32> {
@@ -14,11 +14,11 @@ fn voters(process: &Process) -> Vec<i32> {
 fn write(processes: &[Process], name: &str) {
     let process = processes.iter().find(|p| p.runs()).unwrap();
     let controller = process.controller().clone();
-    assert!(process.run(write_fact(&controller, name)), "{name}");
+    assert!(process.run(write_marker(&controller, name)), "{name}");
 }
 
 /// A controller that finds the quorum through one of its members.
-fn newcomer(id: i32, quorum: &[Process]) -> Process {
+fn joining_controller(id: i32, quorum: &[Process]) -> Process {
     let port = ports(1).remove(0);
     let options = ControllerOptions {
         bootstrap: vec![("127.0.0.1".into(), quorum[0].port.number)],
@@ -39,12 +39,12 @@ fn as_voter(process: &Process) -> NewVoter {
 
 fn add(through: &Process, voter: NewVoter) -> Result<(), ErrorCode> {
     let controller = through.controller().clone();
-    through.run(async { controller.add_voter(voter, PATIENCE).await }).map_err(|e| e.code)
+    through.run(async { controller.add_voter(voter, TIMEOUT).await }).map_err(|e| e.code)
 }
 
 fn remove(through: &Process, voter: VoterId) -> Result<(), ErrorCode> {
     let controller = through.controller().clone();
-    through.run(async { controller.remove_voter(voter, PATIENCE).await }).map_err(|e| e.code)
+    through.run(async { controller.remove_voter(voter, TIMEOUT).await }).map_err(|e| e.code)
 }
 
 #[test]
@@ -52,25 +52,25 @@ fn a_controller_is_replaced_online_even_the_leader() {
     let mut processes = machines(3);
     start_all(&mut processes);
     write(&processes, "before");
-    let mut fourth = newcomer(4, &processes);
+    let mut fourth = joining_controller(4, &processes);
     fourth.start();
     processes.push(fourth);
-    // It has everything, without a vote.
-    wait_for("following", || has_fact(&processes[3], "before").then_some(()));
-    // What is said of the quorum may come a moment later than what was agreed.
+    // It replicates the log as an observer.
+    wait_for("following", || has_marker(&processes[3], "before").then_some(()));
+    // The quorum description may lag behind the commit.
     wait_for("three voters", || (voters(&processes[3]) == [1, 2, 3]).then_some(()));
     let observed = || {
         let info = processes[leader(&processes)?].controller().quorum();
         info.observers.iter().map(|o| o.id).eq([4]).then_some(())
     };
     wait_for("an observer", observed);
-    // Asked at one that does not lead.
+    // Send the request to a follower.
     let voter = as_voter(&processes[3]);
     let wrong = NewVoter { dir: millrace_metadata::DirId([7; 16]), ..voter.clone() };
     assert_eq!(add(&processes[3], wrong), Err(ErrorCode::InvalidRequest));
     assert_eq!(add(&processes[3], voter.clone()), Ok(()));
     assert_eq!(add(&processes[3], voter), Err(ErrorCode::DuplicateVoter));
-    // The leader goes: it hands over, and follows without a vote.
+    // The removed leader transfers leadership and becomes an observer.
     let at = wait_for("a leader", || leader(&processes));
     let old = VoterId { id: processes[at].id(), dir: processes[at].controller().dir_id() };
     assert_eq!(remove(&processes[at], old), Ok(()));
@@ -79,28 +79,28 @@ fn a_controller_is_replaced_online_even_the_leader() {
     assert!(!voters(&processes[left]).contains(&old.id));
     assert_eq!(remove(&processes[left], old), Err(ErrorCode::VoterNotFound));
     write(&processes[left..=left], "after");
-    wait_for("the old one following", || has_fact(&processes[at], "after").then_some(()));
-    // It is not needed any more.
+    wait_for("the old one following", || has_marker(&processes[at], "after").then_some(()));
+    // The quorum no longer needs it.
     processes[at].kill();
     write(&processes, "without it");
-    // The third voter may be heard of later than the one that made the majority.
+    // The third voter may respond later than the one that completed the majority.
     let real = |v: &crate::Voter| v.last_fetch_ms > 0 && v.last_caught_up_ms > 0 && v.log_end > 0;
     let all_real = || {
         let now = processes[leader(&processes)?].controller().quorum();
         now.voters.iter().all(real).then_some(())
     };
-    wait_for("figures of all voters", all_real);
+    wait_for("the progress of all voters", all_real);
     processes.iter_mut().filter(|p| p.runs()).for_each(Process::kill);
 }
 
-/// Changes are made one at a time; whoever asks meanwhile waits for its turn.
+/// Concurrent changes are queued, not rejected.
 #[test]
-fn two_are_added_at_the_same_time() {
+fn concurrent_voter_additions_both_succeed() {
     let mut processes = machines(3);
     start_all(&mut processes);
-    let mut more: Vec<Process> = (4..=5).map(|id| newcomer(id, &processes)).collect();
+    let mut more: Vec<Process> = (4..=5).map(|id| joining_controller(id, &processes)).collect();
     start_all(&mut more);
-    // So that a change takes its time.
+    // Slow syncs make the changes overlap.
     processes.iter().for_each(|process| process.delay_ms.store(50, Ordering::Relaxed));
     let added: Vec<Result<(), ErrorCode>> = std::thread::scope(|scope| {
         let through = &processes[0];
@@ -114,7 +114,7 @@ fn two_are_added_at_the_same_time() {
 }
 
 #[test]
-fn one_grows_to_five() {
+fn quorum_grows_from_one_voter_to_five() {
     let port = ports(1).remove(0);
     let options = ControllerOptions {
         advertised: Some(("127.0.0.1".into(), port.number)),
@@ -123,7 +123,7 @@ fn one_grows_to_five() {
     let mut processes = vec![Process::new(options, port)];
     processes[0].start();
     for id in 2..=5 {
-        let mut next = newcomer(id, &processes);
+        let mut next = joining_controller(id, &processes);
         next.options.auto_join = id % 2 == 0;
         next.start();
         if id % 2 != 0 {
@@ -164,8 +164,8 @@ fn a_voter_that_lost_its_disk_gets_its_vote_back() {
         (quorum.voters.len() == 3 && quorum.voters.iter().any(|v| v.dir == new)).then_some(())
     };
     wait_for("its vote", has_vote);
-    assert!(has_fact(&processes[lost], "before") && has_fact(&processes[lost], "meanwhile"));
-    // Its vote counts: another one may go.
+    assert!(has_marker(&processes[lost], "before") && has_marker(&processes[lost], "meanwhile"));
+    // Its vote counts, so the quorum survives the loss of another voter.
     let other = 3 - at - lost;
     processes[other].kill();
     write(&processes, "after");
@@ -173,7 +173,7 @@ fn a_voter_that_lost_its_disk_gets_its_vote_back() {
 }
 
 #[test]
-fn a_voter_without_whom_nothing_could_be_agreed_stays() {
+fn removal_that_leaves_no_majority_is_rejected() {
     let mut processes = machines(3);
     start_all(&mut processes);
     let at = wait_for("a leader", || leader(&processes));

@@ -1,4 +1,4 @@
-//! Where nodes are reached, as far as this controller knows: what their certificates must be for.
+//! The known hosts of each node, against which its certificate is verified.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -13,16 +13,16 @@ use tokio::net::lookup_host;
 use tokio::sync::watch;
 
 use crate::raft::Raft;
-use crate::transport::address_book::Places;
+use crate::transport::address_book::AddressBook;
 use crate::transport::peer_identity::NodeIds;
 
-/// One host that does not resolve must not keep the other nodes out.
+/// One host that does not resolve must not lock the other nodes out.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The settings, and the quorum once there is one.
+/// Combines the configured addresses with those in the membership and the image.
 #[derive(Clone)]
-pub struct Whereabouts {
-    pub places: Places,
+pub struct NodeEndpoints {
+    pub address_book: AddressBook,
     pub quorum: Option<(Raft, watch::Receiver<Arc<Image>>)>,
     /// The hosts of `controller.quorum.bootstrap.servers`.
     pub bootstrap: Vec<String>,
@@ -30,18 +30,17 @@ pub struct Whereabouts {
     pub alone: Option<NodeId>,
 }
 
-impl Whereabouts {
-    /// The metadata as it is known here.
+impl NodeEndpoints {
+    /// The local image; empty during bootstrap.
     pub fn image(&self) -> Arc<Image> {
         self.quorum.as_ref().map_or_else(Arc::default, |(_, images)| Arc::clone(&images.borrow()))
     }
 
-    /// Hosts at which the node is reached; none if it was never heard of. `controller.quorum.voters` stands over what the
-    /// node once said of itself.
-    pub fn of(&self, node: NodeId) -> Vec<String> {
+    /// The node's hosts; empty for an unknown node. `controller.quorum.voters` overrides what the node registered.
+    pub fn hosts_of(&self, node: NodeId) -> Vec<String> {
         let image = self.image();
         let endpoints = image.broker(node).map_or(&[][..], |broker| &broker.endpoints);
-        self.with(node, endpoints)
+        self.hosts_with_endpoints(node, endpoints)
     }
 
     /// The voters and registered nodes whose hosts resolve to `address`; `None` if there are none.
@@ -51,21 +50,22 @@ impl Whereabouts {
         if image.cluster_id.is_empty() && any_resolves_to(&self.bootstrap, address).await {
             return Some(NodeIds::Any);
         }
-        let mut known: BTreeSet<NodeId> = self.places.named.keys().copied().collect();
+        let mut known: BTreeSet<NodeId> = self.address_book.static_voters.keys().copied().collect();
         known.extend(image.brokers().map(|broker| broker.id));
         if let Some((raft, _)) = &self.quorum {
             let metrics = raft.metrics();
             known.extend(metrics.borrow_watched().membership_config.nodes().map(|(_, peer)| peer.controller));
         }
         let others = known.into_iter().filter(|node| Some(*node) != self.alone);
-        let found = join_all(others.map(async |node| any_resolves_to(&self.of(node), address).await.then_some(node)));
+        let found =
+            join_all(others.map(async |node| any_resolves_to(&self.hosts_of(node), address).await.then_some(node)));
         let nodes: Arc<[NodeId]> = found.await.into_iter().flatten().collect();
         (!nodes.is_empty()).then_some(NodeIds::AtAddress(nodes))
     }
 
-    /// As [`Whereabouts::of`], when the node's broker has these endpoints.
-    pub fn with(&self, node: NodeId, endpoints: &[Endpoint]) -> Vec<String> {
-        if let Some((host, _)) = self.places.named.get(&node) {
+    /// As [`NodeEndpoints::hosts_of`], assuming that the node's broker has these endpoints.
+    pub fn hosts_with_endpoints(&self, node: NodeId, endpoints: &[Endpoint]) -> Vec<String> {
+        if let Some((host, _)) = self.address_book.static_voters.get(&node) {
             return vec![host.clone()];
         }
         let mut hosts: BTreeSet<String> = endpoints.iter().map(|endpoint| endpoint.host.clone()).collect();

@@ -13,7 +13,7 @@ use crate::transport::security::Caller;
 /// The ids under which a peer may act.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeIds {
-    /// The id that it gave in its greeting.
+    /// The id that the peer declared in its handshake.
     Declared(NodeId),
     /// An anonymous peer with `ClusterAction`.
     Any,
@@ -21,9 +21,9 @@ pub enum NodeIds {
     AtAddress(Arc<[NodeId]>),
 }
 
-/// A node that was let in; goes with each call of its connection.
+/// An authenticated peer, attached to every request on its connection.
 #[derive(Debug, Clone)]
-pub struct Badge {
+pub struct PeerIdentity {
     pub nodes: NodeIds,
     /// The user that SASL authenticated.
     pub user: Option<Arc<str>>,
@@ -31,9 +31,9 @@ pub struct Badge {
     pub certificate: Option<Arc<CertificateDer<'static>>>,
 }
 
-impl Badge {
-    /// That of whoever sent the request; `None` on a listener without TLS, SASL or authorizer.
-    pub fn of<T>(request: &Request<T>) -> Option<Badge> {
+impl PeerIdentity {
+    /// The sender of the request; `None` on a listener without TLS, SASL or an authorizer.
+    pub fn of<T>(request: &Request<T>) -> Option<PeerIdentity> {
         request.extensions().get().cloned()
     }
 
@@ -42,9 +42,9 @@ impl Badge {
         Caller { node, hosts, certificate, user, address: self.address }
     }
 
-    pub fn speaks_for(&self, node: NodeId) -> Result<(), String> {
+    pub fn check_node_id(&self, node: NodeId) -> Result<(), String> {
         match &self.nodes {
-            NodeIds::Declared(own) if *own != node => Err(format!("Node {own} cannot speak for node {node}.")),
+            NodeIds::Declared(own) if *own != node => Err(format!("Node {own} cannot act as node {node}.")),
             NodeIds::AtAddress(known) if !known.contains(&node) => Err(format!(
                 "Node {node} is not registered, and User:ANONYMOUS from {} lacks ClusterAction; use SSL or SASL on the controller listener, see docs/security.md.",
                 self.address
@@ -53,11 +53,11 @@ impl Badge {
         }
     }
 
-    /// Whether the node may have this decided.
+    /// Checks that the peer may submit this command.
     ///
     /// # Errors
-    /// `CLUSTER_AUTHORIZATION_FAILED` if it is for another node to say.
-    pub fn may_say(&self, command: &Command) -> Result<(), ApiError> {
+    /// `CLUSTER_AUTHORIZATION_FAILED` if only another node may submit it.
+    pub fn authorize_command(&self, command: &Command) -> Result<(), ApiError> {
         let by = match command {
             Command::RegisterBroker { registration, .. } => registration.id,
             Command::RegisterController(registration) => registration.id,
@@ -67,10 +67,10 @@ impl Badge {
             | Command::AssignReplicasToDirs { broker, .. } => *broker,
             Command::Configuration { command: ConfigurationCommand::Report(report), .. } => report.broker,
             Command::FenceBroker { .. } => {
-                let why = "The active controller alone decides that.";
+                let why = "Only the active controller can fence a broker.";
                 return Err(ApiError::new(ErrorCode::ClusterAuthorizationFailed, why));
             }
-            // What clients asked the node for.
+            // Any node may forward client requests.
             Command::CreateTopics { .. }
             | Command::DeleteTopics { .. }
             | Command::CreatePartitions { .. }
@@ -87,13 +87,13 @@ impl Badge {
             | Command::Configuration { .. }
             | Command::Operation { .. } => return Ok(()),
         };
-        self.speaks_for(by).map_err(|why| ApiError::new(ErrorCode::ClusterAuthorizationFailed, why))
+        self.check_node_id(by).map_err(|why| ApiError::new(ErrorCode::ClusterAuthorizationFailed, why))
     }
 }
 
-/// Refuses what a node says in the name of another one.
-pub fn must_be(badge: Option<&Badge>, node: NodeId) -> Result<(), Status> {
-    badge.map_or(Ok(()), |badge| badge.speaks_for(node)).map_err(Status::permission_denied)
+/// Rejects a request that a peer sends under another node's id.
+pub fn require_node(identity: Option<&PeerIdentity>, node: NodeId) -> Result<(), Status> {
+    identity.map_or(Ok(()), |identity| identity.check_node_id(node)).map_err(Status::permission_denied)
 }
 
 #[cfg(test)]
@@ -106,18 +106,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_speaks_for_itself_and_for_clients() {
-        let badge =
-            Badge { nodes: NodeIds::Declared(2), user: None, address: Ipv4Addr::LOCALHOST.into(), certificate: None };
+    fn node_may_act_only_as_itself_and_forward_client_requests() {
+        let identity = PeerIdentity {
+            nodes: NodeIds::Declared(2),
+            user: None,
+            address: Ipv4Addr::LOCALHOST.into(),
+            certificate: None,
+        };
         let beat = |id| Command::BrokerHeartbeat(Heartbeat::new(id, 7, 0));
-        assert!(badge.may_say(&beat(2)).is_ok() && badge.may_say(&beat(1)).is_err());
+        assert!(identity.authorize_command(&beat(2)).is_ok() && identity.authorize_command(&beat(1)).is_err());
         let report = |broker| {
             let report = RevisionReport { broker, broker_epoch: 7, runs: None, refused: None };
             Command::Configuration { command: ConfigurationCommand::Report(report), validate_only: false }
         };
-        assert!(badge.may_say(&report(2)).is_ok() && badge.may_say(&report(1)).is_err());
-        assert!(badge.may_say(&Command::FenceBroker { broker: 2, broker_epoch: 7 }).is_err());
-        assert!(badge.may_say(&Command::UnregisterBroker { broker: 1 }).is_ok());
-        assert!(must_be(Some(&badge), 2).is_ok() && must_be(None, 1).is_ok() && must_be(Some(&badge), 1).is_err());
+        assert!(identity.authorize_command(&report(2)).is_ok() && identity.authorize_command(&report(1)).is_err());
+        assert!(identity.authorize_command(&Command::FenceBroker { broker: 2, broker_epoch: 7 }).is_err());
+        assert!(identity.authorize_command(&Command::UnregisterBroker { broker: 1 }).is_ok());
+        assert!(
+            require_node(Some(&identity), 2).is_ok()
+                && require_node(None, 1).is_ok()
+                && require_node(Some(&identity), 1).is_err()
+        );
     }
 }

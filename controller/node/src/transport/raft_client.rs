@@ -1,5 +1,4 @@
-//! The way to the other controllers. Every call names the cluster and the node that it is meant for, so that an
-//! address that was given to another node does not answer.
+//! Sends Raft's requests to the other controllers.
 
 use std::fmt::Display;
 use std::future::Future;
@@ -22,22 +21,24 @@ use tonic::{Request, Response, Status};
 
 use crate::raft::codec::{snapshot_meta_to_pb, vote_from_pb, vote_to_pb};
 use crate::raft::log::Log;
-use crate::raft::messages::{append_to_pb, appended_from_pb, transfer_to_pb, vote_request_to_pb, voted_from_pb};
-use crate::raft::peer_activity::Contacts;
+use crate::raft::messages::{
+    append_response_from_pb, append_to_pb, transfer_to_pb, vote_request_to_pb, vote_response_from_pb,
+};
+use crate::raft::peer_activity::PeerActivity;
 use crate::raft::{Peer, RaftId, Snapshot, Types, Vote, snapshot};
-use crate::transport::address_book::Places;
+use crate::transport::address_book::AddressBook;
 use crate::transport::rpc::{MESSAGE_MAX, addressed};
 
-/// How long a controller may take to make entries durable. Sent again before that, they would only cost more.
-const APPEND_WAIT: Duration = Duration::from_secs(2);
-/// Between two attempts to reach another controller: one that comes back waits for this until it is caught up.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// How long a follower may take to sync entries. Resending them sooner would only add load.
+const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
+/// Backoff for an unreachable controller, and so the delay before a returning one starts to catch up.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Makes the connections of one controller.
+/// Creates this controller's Raft clients.
 pub struct Network {
     pub cluster: Arc<str>,
-    pub places: Places,
-    pub contacts: Arc<Contacts>,
+    pub address_book: AddressBook,
+    pub activity: Arc<PeerActivity>,
     pub log: Log,
 }
 
@@ -45,21 +46,21 @@ impl RaftNetworkFactory<Types> for Network {
     type Network = Connection;
 
     async fn new_client(&mut self, target: RaftId, peer: &Peer) -> Connection {
-        let (host, port) = self.places.of(peer);
-        let client = self.places.dialer.channel(host, port).map(|channel| {
+        let (host, port) = self.address_book.address_of(peer);
+        let client = self.address_book.dialer.channel(host, port).map(|channel| {
             RaftClient::new(channel).max_decoding_message_size(MESSAGE_MAX).max_encoding_message_size(MESSAGE_MAX)
         });
-        let contacts = Arc::clone(&self.contacts);
-        Connection { cluster: Arc::clone(&self.cluster), target, client, contacts, log: self.log.clone() }
+        let activity = Arc::clone(&self.activity);
+        Connection { cluster: Arc::clone(&self.cluster), target, client, activity, log: self.log.clone() }
     }
 }
 
-/// The way to one other controller.
+/// The Raft client for one peer.
 pub struct Connection {
     cluster: Arc<str>,
     target: RaftId,
     client: Option<RaftClient<Channel>>,
-    contacts: Arc<Contacts>,
+    activity: Arc<PeerActivity>,
     log: Log,
 }
 
@@ -71,14 +72,14 @@ fn malformed(error: DecodeError) -> RPCError<Types> {
     RPCError::Network(NetworkError::new(&error))
 }
 
-async fn within<T>(
+async fn with_timeout<T>(
     limit: Duration,
     call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, RPCError<Types>> {
     match tokio::time::timeout(limit, call).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
         Ok(Err(status)) => Err(unreachable(status)),
-        Err(_) => Err(unreachable("no answer in time")),
+        Err(_) => Err(unreachable("the request timed out")),
     }
 }
 
@@ -99,13 +100,14 @@ impl RaftNetworkV2<Types> for Connection {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         let sent = request.entries.last().map(|e| e.log_id).or(request.prev_log_id);
-        let (sent_ms, end) = (self.contacts.now_ms(), self.log.last_id());
-        let limit = if request.entries.is_empty() { option.hard_ttl() } else { option.soft_ttl().max(APPEND_WAIT) };
+        let (sent_ms, end) = (self.activity.now_ms(), self.log.last_id());
+        let limit = if request.entries.is_empty() { option.hard_ttl() } else { option.soft_ttl().max(APPEND_TIMEOUT) };
         let (client, request) = self.parts(append_to_pb(&request))?;
-        let answer = appended_from_pb(within(limit, client.append(request)).await?).map_err(malformed)?;
-        let whole = sent >= end && matches!(answer, AppendEntriesResponse::Success);
-        self.contacts.answered(self.target, sent_ms, whole);
-        Ok(answer)
+        let response =
+            append_response_from_pb(with_timeout(limit, client.append(request)).await?).map_err(malformed)?;
+        let caught_up = sent >= end && matches!(response, AppendEntriesResponse::Success);
+        self.activity.record_response(self.target, sent_ms, caught_up);
+        Ok(response)
     }
 
     async fn vote(
@@ -114,7 +116,7 @@ impl RaftNetworkV2<Types> for Connection {
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         let (client, request) = self.parts(vote_request_to_pb(&request))?;
-        voted_from_pb(within(option.soft_ttl(), client.vote(request)).await?).map_err(malformed)
+        vote_response_from_pb(with_timeout(option.soft_ttl(), client.vote(request)).await?).map_err(malformed)
     }
 
     async fn pre_vote(
@@ -123,7 +125,7 @@ impl RaftNetworkV2<Types> for Connection {
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         let (client, request) = self.parts(vote_request_to_pb(&request))?;
-        voted_from_pb(within(option.soft_ttl(), client.pre_vote(request)).await?).map_err(malformed)
+        vote_response_from_pb(with_timeout(option.soft_ttl(), client.pre_vote(request)).await?).map_err(malformed)
     }
 
     async fn full_snapshot(
@@ -135,7 +137,7 @@ impl RaftNetworkV2<Types> for Connection {
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let chunks = chunks(&vote, &snapshot);
         let (client, request) = self.parts(futures::stream::iter(chunks))?;
-        let sent = within(option.soft_ttl(), client.snapshot(request));
+        let sent = with_timeout(option.soft_ttl(), client.snapshot(request));
         tokio::select! {
             response = sent => {
                 let vote = response?.vote.ok_or(DecodeError::Unknown("vote")).map_err(malformed)?;
@@ -146,7 +148,7 @@ impl RaftNetworkV2<Types> for Connection {
     }
 
     fn backoff(&self) -> Option<Backoff> {
-        Some(Backoff::new(std::iter::repeat(RETRY_PAUSE)))
+        Some(Backoff::new(std::iter::repeat(RETRY_BACKOFF)))
     }
 
     async fn transfer_leader(
@@ -155,7 +157,7 @@ impl RaftNetworkV2<Types> for Connection {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
         let (client, request) = self.parts(transfer_to_pb(&request))?;
-        within(option.soft_ttl(), client.transfer_leader(request)).await?;
+        with_timeout(option.soft_ttl(), client.transfer_leader(request)).await?;
         Ok(Ok(()))
     }
 }

@@ -9,23 +9,23 @@ use tonic::{Request, Status};
 
 use crate::raft::RaftId;
 
-/// Bytes of one message. An append carries at most 4 MiB of entries and one entry more, and one entry the partitions
-/// of one request.
+/// Maximum gRPC message size. An append carries up to 4 MiB of entries plus one more, and one entry may hold all
+/// partitions of a request.
 pub const MESSAGE_MAX: usize = 64 << 20;
-/// The names of the cluster and of the node that a call is meant for.
+/// Headers that name the target cluster and node, so that a node that took over the address rejects the request.
 pub const CLUSTER_KEY: &str = "millrace-cluster";
 pub const NODE_KEY: &str = "millrace-node";
-/// Which version of the calls the sender speaks.
+/// The header with the sender's protocol version.
 pub const PROTOCOL_KEY: &str = "millrace-protocol";
-/// The version of the calls that this software speaks, and the newest one that it understands.
+/// The protocol version that this binary sends, and the highest that it accepts.
 pub const PROTOCOL: u32 = 1;
-/// A sign of life when there is nothing to say.
+/// How often an idle metadata watch sends an event.
 pub const KEEPALIVE: Duration = Duration::from_secs(1);
 
-/// The request with the names of its addressee.
+/// Wraps a message in a request with the target's headers.
 pub fn addressed<T>(message: T, cluster: &str, node: RaftId) -> Request<T> {
     let mut request = Request::new(message);
-    // A cluster id that is no header text cannot be anybody's: the receiver then misses it and refuses.
+    // An id that is not a valid header value is omitted, and the receiver rejects the request.
     if let Ok(cluster) = MetadataValue::try_from(cluster) {
         request.metadata_mut().insert(CLUSTER_KEY, cluster);
     }
@@ -34,18 +34,18 @@ pub fn addressed<T>(message: T, cluster: &str, node: RaftId) -> Request<T> {
     request
 }
 
-/// Refuses calls of newer software whose meaning is not known here.
+/// Rejects requests of a newer protocol version.
 pub fn check_protocol(metadata: &tonic::metadata::MetadataMap) -> Result<(), Status> {
     let spoken = metadata.get(PROTOCOL_KEY).and_then(|v| v.to_str().ok()).and_then(|v| v.parse::<u32>().ok());
     match spoken {
         Some(version) if version > PROTOCOL => Err(Status::failed_precondition(format!(
-            "the caller speaks version {version} of the controllers' calls, this node up to {PROTOCOL}; upgrade this node first"
+            "the caller uses controller protocol version {version}, but this node supports up to {PROTOCOL}; upgrade this node first"
         ))),
         _ => Ok(()),
     }
 }
 
-/// The innermost cause: what lies around it only says that a connection failed.
+/// The innermost error; the outer ones only say that a connection failed.
 pub fn reason(status: &tonic::Status) -> String {
     let mut cause: Option<&dyn std::error::Error> = std::error::Error::source(status);
     let mut text = status.message().to_owned();
@@ -56,7 +56,7 @@ pub fn reason(status: &tonic::Status) -> String {
     text
 }
 
-/// A queue as a stream.
+/// Adapts a channel to a stream.
 pub fn stream<T: Send + 'static>(mut queue: mpsc::Receiver<T>) -> impl Stream<Item = T> + Send + 'static {
     futures::stream::poll_fn(move |cx| queue.poll_recv(cx))
 }

@@ -8,44 +8,44 @@ use millrace_metadata::{Image, NodeId};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::{ClientConfig, ServerConfig};
 
-/// Certificates of this node, and its opinion of others. Asked anew for each connection, so that certificates can be
-/// replaced meanwhile.
+/// This node's certificates, and the verification of its peers. Called for each connection, so that certificates can be
+/// reloaded.
 pub trait NodeTls: fmt::Debug + Send + Sync {
-    /// For connections that come in.
+    /// The configuration for incoming connections.
     fn server(&self) -> Arc<ServerConfig>;
 
-    /// For connections to controllers; `None` if there is nothing to check their certificates against.
+    /// The configuration for connections to controllers; `None` without a truststore.
     fn client(&self) -> Option<Arc<ClientConfig>>;
 
-    /// Whether the other side is the node that it says it is, and may be one. `image` is the metadata as far as it is
-    /// known here.
+    /// Verifies that the caller is the node that it claims to be, and is allowed to be a node. `image` is the local
+    /// metadata.
     ///
     /// # Errors
-    /// Why not, and what to do about it.
+    /// The cause and its remedy.
     fn admit(&self, caller: &Caller<'_>, image: &Image) -> Result<(), String>;
 
-    /// Why a handshake failed, and what to do about it.
+    /// Describes the cause of a handshake failure and its remedy.
     fn explain(&self, error: &io::Error) -> String;
 }
 
-/// Who connected: by its own words, and what there is to check them by.
+/// A connecting peer: its claimed identity and its credentials.
 #[derive(Debug, Clone, Copy)]
 pub struct Caller<'a> {
-    /// The node that it says it is.
+    /// The node id that it claims.
     pub node: NodeId,
-    /// Where that node is reached; one of them is enough.
+    /// That node's hosts; the certificate must match one of them.
     pub hosts: &'a [String],
-    /// What it showed, if it was asked for a certificate and had one.
+    /// The client certificate, if one was requested and presented.
     pub certificate: Option<&'a CertificateDer<'static>>,
     /// The user that SASL authenticated.
     pub user: Option<&'a str>,
-    /// Where the connection comes from.
+    /// The connection's source address.
     pub address: IpAddr,
 }
 
 /// One side of a SASL exchange.
 pub trait SaslExchange: Send {
-    /// Takes the other side's token; the client begins with an empty one.
+    /// Processes the peer's token; the client starts with an empty one.
     ///
     /// # Errors
     /// Why authentication failed, without secrets.

@@ -1,5 +1,5 @@
-//! The Raft log on the small store. Recent entries stay in memory, so that applying and replicating them reads no
-//! disk; an entry leaves memory only when it is durable.
+//! The Raft log in the key-value store. Recent entries stay in memory, so that applying and replicating them reads no
+//! disk. An entry is evicted only once it is durable.
 
 mod writer;
 
@@ -16,16 +16,16 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
 
-use self::writer::{Done, Job, Writer};
+use self::writer::{Completion, Job, Writer};
 use crate::raft::codec::{
     entry_from_pb, entry_to_pb, log_id_from_pb, log_id_to_pb, unreadable, vote_from_pb, vote_to_pb,
 };
-use crate::raft::single_node::Alone;
+use crate::raft::single_node::SingleNode;
 use crate::raft::{Entry, LogId, Types, Vote, keys};
 
 /// Encoded bytes of recent entries that stay in memory.
 const RECENT_BYTES: usize = 1 << 20;
-/// Encoded bytes of entries that one read hands out, the first entry excepted.
+/// Encoded bytes after which a disk read stops; it always returns at least one entry.
 const READ_BYTES: usize = 4 << 20;
 
 struct State {
@@ -35,7 +35,7 @@ struct State {
     /// The newest entries, without gaps, and their encoded lengths.
     recent: VecDeque<(Entry, usize)>,
     recent_bytes: usize,
-    /// Entries up to here are durable.
+    /// The last durable index.
     durable: u64,
 }
 
@@ -80,7 +80,7 @@ pub struct Log {
     writer: Writer,
     state: Arc<Mutex<State>>,
     /// Whether this is the log of the only controller.
-    pub alone: Alone,
+    pub alone: SingleNode,
 }
 
 fn failed(error: StoreError) -> io::Error {
@@ -104,7 +104,7 @@ impl Log {
         let purged = row::<pb::LogId>(&*kv, keys::PURGED, "the purged log id")?.map(|id| log_id_from_pb(&id));
         let first = purged.as_ref().map_or(0, |id: &LogId| id.index() + 1);
         let mut newest = None;
-        // The log is short: it is cut after every snapshot.
+        // A full scan is cheap: the log is purged after every snapshot.
         kv.scan(&keys::entry(first), &keys::entries_end(), &mut |_, value| {
             newest = Some(value.to_vec());
             true
@@ -115,12 +115,12 @@ impl Log {
         let state = State { vote, purged, last, recent: VecDeque::new(), recent_bytes: 0, durable };
         let state = Arc::new(Mutex::new(state));
         let shared = Arc::clone(&state);
-        let alone = Alone::default();
+        let alone = SingleNode::default();
         let writer = Writer::start(Arc::clone(&kv), alone.clone(), move |index| shared.lock().durable = index)?;
         Ok(Log { kv, writer, state, alone })
     }
 
-    /// Whether anything was ever agreed or voted here.
+    /// Whether this node has never voted or appended an entry.
     pub fn is_pristine(&self) -> bool {
         let state = self.state.lock();
         state.vote.is_none() && state.last.is_none()
@@ -136,7 +136,7 @@ impl Log {
         self.last_id().map_or((0, 0), |id| (id.committed_leader_id().term, id.index()))
     }
 
-    /// The entries of `[from, to)` that memory does not have.
+    /// Reads entries of `[from, to)` from the store, up to `READ_BYTES`.
     fn read_disk(kv: &dyn Kv, from: u64, to: u64) -> io::Result<Vec<Entry>> {
         let (mut entries, mut bytes, mut bad) = (Vec::new(), 0, None);
         kv.scan(&keys::entry(from), &keys::entry(to), &mut |_, value| {
@@ -174,7 +174,7 @@ impl Log {
             let kv = Arc::clone(&self.kv);
             let read = tokio::task::spawn_blocking(move || Log::read_disk(&*kv, from, in_memory));
             let mut read = read.await.map_err(io::Error::other)??;
-            // Raft itself finds and reports what is missing.
+            // Raft detects and reports gaps itself.
             from = read.last().map_or(in_memory, |last| last.log_id.index() + 1);
             entries.append(&mut read);
             if !whole {
@@ -236,14 +236,14 @@ impl RaftLogStorage<Types> for Log {
         Ok(())
     }
 
-    /// A hint that shortens what a restarted controller must hear from the leader; it is worth no sync.
+    /// Only a hint that speeds up catching up after a restart, so it is not synced.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         let mut batch = KvBatch::default();
         match committed {
             Some(id) => batch.put(keys::COMMITTED, encode(&log_id_to_pb(&id))),
             None => batch.delete(keys::COMMITTED),
         };
-        self.writer.submit(Job { batch, durable: false, done: Done::Nobody, flushed: None })
+        self.writer.submit(Job { batch, durable: false, done: Completion::Silent, flushed: None })
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
@@ -265,7 +265,7 @@ impl RaftLogStorage<Types> for Log {
             batch.put(keys::entry(index), bytes);
             self.state.lock().push(entry, length);
         }
-        self.writer.submit(Job { batch, durable: true, done: Done::Raft(callback), flushed })
+        self.writer.submit(Job { batch, durable: true, done: Completion::Raft(callback), flushed })
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
@@ -282,7 +282,7 @@ impl RaftLogStorage<Types> for Log {
         let mut batch = KvBatch::default();
         batch.delete_range(keys::entry(from), keys::entries_end());
         self.writer.write(batch).await?;
-        // What comes next at these indexes is not durable yet, and must stay in memory until it is.
+        // New entries at these indexes are not durable yet, and must not be evicted until they are.
         let mut state = self.state.lock();
         state.durable = state.durable.min(from.saturating_sub(1));
         Ok(())
@@ -302,6 +302,6 @@ impl RaftLogStorage<Types> for Log {
         let mut batch = KvBatch::default();
         batch.put(keys::PURGED, encode(&log_id_to_pb(&upto)));
         batch.delete_range(keys::entry(0), keys::entry(upto.index() + 1));
-        self.writer.submit(Job { batch, durable: false, done: Done::Nobody, flushed: None })
+        self.writer.submit(Job { batch, durable: false, done: Completion::Silent, flushed: None })
     }
 }
