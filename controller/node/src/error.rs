@@ -1,8 +1,8 @@
 //! Why a controller fails to start.
 
+use millrace_kv::StoreError;
 use millrace_metadata::NodeId;
 use millrace_metadata::features::TooNew;
-use millrace_store::StoreError;
 
 /// Why a controller failed to start. Nothing has been changed.
 #[derive(Debug, thiserror::Error)]

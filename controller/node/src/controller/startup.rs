@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use millrace_kv::{Kv, KvStore, StoreError};
 use millrace_metadata::Record;
 use millrace_metadata::features::too_new;
 use millrace_state::{bootstrap, first_users};
-use millrace_store::{Kv, KvStore, StoreError};
 use tokio::sync::oneshot;
 
 use crate::backup::import_metadata;

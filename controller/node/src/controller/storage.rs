@@ -3,8 +3,8 @@
 use std::io;
 use std::sync::Arc;
 
+use millrace_kv::Kv;
 use millrace_metadata::Image;
-use millrace_store::Kv;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tokio::sync::watch;

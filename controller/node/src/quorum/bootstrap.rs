@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use millrace_kv::Kv;
 use millrace_metadata::DirId;
 use millrace_metadata::features::{Feature, ranges};
 use millrace_rpc::pb::quorum_client::QuorumClient;
 use millrace_rpc::pb::quorum_server::{Quorum as QuorumService, QuorumServer};
 use millrace_rpc::{DecodeError, pb};
-use millrace_store::Kv;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::Instant;

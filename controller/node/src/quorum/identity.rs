@@ -1,8 +1,8 @@
 //! This controller's node id, directory id and cluster id: stored once, and verified at every start.
 
+use millrace_kv::{Kv, KvBatch, StoreError};
 use millrace_metadata::{DirId, NodeId};
 use millrace_rpc::pb;
-use millrace_store::{Kv, KvBatch, StoreError};
 use rand::RngCore;
 
 use crate::error::StartError;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use millrace_store::{Kv, KvBatch, StoreError};
+use millrace_kv::{Kv, KvBatch, StoreError};
 use tokio::sync::oneshot;
 
 /// Wraps a store so that its closing can be awaited.

@@ -3,10 +3,10 @@
 use std::io;
 use std::sync::Arc;
 
+use millrace_kv::{Kv, KvBatch, StoreError};
 use millrace_metadata::{Image, Record};
 use millrace_rpc::{decode, encode, encoded_len, pb, record_from_pb, record_to_pb};
 use millrace_state::snapshot_records;
-use millrace_store::{Kv, KvBatch, StoreError};
 
 use crate::raft::codec::{snapshot_meta_from_pb, snapshot_meta_to_pb, unreadable};
 use crate::raft::{Snapshot, keys};
@@ -99,8 +99,8 @@ pub fn apply(image: &mut Image, records: Vec<pb::Record>) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use millrace_kv::MemoryKv;
     use millrace_metadata::{ConfigResource, ResourceKind};
-    use millrace_store::MemoryKv;
 
     use super::*;
 

@@ -5,8 +5,8 @@ use std::io;
 use std::sync::Arc;
 
 use futures::{Stream, StreamExt};
+use millrace_kv::Kv;
 use millrace_metadata::Image;
-use millrace_store::Kv;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;

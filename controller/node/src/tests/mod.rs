@@ -13,11 +13,11 @@ mod voters;
 use std::sync::Arc;
 use std::time::Instant;
 
+use millrace_kv::{Kv, KvBatch, MemoryKv, StoreError};
 use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind, NewTopic, TopicRef};
 use millrace_metadata::ids::IncarnationId;
 use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::{Command, ConfigResource, DirId, Reply, features};
-use millrace_store::{Kv, KvBatch, MemoryKv, StoreError};
 use parking_lot::RwLock;
 
 use crate::raft::snapshot_trigger::RECORDS_MAX;

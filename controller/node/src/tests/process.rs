@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use millrace_kv::{Kv, KvBatch, MemoryKv, StoreError};
 use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind};
 use millrace_metadata::{Command, ConfigResource, Reply, ResourceKind};
-use millrace_store::{Kv, KvBatch, MemoryKv, StoreError};
 use parking_lot::RwLock;
 use socket2::{Domain, Socket, Type};
 use tokio::runtime::{Builder, Runtime};

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::Duration;
 
-use millrace_store::MemoryKv;
+use millrace_kv::MemoryKv;
 
 use super::{NEVER_MS, join};
 use crate::{Controller, ControllerOptions, StartError, VoterAddress};

@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use millrace_kv::{Kv, KvStore, MemoryKv};
 use millrace_metadata::Image;
-use millrace_store::{Kv, KvStore, MemoryKv};
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::testing::log::{StoreBuilder, Suite};

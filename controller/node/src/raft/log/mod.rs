@@ -9,8 +9,8 @@ use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
+use millrace_kv::{Kv, KvBatch, StoreError};
 use millrace_rpc::{decode, encode, pb};
-use millrace_store::{Kv, KvBatch, StoreError};
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
-use millrace_store::{Kv, KvBatch, StoreError};
+use millrace_kv::{Kv, KvBatch, StoreError};
 use openraft::storage::IOFlushed;
 use tokio::sync::oneshot;
 
