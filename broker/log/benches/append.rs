@@ -1,32 +1,30 @@
 //! CPU time to validate and append batches of 1 KiB records, without the store: `cargo bench -p millrace-log`.
 //!
-//! Prints seconds of this thread's CPU per 10⁹ bytes of batches, and what the checksum alone costs of that.
+//! Prints this thread's CPU seconds per 10⁹ bytes of batches, and the CRC's share of that.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use bytes::{Bytes, BytesMut};
-use millrace_log::{Compression, DirSetup, LeaderAppend, LogDerive, LogManager, Origin, PartitionLog};
+use millrace_log::{DirSetup, LeaderAppend, LogDerive, LogManager, Origin, PartitionLog};
 use millrace_metadata::DirId;
 use millrace_metadata::config::TopicConfig;
-use millrace_records::batch::{BatchHeader, BatchView};
-use millrace_records::compression::compress;
-use millrace_records::record::{Record, put_record};
+use millrace_records::{BatchBuilder, BatchView, Compression};
 use millrace_store::{
     Batch, BatchMeta, Bounds, Extent, MemoryStore, Plog, PlogId, ReadChunk, ReadSpec, RetentionClass, StoreError,
     TailRead,
 };
 
-/// Bytes that one figure is measured over.
+/// Bytes per measurement.
 const TOTAL: usize = 1 << 30;
-/// Batches are copied in rounds of this size, outside of the measured time; small enough to be in the cache, as what was
-/// just read from a socket is.
+/// Bytes of batches copied per round, outside the measured time. Small enough to stay in the CPU cache, like data just
+/// read from a socket.
 const ROUND: usize = 2 << 20;
 
-/// Takes batches and drops them.
-struct Nowhere(AtomicI64);
+/// A store that discards every batch.
+struct NullLog(AtomicI64);
 
-impl Plog for Nowhere {
+impl Plog for NullLog {
     fn id(&self) -> PlogId {
         1
     }
@@ -68,7 +66,7 @@ impl Plog for Nowhere {
     }
 }
 
-/// Nanoseconds that this thread has had a CPU.
+/// CPU time of this thread in nanoseconds.
 fn cpu_ns() -> u64 {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
     stat.split(' ').next().and_then(|n| n.parse().ok()).unwrap_or(0)
@@ -76,9 +74,9 @@ fn cpu_ns() -> u64 {
 
 fn batch(bytes: usize, codec: Compression) -> BytesMut {
     let count = (bytes / 1036) as i32;
-    let mut payload = Vec::new();
+    let mut builder = BatchBuilder::new();
     let mut noise = 88172645463325252u64;
-    for offset_delta in 0..count {
+    for _ in 0..count {
         // Half noise, half text-like: compresses to about half.
         let value: Vec<u8> = (0..1024)
             .map(|i| {
@@ -88,11 +86,9 @@ fn batch(bytes: usize, codec: Compression) -> BytesMut {
                 if i % 2 == 0 { noise as u8 } else { b'a' }
             })
             .collect();
-        let record = Record { timestamp_delta: 0, offset_delta, key: None, value: Some(&value) };
-        put_record(&mut payload, record, &[]);
+        builder.append(1_000, None, Some(&value));
     }
-    let payload = compress(codec, &payload).unwrap_or_default();
-    BatchHeader { attributes: i16::from(codec.id()), ..BatchHeader::plain(count, 1_000) }.batch(&payload)
+    builder.finish_compressed(codec).unwrap_or_default()
 }
 
 fn measure(total: usize, batch: &BytesMut, mut work: impl FnMut(BytesMut)) -> f64 {
@@ -112,7 +108,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let dir = DirSetup { path: "memory".into(), id: DirId::ZERO, store: Ok(Arc::new(store)) };
     let manager = LogManager::open(vec![dir]);
     let config = Arc::new(TopicConfig::default());
-    let log = PartitionLog::new(manager.dirs()[0].clone(), Arc::new(Nowhere(AtomicI64::new(0))), config);
+    let log = PartitionLog::new(manager.dirs()[0].clone(), Arc::new(NullLog(AtomicI64::new(0))), config);
     let cx = LeaderAppend { origin: Origin::Client, api_version: 9, now_ms: 1_000, leader_epoch: 0, after_gap: false };
     println!("{:<10}{:>12}{:>14}{:>14}", "batch", "codec", "append s/GB", "of it CRC");
     for (size, codec) in [

@@ -1,4 +1,4 @@
-//! How the log reads a topic's configuration.
+//! Maps a topic's configuration to log settings.
 
 use millrace_metadata::config::{CompressionType, TopicConfig};
 use millrace_store::RetentionClass;
@@ -21,7 +21,7 @@ pub fn topic_compression(config: &TopicConfig) -> Option<Compression> {
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
 
-/// Which logs this topic's data shares files with: those that live about as long.
+/// Logs of one retention class share files, because their data expires at about the same time.
 pub fn retention_class(config: &TopicConfig) -> RetentionClass {
     if config.cleanup_policy.compact {
         return RetentionClass::Compact;

@@ -1,4 +1,4 @@
-//! One log directory (`log.dirs`): a store with the logs in it, online or not.
+//! One log directory (`log.dirs`): its store and whether it is online.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,12 +8,12 @@ use millrace_metadata::DirId;
 use millrace_store::{Kv, LogStore, StoreError, StoreFiles, Usage};
 use parking_lot::{Mutex, MutexGuard};
 
-/// A directory as it was found at start.
+/// A directory as found at startup.
 pub struct DirSetup {
     pub path: PathBuf,
-    /// Zero if it could not be found out.
+    /// Zero if unknown.
     pub id: DirId,
-    /// The opened store, or why there is none: then the directory is offline until a restart.
+    /// The opened store. On error the directory is offline until a restart.
     pub store: Result<Arc<dyn LogStore>, StoreError>,
 }
 
@@ -24,12 +24,12 @@ pub struct LogDir {
     store: Option<Arc<dyn LogStore>>,
     rows: Option<Arc<dyn Kv>>,
     failure: Mutex<Option<StoreError>>,
-    /// Logs of partitions in it, those being moved here included.
+    /// Number of logs, including copies being moved here.
     partitions: AtomicUsize,
-    /// No new log comes here while there is another directory for it.
+    /// A drained directory gets new logs only if no other directory can.
     drained: AtomicBool,
-    /// Held from reading the next log's id until the one after it is written down.
-    numbering: Mutex<()>,
+    /// Held from reading the next log id until its successor is persisted.
+    id_allocation: Mutex<()>,
 }
 
 impl LogDir {
@@ -48,7 +48,7 @@ impl LogDir {
             failure,
             partitions: AtomicUsize::new(0),
             drained: AtomicBool::new(false),
-            numbering: Mutex::default(),
+            id_allocation: Mutex::default(),
         }
     }
 
@@ -89,38 +89,37 @@ impl LogDir {
         }
     }
 
-    /// The store, to be closed at the end even if the directory has failed meanwhile.
+    /// The store, even if the directory has failed, so that shutdown can close it.
     pub(crate) fn opened_store(&self) -> Option<&Arc<dyn LogStore>> {
         self.store.as_ref()
     }
 
-    /// File operations, also of a store that has failed.
+    /// File operations; available even after the store has failed.
     pub fn files(&self) -> Option<&dyn StoreFiles> {
         self.store.as_ref()?.files()
     }
 
-    /// The small rows of the directory.
+    /// The directory's key-value rows, see [`crate::rows`].
     pub fn rows(&self) -> Result<Arc<dyn Kv>, StoreError> {
         self.store()?;
         self.rows.clone().ok_or(StoreError::Closed)
     }
 
-    /// To be held by whoever gives ids to new logs.
-    pub(crate) fn numbering(&self) -> MutexGuard<'_, ()> {
-        self.numbering.lock()
+    /// The lock that serializes log id allocation.
+    pub(crate) fn lock_id_allocation(&self) -> MutexGuard<'_, ()> {
+        self.id_allocation.lock()
     }
 
-    /// Space of the file system and of the store in it.
+    /// Disk usage of the file system and of the store.
     pub fn usage(&self) -> Result<Usage, StoreError> {
         Ok(self.store()?.usage())
     }
 
-    /// Whether new logs go elsewhere if they can.
+    /// Whether new logs avoid this directory.
     pub fn is_drained(&self) -> bool {
         self.drained.load(Ordering::Relaxed)
     }
 
-    /// Sends new logs elsewhere, or lets them come again.
     pub fn set_drained(&self, drained: bool) {
         self.drained.store(drained, Ordering::Relaxed);
     }
@@ -129,11 +128,11 @@ impl LogDir {
         self.partitions.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn count(&self, more: usize) {
-        self.partitions.fetch_add(more, Ordering::Relaxed);
+    pub(crate) fn add_logs(&self, added: usize) {
+        self.partitions.fetch_add(added, Ordering::Relaxed);
     }
 
-    pub(crate) fn uncount(&self) {
+    pub(crate) fn remove_log(&self) {
         self.partitions.fetch_sub(1, Ordering::Relaxed);
     }
 }

@@ -1,16 +1,16 @@
-//! Which leader epoch wrote which offsets (KIP-101, KIP-279). Kafka: `LeaderEpochFileCache.java`.
+//! The leader epoch cache: the start offset of each epoch (KIP-101, KIP-279). Kafka: `LeaderEpochFileCache.java`.
 
 use millrace_records::batch::NO_LEADER_EPOCH;
 
-/// `epoch` wrote from `start` on.
+/// The first offset of a leader epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EpochStart {
     pub epoch: i32,
     pub start: i64,
 }
 
-/// Answer to "where does this epoch end?": the largest known epoch that is not above the one asked for, and the
-/// first offset after it. (−1, −1) when nothing is known.
+/// The result of OffsetForLeaderEpoch: the largest known epoch not above the requested one, and its end offset. (−1,
+/// −1) if unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EpochEnd {
     pub epoch: i32,
@@ -21,7 +21,7 @@ impl EpochEnd {
     pub const UNKNOWN: EpochEnd = EpochEnd { epoch: NO_LEADER_EPOCH, end: -1 };
 }
 
-/// Epochs with their first offsets, both strictly rising.
+/// Epochs and their start offsets, both strictly increasing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Epochs {
     entries: Vec<EpochStart>,
@@ -37,8 +37,8 @@ impl Epochs {
         self.entries.last().map(|e| e.epoch)
     }
 
-    /// Notes that `epoch` writes from `start` on. Entries that this contradicts are dropped: those that start at or
-    /// after it, and those of later epochs. True if anything changed.
+    /// Records that `epoch` starts at `start`. Drops conflicting entries: those that start at or after `start`, and
+    /// those of later epochs. True if anything changed.
     pub fn assign(&mut self, epoch: i32, start: i64) -> bool {
         if epoch < 0 || start < 0 {
             return false;
@@ -52,7 +52,7 @@ impl Epochs {
         true
     }
 
-    /// Notes that a leader's `epoch` begins at the end of the log. Unlike [`Epochs::assign`], never drops newer ones.
+    /// Starts a leader's `epoch` at the log end offset. Unlike [`Epochs::assign`], never drops newer epochs.
     pub fn begin(&mut self, epoch: i32, end: i64) -> bool {
         self.latest().is_none_or(|latest| latest < epoch) && self.assign(epoch, end)
     }
@@ -92,7 +92,7 @@ impl Epochs {
         dropped
     }
 
-    /// Forgets what lies wholly below `log_start`; the entry that spans it is moved up to it.
+    /// Drops entries that end at or below `log_start`, and moves the start of the entry that spans it up to it.
     pub fn truncate_start(&mut self, log_start: i64) -> bool {
         let below = self.entries.partition_point(|e| e.start <= log_start);
         if below == 0 {
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn ends_as_kafka_answers_them() {
+    fn end_offsets_match_kafka() {
         let e = epochs(&[(2, 10), (4, 20), (7, 30)]);
         let end = |epoch| {
             let end = e.end_offset_for(epoch, 100);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_epoch_drops_what_it_contradicts() {
+    fn a_new_epoch_drops_conflicting_entries() {
         let mut e = epochs(&[(2, 10), (4, 20), (7, 30)]);
         assert!(!e.assign(7, 50));
         e.assign(8, 20);
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn ends_are_cut_and_the_start_moves() {
+    fn entries_are_truncated_at_both_ends() {
         let mut e = epochs(&[(2, 10), (4, 20), (7, 30)]);
         assert!(e.truncate_start(25));
         assert_eq!(e, epochs(&[(4, 25), (7, 30)]));

@@ -1,22 +1,22 @@
-//! What can go wrong, by what the caller can do about it.
+//! Errors of appends and reads.
 
 use bytes::BytesMut;
 use millrace_store::StoreError;
 
-/// One record that was refused, by its place in the batch (Produce v8 `record_errors`).
+/// A rejected record and its index in the batch (Produce v8 `record_errors`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordError {
     pub index: i32,
     pub message: &'static str,
 }
 
-/// Why a batch was not appended. Nothing of it was kept, in every case.
+/// Why an append failed. In every case nothing was written.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum AppendError {
-    /// Length or checksum wrong (CORRUPT_MESSAGE).
+    /// Wrong length or CRC (CORRUPT_MESSAGE).
     #[error("{0}")]
     Corrupt(&'static str),
-    /// The batch contradicts itself or the rules (INVALID_RECORD), with the records at fault if they can be named.
+    /// The batch is inconsistent or breaks a rule (INVALID_RECORD). Lists the offending records if they are known.
     #[error("{message}")]
     InvalidRecord { message: &'static str, records: Vec<RecordError> },
     /// Timestamps out of the topic's range, or LogAppendTime set by the client (INVALID_TIMESTAMP).
@@ -25,9 +25,8 @@ pub enum AppendError {
     /// MESSAGE_TOO_LARGE
     #[error("the record batch has {size} bytes or more; at most {limit} are allowed")]
     TooLarge { size: usize, limit: usize },
-    /// A compressed batch that would take more bytes or records than it is entitled to (MESSAGE_TOO_LARGE, so that a
-    /// client splits it).
-    #[error("the compressed records expand beyond what a batch may hold")]
+    /// The batch exceeds the decompression limit (MESSAGE_TOO_LARGE, so that the client splits it).
+    #[error("the decompressed records exceed the size limit for a batch")]
     ExpandsTooFar,
     /// Larger than a segment (RECORD_LIST_TOO_LARGE).
     #[error("the record batch has {size} bytes; segment.bytes is {limit}")]
@@ -35,8 +34,9 @@ pub enum AppendError {
     /// zstd in a request older than version 7, or an unknown codec (UNSUPPORTED_COMPRESSION_TYPE).
     #[error("Produce requests below version 7 may not use zstd")]
     UnsupportedCompression,
-    /// To check the batch would take long, here it is: see [`crate::PartitionLog::check`]. Clients never hear of it.
-    #[error("the record batch takes long to check")]
+    /// Validation is too slow to run inline, so the batch is returned for [`crate::PartitionLog::check`]. Never sent to
+    /// clients.
+    #[error("the record batch is too expensive to validate inline")]
     TakesLong(BytesMut),
     /// OUT_OF_ORDER_SEQUENCE_NUMBER
     #[error("producer {producer_id}: sequence number {sequence} does not follow {last}")]
@@ -47,8 +47,8 @@ pub enum AppendError {
     /// INVALID_TXN_STATE
     #[error("producer {producer_id}: the record is not part of an ongoing transaction")]
     InvalidTxnState { producer_id: i64 },
-    /// A replicated batch that does not start at or after the log's end.
-    #[error("batch at {base_offset} does not continue a log that ends at {end}")]
+    /// A replicated batch starts below the log end offset.
+    #[error("batch at offset {base_offset} does not follow log end offset {end}")]
     UnexpectedOffset { base_offset: i64, end: i64 },
     /// KAFKA_STORAGE_ERROR: the directory is full or offline.
     #[error(transparent)]
@@ -61,7 +61,7 @@ impl AppendError {
     }
 }
 
-/// Why the log could not answer.
+/// Why a read or lookup failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum LogError {
     /// The offset lies outside `[log start, end]` (OFFSET_OUT_OF_RANGE).

@@ -1,4 +1,4 @@
-//! The partition log: record batches validated, numbered, stored and found again. See `README.md`.
+//! The partition log: validates record batches, assigns offsets, stores and reads them. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod config;
@@ -21,7 +21,7 @@ pub use config::TimestampType;
 pub use dir::{DirSetup, LogDir};
 pub use epochs::{EpochEnd, EpochStart};
 pub use error::{AppendError, LogError, RecordError};
-pub use manager::{LogManager, PartitionKey, Slot, Wanted};
+pub use manager::{LogManager, LogRequest, PartitionKey, Slot};
 pub use mover::LogCopy;
 pub use partition_log::{Appended, FollowerAppended, Incoming, LeaderAppend, PartitionLog};
 pub use producer::Producer;
@@ -31,7 +31,7 @@ pub use validate::{Origin, ValidateSpec, Validated, validate};
 
 // Former paths.
 #[doc(hidden)]
-pub use {millrace_records::BatchView, millrace_records::Compression};
+pub use {manager::LogRequest as Wanted, millrace_records::BatchView, millrace_records::Compression};
 #[doc(hidden)]
 pub mod batch {
     pub use millrace_records::batch::{

@@ -1,5 +1,5 @@
-//! All logs of a broker, over its log directories: which log belongs to which partition, where a new one goes, what
-//! is left over. Kafka: `LogManager.scala`.
+//! Maps partitions to logs across the log directories, places new logs and deletes orphaned ones. Kafka:
+//! `LogManager.scala`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,16 +12,16 @@ use parking_lot::Mutex;
 
 use crate::config::retention_class;
 use crate::dir::{DirSetup, LogDir};
-use crate::partition_log::{PartitionLog, Place};
+use crate::partition_log::{LogLocation, PartitionLog};
 use crate::rows::{self, Assignment, Role};
 
-/// How far apart the generations of logs are that are made one after the other: a log is moved less often.
-const GENERATIONS: u64 = 1 << 20;
+/// Generations reserved per metadata index; more than the number of times a log is ever moved.
+const GENERATIONS_PER_INDEX: u64 = 1 << 20;
 
-/// A partition by topic incarnation and index.
+/// Topic id and partition index.
 pub type PartitionKey = (TopicId, i32);
 
-/// Where a partition's log is.
+/// The directory and id of a partition's log.
 #[derive(Debug, Clone)]
 pub struct Slot {
     pub dir: Arc<LogDir>,
@@ -31,13 +31,13 @@ pub struct Slot {
 
 /// A partition that needs a log on this broker.
 #[derive(Debug, Clone, Copy)]
-pub struct Wanted {
+pub struct LogRequest {
     pub key: PartitionKey,
-    /// Directory that the metadata names; reserved ids name none.
+    /// The directory assigned in the metadata; a reserved id means none.
     pub dir: DirId,
-    /// It existed when the broker started: if its log is nowhere to be found while a directory is offline, it is taken
-    /// to lie there, and no empty one is made in its place.
-    pub old: bool,
+    /// The partition existed at startup. If its log is missing while a directory is offline, it is assumed to be in
+    /// that directory, and no empty log replaces it.
+    pub preexisting: bool,
 }
 
 /// The logs of all directories.
@@ -48,24 +48,24 @@ pub struct LogManager {
 }
 
 /// An observer that ignores progress.
-pub struct Nobody;
+pub struct NoopObserver;
 
-impl Observer for Nobody {
+impl Observer for NoopObserver {
     fn durable(&self, _end: i64) {}
     fn failed(&self, _error: &StoreError) {}
 }
 
 impl LogManager {
-    /// Takes stock of the directories. Copies that were not finished and logs that belong to no partition are
-    /// deleted. A directory whose list cannot be read goes offline.
+    /// Scans the directories and deletes unfinished copies and orphaned logs. A directory whose log list is unreadable
+    /// goes offline.
     pub fn open(dirs: Vec<DirSetup>) -> LogManager {
         let dirs: Vec<Arc<LogDir>> = dirs.into_iter().map(|d| Arc::new(LogDir::new(d))).collect();
         let mut slots: BTreeMap<PartitionKey, Slot> = BTreeMap::new();
         let mut stale: Vec<Slot> = Vec::new();
         for dir in &dirs {
-            match take_stock(dir, &mut slots) {
+            match scan_dir(dir, &mut slots) {
                 Ok(found) => stale.extend(found),
-                Err(error) if dir.is_offline() => tracing::debug!(%error, "not read"),
+                Err(error) if dir.is_offline() => tracing::debug!(%error, "skipping an offline log directory"),
                 Err(error) => {
                     dir.fail(&error);
                     slots.retain(|_, slot| !Arc::ptr_eq(&slot.dir, dir));
@@ -73,7 +73,7 @@ impl LogManager {
             }
         }
         for slot in slots.values() {
-            slot.dir.count(1);
+            slot.dir.add_logs(1);
         }
         let manager = LogManager { dirs, slots: Mutex::new(slots), changes: AtomicU64::new(0) };
         for slot in stale {
@@ -90,66 +90,66 @@ impl LogManager {
         self.slots.lock().get(&key).cloned()
     }
 
-    /// Finds or makes the place of each partition's log. New ones are durable when this returns, with one sync for
-    /// each directory; may wait for the disk.
+    /// Finds or creates each partition's log. New logs are durable on return, with one sync per directory; may block on
+    /// disk.
     ///
-    /// `index` is that of the metadata that asks for them. It only rises, so that a directory which was away does not
-    /// bring back a log that has had a successor.
-    pub fn place(&self, wanted: &[Wanted], index: u64) -> Vec<Result<Slot, StoreError>> {
-        let generation = index.saturating_mul(GENERATIONS);
+    /// `index` is the metadata log index of the request. It only increases, so a directory that comes back online
+    /// cannot resurrect a log that has been replaced.
+    pub fn get_or_create(&self, requests: &[LogRequest], index: u64) -> Vec<Result<Slot, StoreError>> {
+        let generation = index.saturating_mul(GENERATIONS_PER_INDEX);
         let mut slots = self.slots.lock();
-        let mut fresh: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+        let mut to_create: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
         let mut planned: Vec<usize> = self.dirs.iter().map(|d| d.partition_count()).collect();
-        let mut out: Vec<Result<Slot, StoreError>> = Vec::with_capacity(wanted.len());
-        for (at, want) in wanted.iter().enumerate() {
-            if let Some(slot) = slots.get(&want.key) {
+        let mut out: Vec<Result<Slot, StoreError>> = Vec::with_capacity(requests.len());
+        for (at, request) in requests.iter().enumerate() {
+            if let Some(slot) = slots.get(&request.key) {
                 out.push(Ok(slot.clone()));
                 continue;
             }
-            match self.choose(want, &planned) {
+            match self.choose(request, &planned) {
                 Ok(dir) => {
                     planned[dir] += 1;
-                    fresh.entry(dir).or_default().push(at);
+                    to_create.entry(dir).or_default().push(at);
                     // Replaced below.
                     out.push(Err(StoreError::Closed));
                 }
                 Err(error) => out.push(Err(error)),
             }
         }
-        for (dir, places) in fresh {
+        for (dir, positions) in to_create {
             let dir = &self.dirs[dir];
-            match self.allocate(dir, places.iter().map(|at| wanted[*at].key), Role::Current, generation) {
+            match self.allocate(dir, positions.iter().map(|at| requests[*at].key), Role::Current, generation) {
                 Ok(ids) => {
-                    dir.count(ids.len());
+                    dir.add_logs(ids.len());
                     self.changes.fetch_add(1, Ordering::Relaxed);
-                    for (at, plog) in places.into_iter().zip(ids) {
+                    for (at, plog) in positions.into_iter().zip(ids) {
                         let slot = Slot { dir: dir.clone(), plog, generation };
-                        slots.insert(wanted[at].key, slot.clone());
+                        slots.insert(requests[at].key, slot.clone());
                         out[at] = Ok(slot);
                     }
                 }
-                Err(error) => places.into_iter().for_each(|at| out[at] = Err(error.clone())),
+                Err(error) => positions.into_iter().for_each(|at| out[at] = Err(error.clone())),
             }
         }
         out
     }
 
-    /// The directory for a new log: the one that the metadata names, else the online one with the fewest, a drained one
-    /// last.
-    fn choose(&self, want: &Wanted, planned: &[usize]) -> Result<usize, StoreError> {
-        if let Some(at) = self.dirs.iter().position(|d| !d.id().is_zero() && d.id() == want.dir) {
+    /// Picks the directory for a new log: the one assigned in the metadata, else the online one with the fewest logs.
+    /// Drained directories come last.
+    fn choose(&self, request: &LogRequest, planned: &[usize]) -> Result<usize, StoreError> {
+        if let Some(at) = self.dirs.iter().position(|d| !d.id().is_zero() && d.id() == request.dir) {
             self.dirs[at].store()?;
             return Ok(at);
         }
         let offline = self.dirs.iter().find_map(|d| d.failure());
-        if let (true, Some(error)) = (want.old, &offline) {
+        if let (true, Some(error)) = (request.preexisting, &offline) {
             return Err(error.clone());
         }
         let online = (0..self.dirs.len()).filter(|at| !self.dirs[*at].is_offline());
         online.min_by_key(|at| (self.dirs[*at].is_drained(), planned[*at])).ok_or(offline.unwrap_or(StoreError::Closed))
     }
 
-    /// Gives each partition a new log id in `dir`, durably.
+    /// Durably allocates a new log id in `dir` for each partition.
     pub(crate) fn allocate(
         &self,
         dir: &LogDir,
@@ -158,7 +158,7 @@ impl LogManager {
         generation: u64,
     ) -> Result<Vec<PlogId>, StoreError> {
         let rows = dir.rows()?;
-        let _numbering = dir.numbering();
+        let _guard = dir.lock_id_allocation();
         let mut next = rows::get_next_plog(&*rows)?;
         let mut batch = KvBatch::default();
         let mut ids = Vec::new();
@@ -168,11 +168,11 @@ impl LogManager {
             next += 1;
         }
         rows::put_next_plog(&mut batch, next);
-        rows.write(batch, true).inspect_err(|error| note(dir, error))?;
+        rows.write(batch, true).inspect_err(|error| fail_if_poisoned(dir, error))?;
         Ok(ids)
     }
 
-    /// Opens the log in `slot`; `observer` is told of its progress from then on.
+    /// Opens the log in `slot` and reports its progress to `observer`.
     pub fn open_log(
         &self,
         slot: &Slot,
@@ -180,17 +180,17 @@ impl LogManager {
         observer: Arc<dyn Observer>,
     ) -> Result<PartitionLog, StoreError> {
         let plog = slot.dir.store()?.open(slot.plog, retention_class(&config), observer);
-        let plog = plog.inspect_err(|error| note(&slot.dir, error))?;
+        let plog = plog.inspect_err(|error| fail_if_poisoned(&slot.dir, error))?;
         Ok(PartitionLog::new(slot.dir.clone(), plog, config))
     }
 
-    /// Forgets a partition's log and everything in it. Space returns later. Errors are logged: what is left over is
-    /// deleted at the next start.
+    /// Deletes a partition's log; its space is reclaimed later. Errors are only logged, because the next start deletes
+    /// what remains.
     pub fn remove(&self, key: PartitionKey) {
         let Some(slot) = self.slots.lock().remove(&key) else {
             return;
         };
-        slot.dir.uncount();
+        slot.dir.remove_log();
         self.discard(&slot);
     }
 
@@ -199,23 +199,23 @@ impl LogManager {
         self.slots.lock().iter().map(|(key, slot)| (*key, slot.clone())).collect()
     }
 
-    /// Rises whenever a log is created, moved or removed.
+    /// A counter that increases whenever a log is created, moved or removed.
     pub fn changes(&self) -> u64 {
         self.changes.load(Ordering::Relaxed)
     }
 
     /// Whether the log in `slot`, which must not be open, holds no records.
     pub fn is_empty(&self, slot: &Slot) -> bool {
-        let open = || slot.dir.store()?.open(slot.plog, RetentionClass::Forever, Arc::new(Nobody));
+        let open = || slot.dir.store()?.open(slot.plog, RetentionClass::Forever, Arc::new(NoopObserver));
         open().is_ok_and(|plog| plog.bounds().bytes == 0)
     }
 
     pub(crate) fn discard(&self, slot: &Slot) {
         self.changes.fetch_add(1, Ordering::Relaxed);
         let remove = || {
-            // First, as it takes no space: a full disk may be why the log is deleted. A row without a log is cleared at
-            // the next start.
-            slot.dir.store()?.open(slot.plog, RetentionClass::Forever, Arc::new(Nobody))?.delete()?;
+            // Delete the data first, which needs no space: the disk may be full. The next start clears a row without a
+            // log.
+            slot.dir.store()?.open(slot.plog, RetentionClass::Forever, Arc::new(NoopObserver))?.delete()?;
             let mut batch = KvBatch::default();
             rows::delete_assignment(&mut batch, slot.plog);
             rows::delete_state(&mut batch, slot.plog);
@@ -224,15 +224,15 @@ impl LogManager {
             slot.dir.rows()?.write(batch, false)
         };
         if let Err(error) = remove() {
-            note(&slot.dir, &error);
-            tracing::warn!(plog = slot.plog, dir = %slot.dir.path().display(), %error, "a log could not be deleted; the next start tries again");
+            fail_if_poisoned(&slot.dir, &error);
+            tracing::warn!(plog = slot.plog, dir = %slot.dir.path().display(), %error, "failed to delete a log; the next start retries");
         }
     }
 
-    /// Gives the partition an empty log that starts at `at` in place of `log`, in the same directory: the only way to
-    /// one that starts earlier. `observer` is told of its progress. Waits for the disk. Should the process end
-    /// meanwhile, a restart finds the old log or the new one.
-    pub fn renew(
+    /// Replaces `log` with an empty log that starts at `at` in the same directory; the only way to lower the log start
+    /// offset. Reports its progress to `observer`. Blocks on disk. After a crash, the next start finds either the old
+    /// log or the new one.
+    pub fn recreate(
         &self,
         key: PartitionKey,
         log: &PartitionLog,
@@ -240,16 +240,16 @@ impl LogManager {
         observer: Arc<dyn Observer>,
     ) -> Result<(), StoreError> {
         let mut from = None;
-        log.replace(at, |place| {
-            let current = self.slot(key).filter(|slot| slot.is(place)).ok_or(StoreError::Closed)?;
+        log.replace(at, |location| {
+            let current = self.slot(key).filter(|slot| slot.is(location)).ok_or(StoreError::Closed)?;
             let generation = current.generation + 1;
-            let ids = self.allocate(&place.dir, std::iter::once(key), Role::Current, generation)?;
+            let ids = self.allocate(&location.dir, std::iter::once(key), Role::Current, generation)?;
             let id = *ids.first().ok_or(StoreError::Closed)?;
-            let plog = place.dir.store()?.open(id, retention_class(&log.config()), observer)?;
+            let plog = location.dir.store()?.open(id, retention_class(&log.config()), observer)?;
             if at > 0 {
                 plog.set_log_start(at)?;
             }
-            let to = Slot { dir: place.dir.clone(), plog: id, generation };
+            let to = Slot { dir: location.dir.clone(), plog: id, generation };
             if !self.replace_slot(key, &current, to.clone(), || Ok(()))? {
                 self.discard(&to);
                 return Err(StoreError::Closed);
@@ -261,9 +261,9 @@ impl LogManager {
         Ok(())
     }
 
-    /// Makes `slot`, which a copy was to replace, the partition's place for the next start as well, whatever has become of
-    /// the copy's row.
-    pub(crate) fn keep(&self, key: PartitionKey, slot: &Slot, over: u64) -> Result<(), StoreError> {
+    /// Durably gives `slot` a generation above `over`, so that it wins over a failed copy at the next start whether or
+    /// not the copy's row was written.
+    pub(crate) fn restore_slot(&self, key: PartitionKey, slot: &Slot, over: u64) -> Result<(), StoreError> {
         let generation = over + 1;
         let kept = Slot { generation, ..slot.clone() };
         let mut batch = KvBatch::default();
@@ -272,7 +272,7 @@ impl LogManager {
         self.replace_slot(key, slot, kept, || slot.dir.rows()?.write(batch, true)).map(|_| ())
     }
 
-    /// Runs `write` and puts `to` in the place of `from`, if that is still the partition's place.
+    /// If `from` is still the partition's slot, runs `write` and replaces it with `to`.
     pub(crate) fn replace_slot(
         &self,
         key: PartitionKey,
@@ -291,8 +291,8 @@ impl LogManager {
         }
     }
 
-    /// Makes everything durable, leaves the clean-shutdown marks and closes the stores. The first error is returned
-    /// after all were tried.
+    /// Syncs and closes all stores and writes their clean shutdown markers. Tries every store and returns the first
+    /// error.
     pub fn close(&self) -> Result<(), StoreError> {
         let mut result = Ok(());
         for store in self.dirs.iter().filter_map(|d| d.opened_store()) {
@@ -312,14 +312,14 @@ impl Slot {
         self.generation
     }
 
-    /// Whether the log is there.
-    pub(crate) fn is(&self, place: &Place) -> bool {
-        Arc::ptr_eq(&self.dir, &place.dir) && self.plog == place.plog.id()
+    /// Whether this slot refers to `location`.
+    pub(crate) fn is(&self, location: &LogLocation) -> bool {
+        Arc::ptr_eq(&self.dir, &location.dir) && self.plog == location.plog.id()
     }
 }
 
-/// Takes the directory offline if the error means that it must take no more writes.
-pub(crate) fn note(dir: &LogDir, error: &StoreError) {
+/// Takes the directory offline if the error makes further writes unsafe.
+pub(crate) fn fail_if_poisoned(dir: &LogDir, error: &StoreError) {
     match error {
         StoreError::Poisoned { .. } => {
             dir.fail(error);
@@ -328,8 +328,8 @@ pub(crate) fn note(dir: &LogDir, error: &StoreError) {
     }
 }
 
-/// Adds the directory's logs to `slots`; returns those that belong to nobody.
-fn take_stock(dir: &Arc<LogDir>, slots: &mut BTreeMap<PartitionKey, Slot>) -> Result<Vec<Slot>, StoreError> {
+/// Adds the directory's logs to `slots` and returns the orphaned ones.
+fn scan_dir(dir: &Arc<LogDir>, slots: &mut BTreeMap<PartitionKey, Slot>) -> Result<Vec<Slot>, StoreError> {
     let rows = dir.rows()?;
     let mut stale = Vec::new();
     let mut assigned = Vec::new();
@@ -339,7 +339,7 @@ fn take_stock(dir: &Arc<LogDir>, slots: &mut BTreeMap<PartitionKey, Slot>) -> Re
         let key = (assignment.topic, assignment.partition);
         match (assignment.role, slots.get(&key)) {
             (Role::Future, _) => stale.push(slot),
-            // Of equals the later one is right: the other's row could not be deleted.
+            // On equal generations the later log wins: deleting the other's row failed.
             (Role::Current, Some(other)) if other.generation > slot.generation => stale.push(slot),
             (Role::Current, _) => stale.extend(slots.insert(key, slot)),
         }
@@ -351,3 +351,7 @@ fn take_stock(dir: &Arc<LogDir>, slots: &mut BTreeMap<PartitionKey, Slot>) -> Re
     }
     Ok(stale)
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{LogRequest as Wanted, NoopObserver as Nobody};

@@ -1,8 +1,8 @@
-//! Moving a partition's log to another directory while it is in use (AlterReplicaLogDirs, KIP-113): the batches are
-//! copied in the background, then writers are held for a moment while the rest is copied and the place is switched.
+//! Moves a live log to another directory (AlterReplicaLogDirs, KIP-113). Batches are copied in the background; appends
+//! then block briefly while the rest is copied and the location is switched.
 //!
-//! Until the new place is written down as the current one, the old one is what a restart finds, and nothing is
-//! acknowledged that the old one does not hold durably; from then on it is the other way round.
+//! Until the copy is durably marked as current, a restart uses the source, and only what the source holds durably is
+//! acknowledged. From then on the same holds for the copy.
 
 use std::sync::Arc;
 
@@ -11,15 +11,15 @@ use millrace_store::{Batch, KvBatch, Observer, Plog, ReadSpec, StoreError};
 
 use crate::dir::LogDir;
 use crate::manager::{LogManager, PartitionKey, Slot};
-use crate::partition_log::{PartitionLog, Place};
+use crate::partition_log::{LogLocation, PartitionLog};
 use crate::rows::{self, Assignment, Role};
 
 /// Bytes that are copied in one step.
-const STEP: usize = 1 << 20;
-/// Bytes that may be queued before the copy waits until they are durable.
-const MAX_UNSYNCED: usize = 16 << 20;
+const STEP_BYTES: usize = 1 << 20;
+/// Unsynced bytes after which the copy waits for a sync.
+const MAX_UNSYNCED_BYTES: usize = 16 << 20;
 
-/// A copy on its way.
+/// A copy in progress (Kafka: a future log).
 pub struct LogCopy {
     key: PartitionKey,
     source: Arc<PartitionLog>,
@@ -32,7 +32,7 @@ pub struct LogCopy {
 }
 
 impl LogManager {
-    /// Makes an empty log in `dir` to copy `source` into. `observer` is told of the copy's progress.
+    /// Creates an empty log in `dir` to copy `source` into, and reports its progress to `observer`.
     pub fn begin_copy(
         &self,
         key: PartitionKey,
@@ -40,16 +40,16 @@ impl LogManager {
         dir: &Arc<LogDir>,
         observer: Arc<dyn Observer>,
     ) -> Result<LogCopy, StoreError> {
-        // The partition may have gone and come back with another log.
-        let place = source.settled_place();
-        let from = self.slot(key).filter(|slot| slot.is(&place)).ok_or(StoreError::Closed)?;
+        // The partition may have been removed and recreated with another log.
+        let location = source.stable_location();
+        let from = self.slot(key).filter(|slot| slot.is(&location)).ok_or(StoreError::Closed)?;
         let generation = from.generation() + 1;
         let ids = self.allocate(dir, std::iter::once(key), Role::Future, generation)?;
         let id = *ids.first().ok_or(StoreError::Closed)?;
         let plog = dir.store()?.open(id, crate::config::retention_class(&source.config()), observer)?;
         plog.set_copy(true);
-        dir.count(1);
-        source.take_cut();
+        dir.add_logs(1);
+        source.take_truncation();
         Ok(LogCopy { key, source: source.clone(), from, dir: dir.clone(), plog, generation, unsynced: 0, copied: 0 })
     }
 }
@@ -60,36 +60,36 @@ impl LogCopy {
         self.plog.bounds().end
     }
 
-    /// Bytes that were copied since this was last asked.
+    /// Bytes copied since the last call.
     pub fn take_copied(&mut self) -> u64 {
         std::mem::take(&mut self.copied)
     }
 
-    /// Copies some more; true when the copy has caught up. Waits for the disk.
+    /// Copies one step; true once the copy has caught up. Blocks on disk.
     pub fn step(&mut self) -> Result<bool, StoreError> {
-        self.cut(self.source.take_cut())?;
+        self.truncate(self.source.take_truncation())?;
         let end = self.source.end();
-        let place = self.source.place();
-        let done = self.copy_some(&*place.plog, end)?;
-        if self.unsynced >= MAX_UNSYNCED {
+        let location = self.source.location();
+        let done = self.copy_step(&*location.plog, end)?;
+        if self.unsynced >= MAX_UNSYNCED_BYTES {
             self.dir.store()?.sync()?;
             self.unsynced = 0;
         }
         Ok(done)
     }
 
-    /// Follows a source that was cut to `to`.
-    fn cut(&self, to: i64) -> Result<(), StoreError> {
+    /// Repeats a truncation of the source.
+    fn truncate(&self, to: i64) -> Result<(), StoreError> {
         if to < self.plog.bounds().end { self.plog.truncate(to) } else { Ok(()) }
     }
 
-    /// Copies one step of what lies below `end`; true when nothing is missing.
-    fn copy_some(&mut self, source: &dyn Plog, end: i64) -> Result<bool, StoreError> {
+    /// Copies up to [`STEP_BYTES`] below offset `end`; true if the copy has reached `end`.
+    fn copy_step(&mut self, source: &dyn Plog, end: i64) -> Result<bool, StoreError> {
         let log_start = source.bounds().log_start;
         let mut at = self.plog.bounds().end;
         if at < end {
             let spec =
-                ReadSpec { from: at.max(log_start), until: end, max_bytes: STEP, at_least_one: true, copy: true };
+                ReadSpec { from: at.max(log_start), until: end, max_bytes: STEP_BYTES, at_least_one: true, copy: true };
             for bytes in source.read(spec)?.batches {
                 let Some(view) = BatchView::new(&bytes) else {
                     continue;
@@ -106,7 +106,7 @@ impl LogCopy {
                 })?;
             }
         }
-        // After the batch that contains the log start, which may begin before it.
+        // Only now, because the batch that contains the log start offset may begin before it.
         if self.plog.bounds().log_start < log_start {
             self.plog.set_log_start(log_start)?;
             at = at.max(log_start);
@@ -114,36 +114,36 @@ impl LogCopy {
         Ok(at >= end)
     }
 
-    /// Puts the copy in the place of the original, which is deleted. `activate` is called when writes to the copy may
-    /// be acknowledged. Waits for the disk. On an error the original stays.
+    /// Replaces the source with the copy and deletes the source. Calls `activate` once writes to the copy may be
+    /// acknowledged. Blocks on disk. On error the source stays current.
     pub fn finish(mut self, manager: &LogManager, activate: impl FnOnce()) -> Result<(), StoreError> {
-        // Most of it while writers go on.
+        // Sync most of the data before blocking appends.
         let switched = self.dir.store().and_then(|store| store.sync()).and_then(|()| self.switch(manager));
         if let Err(error) = switched {
             if let StoreError::Poisoned { .. } = error
-                && let Err(failure) = manager.keep(self.key, &self.from, self.generation)
+                && let Err(failure) = manager.restore_slot(self.key, &self.from, self.generation)
             {
-                // The copy may be written down as the current log, and the next start would take it for that: the original's
-                // directory goes offline, so that another replica leads.
+                // The copy may be marked as current on disk, so the next start would use it. Take the source's
+                // directory offline, so that another replica becomes leader.
                 self.from.dir.fail(&failure);
             }
-            self.abandon(manager);
+            self.abort(manager);
             return Err(error);
         }
         activate();
-        self.from.dir.uncount();
+        self.from.dir.remove_log();
         manager.discard(&self.from);
         Ok(())
     }
 
-    /// Copies the rest and changes the place, while no writer gets in between.
+    /// Blocks appends, copies the rest and switches the location.
     fn switch(&mut self, manager: &LogManager) -> Result<(), StoreError> {
         let source = self.source.clone();
-        source.relocate(|place, state, (end, cut_to)| {
-            // What has failed there must not look healthy elsewhere.
-            place.dir.store()?;
-            self.cut(cut_to)?;
-            while !self.copy_some(&*place.plog, end)? {}
+        source.relocate(|location, state, (end, truncated_to)| {
+            // A log from a failed directory must not appear healthy in another one.
+            location.dir.store()?;
+            self.truncate(truncated_to)?;
+            while !self.copy_step(&*location.plog, end)? {}
             self.dir.store()?.sync()?;
             let (topic, partition) = self.key;
             let current = Assignment { topic, partition, role: Role::Current, generation: self.generation };
@@ -152,8 +152,8 @@ impl LogCopy {
             rows::put_assignment(&mut batch, self.plog.id(), &current);
             let to = self.slot();
             match manager.replace_slot(self.key, &self.from, to, || self.dir.rows()?.write(batch, true))? {
-                true => Ok(Place { dir: self.dir.clone(), plog: self.plog.clone() }),
-                // Removed, begun anew, or moved by somebody else.
+                true => Ok(LogLocation { dir: self.dir.clone(), plog: self.plog.clone() }),
+                // The log was concurrently removed, recreated or moved.
                 false => Err(StoreError::Closed),
             }
         })
@@ -164,8 +164,8 @@ impl LogCopy {
     }
 
     /// Deletes the copy.
-    pub fn abandon(self, manager: &LogManager) {
-        self.dir.uncount();
+    pub fn abort(self, manager: &LogManager) {
+        self.dir.remove_log();
         manager.discard(&self.slot());
     }
 }

@@ -1,4 +1,4 @@
-//! The log of one partition: numbers and stores batches, finds them again, forgets the old ones.
+//! The log of one partition: append, read, truncate and advance the log start offset.
 
 use std::sync::Arc;
 
@@ -13,12 +13,12 @@ use crate::config::retention_class;
 use crate::dir::LogDir;
 use crate::epochs::EpochEnd;
 use crate::error::{AppendError, LogError};
-use crate::producer::{Producer, Verdict};
+use crate::producer::{AppendDecision, Producer};
 use crate::rows;
 use crate::state::LogState;
-use crate::validate::{Origin, ValidateSpec, Validated, validate, validate_briefly};
+use crate::validate::{Origin, ValidateSpec, Validated, validate, validate_inline};
 
-/// Circumstances of an append.
+/// Parameters of a leader append.
 #[derive(Debug, Clone, Copy)]
 pub struct LeaderAppend {
     pub origin: Origin,
@@ -26,7 +26,7 @@ pub struct LeaderAppend {
     pub api_version: i16,
     pub now_ms: i64,
     pub leader_epoch: i32,
-    /// Whether a batch of the same producer before this one was refused and has not come again.
+    /// An earlier batch of this producer was rejected and has not been retried yet.
     pub after_gap: bool,
 }
 
@@ -36,11 +36,11 @@ impl LeaderAppend {
     }
 }
 
-/// A batch on its way into a log that leads.
+/// A batch for a leader append.
 pub enum Incoming {
-    /// As it came.
+    /// Not validated yet.
     Raw(BytesMut),
-    /// Checked before, see [`PartitionLog::check`].
+    /// Validated by [`PartitionLog::check`].
     Checked(BytesMut, Validated),
 }
 
@@ -50,97 +50,98 @@ impl From<BytesMut> for Incoming {
     }
 }
 
-/// Where a batch went.
+/// The result of a leader append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Appended {
     pub base_offset: i64,
     pub last_offset: i64,
-    /// Time that the broker stamped (ms), −1 with CreateTime. For a resend: the stored batch's largest timestamp.
+    /// The broker's timestamp in ms, −1 with CreateTime. For a duplicate, the stored batch's max timestamp.
     pub log_append_time: i64,
     pub log_start_offset: i64,
-    /// Bytes stored; 0 for a resend of a batch that was there already.
+    /// Bytes stored; 0 for a duplicate.
     pub bytes: usize,
 }
 
-/// What became of batches that another replica numbered.
+/// The result of a follower append.
 #[derive(Debug, Clone)]
 pub struct FollowerAppended {
-    /// One past the last appended offset of the log.
+    /// Log end offset after the append.
     pub end: i64,
     /// Bytes that were appended.
     pub bytes: usize,
-    /// Leader epoch of the newest batch, −1 in a log that never had one.
+    /// Leader epoch of the last batch, −1 if the log never had one.
     pub epoch: i32,
-    /// Why the batches from `end` on were not taken; those before it were.
+    /// Why the batches from `end` on were rejected. Earlier ones were appended.
     pub stopped: Option<AppendError>,
 }
 
-/// Where a log is: changes when it is moved to another directory.
-pub struct Place {
+/// A log's directory and storage. Changes when the log moves to another directory.
+pub struct LogLocation {
     pub dir: Arc<LogDir>,
     pub plog: Arc<dyn Plog>,
 }
 
-/// One partition's log. All methods may be called from any thread; those that may wait for the disk say so.
+/// One partition's log. Thread-safe; methods that may block on disk say so.
 pub struct PartitionLog {
-    place: ArcSwap<Place>,
+    location: ArcSwap<LogLocation>,
     config: ArcSwap<TopicConfig>,
     inner: Mutex<Inner>,
 }
 
-/// What writers hold while they choose offsets.
+/// State under the partition lock, which appends hold while they assign offsets.
 struct Inner {
     /// One past the last appended offset.
     end: i64,
-    /// Loaded by the first append or question that needs it; an idle partition has none.
+    /// Loaded on first use, so an idle partition has none.
     state: Option<Box<LogState>>,
-    /// Lowest offset that the log was cut to since a copier last asked, `i64::MAX` if it was not.
-    cut_to: i64,
+    /// Lowest truncation offset since the last [`PartitionLog::take_truncation`], `i64::MAX` if none.
+    truncated_to: i64,
 }
 
 impl PartitionLog {
     pub fn new(dir: Arc<LogDir>, plog: Arc<dyn Plog>, config: Arc<TopicConfig>) -> PartitionLog {
         let end = plog.bounds().end;
         PartitionLog {
-            place: ArcSwap::from_pointee(Place { dir, plog }),
+            location: ArcSwap::from_pointee(LogLocation { dir, plog }),
             config: ArcSwap::new(config),
-            inner: Mutex::new(Inner { end, state: None, cut_to: i64::MAX }),
+            inner: Mutex::new(Inner { end, state: None, truncated_to: i64::MAX }),
         }
     }
 
-    pub fn place(&self) -> Arc<Place> {
-        self.place.load_full()
+    pub fn location(&self) -> Arc<LogLocation> {
+        self.location.load_full()
     }
 
-    /// As [`PartitionLog::place`], once a move that is about to end has ended.
-    pub fn settled_place(&self) -> Arc<Place> {
+    /// As [`PartitionLog::location`], but waits for a move that is switching directories.
+    pub fn stable_location(&self) -> Arc<LogLocation> {
         let _inner = self.inner.lock();
-        self.place.load_full()
+        self.location.load_full()
     }
 
     pub fn config(&self) -> Arc<TopicConfig> {
         self.config.load_full()
     }
 
-    /// Takes effect with the next append, retention check and new data.
+    /// Applies to the next append, the next retention check and newly stored data.
     pub fn set_config(&self, config: Arc<TopicConfig>) {
         let class = retention_class(&config);
         if class != retention_class(&self.config.load()) {
-            self.place.load().plog.set_class(class);
+            self.location.load().plog.set_class(class);
         }
         self.config.store(config);
     }
 
-    /// Tells whether other replicas have what this one lacks. One that begins with nothing then is a copy ([`Plog::set_copy`])
-    /// until it lacks nothing; one that was away for a while takes in what consumers may read here soon.
-    pub fn set_behind(&self, behind: bool) {
-        let plog = &self.place.load().plog;
+    /// Sets whether this replica is out of sync. If it starts empty, it counts as a bulk copy ([`Plog::set_copy`])
+    /// until it has caught up. One that was only briefly offline does not, because consumers may soon read what it
+    /// fetches.
+    pub fn set_out_of_sync(&self, behind: bool) {
+        let plog = &self.location.load().plog;
         let bounds = plog.bounds();
         plog.set_copy(behind && (plog.is_copy() || bounds.log_start == bounds.end));
     }
 
     pub fn bounds(&self) -> Bounds {
-        self.place.load().plog.bounds()
+        self.location.load().plog.bounds()
     }
 
     pub fn log_start(&self) -> i64 {
@@ -152,16 +153,16 @@ impl PartitionLog {
         self.inner.lock().end
     }
 
-    /// The state, loaded if it is not there yet; loading may wait for the disk.
+    /// Returns the state, loading it on first use, which may block on disk.
     fn state<'a>(&self, inner: &'a mut MutexGuard<'_, Inner>) -> Result<&'a mut LogState, StoreError> {
         if inner.state.is_none() {
-            let place = self.place.load();
-            let rows = place.dir.rows()?;
-            let (state, cut) = LogState::load(&*place.plog, &*rows)?;
-            if cut {
-                // Or the next finished segment would be folded into rows that reach beyond it.
+            let location = self.location.load();
+            let rows = location.dir.rows()?;
+            let (state, rows_are_ahead) = LogState::load(&*location.plog, &*rows)?;
+            if rows_are_ahead {
+                // Otherwise the next sealed segment would be applied to rows that describe later offsets.
                 let mut out = KvBatch::default();
-                state.put(place.plog.id(), place.plog.bounds().end, &mut out);
+                state.put(location.plog.id(), location.plog.bounds().end, &mut out);
                 rows.write(out, true)?;
             }
             inner.state = Some(Box::new(state));
@@ -169,13 +170,13 @@ impl PartitionLog {
         inner.state.as_deref_mut().ok_or(StoreError::Closed)
     }
 
-    /// Validates one batch, gives it the next offsets and queues it. Returns before it is durable. A client's batch that
-    /// would take long to check is given back with [`AppendError::TakesLong`].
+    /// Validates one batch, assigns its offsets and queues it. Returns before it is durable. A client batch that is too
+    /// slow to validate inline is returned in [`AppendError::TakesLong`].
     pub fn append_as_leader(&self, records: impl Into<Incoming>, cx: LeaderAppend) -> Result<Appended, AppendError> {
         let (mut records, validated) = match (records.into(), cx.origin) {
             (Incoming::Checked(records, validated), _) => (records, validated),
             (Incoming::Raw(mut records), Origin::Client) => {
-                match validate_briefly(&mut records, cx.validation(&self.config.load()))? {
+                match validate_inline(&mut records, cx.validation(&self.config.load()))? {
                     Some(validated) => (records, validated),
                     None => return Err(AppendError::TakesLong(records)),
                 }
@@ -187,17 +188,17 @@ impl PartitionLog {
         };
         let mut inner = self.inner.lock();
         let base_offset = inner.end;
-        let place = self.place.load();
+        let location = self.location.load();
         let state = self.state(&mut inner)?;
-        let log_start_offset = place.plog.bounds().log_start;
+        let log_start_offset = location.plog.bounds().log_start;
         let view = BatchView::new(&records).ok_or(AppendError::Corrupt("the batch is smaller than its header"))?;
         match state.producers.check(view, cx.origin, cx.after_gap)? {
-            Verdict::Append => {}
-            Verdict::Duplicate(mark) => {
+            AppendDecision::Append => {}
+            AppendDecision::Duplicate(original) => {
                 return Ok(Appended {
-                    base_offset: mark.first_offset(),
-                    last_offset: mark.last_offset,
-                    log_append_time: mark.timestamp,
+                    base_offset: original.first_offset(),
+                    last_offset: original.last_offset,
+                    log_append_time: original.timestamp,
                     log_start_offset,
                     bytes: 0,
                 });
@@ -205,24 +206,24 @@ impl PartitionLog {
         }
         let bytes = records.len();
         batch::set_offset_and_epoch(&mut records, base_offset, cx.leader_epoch);
-        let last_offset = append(&*place.plog, state, records.freeze(), cx.origin)?;
+        let last_offset = append(&*location.plog, state, records.freeze(), cx.origin)?;
         inner.end = last_offset + 1;
         let log_append_time = validated.log_append_time;
         Ok(Appended { base_offset, last_offset, log_append_time, log_start_offset, bytes })
     }
 
-    /// Validates a batch ahead of [`PartitionLog::append_as_leader`], however long it takes. Holds nothing meanwhile.
+    /// Validates a batch for [`PartitionLog::append_as_leader`] without a time bound. Holds no lock.
     pub fn check(&self, mut records: BytesMut, cx: LeaderAppend) -> Result<Incoming, AppendError> {
         let validated = validate(&mut records, cx.validation(&self.config.load()))?;
         Ok(Incoming::Checked(records, validated))
     }
 
-    /// Appends whole batches as another replica numbered them, shared and not copied. Checks shape, checksums, order and
-    /// epochs, nothing else; batches of an epoch above `leader_epoch` are not the leader's to hand out and are left
-    /// (`UnifiedLog.appendAsFollower`). A last batch that is not whole is left as well.
+    /// Appends batches with the leader's offsets, without copying them. Checks only length, CRC, offset order and
+    /// epochs. Stops at a partial batch, and at a batch whose epoch is above `leader_epoch`, which that leader may not
+    /// serve (`UnifiedLog.appendAsFollower`).
     pub fn append_as_follower(&self, mut records: Bytes, leader_epoch: i32) -> Result<FollowerAppended, StoreError> {
         let mut inner = self.inner.lock();
-        let place = self.place.load();
+        let location = self.location.load();
         self.state(&mut inner)?;
         let Inner { end, state: Some(state), .. } = &mut *inner else {
             return Err(StoreError::Closed);
@@ -232,11 +233,11 @@ impl PartitionLog {
         let mut bytes = 0;
         let mut stopped = None;
         while !records.is_empty() {
-            match replicated(&mut records, *end, leader_epoch, state) {
+            match next_replicated_batch(&mut records, *end, leader_epoch, state) {
                 Ok(None) => break,
                 Ok(Some(batch)) => {
                     let size = batch.len();
-                    match append(&*place.plog, state, batch, origin) {
+                    match append(&*location.plog, state, batch, origin) {
                         Ok(last) => *end = last + 1,
                         Err(error) => stopped = Some(error),
                     }
@@ -266,51 +267,51 @@ impl PartitionLog {
         Self::check_range(self.bounds(), offset)
     }
 
-    /// Loads what is kept of epochs and producers; may wait for the disk.
+    /// Loads leader epochs and producer state; may block on disk.
     pub fn load(&self) -> Result<(), StoreError> {
         self.state(&mut self.inner.lock()).map(|_| ())
     }
 
-    /// Reads what is in memory; `Below` means that [`PartitionLog::read`] must be used.
+    /// Reads from the in-memory tail. On `Below`, use [`PartitionLog::read`].
     pub fn read_tail(&self, spec: ReadSpec) -> Result<TailRead, LogError> {
-        let place = self.place.load();
-        Self::check_range(place.plog.bounds(), spec.from)?;
-        Ok(place.plog.read_tail(spec))
+        let location = self.location.load();
+        Self::check_range(location.plog.bounds(), spec.from)?;
+        Ok(location.plog.read_tail(spec))
     }
 
-    /// Reads from wherever the batches are; may wait for the disk.
+    /// Reads from memory or disk; may block on disk.
     pub fn read(&self, spec: ReadSpec) -> Result<ReadChunk, LogError> {
-        let place = self.place.load_full();
-        let read = Self::read_at(&place, spec);
+        let location = self.location.load_full();
+        let read = Self::read_at(&location, spec);
         // The log may have moved to another directory meanwhile.
-        let now = self.place.load_full();
-        if matches!(read, Err(LogError::Storage(StoreError::Closed))) && !Arc::ptr_eq(&place, &now) {
+        let now = self.location.load_full();
+        if matches!(read, Err(LogError::Storage(StoreError::Closed))) && !Arc::ptr_eq(&location, &now) {
             return Self::read_at(&now, spec);
         }
         read
     }
 
-    fn read_at(place: &Place, spec: ReadSpec) -> Result<ReadChunk, LogError> {
-        Self::check_range(place.plog.bounds(), spec.from)?;
-        Ok(place.plog.read(spec)?)
+    fn read_at(location: &LogLocation, spec: ReadSpec) -> Result<ReadChunk, LogError> {
+        Self::check_range(location.plog.bounds(), spec.from)?;
+        Ok(location.plog.read(spec)?)
     }
 
     pub(crate) fn extents(&self, from: i64, limit: usize) -> Result<Vec<Extent>, StoreError> {
-        self.place.load().plog.extents(from, limit)
+        self.location.load().plog.extents(from, limit)
     }
 
     pub(crate) fn index(&self, from: i64, limit: usize) -> Result<Vec<BatchMeta>, StoreError> {
-        self.place.load().plog.index(from, limit)
+        self.location.load().plog.index(from, limit)
     }
 
-    /// Where `epoch` ends in this log; may wait for the disk once.
+    /// The end offset of `epoch` in this log; may block on disk to load the state.
     pub fn end_offset_for_epoch(&self, epoch: i32) -> Result<EpochEnd, StoreError> {
         let mut inner = self.inner.lock();
         let end = inner.end;
         Ok(self.state(&mut inner)?.epochs.end_offset_for(epoch, end))
     }
 
-    /// As [`PartitionLog::end_offset_for_epoch`] in a log that leads at `current`, if that can be told without waiting.
+    /// As [`PartitionLog::end_offset_for_epoch`] for a leader at epoch `current`; `None` if the state is not loaded.
     pub fn try_end_offset_for_epoch(&self, current: i32, epoch: i32) -> Option<EpochEnd> {
         let mut inner = self.inner.lock();
         let end = inner.end;
@@ -325,31 +326,31 @@ impl PartitionLog {
         Ok(self.state(&mut inner)?.epochs.epoch_of(offset).unwrap_or(batch::NO_LEADER_EPOCH))
     }
 
-    /// Epoch of the newest batch, `None` in a log that never had one.
+    /// Epoch of the last batch, `None` if the log never had one.
     pub fn latest_epoch(&self) -> Result<Option<i32>, StoreError> {
         let mut inner = self.inner.lock();
         Ok(self.state(&mut inner)?.epochs.latest())
     }
 
-    /// End of the log and the epoch of its newest batch, −1 if there never was one. Epochs that it led without writing
-    /// anything are forgotten, as nobody else has them. Waits for the disk unless the log is empty or in use.
-    pub fn written_end(&self) -> Result<(i64, i32), StoreError> {
+    /// Log end offset and the epoch of the last batch, −1 if there never was one. Drops epochs in which this replica
+    /// led without writing, because no other replica has them. Blocks on disk unless the log is empty or loaded.
+    pub fn end_and_last_epoch(&self) -> Result<(i64, i32), StoreError> {
         let mut inner = self.inner.lock();
         let (log_start, end) = (self.log_start(), inner.end);
         if end == 0 && inner.state.is_none() {
             return Ok((0, batch::NO_LEADER_EPOCH));
         }
         let epochs = &mut self.state(&mut inner)?.epochs;
-        // In a log whose batches were all deleted, the last entry may be the only trace of who wrote them.
+        // If all batches were deleted, the last entry may be the only record of their epoch.
         if log_start < end || end == 0 {
             epochs.truncate_end(end);
         }
         Ok((end, epochs.latest().unwrap_or(batch::NO_LEADER_EPOCH)))
     }
 
-    /// Notes that a new leader's epoch starts at the end of the log, before it takes its first batch. Not persisted
-    /// by itself: as long as the epoch has no batch, it starts at the end of the log again after a restart. An epoch
-    /// that is not newer than the log's changes nothing: the caller has been overtaken.
+    /// Starts a new leader epoch at the log end offset. Not persisted: an epoch without batches starts at the log end
+    /// offset again after a restart. Ignores an epoch that is not newer than the log's, because the caller is then
+    /// stale.
     pub fn assign_epoch(&self, epoch: i32) -> Result<(), StoreError> {
         let mut inner = self.inner.lock();
         let end = inner.end;
@@ -362,13 +363,13 @@ impl PartitionLog {
         self.inner.lock().state.as_ref().and_then(|s| s.producers.first_open_txn())
     }
 
-    /// All producers, sorted by id; may wait for the disk once.
+    /// All producers, sorted by id; may block on disk to load the state.
     pub fn producers(&self) -> Result<Vec<(i64, Producer)>, StoreError> {
         let mut inner = self.inner.lock();
         Ok(self.state(&mut inner)?.producers.iter().map(|(id, p)| (id, *p)).collect())
     }
 
-    /// Forgets the producers that have been silent for `expiration_ms`, if they are loaded.
+    /// Removes producers that have been idle for `expiration_ms`, if the state is loaded. Returns their number.
     pub fn expire_producers(&self, now_ms: i64, expiration_ms: i64) -> Result<usize, StoreError> {
         let mut inner = self.inner.lock();
         let Some(state) = inner.state.as_deref_mut() else {
@@ -376,22 +377,22 @@ impl PartitionLog {
         };
         let expired = state.producers.expire(now_ms, expiration_ms);
         if !expired.is_empty() {
-            let place = self.place.load();
+            let location = self.location.load();
             let mut out = KvBatch::default();
-            expired.iter().for_each(|id| rows::delete_producer(&mut out, place.plog.id(), *id));
-            place.dir.rows()?.write(out, false)?;
+            expired.iter().for_each(|id| rows::delete_producer(&mut out, location.plog.id(), *id));
+            location.dir.rows()?.write(out, false)?;
         }
         Ok(expired.len())
     }
 
-    /// Moves the log start up to `offset`; lower values change nothing. What lies below is never served again.
+    /// Advances the log start offset; ignores lower values. Records below it are never served again.
     pub fn set_log_start(&self, offset: i64) -> Result<(), StoreError> {
         let mut inner = self.inner.lock();
-        let place = self.place.load();
-        if offset <= place.plog.bounds().log_start {
+        let location = self.location.load();
+        if offset <= location.plog.bounds().log_start {
             return Ok(());
         }
-        place.plog.set_log_start(offset)?;
+        location.plog.set_log_start(offset)?;
         inner.end = inner.end.max(offset);
         if let Some(state) = inner.state.as_deref_mut() {
             state.epochs.truncate_start(offset);
@@ -399,101 +400,101 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Drops everything and goes on at `offset`, which is beyond the end; waits for the disk. Producers are forgotten, as
-    /// what they wrote is.
-    pub fn restart(&self, offset: i64) -> Result<(), StoreError> {
+    /// Discards all batches and producer state and continues at `offset`, which is beyond the log end offset. Blocks on
+    /// disk.
+    pub fn truncate_fully_and_start_at(&self, offset: i64) -> Result<(), StoreError> {
         let mut inner = self.inner.lock();
-        let place = self.place.load();
+        let location = self.location.load();
         if offset <= inner.end {
             return Ok(());
         }
-        place.plog.set_log_start(offset)?;
+        location.plog.set_log_start(offset)?;
         inner.end = offset;
         let state = Box::new(LogState::default());
         let mut out = KvBatch::default();
-        state.put(place.plog.id(), offset, &mut out);
+        state.put(location.plog.id(), offset, &mut out);
         inner.state = Some(state);
-        place.dir.store()?.sync()?;
-        place.dir.rows()?.write(out, true)
+        location.dir.store()?.sync()?;
+        location.dir.rows()?.write(out, true)
     }
 
-    /// Cuts the log back to `to` and its state with it; waits for the disk. `to` beyond the end only drops epochs
-    /// that start there.
+    /// Truncates the log and its state to `to`; blocks on disk. If `to` is at or beyond the end, only drops epochs that
+    /// start there.
     pub fn truncate(&self, to: i64) -> Result<(), StoreError> {
         let mut inner = self.inner.lock();
-        let place = self.place.load();
+        let location = self.location.load();
         if to >= inner.end {
             self.state(&mut inner)?.epochs.truncate_end(to);
             return Ok(());
         }
-        // Made anew of what is left. Should that fail, whoever needs it next tries again before anything is appended.
+        // Rebuild the state from the remaining batches. If that fails, the next use retries before any append.
         inner.state = None;
-        inner.cut_to = inner.cut_to.min(to);
-        let cut = place.plog.truncate(to);
-        // Also if it was cut and something failed afterwards.
-        inner.end = place.plog.bounds().end;
-        cut?;
+        inner.truncated_to = inner.truncated_to.min(to);
+        let truncated = location.plog.truncate(to);
+        // The store may have truncated the log even if it reports an error.
+        inner.end = location.plog.bounds().end;
+        truncated?;
         self.state(&mut inner).map(|_| ())
     }
 
-    /// Runs `change` while no append can happen; it may put the log into another place that holds the same batches.
-    /// `change` is told the end of the log, and where it was cut as [`PartitionLog::take_cut`] would tell.
+    /// Blocks appends and runs `change`, which returns a new location that holds the same batches. `change` receives
+    /// the log end offset and the result of [`PartitionLog::take_truncation`].
     pub(crate) fn relocate(
         &self,
-        change: impl FnOnce(&Place, &LogState, (i64, i64)) -> Result<Place, StoreError>,
+        change: impl FnOnce(&LogLocation, &LogState, (i64, i64)) -> Result<LogLocation, StoreError>,
     ) -> Result<(), StoreError> {
         let mut inner = self.inner.lock();
-        let place = self.place.load_full();
-        let ends = (inner.end, std::mem::replace(&mut inner.cut_to, i64::MAX));
+        let location = self.location.load_full();
+        let ends = (inner.end, std::mem::replace(&mut inner.truncated_to, i64::MAX));
         let state = self.state(&mut inner)?;
-        let next = change(&place, state, ends)?;
-        next.plog.set_copy(place.plog.is_copy());
-        self.place.store(Arc::new(next));
+        let next = change(&location, state, ends)?;
+        next.plog.set_copy(location.plog.is_copy());
+        self.location.store(Arc::new(next));
         Ok(())
     }
 
-    /// Runs `change`, which makes an empty log that starts at `at`, while no append can happen, and goes on there.
+    /// Blocks appends and switches to the empty log that `change` creates, starting at offset `at`.
     pub(crate) fn replace(
         &self,
         at: i64,
-        change: impl FnOnce(&Place) -> Result<Arc<dyn Plog>, StoreError>,
+        change: impl FnOnce(&LogLocation) -> Result<Arc<dyn Plog>, StoreError>,
     ) -> Result<(), StoreError> {
         let mut inner = self.inner.lock();
-        let place = self.place.load_full();
-        let plog = change(&place)?;
-        plog.set_copy(place.plog.is_copy());
+        let location = self.location.load_full();
+        let plog = change(&location)?;
+        plog.set_copy(location.plog.is_copy());
         inner.end = at;
-        inner.cut_to = inner.cut_to.min(at);
+        inner.truncated_to = inner.truncated_to.min(at);
         inner.state = Some(Box::default());
-        self.place.store(Arc::new(Place { dir: place.dir.clone(), plog }));
+        self.location.store(Arc::new(LogLocation { dir: location.dir.clone(), plog }));
         Ok(())
     }
 
-    /// The lowest offset that the log was cut to since the last call, `i64::MAX` if it was not: what was copied from
-    /// at or above it is not to be trusted.
-    pub(crate) fn take_cut(&self) -> i64 {
-        std::mem::replace(&mut self.inner.lock().cut_to, i64::MAX)
+    /// The lowest truncation offset since the last call, `i64::MAX` if none. Batches copied from that offset on are
+    /// stale.
+    pub(crate) fn take_truncation(&self) -> i64 {
+        std::mem::replace(&mut self.inner.lock().truncated_to, i64::MAX)
     }
 
-    /// What was committed at least, as noted before the last restart; may wait for the disk.
-    pub fn noted_high_watermark(&self) -> Result<Option<i64>, StoreError> {
-        let place = self.place.load();
-        rows::get_high_watermark(&*place.dir.rows()?, place.plog.id())
+    /// The checkpointed high watermark, a lower bound on the committed offset; may block on disk.
+    pub fn checkpointed_high_watermark(&self) -> Result<Option<i64>, StoreError> {
+        let location = self.location.load();
+        rows::get_high_watermark(&*location.dir.rows()?, location.plog.id())
     }
 
-    /// Adds a row that notes the high watermark to a batch for the rows of `dir`; false if the log is not there.
-    pub fn note_high_watermark(&self, dir: &Arc<LogDir>, out: &mut KvBatch, high_watermark: i64) -> bool {
-        let place = self.place.load();
-        let here = Arc::ptr_eq(&place.dir, dir);
+    /// Adds a high watermark checkpoint to `out`, a write batch for `dir`. False if the log is in another directory.
+    pub fn checkpoint_high_watermark(&self, dir: &Arc<LogDir>, out: &mut KvBatch, high_watermark: i64) -> bool {
+        let location = self.location.load();
+        let here = Arc::ptr_eq(&location.dir, dir);
         if here {
-            rows::put_high_watermark(out, place.plog.id(), high_watermark);
+            rows::put_high_watermark(out, location.plog.id(), high_watermark);
         }
         here
     }
 }
 
-/// Splits the next batch off `records`, if it is whole and may follow a log that ends at `end`.
-fn replicated(
+/// Splits the next batch off `records`, if it is complete and valid after log end offset `end`.
+fn next_replicated_batch(
     records: &mut Bytes,
     end: i64,
     leader_epoch: i32,
@@ -502,10 +503,7 @@ fn replicated(
     let Some(view) = BatchView::new(records) else {
         return Ok(None);
     };
-    let size = usize::try_from(view.length_field()).map_or(0, |n| n + batch::LOG_OVERHEAD);
-    if size < batch::HEADER_LEN {
-        return Err(AppendError::Corrupt("a batch is smaller than its header"));
-    }
+    let size = view.size().ok_or(AppendError::Corrupt("a batch is smaller than its header"))?;
     if size > records.len() || view.leader_epoch() > leader_epoch {
         return Ok(None);
     }
@@ -523,7 +521,7 @@ fn replicated(
     Ok(Some(bytes))
 }
 
-/// Queues a batch that carries its offsets, and takes it into the state. Returns its last offset.
+/// Queues a batch whose offsets are assigned and applies it to the state. Returns its last offset.
 fn append(plog: &dyn Plog, state: &mut LogState, bytes: Bytes, origin: Origin) -> Result<i64, AppendError> {
     let view = BatchView::new(&bytes).ok_or(AppendError::Corrupt("the batch is smaller than its header"))?;
     let last_offset = view.last_offset();
@@ -538,6 +536,10 @@ fn append(plog: &dyn Plog, state: &mut LogState, bytes: Bytes, origin: Origin) -
         Origin::Client => plog.append(batch)?,
         Origin::Coordinator => plog.append_from_reserve(batch)?,
     }
-    state.take(view);
+    state.apply(view);
     Ok(last_offset)
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::LogLocation as Place;

@@ -1,21 +1,22 @@
-//! What a log remembers of each idempotent producer: epoch, the last five batches, an open transaction.
-//! Kafka: `ProducerAppendInfo.java`, `ProducerStateEntry.java`, `ProducerStateManager.java` (KIP-98, KIP-360).
+//! Per-partition state of idempotent producers: epoch, last five batches, open transaction. Kafka:
+//! `ProducerAppendInfo.java`, `ProducerStateEntry.java`, `ProducerStateManager.java` (KIP-98, KIP-360).
 
 use std::collections::BTreeMap;
 
 use millrace_records::batch::{BatchView, NO_PRODUCER_EPOCH, NO_SEQUENCE, NO_TIMESTAMP, increment_sequence};
+use millrace_records::record::Records;
 
 use crate::error::AppendError;
 use crate::validate::Origin;
 
-/// Batches that are remembered to recognise a resend; why clients may have five requests in flight.
+/// Batches retained per producer to detect duplicates. This is why clients may have five requests in flight.
 pub const WINDOW: usize = 5;
 /// Coordinator epoch of a producer that never had a transaction marker.
 pub const NO_COORDINATOR_EPOCH: i32 = -1;
 
-/// One remembered batch.
+/// A retained batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct BatchMark {
+pub struct BatchMetadata {
     pub last_sequence: i32,
     pub offset_delta: i32,
     pub last_offset: i64,
@@ -23,7 +24,7 @@ pub struct BatchMark {
     pub timestamp: i64,
 }
 
-impl BatchMark {
+impl BatchMetadata {
     pub fn first_sequence(&self) -> i32 {
         increment_sequence(self.last_sequence, -self.offset_delta)
     }
@@ -37,18 +38,18 @@ impl BatchMark {
 pub struct Producer {
     pub epoch: i16,
     pub coordinator_epoch: i32,
-    /// Timestamp of the last batch or marker, ms; what expiry goes by.
+    /// Timestamp of the last batch or marker in ms. Expiration is measured from it.
     pub last_timestamp: i64,
     /// First offset of the open transaction, −1 if there is none.
     pub txn_first_offset: i64,
-    marks: [BatchMark; WINDOW],
+    batches: [BatchMetadata; WINDOW],
     len: u8,
 }
 
 impl PartialEq for Producer {
     fn eq(&self, other: &Producer) -> bool {
-        let facts = |p: &Producer| (p.epoch, p.coordinator_epoch, p.last_timestamp, p.txn_first_offset);
-        facts(self) == facts(other) && self.marks() == other.marks()
+        let fields = |p: &Producer| (p.epoch, p.coordinator_epoch, p.last_timestamp, p.txn_first_offset);
+        fields(self) == fields(other) && self.batches() == other.batches()
     }
 }
 
@@ -61,36 +62,36 @@ impl Default for Producer {
             coordinator_epoch: NO_COORDINATOR_EPOCH,
             last_timestamp: NO_TIMESTAMP,
             txn_first_offset: -1,
-            marks: [BatchMark::default(); WINDOW],
+            batches: [BatchMetadata::default(); WINDOW],
             len: 0,
         }
     }
 }
 
 impl Producer {
-    /// Remembered batches, oldest first.
-    pub fn marks(&self) -> &[BatchMark] {
-        &self.marks[..usize::from(self.len)]
+    /// Retained batches, oldest first.
+    pub fn batches(&self) -> &[BatchMetadata] {
+        &self.batches[..usize::from(self.len)]
     }
 
     pub fn last_sequence(&self) -> i32 {
-        self.marks().last().map_or(NO_SEQUENCE, |m| m.last_sequence)
+        self.batches().last().map_or(NO_SEQUENCE, |m| m.last_sequence)
     }
 
     pub fn last_offset(&self) -> i64 {
-        self.marks().last().map_or(-1, |m| m.last_offset)
+        self.batches().last().map_or(-1, |m| m.last_offset)
     }
 
-    /// The remembered batch that `batch` repeats.
-    pub fn duplicate_of(&self, batch: BatchView<'_>) -> Option<BatchMark> {
+    /// The retained batch of which `batch` is a duplicate.
+    pub fn duplicate_of(&self, batch: BatchView<'_>) -> Option<BatchMetadata> {
         if batch.producer_epoch() != self.epoch {
             return None;
         }
         let (first, last) = (batch.base_sequence(), batch.last_sequence());
-        self.marks().iter().find(|m| m.last_sequence == last && m.first_sequence() == first).copied()
+        self.batches().iter().find(|m| m.last_sequence == last && m.first_sequence() == first).copied()
     }
 
-    /// Whether `batch` may follow what is known. Duplicates are looked for before.
+    /// Checks epoch, sequence and transaction state. The caller checks for duplicates first.
     fn check(&self, batch: BatchView<'_>, origin: Origin) -> Result<(), AppendError> {
         let (producer_id, epoch) = (batch.producer_id(), batch.producer_epoch());
         if epoch < self.epoch {
@@ -110,8 +111,8 @@ impl Producer {
         Ok(())
     }
 
-    /// Takes in a data batch that is in the log at the offsets it carries. One that is known already changes nothing.
-    pub fn take(&mut self, batch: BatchView<'_>) {
+    /// Applies an appended data batch. Applying a batch again changes nothing.
+    pub fn apply(&mut self, batch: BatchView<'_>) {
         if batch.last_offset() <= self.last_offset() {
             return;
         }
@@ -120,10 +121,10 @@ impl Producer {
             self.len = 0;
         }
         if usize::from(self.len) == WINDOW {
-            self.marks.copy_within(1.., 0);
+            self.batches.copy_within(1.., 0);
             self.len -= 1;
         }
-        self.marks[usize::from(self.len)] = BatchMark {
+        self.batches[usize::from(self.len)] = BatchMetadata {
             last_sequence: batch.last_sequence(),
             offset_delta: batch.last_offset_delta(),
             last_offset: batch.last_offset(),
@@ -136,7 +137,7 @@ impl Producer {
         }
     }
 
-    /// Takes in the end of a transaction.
+    /// Applies a transaction marker.
     fn end_txn(&mut self, epoch: i16, coordinator_epoch: i32, timestamp: i64) {
         if epoch != self.epoch {
             self.epoch = epoch;
@@ -151,17 +152,17 @@ impl Producer {
         self.txn_first_offset < 0 && now_ms.saturating_sub(self.last_timestamp) >= expiration_ms
     }
 
-    /// Forgets batches at or above `to`; true if there were any.
+    /// Drops batches at or above `to`; true if there were any.
     pub(crate) fn truncate(&mut self, to: i64) -> bool {
         let before = (self.len, self.txn_first_offset);
-        while self.len > 0 && self.marks[usize::from(self.len) - 1].last_offset >= to {
+        while self.len > 0 && self.batches[usize::from(self.len) - 1].last_offset >= to {
             self.len -= 1;
         }
         if self.txn_first_offset >= to {
             self.txn_first_offset = -1;
         }
         let lost = before != (self.len, self.txn_first_offset);
-        if lost && let Some(last) = self.marks().last() {
+        if lost && let Some(last) = self.batches().last() {
             self.last_timestamp = last.timestamp;
         }
         lost
@@ -172,15 +173,15 @@ impl Producer {
         out.extend_from_slice(&self.coordinator_epoch.to_be_bytes());
         out.extend_from_slice(&self.last_timestamp.to_be_bytes());
         out.extend_from_slice(&self.txn_first_offset.to_be_bytes());
-        for mark in self.marks() {
-            out.extend_from_slice(&mark.last_sequence.to_be_bytes());
-            out.extend_from_slice(&mark.offset_delta.to_be_bytes());
-            out.extend_from_slice(&mark.last_offset.to_be_bytes());
-            out.extend_from_slice(&mark.timestamp.to_be_bytes());
+        for retained in self.batches() {
+            out.extend_from_slice(&retained.last_sequence.to_be_bytes());
+            out.extend_from_slice(&retained.offset_delta.to_be_bytes());
+            out.extend_from_slice(&retained.last_offset.to_be_bytes());
+            out.extend_from_slice(&retained.timestamp.to_be_bytes());
         }
     }
 
-    /// `None` for bytes of another shape.
+    /// `None` if the bytes are malformed.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Producer> {
         let (epoch, rest) = bytes.split_first_chunk()?;
         let (coordinator_epoch, rest) = rest.split_first_chunk()?;
@@ -193,27 +194,27 @@ impl Producer {
             txn_first_offset: i64::from_be_bytes(*txn_first_offset),
             ..Producer::default()
         };
-        let (marks, []) = rest.as_chunks::<MARK_SIZE>() else {
+        let (batches, []) = rest.as_chunks::<BATCH_METADATA_LEN>() else {
             return None;
         };
-        if marks.len() > WINDOW {
+        if batches.len() > WINDOW {
             return None;
         }
-        for (slot, mark) in producer.marks.iter_mut().zip(marks) {
-            *slot = decode_mark(mark)?;
+        for (slot, retained) in producer.batches.iter_mut().zip(batches) {
+            *slot = decode_batch_metadata(retained)?;
         }
-        producer.len = marks.len() as u8;
+        producer.len = batches.len() as u8;
         Some(producer)
     }
 }
 
-const MARK_SIZE: usize = 24;
+const BATCH_METADATA_LEN: usize = 24;
 
-fn decode_mark(bytes: &[u8; MARK_SIZE]) -> Option<BatchMark> {
+fn decode_batch_metadata(bytes: &[u8; BATCH_METADATA_LEN]) -> Option<BatchMetadata> {
     let (last_sequence, rest) = bytes.split_first_chunk()?;
     let (offset_delta, rest) = rest.split_first_chunk()?;
     let (last_offset, rest) = rest.split_first_chunk()?;
-    Some(BatchMark {
+    Some(BatchMetadata {
         last_sequence: i32::from_be_bytes(*last_sequence),
         offset_delta: i32::from_be_bytes(*offset_delta),
         last_offset: i64::from_be_bytes(*last_offset),
@@ -221,12 +222,12 @@ fn decode_mark(bytes: &[u8; MARK_SIZE]) -> Option<BatchMark> {
     })
 }
 
-/// What an append may do, as far as producers are concerned.
+/// The result of checking a batch against the producer state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum AppendDecision {
     Append,
     /// The batch is already in the log.
-    Duplicate(BatchMark),
+    Duplicate(BatchMetadata),
 }
 
 /// All producers of one partition.
@@ -236,19 +237,19 @@ pub struct Producers {
 }
 
 impl Producers {
-    /// Whether a batch that a client or coordinator sends may be appended; `after_gap` as in [`LeaderAppend`]. Changes
-    /// nothing.
+    /// Checks whether a batch from a client or coordinator may be appended, without changing state. For `after_gap` see
+    /// [`LeaderAppend`].
     ///
     /// [`LeaderAppend`]: crate::LeaderAppend
-    pub fn check(&self, batch: BatchView<'_>, origin: Origin, after_gap: bool) -> Result<Verdict, AppendError> {
+    pub fn check(&self, batch: BatchView<'_>, origin: Origin, after_gap: bool) -> Result<AppendDecision, AppendError> {
         if !batch.has_producer_id() {
-            return Ok(Verdict::Append);
+            return Ok(AppendDecision::Append);
         }
         let producer_id = batch.producer_id();
         let known = self.map.get(&producer_id);
         if origin == Origin::Client {
-            if let Some(mark) = known.and_then(|p| p.duplicate_of(batch)) {
-                return Ok(Verdict::Duplicate(mark));
+            if let Some(retained) = known.and_then(|p| p.duplicate_of(batch)) {
+                return Ok(AppendDecision::Duplicate(retained));
             }
             if batch.is_transactional() && known.is_none_or(|p| p.txn_first_offset < 0) {
                 return Err(AppendError::InvalidTxnState { producer_id });
@@ -256,19 +257,19 @@ impl Producers {
         }
         match known {
             Some(known) => known.check(batch, origin)?,
-            // What was refused could never be appended behind this one.
+            // Accepting this batch would make the retry of the rejected one out of order for good.
             None if after_gap => {
                 let sequence = batch.base_sequence();
                 return Err(AppendError::OutOfOrderSequence { producer_id, sequence, last: NO_SEQUENCE });
             }
-            // Perhaps what was known expired: any sequence is a start.
+            // The producer's state may have expired, so accept any sequence.
             None => {}
         }
-        Ok(Verdict::Append)
+        Ok(AppendDecision::Append)
     }
 
-    /// Takes in a batch that is in the log at the offsets it carries.
-    pub fn take(&mut self, batch: BatchView<'_>) {
+    /// Applies an appended batch.
+    pub fn apply(&mut self, batch: BatchView<'_>) {
         if !batch.has_producer_id() {
             return;
         }
@@ -279,7 +280,7 @@ impl Producers {
             }
             return;
         }
-        self.map.entry(batch.producer_id()).or_default().take(batch);
+        self.map.entry(batch.producer_id()).or_default().apply(batch);
     }
 
     pub fn get(&self, producer_id: i64) -> Option<&Producer> {
@@ -308,7 +309,7 @@ impl Producers {
         self.map.values().map(|p| p.txn_first_offset).filter(|o| *o >= 0).min()
     }
 
-    /// Forgets the producers that have been silent for `expiration_ms`; returns their ids.
+    /// Removes producers that have been idle for `expiration_ms` and returns their ids.
     pub fn expire(&mut self, now_ms: i64, expiration_ms: i64) -> Vec<i64> {
         let expired: Vec<i64> =
             self.map.iter().filter(|(_, p)| p.is_expired(now_ms, expiration_ms)).map(|(id, _)| *id).collect();
@@ -318,7 +319,7 @@ impl Producers {
         expired
     }
 
-    /// Forgets batches at or above `to`. True if any producer lost one: its older batches must then be looked up.
+    /// Drops batches at or above `to`. True if any producer lost one; the caller must then reload its older batches.
     pub(crate) fn truncate(&mut self, to: i64) -> bool {
         let mut lost = false;
         for producer in self.map.values_mut() {
@@ -327,8 +328,8 @@ impl Producers {
         lost
     }
 
-    /// Removes the producers of whom no batch and no transaction is known any more.
-    pub(crate) fn drop_unknown(&mut self) {
+    /// Removes producers with neither a retained batch nor a transaction marker.
+    pub(crate) fn remove_empty(&mut self) {
         self.map.retain(|_, p| p.len > 0 || p.coordinator_epoch != NO_COORDINATOR_EPOCH);
     }
 }
@@ -343,7 +344,7 @@ impl EndTxnMarker {
     const COMMIT: i16 = 1;
 
     fn read(batch: BatchView<'_>) -> Option<EndTxnMarker> {
-        let record = millrace_records::record::Records::new(batch.payload(), batch.count().min(1)).next()?.ok()?;
+        let record = Records::new(batch.payload(), batch.count().min(1)).next()?.ok()?;
         let (_, kind) = record.key?.split_first_chunk::<2>()?;
         let kind = i16::from_be_bytes(*kind.first_chunk()?);
         if kind != Self::ABORT && kind != Self::COMMIT {
@@ -353,6 +354,10 @@ impl EndTxnMarker {
         Some(EndTxnMarker { coordinator_epoch: i32::from_be_bytes(*epoch.first_chunk()?) })
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{AppendDecision as Verdict, BatchMetadata as BatchMark};
 
 #[cfg(test)]
 mod tests {
@@ -377,30 +382,30 @@ mod tests {
         sequence: i32,
         count: i32,
         at: i64,
-    ) -> Result<Verdict, AppendError> {
+    ) -> Result<AppendDecision, AppendError> {
         let bytes = batch(epoch, sequence, count, at);
         let view = BatchView::new(&bytes).unwrap();
-        let verdict = producers.check(view, Origin::Client, false)?;
-        if verdict == Verdict::Append {
-            producers.take(view);
+        let decision = producers.check(view, Origin::Client, false)?;
+        if decision == AppendDecision::Append {
+            producers.apply(view);
         }
-        Ok(verdict)
+        Ok(decision)
     }
 
     #[test]
-    fn five_batches_are_recognised_and_a_sixth_is_not() {
+    fn duplicates_are_detected_among_the_last_five_batches() {
         let mut p = Producers::default();
         for i in 0..6 {
-            assert_eq!(append(&mut p, 0, i * 10, 10, i64::from(i) * 10).unwrap(), Verdict::Append);
+            assert_eq!(append(&mut p, 0, i * 10, 10, i64::from(i) * 10).unwrap(), AppendDecision::Append);
         }
         for i in 1..6 {
-            let Verdict::Duplicate(mark) = append(&mut p, 0, i * 10, 10, 900).unwrap() else {
-                panic!("not recognised")
+            let AppendDecision::Duplicate(retained) = append(&mut p, 0, i * 10, 10, 900).unwrap() else {
+                panic!("duplicate not detected")
             };
-            assert_eq!((mark.first_offset(), mark.last_offset), (i64::from(i) * 10, i64::from(i) * 10 + 9));
+            assert_eq!((retained.first_offset(), retained.last_offset), (i64::from(i) * 10, i64::from(i) * 10 + 9));
         }
         assert!(matches!(append(&mut p, 0, 0, 10, 900), Err(AppendError::OutOfOrderSequence { last: 59, .. })));
-        // The same first sequence with another length is no resend.
+        // A batch with the same first sequence but another length is not a duplicate.
         assert!(matches!(append(&mut p, 0, 50, 5, 900), Err(AppendError::OutOfOrderSequence { .. })));
     }
 
@@ -413,12 +418,12 @@ mod tests {
         let mut p = Producers::default();
         append(&mut p, 0, i32::MAX - 1, 5, 0).unwrap();
         assert_eq!(p.get(7).unwrap().last_sequence(), 2);
-        assert!(matches!(append(&mut p, 0, i32::MAX - 1, 5, 9).unwrap(), Verdict::Duplicate(_)));
+        assert!(matches!(append(&mut p, 0, i32::MAX - 1, 5, 9).unwrap(), AppendDecision::Duplicate(_)));
         append(&mut p, 0, 3, 1, 5).unwrap();
     }
 
     #[test]
-    fn epochs_rise_only_and_restart_at_zero() {
+    fn old_epochs_are_fenced_and_a_new_epoch_starts_at_sequence_zero() {
         let mut p = Producers::default();
         append(&mut p, 3, 40, 1, 0).unwrap();
         assert!(matches!(append(&mut p, 2, 41, 1, 1), Err(AppendError::InvalidProducerEpoch { current: 3, .. })));
@@ -429,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_producers_start_anywhere_and_expire() {
+    fn unknown_producers_start_at_any_sequence_and_expire() {
         let mut p = Producers::default();
         append(&mut p, 0, 500, 1, 0).unwrap();
         assert!(p.expire(1999, 1000).is_empty());
@@ -438,15 +443,15 @@ mod tests {
     }
 
     #[test]
-    fn unknown_producers_do_not_start_behind_a_gap() {
+    fn unknown_producers_are_rejected_after_a_gap() {
         let mut p = Producers::default();
         let bytes = batch(0, 10, 10, 0);
         let second = BatchView::new(&bytes).unwrap();
-        let refused = p.check(second, Origin::Client, true);
-        assert!(matches!(refused, Err(AppendError::OutOfOrderSequence { last: NO_SEQUENCE, .. })));
-        // What was refused was a batch that is in the log: it had been sent again.
+        let rejected = p.check(second, Origin::Client, true);
+        assert!(matches!(rejected, Err(AppendError::OutOfOrderSequence { last: NO_SEQUENCE, .. })));
+        // The rejected batch was a retry of one that is already in the log.
         append(&mut p, 0, 0, 10, 0).unwrap();
-        assert_eq!(p.check(second, Origin::Client, true).unwrap(), Verdict::Append);
+        assert_eq!(p.check(second, Origin::Client, true).unwrap(), AppendDecision::Append);
     }
 
     #[test]
@@ -462,12 +467,12 @@ mod tests {
         let view = BatchView::new(&bytes).unwrap();
         let mut p = Producers::default();
         assert!(matches!(p.check(view, Origin::Client, false), Err(AppendError::InvalidTxnState { .. })));
-        p.take(view);
+        p.apply(view);
         assert_eq!(p.first_open_txn(), Some(0));
         assert!(p.expire(i64::MAX, 0).is_empty());
     }
 
-    /// The rules in their plainest form: every batch ever appended is kept.
+    /// A reference implementation that keeps every batch.
     #[derive(Default)]
     struct Model {
         epoch: Option<i16>,
@@ -503,7 +508,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn follows_the_model(
+        fn matches_the_model(
             start in prop_oneof![Just(0), Just(i32::MAX - 6)],
             steps in proptest::collection::vec((0i16..3, 0i32..12, 1i32..4), 1..60),
         ) {
@@ -520,8 +525,8 @@ mod tests {
                 let got = append(&mut p, epoch, sequence, count, at);
                 let want = model.append(epoch, sequence, count, at);
                 match (got, want) {
-                    (Ok(Verdict::Append), Ok(None)) => at += i64::from(count),
-                    (Ok(Verdict::Duplicate(mark)), Ok(Some(first))) => prop_assert_eq!(mark.first_offset(), first),
+                    (Ok(AppendDecision::Append), Ok(None)) => at += i64::from(count),
+                    (Ok(AppendDecision::Duplicate(retained)), Ok(Some(first))) => prop_assert_eq!(retained.first_offset(), first),
                     (Err(_), Err(())) => {}
                     (got, want) => prop_assert!(false, "{:?} against {:?}", got, want),
                 }

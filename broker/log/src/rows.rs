@@ -1,15 +1,15 @@
-//! The small rows that a directory's store keeps for its logs.
+//! The key-value rows that a directory's store keeps for its logs.
 //!
 //! ```text
 //! 0x10 plog:u64                 → version:u8 end:i64 (epoch:i32 start:i64)*      state of a log up to `end`
 //! 0x11 plog:u64 producer:u64    → a producer, see `producer.rs`
-//! 0x12 plog:u64                 → version:u8 topic:16 partition:i32 role:u8 generation:u64   whose log it is
+//! 0x12 plog:u64                 → version:u8 topic:16 partition:i32 role:u8 generation:u64   owning partition
 //! 0x13                          → next plog:u64
-//! 0x14 plog:u64                 → high watermark:i64   a hint: what was committed at least
-//! 0x15 plog:u64                 → offset:i64   where the first records are missing after an offline repair
+//! 0x14 plog:u64                 → high watermark:i64   checkpoint, a lower bound
+//! 0x15 plog:u64                 → offset:i64   first gap left by an offline repair
 //! ```
 //!
-//! All numbers are big-endian, so that the rows of one log lie side by side.
+//! All numbers are big-endian, so the rows of one log are adjacent.
 
 use millrace_metadata::TopicId;
 use millrace_store::{Kv, KvBatch, PlogId, StoreError};
@@ -43,7 +43,7 @@ fn corrupt(what: &str) -> StoreError {
     StoreError::Corrupt { path: String::from("rows"), what: what.to_owned() }
 }
 
-/// What is known of a log below `end`, besides its producers.
+/// The leader epochs of a log up to offset `end`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StateRow {
     pub end: i64,
@@ -108,7 +108,7 @@ fn key_producer(key: &[u8]) -> Option<(PlogId, i64)> {
     Some((u64::from_be_bytes(*plog), u64::from_be_bytes(*rest.first_chunk()?) as i64))
 }
 
-/// Visits up to `limit` producers of all logs from `from` on; returns where to go on, `None` at the end.
+/// Visits up to `limit` producers across all logs, starting at `from`. Returns the next position, `None` at the end.
 pub fn sweep_producers(
     rows: &dyn Kv,
     from: (PlogId, i64),
@@ -145,18 +145,17 @@ pub fn delete_state(out: &mut KvBatch, plog: PlogId) {
 pub enum Role {
     /// The partition's log.
     Current,
-    /// A copy on its way to become the partition's log in this directory.
+    /// A copy that becomes the partition's log when its move completes.
     Future,
 }
 
-/// Whose log it is.
+/// The partition that a log belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Assignment {
     pub topic: TopicId,
     pub partition: i32,
     pub role: Role,
-    /// Of two current logs of one partition, the higher generation is right: a move between directories was cut off
-    /// before the old one was removed.
+    /// A move that is interrupted before it deletes the source leaves two current logs; the higher generation wins.
     pub generation: u64,
 }
 
@@ -207,7 +206,7 @@ pub fn scan_assignments(rows: &dyn Kv) -> Result<Vec<(PlogId, Assignment)>, Stor
     if damaged { Err(corrupt("the list of partition logs has an unknown format")) } else { Ok(out) }
 }
 
-/// The high watermark that was noted last; `None` if there is none of use.
+/// The last checkpointed high watermark; `None` if it is missing or malformed.
 pub fn get_high_watermark(rows: &dyn Kv, plog: PlogId) -> Result<Option<i64>, StoreError> {
     let bytes = rows.get(&key(HIGH_WATERMARK, plog))?;
     Ok(bytes.and_then(|bytes| bytes.as_slice().try_into().ok()).map(i64::from_be_bytes))
@@ -243,7 +242,7 @@ pub fn get_next_plog(rows: &dyn Kv) -> Result<PlogId, StoreError> {
     match rows.get(&[NEXT_PLOG])? {
         None => Ok(1),
         Some(bytes) => {
-            bytes.as_slice().try_into().map(u64::from_be_bytes).map_err(|_| corrupt("the next log id is damaged"))
+            bytes.as_slice().try_into().map(u64::from_be_bytes).map_err(|_| corrupt("the next log id is corrupt"))
         }
     }
 }
@@ -258,7 +257,7 @@ mod tests {
     use millrace_store::MemoryKv;
 
     #[test]
-    fn rows_come_back_and_those_of_one_log_lie_together() {
+    fn rows_round_trip_and_are_grouped_by_log() {
         let rows = MemoryKv::default();
         let mut out = KvBatch::default();
         let assignment = Assignment { topic: TopicId([7; 16]), partition: 3, role: Role::Future, generation: 9 };

@@ -1,5 +1,5 @@
-//! What follows from a log's batches: leader epochs and producers. Persisted as rows whenever a journal segment is
-//! done, loaded when first needed, brought up to date by reading the batches behind the rows.
+//! State derived from a log's batches: leader epochs and producers. It is persisted as rows whenever a journal segment
+//! is sealed. Loading reads the rows and replays the batches that follow them.
 
 use std::collections::BTreeMap;
 
@@ -11,11 +11,11 @@ use crate::epochs::Epochs;
 use crate::producer::{Producer, Producers};
 use crate::rows::{self, StateRow};
 
-/// Bytes that are read at a time to bring the state up to date.
-const FOLD_CHUNK: usize = 1 << 20;
-/// How far before a cut a producer's earlier batches are looked for, in bytes: what it may still send again is near.
-const LOOK_BACK: u64 = 64 << 20;
-/// Attempts to read rows that do not change meanwhile.
+/// Bytes per read during replay.
+const REPLAY_CHUNK_BYTES: usize = 1 << 20;
+/// Bytes before a truncation point to scan for a producer's earlier batches. A producer only retries recent ones.
+const LOOK_BACK_BYTES: u64 = 64 << 20;
+/// Attempts to read a consistent snapshot of the rows.
 const LOAD_ATTEMPTS: usize = 100;
 
 /// Epochs and producers of a log up to its end.
@@ -26,59 +26,59 @@ pub struct LogState {
 }
 
 impl LogState {
-    /// Takes in a batch that is in the log.
-    pub fn take(&mut self, batch: BatchView<'_>) {
+    /// Applies a batch that has been appended.
+    pub fn apply(&mut self, batch: BatchView<'_>) {
         self.epochs.assign(batch.leader_epoch(), batch.base_offset());
-        self.producers.take(batch);
+        self.producers.apply(batch);
     }
 
-    /// State of the end of `plog`, from its rows and the batches behind them, and whether the rows reach beyond the end
-    /// and must be corrected before the log grows.
+    /// Loads the state at the end of `plog`. The flag is true if the rows describe offsets beyond the end; they must
+    /// then be rewritten before the next append.
     pub fn load(plog: &dyn Plog, rows: &dyn Kv) -> Result<(LogState, bool), StoreError> {
         let bounds = plog.bounds();
         let (row, producers) = read_rows(rows, plog.id())?;
         let mut state = LogState { epochs: row.epochs, producers };
-        let cut = row.end > bounds.end;
-        if cut {
-            // The log was cut after the rows were written, and the process ended before they were corrected.
+        let rows_are_ahead = row.end > bounds.end;
+        if rows_are_ahead {
+            // The log was truncated, and the rows have not been rewritten yet, possibly because of a crash.
             state.truncate(plog, bounds.end)?;
         } else {
-            state.fold(plog, row.end.max(bounds.log_start), bounds.end)?;
+            state.replay(plog, row.end.max(bounds.log_start), bounds.end)?;
         }
         state.epochs.truncate_start(bounds.log_start);
-        Ok((state, cut))
+        Ok((state, rows_are_ahead))
     }
 
-    fn fold(&mut self, plog: &dyn Plog, from: i64, to: i64) -> Result<(), StoreError> {
-        each_batch(plog, from, to, &mut |batch| self.take(batch))
+    fn replay(&mut self, plog: &dyn Plog, from: i64, to: i64) -> Result<(), StoreError> {
+        for_each_batch(plog, from, to, &mut |batch| self.apply(batch))
     }
 
-    /// The state as it was when the log ended at `to`.
+    /// Rolls the state back to log end offset `to`.
     pub fn truncate(&mut self, plog: &dyn Plog, to: i64) -> Result<(), StoreError> {
         self.epochs.truncate_end(to);
         let before = self.producers.clone();
         if !self.producers.truncate(to) {
             return Ok(());
         }
-        // Batches that slid out of a producer's window are part of it again: look them up.
+        // Older batches move back into a producer's window, so read them from the log.
         let mut found: BTreeMap<i64, Producer> = BTreeMap::new();
-        each_batch(plog, look_back(plog, to)?, to, &mut |batch| {
+        for_each_batch(plog, look_back(plog, to)?, to, &mut |batch| {
             let id = batch.producer_id();
             if batch.has_producer_id() && before.get(id) != self.producers.get(id) && !batch.is_control() {
-                found.entry(id).or_default().take(batch);
+                found.entry(id).or_default().apply(batch);
             }
         })?;
         for (id, producer) in found {
-            let kept = self.producers.get(id).map_or(0, |p| p.marks().len());
-            if producer.marks().len() >= kept {
+            let kept = self.producers.get(id).map_or(0, |p| p.batches().len());
+            if producer.batches().len() >= kept {
                 self.producers.insert(id, producer);
             }
         }
-        self.producers.drop_unknown();
+        self.producers.remove_empty();
         Ok(())
     }
 
-    /// Rows that hold this state, as of `end`, in place of whatever is there.
+    /// Adds writes that replace the log's rows with this state as of offset `end`.
     pub fn put(&self, plog: PlogId, end: i64, out: &mut KvBatch) {
         rows::delete_state(out, plog);
         rows::put_state(out, plog, &StateRow { end, epochs: self.epochs.clone() });
@@ -88,20 +88,20 @@ impl LogState {
     }
 }
 
-/// The offset that lies [`LOOK_BACK`] before `to`, or the log's start.
+/// The offset that lies [`LOOK_BACK_BYTES`] before `to`, or the log's start.
 fn look_back(plog: &dyn Plog, to: i64) -> Result<i64, StoreError> {
     let log_start = plog.bounds().log_start;
     let mut bytes = 0;
     let extents = plog.extents(log_start, usize::MAX)?;
     let near = extents.iter().rev().filter(|extent| extent.first_offset < to).take_while(|extent| {
-        let within = bytes <= LOOK_BACK;
+        let within = bytes <= LOOK_BACK_BYTES;
         bytes += extent.bytes;
         within
     });
     Ok(near.last().map_or(log_start, |extent| extent.first_offset.max(log_start)))
 }
 
-/// State row and producers that belong together: a segment may be finished while they are read.
+/// Reads the state row and the matching producer rows. Retries if a segment is sealed in between.
 fn read_rows(rows: &dyn Kv, plog: PlogId) -> Result<(StateRow, Producers), StoreError> {
     for _ in 0..LOAD_ATTEMPTS {
         let before = rows::get_state(rows, plog)?;
@@ -112,12 +112,12 @@ fn read_rows(rows: &dyn Kv, plog: PlogId) -> Result<(StateRow, Producers), Store
     }
     Err(StoreError::Corrupt {
         path: String::from("rows"),
-        what: format!("the state of log {plog} does not come to rest"),
+        what: format!("the state of log {plog} kept changing while it was read"),
     })
 }
 
 /// Visits the batches of `[from, to)`.
-pub(crate) fn each_batch(
+pub(crate) fn for_each_batch(
     plog: &dyn Plog,
     from: i64,
     to: i64,
@@ -125,8 +125,13 @@ pub(crate) fn each_batch(
 ) -> Result<(), StoreError> {
     let mut at = from;
     while at < to {
-        let chunk =
-            plog.read(ReadSpec { from: at, until: to, max_bytes: FOLD_CHUNK, at_least_one: true, copy: false })?;
+        let chunk = plog.read(ReadSpec {
+            from: at,
+            until: to,
+            max_bytes: REPLAY_CHUNK_BYTES,
+            at_least_one: true,
+            copy: false,
+        })?;
         let before = at;
         for bytes in &chunk.batches {
             let Some(batch) = BatchView::new(bytes) else {
@@ -142,7 +147,7 @@ pub(crate) fn each_batch(
     Ok(())
 }
 
-/// Folds the batches of a finished journal segment into the rows.
+/// Applies the batches of a sealed journal segment to the rows.
 #[derive(Debug, Default)]
 pub struct LogDerive;
 
@@ -154,7 +159,7 @@ impl Derive for LogDerive {
             let Some(batch) = BatchView::new(bytes) else {
                 continue;
             };
-            // After a crash the same segment comes again.
+            // After a crash the store delivers the same segment again.
             if batch.base_offset() < state.end {
                 continue;
             }
@@ -167,7 +172,7 @@ impl Derive for LogDerive {
                 {
                     touched.insert(id, known);
                 }
-                touched.take(batch);
+                touched.apply(batch);
             }
         }
         rows::put_state(out, plog, &state);

@@ -1,5 +1,5 @@
-//! Offsets by timestamp, exact to the record: extents and batch descriptions narrow the search to one batch, whose
-//! records are then walked. Kafka: `UnifiedLog.fetchOffsetByTimestamp`, `LogSegment.findOffsetByTimestamp`.
+//! Finds the exact offset for a timestamp: extents and batch metadata narrow the search to one batch, whose records are
+//! then scanned. Kafka: `UnifiedLog.fetchOffsetByTimestamp`, `LogSegment.findOffsetByTimestamp`.
 
 use millrace_records::DecodeError;
 use millrace_records::batch::BatchView;
@@ -10,7 +10,7 @@ use millrace_store::{BatchMeta, Extent, ReadSpec};
 use crate::error::LogError;
 use crate::partition_log::PartitionLog;
 
-/// Extents and batch descriptions that are looked at in one go.
+/// Extents or batch index entries per lookup.
 const CHUNK: usize = 1024;
 
 /// A record found by its timestamp.
@@ -24,7 +24,7 @@ pub struct TimestampOffset {
 }
 
 impl PartitionLog {
-    /// The first record at or after the log start whose timestamp is at least `target`; may wait for the disk.
+    /// The first record at or after the log start whose timestamp is at least `target`; may block on disk.
     pub fn offset_for_timestamp(&self, target: i64) -> Result<Option<TimestampOffset>, LogError> {
         let start = self.log_start();
         let mut from = start;
@@ -45,7 +45,7 @@ impl PartitionLog {
         }
     }
 
-    /// The record with the largest timestamp, the first one if several have it (KIP-734); may wait for the disk.
+    /// The record with the largest timestamp, the first one if several have it (KIP-734); may block on disk.
     pub fn max_timestamp(&self) -> Result<Option<TimestampOffset>, LogError> {
         let start = self.log_start();
         let mut from = start;
@@ -76,8 +76,8 @@ impl PartitionLog {
         }
     }
 
-    /// The largest timestamp of the batch that holds `offset`, or of the next one after a gap; ms since 1970. `None` at the
-    /// end of the log, and for records without timestamps. May wait for the disk.
+    /// The max timestamp, in ms since 1970, of the batch that holds `offset` or follows the gap at it. `None` at the
+    /// end of the log and for records without timestamps. May block on disk.
     pub fn timestamp_near(&self, offset: i64) -> Result<Option<i64>, LogError> {
         let metas = self.index(offset.max(self.log_start()), 1)?;
         Ok(metas.first().map(|meta| meta.max_timestamp).filter(|ms| *ms >= 0))
@@ -94,7 +94,7 @@ impl PartitionLog {
         Ok(found)
     }
 
-    /// Visits the batches of `extent` that reach to `start` or beyond, until `visit` returns false.
+    /// Visits the batches of `extent` that end at or after `start`, until `visit` returns false.
     fn each_meta(
         &self,
         extent: Extent,
@@ -128,8 +128,8 @@ impl PartitionLog {
     }
 }
 
-/// The first record of a stored batch at or after offset `start` with at least the timestamp `target`. A batch that
-/// cannot be read, which validation rules out, holds none.
+/// The first record with offset ≥ `start` and timestamp ≥ `target`. Returns `None` for a malformed batch, which
+/// validation rules out.
 fn first_at_or_after(batch: BatchView<'_>, start: i64, target: i64) -> Option<TimestampOffset> {
     let walk = |source: &mut dyn FnMut() -> Result<(i64, i32), DecodeError>| {
         for _ in 0..batch.count() {
@@ -151,7 +151,7 @@ fn first_at_or_after(batch: BatchView<'_>, start: i64, target: i64) -> Option<Ti
             walk(&mut || next(&mut source))
         }
         codec => {
-            // The budget was kept to when the batch was taken in.
+            // Validation enforced the decompression limit on append.
             let mut source = StreamSource::new(codec, batch.payload(), u64::MAX).ok()?;
             walk(&mut || next(&mut source))
         }

@@ -1,5 +1,5 @@
-//! Checks a batch that a client sent, in Kafka's order and with Kafka's errors, and sets what a leader sets besides
-//! offsets. Kafka: `LogValidator.java`, `UnifiedLog.analyzeAndValidateRecords`, `ProduceRequest.validateRecords`.
+//! Validates a produced batch, in Kafka's order and with Kafka's errors, and applies the topic's timestamp type and
+//! codec. Kafka: `LogValidator.java`, `UnifiedLog.analyzeAndValidateRecords`, `ProduceRequest.validateRecords`.
 
 use bytes::BytesMut;
 use millrace_metadata::config::TopicConfig;
@@ -13,28 +13,28 @@ use millrace_records::record::{SliceSource, Source, skip_record};
 use crate::config::{Compression, TimestampType, topic_compression};
 use crate::error::{AppendError, RecordError};
 
-/// Record errors that are listed for one batch; the batch is refused as a whole anyway.
+/// Maximum record errors reported per batch; one is enough to reject it.
 pub const MAX_RECORD_ERRORS: usize = 1000;
 /// Produce version from which a client may send zstd (KIP-110).
 const FIRST_VERSION_WITH_ZSTD: i16 = 7;
 const ZSTD: u8 = 4;
 /// Codec ids above are undefined.
 const LAST_CODEC: u8 = 4;
-/// Uncompressed bytes that are looked at, and put into another codec, while others wait: some milliseconds each.
-const BRIEF_EXPANSION: u64 = 4 << 20;
-const BRIEF_RECOMPRESSION: u64 = 256 << 10;
-/// Least bytes of one record, its size byte included.
-const SMALLEST_RECORD: u64 = 7;
+/// Uncompressed bytes that inline validation may scan, and may recompress. Each takes a few milliseconds.
+const MAX_INLINE_SCAN_BYTES: u64 = 4 << 20;
+const MAX_INLINE_RECOMPRESSION_BYTES: u64 = 256 << 10;
+/// Minimum size of a record, including its size byte.
+const MIN_RECORD_BYTES: u64 = 7;
 
-/// Who writes: decides which checks apply (Kafka: `AppendOrigin`).
+/// The source of a batch, which decides the checks that apply (Kafka: `AppendOrigin`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
     Client,
-    /// A coordinator of this broker: trusted with control batches and sequence-less producers.
+    /// A local coordinator, which may write control batches and batches without sequence numbers.
     Coordinator,
 }
 
-/// The circumstances of a batch.
+/// Parameters of a validation.
 #[derive(Debug, Clone, Copy)]
 pub struct ValidateSpec<'a> {
     pub config: &'a TopicConfig,
@@ -44,70 +44,71 @@ pub struct ValidateSpec<'a> {
     pub now_ms: i64,
 }
 
-/// What was found in a valid batch.
+/// A summary of a valid batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Validated {
     pub record_count: i32,
     /// ms since 1970; −1 if no record has one.
     pub max_timestamp: i64,
-    /// The time that the broker stamped, −1 with CreateTime.
+    /// The broker's timestamp in ms, −1 with CreateTime.
     pub log_append_time: i64,
 }
 
-/// Checks `records`, which must hold exactly one v2 batch, and sets timestamp type, largest timestamp and codec as
-/// the topic wants them. Trailing bytes that are not a batch are cut off, as in Kafka.
+/// Validates `records`, which must hold exactly one v2 batch, and sets timestamp type, max timestamp and codec
+/// according to the topic. Drops a partial trailing batch, as Kafka does.
 pub fn validate(records: &mut BytesMut, spec: ValidateSpec<'_>) -> Result<Validated, AppendError> {
     check(records, spec, u64::MAX, u64::MAX)?.ok_or(AppendError::ExpandsTooFar)
 }
 
-/// As [`validate`], where others wait meanwhile: `None` if it would take long; nothing has changed then.
-pub fn validate_briefly(records: &mut BytesMut, spec: ValidateSpec<'_>) -> Result<Option<Validated>, AppendError> {
-    check(records, spec, BRIEF_EXPANSION, BRIEF_RECOMPRESSION)
+/// As [`validate`], with bounded work, for threads that serve other requests. Returns `None` and changes nothing if the
+/// batch exceeds the bound.
+pub fn validate_inline(records: &mut BytesMut, spec: ValidateSpec<'_>) -> Result<Option<Validated>, AppendError> {
+    check(records, spec, MAX_INLINE_SCAN_BYTES, MAX_INLINE_RECOMPRESSION_BYTES)
 }
 
-/// Expands up to `most` bytes, and only `most_recompressed` if they are to be put into another codec.
+/// Returns `None` beyond `max_scanned` uncompressed bytes, or beyond `max_recompressed` if the codec changes.
 fn check(
     records: &mut BytesMut,
     spec: ValidateSpec<'_>,
-    most: u64,
-    most_recompressed: u64,
+    max_scanned: u64,
+    max_recompressed: u64,
 ) -> Result<Option<Validated>, AppendError> {
-    let size = one_batch(records, spec.api_version)?;
-    let view = header(&records[..size], spec)?;
+    let size = single_batch_size(records, spec.api_version)?;
+    let view = validate_header(&records[..size], spec)?;
     let (codec, control) = (view.codec(), view.is_control());
     let target = topic_compression(spec.config).filter(|to| to.id() != codec && !(control && codec == 0));
-    let most = if target.is_some() { most_recompressed } else { most };
-    let found = match codec {
-        0 if target.is_some() && view.payload().len() as u64 > most => return Ok(None),
-        0 => walk(&mut SliceSource::new(view.payload()), view, spec)?,
+    let max_scanned = if target.is_some() { max_recompressed } else { max_scanned };
+    let summary = match codec {
+        0 if target.is_some() && view.payload().len() as u64 > max_scanned => return Ok(None),
+        0 => validate_records(&mut SliceSource::new(view.payload()), view, spec)?,
         _ => {
-            let budget = decompression_limit(size, usize::try_from(spec.config.max_message_bytes).unwrap_or(0));
-            if view.count() as u64 > budget / SMALLEST_RECORD {
+            let limit = decompression_limit(size, usize::try_from(spec.config.max_message_bytes).unwrap_or(0));
+            if view.count() as u64 > limit / MIN_RECORD_BYTES {
                 return Err(AppendError::ExpandsTooFar);
             }
-            let mut source = StreamSource::new(codec, view.payload(), budget.min(most)).map_err(malformed)?;
-            match walk(&mut source, view, spec) {
-                Err(AppendError::ExpandsTooFar) if most < budget => return Ok(None),
-                found => found?,
+            let mut source = StreamSource::new(codec, view.payload(), limit.min(max_scanned)).map_err(malformed)?;
+            match validate_records(&mut source, view, spec) {
+                Err(AppendError::ExpandsTooFar) if max_scanned < limit => return Ok(None),
+                summary => summary?,
             }
         }
     };
     records.truncate(size);
     let (max_timestamp, log_append_time) = match spec.config.message_timestamp_type {
-        TimestampType::CreateTime => (found.max_timestamp, NO_TIMESTAMP),
+        TimestampType::CreateTime => (summary.max_timestamp, NO_TIMESTAMP),
         TimestampType::LogAppendTime => (spec.now_ms, spec.now_ms),
     };
     if let Some(target) = target {
-        *records = recompress(records, found.bytes, target, spec.config)?;
+        *records = recompress(records, summary.bytes, target, spec.config)?;
     }
     let stamped = spec.config.message_timestamp_type == TimestampType::LogAppendTime;
     batch::set_max_timestamp(records, stamped, max_timestamp);
-    Ok(Some(Validated { record_count: found.count, max_timestamp, log_append_time }))
+    Ok(Some(Validated { record_count: summary.count, max_timestamp, log_append_time }))
 }
 
-/// Length of the one batch in `records`: what can be said before the partition is looked at
+/// Returns the size of the single batch in `records`, after the checks that need no partition
 /// (`ProduceRequest.validateRecords`).
-pub fn one_batch(records: &[u8], api_version: i16) -> Result<usize, AppendError> {
+pub fn single_batch_size(records: &[u8], api_version: i16) -> Result<usize, AppendError> {
     const NOT_ONE: &str = "Produce requests must have exactly one record batch per partition";
     let size = batch_size(records)?.ok_or_else(|| AppendError::invalid(NOT_ONE))?;
     if records[HEADER_LEN_UP_TO_MAGIC - 1] as i8 != MAGIC_V2 {
@@ -133,7 +134,7 @@ fn batch_size(bytes: &[u8]) -> Result<Option<usize>, AppendError> {
     length.copy_from_slice(&bytes[8..12]);
     let length = i32::from_be_bytes(length);
     if length < MIN_LENGTH_FIELD {
-        return Err(AppendError::Corrupt("the batch's length is below the least possible"));
+        return Err(AppendError::Corrupt("the batch length is below the minimum"));
     }
     if !(0..=MAGIC_V2).contains(&(bytes[HEADER_LEN_UP_TO_MAGIC - 1] as i8)) {
         return Err(AppendError::Corrupt("the batch has an unknown magic byte"));
@@ -143,7 +144,7 @@ fn batch_size(bytes: &[u8]) -> Result<Option<usize>, AppendError> {
 }
 
 /// The checks that need only the header and the checksum.
-fn header<'a>(bytes: &'a [u8], spec: ValidateSpec<'_>) -> Result<BatchView<'a>, AppendError> {
+fn validate_header<'a>(bytes: &'a [u8], spec: ValidateSpec<'_>) -> Result<BatchView<'a>, AppendError> {
     let view = BatchView::new(bytes).ok_or(AppendError::Corrupt("the batch is smaller than its header"))?;
     let client = spec.origin == Origin::Client;
     if client && view.base_offset() != 0 {
@@ -170,7 +171,7 @@ fn header<'a>(bytes: &'a [u8], spec: ValidateSpec<'_>) -> Result<BatchView<'a>, 
         return Err(AppendError::invalid("a batch with a producer id needs a sequence number"));
     }
     if client && view.has_producer_id() && view.producer_epoch() < 0 {
-        // Older than "none", as Kafka has it.
+        // Kafka reports a negative epoch as older than "no epoch".
         let (producer_id, epoch) = (view.producer_id(), view.producer_epoch());
         return Err(AppendError::InvalidProducerEpoch { producer_id, epoch, current: -1 });
     }
@@ -194,15 +195,19 @@ fn check_size(size: usize, config: &TopicConfig) -> Result<(), AppendError> {
     Ok(())
 }
 
-struct Walked {
+struct RecordSummary {
     count: i32,
-    /// Of all records, uncompressed.
+    /// Uncompressed size of all records.
     bytes: u64,
     max_timestamp: i64,
 }
 
-/// Walks all records without allocating; the error list is made only for a batch that is refused.
-fn walk<S: Source>(source: &mut S, view: BatchView<'_>, spec: ValidateSpec<'_>) -> Result<Walked, AppendError> {
+/// Validates all records. Allocates only for the error list of a rejected batch.
+fn validate_records<S: Source>(
+    source: &mut S,
+    view: BatchView<'_>,
+    spec: ValidateSpec<'_>,
+) -> Result<RecordSummary, AppendError> {
     let count = view.count();
     let base = view.base_timestamp();
     let range = TimestampRange::new(spec);
@@ -213,7 +218,7 @@ fn walk<S: Source>(source: &mut S, view: BatchView<'_>, spec: ValidateSpec<'_>) 
     for index in 0..count {
         let record = skip_record(source).map_err(malformed)?;
         if record.offset_delta != index {
-            return Err(AppendError::invalid("the offsets of the records do not count up from 0"));
+            return Err(AppendError::invalid("the record offset deltas are not consecutive from 0"));
         }
         let timestamp = base.wrapping_add(record.timestamp_delta);
         max_timestamp = max_timestamp.max(timestamp);
@@ -230,10 +235,10 @@ fn walk<S: Source>(source: &mut S, view: BatchView<'_>, spec: ValidateSpec<'_>) 
         }
     }
     if !source.at_end().map_err(malformed)? {
-        return Err(AppendError::invalid("bytes follow the last record"));
+        return Err(AppendError::invalid("the batch has trailing bytes after its last record"));
     }
     match (errors.is_empty(), bad_timestamp) {
-        (true, _) => Ok(Walked { count, bytes: source.position(), max_timestamp }),
+        (true, _) => Ok(RecordSummary { count, bytes: source.position(), max_timestamp }),
         (false, true) => Err(AppendError::InvalidTimestamp { records: errors }),
         (false, false) => {
             Err(AppendError::InvalidRecord { message: "one or more records have been rejected", records: errors })
@@ -241,58 +246,62 @@ fn walk<S: Source>(source: &mut S, view: BatchView<'_>, spec: ValidateSpec<'_>) 
     }
 }
 
-/// The timestamps that a CreateTime topic takes.
+/// The timestamps that a topic accepts.
 struct TimestampRange {
-    least: i64,
-    most: i64,
+    min: i64,
+    max: i64,
 }
 
 impl TimestampRange {
     fn new(spec: ValidateSpec<'_>) -> TimestampRange {
         match spec.config.message_timestamp_type {
-            TimestampType::LogAppendTime => TimestampRange { least: i64::MIN, most: i64::MAX },
+            TimestampType::LogAppendTime => TimestampRange { min: i64::MIN, max: i64::MAX },
             TimestampType::CreateTime => TimestampRange {
-                least: spec.now_ms.saturating_sub(spec.config.message_timestamp_before_max_ms),
-                most: spec.now_ms.saturating_add(spec.config.message_timestamp_after_max_ms),
+                min: spec.now_ms.saturating_sub(spec.config.message_timestamp_before_max_ms),
+                max: spec.now_ms.saturating_add(spec.config.message_timestamp_after_max_ms),
             },
         }
     }
 
     #[inline]
     fn allows(&self, timestamp: i64) -> bool {
-        (self.least..=self.most).contains(&timestamp) || timestamp == NO_TIMESTAMP
+        (self.min..=self.max).contains(&timestamp) || timestamp == NO_TIMESTAMP
     }
 }
 
 fn malformed(error: DecodeError) -> AppendError {
     match error {
-        DecodeError::Truncated => AppendError::invalid("the records end before their count is reached"),
-        DecodeError::Varint => AppendError::invalid("a record holds a malformed number"),
+        DecodeError::Truncated => AppendError::invalid("the batch has fewer records than its record count"),
+        DecodeError::Varint => AppendError::invalid("a record contains a malformed varint"),
         DecodeError::Size => AppendError::invalid("a record's size does not match its content"),
-        DecodeError::NegativeLength => AppendError::invalid("a record holds a negative length"),
-        DecodeError::Compression => AppendError::invalid("the compressed records are damaged"),
+        DecodeError::NegativeLength => AppendError::invalid("a record contains a negative length"),
+        DecodeError::Compression => AppendError::invalid("the compressed records are corrupt"),
         DecodeError::LimitExceeded => AppendError::ExpandsTooFar,
     }
 }
 
-/// The same batch in another codec; its records take `len` bytes. They stay as they are, and so do producer id, epoch and
-/// sequence.
+/// Re-encodes a batch of `len` uncompressed record bytes with another codec. Records, producer id, epoch and sequence
+/// are unchanged.
 fn recompress(records: &[u8], len: u64, to: Compression, config: &TopicConfig) -> Result<BytesMut, AppendError> {
     let (header, payload) = records.split_at(HEADER_LEN);
     let codec = BatchView::new(records).map_or(0, |view| view.codec());
     let limit = usize::try_from(config.max_message_bytes).unwrap_or(0);
     let mut out = BytesMut::with_capacity(records.len());
     out.extend_from_slice(header);
-    let most = limit.saturating_sub(HEADER_LEN);
-    compression::recompress((codec, payload), len, to, &mut out, most).map_err(|error| match error.kind() {
-        // Kafka finds the size out afterwards.
+    let max_payload = limit.saturating_sub(HEADER_LEN);
+    compression::recompress((codec, payload), len, to, &mut out, max_payload).map_err(|error| match error.kind() {
+        // Compression stopped at the limit, so the final size, which Kafka reports, is unknown.
         std::io::ErrorKind::FileTooLarge => AppendError::TooLarge { size: limit + 1, limit },
-        _ => AppendError::invalid("the records could not be compressed"),
+        _ => AppendError::invalid("failed to recompress the records"),
     })?;
     check_size(out.len(), config)?;
     batch::set_codec(&mut out, to.id());
     Ok(out)
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{single_batch_size as one_batch, validate_inline as validate_briefly};
 
 #[cfg(test)]
 mod tests;

@@ -1,22 +1,18 @@
-//! Logs of one partition in several directories: which one counts.
+//! Moves between log directories, and which of a partition's logs is current.
 
 use std::sync::{Arc, Barrier};
 
-use millrace_log::{DirSetup, LeaderAppend, LogDerive, LogDir, LogManager, Origin, PartitionKey, PartitionLog, Wanted};
+use millrace_log::manager::NoopObserver;
+use millrace_log::{
+    DirSetup, LeaderAppend, LogDerive, LogDir, LogManager, LogRequest, Origin, PartitionKey, PartitionLog,
+};
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::{DirId, TopicId};
-use millrace_records::batch::BatchHeader;
-use millrace_records::record::{Record, put_record};
-use millrace_store::{MemoryDisk, MemoryStore, Observer, ReadSpec, StoreError};
+use millrace_records::BatchBuilder;
+use millrace_store::{MemoryDisk, MemoryStore, ReadSpec, StoreError};
 
 const LOGS: i32 = 8;
 const ROUNDS: usize = 100;
-
-struct Nobody;
-impl Observer for Nobody {
-    fn durable(&self, _: i64) {}
-    fn failed(&self, _: &StoreError) {}
-}
 
 fn key(partition: i32) -> PartitionKey {
     (TopicId([1; 16]), partition)
@@ -31,21 +27,20 @@ fn on(disk: &MemoryDisk, number: u8) -> DirSetup {
     DirSetup { path: format!("/{number}").into(), id: DirId([number; 16]), store: Ok(Arc::new(store)) }
 }
 
-/// A log with one batch that only it has.
+/// A log with one batch that is unique to it.
 fn log(manager: &LogManager, partition: i32) -> Arc<PartitionLog> {
     log_of(manager, partition, 1)
 }
 
-/// The same, made or found when the metadata has reached `index`.
+/// As [`log`], at metadata index `index`.
 fn log_of(manager: &LogManager, partition: i32, index: u64) -> Arc<PartitionLog> {
-    let wanted = Wanted { key: key(partition), dir: DirId([3; 16]), old: false };
-    let slot = manager.place(&[wanted], index).remove(0).unwrap();
-    let log = manager.open_log(&slot, Arc::new(TopicConfig::default()), Arc::new(Nobody)).unwrap();
-    let mut payload = Vec::new();
-    let value = partition.to_be_bytes();
-    put_record(&mut payload, Record { timestamp_delta: 0, offset_delta: 0, key: None, value: Some(&value) }, &[]);
+    let request = LogRequest { key: key(partition), dir: DirId([3; 16]), preexisting: false };
+    let slot = manager.get_or_create(&[request], index).remove(0).unwrap();
+    let log = manager.open_log(&slot, Arc::new(TopicConfig::default()), Arc::new(NoopObserver)).unwrap();
+    let mut batch = BatchBuilder::new();
+    batch.append(1, None, Some(&partition.to_be_bytes()));
     let cx = LeaderAppend { origin: Origin::Client, api_version: 9, now_ms: 1, leader_epoch: 0, after_gap: false };
-    log.append_as_leader(BatchHeader::plain(1, 1).batch(&payload), cx).unwrap();
+    log.append_as_leader(batch.finish(), cx).unwrap();
     Arc::new(log)
 }
 
@@ -56,13 +51,13 @@ fn contents(log: &PartitionLog) -> Vec<bytes::Bytes> {
 }
 
 fn move_to(manager: &LogManager, partition: i32, log: &Arc<PartitionLog>, dir: &Arc<LogDir>) {
-    let mut copy = manager.begin_copy(key(partition), log, dir, Arc::new(Nobody)).unwrap();
+    let mut copy = manager.begin_copy(key(partition), log, dir, Arc::new(NoopObserver)).unwrap();
     while !copy.step().unwrap() {}
     copy.finish(manager, || ()).unwrap();
 }
 
 #[test]
-fn each_log_gets_a_place_of_its_own() {
+fn concurrent_moves_get_distinct_log_ids() {
     let manager = LogManager::open(vec![dir(3), dir(4)]);
     let logs: Vec<_> = (0..LOGS).map(|partition| log(&manager, partition)).collect();
     let before: Vec<_> = logs.iter().map(|log| contents(log)).collect();
@@ -78,28 +73,28 @@ fn each_log_gets_a_place_of_its_own() {
                 });
             }
         });
-        let mut places: Vec<_> = (0..LOGS).map(|partition| manager.slot(key(partition)).unwrap().plog).collect();
-        places.sort_unstable();
-        places.dedup();
-        assert_eq!(places.len(), logs.len(), "round {round}");
+        let mut ids: Vec<_> = (0..LOGS).map(|partition| manager.slot(key(partition)).unwrap().plog).collect();
+        ids.sort_unstable();
+        ids.dedup();
+        assert_eq!(ids.len(), logs.len(), "round {round}");
         let after: Vec<_> = logs.iter().map(|log| contents(log)).collect();
         assert_eq!(after, before, "round {round}");
     }
 }
 
 #[test]
-fn a_directory_that_was_away_does_not_bring_back_an_old_log() {
+fn a_returning_directory_does_not_resurrect_a_replaced_log() {
     let disks = [MemoryDisk::new(), MemoryDisk::new()];
     let started = |dirs: &[u8]| LogManager::open(dirs.iter().map(|d| on(&disks[usize::from(*d)], *d)).collect());
     let manager = started(&[0, 1]);
     let first = log_of(&manager, 0, 5);
     let from = manager.slot(key(0)).unwrap().dir.path().clone();
     let (old, new) = if from.ends_with("0") { (0u8, 1u8) } else { (1, 0) };
-    // Moved there and back, which raises its generation.
+    // Moving there and back raises the generation.
     move_to(&manager, 0, &first, &manager.dirs()[usize::from(new)]);
     move_to(&manager, 0, &first, &manager.dirs()[usize::from(old)]);
     manager.close().unwrap();
-    // The disk is gone, and the partition begins anew on the other one.
+    // The disk is removed, and the partition gets a new log on the other one.
     let manager = started(&[new]);
     log_of(&manager, 0, 9);
     manager.close().unwrap();
@@ -111,12 +106,12 @@ fn a_directory_that_was_away_does_not_bring_back_an_old_log() {
 }
 
 #[test]
-fn a_log_that_has_had_a_successor_is_not_copied() {
+fn a_replaced_log_is_not_copied() {
     let manager = LogManager::open(vec![dir(3), dir(4)]);
     let before = log(&manager, 0);
     manager.remove(key(0));
     let now = log(&manager, 0);
-    let copy = manager.begin_copy(key(0), &before, &manager.dirs()[1], Arc::new(Nobody));
+    let copy = manager.begin_copy(key(0), &before, &manager.dirs()[1], Arc::new(NoopObserver));
     assert!(matches!(copy.map(|_| ()), Err(StoreError::Closed)));
     assert_eq!(contents(&now).len(), 1);
 }

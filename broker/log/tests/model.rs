@@ -1,25 +1,20 @@
-//! The log against a plain model, over a disk that forgets what was not synced.
+//! Compares the log with a reference model, on a disk that loses unsynced writes.
 
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use millrace_log::manager::NoopObserver;
 use millrace_log::{
-    Compression, DirSetup, LeaderAppend, LogDerive, LogManager, Origin, PartitionKey, PartitionLog, Producer, Wanted,
+    DirSetup, LeaderAppend, LogDerive, LogManager, LogRequest, Origin, PartitionKey, PartitionLog, Producer,
 };
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::{DirId, TopicId};
-use millrace_records::batch::{BatchHeader, BatchView};
 use millrace_records::record::{Record, put_record};
-use millrace_store::{LogStore, MemoryDisk, MemoryStore, Observer, ReadSpec, StoreError};
+use millrace_records::{BatchBuilder, BatchHeader, BatchView, Compression};
+use millrace_store::{LogStore, MemoryDisk, MemoryStore, ReadSpec};
 use proptest::prelude::*;
 
 const KEY: PartitionKey = (TopicId([1; 16]), 0);
-
-struct Nobody;
-impl Observer for Nobody {
-    fn durable(&self, _: i64) {}
-    fn failed(&self, _: &StoreError) {}
-}
 
 fn setup(disk: &MemoryDisk) -> (MemoryStore, LogManager) {
     let store = MemoryStore::open_manual(disk, Arc::new(LogDerive)).unwrap();
@@ -28,27 +23,18 @@ fn setup(disk: &MemoryDisk) -> (MemoryStore, LogManager) {
 }
 
 fn open(manager: &LogManager) -> PartitionLog {
-    let slot = manager.place(&[Wanted { key: KEY, dir: DirId::ZERO, old: false }], 1).remove(0).unwrap();
-    manager.open_log(&slot, Arc::new(TopicConfig::default()), Arc::new(Nobody)).unwrap()
+    let slot =
+        manager.get_or_create(&[LogRequest { key: KEY, dir: DirId::ZERO, preexisting: false }], 1).remove(0).unwrap();
+    manager.open_log(&slot, Arc::new(TopicConfig::default()), Arc::new(NoopObserver)).unwrap()
 }
 
 fn batch(count: i32, timestamp: i64, producer: Option<(i64, i16, i32)>) -> BytesMut {
-    let mut payload = Vec::new();
+    let (id, epoch, base_sequence) = producer.unwrap_or((-1, -1, -1));
+    let mut builder = BatchBuilder::new().producer(id, epoch, base_sequence);
     for i in 0..count {
-        let value = [i as u8; 20];
-        let record = Record { timestamp_delta: i64::from(i), offset_delta: i, key: None, value: Some(&value) };
-        put_record(&mut payload, record, &[]);
+        builder.append(timestamp + i64::from(i), None, Some(&[i as u8; 20]));
     }
-    let (producer_id, producer_epoch, base_sequence) = producer.unwrap_or((-1, -1, -1));
-    let max_timestamp = timestamp + i64::from(count) - 1;
-    let fields = BatchHeader {
-        producer_id,
-        producer_epoch,
-        base_sequence,
-        max_timestamp,
-        ..BatchHeader::plain(count, timestamp)
-    };
-    fields.batch(&payload)
+    builder.finish()
 }
 
 fn cx(leader_epoch: i32) -> LeaderAppend {
@@ -57,15 +43,15 @@ fn cx(leader_epoch: i32) -> LeaderAppend {
 
 #[derive(Debug, Clone)]
 enum Op {
-    /// Records, a timestamp, and perhaps the producer that writes them.
+    /// Record count, timestamp and optional producer id.
     Append(i32, i64, Option<i64>),
     NewEpoch,
     Commit,
     Ingest,
-    /// How far from the end, or from the start, in offsets.
+    /// Distance in offsets from the end (`Truncate`) or from the start (`LogStart`).
     Truncate(i64),
     LogStart(i64),
-    /// How far the high watermark is from the end, and the limits: bytes, and the oldest timestamp that is kept.
+    /// Distance of the high watermark from the end, `retention.bytes`, and the oldest timestamp to keep.
     Retain(i64, Option<i64>, Option<i64>),
     Expire,
     Crash(usize),
@@ -91,12 +77,12 @@ fn ops(log_start: bool) -> impl Strategy<Value = Vec<Op>> {
     proptest::collection::vec(op, 1..60)
 }
 
-/// What a log is: its batches, and where it starts.
+/// The expected batches and log start offset.
 #[derive(Default)]
 struct Model {
     batches: Vec<Bytes>,
     log_start: i64,
-    /// Log starts that a crash may bring back.
+    /// Log start offsets that a crash may revert to.
     starts: Vec<i64>,
     durable_end: i64,
 }
@@ -108,10 +94,10 @@ impl Model {
     fn readable(&self) -> Vec<Bytes> {
         self.batches.iter().filter(|b| view(b).last_offset() >= self.log_start).cloned().collect()
     }
-    /// State that follows from all batches that were ever kept.
+    /// Producer state derived from all batches that were not truncated.
     fn producers(&self) -> Vec<(i64, Producer)> {
         let mut state = millrace_log::state::LogState::default();
-        self.batches.iter().for_each(|b| state.take(view(b)));
+        self.batches.iter().for_each(|b| state.apply(view(b)));
         state.producers.iter().map(|(id, p)| (id, *p)).collect()
     }
 }
@@ -151,11 +137,9 @@ fn by_timestamp(model: &Model, target: i64) -> Option<(i64, i64)> {
 fn records_are_found_by_time_in_compressed_batches() {
     let (_store, manager) = setup(&MemoryDisk::new());
     let log = open(&manager);
-    let codecs =
-        [Compression::None, Compression::Gzip(-1), Compression::Snappy, Compression::Lz4(9), Compression::Zstd(3)];
-    for (i, codec) in (0..).zip(codecs) {
+    for (i, codec) in (0..).zip(Compression::ALL) {
         let mut payload = Vec::new();
-        // Timestamps in no order: 100, 300, 200 above the batch's base.
+        // Unordered timestamps: 100, 300, 200 above the batch's base.
         for (offset_delta, timestamp_delta) in [(0, 100), (1, 300), (2, 200)] {
             put_record(&mut payload, Record { timestamp_delta, offset_delta, key: None, value: Some(b"v") }, &[]);
         }
@@ -178,7 +162,7 @@ fn records_are_found_by_time_in_compressed_batches() {
 }
 
 #[test]
-fn a_quiet_log_keeps_what_is_young_enough_and_no_more() {
+fn retention_by_time_is_exact_on_a_low_traffic_log() {
     const HOUR: i64 = 3_600_000;
     let (store, manager) = setup(&MemoryDisk::new());
     let log = open(&manager);
@@ -188,14 +172,14 @@ fn a_quiet_log_keeps_what_is_young_enough_and_no_more() {
         if hour % 30 == 29 {
             store.ingest().unwrap();
         }
-        log.retain(log.end(), hour * HOUR).unwrap();
+        log.apply_retention(log.end(), hour * HOUR).unwrap();
         // A record of exactly a day is not older than a day.
         assert_eq!(log.log_start(), (hour - 24).max(0), "after {hour} hours");
     }
-    // What is not committed stays, however old.
-    assert_eq!(log.retain(80, 1000 * HOUR).unwrap(), Some(80));
-    assert_eq!(log.retain(80, 1000 * HOUR).unwrap(), None);
-    assert_eq!(log.retain(100, 1000 * HOUR).unwrap(), Some(100));
+    // Uncommitted records never expire.
+    assert_eq!(log.apply_retention(80, 1000 * HOUR).unwrap(), Some(80));
+    assert_eq!(log.apply_retention(80, 1000 * HOUR).unwrap(), None);
+    assert_eq!(log.apply_retention(100, 1000 * HOUR).unwrap(), Some(100));
 }
 
 #[test]
@@ -209,12 +193,12 @@ fn retention_by_size_is_exact_to_the_batch() {
             log.append_as_leader(batch(1, 1000 - i, None), cx(0)).unwrap();
         }
         store.ingest().unwrap();
-        log.retain(log.end(), 2000).unwrap();
+        log.apply_retention(log.end(), 2000).unwrap();
         assert_eq!(log.bounds().bytes as i64, batches * size, "retention.bytes {limit}");
     }
 }
 
-struct World {
+struct Harness {
     disk: MemoryDisk,
     store: MemoryStore,
     manager: LogManager,
@@ -223,12 +207,12 @@ struct World {
     epoch: i32,
 }
 
-impl World {
-    fn new() -> World {
+impl Harness {
+    fn new() -> Harness {
         let disk = MemoryDisk::new();
         let (store, manager) = setup(&disk);
         let log = open(&manager);
-        World { disk, store, manager, log, model: Model::default(), epoch: 0 }
+        Harness { disk, store, manager, log, model: Model::default(), epoch: 0 }
     }
 
     fn run(&mut self, op: &Op) {
@@ -284,7 +268,7 @@ impl World {
         millrace_records::batch::set_offset_and_epoch(&mut bytes, appended.base_offset, self.epoch);
         self.model.batches.push(bytes.freeze());
         if next.is_some() {
-            // A resend is recognised and changes nothing.
+            // A retry is detected as a duplicate and changes nothing.
             let again = self.log.append_as_leader(batch(count, timestamp, next), cx(self.epoch)).unwrap();
             assert_eq!((again.base_offset, again.bytes), (appended.base_offset, 0));
         }
@@ -295,14 +279,14 @@ impl World {
         let (retention_bytes, retention_ms) = (bytes.unwrap_or(-1), oldest.map_or(-1, |oldest| NOW - oldest));
         self.log.set_config(Arc::new(TopicConfig { retention_bytes, retention_ms, ..TopicConfig::default() }));
         let mut left: i64 = self.model.readable().iter().map(|b| b.len() as i64).sum();
-        let goes = |batch: &Bytes| {
+        let is_deleted = |batch: &Bytes| {
             left -= batch.len() as i64;
             let expired = oldest.is_some_and(|oldest| view(batch).max_timestamp() < oldest);
             view(batch).last_offset() < high_watermark && (expired || bytes.is_some_and(|bytes| left >= bytes))
         };
-        let gone = self.model.readable().into_iter().take_while(goes).last();
-        let start = gone.map(|batch| view(&batch).last_offset() + 1);
-        assert_eq!(self.log.retain(high_watermark, NOW).unwrap(), start);
+        let last_deleted = self.model.readable().into_iter().take_while(is_deleted).last();
+        let start = last_deleted.map(|batch| view(&batch).last_offset() + 1);
+        assert_eq!(self.log.apply_retention(high_watermark, NOW).unwrap(), start);
         self.model.log_start = start.unwrap_or(self.model.log_start);
         self.model.starts.push(self.model.log_start);
     }
@@ -351,24 +335,24 @@ proptest! {
 
     #[test]
     fn a_log_without_retention_equals_the_model(ops in ops(false)) {
-        let mut world = World::new();
+        let mut harness = Harness::new();
         for op in &ops {
-            world.run(op);
-            world.check(true);
+            harness.run(op);
+            harness.check(true);
         }
     }
 
     #[test]
     fn a_log_with_retention_equals_the_model(ops in ops(true)) {
-        let mut world = World::new();
+        let mut harness = Harness::new();
         for op in &ops {
-            // A producer whose batches lie below the log start may be forgotten by a crash, and starts anew then.
+            // A crash may drop the state of a producer whose batches are below the log start offset.
             let op = match op {
                 Op::Append(n, t, _) => Op::Append(*n, *t, None),
                 op => op.clone(),
             };
-            world.run(&op);
-            world.check(false);
+            harness.run(&op);
+            harness.check(false);
         }
     }
 }

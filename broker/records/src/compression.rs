@@ -45,7 +45,7 @@ pub const EXPANSION_BASE: u64 = 32 << 20;
 pub const EXPANSION_RATIO: u64 = 256;
 /// Size of the decompression buffer in bytes.
 const WINDOW: usize = 16 << 10;
-/// Largest back-reference window that a zstd frame may ask for, as a power of two (the library's own default).
+/// Largest back-reference window that a zstd frame may declare, as a power of two (the library's own default).
 const ZSTD_MAX_WINDOW_LOG: u32 = 27;
 
 /// Maximum decompressed size of a batch of `compressed_len` bytes, given the topic's `max.message.bytes`.

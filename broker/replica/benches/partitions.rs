@@ -1,6 +1,6 @@
-//! Cost of many idle partitions: `cargo bench -p millrace-replica --bench partitions`. Prints how long it takes to
-//! create and to reopen them, and the resident bytes of each (this room, the log, and the in-memory store): without
-//! other replicas, with two that are led from here, and with two of which another broker leads.
+//! Cost of many idle partitions: `cargo bench -p millrace-replica --bench partitions`. Prints the time to create and to
+//! reopen them and the resident bytes of each (this crate, the log and the in-memory store), as single replica, as
+//! leader of three and as follower.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -43,11 +43,11 @@ fn image(replicas: &[i32]) -> Image {
     image
 }
 
-/// Each kind is measured in a process of its own, as freed memory would be used again.
+/// Each case runs in its own process, because freed memory would be reused.
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     const KINDS: [(&str, &[i32]); 3] = [("alone", &[1]), ("led", &[1, 2, 3]), ("followed", &[2, 3, 1])];
-    let asked = std::env::args().nth(1).unwrap_or_default();
-    match KINDS.iter().find(|(name, _)| *name == asked) {
+    let selected = std::env::args().nth(1).unwrap_or_default();
+    match KINDS.iter().find(|(name, _)| *name == selected) {
         Some((_, replicas)) => measure(replicas),
         None => {
             for (name, _) in KINDS {
@@ -66,29 +66,29 @@ fn measure(replicas: &[i32]) -> Result<(), Box<dyn std::error::Error>> {
     println!("replicas {replicas:?}");
     for what in ["create", "reopen"] {
         let before = resident_bytes();
-        let begun = Instant::now();
+        let started = Instant::now();
         let (manager, store) = start(&disk)?;
         manager.apply(&image, &|_| config.clone());
-        let elapsed = begun.elapsed();
+        let elapsed = started.elapsed();
         let each = resident_bytes().saturating_sub(before) / count;
         println!("  {what} {count} partitions: {} ms, {each} bytes resident each", elapsed.as_millis());
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut next = (*image).clone();
         next.index = 2;
         let next = Arc::new(next);
         manager.apply(&next, &|_| config.clone());
-        println!("    a metadata change that concerns none of them: {} µs", begun.elapsed().as_micros());
-        let begun = Instant::now();
+        println!("    an unrelated metadata change: {} µs", started.elapsed().as_micros());
+        let started = Instant::now();
         let shortened = manager.apply_retention(1);
-        println!("    a retention check ({shortened} shortened): {} µs", begun.elapsed().as_micros());
-        let begun = Instant::now();
+        println!("    a retention check ({shortened} shortened): {} µs", started.elapsed().as_micros());
+        let started = Instant::now();
         manager.tick(1 << 40);
-        println!("    a look at all replicas: {} µs", begun.elapsed().as_micros());
+        println!("    an ISR check: {} µs", started.elapsed().as_micros());
         for fetcher in manager.fetchers().all() {
             for what in ["first", "next"] {
-                let begun = Instant::now();
+                let started = Instant::now();
                 let named = fetcher.request(1 << 40, false).map_or(0, |request| request.partitions.len());
-                println!("    the {what} request to the leader names {named}: {} µs", begun.elapsed().as_micros());
+                println!("    the {what} fetch request lists {named}: {} µs", started.elapsed().as_micros());
             }
         }
         drop(manager);

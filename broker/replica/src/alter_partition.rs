@@ -1,144 +1,142 @@
-//! In-sync sets: what is proposed to the controller, and what it answers (`AlterPartitionManager.scala`).
+//! Collects ISR changes for AlterPartition and handles the controller's responses (`AlterPartitionManager.scala`).
 
 use millrace_metadata::ErrorCode;
 use millrace_metadata::command::{IsrChange, IsrState, PerPartition};
 
+use crate::isr::IsrContext;
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
-use crate::shared::{ReplicationSettings, Shared};
+use crate::shared::ReplicationSettings;
 
-/// Changes that are proposed in one call.
+/// Maximum changes per request.
 const MAX_CHANGES: usize = 5_000;
 
-/// Whether the proposal is made again.
+/// How to handle a failed proposal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Verdict {
-    /// The set stays as it was.
-    Refused,
-    /// The metadata will tell.
-    Wait,
-    Again,
+enum ErrorAction {
+    /// The ISR stays unchanged.
+    Discard,
+    /// The local state is outdated; wait for the next metadata image.
+    AwaitMetadata,
+    Retry,
 }
 
-/// What an error says of the proposal (`Partition.handleAlterPartitionError`).
-fn verdict(error: ErrorCode) -> Verdict {
+/// Kafka: `Partition.handleAlterPartitionError`.
+fn error_action(error: ErrorCode) -> ErrorAction {
     match error {
-        ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica => Verdict::Refused,
+        ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica => ErrorAction::Discard,
         ErrorCode::UnknownTopicOrPartition
         | ErrorCode::UnknownTopicId
         | ErrorCode::InvalidUpdateVersion
         | ErrorCode::FencedLeaderEpoch
         | ErrorCode::NewLeaderElected
-        | ErrorCode::InvalidRequest => Verdict::Wait,
-        // Whatever else goes wrong between the brokers may be over the next time.
-        _ => Verdict::Again,
+        | ErrorCode::InvalidRequest => ErrorAction::AwaitMetadata,
+        // Any other error may be transient.
+        _ => ErrorAction::Retry,
     }
 }
 
 impl ReplicaManager {
-    /// Resolves when there is an in-sync set to propose. For one task at a time.
+    /// Resolves when there is an ISR change to propose. Only one task may wait at a time.
     pub async fn isr_wanted(&self) {
-        self.shared().isr.filled().await;
+        self.shared().isr.non_empty().await;
     }
 
-    /// The in-sync sets to propose to the controller now (AlterPartition). Each is in flight until it is answered, and
-    /// until then its partition proposes no other. `now_ms`: steady time, in ms.
+    /// Takes the ISR changes to send in AlterPartition. Each is in flight until its response, and its partition
+    /// proposes no other meanwhile. `now_ms` is monotonic.
     pub fn isr_changes(&self, now_ms: i64) -> Vec<IsrChange> {
-        self.shared().saw(now_ms);
+        self.shared().advance_clock(now_ms);
         let brokers = self.shared().brokers();
         let keys = self.shared().isr.take(MAX_CHANGES);
         let propose = |(topic, index)| {
             let partition = self.partition_by_id(&topic, index).ok()?;
             let state = partition.locked_state();
             let (isr, partition_epoch) = partition.progress().propose(&brokers)?;
-            // What is led is recovered: an unclean election ends with the leader's own log (`Partition.makeLeader`).
+            // A leader is always recovered: after an unclean election its own log is authoritative
+            // (`Partition.makeLeader`).
             let (leader_epoch, recovering) = (state.leader_epoch, false);
             Some(IsrChange { topic, partition: index, leader_epoch, partition_epoch, isr, recovering })
         };
         keys.into_iter().filter_map(propose).collect()
     }
 
-    /// What became of proposals. A decision counts when an image shows it. `None`: they were not decided as a whole, or it
-    /// is not known whether they were; they stay pending, which keeps acknowledged records safe either way, and are
-    /// proposed again. True if there is something to propose again, after a pause.
-    pub fn isr_answered(&self, sent: Vec<IsrChange>, answer: Option<PerPartition<IsrState>>) -> bool {
-        let answer = answer.unwrap_or_default();
-        let mut again = false;
+    /// Handles the response to `sent`; an accepted change takes effect with its metadata image. With `None`, the
+    /// request failed or its outcome is unknown. The changes then stay pending, which keeps acknowledged records safe
+    /// either way, and are retried. True if there is something to retry after a backoff.
+    pub fn isr_answered(&self, sent: Vec<IsrChange>, response: Option<PerPartition<IsrState>>) -> bool {
+        let response = response.unwrap_or_default();
+        let mut retry = false;
         for change in &sent {
             let key = (change.topic, change.partition);
             let Ok(partition) = self.partition_by_id(&key.0, key.1) else {
                 continue;
             };
-            let told = answer.iter().find(|(k, _)| *k == key).map(|(_, result)| result);
-            match told {
+            let result = response.iter().find(|(k, _)| *k == key).map(|(_, result)| result);
+            match result {
                 Some(Ok(state)) => {
-                    partition.progress().with_remotes(|remotes, _| remotes.decided(state));
+                    partition.progress().with_isr_tracker(|tracker, _| tracker.on_accepted(state));
                 }
                 Some(Err(error)) => {
                     let (topic, index, code) = (partition.topic(), partition.index(), error.code);
-                    tracing::info!(%topic, partition = index, ?code, "the in-sync set was not changed");
-                    again |= self.isr_failed(&partition, change, verdict(error.code));
+                    tracing::info!(%topic, partition = index, ?code, "the controller rejected an ISR change");
+                    retry |= self.handle_isr_error(&partition, change, error_action(error.code));
                 }
-                None => again |= self.isr_failed(&partition, change, Verdict::Again),
+                None => retry |= self.handle_isr_error(&partition, change, ErrorAction::Retry),
             }
         }
-        again
+        retry
     }
 
-    fn isr_failed(&self, partition: &Partition, change: &IsrChange, verdict: Verdict) -> bool {
+    fn handle_isr_error(&self, partition: &Partition, change: &IsrChange, action: ErrorAction) -> bool {
         let (leader_epoch, partition_epoch) = (change.leader_epoch, change.partition_epoch);
-        let again = partition.progress().with_remotes(|remotes, _| match verdict {
-            Verdict::Wait => false,
-            Verdict::Refused => remotes.refused(leader_epoch, partition_epoch),
-            Verdict::Again => remotes.ask_again(leader_epoch, partition_epoch),
+        let retry = partition.progress().with_isr_tracker(|tracker, _| match action {
+            ErrorAction::AwaitMetadata => false,
+            ErrorAction::Discard => tracker.on_rejected(leader_epoch, partition_epoch),
+            ErrorAction::Retry => tracker.on_retriable_error(leader_epoch, partition_epoch),
         });
-        if again == Some(true) {
+        if retry == Some(true) {
             self.shared().isr.push(partition.key());
         }
-        again == Some(true)
+        retry == Some(true)
     }
 
-    /// Looks at all replicas of what is led here: those that lag for longer than `replica.lag.time.max.ms` shall leave
-    /// the in-sync set, those that may join it shall. To be called every half of that time.
+    /// Proposes ISR changes for all partitions led here: removes followers that have lagged for
+    /// `replica.lag.time.max.ms` and adds those that have caught up. Call it every half of that time.
     pub fn tick(&self, now_ms: i64) {
-        self.shared().saw(now_ms);
-        self.review_replicas();
+        self.shared().advance_clock(now_ms);
+        self.evaluate_isr();
     }
 
-    pub(crate) fn review_replicas(&self) {
+    pub(crate) fn evaluate_isr(&self) {
         for partition in self.partitions().iter().filter(|partition| partition.is_leader()) {
-            partition.review_replicas();
+            partition.evaluate_isr();
         }
     }
 
-    /// Settings of replication, from now on. May wait for the disk where the number of fetchers is another one.
+    /// Updates the replication settings. May block on disk if the number of fetchers changes.
     pub fn set_replication(&self, settings: ReplicationSettings) {
         let before = self.replication().fetchers_per_leader;
         self.shared().set_settings(settings);
         if settings.fetchers_per_leader != before {
-            self.spread();
+            self.rebalance_fetchers();
         }
     }
 
     pub fn replication(&self) -> ReplicationSettings {
         self.shared().settings()
     }
-
-    pub(crate) fn shared(&self) -> &Shared {
-        self.shared_state()
-    }
 }
 
 impl Partition {
-    pub(crate) fn review_replicas(&self) {
+    pub(crate) fn evaluate_isr(&self) {
         let shared = self.shared();
         let brokers = shared.brokers();
-        let cx = crate::isr::FetchCx {
+        let cx = IsrContext {
             now_ms: shared.now_ms(),
             lag_time_max_ms: shared.settings().lag_time_max_ms,
             brokers: &brokers,
         };
-        if self.progress().review(&cx) {
+        if self.progress().evaluate_isr(&cx) {
             shared.isr.push(self.key());
         }
     }

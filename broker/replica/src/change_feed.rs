@@ -1,4 +1,4 @@
-//! Which of a follower's partitions have news, so that a fetch over thousands of them looks at those only.
+//! Tracks which partitions of a follower's fetch session changed, so that a fetch over thousands reads only those.
 
 use std::collections::BTreeSet;
 use std::future::poll_fn;
@@ -9,77 +9,77 @@ use std::task::Poll;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 
-/// What is new in a partition.
+/// A change to a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum News {
-    /// More to read, or something that must be told at once.
+pub(crate) enum Change {
+    /// New records, or a change that the follower must see immediately.
     Urgent,
-    /// The high watermark or the log start moved: told with the next answer.
+    /// The high watermark or log start offset moved; sent with the next response.
     Watermark,
 }
 
-/// One follower's list of partitions to look at. Partitions hold it weakly and name themselves by the slot that was read
-/// ([`Subscriber`]). For one task at a time.
+/// The changed partitions of one follower's fetch session. Partitions hold it weakly and identify themselves by their
+/// session slot ([`Subscriber`]). Only one task may wait at a time.
 #[derive(Debug, Default)]
-pub struct Feed {
+pub struct ChangeFeed {
     slots: Mutex<BTreeSet<u32>>,
-    /// Which fetcher of which follower it belongs to.
+    /// Identifies the follower and its fetcher.
     fetcher: String,
-    /// The fetcher's connection: later ones have larger numbers.
+    /// The fetcher's connection; newer connections have higher numbers.
     connection: u64,
-    /// Whether a moved high watermark alone is worth an answer.
+    /// Whether a high watermark change alone triggers a response.
     eager: bool,
     fired: AtomicBool,
     waker: AtomicWaker,
 }
 
-/// Who is told what is new in a partition after it was read.
+/// The feed and session slot to notify when a partition changes after a read.
 #[derive(Debug, Clone, Copy)]
 pub struct Subscriber<'a> {
-    pub feed: &'a Arc<Feed>,
+    pub feed: &'a Arc<ChangeFeed>,
     pub slot: u32,
 }
 
-impl Feed {
-    /// For the `fetcher` that asks on `connection`. News of high watermarks wait for the next answer, unless it is
-    /// `eager`: then one that moves wakes too, for followers that consumers read from (KIP-392).
-    pub fn new(fetcher: String, connection: u64, eager: bool) -> Arc<Feed> {
-        Arc::new(Feed { fetcher, connection, eager, ..Feed::default() })
+impl ChangeFeed {
+    /// Creates the feed for `fetcher` on `connection`. High watermark changes wait for the next response unless `eager`
+    /// is set, which is for followers that serve consumers (KIP-392).
+    pub fn new(fetcher: String, connection: u64, eager: bool) -> Arc<ChangeFeed> {
+        Arc::new(ChangeFeed { fetcher, connection, eager, ..ChangeFeed::default() })
     }
 
-    /// Whether the fetcher has hung up on the connection of this one to open that of the other.
-    pub(crate) fn is_before(&self, other: &Feed) -> bool {
+    /// Whether the same fetcher has replaced this feed's connection with that of `other`.
+    pub(crate) fn is_superseded_by(&self, other: &ChangeFeed) -> bool {
         self.fetcher == other.fetcher && self.connection < other.connection
     }
 
-    pub(crate) fn push(&self, slot: u32, news: News) {
+    pub(crate) fn push(&self, slot: u32, change: Change) {
         self.slots.lock().insert(slot);
-        if self.eager || news == News::Urgent {
+        if self.eager || change == Change::Urgent {
             self.wake();
         }
     }
 
-    /// The slots with news since the last call, ascending. What becomes new from now on wakes again.
+    /// Returns the slots that changed since the last call, ascending, and rearms the wake-up.
     pub fn take(&self) -> Vec<u32> {
         let mut slots = self.slots.lock();
         self.fired.store(false, Ordering::Release);
         std::mem::take(&mut *slots).into_iter().collect()
     }
 
-    /// A slot that was taken and could not be served for want of space: the next [`Feed::take`] has it again.
+    /// Requeues a slot that did not fit in the response, for the next [`ChangeFeed::take`].
     pub fn put_back(&self, slot: u32) {
         self.slots.lock().insert(slot);
         self.fired.store(true, Ordering::Release);
     }
 
-    /// Wakes whoever waits.
+    /// Wakes the waiting fetch.
     pub fn wake(&self) {
         if !self.fired.swap(true, Ordering::AcqRel) {
             self.waker.wake();
         }
     }
 
-    /// Resolves when there is something to look at.
+    /// Resolves when a change needs a response.
     pub async fn woken(&self) {
         poll_fn(|cx| {
             if self.fired.load(Ordering::Acquire) {

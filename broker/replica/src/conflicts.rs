@@ -1,5 +1,5 @@
-//! Partitions whose leader lacks committed records although no election was unclean: its data was replaced by an older
-//! copy. The follower keeps its records and tells the leader, which withdraws.
+//! Partitions whose leader lacks committed records although no election was unclean, because its data was replaced by
+//! an older copy. The follower keeps its records and notifies the leader, which resigns.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -7,7 +7,7 @@ use std::ops::Range;
 use millrace_log::PartitionKey;
 use parking_lot::Mutex;
 
-/// This broker's part in a conflict.
+/// This broker's role in a conflict.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
     /// It led without the records.
@@ -37,7 +37,7 @@ impl Conflicts {
         self.0.lock().values().cloned().collect()
     }
 
-    /// Another leader ends a conflict.
+    /// Clears the conflict when the leader changes or the replica closes.
     pub(crate) fn resolve(&self, partition: &PartitionKey) {
         self.0.lock().remove(partition);
     }

@@ -10,10 +10,10 @@ use tokio::sync::Semaphore;
 
 use crate::partition::Partition;
 
-/// Partitions that are copied to another directory at a time.
+/// Maximum concurrent copies between directories.
 pub(crate) const MAX_COPIES: usize = 2;
 
-/// Copies under way.
+/// The running and queued moves.
 pub(crate) struct Moves {
     pub permits: Arc<Semaphore>,
     pub running: Mutex<BTreeMap<PartitionKey, Arc<Move>>>,
@@ -29,6 +29,6 @@ pub(crate) struct Move {
     pub partition: Arc<Partition>,
     pub dir: Arc<LogDir>,
     pub cancelled: AtomicBool,
-    /// End of the copy; −1 while it has not begun.
+    /// Log end offset of the copy; −1 until it starts.
     pub end: AtomicI64,
 }

@@ -1,12 +1,12 @@
-//! What one fetcher asks one leading broker for, and what it makes of the answers: a step machine without IO. Whoever
-//! drives it sends the requests (`AbstractFetcherThread.scala`, incremental sessions: KIP-227).
+//! A replica fetcher as a state machine without network I/O: it builds Fetch requests for one leader and applies the
+//! responses. The caller sends them (`AbstractFetcherThread.scala`; incremental fetch sessions, KIP-227).
 //!
 //! ```text
 //! loop { synced().await; match request(now) { Some(r) => send → response(now, …) or failed(now); None => woken().await } }
 //! ```
 //!
-//! There is one request under way at a time. The next one waits until all that the answer brought is durable, as a
-//! fetch at an offset tells the leader just that.
+//! One request is in flight at a time. The next one waits until the previous response's records are durable, because a
+//! fetch offset tells the leader exactly that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,23 +22,23 @@ use crate::follower::{FollowError, FollowerEnd, LeaderData};
 use crate::partition::Partition;
 use crate::shared::Shared;
 
-/// First pause of a partition whose fetch failed; it doubles up to `replica.fetch.backoff.ms`. Short, as the usual
-/// reason is a leader that has not yet heard that it leads.
-const FIRST_BACKOFF_MS: i64 = 10;
+/// Initial backoff after a failed fetch; it doubles up to `replica.fetch.backoff.ms`. It is short because the usual
+/// cause is a new leader that has not applied its election yet.
+const INITIAL_BACKOFF_MS: i64 = 10;
 
-/// So long the others wait for a partition whose disk does not come to an end.
-const SYNC_LIMIT: Duration = Duration::from_secs(1);
+/// How long a partition with a stalled disk may delay the fetcher's other partitions.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A request for the leader.
+/// A Fetch request to the leader.
 #[derive(Debug, Clone, Default)]
 pub struct ReplicaFetch {
     /// Partitions whose position changed since the last request, or all of them.
     pub partitions: Vec<ReplicaFetchPartition>,
-    /// Partitions that were asked for and are not any more.
+    /// Partitions to remove from the fetch session.
     pub forgotten: Vec<PartitionKey>,
 }
 
-/// Where to fetch one partition from.
+/// The fetch position of one partition.
 #[derive(Debug, Clone)]
 pub struct ReplicaFetchPartition {
     pub topic_id: TopicId,
@@ -54,28 +54,28 @@ pub struct ReplicaFetchPartition {
     pub committed: Option<i64>,
 }
 
-/// The leader's answer.
+/// The leader's Fetch response.
 #[derive(Debug, Clone, Default)]
 pub struct ReplicaFetched {
-    /// Those that the leader has something to say about.
+    /// Only the partitions with changes or errors.
     pub partitions: Vec<ReplicaFetchedPartition>,
 }
 
-/// The leader's answer for one partition.
+/// The leader's response for one partition.
 #[derive(Debug, Clone)]
 pub struct ReplicaFetchedPartition {
     pub topic_id: TopicId,
     pub index: i32,
     pub error: ErrorCode,
     pub high_watermark: i64,
-    /// With OFFSET_OUT_OF_RANGE, too, if the leader says it; −1 else.
+    /// Also set with OFFSET_OUT_OF_RANGE if the leader reports it; otherwise −1.
     pub log_start: i64,
     pub diverging: Option<EpochEnd>,
-    /// Whole batches, back to back.
+    /// Consecutive whole batches.
     pub records: Bytes,
 }
 
-/// One stream of fetches from one leading broker.
+/// One fetch session with one leader broker.
 pub struct Fetcher {
     leader: NodeId,
     id: usize,
@@ -86,34 +86,34 @@ pub struct Fetcher {
 
 #[derive(Default)]
 struct Inner {
-    following: BTreeMap<PartitionKey, Following>,
-    /// To be named in the next request.
+    following: BTreeMap<PartitionKey, FetchState>,
+    /// Partitions to include in the next request.
     due: BTreeSet<PartitionKey>,
     forgotten: BTreeSet<PartitionKey>,
-    /// Pauses by their end, in ms of steady time.
+    /// Paused partitions by resume time, in monotonic ms.
     paused: BTreeSet<(i64, PartitionKey)>,
-    /// Partitions that may have something appended which is not durable.
+    /// Partitions that may have appends that are not durable yet.
     unsynced: Vec<PartitionKey>,
-    /// The leader's session, if it has one, is not to be relied on.
+    /// The leader's session state is unreliable, so the next request must be a full one.
     full: bool,
 }
 
-/// A partition that is followed.
-struct Following {
+/// The fetch state of one partition.
+struct FetchState {
     partition: Arc<Partition>,
     leader_epoch: i32,
-    /// End of the log here.
+    /// The local log end offset.
     offset: i64,
     last_epoch: i32,
-    /// The leader knows `offset` from a request.
-    asked: bool,
+    /// The leader's session contains this partition.
+    in_session: bool,
     paused_until: Option<i64>,
     failures: u32,
     committed: Option<i64>,
 }
 
 impl Inner {
-    fn pause(&mut self, key: PartitionKey, now_ms: i64, longest_ms: i64) {
+    fn pause(&mut self, key: PartitionKey, now_ms: i64, max_backoff_ms: i64) {
         if self.following.get(&key).is_some_and(|following| following.partition.failure().is_some()) {
             // Its directory stays offline until a restart.
             return self.remove(&key);
@@ -121,7 +121,7 @@ impl Inner {
         let Some(following) = self.following.get_mut(&key) else {
             return;
         };
-        let pause = FIRST_BACKOFF_MS.saturating_mul(1 << following.failures.min(16)).min(longest_ms.max(1));
+        let pause = INITIAL_BACKOFF_MS.saturating_mul(1 << following.failures.min(16)).min(max_backoff_ms.max(1));
         following.failures += 1;
         self.pause_until(key, now_ms + pause);
     }
@@ -135,13 +135,14 @@ impl Inner {
         }
         self.paused.insert((until_ms, key));
         self.due.remove(&key);
-        if std::mem::take(&mut following.asked) {
+        if std::mem::take(&mut following.in_session) {
             self.forgotten.insert(key);
         }
     }
 
-    /// Those whose disk has not come to an end by then pause again, so that the others do not wait for it.
-    fn resume_paused(&mut self, now_ms: i64, longest_ms: i64) {
+    /// Resumes partitions whose pause has ended. One that is still not synced pauses again, so that it delays no
+    /// others.
+    fn resume_paused(&mut self, now_ms: i64, max_backoff_ms: i64) {
         while let Some((until, key)) = self.paused.first().copied()
             && until <= now_ms
         {
@@ -151,7 +152,7 @@ impl Inner {
             if following.is_synced() {
                 self.due.insert(key);
             } else {
-                self.pause(key, now_ms, longest_ms);
+                self.pause(key, now_ms, max_backoff_ms);
             }
         }
     }
@@ -162,25 +163,25 @@ impl Inner {
             if let Some(until) = before.paused_until {
                 self.paused.remove(&(until, *key));
             }
-            if before.asked {
+            if before.in_session {
                 self.forgotten.insert(*key);
             }
         }
     }
 
-    /// Everything is to be asked for anew.
-    fn start_over(&mut self) {
+    /// Prepares a full request.
+    fn reset_session(&mut self) {
         self.full = false;
         self.forgotten.clear();
         for (key, following) in &mut self.following {
-            following.asked = false;
+            following.in_session = false;
             if following.paused_until.is_none() {
                 self.due.insert(*key);
             }
         }
     }
 
-    /// Forgets what has become durable; the first partition that has not.
+    /// Drops partitions that have become durable, and returns one that has not.
     fn first_unsynced(&mut self) -> Option<(Arc<Partition>, i64)> {
         while let Some(key) = self.unsynced.last() {
             if let Some(following) = self.following.get(key)
@@ -201,12 +202,12 @@ impl Fetcher {
         Fetcher { leader, id, shared, inner, assigned: Notify::new() }
     }
 
-    /// The broker that leads.
+    /// The broker that this fetcher fetches from.
     pub fn leader(&self) -> NodeId {
         self.leader
     }
 
-    /// Which of the fetchers for this leader, from 0 on.
+    /// Index among the fetchers for this leader, from 0.
     pub fn id(&self) -> usize {
         self.id
     }
@@ -229,12 +230,12 @@ impl Fetcher {
             return;
         }
         inner.forgotten.remove(&key);
-        let following = Following {
+        let following = FetchState {
             partition,
             leader_epoch,
             offset: end.offset,
             last_epoch: end.epoch,
-            asked: false,
+            in_session: false,
             paused_until: None,
             failures: 0,
             committed: None,
@@ -250,7 +251,7 @@ impl Fetcher {
         self.inner.lock().remove(key);
     }
 
-    /// Whether all that was appended is durable, so that the next request may be made.
+    /// Whether all appended records are durable, so that the next request may be sent.
     pub fn is_synced(&self) -> bool {
         self.inner.lock().first_unsynced().is_none()
     }
@@ -261,30 +262,30 @@ impl Fetcher {
             let Some((partition, offset)) = self.inner.lock().first_unsynced() else {
                 return;
             };
-            if !matches!(tokio::time::timeout(SYNC_LIMIT, partition.stored(offset)).await, Ok(Ok(()))) {
-                // It changed its role, or its storage failed: it is assigned anew or left out. Or the disk hangs, and others,
-                // whose directories do not, are not to wait for it.
-                let (now_ms, longest_ms) = (self.shared.now_ms(), self.shared.settings().fetch_backoff_ms);
+            if !matches!(tokio::time::timeout(SYNC_TIMEOUT, partition.stored(offset)).await, Ok(Ok(()))) {
+                // Its role changed or its storage failed, and it will be reassigned or removed. Or its disk has
+                // stalled, which must not delay partitions in other directories.
+                let (now_ms, max_backoff_ms) = (self.shared.now_ms(), self.shared.settings().fetch_backoff_ms);
                 let mut inner = self.inner.lock();
-                inner.pause(partition.key(), now_ms, longest_ms);
+                inner.pause(partition.key(), now_ms, max_backoff_ms);
                 while let Some((partition, _)) = inner.first_unsynced() {
-                    inner.pause(partition.key(), now_ms, longest_ms);
+                    inner.pause(partition.key(), now_ms, max_backoff_ms);
                 }
             }
         }
     }
 
-    /// The next request; `None` if there is nothing to fetch now, or [`Fetcher::is_synced`] is false. With `full`, and
-    /// after a failure, it names every partition; else those that are not as the leader's session has them, possibly
-    /// none. `now_ms`: steady time, in ms.
+    /// Builds the next request; `None` if there is nothing to fetch now or [`Fetcher::is_synced`] is false. With
+    /// `full`, and after a failure, it lists every partition; otherwise only those that differ from the leader's
+    /// session, possibly none. `now_ms` is monotonic.
     pub fn request(&self, now_ms: i64, full: bool) -> Option<ReplicaFetch> {
-        self.shared.saw(now_ms);
-        let (max_bytes, longest_ms) = {
+        self.shared.advance_clock(now_ms);
+        let (max_bytes, max_backoff_ms) = {
             let settings = self.shared.settings();
             (settings.fetch_max_bytes, settings.fetch_backoff_ms)
         };
         let mut inner = self.inner.lock();
-        inner.resume_paused(now_ms, longest_ms);
+        inner.resume_paused(now_ms, max_backoff_ms);
         if inner.first_unsynced().is_some() {
             return None;
         }
@@ -293,14 +294,14 @@ impl Fetcher {
             return None;
         }
         if full || inner.full {
-            inner.start_over();
+            inner.reset_session();
         }
         let mut request = ReplicaFetch::default();
         for key in std::mem::take(&mut inner.due) {
             let Some(following) = inner.following.get_mut(&key) else {
                 continue;
             };
-            // To ask says that all before is durable. What failed never is again.
+            // A fetch confirms that all lower offsets are durable, which a failed partition can never do again.
             if following.partition.failure().is_some() {
                 inner.remove(&key);
                 continue;
@@ -310,70 +311,70 @@ impl Fetcher {
                 inner.unsynced.push(key);
                 continue;
             }
-            following.asked = true;
-            request.partitions.push(following.ask(key, max_bytes));
+            following.in_session = true;
+            request.partitions.push(following.fetch_position(key, max_bytes));
         }
         request.forgotten = std::mem::take(&mut inner.forgotten).into_iter().collect();
-        // What is named again needs not be forgotten first.
-        request.forgotten.retain(|key| !inner.following.get(key).is_some_and(|following| following.asked));
+        // A partition that is re-added need not be removed first.
+        request.forgotten.retain(|key| !inner.following.get(key).is_some_and(|following| following.in_session));
         Some(request)
     }
 
-    /// The whole request failed: everything pauses, and the next request is a full one.
+    /// Handles a failure of the whole request: all partitions back off, and the next request is a full one.
     pub fn failed(&self, now_ms: i64) {
-        let longest_ms = self.shared.settings().fetch_backoff_ms;
+        let max_backoff_ms = self.shared.settings().fetch_backoff_ms;
         let mut inner = self.inner.lock();
         let keys: Vec<PartitionKey> = inner.following.keys().copied().collect();
         for key in keys {
-            inner.pause(key, now_ms, longest_ms);
+            inner.pause(key, now_ms, max_backoff_ms);
         }
         inner.full = true;
     }
 
-    /// The request that is under way is given up, without a fault of the leader's. Its answer must not be used, and the
-    /// next request is a full one.
+    /// Cancels the in-flight request without a backoff. The caller must discard its response; the next request is a
+    /// full one.
     pub fn abandoned(&self) {
         self.inner.lock().full = true;
     }
 
-    /// Leaves the partitions alone until `until_ms`, as a throttle has it.
+    /// Pauses the partitions until `until_ms`, for replication throttling.
     pub fn hold(&self, keys: &BTreeSet<PartitionKey>, until_ms: i64) {
         let mut inner = self.inner.lock();
         keys.iter().for_each(|key| inner.pause_until(*key, until_ms));
     }
 
-    /// When the next pause ends, in ms of steady time.
+    /// When the next pause ends, in monotonic ms.
     pub fn wake_at(&self) -> Option<i64> {
         self.inner.lock().paused.first().map(|(until, _)| *until)
     }
 
-    /// Resolves when a partition was assigned since the last call. For one task at a time.
+    /// Resolves when a partition was assigned since the last call. Only one task may wait at a time.
     pub async fn woken(&self) {
         self.assigned.notified().await;
     }
 
-    /// Takes in an answer. Waits for the disk only where one has a diverging epoch or OFFSET_OUT_OF_RANGE.
+    /// Applies a response. Blocks on disk only for a diverging epoch or OFFSET_OUT_OF_RANGE.
     pub fn response(&self, now_ms: i64, fetched: ReplicaFetched) {
-        self.shared.saw(now_ms);
-        for answer in fetched.partitions {
-            let key = (answer.topic_id, answer.index);
-            let Some((partition, leader_epoch)) = self.asked(&key) else {
+        self.shared.advance_clock(now_ms);
+        for response in fetched.partitions {
+            let key = (response.topic_id, response.index);
+            let Some((partition, leader_epoch)) = self.partition_in_session(&key) else {
                 continue;
             };
-            let outcome = take_in(&partition, leader_epoch, answer);
-            self.note(now_ms, key, leader_epoch, outcome);
+            let outcome = apply_response(&partition, leader_epoch, response);
+            self.record_outcome(now_ms, key, leader_epoch, outcome);
         }
     }
 
-    /// The partition and its epoch, if the leader was asked for it as it is followed now.
-    fn asked(&self, key: &PartitionKey) -> Option<(Arc<Partition>, i32)> {
+    /// The partition and its leader epoch, if its current assignment is in the leader's session.
+    fn partition_in_session(&self, key: &PartitionKey) -> Option<(Arc<Partition>, i32)> {
         let inner = self.inner.lock();
-        let following = inner.following.get(key).filter(|following| following.asked)?;
+        let following = inner.following.get(key).filter(|following| following.in_session)?;
         Some((following.partition.clone(), following.leader_epoch))
     }
 
-    fn note(&self, now_ms: i64, key: PartitionKey, leader_epoch: i32, outcome: Result<Outcome, FollowError>) {
-        let longest_ms = self.shared.settings().fetch_backoff_ms;
+    fn record_outcome(&self, now_ms: i64, key: PartitionKey, leader_epoch: i32, outcome: Result<Outcome, FollowError>) {
+        let max_backoff_ms = self.shared.settings().fetch_backoff_ms;
         let mut inner = self.inner.lock();
         let Some(following) = inner.following.get_mut(&key).filter(|f| f.leader_epoch == leader_epoch) else {
             return;
@@ -387,35 +388,35 @@ impl Fetcher {
                 inner.due.insert(key);
                 inner.unsynced.push(key);
             }
-            Ok(Outcome::Retry) | Err(FollowError::Stale) => inner.pause(key, now_ms, longest_ms),
+            Ok(Outcome::Retry) | Err(FollowError::Stale) => inner.pause(key, now_ms, max_backoff_ms),
             Err(FollowError::LeaderLacksCommitted { to, .. }) => {
                 following.committed = Some(to + 1);
-                inner.pause(key, now_ms, longest_ms);
+                inner.pause(key, now_ms, max_backoff_ms);
             }
             Err(error) => {
                 let (topic, index) = (following.partition.topic().clone(), key.1);
                 if following.failures == 0 {
-                    tracing::warn!(%topic, partition = index, leader = self.leader, %error, "following stopped; it is tried again");
+                    tracing::warn!(%topic, partition = index, leader = self.leader, %error, "failed to apply a fetch response; retrying");
                 }
-                // Part of the answer may have been appended.
+                // Part of the response may have been appended.
                 if let Ok(end) = following.partition.follower_end() {
                     following.offset = end.offset;
                     following.last_epoch = end.epoch;
                     inner.unsynced.push(key);
                 }
-                inner.pause(key, now_ms, longest_ms);
+                inner.pause(key, now_ms, max_backoff_ms);
             }
         }
     }
 }
 
-impl Following {
-    /// Whether all of it is durable here; what failed never is, and nobody waits for it.
+impl FetchState {
+    /// Whether all appended records are durable. True for a failed partition, so that the fetcher does not wait for it.
     fn is_synced(&self) -> bool {
         self.partition.durable_end_offset() >= self.offset || self.partition.failure().is_some()
     }
 
-    fn ask(&self, key: PartitionKey, max_bytes: usize) -> ReplicaFetchPartition {
+    fn fetch_position(&self, key: PartitionKey, max_bytes: usize) -> ReplicaFetchPartition {
         ReplicaFetchPartition {
             topic_id: key.0,
             topic: self.partition.topic().clone(),
@@ -430,33 +431,37 @@ impl Following {
     }
 }
 
-/// What an answer did to a partition.
+/// The effect of a response on a partition.
 enum Outcome {
-    /// Nothing that changes the next request.
+    /// The fetch position is unchanged.
     Idle,
     Moved(FollowerEnd),
-    /// Ask again after a pause.
+    /// Retry after a backoff.
     Retry,
 }
 
-fn take_in(partition: &Partition, leader_epoch: i32, answer: ReplicaFetchedPartition) -> Result<Outcome, FollowError> {
-    let moved = match (answer.error, answer.diverging) {
-        (ErrorCode::None, Some(end)) => partition.follow_divergence(end, answer.log_start, leader_epoch)?,
+fn apply_response(
+    partition: &Partition,
+    leader_epoch: i32,
+    response: ReplicaFetchedPartition,
+) -> Result<Outcome, FollowError> {
+    let moved = match (response.error, response.diverging) {
+        (ErrorCode::None, Some(end)) => partition.truncate_to_divergence(end, response.log_start, leader_epoch)?,
         (ErrorCode::None, None) => {
-            let nothing = answer.records.is_empty();
+            let no_records = response.records.is_empty();
             let before = partition.log_start_offset();
-            let (high_watermark, log_start) = (answer.high_watermark, answer.log_start);
-            let data = LeaderData { records: answer.records, high_watermark, log_start };
+            let (high_watermark, log_start) = (response.high_watermark, response.log_start);
+            let data = LeaderData { records: response.records, high_watermark, log_start };
             let end = partition.append_as_follower(data, leader_epoch)?;
-            if nothing {
-                // The leader learns of the new log start.
-                let started = partition.log_start_offset() != before;
-                return if started { Ok(Outcome::Moved(partition.follower_end()?)) } else { Ok(Outcome::Idle) };
+            if no_records {
+                // Report a new log start offset to the leader.
+                let log_start_moved = partition.log_start_offset() != before;
+                return if log_start_moved { Ok(Outcome::Moved(partition.follower_end()?)) } else { Ok(Outcome::Idle) };
             }
             end
         }
-        (ErrorCode::OffsetOutOfRange, _) if answer.log_start > partition.log_end_offset() => {
-            partition.follow_from(answer.log_start, leader_epoch)?
+        (ErrorCode::OffsetOutOfRange, _) if response.log_start > partition.log_end_offset() => {
+            partition.truncate_fully_and_start_at(response.log_start, leader_epoch)?
         }
         _ => return Ok(Outcome::Retry),
     };

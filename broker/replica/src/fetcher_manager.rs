@@ -1,4 +1,4 @@
-//! The fetchers of a broker: which partition is followed by which.
+//! Assigns followed partitions to replica fetchers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,8 +12,8 @@ use crate::fetcher::Fetcher;
 use crate::partition::Partition;
 use crate::shared::Shared;
 
-/// All fetchers, by leading broker and number. They stay when they have nothing to fetch.
-pub struct Fetchers {
+/// All fetchers, by leader and index. A fetcher without partitions is kept.
+pub struct FetcherManager {
     shared: Arc<Shared>,
     table: Mutex<Table>,
     added: Notify,
@@ -22,40 +22,40 @@ pub struct Fetchers {
 #[derive(Default)]
 struct Table {
     fetchers: BTreeMap<(NodeId, usize), Arc<Fetcher>>,
-    followed: BTreeMap<PartitionKey, Followed>,
+    assigned: BTreeMap<PartitionKey, Assignment>,
 }
 
-/// Where a partition is followed, and at which epoch.
+/// A partition's fetcher and leader epoch.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Followed {
+struct Assignment {
     leader: NodeId,
     id: u32,
     leader_epoch: i32,
 }
 
-impl Followed {
+impl Assignment {
     fn fetcher(&self) -> (NodeId, usize) {
         (self.leader, self.id as usize)
     }
 }
 
-impl Fetchers {
-    pub(crate) fn new(shared: Arc<Shared>) -> Fetchers {
-        Fetchers { shared, table: Mutex::default(), added: Notify::new() }
+impl FetcherManager {
+    pub(crate) fn new(shared: Arc<Shared>) -> FetcherManager {
+        FetcherManager { shared, table: Mutex::default(), added: Notify::new() }
     }
 
-    /// All of them, sorted by leader and number.
+    /// All fetchers, sorted by leader and index.
     pub fn all(&self) -> Vec<Arc<Fetcher>> {
         self.table.lock().fetchers.values().cloned().collect()
     }
 
-    /// Resolves when a fetcher was added since the last call. For one task at a time.
+    /// Resolves when a fetcher was added since the last call. Only one task may wait at a time.
     pub async fn added(&self) {
         self.added.notified().await;
     }
 
-    /// Follows the partition as its state says: not at all if this broker leads it or nobody does. May wait for the
-    /// disk.
+    /// Assigns the partition to a fetcher for its leader, or stops fetching if the leader is this broker or none. May
+    /// block on disk.
     pub(crate) fn update(&self, partition: &Arc<Partition>) {
         let (leader, leader_epoch) = {
             let state = partition.locked_state();
@@ -65,16 +65,16 @@ impl Fetchers {
         if leader < 0 || leader == self.shared.node_id {
             return self.stop(&key);
         }
-        let id = self.number(&key);
-        let next = Followed { leader, id, leader_epoch };
-        if self.table.lock().followed.get(&key) == Some(&next) {
+        let id = self.fetcher_id(&key);
+        let next = Assignment { leader, id, leader_epoch };
+        if self.table.lock().assigned.get(&key) == Some(&next) {
             return;
         }
         self.stop(&key);
         let end = match partition.follower_end() {
             Ok(end) => end,
             Err(error) => {
-                tracing::error!(topic = %partition.topic(), partition = key.1, %error, "the partition cannot be followed");
+                tracing::error!(topic = %partition.topic(), partition = key.1, %error, "failed to start fetching the partition");
                 return;
             }
         };
@@ -82,7 +82,7 @@ impl Fetchers {
         let before = table.fetchers.len();
         let new = || Arc::new(Fetcher::new(leader, id as usize, self.shared.clone()));
         let fetcher = table.fetchers.entry(next.fetcher()).or_insert_with(new).clone();
-        table.followed.insert(key, next);
+        table.assigned.insert(key, next);
         let added = table.fetchers.len() > before;
         drop(table);
         fetcher.assign(partition.clone(), leader_epoch, end);
@@ -93,15 +93,15 @@ impl Fetchers {
 
     pub(crate) fn stop(&self, key: &PartitionKey) {
         let table = &mut *self.table.lock();
-        if let Some(followed) = table.followed.remove(key)
-            && let Some(fetcher) = table.fetchers.get(&followed.fetcher())
+        if let Some(assigned) = table.assigned.remove(key)
+            && let Some(fetcher) = table.fetchers.get(&assigned.fetcher())
         {
             fetcher.unassign(key);
         }
     }
 
-    /// Spreads the partitions over the fetchers of a leader (`AbstractFetcherManager.getFetcherId`).
-    fn number(&self, key: &PartitionKey) -> u32 {
+    /// Hashes a partition to one of a leader's fetchers (`AbstractFetcherManager.getFetcherId`).
+    fn fetcher_id(&self, key: &PartitionKey) -> u32 {
         let topic = key.0.0.chunks(4).fold(0u32, |hash, bytes| {
             let word = bytes.iter().fold(0u32, |word, byte| word << 8 | u32::from(*byte));
             hash.wrapping_mul(31).wrapping_add(word)

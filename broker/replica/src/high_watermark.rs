@@ -1,5 +1,5 @@
-//! How far a partition has come: what is durable, what is committed, and who waits for more. Moved on by the store's
-//! committer thread; nothing here blocks.
+//! Tracks a partition's durable end offset and high watermark, and completes the operations that wait for them. The
+//! store's committer thread calls this code, so nothing here blocks.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -10,31 +10,31 @@ use millrace_metadata::NodeId;
 use millrace_store::{Observer, StoreError};
 use parking_lot::Mutex;
 
-use crate::change_feed::News;
+use crate::change_feed::Change;
 use crate::error::CommitError;
-use crate::isr::{BadReplica, FetchCx, LeaderLog, Remotes, ReplicaPosition};
-use crate::purgatory::{CommitWait, Waiter};
+use crate::isr::{FollowerPosition, InvalidFollower, IsrContext, IsrTracker, LeaderOffsets};
+use crate::purgatory::{CommitWait, DelayedFetch};
 use crate::shared::Brokers;
 use crate::state::PartitionState;
 
-/// Appends whose bytes are counted one by one until they are committed; more are counted together.
+/// Uncommitted appends whose sizes are tracked individually; further ones are merged into the last entry.
 const MAX_UNCOMMITTED: usize = 1024;
 
-/// A wait that has begun; `None` if there is nothing to wait for.
-type Begun = Result<Option<Arc<CommitWait>>, CommitError>;
+/// A registered wait; `None` if its condition already holds.
+type PendingWait = Result<Option<Arc<CommitWait>>, CommitError>;
 
 /// What a write waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Level {
-    /// The leader's own log has it durably (acks=1).
+pub enum AckLevel {
+    /// Durable in the leader's log (acks=1).
     Written,
-    /// It is below the high watermark (acks=all).
+    /// Below the high watermark (acks=all).
     Committed,
-    /// This log has it durably, whoever leads.
+    /// Durable in the local log, as leader or follower.
     Stored,
 }
 
-/// What the partition is here.
+/// The role of the local replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Role {
     /// Without a leader, or closed.
@@ -47,14 +47,14 @@ pub(crate) enum Role {
 /// The part of a partition that the committer thread touches.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
-    /// One past the last durable offset of the own log.
+    /// One past the last durable offset of the local log.
     durable: AtomicI64,
     high_watermark: AtomicI64,
-    /// End of the log when the current leader's epoch began.
+    /// Log end offset at the start of the current leader epoch.
     epoch_start: AtomicI64,
-    /// Sum of the bytes that ever became readable here; grows after `high_watermark`.
+    /// Total bytes that have become readable. Updated after `high_watermark`.
     readable: AtomicU64,
-    /// Whether `state.failure` is set, to be asked without the lock.
+    /// Mirrors `state.failure` for lock-free reads.
     failed: AtomicBool,
     state: Mutex<State>,
 }
@@ -62,12 +62,12 @@ pub(crate) struct Progress {
 #[derive(Debug, Default)]
 struct State {
     role: Role,
-    /// How many replicas must be in sync for an acknowledgement.
-    needed: usize,
+    /// The effective `min.insync.replicas`.
+    min_isr: usize,
     failure: Option<Box<StoreError>>,
-    /// What is known of the other replicas while leading, if there are any.
-    remotes: Option<Box<Remotes>>,
-    /// Made by the first append or wait: an idle partition, of which there may be thousands, has none.
+    /// Set only on a leader that has followers.
+    tracker: Option<Box<IsrTracker>>,
+    /// Allocated by the first append or wait, so thousands of idle partitions stay small.
     queues: Option<Box<Queues>>,
 }
 
@@ -76,30 +76,30 @@ impl State {
         self.queues.get_or_insert_default()
     }
 
-    /// Replicas in sync as the controller has it.
-    fn in_sync(&self) -> usize {
-        self.remotes.as_ref().map_or(1, |remotes| remotes.in_sync())
+    /// Size of the committed ISR.
+    fn isr_size(&self) -> usize {
+        self.tracker.as_ref().map_or(1, |tracker| tracker.isr_size())
     }
 
-    fn tell(&self, news: News) {
-        if let Some(remotes) = &self.remotes {
-            remotes.tell_all(news);
+    fn notify(&self, change: Change) {
+        if let Some(tracker) = &self.tracker {
+            tracker.notify_all(change);
         }
     }
 }
 
-/// What is under way on a partition, and who waits for it.
+/// A partition's uncommitted appends and delayed operations.
 #[derive(Debug, Default)]
 struct Queues {
     /// Appended and not committed: end offset and bytes, ascending.
     uncommitted: VecDeque<(i64, u64)>,
-    /// By the end offset that they wait for, ascending.
+    /// Waits by target end offset, ascending.
     written: VecDeque<(i64, Arc<CommitWait>)>,
     committed: VecDeque<(i64, Arc<CommitWait>)>,
-    /// By the log start that all live replicas shall have, ascending.
-    trimmed: VecDeque<(i64, Arc<CommitWait>)>,
-    watchers: Vec<Weak<Waiter>>,
-    /// Size of `watchers` at which those that gave up are removed.
+    /// DeleteRecords waits by the log start offset that all live replicas must reach, ascending.
+    delete_records: VecDeque<(i64, Arc<CommitWait>)>,
+    watchers: Vec<Weak<DelayedFetch>>,
+    /// Length of `watchers` at which dropped fetches are purged.
     sweep_at: usize,
 }
 
@@ -111,20 +111,20 @@ impl Queues {
         wait
     }
 
-    fn settle(queue: &mut VecDeque<(i64, Arc<CommitWait>)>, end: i64, wakes: &mut Wakes) {
+    fn complete_up_to(queue: &mut VecDeque<(i64, Arc<CommitWait>)>, end: i64, completions: &mut Completions) {
         while queue.front().is_some_and(|(target, _)| *target <= end) {
-            wakes.commits.extend(queue.pop_front().map(|(_, wait)| (wait, Ok(()))));
+            completions.commits.extend(queue.pop_front().map(|(_, wait)| (wait, Ok(()))));
         }
     }
 }
 
-/// Calls that are made after the lock is released.
+/// Waits to resolve after the lock is released.
 #[derive(Default)]
-struct Wakes {
+struct Completions {
     commits: Vec<(Arc<CommitWait>, Result<(), CommitError>)>,
 }
 
-impl Wakes {
+impl Completions {
     fn run(self) {
         for (wait, result) in self.commits {
             wait.resolve(result);
@@ -137,7 +137,7 @@ impl Progress {
         self.high_watermark.load(Ordering::Acquire)
     }
 
-    /// Sum of the bytes that ever became readable; read it before the high watermark that it goes with.
+    /// Total bytes that have become readable. Read it before the matching high watermark.
     pub(crate) fn readable(&self) -> u64 {
         self.readable.load(Ordering::Acquire)
     }
@@ -149,12 +149,10 @@ impl Progress {
         self.state.lock().failure.as_deref().cloned()
     }
 
-    /// One past the last durable offset of the own log.
     pub(crate) fn durable_end(&self) -> i64 {
         self.durable.load(Ordering::Acquire)
     }
 
-    /// End of the log when the current leader's epoch began.
     pub(crate) fn epoch_start(&self) -> i64 {
         self.epoch_start.load(Ordering::Acquire)
     }
@@ -163,43 +161,42 @@ impl Progress {
         self.epoch_start.store(end, Ordering::Release);
     }
 
-    /// Where the high watermark stands at least, from before a restart.
-    pub(crate) fn recall(&self, high_watermark: i64) {
+    /// Raises the high watermark to the value checkpointed before a restart.
+    pub(crate) fn restore_high_watermark(&self, high_watermark: i64) {
         self.high_watermark.fetch_max(high_watermark, Ordering::AcqRel);
     }
 
-    /// Becomes leader, or stays it with other replicas in sync. `needed` of them make an acknowledgement.
-    pub(crate) fn lead(&self, node: NodeId, state: &PartitionState, needed: usize, now_ms: i64) {
-        let mut wakes = Wakes::default();
-        let mut mine = self.state.lock();
-        mine.role = Role::Leading;
-        mine.needed = needed;
+    /// Becomes leader, or applies a metadata change as leader. `min_isr` is the effective `min.insync.replicas`.
+    pub(crate) fn make_leader(&self, node: NodeId, state: &PartitionState, min_isr: usize, now_ms: i64) {
+        let mut completions = Completions::default();
+        let mut locked = self.state.lock();
+        locked.role = Role::Leading;
+        locked.min_isr = min_isr;
         let alone = state.replicas.len() <= 1 && state.isr.len() <= 1;
-        match &mut mine.remotes {
-            remotes if alone => *remotes = None,
-            Some(remotes) => remotes.update(state, now_ms),
-            None => mine.remotes = Some(Box::new(Remotes::new(node, state, now_ms))),
+        match &mut locked.tracker {
+            tracker if alone => *tracker = None,
+            Some(tracker) => tracker.update(state, now_ms),
+            None => locked.tracker = Some(Box::new(IsrTracker::new(node, state, now_ms))),
         }
-        self.advance(&mut mine, &mut wakes);
-        drop(mine);
-        wakes.run();
+        self.advance(&mut locked, &mut completions);
+        drop(locked);
+        completions.run();
     }
 
-    /// Another number of replicas makes an acknowledgement.
-    pub(crate) fn need(&self, needed: usize) {
-        let mut wakes = Wakes::default();
+    pub(crate) fn set_min_isr(&self, min_isr: usize) {
+        let mut completions = Completions::default();
         let mut state = self.state.lock();
-        state.needed = needed;
-        self.advance(&mut state, &mut wakes);
+        state.min_isr = min_isr;
+        self.advance(&mut state, &mut completions);
         drop(state);
-        wakes.run();
+        completions.run();
     }
 
-    /// Does not lead: whoever waits is told to look elsewhere.
+    /// Gives up leadership and fails all waits with `NotLeader`.
     pub(crate) fn step_down(&self, role: Role) {
-        self.end(CommitError::NotLeader, |state| {
+        self.fail_waits(CommitError::NotLeader, |state| {
             state.role = role;
-            state.remotes = None;
+            state.tracker = None;
         });
     }
 
@@ -207,49 +204,48 @@ impl Progress {
         self.state.lock().role
     }
 
-    /// The storage failed: nothing is acknowledged from here any more.
+    /// Records a storage failure; this replica acknowledges nothing from now on.
     pub(crate) fn fail(&self, error: &StoreError) {
-        self.end(CommitError::Storage, |state| {
+        self.fail_waits(CommitError::Storage, |state| {
             state.failure.get_or_insert_with(|| Box::new(error.clone()));
             self.failed.store(true, Ordering::Release);
-            state.tell(News::Urgent);
+            state.notify(Change::Urgent);
         });
     }
 
-    fn end(&self, error: CommitError, change: impl FnOnce(&mut State)) {
-        let mut wakes = Wakes::default();
+    fn fail_waits(&self, error: CommitError, change: impl FnOnce(&mut State)) {
+        let mut completions = Completions::default();
         let mut state = self.state.lock();
         change(&mut state);
         let queues = state.queues.take().unwrap_or_default();
         drop(state);
-        for (_, wait) in queues.written.into_iter().chain(queues.committed).chain(queues.trimmed) {
-            wakes.commits.push((wait, Err(error)));
+        for (_, wait) in queues.written.into_iter().chain(queues.committed).chain(queues.delete_records) {
+            completions.commits.push((wait, Err(error)));
         }
-        wakes.run();
+        completions.run();
         queues.watchers.iter().filter_map(Weak::upgrade).for_each(|w| w.fire());
     }
 
-    /// Notes an append of `bytes` that ends at `end`.
+    /// Records an append of `bytes` that ends at offset `end`.
     pub(crate) fn appended(&self, end: i64, bytes: u64) {
-        self.note(&mut self.state.lock(), end, bytes);
+        self.track_append(&mut self.state.lock(), end, bytes);
     }
 
-    /// Notes what a leader appended for a producer, and begins the wait for it. Without new bytes the batch, which was
-    /// sent again, has been there before.
-    pub(crate) fn accepted(&self, end: i64, bytes: u64, level: Level) -> Begun {
+    /// Records a leader append and registers the wait for its acknowledgement. `bytes` is 0 for a duplicate.
+    pub(crate) fn accepted(&self, end: i64, bytes: u64, level: AckLevel) -> PendingWait {
         let mut state = self.state.lock();
         if bytes > 0 {
-            self.note(&mut state, end, bytes);
+            self.track_append(&mut state, end, bytes);
         }
         self.begin_wait(&mut state, level, end)
     }
 
-    fn note(&self, state: &mut State, end: i64, bytes: u64) {
-        if let Some(remotes) = &state.remotes {
-            remotes.tell_behind(end);
+    fn track_append(&self, state: &mut State, end: i64, bytes: u64) {
+        if let Some(tracker) = &state.tracker {
+            tracker.notify_behind(end);
         }
         if end <= self.high_watermark() {
-            // The committer was faster than this call.
+            // The committer thread has already committed this append.
             self.credit(state, bytes);
             return;
         }
@@ -261,23 +257,23 @@ impl Progress {
         }
     }
 
-    /// The log's durable end moved.
+    /// Advances the durable end offset.
     pub(crate) fn durable(&self, end: i64) {
-        let mut wakes = Wakes::default();
+        let mut completions = Completions::default();
         let mut state = self.state.lock();
         if end <= self.durable.load(Ordering::Acquire) || state.failure.is_some() {
             return;
         }
         self.durable.store(end, Ordering::Release);
         if let Some(queues) = &mut state.queues {
-            Queues::settle(&mut queues.written, end, &mut wakes);
+            Queues::complete_up_to(&mut queues.written, end, &mut completions);
         }
-        self.advance(&mut state, &mut wakes);
+        self.advance(&mut state, &mut completions);
         drop(state);
-        wakes.run();
+        completions.run();
     }
 
-    /// The log was cut back to `end`, which is durable.
+    /// The log was durably truncated to `end`.
     pub(crate) fn truncated(&self, end: i64) {
         let mut state = self.state.lock();
         self.durable.fetch_min(end, Ordering::AcqRel);
@@ -287,106 +283,107 @@ impl Progress {
         }
     }
 
-    /// A leader told its high watermark; `end` is that of this log. It never goes back.
-    pub(crate) fn follow(&self, high_watermark: i64, end: i64) {
+    /// Adopts the leader's high watermark, capped at the local log end offset `end`. Never lowers it.
+    pub(crate) fn follow_high_watermark(&self, high_watermark: i64, end: i64) {
         let to = high_watermark.min(end);
         if to <= self.high_watermark() {
             return;
         }
-        let mut wakes = Wakes::default();
+        let mut completions = Completions::default();
         let mut state = self.state.lock();
         if state.role == Role::Following {
-            self.commit(&mut state, to, &mut wakes);
+            self.commit(&mut state, to, &mut completions);
         }
         drop(state);
-        wakes.run();
+        completions.run();
     }
 
-    fn leader_log(&self) -> LeaderLog {
-        LeaderLog {
+    fn leader_log(&self) -> LeaderOffsets {
+        LeaderOffsets {
             durable_end: self.durable_end(),
             high_watermark: self.high_watermark(),
             epoch_start: self.epoch_start(),
         }
     }
 
-    /// Runs `with` on what is known of the other replicas; `None` unless leading a partition that has some.
-    pub(crate) fn with_remotes<T>(&self, with: impl FnOnce(&mut Remotes, LeaderLog) -> T) -> Option<T> {
-        let mut wakes = Wakes::default();
+    /// Runs `with` on the ISR tracker, then advances the high watermark. `None` unless this is a leader with followers.
+    pub(crate) fn with_isr_tracker<T>(&self, with: impl FnOnce(&mut IsrTracker, LeaderOffsets) -> T) -> Option<T> {
+        let mut completions = Completions::default();
         let mut state = self.state.lock();
         let log = self.leader_log();
-        let answer = state.remotes.as_mut().map(|remotes| with(remotes, log));
-        if answer.is_some() {
-            self.advance(&mut state, &mut wakes);
+        let result = state.tracker.as_mut().map(|tracker| with(tracker, log));
+        if result.is_some() {
+            self.advance(&mut state, &mut completions);
         }
         drop(state);
-        wakes.run();
-        answer
+        completions.run();
+        result
     }
 
-    /// Checks who fetches.
-    pub(crate) fn check_replica(&self, position: ReplicaPosition<'_>) -> Result<(), BadReplica> {
+    /// Validates the id and broker epoch of a fetching follower.
+    pub(crate) fn check_replica(&self, position: FollowerPosition<'_>) -> Result<(), InvalidFollower> {
         let state = self.state.lock();
-        state.remotes.as_ref().ok_or(BadReplica::Unknown)?.check(position)
+        state.tracker.as_ref().ok_or(InvalidFollower::Unknown)?.check(position)
     }
 
-    /// Takes in a replica's fetch. True if the in-sync set shall change.
-    pub(crate) fn replica_fetched(&self, position: ReplicaPosition<'_>, cx: &FetchCx<'_>) -> bool {
-        self.look(cx, |remotes, log| remotes.fetched(position, log, cx))
+    /// Records a follower's fetch. True if there is an ISR change to propose.
+    pub(crate) fn replica_fetched(&self, position: FollowerPosition<'_>, cx: &IsrContext<'_>) -> bool {
+        self.update_isr(cx, |tracker, log| tracker.fetched(position, log, cx))
     }
 
-    /// Looks at the other replicas again. True if the in-sync set shall change.
-    pub(crate) fn review(&self, cx: &FetchCx<'_>) -> bool {
-        self.look(cx, |remotes, log| remotes.review(log, cx))
+    /// Re-evaluates all followers. True if there is an ISR change to propose.
+    pub(crate) fn evaluate_isr(&self, cx: &IsrContext<'_>) -> bool {
+        self.update_isr(cx, |tracker, log| tracker.evaluate_isr(log, cx))
     }
 
-    /// Runs `look`, then lets those go whose log start has come to all replicas.
-    fn look(&self, cx: &FetchCx<'_>, look: impl FnOnce(&mut Remotes, LeaderLog) -> bool) -> bool {
-        let mut wakes = Wakes::default();
+    /// Runs `update`, completes the DeleteRecords waits that all live replicas have reached, and advances the high
+    /// watermark.
+    fn update_isr(&self, cx: &IsrContext<'_>, update: impl FnOnce(&mut IsrTracker, LeaderOffsets) -> bool) -> bool {
+        let mut completions = Completions::default();
         let mut state = self.state.lock();
         let log = self.leader_log();
-        let State { remotes: Some(remotes), queues, .. } = &mut *state else {
+        let State { tracker: Some(tracker), queues, .. } = &mut *state else {
             return false;
         };
-        let changes = look(remotes, log);
+        let has_change = update(tracker, log);
         if let Some(queues) = queues
-            && !queues.trimmed.is_empty()
+            && !queues.delete_records.is_empty()
         {
-            Queues::settle(&mut queues.trimmed, remotes.lowest_log_start(cx.brokers), &mut wakes);
+            Queues::complete_up_to(&mut queues.delete_records, tracker.lowest_log_start(cx.brokers), &mut completions);
         }
-        self.advance(&mut state, &mut wakes);
+        self.advance(&mut state, &mut completions);
         drop(state);
-        wakes.run();
-        changes
+        completions.run();
+        has_change
     }
 
-    /// The in-sync set to propose: members with their epochs, and the partition epoch.
+    /// The ISR to propose, with broker epochs, and the partition epoch.
     pub(crate) fn propose(&self, brokers: &Brokers) -> Option<(Vec<(NodeId, i64)>, i32)> {
-        self.state.lock().remotes.as_mut()?.propose(brokers)
+        self.state.lock().tracker.as_mut()?.propose(brokers)
     }
 
-    /// The log start moved, which followers must hear of.
+    /// Notifies followers of a new log start offset.
     pub(crate) fn log_start_moved(&self) {
-        self.state.lock().tell(News::Watermark);
+        self.state.lock().notify(Change::Watermark);
     }
 
-    /// Moves the high watermark as far as it may go: to the smallest durable end of all replicas in sync, which on a
-    /// single replica is its own. It stands while fewer are in sync than acknowledgements need (KIP-966).
-    fn advance(&self, state: &mut State, wakes: &mut Wakes) {
-        if state.role != Role::Leading || state.in_sync() < state.needed {
+    /// Advances the high watermark to the smallest durable end offset in the ISR. It does not advance while the ISR is
+    /// smaller than `min.insync.replicas` (KIP-966).
+    fn advance(&self, state: &mut State, completions: &mut Completions) {
+        if state.role != Role::Leading || state.isr_size() < state.min_isr {
             return;
         }
-        let own = self.durable_end();
-        let to = state.remotes.as_ref().map_or(own, |remotes| remotes.floor(own));
+        let durable_end = self.durable_end();
+        let to = state.tracker.as_ref().map_or(durable_end, |tracker| tracker.max_high_watermark(durable_end));
         if to > self.high_watermark() {
-            self.commit(state, to, wakes);
+            self.commit(state, to, completions);
         }
     }
 
-    /// The high watermark is `to` from now on.
-    fn commit(&self, state: &mut State, to: i64, wakes: &mut Wakes) {
+    /// Sets the high watermark and completes the operations that waited for it.
+    fn commit(&self, state: &mut State, to: i64, completions: &mut Completions) {
         self.high_watermark.store(to, Ordering::Release);
-        state.tell(News::Watermark);
+        state.notify(Change::Watermark);
         let Some(queues) = &mut state.queues else {
             return;
         };
@@ -394,11 +391,11 @@ impl Progress {
         while queues.uncommitted.front().is_some_and(|(end, _)| *end <= to) {
             bytes += queues.uncommitted.pop_front().map_or(0, |(_, n)| n);
         }
-        Queues::settle(&mut queues.committed, to, wakes);
+        Queues::complete_up_to(&mut queues.committed, to, completions);
         self.credit(state, bytes);
     }
 
-    /// Tells the watchers that `bytes` more can be read, and forgets those that have woken or gone.
+    /// Credits `bytes` to the delayed fetches, and removes those that have woken or been dropped.
     fn credit(&self, state: &mut State, bytes: u64) {
         if bytes == 0 {
             return;
@@ -416,8 +413,8 @@ impl Progress {
         });
     }
 
-    /// Registers a parked fetch that has seen the partition when `seen` bytes had become readable.
-    pub(crate) fn watch(&self, waiter: &Arc<Waiter>, seen: u64) {
+    /// Registers a delayed fetch that read the partition when [`Progress::readable`] was `seen`.
+    pub(crate) fn watch(&self, waiter: &Arc<DelayedFetch>, seen: u64) {
         let mut state = self.state.lock();
         if state.failure.is_some() || state.role == Role::Idle {
             drop(state);
@@ -436,17 +433,19 @@ impl Progress {
         }
     }
 
-    /// A wait for everything below `end` to reach `level`.
-    pub(crate) fn wait(&self, level: Level, end: i64) -> Begun {
+    /// Registers a wait for all offsets below `end` to reach `level`.
+    pub(crate) fn wait(&self, level: AckLevel, end: i64) -> PendingWait {
         self.begin_wait(&mut self.state.lock(), level, end)
     }
 
-    fn begin_wait(&self, state: &mut State, level: Level, end: i64) -> Begun {
+    fn begin_wait(&self, state: &mut State, level: AckLevel, end: i64) -> PendingWait {
         let reached = match level {
-            // What has come to this offset may be another leader's.
-            Level::Written | Level::Committed if state.role != Role::Leading => return Err(CommitError::NotLeader),
-            Level::Written | Level::Stored => self.durable_end(),
-            Level::Committed => self.high_watermark(),
+            // The records at this offset may be another leader's.
+            AckLevel::Written | AckLevel::Committed if state.role != Role::Leading => {
+                return Err(CommitError::NotLeader);
+            }
+            AckLevel::Written | AckLevel::Stored => self.durable_end(),
+            AckLevel::Committed => self.high_watermark(),
         };
         if end <= reached {
             return Ok(None);
@@ -458,14 +457,14 @@ impl Progress {
             return Err(CommitError::NotLeader);
         }
         let queue = match level {
-            Level::Written | Level::Stored => &mut state.queues().written,
-            Level::Committed => &mut state.queues().committed,
+            AckLevel::Written | AckLevel::Stored => &mut state.queues().written,
+            AckLevel::Committed => &mut state.queues().committed,
         };
         Ok(Some(Queues::wait(queue, end)))
     }
 
-    /// A wait until the logs of all live replicas start at `start` or later; `None` if they do.
-    pub(crate) fn wait_trimmed(&self, start: i64, brokers: &Brokers) -> Begun {
+    /// Registers a wait until every live replica's log start offset is at least `start`; `None` if it already is.
+    pub(crate) fn wait_for_low_watermark(&self, start: i64, brokers: &Brokers) -> PendingWait {
         let mut state = self.state.lock();
         if state.failure.is_some() {
             return Err(CommitError::Storage);
@@ -473,39 +472,39 @@ impl Progress {
         if state.role != Role::Leading {
             return Err(CommitError::NotLeader);
         }
-        if state.remotes.as_ref().is_none_or(|remotes| remotes.lowest_log_start(brokers) >= start) {
+        if state.tracker.as_ref().is_none_or(|tracker| tracker.lowest_log_start(brokers) >= start) {
             return Ok(None);
         }
-        let queue = &mut state.queues().trimmed;
-        // Those whose time was up do not come back for theirs.
+        let queue = &mut state.queues().delete_records;
+        // Waits that timed out do not remove themselves.
         queue.retain(|(_, wait)| Arc::strong_count(wait) > 1);
         Ok(Some(Queues::wait(queue, start)))
     }
 }
 
-/// Tells a partition what the store says about its log. While a log is being copied to another directory, the copy's
-/// reporter keeps silent.
+/// Forwards the store's durability and failure events to a partition. A copy's observer is muted until its move
+/// completes.
 #[derive(Debug)]
-pub(crate) struct Reporter {
+pub(crate) struct LogObserver {
     progress: Arc<Progress>,
     dir: Arc<LogDir>,
-    reporting: AtomicBool,
+    active: AtomicBool,
 }
 
-impl Reporter {
-    pub(crate) fn new(progress: Arc<Progress>, dir: Arc<LogDir>, reporting: bool) -> Arc<Reporter> {
-        let reporting = AtomicBool::new(reporting);
-        Arc::new(Reporter { progress, dir, reporting })
+impl LogObserver {
+    pub(crate) fn new(progress: Arc<Progress>, dir: Arc<LogDir>, active: bool) -> Arc<LogObserver> {
+        let active = AtomicBool::new(active);
+        Arc::new(LogObserver { progress, dir, active })
     }
 
     pub(crate) fn mute(&self) {
-        self.reporting.store(false, Ordering::Release);
+        self.active.store(false, Ordering::Release);
     }
 
-    /// Passes on what there is to know of `log`, now and from now on.
+    /// Forwards the current state of `log` and all later events.
     pub(crate) fn activate(&self, log: &PartitionLog) {
-        self.reporting.store(true, Ordering::Release);
-        // Afterwards, and under the lock of the store's log, so that nothing is missed in between.
+        self.active.store(true, Ordering::Release);
+        // Read after unmuting, under the store's log lock, so that no event is missed.
         self.progress.durable(log.bounds().durable_end);
         if let Some(error) = self.dir.failure() {
             self.progress.fail(&error);
@@ -513,16 +512,16 @@ impl Reporter {
     }
 }
 
-impl Observer for Reporter {
+impl Observer for LogObserver {
     fn durable(&self, end: i64) {
-        if self.reporting.load(Ordering::Acquire) {
+        if self.active.load(Ordering::Acquire) {
             self.progress.durable(end);
         }
     }
 
     fn failed(&self, error: &StoreError) {
         self.dir.fail(error);
-        if self.reporting.load(Ordering::Acquire) {
+        if self.active.load(Ordering::Acquire) {
             self.progress.fail(error);
         }
     }

@@ -1,4 +1,4 @@
-//! Partitions as this broker holds them: who leads, what is committed, who waits for which offset. See `README.md`.
+//! Partition replicas on this broker: leader and follower state, the ISR and the high watermark. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod alter_partition;
@@ -22,20 +22,24 @@ mod shared;
 mod state;
 mod topic_stats;
 
-pub use change_feed::{Feed, Subscriber};
+pub use change_feed::{ChangeFeed, Subscriber};
 pub use conflicts::{Conflict, Side};
 pub use error::{AppendError, CommitError, DeleteRecordsError, MoveError, PartitionError, ReadError};
 pub use fetcher::{Fetcher, ReplicaFetch, ReplicaFetchPartition, ReplicaFetched, ReplicaFetchedPartition};
-pub use fetcher_manager::Fetchers;
+pub use fetcher_manager::FetcherManager;
 pub use follower::{FollowError, FollowerEnd, LeaderData};
-pub use isr::Holder;
+pub use isr::ReadReplica;
 pub use log_dirs::{DirReport, ReplicaReport};
 pub use maintenance::MaintenanceOptions;
 pub use manager::{ReplicaManager, ReplicaOptions};
 pub use millrace_log::{Appended, DirSetup, EpochEnd, LogDerive, LogDir, Origin, Producer, RecordError};
 pub use partition::{AppendCx, Partition, ProducerInfo};
-pub use purgatory::{Accepted, Acknowledgement, Waiter};
+pub use purgatory::{Accepted, Acknowledgement, DelayedFetch};
 pub use read::{FetchData, FetchSpec, Isolation, ListedOffset, OffsetQuery, OffsetSpec, Reader};
 pub use shared::ReplicationSettings;
 pub use state::PartitionState;
 pub use topic_stats::{HostedTopic, Traffic};
+
+// Former names.
+#[doc(hidden)]
+pub use self::{ChangeFeed as Feed, DelayedFetch as Waiter, FetcherManager as Fetchers, ReadReplica as Holder};

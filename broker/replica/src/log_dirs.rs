@@ -1,4 +1,4 @@
-//! Log directories: what lies in them, and moving partitions between them (KIP-112, KIP-113).
+//! Describes log directories and moves replicas between them (KIP-112, KIP-113).
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,23 +11,23 @@ use millrace_store::StoreError;
 
 use crate::dir_moves::{MAX_COPIES, Move};
 use crate::error::{MoveError, PartitionError};
-use crate::high_watermark::Reporter;
+use crate::high_watermark::LogObserver;
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
 
-/// Longest pause of a copy before it looks whether the rate or its own fate has changed.
-const PAUSE: Duration = Duration::from_millis(100);
-/// Moves out of drained directories that are begun at a time.
-const LEAVING: usize = 20;
-/// Of so many parts of a disk one stays free when it takes in what leaves another disk.
-const RESERVE: u64 = 20;
+/// Longest sleep of a throttled copy before it rechecks the rate and its cancellation.
+const MAX_THROTTLE_SLEEP: Duration = Duration::from_millis(100);
+/// Draining starts new moves only up to this many running or queued ones.
+const MAX_DRAIN_MOVES: usize = 20;
+/// Draining leaves this fraction (1/n) of a target disk free.
+const RESERVE_DIVISOR: u64 = 20;
 
-/// A log directory as DescribeLogDirs tells of it.
+/// A log directory in DescribeLogDirs.
 #[derive(Debug, Clone)]
 pub struct DirReport {
     pub path: String,
     pub offline: bool,
-    /// Of the file system, in bytes.
+    /// Size of the file system in bytes.
     pub total_bytes: u64,
     pub usable_bytes: u64,
     /// Sorted by topic id and partition.
@@ -46,8 +46,8 @@ pub struct ReplicaReport {
     pub is_future: bool,
 }
 
-/// A replica in a drained directory, and where it goes.
-type Leaving = (Arc<Partition>, Arc<LogDir>);
+/// A replica in a drained directory and its target directory.
+type DrainMove = (Arc<Partition>, Arc<LogDir>);
 
 impl ReplicaManager {
     pub fn has_dir(&self, path: &str) -> bool {
@@ -58,7 +58,7 @@ impl ReplicaManager {
         self.dirs().iter().find(|d| d.path() == Path::new(path))
     }
 
-    /// All log directories with what lies in them.
+    /// All log directories and their replicas.
     pub async fn describe_dirs(self: &Arc<Self>) -> Vec<DirReport> {
         let manager = self.clone();
         tokio::task::spawn_blocking(move || manager.report_dirs()).await.unwrap_or_default()
@@ -86,8 +86,8 @@ impl ReplicaManager {
         reports
     }
 
-    /// Begins to move a partition to the directory at `path`; the move goes on in the background. A move of the same
-    /// partition that is under way is given up.
+    /// Starts a background move of a partition to the directory at `path`. Cancels a running move of the same partition
+    /// to another directory.
     pub async fn move_to_dir(self: &Arc<Self>, topic: &str, index: i32, path: &str) -> Result<(), MoveError> {
         let dir = self.dir_at(path).ok_or(MoveError::NoSuchDir)?.clone();
         dir.store()?;
@@ -123,67 +123,67 @@ impl ReplicaManager {
                 manager.run_move(&next);
                 drop(permit);
             });
-            // A panic has been reported by the thread itself.
+            // The thread has already logged any panic.
             let _ = worker.await;
         });
         Ok(())
     }
 
-    /// Begins to move replicas out of directories that are drained, some at a time, to where most is free. False if
-    /// there is one for which no other directory has room.
+    /// Starts moving a limited number of replicas out of drained directories, each to the directory with the most free
+    /// space. False if a replica fits in no other directory.
     pub async fn leave_drained(self: &Arc<Self>) -> bool {
         let manager = self.clone();
-        let planned = tokio::task::spawn_blocking(move || manager.plan_leaving()).await;
-        let (moves, room) = planned.unwrap_or((Vec::new(), true));
+        let planned = tokio::task::spawn_blocking(move || manager.plan_drain()).await;
+        let (moves, all_fit) = planned.unwrap_or((Vec::new(), true));
         for (partition, dir) in moves {
             let path = dir.path().display().to_string();
             if let Err(error) = self.move_to_dir(partition.topic(), partition.index(), &path).await {
                 let (topic, partition) = (partition.topic(), partition.index());
-                tracing::warn!(%topic, partition, %error, "the replica stays in its drained directory for now");
+                tracing::warn!(%topic, partition, %error, "failed to start moving a replica out of its drained directory");
             }
         }
-        room
+        all_fit
     }
 
-    fn plan_leaving(&self) -> (Vec<Leaving>, bool) {
-        let mut places: Vec<(u64, &Arc<LogDir>)> = Vec::new();
+    fn plan_drain(&self) -> (Vec<DrainMove>, bool) {
+        let mut targets: Vec<(u64, &Arc<LogDir>)> = Vec::new();
         for dir in self.dirs().iter().filter(|dir| !dir.is_drained()) {
-            let room = dir.usage().map(|usage| usage.free.saturating_sub(usage.total / RESERVE));
-            places.extend(room.ok().map(|room| (room, dir)));
+            let free = dir.usage().map(|usage| usage.free.saturating_sub(usage.total / RESERVE_DIVISOR));
+            targets.extend(free.ok().map(|free| (free, dir)));
         }
         let running: BTreeSet<PartitionKey> = self.moves().running.lock().keys().copied().collect();
-        // What has failed stays: a copy of it would look healthy.
-        let leaves =
+        // A failed replica stays, because its copy would appear healthy.
+        let must_move =
             |p: &Arc<Partition>| p.log_dir().is_drained() && p.failure().is_none() && !running.contains(&p.key());
         let mut moves = Vec::new();
-        let some = LEAVING.saturating_sub(running.len());
-        for partition in self.partitions().into_iter().filter(leaves).take(some) {
+        let limit = MAX_DRAIN_MOVES.saturating_sub(running.len());
+        for partition in self.partitions().into_iter().filter(must_move).take(limit) {
             let bytes = partition.size_bytes();
-            let Some((room, dir)) = places.iter_mut().max_by_key(|(room, _)| *room) else { return (moves, false) };
-            if *room < bytes {
+            let Some((free, dir)) = targets.iter_mut().max_by_key(|(free, _)| *free) else { return (moves, false) };
+            if *free < bytes {
                 return (moves, false);
             }
-            *room -= bytes;
+            *free -= bytes;
             moves.push((partition, dir.clone()));
         }
         (moves, true)
     }
 
-    fn run_move(&self, work: &Arc<Move>) {
-        let (topic, partition) = (work.partition.topic(), work.partition.index());
-        let dir = work.dir.path().display();
+    fn run_move(&self, job: &Arc<Move>) {
+        let (topic, partition) = (job.partition.topic(), job.partition.index());
+        let dir = job.dir.path().display();
         let copied = loop {
-            let from = work.partition.log().settled_place();
-            match self.copy(work) {
-                // An earlier move of the same partition was just ending: on from there.
-                Err(StoreError::Closed) if !Arc::ptr_eq(&from, &work.partition.log().settled_place()) => {}
+            let from = job.partition.log().stable_location();
+            match self.copy(job) {
+                // An earlier move of this partition has just completed; retry from its target.
+                Err(StoreError::Closed) if !Arc::ptr_eq(&from, &job.partition.log().stable_location()) => {}
                 copied => break copied,
             }
         };
         match copied {
             Ok(true) => tracing::info!(%topic, partition, %dir, "moved to another log directory"),
             Ok(false) => {
-                tracing::info!(%topic, partition, %dir, "the move to another log directory was given up")
+                tracing::info!(%topic, partition, %dir, "the move to another log directory was cancelled")
             }
             Err(StoreError::Closed) => {
                 tracing::info!(%topic, partition, %dir, "the partition was closed while it was being moved")
@@ -193,48 +193,48 @@ impl ReplicaManager {
             }
         }
         let mut running = self.moves().running.lock();
-        if running.get(&work.partition.key()).is_some_and(|current| Arc::ptr_eq(current, work)) {
-            running.remove(&work.partition.key());
+        if running.get(&job.partition.key()).is_some_and(|current| Arc::ptr_eq(current, job)) {
+            running.remove(&job.partition.key());
         }
     }
 
     /// False if the move was cancelled.
-    fn copy(&self, work: &Move) -> Result<bool, StoreError> {
-        let partition = &work.partition;
-        let reporter = Reporter::new(partition.progress().clone(), work.dir.clone(), false);
+    fn copy(&self, job: &Move) -> Result<bool, StoreError> {
+        let partition = &job.partition;
+        let observer = LogObserver::new(partition.progress().clone(), job.dir.clone(), false);
         let mut copy: LogCopy =
-            self.logs().begin_copy(work.partition.key(), partition.log(), &work.dir, reporter.clone())?;
+            self.logs().begin_copy(job.partition.key(), partition.log(), &job.dir, observer.clone())?;
         loop {
-            if work.cancelled.load(Ordering::Acquire) {
-                copy.abandon(self.logs());
+            if job.cancelled.load(Ordering::Acquire) {
+                copy.abort(self.logs());
                 return Ok(false);
             }
             match copy.step() {
                 Ok(caught_up) => {
-                    work.end.store(copy.end(), Ordering::Release);
+                    job.end.store(copy.end(), Ordering::Release);
                     if caught_up {
                         break;
                     }
-                    self.pay(work, copy.take_copied());
+                    self.throttle(job, copy.take_copied());
                 }
                 Err(error) => {
-                    copy.abandon(self.logs());
+                    copy.abort(self.logs());
                     return Err(error);
                 }
             }
         }
-        copy.finish(self.logs(), || partition.report_by(reporter)).map(|()| true)
+        copy.finish(self.logs(), || partition.set_observer(observer)).map(|()| true)
     }
 
-    /// Keeps a copy waiting for as long as `bytes` take at its share of the rate, which may change meanwhile.
-    fn pay(&self, work: &Move, bytes: u64) {
+    /// Sleeps for as long as `bytes` take at this copy's share of the rate limit, which may change meanwhile.
+    fn throttle(&self, job: &Move, bytes: u64) {
         let mut left = bytes as f64;
-        while left > 0.0 && !work.cancelled.load(Ordering::Acquire) {
+        while left > 0.0 && !job.cancelled.load(Ordering::Acquire) {
             let Some(rate) = self.replication().move_rate else { return };
             let copies = self.moves().running.lock().len().clamp(1, MAX_COPIES);
             let share = rate.max(1) as f64 / copies as f64;
-            let part = left.min(share * PAUSE.as_secs_f64());
-            // A thread for what blocks, which must not need the runtime when that ends.
+            let part = left.min(share * MAX_THROTTLE_SLEEP.as_secs_f64());
+            // This blocking thread must not depend on the runtime, which may be shutting down.
             std::thread::sleep(Duration::from_secs_f64(part / share));
             left -= part;
         }

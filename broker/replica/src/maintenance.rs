@@ -1,4 +1,4 @@
-//! What happens now and then: retention, expiry of producers, notes of high watermarks.
+//! Periodic tasks: retention, producer expiration and high watermark checkpoints.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use millrace_store::{KvBatch, StoreError};
 
 use crate::manager::ReplicaManager;
 
-/// Producer rows that are looked at before the sweep lets others have the store.
+/// Producer rows per scan, after which the sweep releases the store.
 const SWEEP_CHUNK: usize = 10_000;
 
 /// Kafka's settings for the background work, in ms.
@@ -37,11 +37,11 @@ impl Default for MaintenanceOptions {
 }
 
 impl ReplicaManager {
-    /// Deletes what retention no longer keeps. Waits for the disk. Returns how many logs were shortened.
+    /// Applies retention to all partitions led here. Blocks on disk. Returns the number of logs that it shortened.
     pub fn apply_retention(&self, now_ms: i64) -> usize {
         let mut shortened = 0;
         for partition in self.partitions().iter().filter(|p| p.is_leader() && p.failure().is_none()) {
-            match partition.log().retain(partition.high_watermark(), now_ms) {
+            match partition.log().apply_retention(partition.high_watermark(), now_ms) {
                 Ok(Some(log_start)) => {
                     shortened += 1;
                     partition.progress().log_start_moved();
@@ -61,15 +61,15 @@ impl ReplicaManager {
         shortened
     }
 
-    /// Forgets producers that have been silent for `expiration_ms`: in memory, and in the rows of all directories.
-    /// Waits for the disk. Returns how many were forgotten.
+    /// Removes producers that have been idle for `expiration_ms` from memory and from the rows of all directories.
+    /// Blocks on disk. Returns their number.
     pub fn expire_producers(&self, now_ms: i64, expiration_ms: i64) -> usize {
         let mut removed = 0;
         for partition in self.partitions() {
             match partition.log().expire_producers(now_ms, expiration_ms) {
                 Ok(n) => removed += n,
                 Err(error) => {
-                    tracing::warn!(topic = %partition.topic(), partition = partition.index(), %error, "producers could not be expired");
+                    tracing::warn!(topic = %partition.topic(), partition = partition.index(), %error, "failed to expire producers");
                 }
             }
         }
@@ -77,72 +77,72 @@ impl ReplicaManager {
             match dir.rows().and_then(|rows| sweep(&*rows, now_ms, expiration_ms)) {
                 Ok(n) => removed += n,
                 Err(error) => {
-                    tracing::warn!(dir = %dir.path().display(), %error, "producers could not be expired")
+                    tracing::warn!(dir = %dir.path().display(), %error, "failed to expire producers")
                 }
             }
         }
         removed
     }
 
-    /// Notes the high watermarks of replicated partitions, so that a restart goes on from there. Not synced: it is a
-    /// hint, and an older one does. Returns how many were noted.
+    /// Checkpoints the high watermarks of replicated partitions for the next start. Not synced, because an older value
+    /// is also a valid lower bound. Returns the number of checkpoints.
     pub fn checkpoint_high_watermarks(&self) -> usize {
-        let mut noted = 0;
+        let mut checkpointed = 0;
         for dir in self.dirs() {
             let Ok(rows) = dir.rows() else { continue };
             let mut batch = KvBatch::default();
             for partition in self.partitions().iter().filter(|p| Arc::ptr_eq(&p.log_dir(), dir)) {
-                noted += usize::from(partition.note_high_watermark(dir, &mut batch));
+                checkpointed += usize::from(partition.checkpoint_high_watermark(dir, &mut batch));
             }
             if !batch.is_empty()
                 && let Err(error) = rows.write(batch, false)
             {
-                tracing::warn!(dir = %dir.path().display(), %error, "high watermarks could not be noted");
+                tracing::warn!(dir = %dir.path().display(), %error, "failed to checkpoint high watermarks");
             }
         }
-        noted
+        checkpointed
     }
 
-    /// Runs the background work until the future is dropped. `now_ms` is the time of day; `options` are asked for
-    /// before each wait, so that changed settings count from the next one on.
+    /// Runs the periodic tasks until the future is dropped. `now_ms` is wall-clock time. `options` is read before each
+    /// wait, so changed settings apply from the next interval.
     pub async fn maintain(self: Arc<Self>, now_ms: impl Fn() -> i64, options: impl Fn() -> MaintenanceOptions) {
-        pause(options().initial_delay_ms).await;
+        sleep_ms(options().initial_delay_ms).await;
         let retention = async {
             loop {
                 let (manager, now) = (self.clone(), now_ms());
-                off_thread(move || manager.apply_retention(now)).await;
-                pause(options().retention_check_interval_ms).await;
+                run_blocking(move || manager.apply_retention(now)).await;
+                sleep_ms(options().retention_check_interval_ms).await;
             }
         };
         let expiry = async {
             loop {
                 let (manager, now) = (self.clone(), now_ms());
                 let expiration_ms = options().producer_expiration_ms;
-                off_thread(move || manager.expire_producers(now, expiration_ms)).await;
-                pause(options().producer_expiry_check_interval_ms).await;
+                run_blocking(move || manager.expire_producers(now, expiration_ms)).await;
+                sleep_ms(options().producer_expiry_check_interval_ms).await;
             }
         };
         let checkpoints = async {
             loop {
-                pause(self.replication().checkpoint_interval_ms).await;
+                sleep_ms(self.replication().checkpoint_interval_ms).await;
                 let manager = self.clone();
-                off_thread(move || manager.checkpoint_high_watermarks()).await;
+                run_blocking(move || manager.checkpoint_high_watermarks()).await;
             }
         };
         futures::join!(retention, expiry, checkpoints);
     }
 }
 
-async fn pause(ms: u64) {
+async fn sleep_ms(ms: u64) {
     tokio::time::sleep(Duration::from_millis(ms.max(1))).await;
 }
 
-async fn off_thread(work: impl FnOnce() -> usize + Send + 'static) {
-    // Fails when the runtime is shutting down, or after a panic, which has been reported.
+async fn run_blocking(work: impl FnOnce() -> usize + Send + 'static) {
+    // Fails if the runtime is shutting down, or after a panic, which has been logged.
     let _ = tokio::task::spawn_blocking(work).await;
 }
 
-/// Removes expired producers from the rows of logs that are not loaded as well.
+/// Removes expired producer rows, including those of logs whose state is not loaded.
 fn sweep(kv: &dyn millrace_store::Kv, now_ms: i64, expiration_ms: i64) -> Result<usize, StoreError> {
     let mut at = Some((0, 0));
     let mut removed = 0;

@@ -1,10 +1,10 @@
-//! All partitions of a broker, kept in step with the metadata.
+//! Creates, updates and deletes the broker's replicas according to the metadata image.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use millrace_log::{DirSetup, LogDir, LogManager, PartitionKey, Slot, Wanted};
+use millrace_log::{DirSetup, LogDir, LogManager, LogRequest, PartitionKey, Slot};
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::operation::Holder;
 use millrace_metadata::{DirId, Image, NodeId, PartitionImage, ResourceKind, TopicId, TopicImage, diff};
@@ -14,15 +14,15 @@ use parking_lot::{Mutex, RwLock};
 use crate::conflicts::Conflict;
 use crate::dir_moves::Moves;
 use crate::error::PartitionError;
-use crate::fetcher_manager::Fetchers;
-use crate::high_watermark::{Progress, Reporter};
+use crate::fetcher_manager::FetcherManager;
+use crate::high_watermark::{LogObserver, Progress};
 use crate::partition::{OpenLog, Partition};
 use crate::reconcile;
 use crate::shared::Shared;
 use crate::state::PartitionState;
 use crate::topic_stats::{HostedTopic, Traffic};
 
-/// How a [`ReplicaManager`] starts.
+/// Startup options of a [`ReplicaManager`].
 pub struct ReplicaOptions {
     pub node_id: NodeId,
     /// The log directories with their opened stores, which must derive rows by [`millrace_log::LogDerive`].
@@ -33,14 +33,15 @@ pub struct ReplicaOptions {
 pub struct ReplicaManager {
     node_id: NodeId,
     shared: Arc<Shared>,
-    fetchers: Fetchers,
+    fetchers: FetcherManager,
     table: RwLock<Table>,
-    /// The image that was applied last; its lock keeps calls of `apply` apart.
+    /// The last applied image. Its lock serializes calls of `apply`.
     applied: Mutex<Option<Arc<Image>>>,
-    /// Leaderships in that image that were not taken up, as they seemed to be meant for an earlier run.
-    held_back: AtomicBool,
+    /// That image has leaderships that were deferred because they seemed to be for an earlier incarnation of this
+    /// broker.
+    leadership_deferred: AtomicBool,
     moves: Moves,
-    /// Logs that the first image neither knew nor had deleted.
+    /// Logs whose partitions the first image neither contained nor listed as deleted.
     unknown: Mutex<Vec<PartitionKey>>,
 }
 
@@ -48,15 +49,15 @@ pub struct ReplicaManager {
 struct Table {
     ids: BTreeMap<TopicId, Replicas>,
     names: BTreeMap<Arc<str>, TopicId>,
-    /// Of the topics that were here and are gone.
+    /// Counters of deleted topics.
     past_traffic: Traffic,
 }
 
-/// Replicas of one topic; a partition without one is not here.
+/// The local replicas of one topic.
 struct Replicas {
     topic: Arc<HostedTopic>,
     partitions: BTreeMap<i32, Replica>,
-    /// Partitions of the topic, here or not.
+    /// The topic's total number of partitions.
     count: usize,
 }
 
@@ -67,20 +68,20 @@ enum Replica {
     Offline(Box<StoreError>),
 }
 
-/// Gives the settings of a topic.
+/// Resolves the configuration of a topic by name.
 pub type Configs<'a> = &'a dyn Fn(&str) -> Arc<TopicConfig>;
 
 impl ReplicaManager {
-    /// Takes stock of the directories; partitions appear with the first [`ReplicaManager::apply`]. Waits for the disk.
+    /// Scans the directories; partitions appear with the first [`ReplicaManager::apply`]. Blocks on disk.
     pub fn start(options: ReplicaOptions) -> ReplicaManager {
         let shared = Shared::new(options.node_id, LogManager::open(options.dirs));
         ReplicaManager {
             node_id: options.node_id,
-            fetchers: Fetchers::new(shared.clone()),
+            fetchers: FetcherManager::new(shared.clone()),
             shared,
             table: RwLock::default(),
             applied: Mutex::new(None),
-            held_back: AtomicBool::new(false),
+            leadership_deferred: AtomicBool::new(false),
             moves: Moves::default(),
             unknown: Mutex::default(),
         }
@@ -94,12 +95,12 @@ impl ReplicaManager {
         self.node_id
     }
 
-    /// Those that fetch from the leaders of what is followed here.
-    pub fn fetchers(&self) -> &Fetchers {
+    /// The replica fetchers.
+    pub fn fetchers(&self) -> &FetcherManager {
         &self.fetchers
     }
 
-    pub(crate) fn shared_state(&self) -> &Shared {
+    pub(crate) fn shared(&self) -> &Shared {
         &self.shared
     }
 
@@ -111,7 +112,8 @@ impl ReplicaManager {
         &self.shared.logs
     }
 
-    /// Logs that are kept but not served, because the metadata neither knows nor has deleted their partitions.
+    /// Logs that are kept but not served, because the metadata neither contains their partitions nor lists them as
+    /// deleted.
     pub fn unknown_logs(&self) -> Vec<(PartitionKey, Slot)> {
         let unknown =
             self.unknown.lock().clone().into_iter().filter(|key| self.partition_by_id(&key.0, key.1).is_err());
@@ -148,7 +150,7 @@ impl ReplicaManager {
         replicas.filter(|replica| replica.online().is_some()).count()
     }
 
-    /// All topics that have or had partitions here, sorted by name, and what went through the broker since it started.
+    /// Traffic per topic, sorted by name, and the broker's total since startup.
     pub fn traffic(&self) -> (Vec<(Arc<HostedTopic>, Traffic)>, Traffic) {
         let table = self.table.read();
         let topics = table.names.values().filter_map(|id| table.ids.get(id));
@@ -158,9 +160,9 @@ impl ReplicaManager {
         (topics, all)
     }
 
-    /// Brings the replicas in step with the metadata: makes and opens logs, deletes those of partitions that are gone
-    /// or went elsewhere, follows leaders and settings. Idempotent; to be called from one task, where it may wait for
-    /// the disk. The first call also deletes the logs of topics that were deleted meanwhile.
+    /// Applies a metadata image: creates and opens logs, deletes those of deleted or reassigned partitions, and applies
+    /// leader and configuration changes. Idempotent. Call it from one task, which may block on disk. The first call
+    /// also deletes the logs of topics that were deleted while the broker was down.
     pub fn apply(&self, image: &Arc<Image>, configs: Configs<'_>) {
         let mut applied = self.applied.lock();
         let brokers_changed = self.shared.set_brokers(image);
@@ -181,19 +183,19 @@ impl ReplicaManager {
             reconcile::truncate_at_gaps(self.logs(), image, self.node_id);
         }
         for topic in &topics {
-            self.remove_moved_away(topic);
+            self.remove_reassigned(topic);
         }
         self.open_missing(&topics, first, image.index, configs);
-        // A new min.insync.replicas counts together with the in-sync set that it was decided with, never with an older one.
-        let reconfigured = self.follow_configs(&before, image, configs);
+        // A new min.insync.replicas must take effect together with the ISR of the same image, never with an older one.
+        let reconfigured = self.apply_configs(&before, image, configs);
         for topic in &topics {
-            self.follow(topic);
+            self.apply_partition_states(topic);
         }
         reconfigured.iter().for_each(|partition| partition.reconfigured());
-        self.take_up_held_back(image);
+        self.resume_deferred_leadership(image);
         if brokers_changed {
-            // A replica may be in sync as soon as its broker is known to be back.
-            self.review_replicas();
+            // A follower may become eligible for the ISR as soon as its broker is unfenced.
+            self.evaluate_isr();
         }
         *applied = Some(image.clone());
     }
@@ -228,50 +230,50 @@ impl ReplicaManager {
     }
 
     /// Drops the replicas that a reassignment took from this broker.
-    fn remove_moved_away(&self, topic: &TopicImage) {
-        let gone: Vec<(i32, Replica)> = {
+    fn remove_reassigned(&self, topic: &TopicImage) {
+        let removed: Vec<(i32, Replica)> = {
             let mut table = self.table.write();
             let Some(replicas) = table.ids.get_mut(&topic.id) else {
                 return;
             };
-            let away = |index: &i32| !topic.partition(*index).is_some_and(|p| self.hosts(p));
-            replicas.partitions.extract_if(.., |index, _| away(index)).collect()
+            let reassigned = |index: &i32| !topic.partition(*index).is_some_and(|p| self.hosts(p));
+            replicas.partitions.extract_if(.., |index, _| reassigned(index)).collect()
         };
-        for (index, replica) in gone {
+        for (index, replica) in removed {
             self.drop_replica(&topic.id, index, &replica);
         }
     }
 
-    /// Opens, and makes if need be, the logs of replicas that are not open yet.
+    /// Opens the logs of replicas that are not open yet, creating them if necessary.
     fn open_missing(&self, topics: &[&Arc<TopicImage>], first: bool, index: u64, configs: Configs<'_>) {
-        let mut wanted = Vec::new();
-        let mut of = Vec::new();
+        let mut requests = Vec::new();
+        let mut request_topics = Vec::new();
         for topic in topics {
             for (index, partition) in (0i32..).zip(&topic.partitions) {
                 let known = self.partition_by_id(&topic.id, index);
                 if self.hosts(partition) && known.is_err() {
                     let dir = partition.dir_of(self.node_id).unwrap_or(DirId::ZERO);
-                    let old = first || matches!(known, Err(PartitionError::Offline(_)));
-                    wanted.push(Wanted { key: (topic.id, index), dir, old });
-                    of.push(*topic);
+                    let preexisting = first || matches!(known, Err(PartitionError::Offline(_)));
+                    requests.push(LogRequest { key: (topic.id, index), dir, preexisting });
+                    request_topics.push(*topic);
                 }
             }
         }
-        let slots = self.logs().place(&wanted, index);
+        let slots = self.logs().get_or_create(&requests, index);
         let mut config: Option<(TopicId, Arc<TopicConfig>)> = None;
-        for ((want, topic), slot) in wanted.iter().zip(of).zip(slots) {
+        for ((request, topic), slot) in requests.iter().zip(request_topics).zip(slots) {
             let config = match &config {
                 Some((id, config)) if *id == topic.id => config.clone(),
                 _ => config.insert((topic.id, configs(&topic.name))).1.clone(),
             };
-            let replica = match slot.and_then(|slot| self.open(topic, want.key.1, &slot, config)) {
+            let replica = match slot.and_then(|slot| self.open(topic, request.key.1, &slot, config)) {
                 Ok(partition) => Replica::Online(partition),
                 Err(error) => {
-                    tracing::error!(topic = %topic.name, partition = want.key.1, %error, "the partition's log is not available");
+                    tracing::error!(topic = %topic.name, partition = request.key.1, %error, "failed to open the partition's log");
                     Replica::Offline(Box::new(error))
                 }
             };
-            self.table.write().insert(topic, want.key.1, replica);
+            self.table.write().insert(topic, request.key.1, replica);
         }
         let mut table = self.table.write();
         for topic in topics {
@@ -287,57 +289,59 @@ impl ReplicaManager {
         config: Arc<TopicConfig>,
     ) -> Result<Arc<Partition>, StoreError> {
         let progress = Arc::new(Progress::default());
-        let reporter = Reporter::new(progress.clone(), slot.dir.clone(), true);
-        let log = Arc::new(self.logs().open_log(slot, config, reporter.clone())?);
+        let observer = LogObserver::new(progress.clone(), slot.dir.clone(), true);
+        let log = Arc::new(self.logs().open_log(slot, config, observer.clone())?);
         let bounds = log.bounds();
         progress.durable(bounds.durable_end);
         let replicas = topic.partition(index).map_or(0, |partition| partition.replicas.len());
-        let noted = if replicas > 1 { log.noted_high_watermark()? } else { None };
-        progress.recall(noted.unwrap_or(0).clamp(bounds.log_start, bounds.durable_end.max(bounds.log_start)));
-        let open = OpenLog { log, progress, reporter, shared: self.shared.clone() };
+        let checkpoint = if replicas > 1 { log.checkpointed_high_watermark()? } else { None };
+        progress.restore_high_watermark(
+            checkpoint.unwrap_or(0).clamp(bounds.log_start, bounds.durable_end.max(bounds.log_start)),
+        );
+        let open = OpenLog { log, progress, observer, shared: self.shared.clone() };
         let hosted = self.table.write().topic(topic).topic.clone();
         Ok(Arc::new(Partition::new(hosted, topic.id, index, open)))
     }
 
-    /// This broker is registered with `epoch`. It leads only what the metadata gives to that registration: an earlier
-    /// run may have handed out offsets that this one does not have. May wait for the disk.
+    /// Sets this broker's epoch. It leads only partitions that the metadata assigns to that epoch, because an earlier
+    /// incarnation may have served offsets that this one has lost. May block on disk.
     pub fn registered(&self, epoch: i64) {
         self.shared.registered(epoch);
         let applied = self.applied.lock();
         if let Some(image) = &*applied {
-            self.take_up_held_back(image);
+            self.resume_deferred_leadership(image);
         }
     }
 
-    /// Takes up leaderships that turn out to be meant for this run after all.
-    fn take_up_held_back(&self, image: &Image) {
-        if self.held_back.load(Ordering::Acquire) && self.shared.may_lead() {
-            self.held_back.store(false, Ordering::Release);
-            image.topics_by_id().for_each(|topic| self.follow(topic));
+    /// Assumes deferred leaderships once they prove to be for this incarnation.
+    fn resume_deferred_leadership(&self, image: &Image) {
+        if self.leadership_deferred.load(Ordering::Acquire) && self.shared.may_lead() {
+            self.leadership_deferred.store(false, Ordering::Release);
+            image.topics_by_id().for_each(|topic| self.apply_partition_states(topic));
         }
     }
 
-    /// Gives each partition that is followed to the fetcher that has it by their present number.
-    pub(crate) fn spread(&self) {
-        // Not while another image says who leads.
+    /// Redistributes the followed partitions after `num.replica.fetchers` changed.
+    pub(crate) fn rebalance_fetchers(&self) {
+        // Excludes concurrent leader changes from `apply`.
         let _applied = self.applied.lock();
         self.partitions().iter().for_each(|partition| self.fetchers.update(partition));
     }
 
-    fn follow(&self, topic: &TopicImage) {
+    fn apply_partition_states(&self, topic: &TopicImage) {
         let partitions: Vec<Arc<Partition>> = {
             let table = self.table.read();
             let replicas = table.ids.get(&topic.id).into_iter().flat_map(|replicas| replicas.partitions.values());
             replicas.filter_map(|replica| replica.online().cloned()).collect()
         };
-        let mine = self.shared.may_lead();
+        let may_lead = self.shared.may_lead();
         for partition in partitions {
             let Some(image) = topic.partition(partition.index()) else {
                 continue;
             };
-            if image.leader == self.node_id && !mine {
-                // Meant for an earlier run of this broker: the controller takes it back when it hears of this one.
-                self.held_back.store(true, Ordering::Release);
+            if image.leader == self.node_id && !may_lead {
+                // Assigned to an earlier incarnation. The controller revokes it when this one registers.
+                self.leadership_deferred.store(true, Ordering::Release);
                 continue;
             }
             partition.apply(PartitionState::of(image));
@@ -345,14 +349,15 @@ impl ReplicaManager {
         }
     }
 
-    /// Hands new settings to the logs of the topics that they may concern; the partitions that they do.
-    fn follow_configs(&self, before: &Image, image: &Image, configs: Configs<'_>) -> Vec<Arc<Partition>> {
+    /// Updates the configuration of the logs that the image may affect. Returns the partitions whose configuration
+    /// changed.
+    fn apply_configs(&self, before: &Image, image: &Image, configs: Configs<'_>) -> Vec<Arc<Partition>> {
         let (was, is) = (before, image);
-        let defaults = same(was.cluster_config(), is.cluster_config())
+        let same_defaults = same(was.cluster_config(), is.cluster_config())
             && same(was.broker_config(self.node_id), is.broker_config(self.node_id));
         let table = self.table.read();
         let mut changed = Vec::new();
-        if !defaults {
+        if !same_defaults {
             table.ids.values().for_each(|replicas| replicas.configure(configs, &mut changed));
             return changed;
         }
@@ -364,7 +369,7 @@ impl ReplicaManager {
         changed
     }
 
-    /// Makes everything durable, leaves the clean-shutdown marks and closes the stores; waits for the disk.
+    /// Syncs and closes the stores and writes their clean shutdown markers; blocks on disk.
     pub fn close(&self) -> Result<(), StoreError> {
         self.checkpoint_high_watermarks();
         for partition in self.partitions() {
@@ -404,7 +409,7 @@ fn same<T>(a: Option<&Arc<T>>, b: Option<&Arc<T>>) -> bool {
     }
 }
 
-/// Topics whose own settings differ, found by comparing pointers.
+/// Topics whose configuration overrides differ, found by comparing pointers.
 fn changed_topic_configs<'a>(before: &'a Image, now: &'a Image) -> Vec<&'a str> {
     let mut changed = Vec::new();
     let topics = |image: &'a Image| image.configs().filter(|(r, _)| r.kind == ResourceKind::Topic).peekable();

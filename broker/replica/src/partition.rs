@@ -1,4 +1,4 @@
-//! One partition as this broker holds it.
+//! The local replica of a partition: its role, leader epoch and leader appends.
 
 use std::future::Future;
 use std::path::PathBuf;
@@ -14,14 +14,14 @@ use millrace_store::{KvBatch, StoreError};
 use parking_lot::{RwLock, RwLockReadGuard};
 
 use crate::error::{AppendError, CommitError, ReadError};
-use crate::high_watermark::{Level, Progress, Reporter, Role};
-use crate::isr::Holder;
-use crate::purgatory::{Accepted, Acknowledgement, Waiter};
+use crate::high_watermark::{AckLevel, LogObserver, Progress, Role};
+use crate::isr::ReadReplica;
+use crate::purgatory::{Accepted, Acknowledgement, DelayedFetch};
 use crate::shared::Shared;
 use crate::state::PartitionState;
 use crate::topic_stats::HostedTopic;
 
-/// Circumstances of an append.
+/// Parameters of a leader append.
 #[derive(Debug, Clone, Copy)]
 pub struct AppendCx {
     /// −1, 0 or 1.
@@ -30,7 +30,7 @@ pub struct AppendCx {
     /// Produce version; `i16::MAX` for the broker's own batches.
     pub api_version: i16,
     pub now_ms: i64,
-    /// Whether a batch of the same producer before this one was refused and has not come again.
+    /// An earlier batch of this producer was rejected and has not been retried yet.
     pub after_gap: bool,
 }
 
@@ -43,23 +43,23 @@ pub struct Partition {
     progress: Arc<Progress>,
     leading: AtomicBool,
     leader_epoch: AtomicI32,
-    /// The epoch since which this broker leads without interruption. A leader that keeps leading gets new epochs, too.
+    /// The first epoch of this broker's uninterrupted leadership. The epoch can also increase without a leader change.
     led_since: AtomicI32,
-    /// Held for reading by appends and truncations, so that roles do not change under them.
+    /// Read-locked by appends and truncations, so that the role cannot change during them.
     state: RwLock<PartitionState>,
-    reporter: ArcSwap<Reporter>,
+    observer: ArcSwap<LogObserver>,
     shared: Arc<Shared>,
-    /// The high watermark that was noted last, −1 if none was in this place.
-    noted: AtomicI64,
+    /// The last checkpointed high watermark, −1 if there is none for the current log location.
+    checkpointed: AtomicI64,
 }
 
-/// What is known of an idempotent producer (DescribeProducers).
+/// The state of an idempotent producer (DescribeProducers).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProducerInfo {
     pub id: i64,
     pub epoch: i16,
     pub last_sequence: i32,
-    /// Steady time, in ms.
+    /// Timestamp of its last batch or marker, in ms since 1970.
     pub last_timestamp: i64,
     pub coordinator_epoch: i32,
     /// First offset of its open transaction, −1 if there is none.
@@ -79,11 +79,11 @@ impl ProducerInfo {
     }
 }
 
-/// A log with those who watch it.
+/// An opened log and the objects that track it.
 pub(crate) struct OpenLog {
     pub log: Arc<PartitionLog>,
     pub progress: Arc<Progress>,
-    pub reporter: Arc<Reporter>,
+    pub observer: Arc<LogObserver>,
     pub shared: Arc<Shared>,
 }
 
@@ -95,17 +95,17 @@ impl Partition {
             index,
             log: open.log,
             progress: open.progress,
-            reporter: ArcSwap::new(open.reporter),
+            observer: ArcSwap::new(open.observer),
             leading: AtomicBool::new(false),
             leader_epoch: AtomicI32::new(-1),
             led_since: AtomicI32::new(-1),
             state: RwLock::new(PartitionState::none()),
             shared: open.shared,
-            noted: AtomicI64::new(-1),
+            checkpointed: AtomicI64::new(-1),
         }
     }
 
-    /// Takes in what the metadata says. Older partition epochs change nothing.
+    /// Applies the partition's metadata. Ignores older partition epochs.
     pub(crate) fn apply(&self, next: PartitionState) {
         let mut state = self.state.write();
         if next.partition_epoch < state.partition_epoch || *state == next {
@@ -117,13 +117,13 @@ impl Partition {
             _ => Role::Following,
         };
         // With more than one new epoch, another broker may have led in between.
-        let goes_on = self.is_leader() && next.leader_epoch <= state.leader_epoch + 1;
-        if role == Role::Leading && !goes_on {
+        let still_leader = self.is_leader() && next.leader_epoch <= state.leader_epoch + 1;
+        if role == Role::Leading && !still_leader {
             self.led_since.store(next.leader_epoch, Ordering::Release);
         }
         let same_leader = (state.leader, state.leader_epoch) == (next.leader, next.leader_epoch);
-        // Readers look without the lock, first at the epoch: nobody may take this broker for the leader of an epoch that
-        // another one leads.
+        // Lock-free readers load the epoch first. Clear the flag before publishing the epoch, so that this broker never
+        // appears to lead in another broker's epoch.
         if role != Role::Leading {
             self.leading.store(false, Ordering::Release);
         }
@@ -136,40 +136,40 @@ impl Partition {
         }
         self.leading.store(role == Role::Leading, Ordering::Release);
         if role == Role::Leading {
-            let needed = self.min_in_sync(next.replicas.len());
-            self.progress.lead(self.shared.node_id, &next, needed, self.shared.now_ms());
+            let needed = self.effective_min_isr(next.replicas.len());
+            self.progress.make_leader(self.shared.node_id, &next, needed, self.shared.now_ms());
         } else if !same_leader || self.progress.role() != role {
             self.progress.step_down(role);
         }
-        self.log.set_behind(role == Role::Following && !next.isr.contains(&self.shared.node_id));
+        self.log.set_out_of_sync(role == Role::Following && !next.isr.contains(&self.shared.node_id));
         *state = next;
     }
 
-    /// Whether `replica` is known not to be in sync; false if that cannot be told at once.
-    pub(crate) fn lacks(&self, replica: NodeId) -> bool {
+    /// Whether `replica` is outside the ISR; false if the state is locked.
+    pub(crate) fn is_out_of_sync(&self, replica: NodeId) -> bool {
         self.state.try_read().is_some_and(|state| !state.isr.contains(&replica))
     }
 
-    /// The settings changed: min.insync.replicas may have.
+    /// Applies a possible change of `min.insync.replicas`.
     pub(crate) fn reconfigured(&self) {
         let state = self.state.write();
         if self.is_leader() {
-            self.progress.need(self.min_in_sync(state.replicas.len()));
+            self.progress.set_min_isr(self.effective_min_isr(state.replicas.len()));
         }
     }
 
-    /// Whether acks=all is taken: `min.insync.replicas` are in sync.
+    /// Whether the ISR satisfies `min.insync.replicas`, so that acks=all is accepted.
     pub fn has_enough_in_sync(&self) -> bool {
         let state = self.state.read();
-        state.isr.len() >= self.min_in_sync(state.replicas.len())
+        state.isr.len() >= self.effective_min_isr(state.replicas.len())
     }
 
-    /// Replicas that must be in sync for acks=all: never more than there are (`Partition.effectiveMinIsr`).
-    fn min_in_sync(&self, replicas: usize) -> usize {
+    /// `min.insync.replicas`, capped at the number of replicas (`Partition.effectiveMinIsr`).
+    fn effective_min_isr(&self, replicas: usize) -> usize {
         usize::try_from(self.log.config().min_insync_replicas).unwrap_or(1).min(replicas)
     }
 
-    /// The topic is gone: nothing is taken or answered any more.
+    /// Stops serving appends and reads, and fails all waits.
     pub(crate) fn close(&self) {
         let state = self.state.write();
         self.leading.store(false, Ordering::Release);
@@ -200,7 +200,7 @@ impl Partition {
     pub(crate) fn locked_state(&self) -> RwLockReadGuard<'_, PartitionState> {
         self.state.read()
     }
-    /// Another broker leads, and this replica follows it.
+    /// Whether this replica follows another broker.
     pub fn is_follower(&self) -> bool {
         self.progress.role() == Role::Following
     }
@@ -212,7 +212,7 @@ impl Partition {
     pub fn high_watermark(&self) -> i64 {
         self.progress.high_watermark()
     }
-    /// First offset that a transaction may still change; the high watermark, as there are none.
+    /// The last stable offset. Equals the high watermark, as transactions are not supported.
     pub fn last_stable_offset(&self) -> i64 {
         self.progress.high_watermark()
     }
@@ -229,17 +229,17 @@ impl Partition {
     }
     /// Id and path of the directory that holds the log.
     pub fn dir(&self) -> (DirId, PathBuf) {
-        let place = self.log.place();
-        (place.dir.id(), place.dir.path().clone())
+        let location = self.log.location();
+        (location.dir.id(), location.dir.path().clone())
     }
     pub(crate) fn log_dir(&self) -> Arc<LogDir> {
-        self.log.place().dir.clone()
+        self.log.location().dir.clone()
     }
-    /// Why the storage takes no more writes, if it does not.
+    /// The storage failure that stopped writes, if any.
     pub fn failure(&self) -> Option<StoreError> {
         self.progress.failure()
     }
-    /// The log below: for those that look at a replica from outside. Whoever writes to it goes through the partition.
+    /// The underlying log, for inspection. Writes must go through the partition.
     pub fn log(&self) -> &Arc<PartitionLog> {
         &self.log
     }
@@ -256,14 +256,14 @@ impl Partition {
         self.progress.epoch_start()
     }
 
-    /// Fails unless this broker leads at the epoch that the client knows; −1 is not checked. Fails as well when the
-    /// storage has: what it holds could still be read, but a client that waits for more must be told.
+    /// Fails unless this broker is the leader at the client's `epoch`; −1 is not checked. Also fails after a storage
+    /// failure: stored records may be readable, but a client that waits for more must get an error.
     pub(crate) fn check_leader(&self, epoch: i32) -> Result<(), ReadError> {
         self.check_epoch(epoch)?;
         if self.is_leader() { Ok(()) } else { Err(ReadError::NotLeader) }
     }
 
-    /// As [`Partition::check_leader`], for those whom a follower may serve as well.
+    /// As [`Partition::check_leader`], for reads that a follower may serve.
     pub(crate) fn check_replica(&self, epoch: i32) -> Result<(), ReadError> {
         self.check_epoch(epoch)?;
         if self.progress.role() == Role::Idle { Err(ReadError::NotLeader) } else { Ok(()) }
@@ -283,27 +283,26 @@ impl Partition {
         Ok(())
     }
 
-    /// Validates a batch, gives it the next offsets and queues it. Returns before it is durable, with the wait for that.
-    /// Calls are appended in the order in which they are made.
+    /// Validates a batch, assigns its offsets and queues it, in call order. Returns before it is durable, with the
+    /// pending acknowledgement.
     pub fn append_as_leader(&self, records: impl Into<Incoming>, cx: AppendCx) -> Result<Accepted, AppendError> {
         self.append_at(None, records, cx)
     }
 
-    /// The epoch since which this broker leads without interruption, if it does.
+    /// The first epoch of this broker's uninterrupted leadership; `None` if it is not the leader.
     pub fn led_since(&self) -> Option<i32> {
         let _state = self.state.read();
         self.is_leader().then(|| self.led_since.load(Ordering::Acquire))
     }
 
-    /// As [`Partition::append_as_leader`], only if this broker has led without interruption since this epoch, or at any time
-    /// if `None`.
+    /// As [`Partition::append_as_leader`], but fails unless `since` is `None` or equals [`Partition::led_since`].
     pub fn append_at(
         &self,
         since: Option<i32>,
         records: impl Into<Incoming>,
         cx: AppendCx,
     ) -> Result<Accepted, AppendError> {
-        // Leadership cannot move between the check, the append and the beginning of the wait.
+        // The lock keeps leadership fixed from the check until the wait is registered.
         let state = self.state.read();
         if !self.is_leader() || since.is_some_and(|since| since != self.led_since.load(Ordering::Acquire)) {
             return Err(AppendError::NotLeader);
@@ -312,12 +311,12 @@ impl Partition {
             return Err(millrace_log::AppendError::Storage(error).into());
         }
         if cx.acks == -1 {
-            let (in_sync, needed) = (state.isr.len(), self.min_in_sync(state.replicas.len()));
+            let (in_sync, needed) = (state.isr.len(), self.effective_min_isr(state.replicas.len()));
             if in_sync < needed {
                 return Err(AppendError::NotEnoughReplicas { in_sync, needed });
             }
         }
-        let level = if cx.acks == -1 { Level::Committed } else { Level::Written };
+        let level = if cx.acks == -1 { AckLevel::Committed } else { AckLevel::Written };
         let AppendCx { origin, api_version, now_ms, after_gap, .. } = cx;
         let cx = LeaderAppend { origin, api_version, now_ms, leader_epoch: state.leader_epoch, after_gap };
         let appended = self.log.append_as_leader(records, cx)?;
@@ -328,28 +327,28 @@ impl Partition {
         Ok(Accepted { appended, ack: Acknowledgement { wait } })
     }
 
-    /// Validates a batch that takes long ([`millrace_log::AppendError::TakesLong`]) ahead of
-    /// [`Partition::append_as_leader`]. Holds nothing meanwhile.
+    /// Validates a batch that was returned in [`millrace_log::AppendError::TakesLong`], for a second call of
+    /// [`Partition::append_as_leader`]. Holds no lock.
     pub fn check(&self, records: BytesMut, cx: AppendCx) -> Result<Incoming, AppendError> {
         let AppendCx { origin, api_version, now_ms, after_gap, .. } = cx;
         let leader_epoch = self.leader_epoch();
         Ok(self.log.check(records, LeaderAppend { origin, api_version, now_ms, leader_epoch, after_gap })?)
     }
 
-    /// Resolves when everything up to `last_offset` is committed, whoever wrote it. That a batch is, its own
-    /// [`Acknowledgement`] tells.
+    /// Resolves when all offsets up to `last_offset` are committed, regardless of which leader wrote them. For a
+    /// specific batch, use its [`Acknowledgement`].
     pub fn committed(
         &self,
         last_offset: i64,
         timeout: Duration,
     ) -> impl Future<Output = Result<(), CommitError>> + Send + use<> {
-        let ack = Acknowledgement { wait: self.progress.wait(Level::Committed, last_offset + 1) };
+        let ack = Acknowledgement { wait: self.progress.wait(AckLevel::Committed, last_offset + 1) };
         async move { ack.within(timeout).await }
     }
 
-    /// Resolves when everything below `end` is durable in this log, whoever leads.
+    /// Resolves when all offsets below `end` are durable in the local log, as leader or follower.
     pub(crate) fn stored(&self, end: i64) -> impl Future<Output = Result<(), CommitError>> + Send + use<> {
-        let wait = self.progress.wait(Level::Stored, end);
+        let wait = self.progress.wait(AckLevel::Stored, end);
         async move {
             match wait? {
                 None => Ok(()),
@@ -358,7 +357,7 @@ impl Partition {
         }
     }
 
-    /// A consumer asked for records, and is sent so many bytes of them.
+    /// Counts a consumer fetch that returned `bytes` of records.
     pub fn count_fetch(&self, bytes: usize) {
         self.topic.fetches.fetch_add(1, Ordering::Relaxed);
         if bytes > 0 {
@@ -366,28 +365,26 @@ impl Partition {
         }
     }
 
-    /// A batch was not taken.
     pub fn count_failed_produce(&self) {
         self.topic.failed_produce.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A read failed.
     pub fn count_failed_fetch(&self) {
         self.topic.failed_fetch.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Registers a parked fetch; `seen` is that of the [`crate::FetchData`] that was not enough. Leadership that
-    /// moves and storage that fails wake it too.
-    pub fn watch(&self, waiter: &Arc<Waiter>, seen: u64) {
+    /// Registers a delayed fetch; `seen` comes from the [`crate::FetchData`] that had too few bytes. A leader change or
+    /// storage failure also wakes it.
+    pub fn watch(&self, waiter: &Arc<DelayedFetch>, seen: u64) {
         self.progress.watch(waiter, seen);
     }
 
-    /// Other replicas in sync that a consumer could read `offset` from; none unless this broker leads.
-    pub fn holders(&self, offset: i64) -> Vec<Holder> {
-        self.progress.with_remotes(|remotes, _| remotes.holders(offset)).unwrap_or_default()
+    /// In-sync followers that can serve `offset` to a consumer; empty unless this broker is the leader.
+    pub fn holders(&self, offset: i64) -> Vec<ReadReplica> {
+        self.progress.with_isr_tracker(|tracker, _| tracker.read_replicas(offset)).unwrap_or_default()
     }
 
-    /// Rough number of committed bytes at or after `offset`: exact in being zero or not.
+    /// Estimates the committed bytes at or after `offset`. Zero exactly if there are none.
     pub fn readable_bytes_from(&self, offset: i64) -> u64 {
         let ahead = self.high_watermark() - offset;
         if ahead <= 0 {
@@ -399,49 +396,52 @@ impl Partition {
         u64::try_from(share).unwrap_or(u64::MAX).clamp(1, bounds.bytes.max(1))
     }
 
-    /// Whether all that earlier leaders committed is known to be committed: until then the high watermark may stand below
-    /// what clients have seen of it.
-    pub fn is_settled(&self) -> bool {
+    /// Whether this leader's high watermark has reached the start of its epoch. Until then it may be lower than one
+    /// that clients saw from an earlier leader.
+    pub fn is_high_watermark_current(&self) -> bool {
         self.is_leader() && self.high_watermark() >= self.epoch_start()
     }
 
-    /// Smallest log start of all live replicas, −1 while one has not told its own (`Partition.lowWatermarkIfLeader`).
+    /// Smallest log start offset among live replicas, −1 until each has reported its own
+    /// (`Partition.lowWatermarkIfLeader`).
     pub fn low_watermark(&self) -> i64 {
         let (own, brokers) = (self.log_start_offset(), self.shared.brokers());
-        self.progress.with_remotes(|remotes, _| remotes.lowest_log_start(&brokers)).map_or(own, |low| low.min(own))
+        self.progress.with_isr_tracker(|tracker, _| tracker.lowest_log_start(&brokers)).map_or(own, |low| low.min(own))
     }
 
-    /// Resolves when the logs of all live replicas start at `start` or later (`DelayedDeleteRecords.scala`).
+    /// Resolves when every live replica's log start offset is at least `start` (`DelayedDeleteRecords.scala`).
     pub async fn trimmed_everywhere(&self, start: i64, timeout: Duration) -> Result<(), CommitError> {
         let brokers = self.shared.brokers();
-        match self.progress.wait_trimmed(start, &brokers)? {
+        match self.progress.wait_for_low_watermark(start, &brokers)? {
             None => Ok(()),
             Some(wait) => wait.within(timeout).await,
         }
     }
 
-    /// Adds a row with the high watermark if it moved; a partition without other replicas knows it anyway.
-    pub(crate) fn note_high_watermark(&self, dir: &Arc<LogDir>, out: &mut KvBatch) -> bool {
+    /// Adds a high watermark checkpoint to `out` if it changed. A single replica needs none: its high watermark is its
+    /// durable end offset.
+    pub(crate) fn checkpoint_high_watermark(&self, dir: &Arc<LogDir>, out: &mut KvBatch) -> bool {
         let high_watermark = self.high_watermark();
-        if self.state.read().replicas.len() <= 1 || self.noted.swap(high_watermark, Ordering::AcqRel) == high_watermark
+        if self.state.read().replicas.len() <= 1
+            || self.checkpointed.swap(high_watermark, Ordering::AcqRel) == high_watermark
         {
             return false;
         }
-        let noted = self.log.note_high_watermark(dir, out, high_watermark);
-        if !noted {
-            // It is just being moved.
-            self.noted.store(-1, Ordering::Release);
+        let checkpointed = self.log.checkpoint_high_watermark(dir, out, high_watermark);
+        if !checkpointed {
+            // The log has just moved to another directory.
+            self.checkpointed.store(-1, Ordering::Release);
         }
-        noted
+        checkpointed
     }
 
-    /// From now on `reporter` tells of the log's progress, and no other one.
-    pub(crate) fn report_by(&self, reporter: Arc<Reporter>) {
-        let before = self.reporter.swap(reporter.clone());
+    /// Replaces the observer that reports the log's progress, and mutes the old one.
+    pub(crate) fn set_observer(&self, observer: Arc<LogObserver>) {
+        let before = self.observer.swap(observer.clone());
         before.mute();
-        // It has to be noted again in the new place.
-        self.noted.store(-1, Ordering::Release);
-        reporter.activate(&self.log);
+        // The new location needs its own checkpoint.
+        self.checkpointed.store(-1, Ordering::Release);
+        observer.activate(&self.log);
     }
 }
 
@@ -457,11 +457,11 @@ mod tests {
 
     #[test]
     fn an_idle_partition_is_small() {
-        // With the two counters of an `Arc`, what each of thousands of partitions takes of the allocator's size classes.
+        // Each size, plus the two counters of an `Arc`, must stay in its allocator size class: a broker has thousands.
         const COUNTERS: usize = 2 * size_of::<usize>();
         assert!(size_of::<Partition>() + COUNTERS <= 160, "{}", size_of::<Partition>());
         assert!(size_of::<Progress>() + COUNTERS <= 112, "{}", size_of::<Progress>());
         assert!(size_of::<PartitionLog>() + COUNTERS <= 64, "{}", size_of::<PartitionLog>());
-        assert!(size_of::<Reporter>() + COUNTERS <= 48, "{}", size_of::<Reporter>());
+        assert!(size_of::<LogObserver>() + COUNTERS <= 48, "{}", size_of::<LogObserver>());
     }
 }

@@ -1,4 +1,4 @@
-//! Those who wait for a partition to move on: parked fetches, and produce requests for their commit.
+//! Delayed operations: fetches that wait for data, and produce requests that wait for their acknowledgement.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -11,23 +11,23 @@ use millrace_log::Appended;
 
 use crate::error::CommitError;
 
-/// A parked fetch over any number of partitions. It wakes once: when enough bytes have become readable, or when
-/// something happened to one of the partitions that it should look at.
+/// A fetch that waits on any number of partitions. It wakes once: when enough bytes are readable, or when a partition
+/// changes leader or fails.
 ///
 /// Partitions hold it weakly: dropping the last `Arc` ends all registrations.
 #[derive(Debug)]
-pub struct Waiter {
+pub struct DelayedFetch {
     /// Bytes that are still missing.
     missing: AtomicI64,
     fired: AtomicBool,
     waker: AtomicWaker,
 }
 
-impl Waiter {
+impl DelayedFetch {
     /// Wakes when `min_bytes` more have become readable in the watched partitions together.
-    pub fn new(min_bytes: usize) -> Arc<Waiter> {
+    pub fn new(min_bytes: usize) -> Arc<DelayedFetch> {
         let missing = AtomicI64::new(i64::try_from(min_bytes.max(1)).unwrap_or(i64::MAX));
-        Arc::new(Waiter { missing, fired: AtomicBool::new(false), waker: AtomicWaker::new() })
+        Arc::new(DelayedFetch { missing, fired: AtomicBool::new(false), waker: AtomicWaker::new() })
     }
 
     /// Counts bytes that became readable.
@@ -38,7 +38,7 @@ impl Waiter {
         }
     }
 
-    /// Wakes at once.
+    /// Wakes the fetch immediately.
     pub fn fire(&self) {
         if !self.fired.swap(true, Ordering::AcqRel) {
             self.waker.wake();
@@ -49,7 +49,7 @@ impl Waiter {
         self.fired.load(Ordering::Acquire)
     }
 
-    /// Resolves when the waiter was woken. For one task at a time.
+    /// Resolves once the fetch has been woken. Only one task may wait at a time.
     pub async fn woken(&self) {
         poll_fn(|cx| self.poll(cx)).await;
     }
@@ -63,15 +63,15 @@ impl Waiter {
     }
 }
 
-/// A batch that the leader appended, and the wait for what its producer wants.
+/// An appended batch and its pending acknowledgement.
 #[derive(Debug)]
 pub struct Accepted {
     pub appended: Appended,
     pub ack: Acknowledgement,
 }
 
-/// The wait until an appended batch is as safe as its producer asked for. It has begun with the append, before anybody
-/// else could lead: one that began later could find its offset committed, and another leader's records there.
+/// Waits until an appended batch satisfies its producer's `acks`. The wait is registered during the append, before
+/// leadership can move. A later one could find the offset committed with another leader's records.
 #[derive(Debug)]
 pub struct Acknowledgement {
     /// `None`: nothing is left to wait for.
@@ -81,8 +81,7 @@ pub struct Acknowledgement {
 impl Acknowledgement {
     /// Resolves when the batch is committed (acks=all), or durable in the leader's log (any other acks).
     ///
-    /// # Errors
-    /// What became of the batch is not known. `TimedOut` after `limit`.
+    /// The batch may or may not survive. `TimedOut` after `limit`.
     pub async fn within(&self, limit: Duration) -> Result<(), CommitError> {
         match &self.wait {
             Ok(Some(wait)) => wait.within(limit).await,

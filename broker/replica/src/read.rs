@@ -1,4 +1,4 @@
-//! Reading a partition: batches, offsets by time, ends of epochs.
+//! Reads from a partition: Fetch, ListOffsets, OffsetForLeaderEpoch and DescribeProducers; also DeleteRecords.
 
 use bytes::Bytes;
 use millrace_log::{EpochEnd, TimestampOffset};
@@ -7,26 +7,26 @@ use millrace_store::{ReadChunk, ReadSpec, TailRead};
 
 use crate::change_feed::Subscriber;
 use crate::error::{DeleteRecordsError, ReadError};
-use crate::isr::{BadReplica, FetchCx, ReplicaPosition};
+use crate::isr::{FollowerPosition, InvalidFollower, IsrContext};
 use crate::partition::{Partition, ProducerInfo};
 
-/// Who reads.
+/// The sender of a fetch.
 #[derive(Debug, Clone, Copy)]
 pub enum Reader<'a> {
     /// A consumer that reads from the leader.
     Consumer,
-    /// A consumer that a follower may serve as well, up to the high watermark that it knows of (KIP-392). What is out of
-    /// its range it says nothing about: [`ReadError::NotLeader`].
+    /// A consumer that a follower may serve, up to the follower's high watermark (KIP-392). For an offset out of its
+    /// range, a follower returns [`ReadError::NotLeader`].
     ConsumerAnywhere,
-    /// Another replica. By fetching at an offset it says that it holds everything below it durably.
+    /// A follower. Its fetch offset confirms that all lower offsets are durable on it.
     Replica {
         id: NodeId,
-        /// Of its registration, −1 if it does not say (KIP-903).
+        /// −1 if the request has none (KIP-903).
         broker_epoch: i64,
         log_start: i64,
-        /// Steady time, in ms.
+        /// Monotonic time in ms.
         now_ms: i64,
-        /// Whom to tell of what is not read yet.
+        /// The feed to notify of later changes.
         subscriber: Option<Subscriber<'a>>,
     },
 }
@@ -50,7 +50,7 @@ pub struct FetchSpec<'a> {
     pub max_bytes: usize,
     /// Return the first batch even if it is larger than `max_bytes` (KIP-74).
     pub at_least_one: bool,
-    /// Replicas see everything, whatever this says.
+    /// Ignored for followers, which read to the log end offset.
     pub isolation: Isolation,
     /// −1: not checked.
     pub current_leader_epoch: i32,
@@ -58,23 +58,23 @@ pub struct FetchSpec<'a> {
     pub last_fetched_epoch: i32,
 }
 
-/// What was read.
+/// The result of a fetch from one partition.
 #[derive(Debug, Clone, Default)]
 pub struct FetchData {
-    /// Whole batches in offset order; the first may begin before the offset asked for.
+    /// Whole batches in offset order; the first may begin before the requested offset.
     pub batches: Vec<Bytes>,
     /// Sum of their lengths.
     pub bytes: usize,
     pub high_watermark: i64,
     pub last_stable_offset: i64,
     pub log_start_offset: i64,
-    /// The client's log differs from this one: where its last fetched epoch ends here. Then there are no batches.
+    /// Set, instead of batches, if the client's log diverges: the end of its last fetched epoch in this log.
     pub diverging: Option<EpochEnd>,
-    /// State of the partition for [`Partition::watch`].
+    /// The partition's readable byte count at the time of the read, for [`Partition::watch`].
     pub seen: u64,
 }
 
-/// What a ListOffsets asks for.
+/// The target of a ListOffsets lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OffsetSpec {
     /// −1: the end of what the reader may see.
@@ -98,11 +98,11 @@ pub struct OffsetQuery {
     pub isolation: Isolation,
     /// −1: not checked.
     pub current_leader_epoch: i32,
-    /// Answer even if another broker leads (replica id −2).
+    /// Respond even as a follower (replica id −2).
     pub any_replica: bool,
 }
 
-/// An offset that was looked up.
+/// The result of a ListOffsets lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ListedOffset {
     /// −1 unless it was looked up by time.
@@ -112,60 +112,66 @@ pub struct ListedOffset {
     pub leader_epoch: i32,
 }
 
-/// Runs something that may wait for the disk where it holds nobody up.
-async fn off_thread<T, F>(work: F) -> Result<T, ReadError>
+/// Runs work that may block on disk on a blocking thread.
+async fn run_blocking<T, F>(work: F) -> Result<T, ReadError>
 where
     T: Send + 'static,
     F: FnOnce() -> Result<T, ReadError> + Send + 'static,
 {
     match tokio::task::spawn_blocking(work).await {
         Ok(result) => result,
-        // The runtime is shutting down, or the work panicked, which has been reported.
+        // The runtime is shutting down, or the work panicked and the panic has been logged.
         Err(_) => Err(ReadError::Storage(millrace_store::StoreError::Closed)),
     }
 }
 
 impl Partition {
-    /// Reads what is in memory at once, and what is not on another thread.
+    /// Reads from memory inline, and from disk on a blocking thread.
     pub async fn read(&self, spec: FetchSpec<'_>) -> Result<FetchData, ReadError> {
         let found = loop {
             let log = self.log().clone();
             match self.begin_read(spec) {
-                Ok(Begun::Disk(data, read)) => {
-                    break off_thread(move || Ok(log.read(read)?)).await.map(|chunk| filled(data, chunk));
+                Ok(ReadStep::Disk(data, read)) => {
+                    break run_blocking(move || Ok(log.read(read)?)).await.map(|chunk| with_batches(data, chunk));
                 }
-                Ok(Begun::Load) => off_thread(move || Ok(log.load()?)).await?,
-                Ok(Begun::Done(data)) => break Ok(data),
+                Ok(ReadStep::Load) => run_blocking(move || Ok(log.load()?)).await?,
+                Ok(ReadStep::Done(data)) => break Ok(data),
                 Err(error) => break Err(error),
             }
         };
-        self.told(spec.reader, found)
+        self.redirect_to_leader(spec.reader, found)
     }
 
-    /// As [`Partition::read`], and waits for the disk if it must.
+    /// As [`Partition::read`], but blocks on disk in the calling thread.
     pub fn read_now(&self, spec: FetchSpec<'_>) -> Result<FetchData, ReadError> {
         let found = loop {
             match self.begin_read(spec) {
-                Ok(Begun::Disk(data, read)) => {
-                    break self.log().read(read).map(|chunk| filled(data, chunk)).map_err(ReadError::from);
+                Ok(ReadStep::Disk(data, read)) => {
+                    break self.log().read(read).map(|chunk| with_batches(data, chunk)).map_err(ReadError::from);
                 }
-                Ok(Begun::Load) => self.log().load()?,
-                Ok(Begun::Done(data)) => break Ok(data),
+                Ok(ReadStep::Load) => self.log().load()?,
+                Ok(ReadStep::Done(data)) => break Ok(data),
                 Err(error) => break Err(error),
             }
         };
-        self.told(spec.reader, found)
+        self.redirect_to_leader(spec.reader, found)
     }
 
-    /// What a consumer is told. That its position is not in the log, only a leader may say: a follower may just not have
-    /// it yet, and the consumer would take it for a loss of records and begin anew. It asks the leader instead.
-    fn told(&self, reader: Reader<'_>, found: Result<FetchData, ReadError>) -> Result<FetchData, ReadError> {
-        let denies = match &found {
+    /// Only a leader may tell a consumer that its offset is out of range or diverges. A follower may simply be behind,
+    /// and the consumer would assume data loss and reset its offset. A follower returns `NotLeader` instead.
+    fn redirect_to_leader(
+        &self,
+        reader: Reader<'_>,
+        found: Result<FetchData, ReadError>,
+    ) -> Result<FetchData, ReadError> {
+        let rejects_offset = match &found {
             Ok(data) => data.diverging.is_some(),
             Err(error) => matches!(error, ReadError::OutOfRange { .. }),
         };
         match reader {
-            Reader::Consumer | Reader::ConsumerAnywhere if denies && !self.is_leader() => Err(ReadError::NotLeader),
+            Reader::Consumer | Reader::ConsumerAnywhere if rejects_offset && !self.is_leader() => {
+                Err(ReadError::NotLeader)
+            }
             _ => found,
         }
     }
@@ -176,16 +182,16 @@ impl Partition {
             Reader::ConsumerAnywhere => self.check_replica(spec.current_leader_epoch),
             Reader::Replica { id, broker_epoch, log_start, subscriber, .. } => {
                 self.check_leader(spec.current_leader_epoch)?;
-                let position = ReplicaPosition { id, broker_epoch, end: spec.offset, log_start, subscriber };
+                let position = FollowerPosition { id, broker_epoch, end: spec.offset, log_start, subscriber };
                 self.progress().check_replica(position).map_err(|bad| match bad {
-                    BadReplica::Unknown => ReadError::UnknownReplica { id },
-                    BadReplica::Stale => ReadError::NotLeader,
+                    InvalidFollower::Unknown => ReadError::UnknownReplica { id },
+                    InvalidFollower::Stale => ReadError::NotLeader,
                 })
             }
         }
     }
 
-    fn begin_read(&self, spec: FetchSpec<'_>) -> Result<Begun, ReadError> {
+    fn begin_read(&self, spec: FetchSpec<'_>) -> Result<ReadStep, ReadError> {
         self.check_reader(&spec)?;
         let seen = self.progress().readable();
         let high_watermark = self.high_watermark();
@@ -198,10 +204,10 @@ impl Partition {
         };
         if spec.last_fetched_epoch >= 0 {
             match self.divergence(&spec)? {
-                None => return Ok(Begun::Load),
+                None => return Ok(ReadStep::Load),
                 Some(Divergence::At(end)) => {
                     data.diverging = Some(end);
-                    return Ok(Begun::Done(data));
+                    return Ok(ReadStep::Done(data));
                 }
                 Some(Divergence::None) => {}
             }
@@ -210,62 +216,63 @@ impl Partition {
             && spec.last_fetched_epoch < 0
             && log_start > data.log_start_offset
         {
-            // It has no batch, began where an earlier leader's log did, and must not leave out what this one has before.
+            // The follower is empty and starts at an earlier leader's log start offset. It must not skip this leader's
+            // earlier records.
             data.diverging = Some(EpochEnd { end: data.log_start_offset, ..EpochEnd::UNKNOWN });
-            return Ok(Begun::Done(data));
+            return Ok(ReadStep::Done(data));
         }
         let until = match (spec.reader, spec.isolation) {
             (Reader::Replica { .. }, _) => {
-                self.note_replica(&spec)?;
-                // Told as of after this fetch, which may just have moved it.
+                self.record_follower_fetch(&spec)?;
+                // This fetch may just have advanced it.
                 data.high_watermark = self.high_watermark();
-                // Durable or not: the high watermark waits for this log's own durable end as well, and a leader that
-                // lost what was not never leads again at the same epoch.
+                // Includes records that are not durable yet. The high watermark also waits for the leader's durable end
+                // offset, and a leader that lost unsynced records never leads again in the same epoch.
                 self.log_end_offset()
             }
             (_, Isolation::ReadUncommitted) => data.high_watermark,
             (_, Isolation::ReadCommitted) => data.last_stable_offset,
             (_, Isolation::LogEnd) => i64::MAX,
         };
-        // The usual case of a reader that waits for more; or a replica that is to get nothing now.
-        let held = matches!(spec.reader, Reader::Replica { .. }) && spec.max_bytes == 0 && !spec.at_least_one;
-        if spec.offset == until || held {
-            return Ok(Begun::Done(data));
+        // The reader is caught up, which is the common case, or is a follower that must get no records now.
+        let no_records_wanted =
+            matches!(spec.reader, Reader::Replica { .. }) && spec.max_bytes == 0 && !spec.at_least_one;
+        if spec.offset == until || no_records_wanted {
+            return Ok(ReadStep::Done(data));
         }
         let (max_bytes, at_least_one) = (spec.max_bytes, spec.at_least_one);
         let read = ReadSpec { from: spec.offset, until, max_bytes, at_least_one, copy: false };
         match self.log().read_tail(read)? {
-            TailRead::Hit(chunk) => Ok(Begun::Done(filled(data, chunk))),
+            TailRead::Hit(chunk) => Ok(ReadStep::Done(with_batches(data, chunk))),
             TailRead::Below => {
-                // Replicas in sync read what was just written, and each of them.
-                let copy = matches!(spec.reader, Reader::Replica { id, .. } if self.lacks(id));
-                Ok(Begun::Disk(data, ReadSpec { copy, ..read }))
+                // Only a follower outside the ISR makes a bulk copy; in-sync followers all read the same recent data.
+                let copy = matches!(spec.reader, Reader::Replica { id, .. } if self.is_out_of_sync(id));
+                Ok(ReadStep::Disk(data, ReadSpec { copy, ..read }))
             }
         }
     }
 
-    /// Takes in how far a replica is that fetches at an offset this log has.
-    fn note_replica(&self, spec: &FetchSpec<'_>) -> Result<(), ReadError> {
+    /// Records the position of a follower whose fetch offset is within this log.
+    fn record_follower_fetch(&self, spec: &FetchSpec<'_>) -> Result<(), ReadError> {
         let Reader::Replica { id, broker_epoch, log_start, now_ms, subscriber } = spec.reader else {
             return Ok(());
         };
         self.log().check_offset(spec.offset)?;
         let shared = self.shared();
         let brokers = shared.brokers();
-        let cx = FetchCx {
-            now_ms: shared.saw(now_ms),
+        let cx = IsrContext {
+            now_ms: shared.advance_clock(now_ms),
             lag_time_max_ms: shared.settings().lag_time_max_ms,
             brokers: &brokers,
         };
-        let position = ReplicaPosition { id, broker_epoch, end: spec.offset, log_start, subscriber };
+        let position = FollowerPosition { id, broker_epoch, end: spec.offset, log_start, subscriber };
         if self.progress().replica_fetched(position, &cx) {
             shared.isr.push(self.key());
         }
         Ok(())
     }
 
-    /// Where the reader's last epoch ends here, if its log is not a prefix of this one; `None` if that cannot be told
-    /// without waiting.
+    /// Checks whether the reader's log is a prefix of this one. `None` if the epochs are not loaded yet.
     fn divergence(&self, spec: &FetchSpec<'_>) -> Result<Option<Divergence>, ReadError> {
         let Some(found) = self.log().try_end_offset_for_epoch(self.led_epoch(), spec.last_fetched_epoch) else {
             return Ok(None);
@@ -278,31 +285,32 @@ impl Partition {
         Ok(Some(if diverges { Divergence::At(found) } else { Divergence::None }))
     }
 
-    /// The epoch that begins at the end of the log as long as it has no batch: none on a follower.
+    /// The current epoch on a leader, −1 on a follower. Until it has a batch, it starts at the log end offset.
     fn led_epoch(&self) -> i32 {
-        // In this order, as `Partition::apply` changes them: an epoch that was led.
+        // Load the epoch first, to match the order in `Partition::apply`; the result is then an epoch that this broker
+        // led.
         let epoch = self.leader_epoch();
         if self.is_leader() { epoch } else { -1 }
     }
 
-    /// Where `epoch` ends here; (−1, −1) if that is not known.
+    /// The end offset of `epoch` in this log; (−1, −1) if unknown.
     pub async fn end_offset_for_epoch(&self, current_leader_epoch: i32, epoch: i32) -> Result<EpochEnd, ReadError> {
         self.check_leader(current_leader_epoch)?;
         let (log, current) = (self.log().clone(), self.led_epoch());
-        let found = off_thread(move || {
+        let found = run_blocking(move || {
             log.assign_epoch(current)?;
             Ok(log.end_offset_for_epoch(epoch)?)
         })
         .await?;
-        // A replica that stopped leading meanwhile may not know its own last epoch, which the asker would take for a
-        // loss of records.
+        // A replica that has just lost leadership may no longer know its last epoch, which the client would take for
+        // data loss.
         if current < 0 || self.led_epoch() != current {
             return Err(ReadError::NotLeader);
         }
         Ok(found)
     }
 
-    /// Looks an offset up by time or meaning (`Partition.fetchOffsetForTimestamp`); `None` if there is none.
+    /// Serves ListOffsets (`Partition.fetchOffsetForTimestamp`); `None` if no offset matches.
     pub async fn list_offset(&self, query: OffsetQuery) -> Result<Option<ListedOffset>, ReadError> {
         match self.check_leader(query.current_leader_epoch) {
             Err(ReadError::NotLeader) if query.any_replica => {}
@@ -324,7 +332,7 @@ impl Partition {
             OffsetSpec::LatestTiered => return Ok(None),
             OffsetSpec::Earliest | OffsetSpec::EarliestLocal => {
                 let current = self.led_epoch();
-                return off_thread(move || {
+                return run_blocking(move || {
                     // An empty log starts in the epoch of its leader.
                     log.assign_epoch(current)?;
                     let offset = log.log_start();
@@ -332,8 +340,8 @@ impl Partition {
                 })
                 .await;
             }
-            OffsetSpec::MaxTimestamp => off_thread(move || Ok(log.max_timestamp()?)).await?,
-            OffsetSpec::Timestamp(target) => off_thread(move || Ok(log.offset_for_timestamp(target)?)).await?,
+            OffsetSpec::MaxTimestamp => run_blocking(move || Ok(log.max_timestamp()?)).await?,
+            OffsetSpec::Timestamp(target) => run_blocking(move || Ok(log.offset_for_timestamp(target)?)).await?,
         };
         match found {
             Some(TimestampOffset { timestamp, offset, leader_epoch }) if offset < limit => {
@@ -344,14 +352,14 @@ impl Partition {
         }
     }
 
-    /// Producers whose state is kept, sorted by id.
+    /// The active producers, sorted by id.
     pub async fn producers(&self) -> Result<Vec<ProducerInfo>, ReadError> {
         let log = self.log().clone();
-        let producers = off_thread(move || Ok(log.producers()?)).await?;
+        let producers = run_blocking(move || Ok(log.producers()?)).await?;
         Ok(producers.into_iter().map(|(id, producer)| ProducerInfo::new(id, &producer)).collect())
     }
 
-    /// Moves the log start up to `offset`, −1 for the high watermark. Returns the new log start.
+    /// Advances the log start offset to `offset`, or to the high watermark for −1. Returns the new log start offset.
     pub async fn delete_records(&self, offset: i64) -> Result<i64, DeleteRecordsError> {
         let policy = self.log().config().cleanup_policy;
         if self.is_leader() && policy.compact && !policy.delete {
@@ -360,7 +368,7 @@ impl Partition {
         self.trim(offset).await
     }
 
-    /// As [`Partition::delete_records`], whatever the topic's policy: for coordinators that rewrite their own log.
+    /// As [`Partition::delete_records`], regardless of `cleanup.policy`: for coordinators that rewrite their own log.
     pub async fn trim(&self, offset: i64) -> Result<i64, DeleteRecordsError> {
         if !self.is_leader() {
             return Err(DeleteRecordsError::NotLeader);
@@ -371,7 +379,7 @@ impl Partition {
         if to < 0 || to > high_watermark {
             return Err(DeleteRecordsError::OutOfRange { offset, high_watermark });
         }
-        let moved = off_thread(move || {
+        let moved = run_blocking(move || {
             log.set_log_start(to)?;
             Ok(log.log_start())
         });
@@ -384,7 +392,7 @@ impl Partition {
     }
 }
 
-enum Begun {
+enum ReadStep {
     Done(FetchData),
     Disk(FetchData, ReadSpec),
     /// The log's epochs must be loaded first.
@@ -396,6 +404,6 @@ enum Divergence {
     At(EpochEnd),
 }
 
-fn filled(data: FetchData, chunk: ReadChunk) -> FetchData {
+fn with_batches(data: FetchData, chunk: ReadChunk) -> FetchData {
     FetchData { bytes: chunk.bytes, batches: chunk.batches, ..data }
 }

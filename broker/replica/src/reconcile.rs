@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use millrace_log::manager::Nobody;
+use millrace_log::manager::NoopObserver;
 use millrace_log::{LogDir, LogManager, PartitionKey, rows};
 use millrace_metadata::{Image, NodeId};
 use millrace_store::{KvBatch, StoreError};
 
-/// Deletes the logs of deleted topics and reassigned replicas. Returns the logs of which the metadata knows nothing.
-/// They are kept, because the metadata may be older than they are.
+/// Deletes the logs of deleted topics and reassigned replicas. Returns the logs that are not in the metadata. They are
+/// kept, because the metadata may be older than they are.
 pub(crate) fn remove_deleted_logs(logs: &LogManager, image: &Image, node: NodeId) -> Vec<PartitionKey> {
     let deleted: BTreeSet<_> = image.deleted_topics().collect();
     let mut unknown = Vec::new();
@@ -47,7 +47,7 @@ fn truncate_in(dir: &Arc<LogDir>, logs: &LogManager, image: &Image, node: NodeId
         let (Some(gap), Some(known)) = (gaps.get(&slot.plog), image.partition_by_id(key)) else { continue };
         let eligible = || known.isr.iter().chain(&known.elr);
         if eligible().next().is_some() && eligible().all(|replica| *replica != node) {
-            logs.open_log(&slot, Arc::default(), Arc::new(Nobody))?.truncate(*gap)?;
+            logs.open_log(&slot, Arc::default(), Arc::new(NoopObserver))?.truncate(*gap)?;
             rows::delete_first_gap(&mut done, slot.plog);
         }
     }

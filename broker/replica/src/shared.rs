@@ -1,4 +1,4 @@
-//! What all partitions of a broker have in common: settings, who is alive, and which in-sync sets shall change.
+//! State shared by all partitions of a broker: settings, broker liveness and the queue of ISR changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,20 +11,20 @@ use tokio::sync::Notify;
 
 use crate::conflicts::Conflicts;
 
-/// Kafka's settings of replication.
+/// Kafka's replication settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicationSettings {
     /// `replica.lag.time.max.ms`
     pub lag_time_max_ms: i64,
-    /// `num.replica.fetchers`: fetchers for each leading broker.
+    /// `num.replica.fetchers`: fetchers per leader broker.
     pub fetchers_per_leader: usize,
-    /// `replica.fetch.max.bytes`: for one partition.
+    /// `replica.fetch.max.bytes`: per partition.
     pub fetch_max_bytes: usize,
-    /// `replica.fetch.backoff.ms`: longest pause of a partition whose fetch failed.
+    /// `replica.fetch.backoff.ms`: maximum backoff of a partition whose fetch failed.
     pub fetch_backoff_ms: i64,
     /// `replica.high.watermark.checkpoint.interval.ms`
     pub checkpoint_interval_ms: u64,
-    /// `replica.alter.log.dirs.io.max.bytes.per.second`: of all moves between directories together; `None` for no limit.
+    /// `replica.alter.log.dirs.io.max.bytes.per.second`: total for all directory moves; `None` is unlimited.
     pub move_rate: Option<u64>,
 }
 
@@ -42,7 +42,7 @@ impl Default for ReplicationSettings {
     }
 }
 
-/// A broker as the metadata shows it.
+/// A broker's registration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct BrokerView {
     epoch: i64,
@@ -50,7 +50,7 @@ struct BrokerView {
     active: bool,
 }
 
-/// The brokers that may be in sync.
+/// The registered brokers, which decide ISR eligibility.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Brokers {
     views: BTreeMap<NodeId, BrokerView>,
@@ -63,9 +63,9 @@ impl Brokers {
         Brokers { views: image.brokers().map(|broker| (broker.id, view(broker))).collect() }
     }
 
-    /// Whether a replica that last fetched as incarnation `epoch` may join an in-sync set (KIP-841, KIP-903). An
-    /// incarnation of −1 is not compared; nobody is known to a cluster without registrations.
-    pub(crate) fn may_join(&self, node: NodeId, epoch: i64) -> bool {
+    /// Whether a replica that last fetched with broker epoch `epoch` may join the ISR (KIP-841, KIP-903). An epoch of
+    /// −1 is not compared. An unregistered broker is never eligible.
+    pub(crate) fn is_isr_eligible(&self, node: NodeId, epoch: i64) -> bool {
         self.views.get(&node).is_some_and(|view| view.active && (epoch == -1 || epoch == view.epoch))
     }
 
@@ -74,15 +74,14 @@ impl Brokers {
     }
 }
 
-/// Shared by the partitions.
 pub(crate) struct Shared {
     pub node_id: NodeId,
     pub logs: LogManager,
     settings: RwLock<ReplicationSettings>,
     brokers: RwLock<Arc<Brokers>>,
-    /// Epoch of this broker's registration, −1 if nobody told.
-    own_epoch: AtomicI64,
-    /// The latest time that any call brought.
+    /// This broker's epoch, −1 until it has registered.
+    broker_epoch: AtomicI64,
+    /// The latest monotonic time passed to any call, in ms.
     now_ms: AtomicI64,
     pub isr: IsrQueue,
     pub conflicts: Conflicts,
@@ -95,7 +94,7 @@ impl Shared {
             logs,
             settings: RwLock::default(),
             brokers: RwLock::default(),
-            own_epoch: AtomicI64::new(-1),
+            broker_epoch: AtomicI64::new(-1),
             now_ms: AtomicI64::new(0),
             isr: IsrQueue::default(),
             conflicts: Conflicts::default(),
@@ -114,7 +113,7 @@ impl Shared {
         self.brokers.read().clone()
     }
 
-    /// Takes in who is registered; true if that changed.
+    /// Updates the broker registrations; true if they changed.
     pub(crate) fn set_brokers(&self, image: &Image) -> bool {
         let next = Brokers::of(image);
         let mut brokers = self.brokers.write();
@@ -126,42 +125,42 @@ impl Shared {
     }
 
     pub(crate) fn registered(&self, epoch: i64) {
-        self.own_epoch.store(epoch, Ordering::Release);
+        self.broker_epoch.store(epoch, Ordering::Release);
     }
 
-    /// Whether leaderships in the image that `brokers` come from are meant for this run of the broker, not for an
-    /// earlier one that may have handed out offsets which this one does not have.
+    /// Whether the latest image assigns leadership to this incarnation of the broker. An earlier incarnation may have
+    /// served offsets that this one has lost.
     pub(crate) fn may_lead(&self) -> bool {
-        let own = self.own_epoch.load(Ordering::Acquire);
+        let own = self.broker_epoch.load(Ordering::Acquire);
         own == -1 || self.brokers.read().epoch(self.node_id) == own
     }
 
-    /// The steady time as far as it is known, in ms.
+    /// The latest known monotonic time in ms.
     pub(crate) fn now_ms(&self) -> i64 {
         self.now_ms.load(Ordering::Relaxed)
     }
 
-    /// Takes in a time of day; answers the latest one known.
-    pub(crate) fn saw(&self, now_ms: i64) -> i64 {
+    /// Advances the known monotonic time to `now_ms` unless it is later already, and returns it.
+    pub(crate) fn advance_clock(&self, now_ms: i64) -> i64 {
         self.now_ms.fetch_max(now_ms, Ordering::Relaxed).max(now_ms)
     }
 }
 
-/// Partitions whose in-sync set shall change.
+/// Partitions with an ISR change to propose.
 #[derive(Default)]
 pub(crate) struct IsrQueue {
     keys: Mutex<BTreeSet<PartitionKey>>,
-    filled: Notify,
+    non_empty: Notify,
 }
 
 impl IsrQueue {
     pub(crate) fn push(&self, key: PartitionKey) {
         if self.keys.lock().insert(key) {
-            self.filled.notify_one();
+            self.non_empty.notify_one();
         }
     }
 
-    /// At most `limit` of them; more are left for the next call.
+    /// Removes up to `limit` partitions; the rest stay for the next call.
     pub(crate) fn take(&self, limit: usize) -> Vec<PartitionKey> {
         let mut keys = self.keys.lock();
         let mut taken = Vec::with_capacity(keys.len().min(limit));
@@ -172,12 +171,12 @@ impl IsrQueue {
             taken.push(key);
         }
         if !keys.is_empty() {
-            self.filled.notify_one();
+            self.non_empty.notify_one();
         }
         taken
     }
 
-    pub(crate) async fn filled(&self) {
-        self.filled.notified().await;
+    pub(crate) async fn non_empty(&self) {
+        self.non_empty.notified().await;
     }
 }

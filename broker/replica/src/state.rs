@@ -2,14 +2,14 @@
 
 use millrace_metadata::{NodeId, Nodes, PartitionImage};
 
-/// What the metadata says about a partition, as far as its replica here needs it.
+/// The part of a partition's metadata that its local replica needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionState {
     /// −1 if there is none.
     pub leader: NodeId,
     pub leader_epoch: i32,
     pub partition_epoch: i32,
-    /// The in-sync set that the controller has decided on.
+    /// The ISR that the controller has committed.
     pub isr: Nodes,
     pub replicas: Nodes,
     /// See [`PartitionImage::unclean_epoch`].

@@ -1,10 +1,9 @@
-//! What went through the partitions of a topic on this broker (`BrokerTopicMetrics`). Counted once for a topic, so that an
-//! idle partition pays nothing for it.
+//! Traffic counters (`BrokerTopicMetrics`). They are kept per topic, so an idle partition needs no memory for them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A topic that has partitions here.
+/// A topic with partitions on this broker.
 #[derive(Debug)]
 pub struct HostedTopic {
     name: Arc<str>,
@@ -17,16 +16,15 @@ pub struct HostedTopic {
     pub(crate) failed_fetch: AtomicU64,
 }
 
-/// A reading of the counters. They only rise.
+/// A snapshot of the counters, which only increase.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Traffic {
     /// Bytes and records that clients and coordinators appended.
     pub bytes_in: u64,
     pub messages_in: u64,
-    /// Bytes of records that consumers were sent.
+    /// Record bytes sent to consumers.
     pub bytes_out: u64,
-    /// Batches that were to be written and partitions that consumers wanted to read, and those of them that failed for a
-    /// reason that lies in the log or in the batch.
+    /// Produce and consumer fetch attempts per partition, and those that failed because of the log or the batch.
     pub produces: u64,
     pub fetches: u64,
     pub failed_produce: u64,
@@ -34,21 +32,21 @@ pub struct Traffic {
 }
 
 impl Traffic {
-    /// Whether nothing ever went through.
+    /// Whether all counters are zero.
     pub fn is_none(&self) -> bool {
         *self == Traffic::default()
     }
 }
 
 impl std::ops::AddAssign for Traffic {
-    fn add_assign(&mut self, more: Traffic) {
-        self.bytes_in += more.bytes_in;
-        self.messages_in += more.messages_in;
-        self.bytes_out += more.bytes_out;
-        self.produces += more.produces;
-        self.fetches += more.fetches;
-        self.failed_produce += more.failed_produce;
-        self.failed_fetch += more.failed_fetch;
+    fn add_assign(&mut self, other: Traffic) {
+        self.bytes_in += other.bytes_in;
+        self.messages_in += other.messages_in;
+        self.bytes_out += other.bytes_out;
+        self.produces += other.produces;
+        self.fetches += other.fetches;
+        self.failed_produce += other.failed_produce;
+        self.failed_fetch += other.failed_fetch;
     }
 }
 

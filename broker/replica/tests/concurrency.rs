@@ -1,13 +1,13 @@
-//! Writers, readers and the committer at the same time: no wake-up is lost, nobody waits for ever.
+//! Concurrent writers, readers and committer: no wake-up is lost and no task hangs.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::common::*;
-use millrace_log::BatchView;
 use millrace_metadata::config::TopicConfig;
-use millrace_metadata::{DirId, Image, PartitionImage, Record as Fact, TopicId};
-use millrace_replica::{DirSetup, LogDerive, Partition, ReplicaManager, ReplicaOptions, Waiter};
+use millrace_metadata::{DirId, Image, PartitionImage, Record, TopicId};
+use millrace_records::BatchView;
+use millrace_replica::{DelayedFetch, DirSetup, LogDerive, Partition, ReplicaManager, ReplicaOptions};
 use millrace_store::MemoryStore;
 
 const PARTITIONS: i32 = 3;
@@ -21,10 +21,10 @@ fn start() -> Arc<ReplicaManager> {
     let dir = DirSetup { path: "/d".into(), id: DirId([9; 16]), store: Ok(Arc::new(store)) };
     let manager = Arc::new(ReplicaManager::start(ReplicaOptions { node_id: NODE, dirs: vec![dir] }));
     let mut image = Image::default();
-    image.apply(&Fact::Topic { name: "t".into(), id: TopicId([1; 16]) });
+    image.apply(&Record::Topic { name: "t".into(), id: TopicId([1; 16]) });
     for index in 0..PARTITIONS {
         let partition = Box::new(PartitionImage::new(&[NODE], &[DirId::ZERO]));
-        image.apply(&Fact::Partition { topic: TopicId([1; 16]), index, partition });
+        image.apply(&Record::Partition { topic: TopicId([1; 16]), index, partition });
     }
     let config = Arc::new(TopicConfig::default());
     manager.apply(&Arc::new(image), &|_| config.clone());
@@ -44,7 +44,7 @@ async fn write(partitions: Vec<Arc<Partition>>, producer: i64) {
     }
 }
 
-/// Reads every partition to its end as a parked fetch does, with `min_bytes` that are not always there at once.
+/// Reads every partition to its end with delayed fetches, whose `min_bytes` are not always available.
 async fn consume(partitions: Vec<Arc<Partition>>, min_bytes: usize) {
     let per_partition = WRITERS * i64::from(BATCHES / PARTITIONS * RECORDS);
     let mut offsets = vec![0; partitions.len()];
@@ -64,7 +64,7 @@ async fn consume(partitions: Vec<Arc<Partition>>, min_bytes: usize) {
         let missing = offsets.iter().map(|o| per_partition - o).sum::<i64>();
         // The last bytes may be fewer than asked for.
         if got < min_bytes && missing * 100 > min_bytes as i64 {
-            let waiter = Waiter::new(min_bytes - got);
+            let waiter = DelayedFetch::new(min_bytes - got);
             partitions.iter().zip(seen).for_each(|(p, seen)| p.watch(&waiter, seen));
             waiter.woken().await;
         } else {
@@ -74,7 +74,7 @@ async fn consume(partitions: Vec<Arc<Partition>>, min_bytes: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn everything_written_is_read_in_order_and_nobody_hangs() {
+async fn all_records_are_read_in_order_without_hanging() {
     let manager = start();
     let partitions: Vec<_> = (0..PARTITIONS).map(|i| manager.partition("t", i).unwrap()).collect();
     let mut tasks = Vec::new();

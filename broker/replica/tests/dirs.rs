@@ -1,4 +1,4 @@
-//! Several log directories: placement, failure, leftovers, moves.
+//! Multiple log directories: placement, failure, orphaned logs and moves.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,71 +12,71 @@ fn dir_of(partition: &Partition) -> String {
     partition.dir().1.display().to_string()
 }
 
-fn plogs(world: &World) -> Vec<usize> {
-    world.stores.iter().map(|s| s.plogs().unwrap().len()).collect()
+fn plogs(broker: &TestBroker) -> Vec<usize> {
+    broker.stores.iter().map(|s| s.plogs().unwrap().len()).collect()
 }
 
 #[tokio::test]
-async fn new_logs_go_where_the_fewest_are_and_are_found_again() {
-    let mut world = World::new(3);
-    world.create("t", 1, 4);
-    world.create("u", 2, 5);
-    assert_eq!(plogs(&world), vec![3, 3, 3]);
-    let before: Vec<_> = world.manager.partitions().iter().map(|p| dir_of(p)).collect();
-    world.crash(&[]);
-    assert_eq!(world.manager.partitions().iter().map(|p| dir_of(p)).collect::<Vec<_>>(), before);
-    assert_eq!(plogs(&world), vec![3, 3, 3]);
+async fn new_logs_are_balanced_and_keep_their_directory() {
+    let mut broker = TestBroker::new(3);
+    broker.create("t", 1, 4);
+    broker.create("u", 2, 5);
+    assert_eq!(plogs(&broker), vec![3, 3, 3]);
+    let before: Vec<_> = broker.manager.partitions().iter().map(|p| dir_of(p)).collect();
+    broker.crash(&[]);
+    assert_eq!(broker.manager.partitions().iter().map(|p| dir_of(p)).collect::<Vec<_>>(), before);
+    assert_eq!(plogs(&broker), vec![3, 3, 3]);
 }
 
 #[tokio::test]
-async fn deleted_topics_leave_nothing_and_a_new_one_of_the_name_is_empty() {
-    let mut world = World::new(1);
-    world.create("t", 1, 1);
-    append(&world.partition("t", 0), 3);
-    world.commit();
-    world.delete(1);
-    assert!(matches!(world.manager.partition("t", 0), Err(PartitionError::Unknown)));
-    world.create("t", 2, 1);
-    assert_eq!(world.partition("t", 0).log_end_offset(), 0);
-    assert_eq!(world.partition("t", 0).topic_id(), TopicId([2; 16]));
-    world.commit();
-    assert_eq!(plogs(&world), vec![1]);
+async fn a_deleted_topic_leaves_no_log_and_is_recreated_empty() {
+    let mut broker = TestBroker::new(1);
+    broker.create("t", 1, 1);
+    append(&broker.partition("t", 0), 3);
+    broker.commit();
+    broker.delete(1);
+    assert!(matches!(broker.manager.partition("t", 0), Err(PartitionError::Unknown)));
+    broker.create("t", 2, 1);
+    assert_eq!(broker.partition("t", 0).log_end_offset(), 0);
+    assert_eq!(broker.partition("t", 0).topic_id(), TopicId([2; 16]));
+    broker.commit();
+    assert_eq!(plogs(&broker), vec![1]);
 }
 
 #[tokio::test]
-async fn logs_of_topics_that_went_while_the_broker_was_down_are_deleted() {
-    let mut world = World::new(1);
-    world.create("t", 1, 2);
-    world.create("u", 2, 1);
-    append(&world.partition("u", 0), 3);
-    world.commit();
-    world.image.apply(&millrace_metadata::Record::RemoveTopic { id: TopicId([1; 16]) });
-    world.crash(&[]);
-    world.commit();
-    assert_eq!(plogs(&world), vec![1]);
-    assert_eq!(world.partition("u", 0).high_watermark(), 3);
+async fn topics_deleted_while_the_broker_was_down_are_removed() {
+    let mut broker = TestBroker::new(1);
+    broker.create("t", 1, 2);
+    broker.create("u", 2, 1);
+    append(&broker.partition("u", 0), 3);
+    broker.commit();
+    broker.image.apply(&millrace_metadata::Record::RemoveTopic { id: TopicId([1; 16]) });
+    broker.crash(&[]);
+    broker.commit();
+    assert_eq!(plogs(&broker), vec![1]);
+    assert_eq!(broker.partition("u", 0).high_watermark(), 3);
 }
 
 #[tokio::test]
-async fn an_offline_directory_takes_only_its_partitions() {
-    let mut world = World::new(2);
-    world.create("t", 1, 2);
+async fn an_offline_directory_affects_only_its_partitions() {
+    let mut broker = TestBroker::new(2);
+    broker.create("t", 1, 2);
     for i in 0..2 {
-        append(&world.partition("t", i), 2);
+        append(&broker.partition("t", i), 2);
     }
-    world.commit();
-    world.crash(&[0]);
-    let lost = world.manager.partition("t", 0);
+    broker.commit();
+    broker.crash(&[0]);
+    let lost = broker.manager.partition("t", 0);
     assert!(matches!(lost, Err(PartitionError::Offline(_))), "{lost:?}");
-    assert_eq!(world.partition("t", 1).high_watermark(), 2);
-    // Nothing empty is put in the place of what lies in the offline directory, and new partitions go elsewhere.
-    world.create("u", 2, 2);
-    assert!(matches!(world.manager.partition("t", 0), Err(PartitionError::Offline(_))));
-    assert!(world.manager.partition("u", 0).is_ok() && world.manager.partition("u", 1).is_ok());
-    let reports = world.manager.describe_dirs().await;
+    assert_eq!(broker.partition("t", 1).high_watermark(), 2);
+    // No empty log replaces one in the offline directory, and new partitions go to other directories.
+    broker.create("u", 2, 2);
+    assert!(matches!(broker.manager.partition("t", 0), Err(PartitionError::Offline(_))));
+    assert!(broker.manager.partition("u", 0).is_ok() && broker.manager.partition("u", 1).is_ok());
+    let reports = broker.manager.describe_dirs().await;
     assert_eq!(reports.iter().map(|r| (r.offline, r.replicas.len())).collect::<Vec<_>>(), vec![(true, 0), (false, 3)]);
-    world.crash(&[]);
-    assert_eq!(world.partition("t", 0).high_watermark(), 2);
+    broker.crash(&[]);
+    assert_eq!(broker.partition("t", 0).high_watermark(), 2);
 }
 
 async fn moved(manager: &Arc<ReplicaManager>, topic: &str, index: i32, to: &str) {
@@ -93,75 +93,75 @@ async fn moved(manager: &Arc<ReplicaManager>, topic: &str, index: i32, to: &str)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_partition_moves_with_everything_it_knows() {
-    let mut world = World::new(2);
-    world.create("t", 1, 1);
-    let p = world.partition("t", 0);
+async fn a_move_keeps_offsets_records_and_producer_state() {
+    let mut broker = TestBroker::new(2);
+    broker.create("t", 1, 1);
+    let p = broker.partition("t", 0);
     for i in 0..50 {
         p.append_as_leader(produced(2, 1000 + i64::from(i), (7, 0, i * 2)), cx(-1)).unwrap();
     }
-    world.commit();
+    broker.commit();
     p.delete_records(51).await.unwrap();
     assert_eq!(dir_of(&p), path(0));
     let before = read(&p, 51).await.unwrap().batches;
-    moved(&world.manager, "t", 0, &path(1)).await;
+    moved(&broker.manager, "t", 0, &path(1)).await;
     assert_eq!((p.log_start_offset(), p.log_end_offset(), p.high_watermark()), (51, 100, 100));
     assert_eq!(read(&p, 51).await.unwrap().batches, before);
     assert_eq!(p.append_as_leader(produced(2, 1000, (7, 0, 98)), cx(-1)).unwrap().appended.base_offset, 98);
     let wait = p.append_as_leader(produced(2, 1000, (7, 0, 100)), cx(-1)).unwrap().ack;
-    world.commit();
+    broker.commit();
     wait.within(LONG).await.unwrap();
-    assert_eq!(plogs(&world), vec![0, 1]);
+    assert_eq!(plogs(&broker), vec![0, 1]);
     drop(p);
-    world.crash(&[]);
-    let p = world.partition("t", 0);
+    broker.crash(&[]);
+    let p = broker.partition("t", 0);
     assert_eq!((dir_of(&p), p.log_start_offset(), p.high_watermark()), (path(1), 51, 102));
     assert_eq!(p.append_as_leader(produced(2, 1000, (7, 0, 100)), cx(-1)).unwrap().appended.base_offset, 100);
-    assert_eq!(plogs(&world), vec![0, 1]);
+    assert_eq!(plogs(&broker), vec![0, 1]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_acknowledged_is_lost_when_the_process_dies_after_a_move() {
-    let mut world = World::new(2);
-    world.create("t", 1, 1);
-    let p = world.partition("t", 0);
+async fn acknowledged_records_survive_a_crash_after_a_move() {
+    let mut broker = TestBroker::new(2);
+    broker.create("t", 1, 1);
+    let p = broker.partition("t", 0);
     append(&p, 2);
-    world.commit();
+    broker.commit();
     // Not durable yet when the move begins.
     append(&p, 3);
-    moved(&world.manager, "t", 0, &path(1)).await;
+    moved(&broker.manager, "t", 0, &path(1)).await;
     let acknowledged = p.high_watermark();
     drop(p);
-    world.crash(&[]);
-    assert!(world.partition("t", 0).high_watermark() >= acknowledged && acknowledged >= 2);
+    broker.crash(&[]);
+    assert!(broker.partition("t", 0).high_watermark() >= acknowledged && acknowledged >= 2);
 }
 
 /// `replica.alter.log.dirs.io.max.bytes.per.second`
 #[tokio::test(flavor = "multi_thread")]
-async fn moves_go_at_the_rate_and_a_new_rate_counts_at_once() {
+async fn moves_are_throttled_and_a_new_rate_applies_immediately() {
     const RATE: u64 = 4 << 20;
-    /// What a copy takes before it looks at the rate, and what is copied while writers are held.
+    /// Bytes that are not throttled: the first step, and the final step that blocks appends.
     const STEP: u64 = 2 << 20;
-    let mut world = World::new(2);
-    world.create("t", 1, 1);
-    let p = world.partition("t", 0);
+    let mut broker = TestBroker::new(2);
+    broker.create("t", 1, 1);
+    let p = broker.partition("t", 0);
     while p.size_bytes() < 2 * RATE {
         append(&p, 1000);
     }
-    world.commit();
+    broker.commit();
     let limit =
-        |move_rate| world.manager.set_replication(ReplicationSettings { move_rate, ..world.manager.replication() });
+        |move_rate| broker.manager.set_replication(ReplicationSettings { move_rate, ..broker.manager.replication() });
     limit(Some(RATE));
     let begun = Instant::now();
-    moved(&world.manager, "t", 0, &path(1)).await;
+    moved(&broker.manager, "t", 0, &path(1)).await;
     let least = Duration::from_secs_f64((p.size_bytes() - STEP) as f64 / RATE as f64);
     assert!(begun.elapsed() >= least, "{:?}, and {least:?} at the rate", begun.elapsed());
     // A week at this rate.
     limit(Some(10));
-    world.manager.move_to_dir("t", 0, &path(0)).await.unwrap();
+    broker.manager.move_to_dir("t", 0, &path(0)).await.unwrap();
     let copied = async {
         loop {
-            let reports = world.manager.describe_dirs().await;
+            let reports = broker.manager.describe_dirs().await;
             let copy = reports[0].replicas.first().filter(|replica| replica.is_future);
             if copy.is_some_and(|replica| replica.offset_lag < p.log_end_offset()) {
                 return;
@@ -170,19 +170,19 @@ async fn moves_go_at_the_rate_and_a_new_rate_counts_at_once() {
         }
     };
     tokio::time::timeout(LONG, copied).await.unwrap();
-    assert_eq!(dir_of(&world.partition("t", 0)), path(1));
+    assert_eq!(dir_of(&broker.partition("t", 0)), path(1));
     limit(None);
-    moved(&world.manager, "t", 0, &path(0)).await;
+    moved(&broker.manager, "t", 0, &path(0)).await;
 }
 
 #[tokio::test]
-async fn moves_that_cannot_be_are_refused() {
-    let mut world = World::new(2);
-    world.create("t", 1, 1);
-    let manager = &world.manager;
+async fn invalid_moves_are_rejected() {
+    let mut broker = TestBroker::new(2);
+    broker.create("t", 1, 1);
+    let manager = &broker.manager;
     assert!(manager.has_dir(&path(1)) && !manager.has_dir("/x"));
     assert!(matches!(manager.move_to_dir("t", 0, "/x").await, Err(MoveError::NoSuchDir)));
     assert!(matches!(manager.move_to_dir("u", 0, &path(1)).await, Err(MoveError::Unknown)));
     manager.move_to_dir("t", 0, &path(0)).await.unwrap();
-    assert_eq!(dir_of(&world.partition("t", 0)), path(0));
+    assert_eq!(dir_of(&broker.partition("t", 0)), path(0));
 }

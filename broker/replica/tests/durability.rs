@@ -1,5 +1,5 @@
-//! Whatever is acknowledged survives: random steps of a small cluster, with crashes that forget what was not synced,
-//! brokers that hear of the metadata late, and answers that get lost.
+//! Acknowledged records survive random sequences of crashes that lose unsynced writes, delayed metadata and lost
+//! responses.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -25,14 +25,14 @@ enum Step {
     Isr(i32),
     IsrUnknown(i32),
     Tick(i32),
-    Late,
+    ExceedLagTime,
     Kill(i32),
     Restart(i32),
-    /// The controller gives the leadership to the next replica in sync.
-    Move,
-    Bump,
+    /// The controller elects the next in-sync replica.
+    MoveLeader,
+    BumpEpoch,
     Ingest(i32),
-    Note(i32),
+    Checkpoint(i32),
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -46,13 +46,13 @@ fn step() -> impl Strategy<Value = Step> {
         3 => node.clone().prop_map(Step::Isr),
         1 => node.clone().prop_map(Step::IsrUnknown),
         1 => node.clone().prop_map(Step::Tick),
-        1 => Just(Step::Late),
+        1 => Just(Step::ExceedLagTime),
         1 => node.clone().prop_map(Step::Kill),
         2 => node.clone().prop_map(Step::Restart),
-        1 => Just(Step::Move),
-        1 => Just(Step::Bump),
+        1 => Just(Step::MoveLeader),
+        1 => Just(Step::BumpEpoch),
         1 => node.clone().prop_map(Step::Ingest),
-        1 => node.prop_map(Step::Note),
+        1 => node.prop_map(Step::Checkpoint),
     ]
 }
 
@@ -88,24 +88,24 @@ impl Run {
                 manager.isr_answered(sent, None);
             }
             Step::Tick(id) if c.is_up(id) => c.node(id).manager.tick(c.now_ms),
-            Step::Late => c.now_ms += LONG_MS,
+            Step::ExceedLagTime => c.now_ms += LONG_MS,
             Step::Kill(id) if c.is_up(id) => c.kill(id),
             Step::Restart(id) if !c.is_up(id) => c.restart(id),
-            Step::Move => {
+            Step::MoveLeader => {
                 let now = c.state();
                 let live = |id: &&i32| **id != now.leader && c.is_up(**id);
                 if let Some(leader) = now.isr.iter().find(live).copied() {
                     c.change(PartitionDelta { leader: Some(leader), ..PartitionDelta::default() });
                 }
             }
-            Step::Bump => {
+            Step::BumpEpoch => {
                 let leader = c.state().leader;
                 if leader > 0 {
                     c.change(PartitionDelta { leader: Some(leader), ..PartitionDelta::default() });
                 }
             }
             Step::Ingest(id) if c.is_up(id) => c.node(id).store.as_ref().unwrap().ingest().unwrap(),
-            Step::Note(id) if c.is_up(id) => {
+            Step::Checkpoint(id) if c.is_up(id) => {
                 c.node(id).manager.checkpoint_high_watermarks();
             }
             _ => {}
@@ -164,11 +164,23 @@ proptest! {
     }
 }
 
-/// Broker 2 led without writing anything, and its empty log must not hold that against batches of earlier epochs.
+/// Broker 2 led without writing anything. Its empty log must still accept batches of earlier epochs.
 #[tokio::test(start_paused = true)]
-async fn an_empty_log_takes_batches_of_epochs_before_those_it_led() {
+async fn an_empty_log_accepts_epochs_older_than_those_it_led() {
     use Step::*;
-    let begin = [Move, Move, Move, Apply(2), Append(1), Apply(1), Commit(1), FetchLost(1), Append(1), Append(1)];
-    let end = [Move, Append(1), Append(1), Append(1), Bump, Append(1), Append(3), Commit(1), Append(3), Append(1)];
+    let begin = [
+        MoveLeader,
+        MoveLeader,
+        MoveLeader,
+        Apply(2),
+        Append(1),
+        Apply(1),
+        Commit(1),
+        FetchLost(1),
+        Append(1),
+        Append(1),
+    ];
+    let end =
+        [MoveLeader, Append(1), Append(1), Append(1), BumpEpoch, Append(1), Append(3), Commit(1), Append(3), Append(1)];
     run(1, &[begin, end].concat());
 }

@@ -1,12 +1,11 @@
-//! What a leader derives from its batches is there when a follower takes over: where a time begins, and what each
-//! producer sent last.
+//! A follower that becomes leader has the timestamp index and the producer state.
 
 use crate::cluster::*;
 use millrace_metadata::record::PartitionDelta;
 use millrace_replica::{AppendCx, Isolation, OffsetQuery, OffsetSpec, Origin};
 
 #[tokio::test]
-async fn a_new_leader_knows_times_and_producers() {
+async fn a_new_leader_has_timestamps_and_producer_state() {
     const PRODUCER: i64 = 7;
     let mut c = Cluster::new(2, 1);
     let send = |c: &Cluster, leader, sequence, time| {
@@ -30,7 +29,7 @@ async fn a_new_leader_knows_times_and_producers() {
     assert_eq!(found(OffsetSpec::MaxTimestamp).await, Some((2, 3000)));
 
     let again = send(&c, 2, 4, 2000).unwrap();
-    assert_eq!((again.base_offset, again.bytes), (4, 0), "what the old leader took is not taken twice");
-    assert!(send(&c, 2, 8, 4000).is_err(), "a gap in the sequence is found");
+    assert_eq!((again.base_offset, again.bytes), (4, 0), "a retry of the old leader's batch is a duplicate");
+    assert!(send(&c, 2, 8, 4000).is_err(), "a sequence gap is detected");
     assert_eq!(send(&c, 2, 6, 4000).unwrap().base_offset, 6);
 }

@@ -1,29 +1,29 @@
 //! Followed partitions are spread over the fetchers of their leader's broker.
 
 use crate::common::*;
-use millrace_metadata::{DirId, ErrorCode, PartitionImage, Record as Fact, TopicId};
+use millrace_metadata::{DirId, ErrorCode, PartitionImage, Record, TopicId};
 use millrace_replica::{ReplicaFetched, ReplicaFetchedPartition, ReplicationSettings};
 
 const LEADER: i32 = 2;
 const PARTITIONS: usize = 12;
 const TOPIC: TopicId = TopicId([1; 16]);
 
-fn following() -> World {
-    let mut world = World::new(1);
-    world.image.apply(&Fact::Topic { name: "t".into(), id: TOPIC });
+fn following() -> TestBroker {
+    let mut broker = TestBroker::new(1);
+    broker.image.apply(&Record::Topic { name: "t".into(), id: TOPIC });
     for index in 0..PARTITIONS as i32 {
         let partition = Box::new(PartitionImage::new(&[LEADER, NODE], &[DirId::ZERO; 2]));
-        world.image.apply(&Fact::Partition { topic: TOPIC, index, partition });
+        broker.image.apply(&Record::Partition { topic: TOPIC, index, partition });
     }
-    world.apply();
-    world
+    broker.apply();
+    broker
 }
 
 /// `num.replica.fetchers`
 #[tokio::test]
-async fn a_changed_number_of_fetchers_counts_at_once() {
-    let world = following();
-    let manager = &world.manager;
+async fn changing_the_fetcher_count_takes_effect_immediately() {
+    let broker = following();
+    let manager = &broker.manager;
     let spread = || manager.fetchers().all().iter().map(|fetcher| fetcher.len()).collect::<Vec<_>>();
     let change = |fetchers_per_leader| {
         manager.set_replication(ReplicationSettings { fetchers_per_leader, ..manager.replication() });
@@ -36,12 +36,12 @@ async fn a_changed_number_of_fetchers_counts_at_once() {
 }
 
 #[tokio::test]
-async fn replicas_on_a_disk_that_hangs_hold_up_no_others() {
-    let world = following();
-    let fetcher = world.manager.fetchers().all()[0].clone();
+async fn a_stalled_disk_does_not_block_other_partitions() {
+    let broker = following();
+    let fetcher = broker.manager.fetchers().all()[0].clone();
     let mut now_ms = 1_000;
     assert_eq!(fetcher.request(now_ms, true).unwrap().partitions.len(), PARTITIONS);
-    let news = |index| ReplicaFetchedPartition {
+    let with_records = |index| ReplicaFetchedPartition {
         topic_id: TOPIC,
         index,
         error: ErrorCode::None,
@@ -50,14 +50,14 @@ async fn replicas_on_a_disk_that_hangs_hold_up_no_others() {
         diverging: None,
         records: batch(1, 1000).freeze(),
     };
-    fetcher.response(now_ms, ReplicaFetched { partitions: vec![news(0), news(1)] });
+    fetcher.response(now_ms, ReplicaFetched { partitions: vec![with_records(0), with_records(1)] });
     fetcher.synced().await;
     for _ in 0..20 {
         now_ms += 100;
         assert!(fetcher.is_synced());
         assert_eq!(fetcher.request(now_ms, false).unwrap().partitions.len(), 0);
     }
-    world.commit();
+    broker.commit();
     let again = fetcher.request(now_ms + 10_000, false).unwrap().partitions;
     assert_eq!(again.iter().map(|p| (p.index, p.offset)).collect::<Vec<_>>(), [(0, 1), (1, 1)]);
 }

@@ -1,11 +1,11 @@
-//! The same on the real store: what was acknowledged is there after restarts, moves and retention.
+//! On the RocksDB store: acknowledged records survive restarts, moves and retention.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::common::{LONG, NODE, append, cx, produced, read};
 use millrace_metadata::config::TopicConfig;
-use millrace_metadata::{DirId, Image, PartitionImage, Record as Fact, TopicId};
+use millrace_metadata::{DirId, Image, PartitionImage, Record, TopicId};
 use millrace_replica::{DirSetup, LogDerive, Partition, ReplicaManager, ReplicaOptions};
 use millrace_store::{RocksLogStore, StoreOptions, open_log_store};
 
@@ -26,10 +26,10 @@ impl Disk {
         let root = tempfile::tempdir().unwrap();
         let paths = (0..dirs).map(|i| root.path().join(format!("d{i}"))).collect();
         let mut image = Image::default();
-        image.apply(&Fact::Topic { name: "t".into(), id: TopicId([1; 16]) });
+        image.apply(&Record::Topic { name: "t".into(), id: TopicId([1; 16]) });
         for index in 0..partitions {
             let partition = Box::new(PartitionImage::new(&[NODE], &[DirId::ZERO]));
-            image.apply(&Fact::Partition { topic: TopicId([1; 16]), index, partition });
+            image.apply(&Record::Partition { topic: TopicId([1; 16]), index, partition });
         }
         Disk { _root: root, paths, image: Arc::new(image), config: Arc::new(config) }
     }
@@ -64,7 +64,7 @@ async fn read_all(partition: &Partition) -> Vec<bytes::Bytes> {
     while at < partition.high_watermark() {
         let data = read(partition, at).await.unwrap();
         let last = data.batches.last().expect("a readable offset yields a batch");
-        at = millrace_log::BatchView::new(last).unwrap().last_offset() + 1;
+        at = millrace_records::BatchView::new(last).unwrap().last_offset() + 1;
         out.extend(data.batches);
     }
     out
@@ -82,7 +82,11 @@ async fn restarts_keep_batches_producers_and_epochs() {
             assert_eq!(read_all(&p).await, expected[index as usize], "round {round}");
             if sequence > 0 {
                 let again = p.append_as_leader(produced(10, 1000, (7, 0, sequence - 10)), cx(-1)).unwrap().appended;
-                assert_eq!((again.last_offset + 1, again.bytes), (p.log_end_offset(), 0), "a resend after a restart");
+                assert_eq!(
+                    (again.last_offset + 1, again.bytes),
+                    (p.log_end_offset(), 0),
+                    "a duplicate after a restart"
+                );
             }
         }
         for step in 0..20 {
@@ -128,7 +132,10 @@ async fn a_partition_moves_while_it_is_written_to() {
     }
     write(&p, 20).await;
     let (end, batches) = (p.high_watermark(), read_all(&p).await);
-    assert_eq!(batches.iter().map(|b| i64::from(millrace_log::BatchView::new(b).unwrap().count())).sum::<i64>(), end);
+    assert_eq!(
+        batches.iter().map(|b| i64::from(millrace_records::BatchView::new(b).unwrap().count())).sum::<i64>(),
+        end
+    );
     drop(p);
     running.stop();
     let running = disk.start();
@@ -141,7 +148,7 @@ async fn a_partition_moves_while_it_is_written_to() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn retention_shortens_the_log_and_stays_after_a_restart() {
+async fn the_log_start_set_by_retention_survives_a_restart() {
     let config = TopicConfig { retention_ms: 1000, ..TopicConfig::default() };
     let disk = Disk::new(1, 2, config);
     let running = disk.start();

@@ -1,4 +1,4 @@
-//! Leaders and followers: what is committed, who is in sync, what is cut off.
+//! Leaders and followers: the high watermark, the ISR and truncation.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,25 +6,17 @@ use std::time::Duration;
 use crate::cluster::*;
 use futures::FutureExt;
 use millrace_metadata::record::PartitionDelta;
-use millrace_replica::{CommitError, Feed, FetchData, FetchSpec, Isolation, Partition, ReadError, Reader, Subscriber};
+use millrace_replica::{ChangeFeed, CommitError, FetchData, FetchSpec, Partition, ReadError, Reader, Subscriber};
 use millrace_store::LogStore;
 
 fn consumer(reader: Reader<'_>, offset: i64) -> FetchSpec<'_> {
-    FetchSpec {
-        reader,
-        offset,
-        max_bytes: 1 << 20,
-        at_least_one: true,
-        isolation: Isolation::ReadUncommitted,
-        current_leader_epoch: -1,
-        last_fetched_epoch: -1,
-    }
+    FetchSpec { reader, ..crate::common::spec(offset) }
 }
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test]
-async fn the_high_watermark_waits_for_all_that_are_in_sync_and_durable() {
+async fn the_high_watermark_waits_for_durability_on_the_whole_isr() {
     let mut c = Cluster::new(3, 2);
     let last = c.append(1, 1000, -1).unwrap();
     let mut acked = std::pin::pin!(c.p(1).committed(last, TIMEOUT));
@@ -32,7 +24,7 @@ async fn the_high_watermark_waits_for_all_that_are_in_sync_and_durable() {
     c.fetch(2, true);
     c.fetch(3, true);
     assert_eq!((c.p(2).log_end_offset(), c.p(2).durable_end_offset()), (1, 0));
-    // What is not durable cannot be acknowledged by asking for more.
+    // A follower does not fetch again, which would confirm the records, before they are durable.
     c.fetch(2, true);
     assert_eq!(c.p(1).high_watermark(), 0);
     c.commit(2);
@@ -50,7 +42,7 @@ async fn the_high_watermark_waits_for_all_that_are_in_sync_and_durable() {
 }
 
 #[tokio::test]
-async fn that_a_position_is_not_in_the_log_a_consumer_hears_from_the_leader_only() {
+async fn only_the_leader_reports_out_of_range_or_divergence_to_consumers() {
     let mut c = Cluster::new(2, 1);
     for value in 1000..1003 {
         c.append(1, value, -1).unwrap();
@@ -63,9 +55,9 @@ async fn that_a_position_is_not_in_the_log_a_consumer_hears_from_the_leader_only
     assert!(c.p(2).read_now(at(1, 0)).unwrap().bytes > 0);
     for spec in [at(4, -1), at(0, -1), at(4, 0), at(3, 1)] {
         let leader = c.p(1).read_now(spec);
-        let denied =
+        let rejected =
             leader.as_ref().map_or_else(|e| matches!(e, ReadError::OutOfRange { .. }), |d| d.diverging.is_some());
-        assert!(denied, "{spec:?}: {leader:?}");
+        assert!(rejected, "{spec:?}: {leader:?}");
         assert!(matches!(c.p(2).read_now(spec), Err(ReadError::NotLeader)), "{spec:?}");
         assert!(matches!(c.p(2).read(spec).await, Err(ReadError::NotLeader)), "{spec:?}");
     }
@@ -84,7 +76,7 @@ async fn the_leaders_own_log_must_be_durable_too() {
 }
 
 #[tokio::test]
-async fn a_laggard_leaves_and_comes_back() {
+async fn a_lagging_follower_leaves_and_rejoins_the_isr() {
     let mut c = Cluster::new(3, 2);
     let last = c.append(1, 1000, -1).unwrap();
     c.commit(1);
@@ -96,10 +88,10 @@ async fn a_laggard_leaves_and_comes_back() {
     assert_eq!(c.p(1).high_watermark(), 0);
     c.isr_round(1);
     assert_eq!(&c.state().isr[..], &[1, 2]);
-    assert_eq!(c.p(1).high_watermark(), 0, "the decision counts with the image");
+    assert_eq!(c.p(1).high_watermark(), 0, "the change takes effect with the image");
     c.apply_all();
     assert_eq!(c.p(1).high_watermark(), last + 1);
-    // It catches up; from its proposal on the high watermark waits for it again.
+    // Broker 3 catches up. The high watermark waits for it as soon as the expansion is proposed.
     c.fetch(3, true);
     c.commit(3);
     c.fetch(3, true);
@@ -118,8 +110,8 @@ async fn a_laggard_leaves_and_comes_back() {
     assert_eq!(c.p(1).high_watermark(), last + 2);
 }
 
-/// Appends a value that the leader and the first follower make durable; returns the end after it.
-fn both(c: &mut Cluster, value: i64) -> i64 {
+/// Appends a value and makes it durable on brokers 1 and 2. Returns the new log end offset.
+fn append_on_two(c: &mut Cluster, value: i64) -> i64 {
     let end = c.append(1, value, -1).unwrap() + 1;
     c.commit(1);
     c.fetch(2, true);
@@ -129,27 +121,27 @@ fn both(c: &mut Cluster, value: i64) -> i64 {
 }
 
 #[tokio::test]
-async fn a_replica_that_comes_back_is_waited_for_only_when_it_is_near() {
+async fn the_high_watermark_waits_for_a_returning_follower_only_once_it_is_close() {
     let mut c = Cluster::new(3, 2);
     c.append(1, 1000, -1).unwrap();
     c.settle();
     c.change(PartitionDelta { isr: Some(vec![1, 2].into()), ..PartitionDelta::default() });
     c.apply_all();
     for value in 1001..1006 {
-        both(&mut c, value);
+        append_on_two(&mut c, value);
     }
-    // It was in sync a moment ago, and lacks most of the log.
+    // Broker 3 has just left the ISR and lacks most of the log.
     c.fetch(3, true);
-    let end = both(&mut c, 1006);
+    let end = append_on_two(&mut c, 1006);
     assert_eq!(c.p(1).high_watermark(), end);
-    // It takes several fetches; once it asks for what comes after the end, it is waited for.
+    // Catching up takes several fetches. Once it fetches at the log end offset, the high watermark waits for it.
     while c.p(3).log_end_offset() < end {
         c.commit(3);
         c.fetch(3, true);
     }
     c.commit(3);
     c.fetch(3, true);
-    both(&mut c, 1007);
+    append_on_two(&mut c, 1007);
     assert_eq!(c.p(1).high_watermark(), end);
     c.commit(3);
     c.fetch(3, true);
@@ -157,53 +149,49 @@ async fn a_replica_that_comes_back_is_waited_for_only_when_it_is_near() {
     assert_eq!((c.state().isr.len(), c.p(1).high_watermark()), (3, end + 1));
 }
 
-#[tokio::test]
-async fn what_a_replica_had_before_it_restarted_is_no_reason_to_wait_for_it() {
+/// As in a controlled shutdown, broker 3 leaves the ISR while its last fetch is still caught up. Then it falls behind.
+fn fenced_follower_falls_behind() -> Cluster {
     let mut c = Cluster::new(3, 2);
     c.append(1, 1000, -1).unwrap();
     c.settle();
-    // It stops in order: it is taken out first, and its last fetch still finds that it has everything.
     c.fence(3, true);
     c.change(PartitionDelta { isr: Some(vec![1, 2].into()), ..PartitionDelta::default() });
     c.apply_all();
     c.fetch(3, true);
     for value in 1001..1006 {
-        both(&mut c, value);
+        append_on_two(&mut c, value);
     }
+    c
+}
+
+#[tokio::test]
+async fn a_restarted_follower_does_not_stall_the_high_watermark() {
+    let mut c = fenced_follower_falls_behind();
     c.restart(3);
     c.apply(1);
     c.fetch(3, true);
-    let end = both(&mut c, 1006);
+    let end = append_on_two(&mut c, 1006);
     assert_eq!(c.p(1).high_watermark(), end);
     c.settle();
     assert_eq!(c.state().isr.len(), 3);
 }
 
 #[tokio::test]
-async fn a_replica_that_was_cut_off_for_a_while_is_not_waited_for_before_it_keeps_pace() {
-    let mut c = Cluster::new(3, 2);
-    c.append(1, 1000, -1).unwrap();
-    c.settle();
-    c.fence(3, true);
-    c.change(PartitionDelta { isr: Some(vec![1, 2].into()), ..PartitionDelta::default() });
-    c.apply_all();
-    c.fetch(3, true);
-    for value in 1001..1006 {
-        both(&mut c, value);
-    }
+async fn an_unfenced_lagging_follower_does_not_stall_the_high_watermark() {
+    let mut c = fenced_follower_falls_behind();
     // Still the same process, well within replica.lag.time.max.ms.
     c.now_ms += LONG_MS / 4;
     c.fence(3, false);
     c.apply_all();
     c.fetch(3, true);
-    let end = both(&mut c, 1006);
+    let end = append_on_two(&mut c, 1006);
     assert_eq!(c.p(1).high_watermark(), end);
     c.settle();
     assert_eq!(c.state().isr.len(), 3);
 }
 
 #[tokio::test]
-async fn unknown_outcomes_stay_pending_and_refusals_do_not() {
+async fn an_isr_change_stays_pending_after_an_unknown_outcome_but_not_after_a_rejection() {
     let mut c = Cluster::new(2, 1);
     c.append(1, 1000, -1).unwrap();
     c.commit(1);
@@ -215,18 +203,18 @@ async fn unknown_outcomes_stay_pending_and_refusals_do_not() {
     assert_eq!(sent[0].isr, vec![(1, 1)]);
     assert!(manager.isr_changes(c.now_ms).is_empty(), "one in flight");
     manager.isr_answered(sent.clone(), None);
-    assert_eq!(manager.isr_changes(c.now_ms), sent, "asked again");
+    assert_eq!(manager.isr_changes(c.now_ms), sent, "retried");
     assert_eq!(c.p(1).high_watermark(), 0);
-    let refused = vec![(KEY, Err(millrace_metadata::ErrorCode::IneligibleReplica.into()))];
-    manager.isr_answered(sent, Some(refused));
+    let rejected = vec![(KEY, Err(millrace_metadata::ErrorCode::IneligibleReplica.into()))];
+    manager.isr_answered(sent, Some(rejected));
     assert!(manager.isr_changes(c.now_ms).is_empty());
     manager.tick(c.now_ms);
     assert_eq!(manager.isr_changes(c.now_ms).len(), 1);
 }
 
-/// The controller refuses a replica that it has just fenced, and would take it again a moment later.
+/// The controller rejects a replica that it has just fenced, but would accept it a moment later.
 #[tokio::test]
-async fn a_proposal_that_may_still_arrive_counts_though_its_repetition_was_refused() {
+async fn a_delayed_isr_expansion_limits_the_high_watermark_after_its_retry_is_rejected() {
     let mut c = Cluster::new(3, 2);
     c.append(1, 1000, -1).unwrap();
     c.settle();
@@ -237,13 +225,13 @@ async fn a_proposal_that_may_still_arrive_counts_though_its_repetition_was_refus
     let late = manager.isr_changes(c.now_ms);
     assert_eq!(late[0].isr.len(), 3);
     assert!(manager.isr_answered(late.clone(), None));
-    let again = manager.isr_changes(c.now_ms);
-    assert_eq!(again, late);
-    let refused = vec![(KEY, Err(millrace_metadata::ErrorCode::IneligibleReplica.into()))];
-    assert!(manager.isr_answered(again, Some(refused)));
-    let end = both(&mut c, 1001);
-    assert_eq!(c.p(1).high_watermark(), end - 1, "broker 3 may be in sync any moment");
-    // Once the leader has taken the proposal back, it goes on without broker 3.
+    let retry = manager.isr_changes(c.now_ms);
+    assert_eq!(retry, late);
+    let rejected = vec![(KEY, Err(millrace_metadata::ErrorCode::IneligibleReplica.into()))];
+    assert!(manager.isr_answered(retry, Some(rejected)));
+    let end = append_on_two(&mut c, 1001);
+    assert_eq!(c.p(1).high_watermark(), end - 1, "broker 3 may still join the ISR");
+    // Once the leader has fenced its earlier proposal, it continues without broker 3.
     c.isr_round(1);
     assert!(late[0].partition_epoch < c.state().partition_epoch);
     c.apply_all();
@@ -253,7 +241,7 @@ async fn a_proposal_that_may_still_arrive_counts_though_its_repetition_was_refus
 }
 
 #[tokio::test]
-async fn acks_all_needs_the_least_in_sync() {
+async fn acks_all_requires_min_insync_replicas() {
     let mut c = Cluster::new(2, 2);
     let waiting = c.produce(1, 1000, -1).unwrap().ack;
     c.commit(1);
@@ -268,14 +256,14 @@ async fn acks_all_needs_the_least_in_sync() {
 }
 
 #[tokio::test]
-async fn a_deposed_leader_cuts_off_what_the_new_one_does_not_have() {
+async fn a_former_leader_truncates_its_diverging_suffix() {
     let mut c = Cluster::new(3, 2);
     c.append(1, 1000, -1).unwrap();
     c.settle();
     let lost = c.append(1, 1001, -1).unwrap();
     c.commit(1);
     let waiting = c.p(1).committed(lost, TIMEOUT);
-    // The controller gives the partition to broker 2; broker 1 does not hear of it at first.
+    // The controller elects broker 2; broker 1 learns of it later.
     c.change(PartitionDelta { leader: Some(2), ..PartitionDelta::default() });
     c.apply(2);
     c.apply(3);
@@ -295,9 +283,9 @@ async fn a_deposed_leader_cuts_off_what_the_new_one_does_not_have() {
     assert_eq!(c.p(1).high_watermark(), 3);
 }
 
-/// A producer's answer may wait for another partition of its request first, while this one moves on.
+/// A produce response may wait for another partition while this one changes leader.
 #[tokio::test]
-async fn what_was_cut_off_is_not_acknowledged_when_others_have_its_place() {
+async fn a_truncated_batch_is_not_acknowledged_when_its_offset_is_reused() {
     let mut c = Cluster::new(3, 2);
     c.append(1, 1000, -1).unwrap();
     c.settle();
@@ -342,7 +330,7 @@ async fn a_new_replica_starts_where_the_leader_does_even_within_a_batch() {
 }
 
 #[tokio::test]
-async fn a_trim_is_done_when_the_live_replicas_have_followed() {
+async fn delete_records_waits_for_all_live_replicas() {
     const SOON: std::time::Duration = std::time::Duration::from_millis(1);
     const LATE: std::time::Duration = std::time::Duration::from_secs(60);
     let mut c = Cluster::new(3, 1);
@@ -358,7 +346,7 @@ async fn a_trim_is_done_when_the_live_replicas_have_followed() {
     c.settle();
     assert_eq!(everywhere.await.unwrap(), Ok(()));
     assert_eq!((c.p(2).log_start_offset(), c.p(3).log_start_offset(), c.p(1).low_watermark()), (3, 3, 3));
-    // A dead replica is not waited for, also if it dies meanwhile.
+    // The wait ignores a dead replica, even one that dies during the wait.
     assert_eq!(c.p(1).trim(4).await.unwrap(), 4);
     c.fetch(2, true);
     c.fetch(2, true);
@@ -368,7 +356,7 @@ async fn a_trim_is_done_when_the_live_replicas_have_followed() {
     c.apply(1);
     assert_eq!(partition.trimmed_everywhere(4, SOON).await, Ok(()));
     assert_eq!(partition.low_watermark(), 4);
-    // Another leader has not promised it.
+    // A leader change fails the wait.
     assert_eq!(partition.trim(5).await.unwrap(), 5);
     let ended = tokio::spawn(async move { partition.trimmed_everywhere(5, LATE).await });
     tokio::task::yield_now().await;
@@ -377,7 +365,8 @@ async fn a_trim_is_done_when_the_live_replicas_have_followed() {
     assert_eq!(ended.await.unwrap(), Err(CommitError::NotLeader));
 }
 
-/// A cluster in which all have one record; then the others die, and broker 1 writes five more and deletes those below `start`.
+/// All brokers have one record. Then the followers crash, and broker 1 appends five more and deletes those below
+/// `start`.
 async fn left_behind(brokers: i32, start: i64) -> Cluster {
     let mut c = Cluster::new(brokers, 1);
     c.append(1, 1000, -1).unwrap();
@@ -411,7 +400,7 @@ async fn without_an_unclean_election_a_follower_keeps_committed_records() {
 }
 
 #[tokio::test]
-async fn after_an_unclean_election_a_follower_goes_back_below_its_log_start() {
+async fn after_an_unclean_election_a_follower_truncates_below_its_log_start() {
     let mut c = left_behind(2, 4).await;
     c.kill(1);
     c.restart(2);
@@ -422,15 +411,15 @@ async fn after_an_unclean_election_a_follower_goes_back_below_its_log_start() {
     let values: Vec<i64> = c.contents(1).iter().map(|entry| entry.1).collect();
     assert_eq!(values, vec![1000, 2000]);
     assert_eq!((c.p(1).log_start_offset(), c.state().isr.len()), (0, 2));
-    // The new log is the one that a restart finds.
+    // A restart finds the recreated log.
     c.kill(1);
     c.settle();
     assert_eq!(c.contents(1), c.contents(2));
 }
 
 #[tokio::test]
-async fn a_follower_without_batches_goes_back_to_a_leader_that_began_earlier() {
-    // The new leader's log ends below the point where the follower began, or beyond it.
+async fn an_empty_follower_adopts_the_leaders_lower_log_start() {
+    // The new leader's log ends below or beyond the follower's log start offset.
     for written in [1, 8] {
         let mut c = left_behind(3, 6).await;
         c.restart(2);
@@ -451,7 +440,7 @@ async fn a_follower_without_batches_goes_back_to_a_leader_that_began_earlier() {
 }
 
 #[tokio::test]
-async fn the_high_watermark_is_remembered_over_a_restart() {
+async fn the_high_watermark_checkpoint_survives_a_restart() {
     let mut c = Cluster::new(2, 2);
     c.append(1, 1000, -1).unwrap();
     c.settle();
@@ -461,16 +450,16 @@ async fn the_high_watermark_is_remembered_over_a_restart() {
     c.kill(2);
     c.kill(1);
     c.restart(1);
-    // Alone it may commit nothing, and still serves what was.
-    assert!(c.p(1).is_leader() && c.p(1).is_settled());
+    // Below min.insync.replicas it commits nothing new, but still serves committed records.
+    assert!(c.p(1).is_leader() && c.p(1).is_high_watermark_current());
     assert_eq!(c.p(1).read_now(consumer(Reader::Consumer, 0)).unwrap().batches.len(), 1);
 }
 
 #[tokio::test]
-async fn a_leader_of_an_earlier_run_does_not_lead() {
+async fn leadership_of_an_earlier_incarnation_is_ignored() {
     let mut c = Cluster::new(2, 1);
     c.append(1, 1000, 1).unwrap();
-    // It starts again so fast that the image, which is older than its registration, still has it lead.
+    // The broker restarts so quickly that its image predates its registration and still lists it as leader.
     c.reopen(1);
     c.node(1).manager.registered(99);
     c.apply(1);
@@ -483,19 +472,19 @@ async fn a_leader_of_an_earlier_run_does_not_lead() {
     assert!(c.p(2).is_leader() && c.contents(1) == c.contents(2));
 }
 
-/// Replica 2 reads `partition` at `offset` for the session that `feed` belongs to, which has the partition in slot 7.
-fn follow(partition: &Partition, feed: &Arc<Feed>, offset: i64) -> Result<FetchData, ReadError> {
+/// Broker 2 fetches `partition` at `offset` in the session of `feed`, where the partition has slot 7.
+fn follow(partition: &Partition, feed: &Arc<ChangeFeed>, offset: i64) -> Result<FetchData, ReadError> {
     let subscriber = Some(Subscriber { feed, slot: 7 });
     let reader = Reader::Replica { id: 2, broker_epoch: -1, log_start: 0, now_ms: 0, subscriber };
     partition.read_now(consumer(reader, offset))
 }
 
-fn feed(connection: u64) -> Arc<Feed> {
-    Feed::new(String::from("broker-2-fetcher-0"), connection, false)
+fn feed(connection: u64) -> Arc<ChangeFeed> {
+    ChangeFeed::new(String::from("broker-2-fetcher-0"), connection, false)
 }
 
 #[tokio::test]
-async fn feeds_hear_of_appends_and_of_the_end_of_leadership() {
+async fn feeds_are_notified_of_appends_and_leader_changes() {
     let mut c = Cluster::new(2, 1);
     let feed = feed(5);
     follow(&c.p(1), &feed, 0).unwrap();
@@ -509,9 +498,9 @@ async fn feeds_hear_of_appends_and_of_the_end_of_leadership() {
     assert_eq!(feed.take(), vec![7]);
 }
 
-/// A follower that has everything names the partition once, and is told of the rest from then on.
+/// A caught-up follower lists the partition once and is notified of changes from then on.
 #[tokio::test]
-async fn whoever_is_answered_by_a_leader_hears_of_what_follows() {
+async fn a_successful_fetch_subscribes_the_follower() {
     let mut c = Cluster::new(2, 1);
     let feed = feed(5);
     let lead = |c: &mut Cluster, leader| {
@@ -530,25 +519,25 @@ async fn whoever_is_answered_by_a_leader_hears_of_what_follows() {
 }
 
 #[tokio::test]
-async fn a_request_on_a_connection_that_was_given_up_says_nothing() {
+async fn a_fetch_on_a_replaced_connection_is_ignored() {
     let c = Cluster::new(2, 1);
-    let (late, young) = (feed(5), feed(6));
+    let (late, newer) = (feed(5), feed(6));
     let end = c.append(1, 1000, 1).unwrap() + 1;
     c.commit(1);
-    follow(&c.p(1), &young, end).unwrap();
+    follow(&c.p(1), &newer, end).unwrap();
     follow(&c.p(1), &late, 0).unwrap();
-    assert_eq!(c.p(1).high_watermark(), end, "the follower is where its latest connection says");
+    assert_eq!(c.p(1).high_watermark(), end, "the newest connection determines the follower's position");
     c.append(1, 1001, 1).unwrap();
-    assert_eq!((young.take(), late.take()), (vec![7], vec![]));
-    // Another fetcher that follows the partition from now on has a connection of its own age.
-    let other = Feed::new(String::from("broker-2-fetcher-1"), 4, false);
+    assert_eq!((newer.take(), late.take()), (vec![7], vec![]));
+    // Connection numbers of different fetchers are not compared.
+    let other = ChangeFeed::new(String::from("broker-2-fetcher-1"), 4, false);
     follow(&c.p(1), &other, end).unwrap();
     c.append(1, 1002, 1).unwrap();
     assert_eq!(other.take(), vec![7]);
 }
 
 #[tokio::test]
-async fn replicas_are_added_and_taken_away() {
+async fn replicas_are_added_and_removed() {
     let mut c = Cluster::new(3, 1);
     let two = PartitionDelta {
         replicas: Some(vec![1, 2].into()),
@@ -565,7 +554,7 @@ async fn replicas_are_added_and_taken_away() {
     c.commit(2);
     c.fetch(2, true);
     assert_eq!(c.p(1).high_watermark(), 1);
-    // Broker 3 comes for broker 1.
+    // Broker 3 replaces broker 1.
     let dirs = Some(vec![millrace_metadata::DirId::ZERO; 3].into());
     c.change(PartitionDelta { replicas: Some(vec![3, 2, 1].into()), dirs, ..PartitionDelta::default() });
     c.settle();
@@ -590,17 +579,17 @@ async fn replicas_are_added_and_taken_away() {
 }
 
 #[tokio::test]
-async fn a_topic_of_the_same_name_is_another_one() {
+async fn a_recreated_topic_starts_empty() {
     let mut c = Cluster::new(2, 1);
     c.append(1, 1000, -1).unwrap();
     c.settle();
     c.kill(2);
-    c.tell(&millrace_metadata::Record::RemoveTopic { id: TOPIC });
+    c.apply_record(&millrace_metadata::Record::RemoveTopic { id: TOPIC });
     let id = millrace_metadata::TopicId([2; 16]);
-    c.tell(&millrace_metadata::Record::Topic { name: "t".into(), id });
+    c.apply_record(&millrace_metadata::Record::Topic { name: "t".into(), id });
     let dirs = [millrace_metadata::DirId::ZERO; 2];
     let partition = Box::new(millrace_metadata::PartitionImage::new(&[1, 2], &dirs));
-    c.tell(&millrace_metadata::Record::Partition { topic: id, index: 0, partition });
+    c.apply_record(&millrace_metadata::Record::Partition { topic: id, index: 0, partition });
     c.reopen(2);
     c.apply_all();
     for node in 1..=2 {
@@ -628,18 +617,18 @@ async fn a_failed_directory_stops_its_replica_and_no_other() {
         c.fetch(2, true);
         c.fetch(3, true);
     }
-    assert_eq!(c.p(1).high_watermark(), 1, "broker 3 never said that it has it");
+    assert_eq!(c.p(1).high_watermark(), 1, "broker 3 never confirmed the record");
     c.elect(&[3]);
     c.apply_all();
     assert_eq!(c.p(1).high_watermark(), 2);
 }
 
 #[tokio::test]
-async fn a_registration_that_is_heard_of_after_its_image_counts() {
+async fn deferred_leadership_starts_with_the_registration_response() {
     let mut c = Cluster::new(2, 1);
     c.reopen(1);
     c.node(1).manager.registered(1);
-    // The image of a later registration comes before the answer to it.
+    // The image with a new registration arrives before the registration response.
     let epoch = c.reregister(1);
     c.elect(&[1]);
     c.change(PartitionDelta { leader: Some(1), ..PartitionDelta::default() });

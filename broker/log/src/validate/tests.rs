@@ -24,7 +24,7 @@ fn is_invalid(result: Result<Validated, AppendError>) -> bool {
     matches!(result, Err(AppendError::InvalidRecord { .. }))
 }
 
-/// A batch with other header fields than its content has.
+/// A batch whose header does not match its records.
 fn forged(change: impl FnOnce(&mut BatchHeader)) -> BytesMut {
     let good = encode(Compression::None, &entries(3));
     let view = BatchView::new(&good).unwrap();
@@ -34,7 +34,7 @@ fn forged(change: impl FnOnce(&mut BatchHeader)) -> BytesMut {
 }
 
 #[test]
-fn good_batches_of_every_codec_pass() {
+fn valid_batches_of_every_codec_pass() {
     for codec in Compression::ALL {
         let mut records = encode(codec, &entries(50));
         let before = records.clone();
@@ -45,7 +45,7 @@ fn good_batches_of_every_codec_pass() {
 }
 
 #[test]
-fn kafkas_codes() {
+fn errors_match_kafka() {
     assert!(is_invalid(check(&mut BytesMut::new())));
     assert!(is_invalid(check(&mut forged(|f| f.base_offset = 1))));
     assert!(is_invalid(check(&mut forged(|f| f.count = 0))));
@@ -76,7 +76,7 @@ fn kafkas_codes() {
 }
 
 #[test]
-fn two_batches_are_refused_and_a_torn_second_one_is_cut_off() {
+fn a_second_batch_is_rejected_and_a_partial_one_is_dropped() {
     let one = encode(Compression::None, &entries(3));
     let mut two = BytesMut::from(&[&one[..], &one[..]].concat()[..]);
     assert!(is_invalid(check(&mut two)));
@@ -108,7 +108,7 @@ fn zstd_needs_version_seven() {
 }
 
 #[test]
-fn compacted_topics_name_the_records_without_key() {
+fn compacted_topics_report_records_without_a_key() {
     let config =
         TopicConfig { cleanup_policy: CleanupPolicy { delete: false, compact: true }, ..TopicConfig::default() };
     let mut list = entries(4);
@@ -122,7 +122,7 @@ fn compacted_topics_name_the_records_without_key() {
 }
 
 #[test]
-fn timestamps_must_lie_in_the_topics_range() {
+fn timestamps_must_be_within_the_topics_range() {
     let config = TopicConfig {
         message_timestamp_before_max_ms: 1000,
         message_timestamp_after_max_ms: 500,
@@ -142,7 +142,7 @@ fn timestamps_must_lie_in_the_topics_range() {
 }
 
 #[test]
-fn log_append_time_is_stamped_and_sealed() {
+fn log_append_time_updates_timestamp_and_crc() {
     let config = TopicConfig { message_timestamp_type: TimestampType::LogAppendTime, ..TopicConfig::default() };
     for codec in Compression::ALL {
         let mut records = encode(codec, &entries(5));
@@ -155,7 +155,7 @@ fn log_append_time_is_stamped_and_sealed() {
 }
 
 #[test]
-fn a_wrong_largest_timestamp_is_corrected() {
+fn a_wrong_max_timestamp_is_corrected() {
     let mut records = forged(|f| (f.base_timestamp, f.max_timestamp) = (NOW, NOW + 99_999_999_999));
     assert_eq!(check(&mut records).unwrap().max_timestamp, NOW);
     let view = BatchView::new(&records).unwrap();
@@ -163,7 +163,7 @@ fn a_wrong_largest_timestamp_is_corrected() {
 }
 
 #[test]
-fn every_codec_becomes_every_other() {
+fn every_codec_recompresses_to_every_other() {
     let types = [
         CompressionType::Uncompressed,
         CompressionType::Gzip,
@@ -181,14 +181,14 @@ fn every_codec_becomes_every_other() {
             assert_eq!(view.codec(), to.id());
             assert_eq!((view.producer_id(), view.producer_epoch(), view.base_sequence()), (9, 2, 77));
             assert_eq!(decode(&records), before);
-            // What the broker made is itself valid.
+            // The recompressed batch is itself valid.
             check(&mut records).unwrap();
         }
     }
 }
 
 #[test]
-fn recompression_is_held_to_the_size_limit() {
+fn recompression_enforces_the_size_limit() {
     let config = TopicConfig {
         compression_type: CompressionType::Uncompressed,
         max_message_bytes: 2000,
@@ -200,13 +200,13 @@ fn recompression_is_held_to_the_size_limit() {
 }
 
 #[test]
-fn bombs_are_refused() {
+fn decompression_bombs_are_rejected() {
     let list: Vec<Entry> = (0..64).map(|_| (None, Some(vec![0; 1 << 20]), NOW)).collect();
     for codec in [Compression::Gzip(9), Compression::Zstd(3)] {
         let mut records = encode(codec, &list);
         assert!(matches!(check(&mut records), Err(AppendError::ExpandsTooFar)), "{codec:?}");
     }
-    // A count that no allowed payload can hold is refused before anything is expanded.
+    // A count that cannot fit within the limit is rejected before decompression.
     let mut claims = encode(Compression::Gzip(-1), &entries(3));
     claims[23..27].copy_from_slice(&(i32::MAX - 1).to_be_bytes());
     claims[57..61].copy_from_slice(&i32::MAX.to_be_bytes());
@@ -221,7 +221,7 @@ fn arbitrary_entries() -> impl Strategy<Value = Vec<Entry>> {
 
 proptest! {
     #[test]
-    fn a_damaged_byte_is_found_or_harmless(list in arbitrary_entries(), codec in 0usize..5, at in any::<prop::sample::Index>(), bit in 0u8..8) {
+    fn a_flipped_bit_is_detected_or_harmless(list in arbitrary_entries(), codec in 0usize..5, at in any::<prop::sample::Index>(), bit in 0u8..8) {
         let mut records = encode(Compression::ALL[codec], &list);
         let at = at.index(records.len());
         records[at] ^= 1 << bit;
@@ -233,7 +233,7 @@ proptest! {
     }
 
     #[test]
-    fn a_damaged_byte_under_a_right_checksum_never_panics(
+    fn a_corrupt_byte_with_a_valid_crc_never_panics(
         list in arbitrary_entries(), codec in 0usize..5, at in any::<prop::sample::Index>(), with in any::<u8>(), recompress in any::<bool>(),
     ) {
         let mut records = encode(Compression::ALL[codec], &list);
@@ -248,8 +248,8 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_refused_without_panic(mut bytes in proptest::collection::vec(any::<u8>(), 0..200), seal in any::<bool>()) {
-        if seal && bytes.len() > 61 {
+    fn arbitrary_bytes_never_panic(mut bytes in proptest::collection::vec(any::<u8>(), 0..200), fix_header in any::<bool>()) {
+        if fix_header && bytes.len() > 61 {
             let length = bytes.len() as i32 - 12;
             bytes[..8].fill(0);
             bytes[8..12].copy_from_slice(&length.to_be_bytes());

@@ -1,4 +1,5 @@
-//! What a leader knows of the other replicas, and who is in sync (`Partition.scala`, `Replica.scala`).
+//! The leader's view of its followers and of the ISR (`Partition.scala`, `Replica.scala`). `shrink_expand` decides on
+//! changes; `proposal` tracks a change until the controller commits it.
 
 mod proposal;
 mod shrink_expand;
@@ -7,51 +8,51 @@ use std::sync::{Arc, Weak};
 
 use millrace_metadata::{NodeId, Nodes};
 
-use self::proposal::Pending;
-use crate::change_feed::{Feed, News, Subscriber};
+use self::proposal::PendingChange;
+use crate::change_feed::{Change, ChangeFeed, Subscriber};
 use crate::shared::Brokers;
 use crate::state::PartitionState;
 
-/// The end of a replica that has not fetched since this leader began.
+/// The offsets of a follower that has not fetched in this leader epoch.
 const UNKNOWN: i64 = -1;
-/// Longer ago than any limit.
+/// A time before any timeout.
 const NEVER_MS: i64 = i64::MIN / 2;
-/// Producers wait for a replica that is about to join for this part of `replica.lag.time.max.ms` at most. Kafka waits
-/// for all of it (`Replica.isCaughtUp`): whoever comes back within that time with gigabytes to fetch holds up acks=all.
-const PACE_SHARE: i64 = 10;
+/// The high watermark waits for a joining follower for at most `replica.lag.time.max.ms` divided by this. Kafka waits
+/// the full time (`Replica.isCaughtUp`), so a follower that returns within it with gigabytes to fetch stalls acks=all.
+const JOIN_LAG_DIVISOR: i64 = 10;
 
-/// A replica in sync that a consumer may read from (KIP-392).
+/// An in-sync follower that a consumer may read from (KIP-392).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Holder {
+pub struct ReadReplica {
     pub id: NodeId,
-    /// It holds everything below this offset.
+    /// The follower's log end offset.
     pub end: i64,
-    /// When it last had everything, in the time that replication goes by.
+    /// When it was last caught up, in monotonic ms.
     pub caught_up_ms: i64,
 }
 
-/// Another replica, by its last fetch.
+/// A follower as of its last fetch.
 #[derive(Debug)]
-struct Remote {
+struct FollowerState {
     id: NodeId,
-    /// Registration that it fetched with, −1 if it did not say.
+    /// The broker epoch in its fetch, −1 if absent.
     broker_epoch: i64,
-    /// It holds everything below this offset durably.
+    /// All offsets below this are durable on the follower.
     end: i64,
     log_start: i64,
-    /// When it last had everything, in ms of steady time.
+    /// When it was last caught up, in monotonic ms.
     caught_up_ms: i64,
-    /// This log's durable end at its last fetch, and when that was.
+    /// The leader's durable end offset at the follower's last fetch, and the time of that fetch.
     leader_end: i64,
     fetched_ms: i64,
-    /// Out of sync but about to join: the high watermark waits for it, or it would never reach a moving one.
+    /// Not in the ISR but about to join. The high watermark waits for it; otherwise it could never reach a moving one.
     joining: bool,
-    feed: Option<(Weak<Feed>, u32)>,
+    feed: Option<(Weak<ChangeFeed>, u32)>,
 }
 
-impl Remote {
-    fn new(id: NodeId, caught_up_ms: i64) -> Remote {
-        Remote {
+impl FollowerState {
+    fn new(id: NodeId, caught_up_ms: i64) -> FollowerState {
+        FollowerState {
             id,
             broker_epoch: -1,
             end: UNKNOWN,
@@ -64,32 +65,32 @@ impl Remote {
         }
     }
 
-    /// It left the in-sync set. That it had everything before says nothing of what it has when it comes back: until it
-    /// has caught up once more, nobody waits for it.
-    fn left(&mut self) {
+    /// Forgets that the follower was caught up, which says nothing about its state when it returns. The high watermark
+    /// does not wait for it until it catches up again.
+    fn reset_caught_up(&mut self) {
         self.caught_up_ms = NEVER_MS;
         self.fetched_ms = NEVER_MS;
     }
 
-    fn is_caught_up(&self, leader_end: i64, cx: &FetchCx<'_>) -> bool {
-        self.had_all_within(cx.lag_time_max_ms, leader_end, cx)
+    fn is_caught_up(&self, leader_end: i64, cx: &IsrContext<'_>) -> bool {
+        self.was_caught_up_within(cx.lag_time_max_ms, leader_end, cx)
     }
 
-    /// Out of sync, but so near that the others can wait for it.
-    fn keeps_pace(&self, leader_end: i64, cx: &FetchCx<'_>) -> bool {
-        self.had_all_within(cx.lag_time_max_ms / PACE_SHARE, leader_end, cx)
+    /// Whether an out-of-sync follower is close enough for the high watermark to wait for it.
+    fn is_nearly_caught_up(&self, leader_end: i64, cx: &IsrContext<'_>) -> bool {
+        self.was_caught_up_within(cx.lag_time_max_ms / JOIN_LAG_DIVISOR, leader_end, cx)
     }
 
-    fn had_all_within(&self, ms: i64, leader_end: i64, cx: &FetchCx<'_>) -> bool {
+    fn was_caught_up_within(&self, ms: i64, leader_end: i64, cx: &IsrContext<'_>) -> bool {
         self.end >= leader_end || cx.now_ms.saturating_sub(self.caught_up_ms) <= ms
     }
 
-    /// Whoever fetches now is told of what comes after. False if the fetch came on a connection that its sender has given
-    /// up for a younger one: a process that was stopped for a while finds requests of both, and takes them in any order.
+    /// Registers the feed to notify of later changes. False if the fetch came on a connection that the follower has
+    /// replaced: a leader that was paused finds requests on both connections and handles them in any order.
     fn subscribe(&mut self, subscriber: Subscriber<'_>) -> bool {
         let known = self.feed.as_ref().and_then(|(feed, slot)| Some((feed.upgrade()?, *slot)));
         if let Some((known, slot)) = known {
-            if subscriber.feed.is_before(&known) {
+            if subscriber.feed.is_superseded_by(&known) {
                 return false;
             }
             if Arc::ptr_eq(&known, subscriber.feed) && slot == subscriber.slot {
@@ -100,34 +101,34 @@ impl Remote {
         true
     }
 
-    fn tell(&self, news: News) {
+    fn notify(&self, change: Change) {
         if let Some((feed, slot)) = &self.feed
             && let Some(feed) = feed.upgrade()
         {
-            feed.push(*slot, news);
+            feed.push(*slot, change);
         }
     }
 }
 
-/// Circumstances of a look at the replicas.
-pub(crate) struct FetchCx<'a> {
+/// Inputs for evaluating followers.
+pub(crate) struct IsrContext<'a> {
     pub now_ms: i64,
     pub lag_time_max_ms: i64,
     pub brokers: &'a Brokers,
 }
 
-/// What a leader's own log adds to the picture.
+/// The leader's own offsets.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct LeaderLog {
+pub(crate) struct LeaderOffsets {
     pub durable_end: i64,
     pub high_watermark: i64,
-    /// End of the log when the leader's epoch began.
+    /// Log end offset at the start of the leader epoch.
     pub epoch_start: i64,
 }
 
-/// A replica's fetch as far as it tells of that replica.
+/// What a fetch reveals about the follower that sent it.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct ReplicaPosition<'a> {
+pub(crate) struct FollowerPosition<'a> {
     pub id: NodeId,
     pub broker_epoch: i64,
     pub end: i64,
@@ -135,62 +136,62 @@ pub(crate) struct ReplicaPosition<'a> {
     pub subscriber: Option<Subscriber<'a>>,
 }
 
-/// Why a fetch says nothing of a replica.
+/// Why a follower's fetch is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum BadReplica {
+pub(crate) enum InvalidFollower {
     Unknown,
-    /// From before the replica's broker was registered again.
+    /// The fetch has an outdated broker epoch.
     Stale,
 }
 
-/// The other replicas of a partition that this broker leads.
+/// The followers and the ISR of a partition that this broker leads.
 #[derive(Debug)]
-pub(crate) struct Remotes {
+pub(crate) struct IsrTracker {
     node: NodeId,
     leader_epoch: i32,
     partition_epoch: i32,
     isr: Nodes,
-    pending: Option<Pending>,
-    list: Vec<Remote>,
+    pending: Option<PendingChange>,
+    followers: Vec<FollowerState>,
 }
 
-impl Remotes {
-    /// At the beginning of a leader epoch.
-    pub(crate) fn new(node: NodeId, state: &PartitionState, now_ms: i64) -> Remotes {
-        let mut remotes = Remotes {
+impl IsrTracker {
+    /// Creates the tracker for a new leader epoch.
+    pub(crate) fn new(node: NodeId, state: &PartitionState, now_ms: i64) -> IsrTracker {
+        let mut tracker = IsrTracker {
             node,
             leader_epoch: state.leader_epoch,
             partition_epoch: state.partition_epoch,
             isr: state.isr.clone(),
             pending: None,
-            list: Vec::new(),
+            followers: Vec::new(),
         };
-        remotes.set_replicas(state, now_ms);
-        remotes
+        tracker.set_replicas(state, now_ms);
+        tracker
     }
 
     fn set_replicas(&mut self, state: &PartitionState, now_ms: i64) {
-        self.list.retain(|remote| state.replicas.contains(&remote.id));
+        self.followers.retain(|follower| state.replicas.contains(&follower.id));
         for id in state.replicas.iter().filter(|id| **id != self.node) {
-            if !self.list.iter().any(|remote| remote.id == *id) {
+            if !self.followers.iter().any(|follower| follower.id == *id) {
                 let caught_up = if state.isr.contains(id) { now_ms } else { NEVER_MS };
-                self.list.push(Remote::new(*id, caught_up));
+                self.followers.push(FollowerState::new(*id, caught_up));
             }
         }
-        self.list.shrink_to_fit();
+        self.followers.shrink_to_fit();
     }
 
-    /// The metadata changed. A new leader epoch forgets what the replicas had; feeds stay registered.
+    /// Applies a metadata change. A new leader epoch resets the followers' positions but keeps their feeds.
     pub(crate) fn update(&mut self, state: &PartitionState, now_ms: i64) {
         if state.leader_epoch != self.leader_epoch {
-            let feeds = std::mem::take(&mut self.list);
-            *self = Remotes::new(self.node, state, now_ms);
-            for before in feeds {
-                if let Some(remote) = self.list.iter_mut().find(|remote| remote.id == before.id) {
-                    remote.feed = before.feed;
-                    remote.tell(News::Urgent);
+            let previous = std::mem::take(&mut self.followers);
+            *self = IsrTracker::new(self.node, state, now_ms);
+            for before in previous {
+                if let Some(follower) = self.followers.iter_mut().find(|follower| follower.id == before.id) {
+                    follower.feed = before.feed;
+                    follower.notify(Change::Urgent);
                 } else {
-                    before.tell(News::Urgent);
+                    before.notify(Change::Urgent);
                 }
             }
             return;
@@ -199,98 +200,111 @@ impl Remotes {
             self.partition_epoch = state.partition_epoch;
             let before = std::mem::replace(&mut self.isr, state.isr.clone());
             self.pending = None;
-            for remote in &mut self.list {
-                if before.contains(&remote.id) && !self.isr.contains(&remote.id) {
-                    remote.left();
+            for follower in &mut self.followers {
+                if before.contains(&follower.id) && !self.isr.contains(&follower.id) {
+                    follower.reset_caught_up();
                 }
             }
         }
-        for gone in self.list.iter().filter(|remote| !state.replicas.contains(&remote.id)) {
-            gone.tell(News::Urgent);
+        for removed in self.followers.iter().filter(|follower| !state.replicas.contains(&follower.id)) {
+            removed.notify(Change::Urgent);
         }
         self.set_replicas(state, now_ms);
-        for remote in &mut self.list {
-            remote.joining &= !self.isr.contains(&remote.id);
+        for follower in &mut self.followers {
+            follower.joining &= !self.isr.contains(&follower.id);
         }
     }
 
-    fn counts(&self, remote: &Remote) -> bool {
-        let grown = self.pending.as_ref().is_some_and(|p| p.grows && p.isr.contains(&remote.id));
-        grown || remote.joining || self.isr.contains(&remote.id)
+    fn limits_high_watermark(&self, follower: &FollowerState) -> bool {
+        let being_added = self.pending.as_ref().is_some_and(|p| p.expands && p.isr.contains(&follower.id));
+        being_added || follower.joining || self.isr.contains(&follower.id)
     }
 
-    /// The offset below which everybody who counts has everything durably, given this log's own durable end.
-    pub(crate) fn floor(&self, own: i64) -> i64 {
-        self.list.iter().filter(|remote| self.counts(remote)).map(|remote| remote.end).fold(own, i64::min)
+    /// The highest possible high watermark: the smallest durable end offset among the leader, the ISR, its pending
+    /// additions and joining followers.
+    pub(crate) fn max_high_watermark(&self, leader_end: i64) -> i64 {
+        self.followers
+            .iter()
+            .filter(|follower| self.limits_high_watermark(follower))
+            .map(|follower| follower.end)
+            .fold(leader_end, i64::min)
     }
 
-    /// Replicas in sync as the controller has it.
-    pub(crate) fn in_sync(&self) -> usize {
+    /// Size of the committed ISR.
+    pub(crate) fn isr_size(&self) -> usize {
         self.isr.len()
     }
 
-    /// Checks who fetches, before anything is read.
-    pub(crate) fn check(&self, position: ReplicaPosition<'_>) -> Result<(), BadReplica> {
-        let remote = self.list.iter().find(|remote| remote.id == position.id).ok_or(BadReplica::Unknown)?;
-        match position.broker_epoch != -1 && position.broker_epoch < remote.broker_epoch {
-            true => Err(BadReplica::Stale),
+    /// Validates the id and broker epoch of a fetching follower, before the read.
+    pub(crate) fn check(&self, position: FollowerPosition<'_>) -> Result<(), InvalidFollower> {
+        let follower =
+            self.followers.iter().find(|follower| follower.id == position.id).ok_or(InvalidFollower::Unknown)?;
+        match position.broker_epoch != -1 && position.broker_epoch < follower.broker_epoch {
+            true => Err(InvalidFollower::Stale),
             false => Ok(()),
         }
     }
 
-    /// Takes in that a replica fetches. True if the in-sync set shall change.
-    pub(crate) fn fetched(&mut self, position: ReplicaPosition<'_>, log: LeaderLog, cx: &FetchCx<'_>) -> bool {
-        let Some(at) = self.list.iter().position(|remote| remote.id == position.id) else {
+    /// Records a follower's fetch. True if there is an ISR change to propose.
+    pub(crate) fn fetched(&mut self, position: FollowerPosition<'_>, log: LeaderOffsets, cx: &IsrContext<'_>) -> bool {
+        let Some(at) = self.followers.iter().position(|follower| follower.id == position.id) else {
             return false;
         };
-        let remote = &mut self.list[at];
-        // In one step: whose position is known here hears of all that follows.
-        if !position.subscriber.is_none_or(|subscriber| remote.subscribe(subscriber)) {
+        let follower = &mut self.followers[at];
+        // Subscribe and record the position in one step, so that the follower misses no later change.
+        if !position.subscriber.is_none_or(|subscriber| follower.subscribe(subscriber)) {
             return false;
         }
-        if remote.broker_epoch != position.broker_epoch && !self.isr.contains(&position.id) {
-            // Another incarnation: what the one before had may be gone.
-            remote.left();
+        if follower.broker_epoch != position.broker_epoch && !self.isr.contains(&position.id) {
+            // The broker restarted and may have lost data.
+            follower.reset_caught_up();
         }
-        remote.broker_epoch = position.broker_epoch;
-        remote.log_start = position.log_start;
-        remote.end = position.end;
+        follower.broker_epoch = position.broker_epoch;
+        follower.log_start = position.log_start;
+        follower.end = position.end;
         if position.end >= log.durable_end {
-            remote.caught_up_ms = remote.caught_up_ms.max(cx.now_ms);
-        } else if position.end >= remote.leader_end {
-            remote.caught_up_ms = remote.caught_up_ms.max(remote.fetched_ms);
+            follower.caught_up_ms = follower.caught_up_ms.max(cx.now_ms);
+        } else if position.end >= follower.leader_end {
+            follower.caught_up_ms = follower.caught_up_ms.max(follower.fetched_ms);
         }
-        remote.leader_end = log.durable_end;
-        remote.fetched_ms = cx.now_ms;
-        self.consider(at, log, cx)
+        follower.leader_end = log.durable_end;
+        follower.fetched_ms = cx.now_ms;
+        self.maybe_expand(at, log, cx)
     }
 
-    /// Replicas in sync that hold `offset`.
-    pub(crate) fn holders(&self, offset: i64) -> Vec<Holder> {
-        let holds = |remote: &&Remote| remote.end >= offset && self.isr.contains(&remote.id);
-        let holder = |remote: &Remote| Holder { id: remote.id, end: remote.end, caught_up_ms: remote.caught_up_ms };
-        self.list.iter().filter(holds).map(holder).collect()
+    /// In-sync followers whose log reaches `offset`.
+    pub(crate) fn read_replicas(&self, offset: i64) -> Vec<ReadReplica> {
+        let holds = |follower: &&FollowerState| follower.end >= offset && self.isr.contains(&follower.id);
+        let read_replica = |follower: &FollowerState| ReadReplica {
+            id: follower.id,
+            end: follower.end,
+            caught_up_ms: follower.caught_up_ms,
+        };
+        self.followers.iter().filter(holds).map(read_replica).collect()
     }
 
-    /// Tells those feeds whose replica has not everything below `end` of what became readable.
-    pub(crate) fn tell_behind(&self, end: i64) {
-        self.list.iter().filter(|remote| remote.end < end).for_each(|remote| remote.tell(News::Urgent));
+    /// Wakes the fetches of followers that are behind offset `end`.
+    pub(crate) fn notify_behind(&self, end: i64) {
+        self.followers
+            .iter()
+            .filter(|follower| follower.end < end)
+            .for_each(|follower| follower.notify(Change::Urgent));
     }
 
-    pub(crate) fn tell_all(&self, news: News) {
-        self.list.iter().for_each(|remote| remote.tell(news));
+    pub(crate) fn notify_all(&self, change: Change) {
+        self.followers.iter().for_each(|follower| follower.notify(change));
     }
 
-    /// Smallest log start of the replicas whose brokers are alive; none is waited for if there are none.
+    /// Smallest log start offset among live followers; `i64::MAX` if there are none.
     pub(crate) fn lowest_log_start(&self, brokers: &Brokers) -> i64 {
-        let alive = self.list.iter().filter(|remote| brokers.may_join(remote.id, -1));
-        alive.map(|remote| remote.log_start).min().unwrap_or(i64::MAX)
+        let alive = self.followers.iter().filter(|follower| brokers.is_isr_eligible(follower.id, -1));
+        alive.map(|follower| follower.log_start).min().unwrap_or(i64::MAX)
     }
 }
 
-impl Drop for Remotes {
-    /// Whoever waits for news learns that they do not come from here any more.
+impl Drop for IsrTracker {
+    /// Wakes waiting follower fetches, so that they see the loss of leadership.
     fn drop(&mut self) {
-        self.tell_all(News::Urgent);
+        self.notify_all(Change::Urgent);
     }
 }

@@ -2,61 +2,65 @@
 
 use millrace_metadata::{NodeId, Nodes};
 
-use super::proposal::Pending;
-use super::{FetchCx, LeaderLog, Remotes, UNKNOWN};
+use super::proposal::PendingChange;
+use super::{IsrContext, IsrTracker, LeaderOffsets, UNKNOWN};
 
-impl Remotes {
-    /// Whether the replica at `at` may join, and whether it is about to. True if the in-sync set shall change.
-    pub(super) fn consider(&mut self, at: usize, log: LeaderLog, cx: &FetchCx<'_>) -> bool {
-        let remote = &self.list[at];
-        if self.isr.contains(&remote.id) {
-            self.list[at].joining = false;
+impl IsrTracker {
+    /// Proposes adding the follower at index `at` if it is eligible and has reached both the high watermark and the
+    /// start of the leader epoch. Also updates its `joining` flag. True if there is an ISR change to propose.
+    pub(super) fn maybe_expand(&mut self, at: usize, log: LeaderOffsets, cx: &IsrContext<'_>) -> bool {
+        let follower = &self.followers[at];
+        if self.isr.contains(&follower.id) {
+            self.followers[at].joining = false;
             return false;
         }
-        let eligible = remote.end != UNKNOWN && cx.brokers.may_join(remote.id, remote.broker_epoch);
-        let reached = remote.end >= log.high_watermark.max(log.epoch_start);
-        let id = remote.id;
-        self.list[at].joining = eligible && remote.keeps_pace(log.durable_end, cx);
-        eligible && reached && self.grow(id)
+        let eligible = follower.end != UNKNOWN && cx.brokers.is_isr_eligible(follower.id, follower.broker_epoch);
+        let reached = follower.end >= log.high_watermark.max(log.epoch_start);
+        let id = follower.id;
+        self.followers[at].joining = eligible && follower.is_nearly_caught_up(log.durable_end, cx);
+        eligible && reached && self.expand(id)
     }
 
-    fn grow(&mut self, id: NodeId) -> bool {
+    fn expand(&mut self, id: NodeId) -> bool {
         match &mut self.pending {
-            Some(pending) if !pending.may_grow() || pending.isr.contains(&id) => return false,
+            Some(pending) if !pending.may_expand() || pending.isr.contains(&id) => return false,
             Some(pending) => pending.isr.push(id),
             None => {
                 let mut isr = self.isr.clone();
                 isr.push(id);
-                self.pending = Some(Pending::new(isr, true));
+                self.pending = Some(PendingChange::new(isr, true));
             }
         }
         true
     }
 
-    /// Looks at all replicas again: time passed, or brokers came and went. True if the in-sync set shall change.
-    pub(crate) fn review(&mut self, log: LeaderLog, cx: &FetchCx<'_>) -> bool {
-        let mut changes = false;
-        for at in 0..self.list.len() {
-            if self.list[at].end >= log.durable_end {
-                self.list[at].caught_up_ms = self.list[at].caught_up_ms.max(cx.now_ms);
+    /// Re-evaluates all followers after time has passed or brokers have changed. True if there is an ISR change to
+    /// propose.
+    pub(crate) fn evaluate_isr(&mut self, log: LeaderOffsets, cx: &IsrContext<'_>) -> bool {
+        let mut has_change = false;
+        for at in 0..self.followers.len() {
+            if self.followers[at].end >= log.durable_end {
+                self.followers[at].caught_up_ms = self.followers[at].caught_up_ms.max(cx.now_ms);
             }
-            changes |= self.consider(at, log, cx);
+            has_change |= self.maybe_expand(at, log, cx);
         }
-        changes | self.shrink(log, cx)
+        has_change | self.maybe_shrink(log, cx)
     }
 
-    fn shrink(&mut self, log: LeaderLog, cx: &FetchCx<'_>) -> bool {
+    /// Proposes removing followers that have not caught up within `replica.lag.time.max.ms`, unless a change is
+    /// pending.
+    fn maybe_shrink(&mut self, log: LeaderOffsets, cx: &IsrContext<'_>) -> bool {
         if self.pending.is_some() {
             return false;
         }
         let lags = |id: &NodeId| {
-            self.list.iter().any(|r| r.id == *id && self.isr.contains(id) && !r.is_caught_up(log.durable_end, cx))
+            self.followers.iter().any(|r| r.id == *id && self.isr.contains(id) && !r.is_caught_up(log.durable_end, cx))
         };
         let isr: Nodes = self.isr.iter().filter(|id| !lags(id)).copied().collect();
         if isr.len() == self.isr.len() {
             return false;
         }
-        self.pending = Some(Pending::new(isr, false));
+        self.pending = Some(PendingChange::new(isr, false));
         true
     }
 }

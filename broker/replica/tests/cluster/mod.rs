@@ -1,18 +1,14 @@
-//! Replica managers on in-memory stores as a cluster in one thread, with a controller of the plainest kind. Every step
-//! is made by hand.
+//! A single-threaded cluster of replica managers on in-memory stores, with a minimal controller. Tests drive each step.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use millrace_log::PartitionKey;
-use millrace_log::batch::{BatchView, HeaderFields};
-use millrace_log::record::{Record, put_record};
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::record::{BrokerRegistration, PartitionDelta};
-use millrace_metadata::{
-    ApiError, DirId, ErrorCode, Image, IncarnationId, Nodes, PartitionImage, Record as Fact, TopicId,
-};
+use millrace_metadata::{ApiError, DirId, ErrorCode, Image, IncarnationId, Nodes, PartitionImage, Record, TopicId};
+use millrace_records::BatchView;
 use millrace_replica::{
     Accepted, AppendCx, DirSetup, FetchData, FetchSpec, Fetcher, Isolation, LogDerive, Origin, Partition, ReadError,
     Reader, ReplicaFetchPartition, ReplicaFetched, ReplicaFetchedPartition, ReplicaManager, ReplicaOptions,
@@ -31,7 +27,7 @@ pub struct Node {
     pub store: Option<MemoryStore>,
     pub manager: Arc<ReplicaManager>,
     epoch: i64,
-    /// What the leader knows of the follower's session.
+    /// The leader's side of this follower's fetch session.
     session: BTreeMap<PartitionKey, ReplicaFetchPartition>,
 }
 
@@ -51,7 +47,7 @@ fn open(id: i32, disk: &MemoryDisk) -> (MemoryStore, Arc<ReplicaManager>) {
 }
 
 impl Cluster {
-    /// Brokers 1 to `count`, all up, with one partition on each of them, led by the first.
+    /// Brokers 1 to `count`, all up, with one partition replicated on all of them and led by broker 1.
     pub fn new(count: i32, min_insync_replicas: i32) -> Cluster {
         let config = TopicConfig { min_insync_replicas, ..TopicConfig::default() };
         let mut cluster = Cluster { nodes: Vec::new(), image: Image::default(), config, now_ms: 1 << 40 };
@@ -64,16 +60,16 @@ impl Cluster {
         }
         let replicas: Vec<i32> = (1..=count).collect();
         let dirs = vec![DirId::ZERO; replicas.len()];
-        cluster.tell(&Fact::Topic { name: "t".into(), id: TOPIC });
+        cluster.apply_record(&Record::Topic { name: "t".into(), id: TOPIC });
         let partition = Box::new(PartitionImage::new(&replicas, &dirs));
-        cluster.tell(&Fact::Partition { topic: TOPIC, index: 0, partition });
+        cluster.apply_record(&Record::Partition { topic: TOPIC, index: 0, partition });
         cluster.apply_all();
         cluster
     }
 
-    pub fn tell(&mut self, fact: &Fact) {
+    pub fn apply_record(&mut self, record: &Record) {
         self.image.index += 1;
-        self.image.apply(fact);
+        self.image.apply(record);
     }
 
     fn register(&mut self, id: i32) {
@@ -83,7 +79,7 @@ impl Cluster {
         node.manager.registered(epoch);
     }
 
-    /// The controller registers a broker, which does not hear of it.
+    /// Registers a broker at the controller without notifying the broker.
     pub fn reregister(&mut self, id: i32) -> i64 {
         let registration = Box::new(BrokerRegistration {
             id,
@@ -94,7 +90,7 @@ impl Cluster {
             features: Vec::new(),
         });
         let epoch = self.image.index as i64 + 1;
-        self.tell(&Fact::RegisterBroker {
+        self.apply_record(&Record::RegisterBroker {
             registration,
             epoch,
             fenced: false,
@@ -125,7 +121,7 @@ impl Cluster {
         self.image.topic_by_id(&TOPIC).unwrap().partition(0).unwrap().clone()
     }
 
-    /// The broker hears of the controller's image.
+    /// Applies the controller's image on the broker.
     pub fn apply(&self, id: i32) {
         let config = Arc::new(self.config.clone());
         if self.is_up(id) {
@@ -138,16 +134,16 @@ impl Cluster {
     }
 
     pub fn change(&mut self, delta: PartitionDelta) {
-        self.tell(&Fact::PartitionChange { topic: TOPIC, index: 0, delta: Box::new(delta) });
+        self.apply_record(&Record::PartitionChange { topic: TOPIC, index: 0, delta: Box::new(delta) });
     }
 
     pub fn fence(&mut self, id: i32, fenced: bool) {
         let epoch = self.node(id).epoch;
         let (fenced, in_controlled_shutdown, dirs) = (Some(fenced), None, None);
-        self.tell(&Fact::BrokerChange { id, epoch, fenced, in_controlled_shutdown, dirs });
+        self.apply_record(&Record::BrokerChange { id, epoch, fenced, in_controlled_shutdown, dirs });
     }
 
-    /// Leads with the first live replica of the in-sync set, without those in `leaving`; the set never becomes empty.
+    /// Removes `leaving` from the ISR, unless that would empty it, and elects its first live replica.
     pub fn elect(&mut self, leaving: &[i32]) {
         let now = self.state();
         let mut isr: Nodes = now.isr.iter().filter(|id| !leaving.contains(id)).copied().collect();
@@ -164,14 +160,15 @@ impl Cluster {
         }
     }
 
-    /// The process dies and forgets what was not synced; the controller notices at once, the other brokers do not.
+    /// Crashes the broker, losing unsynced writes. The controller fences it immediately; the other brokers do not know
+    /// yet.
     pub fn kill(&mut self, id: i32) {
         self.node_mut(id).store.take().unwrap().crash();
         self.fence(id, true);
         self.elect(&[id]);
     }
 
-    /// The process starts again.
+    /// Restarts the broker without registering it.
     pub fn reopen(&mut self, id: i32) {
         let node = self.node_mut(id);
         if let Some(store) = node.store.take() {
@@ -182,7 +179,7 @@ impl Cluster {
         node.session.clear();
     }
 
-    /// The process starts again and registers.
+    /// Restarts and registers the broker.
     pub fn restart(&mut self, id: i32) {
         self.reopen(id);
         self.register(id);
@@ -204,7 +201,7 @@ impl Cluster {
         self.produce(id, value, acks).map(|accepted| accepted.appended.last_offset)
     }
 
-    /// One round of all fetchers of a follower that have something to ask. `deliver`: the answer arrives.
+    /// Runs one fetch on each of a follower's fetchers. Without `deliver` the response is lost.
     pub fn fetch(&mut self, id: i32, deliver: bool) {
         if !self.is_up(id) {
             return;
@@ -231,7 +228,7 @@ impl Cluster {
             for partition in request.partitions {
                 node.session.insert((partition.topic_id, partition.index), partition);
             }
-            let partitions = self.answers(id, leader);
+            let partitions = self.serve_fetch(id, leader);
             match deliver {
                 true => fetcher.response(now_ms, ReplicaFetched { partitions }),
                 false => fetcher.failed(now_ms),
@@ -239,40 +236,41 @@ impl Cluster {
         }
     }
 
-    fn answers(&self, id: i32, leader: i32) -> Vec<ReplicaFetchedPartition> {
+    fn serve_fetch(&self, id: i32, leader: i32) -> Vec<ReplicaFetchedPartition> {
         let node = self.node(id);
-        let asks = node.session.values();
-        asks.map(|ask| {
-            let found = self.node(leader).manager.partition_by_id(&ask.topic_id, ask.index);
-            let reader = Reader::Replica {
-                id,
-                broker_epoch: node.epoch,
-                log_start: ask.log_start,
-                now_ms: self.now_ms,
-                subscriber: None,
-            };
-            let spec = FetchSpec {
-                reader,
-                offset: ask.offset,
-                max_bytes: 300,
-                at_least_one: true,
-                isolation: Isolation::LogEnd,
-                current_leader_epoch: ask.leader_epoch,
-                last_fetched_epoch: ask.last_fetched_epoch,
-            };
-            answer(ask, found.map_err(|_| ReadError::NotLeader).and_then(|p| p.read_now(spec)))
-        })
-        .collect()
+        let positions = node.session.values();
+        positions
+            .map(|position| {
+                let found = self.node(leader).manager.partition_by_id(&position.topic_id, position.index);
+                let reader = Reader::Replica {
+                    id,
+                    broker_epoch: node.epoch,
+                    log_start: position.log_start,
+                    now_ms: self.now_ms,
+                    subscriber: None,
+                };
+                let spec = FetchSpec {
+                    reader,
+                    offset: position.offset,
+                    max_bytes: 300,
+                    at_least_one: true,
+                    isolation: Isolation::LogEnd,
+                    current_leader_epoch: position.leader_epoch,
+                    last_fetched_epoch: position.last_fetched_epoch,
+                };
+                fetch_response(position, found.map_err(|_| ReadError::NotLeader).and_then(|p| p.read_now(spec)))
+            })
+            .collect()
     }
 
-    /// A leader's proposals reach the controller, and the answers come back.
+    /// Sends a leader's ISR changes to the controller and delivers the response.
     pub fn isr_round(&mut self, id: i32) {
         if !self.is_up(id) {
             return;
         }
         let manager = self.node(id).manager.clone();
         let changes = manager.isr_changes(self.now_ms);
-        let mut answers = Vec::new();
+        let mut results = Vec::new();
         for change in &changes {
             let now = self.state();
             let known = |(id, epoch): &(i32, i64)| {
@@ -296,12 +294,12 @@ impl Cluster {
                     partition_epoch: now.partition_epoch,
                 })
             };
-            answers.push(((change.topic, change.partition), result.map_err(ApiError::from)));
+            results.push(((change.topic, change.partition), result.map_err(ApiError::from)));
         }
-        manager.isr_answered(changes, Some(answers));
+        manager.isr_answered(changes, Some(results));
     }
 
-    /// Everybody is up and hears everything until nothing moves any more.
+    /// Restarts all stopped brokers, then calls [`Cluster::run`].
     pub fn settle(&mut self) {
         let ids: Vec<i32> = self.nodes.iter().map(|node| node.id).collect();
         for id in &ids {
@@ -312,7 +310,7 @@ impl Cluster {
         self.run();
     }
 
-    /// Those that are up hear everything until nothing moves any more.
+    /// Runs metadata updates, fetches and ISR changes on the live brokers until the cluster is stable.
     pub fn run(&mut self) {
         let ids: Vec<i32> = self.nodes.iter().map(|node| node.id).collect();
         for _ in 0..200 {
@@ -346,10 +344,10 @@ impl Cluster {
     }
 }
 
-fn answer(ask: &ReplicaFetchPartition, result: Result<FetchData, ReadError>) -> ReplicaFetchedPartition {
+fn fetch_response(position: &ReplicaFetchPartition, result: Result<FetchData, ReadError>) -> ReplicaFetchedPartition {
     let mut out = ReplicaFetchedPartition {
-        topic_id: ask.topic_id,
-        index: ask.index,
+        topic_id: position.topic_id,
+        index: position.index,
         error: ErrorCode::None,
         high_watermark: -1,
         log_start: -1,
@@ -372,18 +370,12 @@ fn answer(ask: &ReplicaFetchPartition, result: Result<FetchData, ReadError>) -> 
     out
 }
 
-/// One batch of `count` records that says `value` as its time.
+/// A batch of `count` records whose timestamp is `value`.
 pub fn batch(count: i32, value: i64) -> BytesMut {
     produced(count, value, (-1, -1, -1))
 }
 
-/// The same from a producer: its id, its epoch, and the sequence number of the first record.
+/// As [`batch`], with producer id, epoch and base sequence.
 pub fn produced(count: i32, value: i64, producer: (i64, i16, i32)) -> BytesMut {
-    let mut payload = Vec::new();
-    for i in 0..count {
-        let record = Record { timestamp_delta: 0, offset_delta: i, key: None, value: Some(&[1; 20]) };
-        put_record(&mut payload, record, &[]);
-    }
-    let (producer_id, producer_epoch, base_sequence) = producer;
-    HeaderFields { producer_id, producer_epoch, base_sequence, ..HeaderFields::plain(count, value) }.batch(&payload)
+    crate::common::sized_batch(count, value, producer, 20)
 }

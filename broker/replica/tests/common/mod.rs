@@ -4,10 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use millrace_log::batch::HeaderFields;
-use millrace_log::record::{Record, put_record};
 use millrace_metadata::config::TopicConfig;
-use millrace_metadata::{DirId, Image, PartitionImage, Record as Fact, TopicId};
+use millrace_metadata::{DirId, Image, PartitionImage, Record, TopicId};
+use millrace_records::BatchBuilder;
 use millrace_replica::{
     AppendCx, DirSetup, FetchData, FetchSpec, Isolation, LogDerive, Origin, Partition, ReadError, Reader,
     ReplicaManager, ReplicaOptions,
@@ -17,7 +16,7 @@ use millrace_store::{LogStore, MemoryDisk, MemoryStore, StoreError};
 pub const NODE: i32 = 1;
 pub const LONG: Duration = Duration::from_secs(30);
 
-pub struct World {
+pub struct TestBroker {
     pub disks: Vec<MemoryDisk>,
     pub stores: Vec<MemoryStore>,
     pub manager: Arc<ReplicaManager>,
@@ -29,7 +28,7 @@ pub fn path(dir: usize) -> String {
     format!("/d{dir}")
 }
 
-/// Which directories cannot be opened.
+/// `broken` lists the directories that fail to open.
 pub fn start(disks: &[MemoryDisk], broken: &[usize]) -> (Vec<MemoryStore>, Arc<ReplicaManager>) {
     let mut stores = Vec::new();
     let mut dirs = Vec::new();
@@ -47,25 +46,25 @@ pub fn start(disks: &[MemoryDisk], broken: &[usize]) -> (Vec<MemoryStore>, Arc<R
     (stores, Arc::new(ReplicaManager::start(ReplicaOptions { node_id: NODE, dirs })))
 }
 
-impl World {
-    pub fn new(dirs: usize) -> World {
+impl TestBroker {
+    pub fn new(dirs: usize) -> TestBroker {
         let disks: Vec<MemoryDisk> = (0..dirs).map(|_| MemoryDisk::new()).collect();
         let (stores, manager) = start(&disks, &[]);
-        World { disks, stores, manager, image: Image::default(), config: Arc::default() }
+        TestBroker { disks, stores, manager, image: Image::default(), config: Arc::default() }
     }
 
     pub fn create(&mut self, name: &str, id: u8, partitions: i32) {
         self.image.index += 1;
-        self.image.apply(&Fact::Topic { name: name.into(), id: TopicId([id; 16]) });
+        self.image.apply(&Record::Topic { name: name.into(), id: TopicId([id; 16]) });
         for index in 0..partitions {
             let partition = PartitionImage::new(&[NODE], &[DirId::ZERO]);
-            self.image.apply(&Fact::Partition { topic: TopicId([id; 16]), index, partition: Box::new(partition) });
+            self.image.apply(&Record::Partition { topic: TopicId([id; 16]), index, partition: Box::new(partition) });
         }
         self.apply();
     }
 
     pub fn delete(&mut self, id: u8) {
-        self.image.apply(&Fact::RemoveTopic { id: TopicId([id; 16]) });
+        self.image.apply(&Record::RemoveTopic { id: TopicId([id; 16]) });
         self.apply();
     }
 
@@ -82,7 +81,7 @@ impl World {
         self.stores.iter().for_each(MemoryStore::commit);
     }
 
-    /// The process dies and starts again.
+    /// Crashes and restarts the broker.
     pub fn crash(&mut self, broken: &[usize]) {
         self.stores.iter().for_each(MemoryStore::crash);
         (self.stores, self.manager) = start(&self.disks, broken);
@@ -95,13 +94,15 @@ pub fn batch(count: i32, timestamp: i64) -> BytesMut {
 }
 
 pub fn produced(count: i32, timestamp: i64, producer: (i64, i16, i32)) -> BytesMut {
-    let mut payload = Vec::new();
-    for i in 0..count {
-        let record = Record { timestamp_delta: 0, offset_delta: i, key: None, value: Some(&[1; 100]) };
-        put_record(&mut payload, record, &[]);
-    }
-    let (producer_id, producer_epoch, base_sequence) = producer;
-    HeaderFields { producer_id, producer_epoch, base_sequence, ..HeaderFields::plain(count, timestamp) }.batch(&payload)
+    sized_batch(count, timestamp, producer, 100)
+}
+
+/// `count` records at `timestamp`. `producer` is the producer id, its epoch and the base sequence.
+pub fn sized_batch(count: i32, timestamp: i64, producer: (i64, i16, i32), value_len: usize) -> BytesMut {
+    let mut builder = BatchBuilder::new().producer(producer.0, producer.1, producer.2);
+    let value = vec![1; value_len];
+    (0..count).for_each(|_| builder.append(timestamp, None, Some(&value)));
+    builder.finish()
 }
 
 pub fn cx(acks: i16) -> AppendCx {
