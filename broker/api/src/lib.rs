@@ -1,1 +1,23 @@
-//! See `README.md`.
+//! The Kafka APIs: [`dispatch`] looks a request up in the [`table`] and starts one of the [`handlers`].
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+pub mod acl_bindings;
+pub mod authentication;
+pub mod authorization;
+pub mod broker_endpoints;
+pub mod config_changes;
+mod context;
+mod convert;
+pub mod delayed_fetch;
+pub mod delegation_tokens;
+pub mod dispatch;
+pub mod error_codes;
+pub mod handlers;
+mod invoke;
+mod peer_identity;
+mod quotas;
+pub mod table;
+mod throttle_time;
+pub mod topic_metadata;
+
+pub use context::{Answer, Cx};

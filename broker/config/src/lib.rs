@@ -1,1 +1,50 @@
-//! See `README.md`.
+//! The broker's configuration: where it comes from, what it means, how it changes while the broker runs.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+pub mod alter;
+mod bitnami;
+mod broker_config;
+mod build;
+mod defaults;
+pub mod describe;
+mod dynamic;
+mod environment;
+mod error;
+pub mod flush;
+mod initial_users;
+mod jaas_file;
+pub mod listeners;
+mod login_module;
+mod metrics;
+mod oauth;
+mod print;
+mod quorum;
+mod reader;
+mod replication;
+mod revision_overlay;
+mod sasl;
+mod settings;
+mod tls;
+pub mod topic_configs;
+mod unenforced;
+
+pub use broker_config::{
+    BrokerConfig, DelegationConfig, FlushPolicy, GroupsConfig, ListenerLimits, MetricsConfig, NetworkConfig,
+    TelemetryConfig, TopicsConfig,
+};
+pub use dynamic::LiveConfig;
+pub use environment::readable;
+pub use error::ConfigError;
+pub use metrics::{Level, Names};
+pub use oauth::{KeyPlace, KeyServer, KeySource, TokenConfig};
+pub use print::print;
+pub use quorum::Roles;
+pub use replication::ReplicationConfig;
+pub use sasl::{ControllerSasl, SaslConfig, SaslListener};
+pub use settings::{Setting, Settings, Source, definition};
+pub use unenforced::Unenforced;
+
+#[cfg(test)]
+mod sasl_tests;
+#[cfg(test)]
+mod tests;

@@ -1,1 +1,21 @@
-//! See `README.md`.
+//! The state of a running broker, and its background work: replication, fetch sessions, quotas and storage repair.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+pub mod auto_create_topics;
+pub mod broker;
+pub mod clock;
+pub mod coordinator;
+pub mod directory_assignments;
+pub mod fetch_sessions;
+pub mod integrity;
+pub mod logging;
+pub mod metrics;
+pub mod producer_id_blocks;
+pub mod quotas;
+pub mod replication;
+pub mod security;
+pub mod storage;
+pub mod suspect_leaders;
+pub mod throttle;
+
+pub use broker::{Agreed, Broker};

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod readme;
+mod replication;
 mod rights;
 mod roles;
 mod start;

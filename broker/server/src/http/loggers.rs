@@ -4,9 +4,9 @@ use axum::Router;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::routing::{get, put};
+use millrace_core::logging::{find, level_names};
 
 use super::Shown;
-use crate::run::logging::{find, level_names};
 
 pub fn routes() -> Router<Shown> {
     Router::new().route("/debug/loggers", get(list)).route("/debug/loggers/{name}", put(change))

@@ -10,11 +10,11 @@
 //! | `/debug/…` | what the program is doing, what uses the CPU, and levels of the log, for programs on the same machine |
 
 mod debug;
-mod door;
+mod listener;
 mod loggers;
 mod metrics;
 mod profile;
-mod ready;
+mod readiness;
 
 use std::io;
 use std::sync::Arc;
@@ -22,13 +22,13 @@ use std::sync::Arc;
 use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::get;
+use millrace_config::BrokerConfig;
+use millrace_core::logging::Loggers;
 use tokio::task::JoinSet;
 
-use crate::config::BrokerConfig;
 use crate::metrics::{Scraper, Scrapes};
-use crate::run::logging::Loggers;
-use door::{Caller, Door};
-pub use ready::{Check, Readiness};
+use listener::{Caller, Door};
+pub use readiness::{Check, Readiness};
 
 const NO_SUCH_PAGE: &str = "no such page; there are /metrics, /livez, /readyz, /startedz and /version\n";
 
@@ -106,8 +106,8 @@ fn router(program: &str, shown: Shown) -> Router {
     Router::new()
         .route("/livez", get(|| async { "alive\n" }))
         .route("/version", get(|| async { version }))
-        .route("/readyz", get(ready::show))
-        .route("/startedz", get(ready::show_started))
+        .route("/readyz", get(readiness::show))
+        .route("/startedz", get(readiness::show_started))
         .route("/metrics", get(metrics::show))
         .merge(debug::routes())
         .fallback(|| async { (StatusCode::NOT_FOUND, NO_SUCH_PAGE) })

@@ -1,13 +1,14 @@
 //! The cluster, from its active controller alone: a sum over all nodes is then the truth. And the quorum, as each
 //! controller sees it.
 
+use millrace_config::Level;
 use millrace_controller::ControllerLink;
 use millrace_metadata::NO_NODE;
 
-use super::alias::{EXPORTER, RAFT};
-use super::census::{Cluster, Counted};
-use super::page::Page;
-use super::series::{Level, Series};
+use super::exposition::Page;
+use super::jmx_names::{EXPORTER, RAFT};
+use super::partition_counts::{Cluster, Counted};
+use super::series::Series;
 
 const fn cluster(name: &'static str, help: &'static str, bean: &'static str) -> Series {
     Series::gauge(name, help).bean("kafka.controller", "KafkaController", bean)

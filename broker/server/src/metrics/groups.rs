@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use millrace_config::Level;
 use millrace_groups::types::GroupReport;
 
-use super::page::Page;
-use super::series::{Level, Series};
+use super::exposition::Page;
+use super::series::Series;
 
 const GROUPS: Series = Series::gauge("millrace_groups", "Groups that are coordinated here.").bean(
     "kafka.coordinator.group",

@@ -3,55 +3,34 @@
 //! Whatever is counted is counted in atomics, by those who do the work; a scrape reads them, and what else it needs to
 //! know it asks of the parts that know it. Nobody waits for it.
 
-mod alias;
-mod census;
+mod consumer_lag;
 mod controller;
+mod exposition;
 mod groups;
 mod history;
-mod lag;
+mod jmx_names;
 mod network;
-mod page;
+mod partition_counts;
 mod partitions;
 mod process;
 mod replication;
 mod requests;
+mod scrape_queue;
 mod scraper;
-mod scrapes;
 mod security;
 mod series;
 mod storage;
-mod times;
 mod topics;
 
-use std::sync::atomic::{AtomicU64, Ordering};
-
-pub use page::{Page, Spread};
-pub use requests::{Requests, name_of};
+pub use exposition::Page;
+pub use requests::name_of;
+pub use scrape_queue::{Scrapes, Silent};
 pub use scraper::{Ground, Scraper, Serving};
-pub use scrapes::{Scrapes, Silent};
-pub use series::{Bean, Kind, Level, Names, Series};
+pub use series::{Bean, Kind, Series};
 
-use crate::login::Logins;
-
-/// What the broker counts of requests.
-#[derive(Debug, Default)]
-pub struct Metrics {
-    /// Where their time goes.
-    pub requests: Requests,
-    /// Of clients that log in with SASL.
-    pub logins: Logins,
-    malformed: AtomicU64,
-    throttled: AtomicU64,
-}
-
-impl Metrics {
-    /// Counts a request that could not be decoded or is not served.
-    pub fn count_malformed(&self) {
-        self.malformed.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// Counts a request after which its client has to wait.
-    pub fn count_throttled(&self) {
-        self.throttled.fetch_add(1, Ordering::Relaxed);
-    }
-}
+// Paths of the 0.1 API.
+#[doc(hidden)]
+pub use {
+    millrace_config::{Level, Names},
+    millrace_core::metrics::{Metrics, Requests, Spread},
+};

@@ -2,11 +2,13 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::alias::SOCKETS;
-use super::page::Page;
+use millrace_api::dispatch::Dispatcher;
+use millrace_core::Broker;
+use millrace_net::Server;
+
+use super::exposition::Page;
+use super::jmx_names::SOCKETS;
 use super::series::Series;
-use crate::broker::Broker;
-use crate::net::Server;
 
 const OPEN: Series = Series::gauge("millrace_connections", "Connections that are open, by listener.").bean(
     "kafka.server",
@@ -33,7 +35,7 @@ const ANSWER_MEMORY: Series =
     Series::gauge("millrace_answer_memory_bytes", "Memory of answers that wait for slow readers.");
 
 /// Adds the series of the network layer.
-pub fn collect(page: &mut Page<'_>, broker: &Broker, server: &Server<Broker>) {
+pub fn collect(page: &mut Page<'_>, broker: &Broker, server: &Server<Dispatcher>) {
     let net = server.stats();
     let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
     page.many(&OPEN, |out| {

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use millrace_config::Level;
+use millrace_core::Broker;
 use millrace_replica::Partition;
 
-use super::alias::EXPORTER;
-use super::page::Page;
-use super::series::{Level, Series};
-use crate::broker::Broker;
+use super::exposition::Page;
+use super::jmx_names::EXPORTER;
+use super::series::Series;
 
 const fn log(name: &'static str, help: &'static str, bean: &'static str) -> Series {
     Series::gauge(name, help).bean("kafka.log", "Log", bean).at(Level::PerTopicPerPartition)

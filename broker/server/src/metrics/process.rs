@@ -3,6 +3,7 @@
 use std::num::NonZero;
 use std::time::{Duration, Instant};
 
+use millrace_config::Level;
 use prometheus::core::Collector;
 use prometheus::process_collector::ProcessCollector;
 use prometheus::proto::{Counter, MetricFamily};
@@ -10,8 +11,8 @@ use rustix::time::{ClockId, clock_gettime};
 use tikv_jemalloc_ctl::{epoch, stats};
 use tokio::runtime::Handle;
 
-use super::page::Page;
-use super::series::{Level, Series};
+use super::exposition::Page;
+use super::series::Series;
 
 /// Shares of idle time are those of at least so long.
 const WINDOW: Duration = Duration::from_secs(15);

@@ -1,9 +1,11 @@
 //! Replicas and what keeps them in sync: Kafka's `ReplicaManager` and `ReplicaFetcherManager`.
 
-use super::census::Share;
-use super::page::Page;
-use super::series::{Level, Series};
-use crate::broker::Broker;
+use millrace_config::Level;
+use millrace_core::Broker;
+
+use super::exposition::Page;
+use super::partition_counts::Share;
+use super::series::Series;
 
 const fn manager(series: Series, bean: &'static str) -> Series {
     series.bean("kafka.server", "ReplicaManager", bean)

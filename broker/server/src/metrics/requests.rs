@@ -1,27 +1,12 @@
-//! Where the time of requests goes (`RequestMetrics.scala`).
-//!
-//! ```text
-//! last byte read ─queue─▶ handler begins ─local─▶ it waits or is done ─remote─▶ done ─response─▶ last byte written
-//! ```
+//! Request counts and times, by API.
 
-use std::sync::OnceLock;
+use millrace_api::table::{ROWS, row};
+use millrace_config::Level;
+use millrace_core::metrics::Spread;
+use millrace_core::metrics::requests::{FETCH, FOLLOWERS, Phase, Requests, place};
 
-use millrace_wire::own;
-
-use super::page::{Page, Spread};
-use super::series::{Level, Series};
-use super::times::{PerThread, Times, sum};
-use crate::api::table::{ROWS, row};
-use crate::net::Spent;
-
-/// Fetches of followers are told apart from those of consumers, at a number that no API has.
-const FOLLOWERS: usize = own::SLOTS;
-const FETCH: i16 = 1;
-
-/// Where the times of an API are kept. Only APIs that are served are counted.
-fn place(api_key: i16) -> usize {
-    own::slot(api_key).unwrap_or(FOLLOWERS)
-}
+use super::exposition::Page;
+use super::series::Series;
 
 const MALFORMED: Series =
     Series::counter("millrace_malformed_requests_total", "Requests that could not be decoded or are not served.");
@@ -61,78 +46,12 @@ const THROTTLE: Series = time(
 )
 .at(Level::PerBroker);
 
-#[derive(Debug, Default)]
-struct Phases {
-    total: Times,
-    queue: Times,
-    local: Times,
-    remote: Times,
-    response: Times,
-    throttle: Times,
-}
-
-/// One of them.
-type Phase = fn(&Phases) -> &Times;
-
-/// The phases of each API that was ever asked for.
-#[derive(Debug)]
-struct ByApi([OnceLock<Box<Phases>>; own::SLOTS + 1]);
-
-impl Default for ByApi {
-    fn default() -> Self {
-        Self([const { OnceLock::new() }; own::SLOTS + 1])
-    }
-}
-
-impl ByApi {
-    fn of(&self, place: usize) -> &Phases {
-        self.0[place].get_or_init(Box::default)
-    }
-}
-
-/// Times of requests since the start.
-#[derive(Debug, Default)]
-pub struct Requests {
-    threads: PerThread<ByApi>,
-}
-
-impl Requests {
-    /// A request is answered. `follows`: by a broker that follows this one.
-    pub fn served(&self, spent: &Spent, follows: bool) {
-        let place = if follows && spent.api_key == FETCH { FOLLOWERS } else { place(spent.api_key) };
-        let phases = self.threads.own().of(place);
-        // At least 1, so that it is counted: the others are told how many there were.
-        phases.total.add(spent.total_us.max(1));
-        phases.queue.add(spent.queue_us);
-        phases.local.add(spent.local_us);
-        phases.remote.add(spent.remote_us);
-        phases.response.add(spent.response_us);
-    }
-
-    /// The client has to wait for its quota.
-    pub fn throttled(&self, api_key: i16, ms: i32) {
-        let us = u64::try_from(ms).unwrap_or_default() * 1000;
-        self.threads.own().of(place(api_key)).throttle.add(us);
-    }
-
-    fn sum(&self, place: usize, phase: Phase, all: Option<u64>) -> Spread {
-        let copies = self.threads.all().filter_map(|apis| apis.0[place].get());
-        sum(copies.map(|phases| phase(phases)), all)
-    }
-}
-
 /// What an API is called in series: fetches of followers are told apart from those of consumers.
 pub fn name_of(api_key: i16, follows: bool) -> &'static str {
     match (api_key, follows) {
         (FETCH, false) => "FetchConsumer",
         (FETCH, true) => "FetchFollower",
         (key, _) => row(key).map_or("unknown", |row| row.name),
-    }
-}
-
-impl Spread {
-    fn count(&self) -> u64 {
-        self.buckets.iter().map(|(_, count)| count).sum::<u64>() + self.above
     }
 }
 

@@ -5,22 +5,23 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use millrace_api::dispatch::Dispatcher;
+use millrace_config::LiveConfig;
 use millrace_controller::ControllerLink;
+use millrace_core::Broker;
+use millrace_net::Server;
+use millrace_net::tls::TlsListeners;
 use parking_lot::Mutex;
 use prometheus::proto::MetricFamily;
 
-use super::alias::Aliases;
-use super::census::{Cluster, Counted, Share};
+use super::consumer_lag::Lags;
+use super::exposition::Page;
 use super::history::History;
-use super::lag::Lags;
-use super::page::Page;
+use super::jmx_names::Aliases;
+use super::partition_counts::{Cluster, Counted, Share};
 use super::process::Process;
 use super::series::Series;
 use super::{controller, groups, network, partitions, replication, requests, security, storage, topics};
-use crate::broker::Broker;
-use crate::config::LiveConfig;
-use crate::net::Server;
-use crate::tls::TlsListeners;
 
 const SECONDS: Series = Series::gauge("millrace_scrape_seconds", "Time that the scrape before this one took.");
 const BYTES: Series = Series::gauge("millrace_scrape_bytes", "Size of the answer to the scrape before this one.");
@@ -37,7 +38,7 @@ const PENDING_CONTROLLED_SHUTDOWN: u64 = 6;
 pub struct Serving {
     pub broker: Arc<Broker>,
     /// Its network layer.
-    pub server: Arc<Server<Broker>>,
+    pub server: Arc<Server<Dispatcher>>,
 }
 
 /// What every node has.

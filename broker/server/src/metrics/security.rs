@@ -3,11 +3,12 @@
 use std::sync::atomic::Ordering;
 use std::time::SystemTime;
 
-use super::page::Page;
+use millrace_core::Broker;
+use millrace_net::NetStats;
+use millrace_net::tls::TlsListeners;
+
+use super::exposition::Page;
 use super::series::Series;
-use crate::broker::Broker;
-use crate::net::NetStats;
-use crate::tls::TlsListeners;
 
 const HANDSHAKES: Series = Series::counter("millrace_tls_handshakes_total", "TLS handshakes that succeeded.");
 const BROKEN: Series = Series::counter("millrace_tls_handshake_failures_total", "TLS handshakes that failed.");

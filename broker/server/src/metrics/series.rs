@@ -1,55 +1,7 @@
 //! What a series is called, what it means, and from which level on it is shown.
 
-/// `metrics.level`: the levels of Amazon MSK, each with all of those before it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Level {
-    /// The cluster, this broker, bytes by topic, and lag of groups.
-    #[default]
-    Default,
-    /// Where the time of requests goes, and what storage and network do.
-    PerBroker,
-    /// Everything that is counted by topic.
-    PerTopicPerBroker,
-    /// Single partitions.
-    PerTopicPerPartition,
-}
-
-impl Level {
-    /// By the name that `metrics.level` has for it.
-    pub fn parse(name: &str) -> Option<Level> {
-        [Level::Default, Level::PerBroker, Level::PerTopicPerBroker, Level::PerTopicPerPartition]
-            .into_iter()
-            .find(|level| level.name() == name)
-    }
-
-    /// As `metrics.level` has it.
-    pub fn name(self) -> &'static str {
-        match self {
-            Level::Default => "DEFAULT",
-            Level::PerBroker => "PER_BROKER",
-            Level::PerTopicPerBroker => "PER_TOPIC_PER_BROKER",
-            Level::PerTopicPerPartition => "PER_TOPIC_PER_PARTITION",
-        }
-    }
-}
-
-/// `metrics.names`: under which names series are shown.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Names {
-    /// Those of this room.
-    pub own: bool,
-    /// Those that the usual rules of the JMX exporter make of Kafka's beans.
-    pub jmx: bool,
-    /// Those of Amazon MSK's open monitoring: the JMX exporter without rules.
-    pub msk: bool,
-}
-
-impl Names {
-    /// Whether anybody asks for what only Kafka has a name for.
-    pub fn has_foreign(self) -> bool {
-        self.jmx || self.msk
-    }
-}
+use millrace_config::Level;
+use prometheus::proto::{LabelPair, Metric, MetricFamily, MetricType};
 
 /// How a series behaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -115,4 +67,39 @@ impl Series {
     pub const fn also(self, domain: &'static str, kind: &'static str, name: &'static str) -> Series {
         Series { also: Some(Bean { domain, kind, name }), ..self }
     }
+}
+
+/// How many series still fit, and how many did not; one for each line of the answer.
+#[derive(Debug, Clone, Copy)]
+pub struct Budget {
+    pub room: usize,
+    pub left_out: usize,
+}
+
+impl Budget {
+    /// Takes the room for so many lines, if it is there.
+    pub fn take(&mut self, lines: usize) -> bool {
+        let room = self.room.checked_sub(lines);
+        match room {
+            Some(room) => self.room = room,
+            None => self.left_out += lines,
+        }
+        room.is_some()
+    }
+}
+
+pub fn label(name: &str, value: &str) -> LabelPair {
+    let mut pair = LabelPair::default();
+    pair.set_name(name.to_owned());
+    pair.set_value(value.to_owned());
+    pair
+}
+
+pub fn family(name: &str, help: &str, kind: MetricType, metrics: Vec<Metric>) -> MetricFamily {
+    let mut family = MetricFamily::default();
+    family.set_name(name.to_owned());
+    family.set_help(help.to_owned());
+    family.set_field_type(kind);
+    family.set_metric(metrics);
+    family
 }

@@ -3,13 +3,15 @@
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
+use millrace_config::Level;
+use millrace_core::Broker;
+use millrace_core::metrics::Spread;
+use millrace_core::storage::Fault;
 use millrace_replica::LogDir;
 use millrace_store::{LATENCY_BUCKETS_US, Latency, StoreStats};
 
-use super::page::{Page, Spread};
-use super::series::{Level, Series};
-use crate::broker::Broker;
-use crate::storage::Fault;
+use super::exposition::Page;
+use super::series::Series;
 
 const MICROS: f64 = 1e6;
 

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use millrace_config::Level;
+use millrace_core::Broker;
 use millrace_replica::{HostedTopic, Traffic};
 
-use super::page::Page;
-use super::series::{Level, Series};
-use crate::broker::Broker;
+use super::exposition::Page;
+use super::series::Series;
 
 const fn traffic(name: &'static str, help: &'static str, bean: &'static str) -> Series {
     Series::counter(name, help).bean("kafka.server", "BrokerTopicMetrics", bean)

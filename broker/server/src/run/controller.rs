@@ -4,20 +4,20 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::ready;
+use millrace_config::LiveConfig;
 use millrace_controller::{Controller, ControllerLink};
+use millrace_core::logging::Loggers;
 use millrace_metadata::Image;
+use millrace_net::tls;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::endpoints::{self, ToControllers};
 use super::identity::{self, DataDirs};
-use super::logging::Loggers;
 use super::{StartError, ballast, options};
-use crate::config::LiveConfig;
 use crate::http::Pages;
 use crate::metrics::{Ground, Scraper};
 use crate::telemetry::{Export, Identity};
-use crate::tls;
 
 /// The name that it goes by.
 const PROGRAM: &str = "millrace-controller";

@@ -3,16 +3,17 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use millrace_config::BrokerConfig;
+use millrace_config::listeners::{Listener, Protocol, is_this_machine};
 use millrace_controller::{NodeAuthorizer, NodeSasl, NodeTls};
+use millrace_core::security::controller_auth::{ControllerAuthorizer, ControllerLogin};
+use millrace_core::security::controller_tls::NodeCertificates;
 use millrace_metadata::record::Endpoint;
+use millrace_net::tls::TlsListeners;
+use millrace_net::{BindError, BoundListener, ListenerSpec, NetOptions};
 use millrace_security::tls::{Proof, TlsError};
 
 use super::StartError;
-use crate::config::BrokerConfig;
-use crate::config::listeners::{Listener, Protocol, is_this_machine};
-use crate::controller_security::{ControllerAuthorizer, ControllerLogin};
-use crate::net::{BindError, BoundListener, ListenerSpec, NetOptions};
-use crate::tls::{NodeCertificates, TlsListeners};
 
 /// Name of this machine as others may know it; `localhost` if it cannot be found out.
 fn host_name() -> String {
@@ -45,7 +46,7 @@ pub fn load_tls(config: &BrokerConfig) -> Result<TlsListeners, StartError> {
         (&config.controllers_listener, "controllers", ""),
     ];
     let blind = |name: &String| config.tls.get(name).is_some_and(|tls| !tls.has_truststore());
-    let blind = others.into_iter().find(|(name, ..)| !super::options::is_alone(config) && blind(name));
+    let blind = others.into_iter().find(|(name, ..)| !config.is_alone() && blind(name));
     if let Some((listener, whom, otherwise)) = blind {
         let why = format!(
             "the other {whom} of the cluster are reached here, and there is nothing to check their certificates against; set ssl.truststore.location{otherwise}"

@@ -15,13 +15,13 @@ use std::fs::{File, OpenOptions};
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
+use millrace_config::BrokerConfig;
+use millrace_core::storage::layout::{IDENTITY, METADATA, RESTORED_METADATA, STORE, add_former_id};
 use millrace_metadata::config::properties;
 use millrace_metadata::{DirId, NodeId};
 use rustix::fs::{FlockOperation, flock};
 
 use super::{StartError, ballast};
-use crate::config::BrokerConfig;
-use crate::storage::layout::{IDENTITY, METADATA, RESTORED_METADATA, STORE, add_former_id};
 
 /// Format of data directories that this version reads and writes.
 const FORMAT: u32 = 1;

@@ -10,7 +10,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use millrace_config::LiveConfig;
 use millrace_controller::{Attendance, ControllerLink, Heard};
+use millrace_core::Agreed;
 use millrace_metadata::command::{Command, Heartbeat, HeartbeatState, Reply};
 use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::{ApiError, DirId, ErrorCode, NodeId};
@@ -20,8 +22,6 @@ use tokio::time::Instant;
 
 use super::StartError;
 use super::full_dirs::FullDirs;
-use crate::assurance::Agreed;
-use crate::config::LiveConfig;
 
 /// Pause after an attempt that failed.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);

@@ -4,25 +4,24 @@ mod access_keys;
 pub mod args;
 mod ballast;
 mod controller;
-mod damage;
+mod damaged_store;
 mod endpoints;
-mod error;
-pub mod files;
-mod fitness;
+pub mod file_limit;
 mod full_dirs;
 pub mod identity;
-mod images;
 mod lifecycle;
-pub mod logging;
+mod metadata_applier;
 pub mod node;
 mod options;
 pub mod program;
-mod registration;
-mod repair;
-mod scrub;
+mod readiness;
+mod stale_store;
 pub mod start;
-mod storage_monitor;
 mod storage_tool;
 mod stores;
 
-pub use error::StartError;
+pub use crate::error::StartError;
+
+// Paths of the 0.1 API.
+#[doc(hidden)]
+pub use {file_limit as files, millrace_core::logging};

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use super::StartError;
+use millrace_config::{BrokerConfig, ConfigError, LiveConfig, Settings};
+use millrace_core::logging::Loggers;
+use millrace_core::storage::layout::IDENTITY;
+
 use super::controller::{self, ControllerNode};
-use super::identity;
-use super::logging::Loggers;
 use super::start::{self, Running};
-use crate::config::{BrokerConfig, ConfigError, LiveConfig, Settings};
-use crate::storage::layout::IDENTITY;
+use super::{StartError, identity};
 
 /// A node that runs.
 pub enum Node {

@@ -4,26 +4,26 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use millrace_api::dispatch::Dispatcher;
+use millrace_config::{BrokerConfig, GroupsConfig, ListenerLimits, LiveConfig, SaslListener};
 use millrace_controller::{ControllerOptions, Dialer, DutyOptions, RemoteOptions};
+use millrace_core::clock::Clock;
+use millrace_core::security::jwks::TokenKeys;
+use millrace_core::storage::layout::{METADATA, RESTORED_METADATA};
 use millrace_groups::GroupSettings;
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::scram::ScramUser;
 use millrace_metadata::{IncarnationId, features};
+use millrace_net::{BoundListener, ConnLimits, NetOptions, Server, Times};
 use millrace_replica::{LogDir, MaintenanceOptions, ReplicaManager};
 use millrace_security::iam::AccessKeys;
 use millrace_security::sasl::{Entrance, ScramDirectory};
 use millrace_state::Defaults;
 
 use super::endpoints::{self, ToControllers};
-use super::files;
+use super::file_limit;
 use super::identity::Claimed;
-use crate::broker::Broker;
-use crate::clock::Clock;
-use crate::config::{BrokerConfig, GroupsConfig, ListenerLimits, LiveConfig, SaslListener};
-use crate::net::{BoundListener, ConnLimits, NetOptions, Server, Times};
-use crate::storage::layout::{METADATA, RESTORED_METADATA};
-use crate::token_keys::TokenKeys;
 
 /// A connection that is never closed for idleness outlives this only if the broker does.
 const IDLE_NEVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
@@ -77,7 +77,7 @@ pub fn since_1970() -> Duration {
 fn conn_limits(config: &BrokerConfig) -> ConnLimits {
     let net = &config.network;
     ConnLimits {
-        total: net.max_connections.min(files::for_connections(config.log_dirs.len())),
+        total: net.max_connections.min(file_limit::for_connections(config.log_dirs.len())),
         per_ip: net.max_connections_per_ip,
         overrides: net.per_ip_overrides.clone(),
         per_second: net.max_creation_rate,
@@ -94,7 +94,7 @@ fn listener_limits(own: &ListenerLimits) -> ConnLimits {
 }
 
 /// Hands changed settings to the parts that do not ask for them each time.
-pub async fn follow_settings(live: Arc<LiveConfig>, server: Arc<Server<Broker>>) {
+pub async fn follow_settings(live: Arc<LiveConfig>, server: Arc<Server<Dispatcher>>) {
     let mut changes = live.subscribe();
     // The parts were made with what is in the file, and the cluster's settings are known by now.
     changes.mark_changed();
@@ -154,12 +154,6 @@ pub fn remote_options(config: &BrokerConfig, cluster_id: Option<String>, way: To
     let servers = config.quorum_bootstrap.iter().cloned().chain(voters).collect();
     let dialer = Dialer::new(way.tls, config.node_id, endpoints::between_brokers(config)).with_sasl(way.sasl);
     RemoteOptions { servers, cluster_id, features: features::TABLE, dialer }
-}
-
-/// Whether this node's controller has no others to agree with.
-pub fn is_alone(config: &BrokerConfig) -> bool {
-    let roles = config.roles;
-    roles.controller && config.quorum_bootstrap.is_empty() && config.quorum_voters.len() <= 1
 }
 
 /// What this broker tells the controller of itself.

@@ -7,15 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{CommandFactory, FromArgMatches};
+use millrace_config::{ConfigError, LiveConfig, Settings, print, readable};
+use millrace_core::logging::{Loggers, ROOT, as_line};
 use millrace_store::{allocator_options, end_process};
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::StartError;
 use super::args::Args;
-use super::logging::{Loggers, ROOT, as_line};
 use super::node::start;
-use super::{files, storage_tool};
-use crate::config::{ConfigError, LiveConfig, Settings, print, readable};
+use super::{StartError, file_limit, storage_tool};
 use crate::revisions::OwnCopy;
 
 /// Threads for work that waits for the disk; each costs memory only while it is in use.
@@ -130,7 +129,7 @@ fn run(program: Program, args: Args) -> Result<End, StartError> {
     }
     let loggers = Arc::new(install_log(&settings, &variables));
     tracing::debug!(options = allocator_options(), "allocator");
-    files::raise_limit();
+    file_limit::raise_limit();
     copy.begin()?;
     let limit = copy.is_trial().then_some(TRIAL_LIMIT);
     let result = copy.over(settings).map_err(StartError::from);

@@ -14,10 +14,27 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use millrace_api::dispatch::Dispatcher;
+use millrace_config::{BrokerConfig, LiveConfig, flush};
 use millrace_controller::{Controller, ControllerLink, StartError as Refused};
+use millrace_core::clock::Clock;
+use millrace_core::coordinator::OffsetsPartitions;
+use millrace_core::directory_assignments::Directories;
+use millrace_core::fetch_sessions::FetchSessions;
+use millrace_core::integrity::monitor::{StorageMonitor, write_partition_lists};
+use millrace_core::integrity::scrub;
+use millrace_core::logging::Loggers;
+use millrace_core::metrics::{Meters, Metrics};
+use millrace_core::producer_id_blocks::ProducerIdBlocks;
+use millrace_core::replication::{self, Replication};
+use millrace_core::security::jwks::TokenKeys;
+use millrace_core::storage::Backups;
+use millrace_core::{Agreed, Broker};
 use millrace_groups::{GroupCoordinator, Now, Parts};
 use millrace_metadata::Image;
 use millrace_metadata::record::BrokerRegistration;
+use millrace_net::tls::{self, TlsListeners};
+use millrace_net::{AnswerMemory, BoundListener, NetOptions, Server};
 use millrace_replica::{ReplicaManager, ReplicaOptions};
 use millrace_security::Authorizer;
 use millrace_security::quota::Quotas;
@@ -26,34 +43,20 @@ use millrace_transactions::ProducerIds;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
 
-use super::StartError;
 use super::access_keys::KeyFile;
 use super::endpoints::{self, ToControllers};
-use super::fitness::Fitness;
 use super::full_dirs::FullDirs;
 use super::identity::{self, Claimed, DataDirs};
-use super::images::Follower;
 use super::lifecycle::{Member, Membership, Standing, Timing};
-use super::logging::Loggers;
-use super::registration::Recorder;
-use super::storage_monitor::{StorageMonitor, write_partition_lists};
+use super::metadata_applier::Follower;
+use super::readiness::Fitness;
+use super::stale_store::Recorder;
 use super::stores::{self, Opened};
-use super::{ballast, options, scrub};
-use crate::assurance::Agreed;
-use crate::broker::Broker;
-use crate::clock::Clock;
-use crate::config::{BrokerConfig, LiveConfig, flush};
-use crate::glue::replication::{self, Meters, Replication};
-use crate::glue::{Directories, OffsetsPartitions, ProducerIdBlocks};
+use super::{StartError, ballast, options};
 use crate::http::Pages;
-use crate::metrics::{Ground, Metrics, Scraper, Serving};
-use crate::net::{AnswerMemory, BoundListener, NetOptions, Server};
+use crate::metrics::{Ground, Scraper, Serving};
 use crate::revisions;
-use crate::sessions::FetchSessions;
-use crate::storage::Backups;
 use crate::telemetry::{Export, Identity};
-use crate::tls::{self, TlsListeners};
-use crate::token_keys::TokenKeys;
 
 /// The name that it goes by.
 const PROGRAM: &str = "millrace-broker";
@@ -69,7 +72,7 @@ const LOOK: Duration = Duration::from_millis(500);
 /// A broker that serves clients.
 pub struct Running {
     broker: Arc<Broker>,
-    server: Arc<Server<Broker>>,
+    server: Arc<Server<Dispatcher>>,
     pages: Pages,
     groups: GroupCoordinator,
     tasks: Tasks,
@@ -183,7 +186,7 @@ async fn open_base(
     let config = live.current();
     let access_keys = KeyFile::open(config.sasl.access_keys.as_deref())?;
     let open = || tokio::task::block_in_place(|| stores::open(&claimed.dirs, &config));
-    let (controller, attempts) = if claimed.cluster_id.is_some() || options::is_alone(&config) {
+    let (controller, attempts) = if claimed.cluster_id.is_some() || config.is_alone() {
         // In this order: opening blocks this task.
         let (link, stores) = tokio::join!(reach(&config, &claimed, way), async { open() });
         (link?, stores)
@@ -262,7 +265,7 @@ async fn serve(
     }
     let addresses = endpoints::shown(&config, &bound);
     let broker = Arc::new(assemble(&base, metadata, membership.epoch.clone(), groups.clone(), loggers));
-    let server = Arc::new(Server::start(bound, net, broker.clone()));
+    let server = Arc::new(Server::start(bound, net, Arc::new(Dispatcher(broker.clone()))));
     tasks.0.extend([
         tokio::spawn(options::maintain(base.replicas.clone(), base.live.clone(), broker.clock)),
         tokio::spawn(Replication::of(&broker).run()),

@@ -2,18 +2,17 @@
 
 use std::sync::Arc;
 
+use millrace_config::{self, BrokerConfig};
 use millrace_controller::ControllerLink;
+use millrace_core::storage::layout::{self, STORE};
 use millrace_log::LogDerive;
 use millrace_metadata::{DirId, Image};
 use millrace_replica::DirSetup;
 use millrace_store::{Expect, FlushPolicy, LogStore, RocksLogStore, StoreError, StoreOptions, open_log_store};
 
-use super::StartError;
-use super::damage;
 use super::identity::{DataDir, DataDirs};
-use super::registration::{self, Older, Recorder};
-use crate::config::{self, BrokerConfig};
-use crate::storage::layout::{self, STORE};
+use super::stale_store::{self, Older, Recorder};
+use super::{StartError, damaged_store};
 
 /// Share of `memory.limit` for data that is durable in the journal and not yet moved into the store.
 const TAIL_SHARE: u64 = 2;
@@ -68,27 +67,27 @@ pub async fn recover(
     controller: &ControllerLink,
     config: &BrokerConfig,
 ) -> Result<Opened, StartError> {
-    let image = damage::current_image(controller).await;
-    let missing = damage::missing_dirs(&image, config, &data.dirs);
+    let image = damaged_store::current_image(controller).await;
+    let missing = damaged_store::missing_dirs(&image, config, &data.dirs);
     let stale = reject_stale(&mut attempts, &data.dirs, &image, config)?;
-    let synced = config.flush_policy == config::FlushPolicy::Sync;
+    let synced = config.flush_policy == millrace_config::FlushPolicy::Sync;
     let is_clean = |(dir, attempt): (&DataDir, &Attempt)| {
         attempt.as_ref().is_ok_and(|store| synced || dir.cluster_id.is_none() || store.was_clean())
     };
     let clean = data.dirs.iter().zip(&attempts).all(is_clean);
     if attempts.iter().any(|attempt| matches!(attempt, Err(StoreError::Corrupt { .. }))) {
         let intact = data.dirs.iter().zip(&attempts).filter(|(_, attempt)| attempt.is_ok()).map(|(dir, _)| dir.id);
-        let at_risk = damage::partitions_at_risk(&image, config.node_id, &intact.collect::<Vec<_>>());
+        let at_risk = damaged_store::partitions_at_risk(&image, config.node_id, &intact.collect::<Vec<_>>());
         let options = options(config, attempts.len());
         for (dir, attempt) in data.dirs.iter_mut().zip(&mut attempts) {
             let Err(StoreError::Corrupt { path, what }) = attempt else { continue };
             if !at_risk.is_empty() {
                 let flags = if stale.contains(&dir.id) { ACCEPT_STALE } else { "" };
-                *what = format!("{path}: {what}. {}", damage::remedy(dir, &at_risk, flags));
+                *what = format!("{path}: {what}. {}", damaged_store::remedy(dir, &at_risk, flags));
                 *path = dir.place.path.display().to_string();
                 continue;
             }
-            let kept = damage::set_aside(dir, &data.cluster_id, config.node_id)?;
+            let kept = damaged_store::set_aside(dir, &data.cluster_id, config.node_id)?;
             let cleanup = kept.map(|kept| format!(", and delete {} once the replicas are in sync", kept.display()));
             tracing::error!(
                 "{path}: {what}. Each partition has another replica in its ISR or ELR, so this broker fetches them again. Check the disk{}",
@@ -134,7 +133,7 @@ fn reject_stale(
     for (dir, attempt) in dirs.iter().zip(attempts) {
         let Some(stored) = attempt.as_ref().ok().and_then(|store| store.registration().previous()) else { continue };
         let path = &dir.place.path;
-        match registration::compare(stored, (config.node_id, dir.id), image) {
+        match stale_store::compare(stored, (config.node_id, dir.id), image) {
             None => {}
             Some(Older::Store) => {
                 let what = "the store is an older copy: this broker has run since it was last written".to_owned();
@@ -158,8 +157,8 @@ fn options(config: &BrokerConfig, dirs: usize) -> StoreOptions {
     let tail = config.memory_limit / TAIL_SHARE / (dirs.max(1) as u64);
     StoreOptions {
         flush: match config.flush_policy {
-            config::FlushPolicy::Sync => FlushPolicy::Sync,
-            config::FlushPolicy::Os => FlushPolicy::Os,
+            millrace_config::FlushPolicy::Sync => FlushPolicy::Sync,
+            millrace_config::FlushPolicy::Os => FlushPolicy::Os,
         },
         segment_bytes: (tail / SEGMENTS).clamp(SEGMENT_BYTES.0, SEGMENT_BYTES.1),
         segments: SEGMENTS as usize,

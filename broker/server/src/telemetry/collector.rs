@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::time::Duration;
 
+use millrace_core::metrics::Traced;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::metrics_service_client::MetricsServiceClient;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
@@ -15,8 +16,8 @@ use tonic::metadata::{Ascii, MetadataKey, MetadataMap, MetadataValue};
 use tonic::transport::{Channel, ClientTlsConfig, Endpoint};
 use tonic::{Request, Status};
 
-use super::identity::Identity;
-use super::spans::Traced;
+use super::resource::Identity;
+use super::spans::span;
 use super::text;
 
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
@@ -64,7 +65,7 @@ impl Collector {
         if traced.is_empty() {
             return;
         }
-        let spans = traced.iter().map(Traced::span).collect();
+        let spans = traced.iter().map(span).collect();
         let scope_spans = vec![ScopeSpans { scope: Some(self.scope.clone()), spans, ..ScopeSpans::default() }];
         let resource = Some(self.resource.clone());
         let resource_spans = vec![ResourceSpans { resource, scope_spans, ..ResourceSpans::default() }];

@@ -8,22 +8,23 @@
 //! `/metrics`: what is counted already is not counted again.
 
 mod collector;
-mod identity;
-mod points;
+mod data_points;
+mod resource;
 mod spans;
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use millrace_config::{BrokerConfig, LiveConfig, TelemetryConfig};
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value::Value};
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::config::{BrokerConfig, LiveConfig, TelemetryConfig};
 use crate::metrics::Scrapes;
 use collector::Collector;
-pub use identity::Identity;
-pub use spans::Tracer;
+#[doc(hidden)]
+pub use millrace_core::metrics::Tracer;
+pub use resource::Identity;
 
 /// How often traces are sent.
 const TRACES_EVERY: Duration = Duration::from_secs(1);
@@ -79,7 +80,7 @@ impl Export {
 
     async fn send_metrics(&self, collector: &mut Collector) {
         let began = self.identity.began;
-        let messages = self.scrapes.take(move |scraper| points::messages(scraper.families(), nanos(began))).await;
+        let messages = self.scrapes.take(move |scraper| data_points::messages(scraper.families(), nanos(began))).await;
         // A node that starts or stops has nothing to tell.
         for metrics in messages.unwrap_or_default() {
             collector.send_metrics(metrics).await;

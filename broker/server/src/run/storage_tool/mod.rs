@@ -9,6 +9,8 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use millrace_core::storage::layout::{IDENTITY, STORE};
+use millrace_core::storage::partition_list;
 use millrace_log::{DirSetup, LogDerive, LogManager};
 use millrace_metadata::DirId;
 use millrace_store::{Expect, StoreOptions, forget_registration, open_log_store};
@@ -17,8 +19,6 @@ use serde_json::json;
 
 use super::StartError;
 use super::identity::Stopped;
-use crate::storage::layout::{IDENTITY, STORE};
-use crate::storage::partition_list;
 use survey::Survey;
 
 type Failure = Box<dyn std::error::Error>;

@@ -5,6 +5,7 @@ use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use millrace_core::storage::layout::{self, STORE};
 use millrace_log::manager::Nobody;
 use millrace_log::{LogDerive, rows};
 use millrace_store::{Batch, BatchMeta, KvBatch, LogStore, StoreError, StoreOptions, open_log_store};
@@ -12,7 +13,6 @@ use millrace_store::{Batch, BatchMeta, KvBatch, LogStore, StoreError, StoreOptio
 use super::Failure;
 use super::survey::Survey;
 use crate::run::identity::Stopped;
-use crate::storage::layout::{self, STORE};
 
 /// Appends are queued in memory until a sync.
 const SYNC_BYTES: usize = 16 << 20;

@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use millrace_core::storage::layout::{self, METADATA, STORE};
+use millrace_core::storage::partition_list::{self, Entry};
 use millrace_log::rows::{self, Assignment, Role};
 use millrace_store::{KvStore, OfflineStore, PlogId, StoreError, StoredLog};
 use serde::Serialize;
-
-use crate::storage::layout::{self, METADATA, STORE};
-use crate::storage::partition_list::{self, Entry};
 
 pub struct Survey {
     pub store: OfflineStore,

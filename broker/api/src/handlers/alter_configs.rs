@@ -1,0 +1,64 @@
+//! AlterConfigs (KIP-133): the values named replace all that were set for the resource.
+
+use std::future::Future;
+
+use millrace_config::alter::{Requested, RequestedOp};
+use millrace_metadata::ErrorCode;
+use millrace_wire::kp::messages::alter_configs_request::AlterConfigsResource;
+use millrace_wire::kp::messages::alter_configs_response::AlterConfigsResourceResponse;
+use millrace_wire::kp::messages::{AlterConfigsRequest, AlterConfigsResponse};
+
+use crate::config_changes::alter;
+use crate::convert::{error_fields, text};
+use crate::{Answer, Cx};
+
+/// The only operation that this request knows: set.
+const SET: i8 = 0;
+
+/// Sets the values named and takes back all others.
+pub fn handle(
+    cx: Cx,
+    request: AlterConfigsRequest,
+) -> impl Future<Output = Answer<AlterConfigsResponse>> + Send + 'static {
+    async move {
+        let requested = request.resources.iter().map(requested).collect();
+        let results = alter(&cx, requested, request.validate_only).await;
+        let mut response = AlterConfigsResponse::default();
+        for (resource, result) in request.resources.iter().zip(&results) {
+            let mut out = AlterConfigsResourceResponse::default();
+            (out.error_code, out.error_message) = error_fields(result);
+            out.resource_type = resource.resource_type;
+            out.resource_name = resource.resource_name.clone();
+            response.responses.push(out);
+        }
+        Answer::Send(response)
+    }
+}
+
+fn requested(resource: &AlterConfigsResource) -> Requested {
+    let ops = resource.configs.iter().map(|config| RequestedOp {
+        key: config.name.to_string(),
+        op: SET,
+        value: config.value.as_ref().map(|value| value.to_string()),
+    });
+    Requested {
+        kind: resource.resource_type,
+        name: resource.resource_name.to_string(),
+        ops: ops.collect(),
+        replace: true,
+    }
+}
+
+/// Answers every resource of the request with the error.
+pub fn refuse(request: &AlterConfigsRequest, _version: i16, error: ErrorCode) -> AlterConfigsResponse {
+    let mut response = AlterConfigsResponse::default();
+    for resource in &request.resources {
+        let mut out = AlterConfigsResourceResponse::default();
+        out.error_code = error.code();
+        out.error_message = Some(text(error.default_message()));
+        out.resource_type = resource.resource_type;
+        out.resource_name = resource.resource_name.clone();
+        response.responses.push(out);
+    }
+    response
+}

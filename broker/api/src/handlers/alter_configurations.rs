@@ -1,0 +1,53 @@
+//! AlterConfigurations, an API of Millrace's own: makes, revises and deletes configurations of the cluster.
+
+use std::future::Future;
+
+use millrace_metadata::command::{Command, Reply};
+use millrace_metadata::config::revision;
+use millrace_metadata::configuration::ConfigurationCommand;
+use millrace_metadata::error::{ApiError, ErrorCode};
+use millrace_wire::own::{AlterConfigurationsRequest, AlterConfigurationsResponse, configuration_action};
+
+use crate::{Answer, Cx};
+
+/// Has the controller decide. This broker looks first whether it could run with the settings: how they go together is known
+/// to brokers alone.
+pub fn handle(
+    cx: Cx,
+    request: AlterConfigurationsRequest,
+) -> impl Future<Output = Answer<AlterConfigurationsResponse>> + Send + 'static {
+    async move {
+        Answer::Send(match alter(&cx, request).await {
+            Ok(revision) => AlterConfigurationsResponse { revision, ..Default::default() },
+            Err(error) => failed(error.code, error.message),
+        })
+    }
+}
+
+async fn alter(cx: &Cx, request: AlterConfigurationsRequest) -> Result<i32, ApiError> {
+    let AlterConfigurationsRequest { action, name, description, properties, validate_only } = request;
+    if matches!(action, configuration_action::CREATE | configuration_action::REVISE) {
+        revision::check(&properties)?;
+        let tried = cx.broker.config.try_revision(&properties);
+        tried.map_err(|why| ApiError::new(ErrorCode::InvalidConfig, why.to_string()))?;
+    }
+    let command = match action {
+        configuration_action::CREATE => ConfigurationCommand::Create { name, description, properties },
+        configuration_action::REVISE => ConfigurationCommand::Revise { name, description, properties },
+        configuration_action::DELETE => ConfigurationCommand::Delete { name },
+        other => return Err(ApiError::new(ErrorCode::InvalidRequest, format!("There is no action {other}."))),
+    };
+    match cx.broker.submit_and_serve(Command::Configuration { command, validate_only }).await? {
+        Reply::Configuration(result) => result,
+        _ => Err(ErrorCode::UnknownServerError.into()),
+    }
+}
+
+fn failed(error: ErrorCode, message: String) -> AlterConfigurationsResponse {
+    AlterConfigurationsResponse { error_code: error.code(), error_message: Some(message), ..Default::default() }
+}
+
+/// Answers with the error.
+pub fn refuse(_: &AlterConfigurationsRequest, _: i16, error: ErrorCode) -> AlterConfigurationsResponse {
+    failed(error, error.default_message().to_owned())
+}

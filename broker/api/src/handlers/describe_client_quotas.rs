@@ -1,0 +1,178 @@
+//! DescribeClientQuotas (KIP-546; `ClientQuotasImage.describe`).
+
+use std::collections::BTreeMap;
+use std::future::{Future, ready};
+
+use millrace_metadata::ErrorCode;
+use millrace_metadata::quota::{CLIENT_ID, IP, QuotaEntity, QuotaLimits, USER, Who};
+use millrace_wire::kp::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
+use millrace_wire::kp::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
+
+use crate::convert::{owned, text};
+use crate::{Answer, Cx};
+
+/// Ways to match a name.
+const EXACT: i8 = 0;
+const DEFAULT: i8 = 1;
+const ANY: i8 = 2;
+
+/// Answers with the quotas of all entities that the filter matches.
+pub fn handle(
+    cx: Cx,
+    request: DescribeClientQuotasRequest,
+) -> impl Future<Output = Answer<DescribeClientQuotasResponse>> + Send + 'static {
+    let response = match Filter::read(&request) {
+        Ok(filter) => {
+            let image = cx.broker.image();
+            let matching = image.quotas().iter().filter(|(entity, _)| filter.matches(entity));
+            let mut response = DescribeClientQuotasResponse::default();
+            response.entries = Some(matching.map(|(entity, limits)| entry(entity, limits)).collect());
+            response
+        }
+        Err((code, why)) => failed(code, &why),
+    };
+    ready(Answer::Send(response))
+}
+
+/// Which entities are asked for.
+#[derive(Debug)]
+struct Filter {
+    /// Kinds that an entity must have, with the name if it matters.
+    components: BTreeMap<String, Option<Who>>,
+    /// Whether it may have no other kind.
+    strict: bool,
+}
+
+impl Filter {
+    fn read(request: &DescribeClientQuotasRequest) -> Result<Filter, (ErrorCode, String)> {
+        let invalid = |why: String| Err((ErrorCode::InvalidRequest, why));
+        let mut components = BTreeMap::new();
+        for component in &request.components {
+            let kind: &str = &component.entity_type;
+            if kind.is_empty() {
+                return invalid("The filter has an entity without a type.".to_owned());
+            }
+            if components.contains_key(kind) {
+                return invalid(format!("The filter names {kind} twice."));
+            }
+            if ![USER, CLIENT_ID, IP].contains(&kind) {
+                return Err((ErrorCode::UnsupportedVersion, format!("There are no quotas for {kind}.")));
+            }
+            let name = match (component.match_type, owned(&component._match)) {
+                (EXACT, Some(name)) => Some(Some(name)),
+                (DEFAULT, None) => Some(None),
+                (ANY, None) => None,
+                (EXACT, None) => return invalid(format!("The filter for {kind} needs a name.")),
+                (DEFAULT | ANY, Some(_)) => return invalid(format!("The filter for {kind} must not have a name.")),
+                (other, _) => return invalid(format!("There is no match type {other}.")),
+            };
+            components.insert(kind.to_owned(), name);
+        }
+        if components.contains_key(IP) && components.len() > 1 {
+            return invalid("An address cannot be combined with a user or a client id.".to_owned());
+        }
+        Ok(Filter { components, strict: request.strict })
+    }
+
+    fn matches(&self, entity: &QuotaEntity) -> bool {
+        let parts = entity.parts();
+        let has = |(kind, name): (&String, &Option<Who>)| {
+            parts.iter().any(|(of, is)| of == kind && name.as_ref().is_none_or(|name| name == *is))
+        };
+        (!self.strict || parts.len() == self.components.len()) && self.components.iter().all(has)
+    }
+}
+
+fn entry(entity: &QuotaEntity, limits: &QuotaLimits) -> EntryData {
+    let mut entry = EntryData::default();
+    let part = |(kind, name): (&str, &Who)| {
+        let mut part = EntityData::default();
+        part.entity_type = text(kind);
+        part.entity_name = name.as_deref().map(text);
+        part
+    };
+    entry.entity = entity.parts().into_iter().map(part).collect();
+    entry.values = limits
+        .iter()
+        .map(|(key, limit)| {
+            let mut value = ValueData::default();
+            value.key = text(key.name());
+            value.value = limit.get();
+            value
+        })
+        .collect();
+    entry
+}
+
+fn failed(code: ErrorCode, why: &str) -> DescribeClientQuotasResponse {
+    let mut response = DescribeClientQuotasResponse::default();
+    response.error_code = code.code();
+    response.error_message = Some(text(why));
+    response.entries = None;
+    response
+}
+
+/// Answers with the error alone.
+pub fn refuse(_request: &DescribeClientQuotasRequest, _version: i16, error: ErrorCode) -> DescribeClientQuotasResponse {
+    failed(error, error.default_message())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use millrace_wire::kp::messages::describe_client_quotas_request::ComponentData;
+
+    fn filter(components: &[(&str, i8, Option<&str>)], strict: bool) -> Result<Filter, ErrorCode> {
+        let mut request = DescribeClientQuotasRequest::default();
+        request.strict = strict;
+        request.components = components
+            .iter()
+            .map(|(kind, how, name)| {
+                let mut component = ComponentData::default();
+                component.entity_type = text(kind);
+                component.match_type = *how;
+                component._match = name.map(text);
+                component
+            })
+            .collect();
+        Filter::read(&request).map_err(|(code, _)| code)
+    }
+
+    #[test]
+    fn filters_match_as_kafkas() {
+        let alice = || Some("alice".to_owned());
+        let entities = [
+            QuotaEntity::User(alice()),
+            QuotaEntity::User(None),
+            QuotaEntity::UserClient { user: alice(), client: None },
+            QuotaEntity::Ip(None),
+        ];
+        let matching = |components: &[_], strict| {
+            let filter = filter(components, strict).unwrap();
+            entities.each_ref().map(|entity| filter.matches(entity))
+        };
+        assert_eq!(matching(&[], false), [true, true, true, true]);
+        assert_eq!(matching(&[], true), [false, false, false, false]);
+        assert_eq!(matching(&[(USER, ANY, None)], false), [true, true, true, false]);
+        assert_eq!(matching(&[(USER, ANY, None)], true), [true, true, false, false]);
+        assert_eq!(matching(&[(USER, DEFAULT, None)], false), [false, true, false, false]);
+        assert_eq!(matching(&[(USER, EXACT, Some("alice"))], true), [true, false, false, false]);
+        assert_eq!(
+            matching(&[(USER, EXACT, Some("alice")), (CLIENT_ID, DEFAULT, None)], true),
+            [false, false, true, false]
+        );
+        assert_eq!(matching(&[(IP, ANY, None)], true), [false, false, false, true]);
+    }
+
+    #[test]
+    fn filters_that_make_no_sense_are_refused() {
+        let code = |components: &[_]| filter(components, false).unwrap_err();
+        for bad in [("", ANY, None), (USER, EXACT, None), (USER, DEFAULT, Some("a")), (USER, ANY, Some("a"))] {
+            assert_eq!(code(&[bad]), ErrorCode::InvalidRequest, "{bad:?}");
+        }
+        assert_eq!(code(&[(USER, 3, None)]), ErrorCode::InvalidRequest);
+        assert_eq!(code(&[(USER, ANY, None), (USER, ANY, None)]), ErrorCode::InvalidRequest);
+        assert_eq!(code(&[(USER, ANY, None), (IP, ANY, None)]), ErrorCode::InvalidRequest);
+        assert_eq!(code(&[("group", ANY, None)]), ErrorCode::UnsupportedVersion);
+    }
+}

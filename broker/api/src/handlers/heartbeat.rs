@@ -1,0 +1,30 @@
+//! Heartbeat: a member is alive, and learns whether it has to join again (`KafkaApis.handleHeartbeatRequest`).
+
+use std::future::{Future, ready};
+
+use millrace_groups::types::Heartbeat;
+use millrace_metadata::error::ErrorCode;
+use millrace_security::Operation;
+use millrace_wire::kp::messages::{HeartbeatRequest, HeartbeatResponse};
+
+use crate::convert::owned;
+use crate::{Answer, Cx};
+
+/// Answers at once.
+pub fn handle(cx: Cx, request: HeartbeatRequest) -> impl Future<Output = Answer<HeartbeatResponse>> + Send + 'static {
+    let error = match cx.group(Operation::Read, &request.group_id) {
+        Ok(groups) => groups.heartbeat(&Heartbeat {
+            group_id: request.group_id.to_string(),
+            generation: request.generation_id,
+            member_id: request.member_id.to_string(),
+            instance_id: owned(&request.group_instance_id),
+        }),
+        Err(error) => error,
+    };
+    ready(Answer::Send(refuse(&request, cx.version(), error)))
+}
+
+/// Answers with the error.
+pub fn refuse(_request: &HeartbeatRequest, _version: i16, error: ErrorCode) -> HeartbeatResponse {
+    HeartbeatResponse::default().with_error_code(error.code())
+}

@@ -1,0 +1,76 @@
+//! The protocol's APIs: one file each, one row each in the API table.
+//! ApiVersions returns that table, so its handler is `table/api_versions.rs`.
+//!
+//! A handler file holds two functions:
+//!
+//! ```text
+//! pub fn handle(cx: Cx, request: XRequest) -> impl Future<Output = Answer<XResponse>> + Send + 'static
+//! pub fn refuse(request: &XRequest, version: i16, error: ErrorCode) -> XResponse
+//! ```
+//!
+//! `handle` is not `async`: what it does before it returns its future runs in
+//! the order in which requests arrived (Produce enqueues there), and what the
+//! future does may overlap with later requests of the same connection.
+
+// The signature is one for all handlers, also for those that do all their work in the future.
+#![allow(clippy::manual_async_fn)]
+
+pub mod add_raft_voter;
+pub mod alter_client_quotas;
+pub mod alter_configs;
+pub mod alter_configurations;
+pub mod alter_operations;
+pub mod alter_partition_reassignments;
+pub mod alter_replica_log_dirs;
+pub mod alter_user_scram_credentials;
+pub(crate) mod backup;
+pub mod create_acls;
+pub mod create_delegation_token;
+pub mod create_partitions;
+pub mod create_topics;
+pub mod delete_acls;
+pub mod delete_groups;
+pub mod delete_records;
+pub mod delete_topics;
+pub mod describe_acls;
+pub mod describe_client_quotas;
+pub mod describe_cluster;
+pub mod describe_configs;
+pub mod describe_configurations;
+pub mod describe_delegation_token;
+pub mod describe_groups;
+pub mod describe_log_dirs;
+pub mod describe_operations;
+pub mod describe_producers;
+pub mod describe_quorum;
+pub mod describe_topic_partitions;
+pub mod describe_user_scram_credentials;
+pub mod elect_leaders;
+pub mod expire_delegation_token;
+pub mod fetch;
+pub mod find_coordinator;
+pub mod heartbeat;
+pub mod incremental_alter_configs;
+pub mod init_producer_id;
+pub mod join_group;
+pub mod leave_group;
+pub mod list_config_resources;
+pub mod list_groups;
+pub mod list_offsets;
+pub mod list_partition_reassignments;
+pub mod metadata;
+pub mod offset_commit;
+pub mod offset_delete;
+pub mod offset_fetch;
+pub mod offset_for_leader_epoch;
+pub mod produce;
+pub mod remove_raft_voter;
+pub mod renew_delegation_token;
+pub mod sasl_authenticate;
+pub mod sasl_handshake;
+pub mod sync_group;
+pub mod unregister_broker;
+pub mod update_features;
+
+#[cfg(test)]
+mod tests;

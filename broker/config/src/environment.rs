@@ -1,0 +1,164 @@
+//! `KAFKA_…` environment variables, mapped to settings as the official Kafka image does
+//! (`KafkaDockerWrapper.scala`): `___` is `-`, `__` is `_`, `_` is `.`.
+
+use std::ffi::OsString;
+
+use crate::bitnami;
+use crate::error::ConfigError;
+
+const PREFIX: &str = "KAFKA_";
+/// Bitnami's prefix.
+const CFG_PREFIX: &str = "KAFKA_CFG_";
+
+/// Variables of the official image and of Kafka's scripts that are no settings.
+const NOT_SETTINGS: &[&str] = &[
+    "KAFKA_CLUSTERS",
+    "KAFKA_DEBUG",
+    "KAFKA_ENABLE_KRAFT",
+    "KAFKA_GC_LOG_OPTS",
+    "KAFKA_HEAP_OPTS",
+    "KAFKA_HOME",
+    "KAFKA_JMX_HOSTNAME",
+    "KAFKA_JMX_OPTS",
+    "KAFKA_JMX_PORT",
+    "KAFKA_JVM_PERFORMANCE_OPTS",
+    "KAFKA_LOG4J_CMD_OPTS",
+    "KAFKA_LOG4J_LOGGERS",
+    "KAFKA_LOG4J_OPTS",
+    "KAFKA_LOG4J_ROOT_LOGLEVEL",
+    "KAFKA_MODE",
+    "KAFKA_OPTS",
+    "KAFKA_TOOLS_LOG4J_LOGLEVEL",
+    "KAFKA_VERSION",
+];
+
+/// The variables as text. One that is no UTF-8 is no setting, unless its name says so: then it is an error.
+pub fn readable(all: impl Iterator<Item = (OsString, OsString)>) -> Result<Vec<(String, String)>, ConfigError> {
+    let mut variables = Vec::new();
+    for (name, value) in all {
+        match (name.into_string(), value.into_string()) {
+            (Ok(name), Ok(value)) => variables.push((name, value)),
+            (Ok(name), Err(_)) if is_setting(&name) => {
+                return Err(ConfigError::Together(format!("environment variable {name}: its value is not UTF-8 text")));
+            }
+            _ => {}
+        }
+    }
+    Ok(variables)
+}
+
+/// A setting taken from the environment.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EnvSetting {
+    pub variable: String,
+    pub key: String,
+    pub value: String,
+}
+
+/// Finds the settings among the variables, sorted by variable. `KAFKA_X` follows `KAFKA_CFG_X`, and so wins.
+pub fn settings(variables: impl Iterator<Item = (String, String)>) -> Vec<EnvSetting> {
+    let mut found: Vec<EnvSetting> = variables
+        .filter(|(name, _)| is_setting(name) && !bitnami::is_own_variable(name))
+        .filter(|(name, value)| !(name.starts_with(CFG_PREFIX) && value.is_empty()))
+        .filter(|(name, value)| !is_service_link(name, value))
+        .map(|(variable, value)| EnvSetting { key: key_of(&variable), variable, value })
+        .collect();
+    found.sort_by_key(|setting| (!setting.variable.starts_with(CFG_PREFIX), setting.variable.clone()));
+    found
+}
+
+fn is_setting(variable: &str) -> bool {
+    variable.starts_with(PREFIX) && !NOT_SETTINGS.contains(&variable)
+}
+
+fn key_of(variable: &str) -> String {
+    let name = match variable {
+        "KAFKA_TLS_CLIENT_AUTH" => "SSL_CLIENT_AUTH",
+        _ => variable.strip_prefix(CFG_PREFIX).or(variable.strip_prefix(PREFIX)).unwrap_or(variable),
+    };
+    name.to_lowercase().replace('_', ".").replace("...", "-").replace("..", "_")
+}
+
+/// Whether ignoring this unknown setting could open the broker or delete data early. Clients' settings, which often
+/// share the environment, do not count.
+pub fn must_be_understood(key: &str) -> bool {
+    const PREFIXES: [&str; 10] = [
+        "allow.everyone",
+        "authoriz",
+        "listener",
+        "log.retention",
+        "principal.",
+        "sasl.",
+        "security.",
+        "ssl.",
+        "super.",
+        "tls.",
+    ];
+    const OF_CLIENTS: [&str; 12] = [
+        "sasl.client.",
+        "sasl.mechanisms",
+        "sasl.password",
+        "sasl.user",
+        "security.protocol",
+        "ssl.ca",
+        "ssl.cert",
+        "ssl.check.",
+        "ssl.key.location",
+        "ssl.keyfile",
+        "tls.ca",
+        "tls.skip",
+    ];
+    let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| key.starts_with(prefix));
+    begins(&PREFIXES) && !begins(&OF_CLIENTS) && key != "sasl.mechanism"
+}
+
+/// Kubernetes describes a service called "kafka" to every container in such variables.
+fn is_service_link(name: &str, value: &str) -> bool {
+    name.contains("_SERVICE_HOST")
+        || name.contains("_SERVICE_PORT")
+        || (name.contains("_PORT") && (name.contains("_TCP") || name.contains("_UDP")))
+        || (name.ends_with("_PORT") && (value.starts_with("tcp://") || value.starts_with("udp://")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(vars: &[(&str, &str)]) -> Vec<(String, String)> {
+        let vars = vars.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
+        settings(vars).into_iter().map(|s| (s.key, s.value)).collect()
+    }
+
+    #[test]
+    fn names_are_mapped() {
+        let got = read(&[
+            ("KAFKA_LOG_DIRS", "/data"),
+            ("KAFKA_LISTENER_NAME_SASL__PLAINTEXT_SSL_CIPHER___X", "y"),
+            ("PATH", "/bin"),
+            ("KAFKA_HEAP_OPTS", "-Xmx1g"),
+        ]);
+        let expected = [("listener.name.sasl_plaintext.ssl.cipher-x", "y"), ("log.dirs", "/data")];
+        assert_eq!(got, expected.map(|(k, v)| (k.to_owned(), v.to_owned())));
+    }
+
+    #[test]
+    fn what_is_no_text_is_passed_over_unless_it_is_meant() {
+        use std::os::unix::ffi::OsStringExt;
+        let foreign = || OsString::from_vec(vec![b'a', 0xff]);
+        let all = [(OsString::from("OTHER"), foreign()), (foreign(), "x".into()), ("PATH".into(), "/bin".into())];
+        assert_eq!(readable(all.into_iter()).unwrap(), [("PATH".to_owned(), "/bin".to_owned())]);
+        let why = readable([("KAFKA_LOG_DIRS".into(), foreign())].into_iter()).unwrap_err().to_string();
+        assert!(why.contains("KAFKA_LOG_DIRS") && why.contains("UTF-8"), "{why}");
+    }
+
+    #[test]
+    fn kubernetes_service_links_are_no_settings() {
+        let links = [
+            ("KAFKA_PORT", "tcp://10.0.0.1:9092"),
+            ("KAFKA_SERVICE_HOST", "10.0.0.1"),
+            ("KAFKA_SERVICE_PORT_CLIENT", "9092"),
+            ("KAFKA_PORT_9092_TCP_ADDR", "10.0.0.1"),
+        ];
+        assert_eq!(read(&links), []);
+    }
+}

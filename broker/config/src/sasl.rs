@@ -1,0 +1,199 @@
+//! Who may log in to which listener, and how this broker logs in to the others (`BrokerSecurityConfigs.java`).
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use millrace_metadata::config::list_items;
+use millrace_security::sasl::{Credentials, Mechanism, PlainUsers};
+
+use crate::listeners::Listener;
+use crate::login_module::{HANDLER, JAAS, entry, names, strongest};
+use crate::oauth::{TokenConfig, tokens};
+use crate::reader::Reader;
+
+const MECHANISMS: &str = "sasl.enabled.mechanisms";
+const REAUTH: &str = "connections.max.reauth.ms";
+const BETWEEN: &str = "sasl.mechanism.inter.broker.protocol";
+const TO_CONTROLLERS: &str = "sasl.mechanism.controller.protocol";
+
+/// Settings of this file that a single listener can have for itself, under `listener.name.<name>.`; all but the first
+/// also for one mechanism, under `listener.name.<name>.<mechanism>.`.
+pub const OF_LISTENERS: [&str; 4] = [MECHANISMS, JAAS, REAUTH, HANDLER];
+
+/// One file for the whole broker: it says who may do what as well.
+const ACCESS_KEYS: &str = "sasl.aws.msk.iam.keys.location";
+
+/// What SASL needs to know.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct SaslConfig {
+    /// The listeners whose clients log in, by their names.
+    pub listeners: BTreeMap<String, SaslListener>,
+    /// How this broker logs in to others; `None` where they do not ask, or this node has none.
+    pub between_brokers: Option<(Mechanism, Credentials)>,
+    /// Set if the controller listener has SASL.
+    pub controller: Option<ControllerSasl>,
+    /// Pause before a failure is answered.
+    pub failure_delay_ms: u64,
+    /// Longest frame of a client that has not said who it is.
+    pub max_receive_bytes: usize,
+    /// File with the access keys of AWS_MSK_IAM, where a listener has it.
+    pub access_keys: Option<PathBuf>,
+    /// Whether others than this machine may log in where nothing is encrypted (`allow.sasl.without.tls`).
+    pub readable: bool,
+}
+
+/// The controller listener.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ControllerSasl {
+    /// How this node authenticates to controllers.
+    pub mechanism: Mechanism,
+    pub credentials: Credentials,
+    /// What this node's controller accepts.
+    pub enabled: Vec<Mechanism>,
+    pub plain: PlainUsers,
+}
+
+/// One listener.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SaslListener {
+    pub mechanisms: Vec<Mechanism>,
+    pub plain: PlainUsers,
+    /// Ms that a session lasts; mechanisms that are not here: as long as the connection.
+    pub lifetimes: BTreeMap<Mechanism, u64>,
+    /// With OAUTHBEARER, unless its tokens are signed with access keys alone.
+    pub tokens: Option<TokenConfig>,
+}
+
+/// Reads what the listeners need. `between` names the one between brokers, `alone` says that there are no others.
+/// `controller` names the controller listener if it has SASL, and says whether this node listens on it.
+pub(super) fn sasl(
+    read: &Reader<'_>,
+    listeners: &[Listener],
+    (between, alone): (&str, bool),
+    controller: Option<(&str, bool)>,
+) -> Result<SaslConfig, String> {
+    let with_sasl = || listeners.iter().filter(|listener| listener.protocol.has_sasl());
+    let each = with_sasl().map(|l| Ok((l.name.clone(), listener(read, &l.name)?)));
+    let each = each.collect::<Result<BTreeMap<_, _>, String>>()?;
+    let config = SaslConfig {
+        access_keys: access_keys(read, &each)?,
+        listeners: each,
+        between_brokers: match with_sasl().find(|listener| listener.name == between) {
+            Some(listener) => between_brokers(read, &listener.name, alone)?,
+            None => None,
+        },
+        controller: controller.map(|(name, listens)| controller_listener(read, name, listens)).transpose()?,
+        failure_delay_ms: read.number("connection.failed.authentication.delay.ms"),
+        max_receive_bytes: read.number("sasl.server.max.receive.size"),
+        readable: read.flag("allow.sasl.without.tls"),
+    };
+    let idle: i64 = read.number("connections.max.idle.ms");
+    if !config.listeners.is_empty() && idle >= 0 && config.failure_delay_ms >= idle.unsigned_abs() {
+        return Err(format!(
+            "connection.failed.authentication.delay.ms={} must be less than connections.max.idle.ms={idle}",
+            config.failure_delay_ms
+        ));
+    }
+    Ok(config)
+}
+
+fn listener(read: &Reader<'_>, name: &str) -> Result<SaslListener, String> {
+    let (key, value) = strongest(read, names(name, None, MECHANISMS)).unwrap_or_default();
+    let mut mechanisms = Vec::new();
+    for item in list_items(&value) {
+        mechanisms.push(mechanism(&key, item)?);
+    }
+    if mechanisms.is_empty() {
+        return Err(format!("listener {name} uses SASL, and {MECHANISMS} names no mechanism; set it to SCRAM-SHA-512"));
+    }
+    let mut plain = PlainUsers::default();
+    let mut lifetimes = BTreeMap::new();
+    for mechanism in &mechanisms {
+        let module = entry(read, name, *mechanism)?;
+        if *mechanism == Mechanism::Plain {
+            plain = module.map(|entry| entry.users()).unwrap_or_default();
+        }
+        let life = strongest(read, names(name, Some(*mechanism), REAUTH)).and_then(|(_, ms)| ms.parse::<u64>().ok());
+        lifetimes.extend(life.filter(|ms| *ms > 0).map(|ms| (*mechanism, ms)));
+    }
+    if mechanisms.contains(&Mechanism::Plain) && plain.is_empty() {
+        let key = &names(name, Some(Mechanism::Plain), JAAS)[0];
+        return Err(format!(
+            "listener {name} has PLAIN enabled and no users for it; name them in {key}, as user_alice=\"…\", or leave PLAIN out of {MECHANISMS}"
+        ));
+    }
+    let tokens = match mechanisms.contains(&Mechanism::OauthBearer) {
+        true => tokens(read, name, mechanisms.contains(&Mechanism::AwsMskIam))?,
+        false => None,
+    };
+    Ok(SaslListener { mechanisms, plain, lifetimes, tokens })
+}
+
+fn controller_listener(read: &Reader<'_>, name: &str, listens: bool) -> Result<ControllerSasl, String> {
+    let with_password =
+        |text: &str| Mechanism::from_name(text).filter(|m| matches!(m, Mechanism::Plain | Mechanism::Scram(_)));
+    let text = read.text(TO_CONTROLLERS);
+    let mechanism = with_password(&text).ok_or_else(|| {
+        format!("{TO_CONTROLLERS}={text}: listener {name} uses SASL; choose PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")
+    })?;
+    let key = |mechanism| names(name, Some(mechanism), JAAS).swap_remove(0);
+    let credentials = entry(read, name, mechanism)?.and_then(|entry| entry.own()).ok_or_else(|| {
+        format!(
+            "listener {name} uses SASL, and this node has no credentials; add username and password to {}",
+            key(mechanism)
+        )
+    })?;
+    let (_, enabled) = strongest(read, names(name, None, MECHANISMS)).unwrap_or_default();
+    let enabled: Vec<Mechanism> = list_items(&enabled).into_iter().filter_map(with_password).collect();
+    let plain = entry(read, name, Mechanism::Plain)?.map(|entry| entry.users()).unwrap_or_default();
+    if listens && !enabled.contains(&mechanism) {
+        return Err(format!("{TO_CONTROLLERS}={text}: add it to {MECHANISMS} for listener {name}"));
+    }
+    if listens && mechanism == Mechanism::Plain && plain.is_empty() {
+        return Err(format!("listener {name} has no PLAIN users; name them in {}, as user_node=\"…\"", key(mechanism)));
+    }
+    Ok(ControllerSasl { mechanism, credentials, enabled, plain })
+}
+
+fn access_keys(read: &Reader<'_>, listeners: &BTreeMap<String, SaslListener>) -> Result<Option<PathBuf>, String> {
+    let uses = |listener: &SaslListener| listener.mechanisms.contains(&Mechanism::AwsMskIam);
+    let Some((name, _)) = listeners.iter().find(|(_, listener)| uses(listener)) else { return Ok(None) };
+    let missing = || {
+        format!(
+            "listener {name} has AWS_MSK_IAM enabled and no access keys for it; name a file with them in {ACCESS_KEYS}"
+        )
+    };
+    read.optional(ACCESS_KEYS).filter(|path| !path.is_empty()).map(PathBuf::from).ok_or_else(missing).map(Some)
+}
+
+fn mechanism(key: &str, name: &str) -> Result<Mechanism, String> {
+    let known = || Mechanism::ALL.map(Mechanism::name).join(", ");
+    Mechanism::from_name(name).ok_or_else(|| format!("{key}: {name} is not available; there are {}", known()))
+}
+
+/// A node without others needs no credentials.
+fn between_brokers(read: &Reader<'_>, name: &str, alone: bool) -> Result<Option<(Mechanism, Credentials)>, String> {
+    let text = read.text(BETWEEN);
+    let enabled = listener(read, name)?.mechanisms;
+    let chosen = match mechanism(BETWEEN, &text) {
+        Ok(chosen) if enabled.contains(&chosen) => chosen,
+        _ if alone => return Ok(None),
+        Ok(_) => return Err(format!("{BETWEEN}={text}: listener {name}, between brokers, has it not in {MECHANISMS}")),
+        Err(_) => {
+            return Err(format!(
+                "{BETWEEN}={text}: brokers log in to each other on listener {name}; name one of its mechanisms"
+            ));
+        }
+    };
+    if matches!(chosen, Mechanism::OauthBearer | Mechanism::AwsMskIam) {
+        return Err(format!("{BETWEEN}={text}: brokers log in to each other with a password; name another mechanism"));
+    }
+    let own = entry(read, name, chosen)?.and_then(|entry| entry.own());
+    if own.is_none() && !alone {
+        let key = &names(name, Some(chosen), JAAS)[0];
+        return Err(format!(
+            "brokers log in to each other on listener {name}, and this one has no credentials; add username and password to {key}"
+        ));
+    }
+    Ok(own.map(|own| (chosen, own)))
+}

@@ -1,0 +1,380 @@
+//! What was set, and where: the file, then the environment, then `--override`; the later one wins.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use millrace_metadata::config::{self, ConfigDef, Support, broker, nearest, properties};
+use millrace_metadata::scram::ScramUser;
+use millrace_security::sasl::jaas::JaasFile;
+use millrace_security::tls::TLS_SETTINGS;
+
+use crate::environment::{self, EnvSetting};
+use crate::error::ConfigError;
+use crate::listeners::OF_LISTENERS;
+use crate::{bitnami, initial_users, jaas_file, oauth, sasl};
+
+/// Where a value comes from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Source {
+    Default,
+    File {
+        path: PathBuf,
+        line: usize,
+    },
+    Environment(String),
+    Override,
+    /// A default of the container image.
+    Image,
+    /// A revision of a configuration of the cluster, as `name:number`.
+    Revision(String),
+}
+
+impl std::fmt::Display for Source {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Source::Default => f.write_str("default"),
+            Source::File { path, line } => write!(f, "{} line {line}", path.display()),
+            Source::Environment(name) => write!(f, "environment variable {name}"),
+            Source::Override => f.write_str("--override"),
+            Source::Image => f.write_str("default of the image"),
+            Source::Revision(id) => write!(f, "configuration {id}"),
+        }
+    }
+}
+
+/// One value that somebody set.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Setting {
+    pub value: String,
+    pub source: Source,
+}
+
+/// Everything that was set before the start, checked one by one.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Settings {
+    values: BTreeMap<String, Setting>,
+    /// See [`Settings::with_first_users`].
+    first_users: Vec<ScramUser>,
+    /// From a JAAS file or from Bitnami's variables.
+    jaas: Option<Result<JaasFile, String>>,
+    cluster_id: Option<String>,
+}
+
+impl Settings {
+    /// Gathers and checks the settings. `overrides` are `key=value` texts.
+    pub fn gather(
+        file: Option<&Path>,
+        variables: impl Iterator<Item = (String, String)>,
+        overrides: &[String],
+    ) -> Result<Settings, ConfigError> {
+        let mut settings = Settings::default();
+        if let Some(path) = file {
+            settings.read_file(path)?;
+        }
+        let variables: BTreeMap<String, String> = variables.collect();
+        for EnvSetting { variable, key, value } in environment::settings(variables.clone().into_iter()) {
+            settings.set(key, value, Source::Environment(variable));
+        }
+        for text in overrides {
+            let Some((key, value)) = text.split_once('=') else {
+                let why = format!("--override {text}: write it as key=value");
+                return Err(ConfigError::Together(why));
+            };
+            settings.set(key.trim().to_owned(), value.trim().to_owned(), Source::Override);
+        }
+        settings.check()?;
+        settings.share_node_id();
+        settings.read_users(&variables).map_err(ConfigError::Together)?;
+        settings.cluster_id =
+            bitnami::CLUSTER_ID.iter().find_map(|name| variables.get(*name).filter(|id| !id.is_empty())).cloned();
+        Ok(settings)
+    }
+
+    fn read_users(&mut self, variables: &BTreeMap<String, String>) -> Result<(), String> {
+        self.jaas = variables.get("KAFKA_OPTS").and_then(|options| jaas_file::read(options));
+        let Some(users) = bitnami::Users::read(variables)? else { return Ok(()) };
+        self.set_default("sasl.enabled.mechanisms", bitnami::MECHANISMS, Source::Default);
+        if self.value("process.roles").contains("controller") {
+            let enabled = self.iter().filter(|(key, _)| key.ends_with("sasl.enabled.mechanisms"));
+            self.first_users = users.scram_users(&enabled.map(|(_, set)| set.value.as_str()).collect::<String>());
+        }
+        // Clients' SCRAM credentials must not open a controller listener that uses another mechanism.
+        let mechanism = self.value("sasl.mechanism.controller.protocol").to_owned();
+        let listeners = self.value("controller.listener.names").to_lowercase();
+        for name in config::list_items(&listeners).into_iter().filter(|_| mechanism != "GSSAPI") {
+            self.set_default(&format!("listener.name.{name}.sasl.enabled.mechanisms"), &mechanism, Source::Default);
+        }
+        let modules = users.login_modules(&config::list_items(self.value("controller.listener.names")));
+        self.jaas.get_or_insert(Ok(modules));
+        Ok(())
+    }
+
+    /// Adds the container image's defaults, which rank below the file and the environment.
+    #[must_use]
+    pub fn with_container_defaults(mut self) -> Settings {
+        if self.value("process.roles").trim() != "controller" && self.own("listeners").is_none() {
+            self.set_default("advertised.listeners", "PLAINTEXT://localhost:9092", Source::Image);
+            let everywhere = |item: &str| match item.split_once("://").zip(item.rsplit_once(':')) {
+                Some(((name, _), (_, port))) => format!("{name}://0.0.0.0:{port}"),
+                None => item.to_owned(),
+            };
+            let listeners: Vec<_> =
+                config::list_items(self.value("advertised.listeners")).into_iter().map(everywhere).collect();
+            self.set_default("listeners", &listeners.join(","), Source::Image);
+        }
+        // Who can reach the container is decided outside of it.
+        self.set_default("allow.sasl.without.tls", "true", Source::Image);
+        if self.own("log.dir").is_none() {
+            self.set_default("log.dirs", "/var/lib/kafka/data", Source::Image);
+        }
+        self
+    }
+
+    fn set_default(&mut self, key: &str, value: &str, source: Source) {
+        self.values.entry(key.to_owned()).or_insert_with(|| Setting { value: value.to_owned(), source });
+    }
+
+    /// What was set, or the default.
+    fn value(&self, key: &str) -> &str {
+        self.own(key).map(|set| set.value.as_str()).or_else(|| broker::find(key)?.default).unwrap_or_default()
+    }
+
+    pub(super) fn jaas(&self) -> Option<&Result<JaasFile, String>> {
+        self.jaas.as_ref()
+    }
+
+    /// The cluster id from Bitnami's variables.
+    pub fn cluster_id(&self) -> Option<&str> {
+        self.cluster_id.as_deref()
+    }
+
+    /// With the SCRAM users that a new cluster begins with, from the arguments of `--add-scram`.
+    ///
+    /// # Errors
+    /// An argument that makes no user.
+    pub fn with_first_users(mut self, arguments: &[String]) -> Result<Settings, ConfigError> {
+        let named = |why| ConfigError::Together(format!("--add-scram: {why}"));
+        let users = arguments.iter().map(|argument| initial_users::read(argument, rand::random()).map_err(named));
+        self.first_users.extend(users.collect::<Result<Vec<_>, _>>()?);
+        Ok(self)
+    }
+
+    /// With the settings of a revision over those that the node was given.
+    ///
+    /// # Errors
+    /// A setting that this software does not know, or a value that it does not take.
+    pub fn under(mut self, revision: &str, values: BTreeMap<String, String>) -> Result<Settings, ConfigError> {
+        for (key, value) in values {
+            self.set(key, value, Source::Revision(revision.to_owned()));
+        }
+        self.check()?;
+        Ok(self)
+    }
+
+    /// The SCRAM users that a new cluster begins with.
+    pub fn first_users(&self) -> &[ScramUser] {
+        &self.first_users
+    }
+
+    fn read_file(&mut self, path: &Path) -> Result<(), ConfigError> {
+        let bytes =
+            std::fs::read(path).map_err(|error| ConfigError::File { path: path.to_owned(), why: error.to_string() })?;
+        let text = properties::decode(&bytes);
+        let entries = properties::parse(&text).map_err(|why| ConfigError::Syntax { path: path.to_owned(), why })?;
+        for entry in entries {
+            let source = Source::File { path: path.to_owned(), line: entry.line };
+            self.set(entry.key, entry.value.trim().to_owned(), source);
+        }
+        Ok(())
+    }
+
+    /// `broker.id` is the old name of `node.id`: who sets one of them has set both (`KafkaConfig.populateSynonyms`).
+    fn share_node_id(&mut self) {
+        for (name, other) in [("broker.id", "node.id"), ("node.id", "broker.id")] {
+            let is_id = |set: &&Setting| set.value.trim().parse::<i32>().is_ok_and(|id| id >= 0);
+            if let Some(set) = self.own(name).filter(is_id).cloned() {
+                self.values.entry(other.to_owned()).or_insert(set);
+            }
+        }
+    }
+
+    fn set(&mut self, key: String, value: String, source: Source) {
+        // Listener names are case-insensitive, and their settings are looked up in lower case.
+        let key = match key.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.')) {
+            Some((listener, setting)) => format!("listener.name.{}.{setting}", listener.to_ascii_lowercase()),
+            None => key,
+        };
+        self.values.insert(key, Setting { value, source });
+    }
+
+    /// What was set under this very name.
+    pub fn own(&self, key: &str) -> Option<&Setting> {
+        self.values.get(key)
+    }
+
+    /// Everything that was set, sorted.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &Setting)> {
+        self.values.iter().map(|(key, setting)| (key.as_str(), setting))
+    }
+
+    /// Settings that were set but change nothing, sorted; for the one warning at start.
+    pub fn without_effect(&self) -> Vec<&str> {
+        let missed = |key: &str, set: &Setting| match definition(key) {
+            // Who writes the default down expects nothing.
+            Some(def) if def.support == Support::KnownUnused => Some(set.value.trim()) != def.default,
+            _ => true,
+        };
+        let known = self.iter().filter(|(key, set)| !is_unknown_variable(key, set));
+        known.filter(|(key, set)| !self.has_effect(key) && missed(key, set)).map(|(key, _)| key).collect()
+    }
+
+    /// Variables that begin as those for settings do, and stand for none; with what may have been meant.
+    pub fn unknown_variables(&self) -> Vec<String> {
+        let unknown = self.iter().filter(|(key, set)| is_unknown_variable(key, set));
+        unknown.map(|(key, set)| format!("{}{}", set.source, hint(key))).collect()
+    }
+
+    /// Whether anything here depends on the setting. Of those for a single listener some do, if there is the listener.
+    pub fn has_effect(&self, key: &str) -> bool {
+        let used = |def: &ConfigDef| def.support != Support::KnownUnused;
+        match broker::of_listener(key) {
+            Some((listener, setting)) => {
+                let known = [&OF_LISTENERS[..], &sasl::OF_LISTENERS, &oauth::OF_LISTENERS, &TLS_SETTINGS];
+                known.iter().any(|settings| settings.contains(&setting)) && self.names_listener(listener)
+            }
+            None => broker::find(key).is_some_and(used),
+        }
+    }
+
+    fn names_listener(&self, name: &str) -> bool {
+        let value = |key: &str| self.value(key);
+        let named = |item: &str| item.split_once("://").is_some_and(|(own, _)| own.trim().eq_ignore_ascii_case(name));
+        // A broker alone has no listener of controllers, and connects to theirs.
+        let is_theirs = |own: &str| own.eq_ignore_ascii_case(name);
+        config::list_items(value("listeners")).into_iter().any(named)
+            || config::list_items(value("controller.listener.names")).into_iter().any(is_theirs)
+    }
+
+    fn check(&self) -> Result<(), ConfigError> {
+        for (key, setting) in self.iter() {
+            let from = setting.source.to_string();
+            let Some(def) = definition(key) else {
+                // Other programs have variables that begin in the same way: Kafka passes over them, and here a warning names
+                // them.
+                if broker::is_passed_over(key)
+                    || (is_unknown_variable(key, setting) && !environment::must_be_understood(key))
+                {
+                    continue;
+                }
+                return Err(ConfigError::Unknown { key: key.to_owned(), from, hint: hint(key) });
+            };
+            if broker::dynamic_only(key) {
+                let hint = "; it can only be set while the broker runs, with kafka-configs.sh".to_owned();
+                return Err(ConfigError::Unknown { key: key.to_owned(), from, hint });
+            }
+            config::check(def, &setting.value, true).map_err(|why| ConfigError::Value {
+                key: key.to_owned(),
+                value: if def.sensitive() { "[hidden]".to_owned() } else { setting.value.clone() },
+                from,
+                why: why.0,
+            })?;
+        }
+        Ok(())
+    }
+}
+
+fn is_unknown_variable(key: &str, set: &Setting) -> bool {
+    matches!(set.source, Source::Environment(_)) && definition(key).is_none() && !broker::is_passed_over(key)
+}
+
+/// The definition of a setting, with or without a listener prefix.
+pub fn definition(key: &str) -> Option<&'static ConfigDef> {
+    broker::find(broker::base_name(key).unwrap_or(key))
+}
+
+fn hint(key: &str) -> String {
+    match nearest(broker::all().iter().copied(), key) {
+        Some(def) => format!("; did you mean {}?", def.name),
+        None => "; remove it or correct its name (--print-config lists all settings)".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn gather(overrides: &[&str]) -> Result<Settings, ConfigError> {
+        let overrides: Vec<String> = overrides.iter().map(|s| (*s).to_owned()).collect();
+        Settings::gather(None, std::iter::empty(), &overrides)
+    }
+
+    #[test]
+    fn unknown_variables_are_named_and_passed_over() {
+        let variables = [("KAFKA_NUM_PARTITION", "1"), ("KAFKA_NUM_PARTITIONS", "3")];
+        let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let settings = Settings::gather(None, variables.into_iter(), &[]).unwrap();
+        let told = settings.unknown_variables();
+        assert_eq!(told, ["environment variable KAFKA_NUM_PARTITION; did you mean num.partitions?"]);
+        assert!(settings.without_effect().is_empty());
+        assert!(gather(&["log.retention.hour=1"]).is_err());
+    }
+
+    #[test]
+    fn unknown_security_and_retention_variables_stop_the_start() {
+        let with = |name: &str| Settings::gather(None, [(name.to_owned(), "1".to_owned())].into_iter(), &[]);
+        for name in ["KAFKA_LOG_RETENTION_HOUR", "KAFKA_CFG_AUTHORIZER_CLASS", "KAFKA_TLS_TYPE", "KAFKA_SUPER_USER"] {
+            assert!(with(name).unwrap_err().to_string().contains(name), "{name}");
+        }
+        for name in ["KAFKA_SASL_USERNAME", "KAFKA_SASL_MECHANISM", "KAFKA_SECURITY_PROTOCOL", "KAFKA_SSL_CA_LOCATION"]
+        {
+            assert!(with(name).is_ok(), "{name}");
+        }
+    }
+
+    #[test]
+    fn override_beats_environment_beats_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("server.properties");
+        std::fs::write(&path, "num.partitions=2\nnode.id=7\nlog.retention.hours=1\n").unwrap();
+        let env = [("KAFKA_NUM_PARTITIONS", "3"), ("KAFKA_NODE_ID", "8")];
+        let env = env.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
+        let settings = Settings::gather(Some(&path), env, &["node.id=9".to_owned()]).unwrap();
+        let value = |key| settings.own(key).unwrap().value.clone();
+        assert_eq!((value("log.retention.hours"), value("num.partitions"), value("node.id")), {
+            ("1".to_owned(), "3".to_owned(), "9".to_owned())
+        });
+        assert_eq!(settings.own("node.id").unwrap().source, Source::Override);
+    }
+
+    #[test]
+    fn unknown_names_are_refused_with_the_nearest() {
+        let error = gather(&["log.retention.hour=1"]).unwrap_err().to_string();
+        assert!(error.contains("did you mean log.retention.hours?"), "{error}");
+        assert!(gather(&["xyzzy=1"]).unwrap_err().to_string().contains("xyzzy"));
+    }
+
+    #[test]
+    fn plugin_and_retired_settings_pass_with_a_warning() {
+        let settings = gather(&[
+            "confluent.support.metrics.enable=false",
+            "zookeeper.connect=zk:2181",
+            "log.cleaner.threads=2",
+            "log.cleaner.enable=true",
+            "num.partitions=4",
+        ])
+        .unwrap();
+        let expected = ["confluent.support.metrics.enable", "log.cleaner.threads", "zookeeper.connect"];
+        assert_eq!(settings.without_effect(), expected);
+    }
+
+    #[test]
+    fn bad_values_name_setting_value_and_limit() {
+        let error = gather(&["num.partitions=0"]).unwrap_err().to_string();
+        assert_eq!(error, "num.partitions=0 (--override): must be at least 1");
+        let error = gather(&["log.cleanup.policy=compact"]).unwrap_err().to_string();
+        assert!(error.contains("compaction is not available"), "{error}");
+        assert!(gather(&["remote.log.storage.system.enable=true"]).is_err());
+        assert!(gather(&["leader.replication.throttled.rate=5"]).is_err());
+        assert!(gather(&["num.partitions"]).is_err());
+    }
+}

@@ -1,0 +1,147 @@
+//! Collects the faults of the data directories, drives repairs, and keeps the partition lists current.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use millrace_log::PartitionKey;
+use millrace_replica::{Conflict, Side};
+use millrace_store::StoreError;
+use tokio::sync::watch;
+
+use super::repair::{self, Repairs, partition_name};
+use crate::Broker;
+use crate::storage::{Fault, FaultKind, layout, partition_list};
+
+const INTERVAL: Duration = Duration::from_millis(500);
+/// Writing the partition lists takes at most one part in this many of the time.
+const LIST_SHARE: u32 = 50;
+/// Partitions reported per kind of fault.
+const MAX_PARTITIONS: usize = 100;
+
+pub struct StorageMonitor {
+    broker: Arc<Broker>,
+    /// Damaged directories that were replaced, until the operator deletes them.
+    set_aside: Vec<PathBuf>,
+    /// The count of log changes that the partition lists show, and when they may be written again.
+    listed: Option<(u64, Instant)>,
+}
+
+impl StorageMonitor {
+    pub fn new(broker: Arc<Broker>, dirs: &[PathBuf]) -> StorageMonitor {
+        let set_aside = dirs.iter().flat_map(|dir| layout::set_aside_in(dir)).collect();
+        StorageMonitor { broker, set_aside, listed: None }
+    }
+
+    /// Runs until it is dropped. `withdrawn` receives the replicas that must neither lead nor be in the ISR.
+    pub async fn run(mut self, withdrawn: watch::Sender<BTreeSet<PartitionKey>>) {
+        let (broker, mut repairs) = (self.broker.clone(), Repairs::default());
+        loop {
+            let (mut faults, found, empty);
+            let inspect = move || (self.inspect(), repair::find(&self.broker), self.empty_replacements(), self);
+            let Ok(inspected) = tokio::task::spawn_blocking(inspect).await else { return };
+            (faults, found, empty, self) = inspected;
+            let (damaged, mut leaving) = repairs.assess(&broker, &found);
+            leaving.extend(empty);
+            let conflicts = broker.replicas.conflicts();
+            leaving.extend(conflicts.iter().filter(|one| one.side == Side::Leader).map(|one| one.partition));
+            faults.extend(conflicts.iter().take(MAX_PARTITIONS).filter_map(|one| diverged(&broker, one)));
+            faults.extend(damaged);
+            broker.storage.report(faults);
+            withdrawn.send_if_modified(|before| std::mem::replace(before, leaving.clone()) != leaving);
+            repairs.run(&broker, &found, &leaving).await;
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+
+    /// Replicas that an unclean election must not choose: they are empty only because their store was set aside, and
+    /// would make a salvaged replica truncate everything.
+    fn empty_replacements(&self) -> Vec<PartitionKey> {
+        let dirs = self.broker.replicas.dirs().iter().filter(|_| !self.set_aside.is_empty());
+        let replaced: Vec<_> = dirs.filter(|dir| layout::is_replacement(dir.path())).map(|dir| dir.id()).collect();
+        if replaced.is_empty() {
+            return Vec::new();
+        }
+        let (image, node) = (self.broker.image(), self.broker.node_id);
+        let awaits_election = |key: &PartitionKey| {
+            let known = image.partition_by_id(*key);
+            known.is_some_and(|p| !p.has_leader() && !p.isr.contains(&node) && !p.elr.contains(&node))
+        };
+        let partitions = self.broker.replicas.partitions().into_iter();
+        let empty = partitions.filter(|one| one.log_end_offset() == 0 && replaced.contains(&one.dir().0));
+        empty.map(|one| (one.topic_id(), one.index())).filter(awaits_election).collect()
+    }
+
+    /// Blocks on the disk.
+    fn inspect(&mut self) -> Vec<Fault> {
+        self.broker.backups.end_if_idle();
+        let changes = self.broker.replicas.logs().changes();
+        if self.listed.is_none_or(|(listed, due)| listed != changes && Instant::now() >= due) {
+            let begin = Instant::now();
+            write_partition_lists(&self.broker);
+            self.listed = Some((changes, begin + begin.elapsed() * LIST_SHARE));
+        }
+        self.set_aside.retain(|path| path.exists());
+        let remedy = "Check the disk. Delete this directory once no partition is under-replicated or offline.";
+        let set_aside = |path: &PathBuf| Fault::new(FaultKind::SetAside, path, "damaged data was moved here", remedy);
+        self.set_aside
+            .iter()
+            .map(set_aside)
+            .chain(directories(&self.broker))
+            .chain(unknown_logs(&self.broker))
+            .collect()
+    }
+}
+
+/// Blocks on the disk.
+pub fn write_partition_lists(broker: &Broker) {
+    for dir in broker.replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
+        let image = broker.controller.images().borrow().clone();
+        let entries = partition_list::of_dir(&broker.replicas, &image, dir);
+        if let Err(error) = partition_list::write(dir.path(), entries) {
+            tracing::debug!(dir = %dir.path().display(), %error, "failed to write the partition list");
+        }
+    }
+}
+
+fn directories(broker: &Broker) -> impl Iterator<Item = Fault> {
+    broker.replicas.dirs().iter().filter_map(|dir| match dir.store() {
+        Ok(store) if store.is_full() => {
+            let remedy = "Free some space, delete topics, or shorten their retention.";
+            Some(Fault::new(FaultKind::DiskFull, dir.path(), "the disk is full, so producers are refused", remedy))
+        }
+        Err(StoreError::Corrupt { what, .. }) => {
+            Some(Fault::new(FaultKind::Damaged, dir.path(), what, "The directory is offline until a restart."))
+        }
+        Ok(_) | Err(_) => None,
+    })
+}
+
+fn unknown_logs(broker: &Broker) -> impl Iterator<Item = Fault> {
+    broker.replicas.unknown_logs().into_iter().take(MAX_PARTITIONS).map(|((topic, index), slot)| {
+        let cause = format!("the metadata does not know partition {index} of topic id {topic}; its log is kept");
+        let remedy =
+            "Restore the newer metadata, or stop the broker and run `millrace storage repair DIR --delete-unknown`.";
+        Fault::new(FaultKind::UnknownLog, slot.dir.path(), cause, remedy)
+    })
+}
+
+fn diverged(broker: &Broker, conflict: &Conflict) -> Option<Fault> {
+    let (cause, remedy) = match conflict.side {
+        Side::Leader => (
+            "a follower has committed records that this leader lacks",
+            "This replica gives up the leadership. If the partition stays offline, run `millrace leader elect TOPIC --unclean`.",
+        ),
+        Side::Follower => (
+            "the leader lacks these committed records, so this follower keeps them",
+            "If the leader does not change, save them with `millrace storage dump`, then reassign the replica away and back.",
+        ),
+    };
+    let fault =
+        Fault::new(FaultKind::Diverged, broker.replicas.logs().slot(conflict.partition)?.dir.path(), cause, remedy);
+    Some(
+        fault
+            .at(partition_name(&broker.image(), conflict.partition), conflict.offsets.start..=conflict.offsets.end - 1),
+    )
+}

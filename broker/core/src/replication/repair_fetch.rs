@@ -1,0 +1,74 @@
+//! Fetches single batches from another replica, leader or follower, to replace damaged ones.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use millrace_log::batch::LENGTH_PREFIX;
+use millrace_log::{BatchView, PartitionKey};
+use millrace_metadata::NodeId;
+use millrace_store::BatchMeta;
+use millrace_wire::follow::{FollowedPartition, FollowerFetch, REPAIR_REPLICA_ID};
+
+use super::leader_connection::{Address, FetchLink, LinkError, SocketOptions};
+use crate::Broker;
+
+const MAX_BYTES: i32 = 1 << 20;
+
+/// Those of `wanted` that broker `source` can serve, with verified checksums.
+///
+/// # Errors
+/// The broker did not respond.
+pub async fn fetch_copies(
+    broker: &Broker,
+    source: NodeId,
+    (topic, index): PartitionKey,
+    wanted: &[BatchMeta],
+) -> Result<Vec<Bytes>, LinkError> {
+    let config = broker.config.current();
+    let address = Address::of(&broker.image(), source, &config.inter_broker_listener);
+    let address = address.ok_or_else(|| std::io::Error::other("it has no inter-broker listener"))?;
+    let options = SocketOptions::of(&config, &broker.tls);
+    let mut link = FetchLink::connect(&address, format!("broker-{}-repair", broker.node_id), options).await?;
+    let (mut copies, mut next_offset) = (Vec::new(), 0);
+    for batch in wanted {
+        if batch.last_offset < next_offset {
+            continue;
+        }
+        let partition = FollowedPartition {
+            topic_id: topic.0,
+            index,
+            leader_epoch: -1,
+            // The log start may lie inside the batch.
+            offset: batch.last_offset,
+            last_fetched_epoch: -1,
+            log_start: -1,
+            max_bytes: MAX_BYTES,
+            high_watermark: None,
+        };
+        let request = FollowerFetch {
+            max_wait_ms: 0,
+            min_bytes: 0,
+            max_bytes: MAX_BYTES,
+            session_id: 0,
+            session_epoch: -1,
+            replica_id: REPAIR_REPLICA_ID,
+            replica_epoch: -1,
+            partitions: &[partition],
+            forgotten: &[],
+        };
+        link.send(&request).await?;
+        let mut records = link.receive(Duration::ZERO).await?.partitions.pop().map(|p| p.records).unwrap_or_default();
+        while let Some((copy, last_offset)) = split_batch(&mut records) {
+            next_offset = last_offset + 1;
+            copies.extend(wanted.iter().any(|batch| batch.last_offset == last_offset).then_some(copy));
+        }
+    }
+    Ok(copies)
+}
+
+/// The next whole batch with a valid checksum, and its last offset.
+fn split_batch(records: &mut Bytes) -> Option<(Bytes, i64)> {
+    let size = usize::try_from(BatchView::new(records)?.length_field()).ok()? + LENGTH_PREFIX;
+    let last_offset = BatchView::new(records.get(..size)?).filter(BatchView::crc_matches)?.last_offset();
+    Some((records.split_to(size), last_offset))
+}

@@ -1,0 +1,149 @@
+//! SASL and the authorizer on the controller listener.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use millrace_config::ControllerSasl;
+use millrace_controller::{Caller, NodeAuthorizer, NodeSasl, SaslExchange, SaslStep};
+use millrace_metadata::Image;
+use millrace_metadata::image::AclSet;
+use millrace_metadata::scram::{MIN_ITERATIONS, ScramUser};
+use millrace_net::tls::ListenerTls;
+use millrace_security::sasl::{
+    Entrance, Login, LoginStep, Mechanism, ScramDirectory, Session, credential, random_text, salted_password,
+};
+use millrace_security::{Authorizer, CLUSTER_NAME, Operation, Policy, Principal, ResourceKind, Subject};
+use parking_lot::Mutex;
+
+/// Requires `ClusterAction`, as Kafka's `ControllerApis` do.
+#[derive(Debug)]
+pub struct ControllerAuthorizer {
+    tls: Option<Arc<ListenerTls>>,
+    authorizer: Authorizer,
+    /// The ACLs that `authorizer` has.
+    acls: Mutex<Arc<AclSet>>,
+}
+
+impl ControllerAuthorizer {
+    pub fn new(policy: Policy, tls: Option<Arc<ListenerTls>>) -> ControllerAuthorizer {
+        ControllerAuthorizer { tls, authorizer: Authorizer::acls(policy), acls: Mutex::default() }
+    }
+
+    fn principal(&self, caller: &Caller<'_>) -> Result<Principal, String> {
+        match (caller.user, &self.tls) {
+            (Some(user), _) => Ok(Principal::user(user)),
+            (None, Some(tls)) => {
+                tls.context().principal(caller.certificate.map(std::slice::from_ref)).map_err(|why| why.to_string())
+            }
+            (None, None) => Ok(Principal::anonymous()),
+        }
+    }
+}
+
+impl NodeAuthorizer for ControllerAuthorizer {
+    fn authorize(&self, caller: &Caller<'_>, image: &Image) -> Result<(), String> {
+        let (principal, mut acls) = (self.principal(caller)?, self.acls.lock());
+        if !Arc::ptr_eq(&acls, image.acls()) {
+            self.authorizer.follow(image.acls().iter());
+            *acls = image.acls().clone();
+        }
+        let subject = Subject { principal: &principal, host: caller.address, api: "" };
+        if self.authorizer.would_allow(subject, Operation::ClusterAction, ResourceKind::Cluster, CLUSTER_NAME) {
+            return Ok(());
+        }
+        let remedy = match principal == Principal::anonymous() {
+            true => {
+                "use SSL or SASL on the controller listener, or add an ACL for the nodes' hosts; see docs/security.md"
+            }
+            false => "add the nodes to super.users",
+        };
+        Err(format!("{principal} may not do ClusterAction; {remedy}"))
+    }
+}
+
+/// PLAIN and SCRAM between nodes and controllers.
+#[derive(Debug)]
+pub struct ControllerLogin {
+    config: ControllerSasl,
+    /// This node's own credentials, which a user of the same name in the metadata cannot lock out.
+    own: Option<ScramUser>,
+    /// From `--add-scram`; valid until this controller has metadata.
+    first_users: Vec<ScramUser>,
+}
+
+impl ControllerLogin {
+    pub fn new(config: ControllerSasl, first_users: Vec<ScramUser>) -> ControllerLogin {
+        let own = match config.mechanism {
+            Mechanism::Scram(mechanism) => {
+                let salt = random_text(rand::random()).into_bytes();
+                let salted = salted_password(mechanism, config.credentials.password.expose(), &salt, MIN_ITERATIONS);
+                let credential = credential(mechanism, &salted, &salt, MIN_ITERATIONS);
+                Some(ScramUser { name: config.credentials.user.clone(), mechanism, credential })
+            }
+            Mechanism::Plain | Mechanism::OauthBearer | Mechanism::AwsMskIam => None,
+        };
+        ControllerLogin { config, own, first_users }
+    }
+}
+
+impl NodeSasl for ControllerLogin {
+    fn client(&self) -> io::Result<(String, Box<dyn SaslExchange>)> {
+        let ControllerSasl { mechanism, credentials, .. } = &self.config;
+        let login = Login::new(*mechanism, credentials.clone(), random_text(rand::random()));
+        Ok((mechanism.name().to_owned(), Box::new(Client(login))))
+    }
+
+    fn server(&self, mechanism: &str, image: &Image) -> Result<Box<dyn SaslExchange>, String> {
+        if mechanism.is_empty() {
+            return Err("it does not use SASL; give all nodes the same protocol for the controller listener".to_owned());
+        }
+        let mut users = image.scram().clone();
+        for user in self.first_users.iter().filter(|_| image.cluster_id.is_empty()) {
+            if users.credential(&user.name, user.mechanism).is_none() {
+                users.set(user);
+            }
+        }
+        self.own.iter().for_each(|own| users.set(own));
+        let scram = Arc::new(ScramDirectory::new(rand::random()));
+        scram.follow(&users);
+        let mut session = Session::new(Arc::new(Entrance {
+            mechanisms: self.config.enabled.clone(),
+            plain: self.config.plain.clone(),
+            scram,
+            lifetimes: BTreeMap::new(),
+            tokens: None,
+            access_keys: None,
+            clock: Duration::default,
+        }));
+        session
+            .handshake(mechanism, true, Instant::now(), random_text(rand::random()))
+            .map_err(|refusal| refusal.why)?;
+        Ok(Box::new(Server(session)))
+    }
+}
+
+struct Client(Login);
+
+impl SaslExchange for Client {
+    fn step(&mut self, token: &[u8]) -> Result<SaslStep, String> {
+        Ok(match self.0.step(token).map_err(|error| error.to_string())? {
+            LoginStep::Send(token) => SaslStep::Continue(token),
+            LoginStep::Done => SaslStep::Done { token: Vec::new(), user: String::new() },
+        })
+    }
+}
+
+struct Server(Session);
+
+impl SaslExchange for Server {
+    fn step(&mut self, token: &[u8]) -> Result<SaslStep, String> {
+        // The peer sees this text too, so it must not say whether the user exists.
+        let welcome = self.0.token(token, Instant::now()).map_err(|refusal| refusal.told)?;
+        Ok(match welcome.user {
+            None => SaslStep::Continue(welcome.token),
+            Some(user) => SaslStep::Done { token: welcome.token, user: user.name().to_owned() },
+        })
+    }
+}

@@ -1,0 +1,268 @@
+//! The answer to a scrape while it is put together, and its two formats.
+
+use millrace_config::{Level, MetricsConfig};
+use millrace_core::metrics::Spread;
+use prometheus::proto::{Bucket, Counter, Gauge, Histogram, Metric, MetricFamily, MetricType};
+use prometheus::{Encoder, TextEncoder};
+
+use super::jmx_names::Aliases;
+use super::series::{Budget, Kind, Series, family, label};
+
+/// Names and values.
+pub type Labels<'a> = &'a [(&'static str, &'a str)];
+
+/// A histogram's lines besides those of its borders: the last bucket, the sum and the count.
+const SPREAD_LINES: usize = 3;
+
+/// Gathers series, within the limits that the settings give.
+pub struct Page<'a> {
+    config: &'a MetricsConfig,
+    aliases: Aliases<'a>,
+    families: Vec<MetricFamily>,
+    budget: Budget,
+}
+
+impl<'a> Page<'a> {
+    pub fn new(config: &'a MetricsConfig, aliases: Aliases<'a>) -> Page<'a> {
+        Page { config, aliases, families: Vec::new(), budget: Budget { room: config.max_series, left_out: 0 } }
+    }
+
+    /// Whether series of this level are shown.
+    pub fn shows(&self, level: Level) -> bool {
+        self.config.level >= level
+    }
+
+    /// Whether the topic has series of its own.
+    pub fn shows_topic(&self, topic: &str) -> bool {
+        let names = |item: &String| match item.strip_suffix('*') {
+            Some(beginning) => topic.starts_with(beginning),
+            None => item == topic,
+        };
+        !self.config.excluded.iter().any(names)
+    }
+
+    /// How many series found no room.
+    pub fn left_out(&self) -> usize {
+        self.budget.left_out
+    }
+
+    /// A series without labels.
+    pub fn one(&mut self, series: &Series, value: impl Into<Value>) {
+        let value = value.into();
+        self.many(series, |out| out.put(&[], value));
+    }
+
+    /// As [`Page::one`], also if there is no room left.
+    pub fn always(&mut self, series: &Series, value: impl Into<Value>) {
+        self.budget.room += 1;
+        self.one(series, value);
+    }
+
+    /// Series that a library names and counts.
+    pub fn foreign(&mut self, families: Vec<MetricFamily>) {
+        self.families.extend(families.into_iter().filter(|family| !family.get_metric().is_empty()));
+    }
+
+    /// A series with labels; `fill` is not called if it is not shown.
+    pub fn many(&mut self, series: &Series, fill: impl FnOnce(&mut Samples<'_>)) {
+        let is_own = self.config.names.own && !series.name.is_empty();
+        if !self.shows(series.level) || !(is_own || self.config.names.has_foreign()) {
+            return;
+        }
+        let before = self.budget;
+        let mut samples = Samples { kind: series.kind, metrics: Vec::new(), budget: &mut self.budget };
+        fill(&mut samples);
+        let metrics = samples.metrics;
+        if !is_own {
+            // Only what stands in the answer takes room.
+            self.budget = before;
+        }
+        if metrics.is_empty() {
+            return;
+        }
+        self.aliases.add(series, &metrics, &mut self.budget);
+        if is_own {
+            self.families.push(family(series.name, series.help, kind(series.kind), metrics));
+        }
+    }
+
+    /// Everything, in groups that are never empty.
+    pub fn families(mut self) -> Vec<MetricFamily> {
+        self.families.extend(self.aliases.into_families());
+        self.families
+    }
+
+    /// The text in Prometheus' own format, or in that of OpenMetrics.
+    pub fn text(self, open_metrics: bool) -> String {
+        let mut text = Vec::new();
+        // Writing into memory does not fail.
+        if let Err(error) = TextEncoder::new().encode(&self.families(), &mut text) {
+            tracing::error!(%error, "metrics cannot be written");
+        }
+        let text = String::from_utf8(text).unwrap_or_default();
+        if open_metrics { to_open_metrics(&text) } else { text }
+    }
+}
+
+/// The number that a sample has.
+#[derive(Debug, Clone, Copy)]
+pub struct Value(pub f64);
+
+impl From<f64> for Value {
+    fn from(value: f64) -> Value {
+        Value(value)
+    }
+}
+
+impl From<u64> for Value {
+    fn from(value: u64) -> Value {
+        Value(value as f64)
+    }
+}
+
+impl From<i64> for Value {
+    fn from(value: i64) -> Value {
+        Value(value as f64)
+    }
+}
+
+impl From<usize> for Value {
+    fn from(value: usize) -> Value {
+        Value(value as f64)
+    }
+}
+
+/// Samples of one series.
+pub struct Samples<'a> {
+    kind: Kind,
+    metrics: Vec<Metric>,
+    budget: &'a mut Budget,
+}
+
+impl Samples<'_> {
+    pub fn put(&mut self, labels: Labels<'_>, value: impl Into<Value>) {
+        let Some(mut metric) = self.next(1, labels) else { return };
+        let Value(value) = value.into();
+        match self.kind {
+            Kind::Counter => {
+                let mut counter = Counter::default();
+                counter.set_value(value);
+                metric.set_counter(counter);
+            }
+            Kind::Gauge | Kind::Histogram => {
+                let mut gauge = Gauge::default();
+                gauge.set_value(value);
+                metric.set_gauge(gauge);
+            }
+        }
+        self.metrics.push(metric);
+    }
+
+    pub fn spread(&mut self, labels: Labels<'_>, spread: &Spread) {
+        let Some(mut metric) = self.next(spread.buckets.len() + SPREAD_LINES, labels) else { return };
+        let mut seen = 0;
+        let bucket = |(border, count): &(f64, u64)| {
+            seen += count;
+            let mut bucket = Bucket::default();
+            bucket.set_upper_bound(*border);
+            bucket.set_cumulative_count(seen);
+            bucket
+        };
+        let buckets = spread.buckets.iter().map(bucket).collect();
+        let mut histogram = Histogram::default();
+        histogram.set_bucket(buckets);
+        histogram.set_sample_count(seen + spread.above);
+        histogram.set_sample_sum(spread.sum);
+        metric.set_histogram(histogram);
+        self.metrics.push(metric);
+    }
+
+    fn next(&mut self, lines: usize, labels: Labels<'_>) -> Option<Metric> {
+        let labels = || labels.iter().map(|(name, value)| label(name, value)).collect();
+        self.budget.take(lines).then(|| Metric::from_label(labels()))
+    }
+}
+
+fn kind(kind: Kind) -> MetricType {
+    match kind {
+        Kind::Counter => MetricType::COUNTER,
+        Kind::Gauge => MetricType::GAUGE,
+        Kind::Histogram => MetricType::HISTOGRAM,
+    }
+}
+
+/// The formats differ in how a family of counters is called, and in that one of them has an end.
+fn to_open_metrics(text: &str) -> String {
+    const COUNTER: &str = "_total counter";
+    let mut out = String::with_capacity(text.len() + 8);
+    let mut lines = text.split_inclusive('\n').peekable();
+    while let Some(line) = lines.next() {
+        let counts = |line: &str| line.starts_with("# TYPE ") && line.trim_end().ends_with(COUNTER);
+        let heads_counter = line.starts_with("# HELP ") && lines.peek().is_some_and(|next| counts(next));
+        if heads_counter || counts(line) {
+            out += &line.replacen("_total ", " ", 1);
+        } else {
+            out += line;
+        }
+    }
+    out + "# EOF\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metrics::history::History;
+    use millrace_config::Names;
+
+    const BYTES: Series = Series::counter("millrace_bytes_total", "Bytes_total of everything.");
+    const FINE: Series = Series::gauge("millrace_fine", "Fine.").at(Level::PerTopicPerBroker);
+
+    fn config(level: Level, max_series: usize) -> MetricsConfig {
+        let names = Names { own: true, jmx: false, msk: false };
+        MetricsConfig { level, names, excluded: vec!["secret".into(), "tmp-*".into()], max_series }
+    }
+
+    fn page(config: &MetricsConfig, fill: impl FnOnce(&mut Page<'_>), open_metrics: bool) -> (String, usize) {
+        let mut history = History::default();
+        let mut page = Page::new(config, Aliases::new(config.names, &mut history));
+        fill(&mut page);
+        let left_out = page.left_out();
+        (page.text(open_metrics), left_out)
+    }
+
+    #[test]
+    fn both_formats_say_the_same() {
+        let config = config(Level::Default, 10);
+        let fill = |page: &mut Page<'_>| {
+            page.many(&BYTES, |out| out.put(&[("topic", "a\"b\\c\nd")], 3u64));
+            page.one(&FINE, 1u64);
+        };
+        let sample = "millrace_bytes_total{topic=\"a\\\"b\\\\c\\nd\"} 3\n";
+        let help = "Bytes_total of everything.\n";
+        assert_eq!(
+            page(&config, fill, false).0,
+            format!("# HELP millrace_bytes_total {help}# TYPE millrace_bytes_total counter\n{sample}")
+        );
+        assert_eq!(
+            page(&config, fill, true).0,
+            format!("# HELP millrace_bytes {help}# TYPE millrace_bytes counter\n{sample}# EOF\n")
+        );
+    }
+
+    #[test]
+    fn what_is_too_much_is_counted() {
+        let config = config(Level::PerTopicPerPartition, 3);
+        let fill = |page: &mut Page<'_>| page.many(&FINE, |out| (0..5u64).for_each(|n| out.put(&[], n)));
+        let (text, left_out) = page(&config, fill, false);
+        assert_eq!((text.matches("\nmillrace_fine ").count(), left_out), (3, 2));
+    }
+
+    #[test]
+    fn topics_are_left_out_by_name_or_beginning() {
+        let config = config(Level::Default, 10);
+        let mut history = History::default();
+        let page = Page::new(&config, Aliases::new(config.names, &mut history));
+        let shown: Vec<bool> = ["a", "secret", "secrets", "tmp-1", "tmp"].map(|t| page.shows_topic(t)).to_vec();
+        assert_eq!(shown, [true, false, true, false, true]);
+    }
+}
