@@ -1,5 +1,7 @@
 //! Log output, and the levels that clients can change (`BROKER_LOGGER` resources).
 
+mod names;
+
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 
@@ -16,44 +18,13 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
 
+use names::{BROKER, LOGGERS, ShowLogger};
+
 /// The logger that all others take their level from.
 pub const ROOT: &str = "root";
 
 /// Between the name of a room and that of a part of it.
 const PART: &str = "::";
-
-/// Loggers whose level can be changed one by one: the rooms of the program, the parts of the largest one, and the louder
-/// libraries.
-const LOGGERS: &[&str] = &[
-    "h2",
-    "millrace::audit",
-    "millrace_broker",
-    "millrace_broker::api",
-    "millrace_broker::config",
-    "millrace_broker::glue",
-    "millrace_broker::http",
-    "millrace_broker::login",
-    "millrace_broker::metrics",
-    "millrace_broker::net",
-    "millrace_broker::run",
-    "millrace_broker::storage",
-    "millrace_broker::tls",
-    "millrace_broker::token_keys",
-    "millrace_controller",
-    "millrace_groups",
-    "millrace_log",
-    "millrace_metadata",
-    "millrace_replica",
-    "millrace_rpc",
-    "millrace_security",
-    "millrace_state",
-    "millrace_store",
-    "millrace_transactions",
-    "millrace_wire",
-    "openraft",
-    "rustls",
-    "tonic",
-];
 
 /// Libraries that say too much at INFO, with the level that they have unless somebody asks for more. What openraft
 /// warns of is part of every election; what goes wrong, the controller says itself. What rustls warns of strangers can
@@ -79,8 +50,7 @@ pub fn as_line(message: String, json: bool) -> String {
         return message;
     }
     let timestamp = OffsetDateTime::now_utc().format(&Rfc3339).unwrap_or_default();
-    let target = "millrace_broker";
-    serde_json::json!({"timestamp": timestamp, "level": "INFO", "message": message, "target": target}).to_string()
+    serde_json::json!({"timestamp": timestamp, "level": "INFO", "message": message, "target": BROKER}).to_string()
 }
 
 /// Writes a field with its control characters escaped, so that text from a client cannot forge a log line.
@@ -105,7 +75,7 @@ fn level(name: &str) -> Option<(&'static str, LevelFilter)> {
 
 /// The known logger of this name.
 pub fn find(name: &str) -> Option<&'static str> {
-    if name == ROOT { Some(ROOT) } else { LOGGERS.iter().copied().find(|known| *known == name) }
+    if name == ROOT { Some(ROOT) } else { LOGGERS.iter().map(|(known, _)| *known).find(|known| *known == name) }
 }
 
 /// The levels in force. Changes last until the process ends.
@@ -134,9 +104,15 @@ impl Loggers {
         let (filter, handle) = reload::Layer::new(loggers.targets());
         let output = fmt::layer().with_writer(std::io::stderr);
         let output = match json {
-            true => output.json().flatten_event(true).boxed(),
+            true => output.json().flatten_event(true).map_event_format(|format| ShowLogger { format, json }).boxed(),
             false => {
-                output.with_ansi(std::io::stderr().is_terminal()).fmt_fields(debug_fn(escaped).delimited(" ")).boxed()
+                let ansi = std::io::stderr().is_terminal();
+                let format = fmt::format().with_ansi(ansi);
+                output
+                    .with_ansi(ansi)
+                    .fmt_fields(debug_fn(escaped).delimited(" "))
+                    .event_format(ShowLogger { format, json })
+                    .boxed()
             }
         };
         // A second installation, as in tests, keeps the first one's output.
@@ -150,7 +126,7 @@ impl Loggers {
     pub fn levels(&self) -> Vec<(&'static str, &'static str)> {
         let set = self.set.lock();
         let root = set.get(ROOT).copied().unwrap_or("INFO");
-        let mut all: Vec<_> = LOGGERS.iter().map(|name| (*name, effective(&set, name, root))).collect();
+        let mut all: Vec<_> = LOGGERS.iter().map(|(name, _)| (*name, effective(&set, name, root))).collect();
         all.push((ROOT, root));
         all.sort_unstable();
         all
@@ -179,7 +155,7 @@ impl Loggers {
         let set = self.set.lock();
         let filter = |name: &str| level(name).map_or(LevelFilter::INFO, |(_, filter)| filter);
         let root = set.get(ROOT).copied().unwrap_or("INFO");
-        let loggers = LOGGERS.iter().map(|name| (*name, filter(effective(&set, name, root))));
+        let loggers = names::prefixes().map(|(name, prefix)| (prefix, filter(effective(&set, name, root))));
         let targets = Targets::new().with_default(filter(root)).with_targets(loggers);
         match effective(&set, "openraft", root) {
             "ERROR" => targets.with_targets(NO_ERROR.map(|part| (part, LevelFilter::OFF))),
@@ -220,10 +196,38 @@ mod tests {
     }
 
     #[test]
-    fn parts_of_the_broker_exist() {
-        for part in LOGGERS.iter().filter_map(|logger| logger.strip_prefix("millrace_broker::")) {
-            let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src").join(part);
-            assert!(path.is_dir() || path.with_extension("rs").is_file(), "{part}");
+    fn a_logger_controls_its_modules_and_no_others() {
+        let cases = [
+            ("millrace_broker", "millrace_net::tls::reload", true),
+            ("millrace_broker", "millrace_core::broker", true),
+            ("millrace_broker", "millrace_api::authentication", true),
+            ("millrace_broker", "millrace_config::dynamic", true),
+            ("millrace_broker", "millrace_broker::revisions::follower", true),
+            ("millrace_broker", "millrace_client::producer", true),
+            ("millrace_broker", "millrace_coordinator", false),
+            ("millrace_broker::api", "millrace_api::invoke", true),
+            ("millrace_broker::api", "millrace_api::authentication", false),
+            ("millrace_broker::config", "millrace_config::dynamic", true),
+            ("millrace_broker::glue", "millrace_core::replication::fetcher", true),
+            ("millrace_broker::glue", "millrace_core::coordinator::offsets_topic", true),
+            ("millrace_broker::glue", "millrace_core::directory_assignments", true),
+            ("millrace_broker::glue", "millrace_core::broker", false),
+            ("millrace_broker::login", "millrace_api::authentication", true),
+            ("millrace_broker::net", "millrace_net::listener", true),
+            ("millrace_broker::net", "millrace_net::tls::reload", false),
+            ("millrace_broker::run", "millrace_broker::run::start", true),
+            ("millrace_broker::run", "millrace_core::integrity::repair", true),
+            ("millrace_broker::storage", "millrace_core::storage::faults", true),
+            ("millrace_broker::tls", "millrace_net::tls::reload", true),
+            ("millrace_broker::token_keys", "millrace_core::security::jwks", true),
+            ("millrace_groups", "millrace_coordinator::runtime", true),
+            ("millrace_log", "millrace_records", true),
+            ("millrace_store", "millrace_kv", true),
+        ];
+        for (logger, target, controls) in cases {
+            let loggers = Loggers::default();
+            loggers.change(&[(logger, Some("DEBUG"))]);
+            assert_eq!(loggers.targets().would_enable(target, &tracing::Level::DEBUG), controls, "{logger} {target}");
         }
     }
 }
