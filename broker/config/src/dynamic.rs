@@ -58,6 +58,7 @@ impl LiveConfig {
     }
 
     /// The effective settings now.
+    #[inline]
     pub fn current(&self) -> Arc<BrokerConfig> {
         self.current.load_full()
     }

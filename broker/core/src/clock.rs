@@ -14,12 +14,14 @@ pub struct Clock;
 
 impl Clock {
     /// Milliseconds since 1970, 0 before it.
+    #[inline]
     pub fn now_ms(&self) -> i64 {
         SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64)
     }
 
     /// Milliseconds of a clock that nobody sets: for how long something took, on this broker only. Replication goes by
     /// it, so that a step of the wall clock puts no replica out of sync.
+    #[inline]
     pub fn steady_ms(&self) -> i64 {
         STEADY_BASE_MS + BEGUN.elapsed().as_millis() as i64
     }

@@ -22,6 +22,7 @@ pub struct Charge {
 
 impl Charge {
     /// What holds for a client that calls itself `client`.
+    #[inline]
     pub fn of(broker: &Arc<Broker>, conn: &Arc<Conn>, client: Option<&str>) -> Option<Arc<Self>> {
         let client = client.unwrap_or_default();
         let now_ms = || broker.clock.steady_ms();

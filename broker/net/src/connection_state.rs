@@ -137,11 +137,13 @@ impl Conn {
     }
 
     /// Whether the client is a node of the cluster that fetches as one.
+    #[inline]
     pub fn follows(&self) -> bool {
         self.node.get().is_some()
     }
 
     /// The SASL session, where clients have one. The lock is for moments: nothing waits under it.
+    #[inline]
     pub fn login(&self) -> Option<&Mutex<Session>> {
         self.login.as_ref()
     }
@@ -152,6 +154,7 @@ impl Conn {
     }
 
     /// Who the client is; `User:ANONYMOUS` as long as it has not said.
+    #[inline]
     pub fn principal(&self) -> &Principal {
         static ANONYMOUS: LazyLock<Principal> = LazyLock::new(Principal::anonymous);
         self.principal.get().unwrap_or(&ANONYMOUS)
@@ -169,6 +172,7 @@ impl Conn {
 
     /// For a handler that has not done yet what must happen in the order of the requests. To be called before it returns
     /// its future, which then drops the hold.
+    #[inline]
     pub fn hold(self: &Arc<Self>) -> Hold {
         self.held.store(true, Ordering::Release);
         Hold(self.clone())
@@ -189,6 +193,7 @@ impl Conn {
     }
 
     /// Whether the client may use APIs that need authentication.
+    #[inline]
     pub fn is_authenticated(&self) -> bool {
         self.principal.get().is_some()
     }

@@ -66,27 +66,32 @@ pub struct Intake {
 
 impl Intake {
     /// Whether a frame has begun and is not complete.
+    #[inline]
     pub fn is_partial(&self) -> bool {
         self.size_len > 0
     }
 
     /// The API that the frame under way asks for, once its number is there.
+    #[inline]
     pub fn api_key(&self) -> Option<i16> {
         let key = self.body.get(..2)?;
         Some(i16::from_be_bytes([key[0], key[1]]))
     }
 
     /// Announced size of the frame under way, 0 when it has none yet.
+    #[inline]
     pub fn want(&self) -> usize {
         self.want
     }
 
     /// Bytes of the frame under way that are there.
+    #[inline]
     pub fn received(&self) -> usize {
         self.body.len()
     }
 
     /// Where the next bytes are to go.
+    #[inline]
     pub fn next(&self) -> Next {
         if self.want == 0 {
             return Next::Scratch(if self.expect_large { self.size.len() + PROBE_BYTES } else { SCRATCH_BYTES });
@@ -108,6 +113,7 @@ impl Intake {
 
     /// Takes bytes from the front of `input`, as far as one frame goes or
     /// memory must be granted first. `limit` is the longest frame allowed.
+    #[inline]
     pub fn feed(&mut self, input: &mut &[u8], limit: usize) -> Result<(), IntakeError> {
         if self.want == 0 {
             let take = (self.size.len() - self.size_len).min(input.len());
@@ -148,11 +154,13 @@ impl Intake {
     }
 
     /// The buffer that [`Next::Body`] means.
+    #[inline]
     pub fn body_mut(&mut self) -> &mut BytesMut {
         &mut self.body
     }
 
     /// Takes the complete frame, without its size.
+    #[inline]
     pub fn take(&mut self) -> BytesMut {
         let body = std::mem::take(&mut self.body);
         *self = Self { expect_large: self.is_large(), ..Self::default() };
@@ -161,6 +169,7 @@ impl Intake {
 }
 
 /// Refuses a frame beyond `limit`.
+#[inline]
 pub fn check(size: usize, limit: usize) -> Result<(), IntakeError> {
     if size > limit {
         return Err(IntakeError::TooLong { size, limit });

@@ -51,17 +51,20 @@ fn micros(from: Instant, to: Instant) -> u32 {
 
 impl Tickets {
     /// How many there are.
+    #[inline]
     pub fn len(&self) -> usize {
         self.open.len()
     }
 
     /// The handler of a request begins now.
+    #[inline]
     pub fn begin(&mut self, api_key: i16, arrived: Instant, now: Instant) {
         let began = micros(arrived, now);
         self.open.push(Ticket { api_key, arrived, began, waited: began, done: began, end: 0 });
     }
 
     /// The next request has its answer, of so many bytes.
+    #[inline]
     pub fn answer(&mut self, bytes: usize) {
         self.answers += bytes as u64;
         if let Some(ticket) = self.open.get_mut(self.answered) {
@@ -71,6 +74,7 @@ impl Tickets {
     }
 
     /// What happened since the last look has happened by now.
+    #[inline]
     pub fn look(&mut self, now: Instant) {
         for ticket in &mut self.open[self.timed..] {
             ticket.waited = micros(ticket.arrived, now);

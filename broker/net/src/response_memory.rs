@@ -28,11 +28,13 @@ impl AnswerMemory {
     }
 
     /// Whether more waits than there should.
+    #[inline]
     pub fn is_full(&self) -> bool {
         self.waiting() >= self.limit
     }
 
     /// How much of the `wanted` bytes an answer may have now.
+    #[inline]
     pub fn allowance(&self, wanted: usize) -> usize {
         self.share(self.waiting(), wanted)
     }
@@ -44,6 +46,7 @@ impl AnswerMemory {
 
     /// An allowance that counts as waiting while a read may fill it: many reads at the same time would each take the
     /// same room otherwise.
+    #[inline]
     pub fn hold(&self, wanted: usize) -> Hold<'_> {
         let mut waiting = self.waiting();
         loop {
@@ -79,6 +82,7 @@ pub struct Hold<'a> {
 
 impl Hold<'_> {
     /// How much the answer may have.
+    #[inline]
     pub fn bytes(&self) -> usize {
         self.bytes
     }

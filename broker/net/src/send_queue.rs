@@ -20,6 +20,7 @@ pub struct Outbox {
 
 impl Outbox {
     /// Adds an answer.
+    #[inline]
     pub fn push(&mut self, frame: Frame) {
         for piece in frame.into_segments() {
             if !piece.is_empty() {
@@ -30,11 +31,13 @@ impl Outbox {
     }
 
     /// Bytes that wait.
+    #[inline]
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// Whether everything is written.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.pieces.is_empty()
     }

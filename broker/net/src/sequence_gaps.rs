@@ -48,6 +48,7 @@ pub struct Gaps(Mutex<HashMap<u64, Place>>);
 
 impl Gaps {
     /// Whether a batch is missing before this one.
+    #[inline]
     pub fn precede(&self, batch: Place) -> bool {
         self.0.lock().get(&batch.partition).is_some_and(|gap| batch.follows(*gap))
     }
@@ -62,6 +63,7 @@ impl Gaps {
     }
 
     /// The batch is in the log, and so is what comes before it.
+    #[inline]
     pub fn taken(&self, batch: Place) {
         self.0.lock().remove(&batch.partition);
     }

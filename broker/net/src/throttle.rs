@@ -37,6 +37,7 @@ impl Mute {
     }
 
     /// When the connection is read again, if it is not now.
+    #[inline]
     pub fn until(&self) -> Option<Instant> {
         (self.left_ms() > 0).then(|| self.since + Duration::from_millis(self.until_ms.load(Ordering::Relaxed)))
     }

@@ -90,6 +90,7 @@ pub struct Broker {
 
 impl Broker {
     /// The newest image of the cluster's metadata.
+    #[inline]
     pub fn image(&self) -> Arc<Image> {
         self.images.borrow().clone()
     }

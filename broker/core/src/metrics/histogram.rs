@@ -54,6 +54,7 @@ pub struct Times {
 }
 
 impl Times {
+    #[inline]
     pub fn add(&self, us: u64) {
         if us > 0 {
             let place = (u64::BITS - (us >> FIRST).leading_zeros()) as usize;

@@ -42,6 +42,7 @@ struct Producers {
 
 impl Pace {
     /// Counts `bytes` that a producer wrote.
+    #[inline]
     pub fn written(&self, bytes: usize) {
         self.written.fetch_add(bytes as u64, Ordering::Relaxed);
     }
