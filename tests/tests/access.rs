@@ -5,9 +5,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use kafka_protocol::messages::{DescribeAclsRequest, InitProducerIdRequest, MetadataRequest};
-use millrace_tests::bench::load::ready_batch;
 use millrace_tests::harness::{Broker, Peer, Spec, kafka_tool, proc};
-use millrace_tests::raw::{Conn, FetchPart, ProducePart};
+use millrace_tests::raw::{Conn, FetchPart, ProducePart, ready_batch};
 
 const LIMIT: Duration = Duration::from_secs(60);
 const FRIEND: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 1));

@@ -2,12 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use millrace_tests::bench::load::ready_batch;
 use millrace_tests::chaos::{Cx, Load, Running, ends, read_log};
 use millrace_tests::checker::{check, report};
 use millrace_tests::cluster::{Cluster, Plan, Plane};
 use millrace_tests::harness::Peer;
-use millrace_tests::raw::ProducePart;
+use millrace_tests::raw::{ProducePart, ready_batch};
 
 const TOPIC: &str = "cluster";
 const LIMIT: Duration = Duration::from_secs(60);

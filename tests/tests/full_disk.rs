@@ -5,10 +5,10 @@ use std::fs;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use millrace_tests::bench::load::{next_offset, ready_batch};
+use millrace_tests::bench::load::next_offset;
 use millrace_tests::cluster::Ramdisk;
 use millrace_tests::harness::{Broker, Dir, Peer, Spec, proc, program};
-use millrace_tests::raw::{Conn, FetchPart, ProducePart};
+use millrace_tests::raw::{Conn, FetchPart, ProducePart, ready_batch};
 
 const TOPIC: &str = "full";
 const DISK_MIB: u64 = 256;

@@ -5,10 +5,9 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use millrace_tests::bench::load::ready_batch;
 use millrace_tests::cluster::Ramdisk;
 use millrace_tests::harness::{Broker, Peer, Spec, proc};
-use millrace_tests::raw::{Conn, FetchPart, ProducePart};
+use millrace_tests::raw::{Conn, FetchPart, ProducePart, ready_batch};
 
 const TOPIC: &str = "kept";
 const LIMIT: Duration = Duration::from_secs(60);

@@ -3,10 +3,9 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use millrace_tests::bench::load::ready_batch;
 use millrace_tests::cluster::{Cluster, Plan, failover};
 use millrace_tests::harness::Peer;
-use millrace_tests::raw::ProducePart;
+use millrace_tests::raw::{ProducePart, ready_batch};
 
 const LIMIT: Duration = Duration::from_secs(60);
 const PARTITIONS: i32 = 3;

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use hdrhistogram::Histogram;
 
 use super::Options;
-use super::load::{Route, histogram, ready_batch};
+use super::load::{Route, histogram};
 use crate::raw::calls::{PRODUCE_VERSION, produce_answer, produce_body};
-use crate::raw::{ProducePart, frame, key};
+use crate::raw::{ProducePart, frame, key, ready_batch};
 
 const VALUE: usize = 100;
 const TIMEOUT_MS: i32 = 60_000;

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use hdrhistogram::Histogram;
 
-use super::door::Door;
+use super::endpoint::Door;
 use super::{Options, RECORD};
 use crate::raw::calls::{
     FETCH_VERSION, PRODUCE_VERSION, fetch_answer, fetch_body, produce_many_answer, produce_many_body,
 };
-use crate::raw::{Batch, Conn, FetchPart, fill, key};
+use crate::raw::{Conn, FetchPart, key, ready_batch};
 
 pub const CONNECTIONS: usize = 4;
 pub const IN_FLIGHT: usize = 5;
@@ -33,19 +33,6 @@ pub fn histogram() -> anyhow::Result<Histogram<u64>> {
     const DIGITS: u8 = 3;
     const LONGEST_MICROS: u64 = 600_000_000;
     Ok(Histogram::new_with_bounds(1, LONGEST_MICROS, DIGITS)?)
-}
-
-/// A batch of about `bytes` bytes of values that do not compress.
-pub fn ready_batch(bytes: usize, record: usize) -> Vec<u8> {
-    let mut value = vec![0u8; record];
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |d| d.as_millis() as i64);
-    let values: Vec<Vec<u8>> = (0..(bytes / record).max(1) as u64)
-        .map(|i| {
-            fill(&mut value, i + 1);
-            value.clone()
-        })
-        .collect();
-    Batch::of_values(values.iter().map(Vec::as_slice), now).encode()
 }
 
 /// One connection of a load, and the partitions that it writes to, in turn and again.

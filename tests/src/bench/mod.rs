@@ -1,16 +1,16 @@
 //! Measures Millrace and Apache Kafka alternating on the same machine: `make bench`.
 
+pub mod acls_and_quotas;
+pub mod authentication;
 pub mod certificate;
 pub mod cluster;
-pub mod door;
 pub mod drain;
+pub mod endpoint;
 pub mod latency;
 pub mod load;
 pub mod operations;
 pub mod report;
-pub mod rights;
 pub mod scenarios;
-pub mod secured;
 pub mod tools;
 
 use std::fs;

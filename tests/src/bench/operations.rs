@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
-use super::load::{PARTITIONS, Route, ready_batch};
+use super::load::{PARTITIONS, Route};
 use super::report::median;
 use super::scenarios::{Bench, Row, TOPIC, WARM_UP_GB};
 use super::{Meter, Variant, latency};
 use crate::harness::{Broker, Peer, free_port, metrics, proc, program};
 use crate::raw::calls::{FETCH_VERSION, fetch_body};
-use crate::raw::{Conn, FetchPart, ProducePart, key};
+use crate::raw::{Conn, FetchPart, ProducePart, key, ready_batch};
 
 /// Row names for the command line.
 pub const ROWS: [Row; 3] = [("cli", Bench::cli), ("scrape", Bench::scrape), ("bystander", Bench::bystander)];

@@ -3,14 +3,14 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use super::door::Door;
+use super::endpoint::Door;
 use super::load::{self, Load, PARTITIONS, Route};
 use super::report::Report;
 use super::{
     GB, MIB, Meter, Options, QUIET, Used, Variant, device_bytes, drop_caches, fill_page_cache, latency, tools,
 };
 use crate::harness::{Broker, proc};
-use crate::raw::{Conn, ProducePart};
+use crate::raw::{Conn, ProducePart, ready_batch};
 
 pub(super) const TOPIC: &str = "bench";
 pub(super) const WARM_UP_GB: f64 = 0.5;
@@ -92,7 +92,7 @@ impl Bench {
         let broker = {
             let broker = Broker::spawn(&spec)?;
             begin = Instant::now();
-            let batch = load::ready_batch(100, 100);
+            let batch = ready_batch(100, 100);
             // Everything is retried until it works, as a client would.
             proc::wait_for("first record", Duration::from_secs(60), || {
                 let Ok(mut conn) = Conn::open(broker.port()) else {
@@ -314,7 +314,7 @@ impl Bench {
         broker.kill9()?;
         let broker = Broker::spawn(&spec)?;
         let begin = Instant::now();
-        let batch = load::ready_batch(100, 100);
+        let batch = ready_batch(100, 100);
         for partition in 0..PARTITIONS {
             proc::wait_for("acknowledgement after the kill", Duration::from_secs(300), || {
                 let part = ProducePart { topic: TOPIC, partition, batch: &batch };

@@ -7,7 +7,7 @@ use clap::Parser;
 use millrace_tests::bench::report::Report;
 use millrace_tests::bench::scenarios::{Bench, MEMORY, Row};
 use millrace_tests::bench::{Options, Variant};
-use millrace_tests::bench::{cluster, operations, rights, scenarios, secured};
+use millrace_tests::bench::{acls_and_quotas, authentication, cluster, operations, scenarios};
 
 /// Measures Millrace and Apache Kafka in turn on this machine, and prints one markdown table.
 #[derive(Parser)]
@@ -36,7 +36,12 @@ struct Args {
 }
 
 fn rows() -> impl Iterator<Item = &'static Row> {
-    scenarios::ROWS.iter().chain(&secured::ROWS).chain(&rights::ROWS).chain(&operations::ROWS).chain(&cluster::ROWS)
+    scenarios::ROWS
+        .iter()
+        .chain(&authentication::ROWS)
+        .chain(&acls_and_quotas::ROWS)
+        .chain(&operations::ROWS)
+        .chain(&cluster::ROWS)
 }
 
 /// The rows that the user named.

@@ -11,9 +11,9 @@ use rdkafka::message::Message;
 use rdkafka::{Offset, TopicPartitionList};
 
 use super::Cx;
-use super::guarded::Guarded;
-use super::load::Finish;
+use super::context::Finish;
 use super::readers::id_of;
+use super::watchdog::Guarded;
 use crate::checker::{At, Commit, CommitKind, History, Id, Read};
 
 const PAUSE: Duration = Duration::from_millis(20);

@@ -8,8 +8,8 @@ use rdkafka::message::Message;
 use rdkafka::{Offset, TopicPartitionList};
 
 use super::Cx;
-use super::guarded::Guarded;
-use super::load::Finish;
+use super::context::Finish;
+use super::watchdog::Guarded;
 use crate::checker::{At, History, Id, Read};
 use crate::raw::{Conn, FetchPart, records};
 

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::{Duration, Instant};
 
+use super::clients::Running;
+use super::context::{Cx, Load};
 use super::faults::{Struck, heal, strike};
 use super::final_read::{ends, read_log, rotate};
-use super::load::{Cx, Load, Running};
 use super::schedule::{Kind, Schedule, Step};
 use crate::checker::{History, Read, check, report};
 use crate::cluster::{Cluster, Plan};

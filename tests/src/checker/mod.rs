@@ -2,13 +2,13 @@
 //! The definitions stand in README.md beside this file.
 
 mod commits;
-mod judge;
+mod records;
 #[cfg(test)]
 mod tests;
-mod verdict;
+mod violation;
 
-pub use judge::check;
-pub use verdict::{Violation, report};
+pub use records::check;
+pub use violation::{Violation, report};
 
 /// Nanoseconds since the start of the test.
 pub type Moment = u64;

@@ -7,9 +7,8 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 
 use super::Cluster;
-use crate::bench::load::ready_batch;
 use crate::raw::calls::produce_body;
-use crate::raw::{Conn, ProducePart};
+use crate::raw::{Conn, ProducePart, ready_batch};
 
 /// What happens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

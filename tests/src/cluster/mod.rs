@@ -4,11 +4,11 @@
 
 mod admin;
 mod clock;
+mod delay_link;
 mod disk;
 pub mod failover;
 pub mod features;
 pub mod java_producer;
-mod line;
 mod net;
 mod plan;
 

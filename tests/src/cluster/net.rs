@@ -17,8 +17,12 @@ use std::time::Duration;
 
 use anyhow::Context;
 
-use super::line::Line;
+use super::delay_link::Line;
 use crate::harness::require;
+
+/// Ports of every node in a network of its own.
+pub(super) const BROKER_PORT: u16 = 9092;
+pub(super) const CONTROLLER_PORT: u16 = 9093;
 
 /// What is cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,8 +129,8 @@ impl Net {
         let source = self.ip(from)?;
         let ports = match plane {
             Plane::All => return self.nft(to, &format!("add rule {TABLE} in ip saddr {source} drop")),
-            Plane::Brokers => super::plan::BROKER_PORT,
-            Plane::Controllers => super::plan::CONTROLLER_PORT,
+            Plane::Brokers => BROKER_PORT,
+            Plane::Controllers => CONTROLLER_PORT,
         };
         for side in ["dport", "sport"] {
             self.nft(to, &format!("add rule {TABLE} in ip saddr {source} tcp {side} {ports} drop"))?;

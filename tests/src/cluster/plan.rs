@@ -4,12 +4,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
+use super::net::{BROKER_PORT, CONTROLLER_PORT};
 use super::{Clock, Cluster, Net, Node, Ramdisk};
 use crate::harness::{Dir, Peer, Spec};
-
-/// Ports of every node in a network of its own.
-pub(super) const BROKER_PORT: u16 = 9092;
-pub(super) const CONTROLLER_PORT: u16 = 9093;
 
 /// What a node does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

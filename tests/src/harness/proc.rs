@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use rustix::process::{Pid, Signal};
 
+pub use crate::wait::wait_for;
+
 /// Clock ticks per second of `/proc/PID/stat`; fixed on Linux for user space.
 const TICKS_PER_SECOND: f64 = 100.0;
 
@@ -85,23 +87,4 @@ fn status_kib(pid: u32, key: &str) -> anyhow::Result<u64> {
 
 pub fn open_files(pid: u32) -> anyhow::Result<usize> {
     Ok(fs::read_dir(format!("/proc/{pid}/fd"))?.count())
-}
-
-/// Calls `ready` until it returns something or `limit` has passed.
-pub fn wait_for<T>(
-    what: &str,
-    limit: Duration,
-    mut ready: impl FnMut() -> anyhow::Result<Option<T>>,
-) -> anyhow::Result<T> {
-    const PAUSE: Duration = Duration::from_millis(2);
-    let start = std::time::Instant::now();
-    loop {
-        if let Some(found) = ready()? {
-            return Ok(found);
-        }
-        if start.elapsed() > limit {
-            anyhow::bail!("{what}: not within {limit:?}");
-        }
-        std::thread::sleep(PAUSE);
-    }
 }

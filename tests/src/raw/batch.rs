@@ -88,6 +88,19 @@ pub fn fill(buffer: &mut [u8], seed: u64) {
     }
 }
 
+/// A batch of about `bytes` bytes of values that do not compress.
+pub fn ready_batch(bytes: usize, record: usize) -> Vec<u8> {
+    let mut value = vec![0u8; record];
+    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |d| d.as_millis() as i64);
+    let values: Vec<Vec<u8>> = (0..(bytes / record).max(1) as u64)
+        .map(|i| {
+            fill(&mut value, i + 1);
+            value.clone()
+        })
+        .collect();
+    Batch::of_values(values.iter().map(Vec::as_slice), now).encode()
+}
+
 /// Appends a record without key; `delta` is its place in the batch.
 pub fn push_record(out: &mut Vec<u8>, delta: i32, value: &[u8]) {
     let mut body = Vec::with_capacity(value.len() + 16);

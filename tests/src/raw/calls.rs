@@ -3,6 +3,7 @@
 use anyhow::Context;
 
 use super::{Conn, Reader, Writer, key};
+use crate::wait::wait_for;
 
 /// One partition of a Produce request.
 pub struct ProducePart<'a> {
@@ -197,14 +198,12 @@ impl Conn {
         const LIMIT: std::time::Duration = std::time::Duration::from_secs(120);
         let error = self.create_topic(name, partitions, configs)?;
         anyhow::ensure!(error == 0, "create {name}: error {error}");
-        crate::harness::proc::wait_for("leaders of a new topic", LIMIT, || {
+        wait_for("leaders of a new topic", LIMIT, || {
             Ok((self.partitions_with_leader(name)? == partitions as usize).then_some(()))
         })?;
         // Kafka names a leader a moment before the leader accepts requests.
         for partition in 0..partitions {
-            crate::harness::proc::wait_for("a new partition", LIMIT, || {
-                Ok((self.list_offset(name, partition, -1)?.0 == 0).then_some(()))
-            })?;
+            wait_for("a new partition", LIMIT, || Ok((self.list_offset(name, partition, -1)?.0 == 0).then_some(())))?;
         }
         Ok(())
     }

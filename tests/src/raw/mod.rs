@@ -7,13 +7,13 @@ mod batch;
 pub mod calls;
 mod codec;
 mod groups;
-mod link;
-mod login;
 mod records;
+mod sasl;
+mod transport;
 mod typed;
 
 pub use acls::AclRule;
-pub use batch::{Batch, Codec, fill, producer_fields, push_record};
+pub use batch::{Batch, Codec, fill, producer_fields, push_record, ready_batch};
 pub use calls::{FetchPart, FetchResult, ProducePart, ProduceResult};
 pub use codec::{Reader, Writer};
 pub use records::{Record, records};
@@ -24,9 +24,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use link::Link;
 use rustls::ClientConfig;
 use socket2::{Domain, Socket, Type};
+use transport::Link;
 
 /// Longest wait for one answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(60);

@@ -7,8 +7,8 @@ use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Broker, Peer, Spec, free_port};
 use serde_json::Value;
 
+use crate::command::conventions::Person;
 use crate::command::listeners::Secured;
-use crate::command::manners::Person;
 use crate::command::millrace;
 
 const LIMIT: Duration = Duration::from_secs(60);

@@ -7,7 +7,7 @@ use millrace_tests::harness::proc::wait_for;
 use millrace_tests::harness::{Broker, Peer, Spec};
 use serde_json::json;
 
-use crate::command::manners::Person;
+use crate::command::conventions::Person;
 
 const LIMIT: Duration = Duration::from_secs(60);
 

@@ -6,9 +6,9 @@ use millrace_tests::harness::{Broker, Peer, Spec};
 use millrace_tests::raw::Conn;
 use regex::{Captures, Regex};
 
+use crate::command::conventions::Person;
+use crate::command::formats_dynamic;
 use crate::command::groups::write;
-use crate::command::manners::Person;
-use crate::command::shapes;
 
 const FORMATS: [&str; 5] = ["table", "wide", "json", "yaml", "name"];
 
@@ -202,7 +202,7 @@ fn answers_are_what_programs_know() -> anyhow::Result<()> {
         }
         for verb in verbs.as_array().into_iter().flatten().filter(|verb| verb["command"][0] == name) {
             let typed = format!("{name} {}", verb["command"][1].as_str().unwrap_or_default());
-            assert!(is_asked(&typed, asked) || shapes::asks(&typed), "nothing is asked with {typed}");
+            assert!(is_asked(&typed, asked) || formats_dynamic::asks(&typed), "nothing is asked with {typed}");
         }
         expect_file![format!("formats/{name}.txt")].assert_eq(&steady(&told(&person, asked)?, broker.port()));
     }

@@ -6,7 +6,7 @@ use millrace_tests::harness::{Broker, Peer, Spec, proc, require};
 use millrace_tests::raw::{Batch, Conn, ProducePart};
 use serde_json::{Value, json};
 
-use crate::command::manners::Person;
+use crate::command::conventions::Person;
 
 /// When the first record was written, in milliseconds since 1970; three more follow, a minute apart.
 const BEGIN: i64 = 1_700_000_000_000;

@@ -1,28 +1,28 @@
 //! `millrace` as operators of secured clusters run it: with the `client.properties` that their applications have. The tests
 //! about one broker can be tried against Apache Kafka with `PEER=kafka`.
 
-mod access;
 mod chapter;
+mod connection_errors;
+mod conventions;
 mod copy;
 mod doctor;
 mod drain;
 mod dry_runs;
 mod examples;
 mod formats;
+mod formats_dynamic;
+mod group_consumer;
 mod groups;
 mod input;
 mod listeners;
-mod manners;
-mod members;
 mod progress;
 mod rebalance;
 mod records;
-mod refusals;
 mod scale;
 mod scripts;
 mod settings;
-mod shapes;
 mod terminal;
+mod users_and_acls;
 
 use std::path::Path;
 use std::process::Command;

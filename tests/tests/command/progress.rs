@@ -5,7 +5,7 @@ use millrace_tests::harness::Peer;
 use regex::Regex;
 use serde_json::json;
 
-use crate::command::manners::Person;
+use crate::command::conventions::Person;
 use crate::command::records::shell;
 use crate::command::terminal::CTRL_C;
 

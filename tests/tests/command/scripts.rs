@@ -5,7 +5,7 @@ use std::process::Command;
 
 use millrace_tests::harness::{Broker, Peer, Spec, program};
 
-use crate::command::manners::Person;
+use crate::command::conventions::Person;
 
 const SCRIPTS: [&str; 6] = ["acls", "configs", "console-consumer", "console-producer", "consumer-groups", "topics"];
 

@@ -3,7 +3,7 @@
 use millrace_tests::harness::{Broker, Peer, Spec};
 use serde_json::json;
 
-use crate::command::manners::Person;
+use crate::command::conventions::Person;
 
 #[test]
 fn settings_are_changed_explained_and_compared() -> anyhow::Result<()> {

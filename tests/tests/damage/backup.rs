@@ -4,9 +4,8 @@ use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Result;
-use millrace_tests::bench::load::ready_batch;
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::raw::ProducePart;
+use millrace_tests::raw::{ProducePart, ready_batch};
 
 use super::ledger::{Ledger, TOPIC, label};
 use super::{TIMEOUT, data, flip, millrace, plan, scratch, split_plan, succeed};

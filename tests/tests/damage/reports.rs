@@ -3,11 +3,10 @@
 use std::fs;
 
 use anyhow::Result;
-use millrace_tests::bench::load::ready_batch;
 use millrace_tests::cluster::Cluster;
 use millrace_tests::cluster::failover::lead;
 use millrace_tests::damage::replace_dir;
-use millrace_tests::raw::ProducePart;
+use millrace_tests::raw::{ProducePart, ready_batch};
 
 use super::ledger::{LARGE_RECORDS, Ledger, TOPIC, label, read};
 use super::{TIMEOUT, UNWELL, data, flip, millrace, page, plan, scratch, succeed};

@@ -2,7 +2,7 @@
 //! requests of the same clients. Every verdict must agree.
 
 mod probes;
-mod rules;
+mod random_acls;
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -80,7 +80,7 @@ fn agree(open: bool) -> anyhow::Result<()> {
     })?;
     let mut allowed = 0;
     for seed in 0..ROUNDS {
-        let rules = rules::random(&mut StdRng::seed_from_u64(seed));
+        let rules = random_acls::random(&mut StdRng::seed_from_u64(seed));
         let (got, wanted) = (ours.verdicts(&rules)?, kafkas.verdicts(&rules)?);
         let differing: Vec<_> = got.iter().zip(&wanted).filter(|(got, wanted)| got != wanted).collect();
         assert!(differing.is_empty(), "seed {seed}, Millrace and Kafka: {differing:#?}\nunder {rules:#?}");

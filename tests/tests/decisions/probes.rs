@@ -14,8 +14,7 @@ use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Request, StrBytes};
-use millrace_tests::bench::load::ready_batch;
-use millrace_tests::raw::{Conn, FetchPart, ProducePart};
+use millrace_tests::raw::{Conn, FetchPart, ProducePart, ready_batch};
 
 pub const TOPICS: [&str; 3] = ["orders", "orders-eu", "secret"];
 const ABSENT: &str = "absent";

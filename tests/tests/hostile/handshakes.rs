@@ -10,7 +10,7 @@ use millrace_tests::harness::require;
 use millrace_tests::raw::{frame, key};
 use rustls::HandshakeKind;
 
-use crate::hostile::guarded::{guarded, secure, serves, speaks};
+use crate::hostile::secured::{guarded, secure, serves, speaks};
 use crate::hostile::{limited, survives_beside};
 
 const PATIENCE: Duration = Duration::from_secs(20);

@@ -1,13 +1,13 @@
 //! What a broker must bear from clients that are broken or malicious: it stays up under a memory limit, its memory
 //! stays flat, other clients are served, and no bad byte reaches a log.
 
+mod authentication;
 mod bombs;
 mod bystander;
-mod crowds;
+mod connections;
 mod frames;
-mod guarded;
 mod handshakes;
-mod logins;
+mod secured;
 
 use millrace_tests::harness::{Broker, Peer, Spec, proc, require};
 use millrace_tests::raw::Conn;

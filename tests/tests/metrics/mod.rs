@@ -8,9 +8,9 @@ mod health;
 mod lag;
 mod loggers;
 mod names;
-mod page;
 mod profile;
 mod prometheus;
+mod reference;
 mod scale;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

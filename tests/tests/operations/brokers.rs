@@ -3,7 +3,7 @@
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::Peer;
 
-use super::steady::Steady;
+use super::background_producer::Steady;
 use super::{LIMIT, TOPIC, millrace};
 
 const NEW: i32 = 4;

@@ -8,7 +8,7 @@ use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::Peer;
 use serde_json::Value;
 
-use super::steady::Steady;
+use super::background_producer::Steady;
 use super::{LIMIT, TOPIC, millrace};
 
 /// Three restarts and what lies between them, on a machine that is busy.

@@ -7,7 +7,7 @@ use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::Peer;
 use uuid::Uuid;
 
-use super::steady::Steady;
+use super::background_producer::Steady;
 use super::{LIMIT, TOPIC, millrace};
 
 const LOST: i32 = 103;

@@ -10,7 +10,7 @@ use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
 use rdkafka::message::Message;
 use rdkafka::{Offset, TopicPartitionList};
 
-use super::steady::{client, next};
+use super::background_producer::{client, next};
 use super::{LIMIT, TOPIC};
 
 const OFFSETS: &str = "__consumer_offsets";

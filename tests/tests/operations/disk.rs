@@ -1,11 +1,10 @@
 //! A disk of a broker breaks or fills up while the broker leads.
 
-use millrace_tests::bench::load::ready_batch;
 use millrace_tests::cluster::{BreakableDisk, NewTopic, Plan};
 use millrace_tests::harness::Peer;
-use millrace_tests::raw::ProducePart;
+use millrace_tests::raw::{ProducePart, ready_batch};
 
-use super::steady::Steady;
+use super::background_producer::Steady;
 use super::{LIMIT, TOPIC};
 
 const BROKEN: i32 = 1;

@@ -1,21 +1,21 @@
 //! What operators do to a cluster that works, with the clients and commands that they use: racks, new brokers and
 //! drained ones, other controllers, disks that break, records deleted early.
 
+mod background_producer;
 mod brokers;
 mod configurations;
 mod controllers;
 mod coordinator;
-mod deposed;
+mod delete_records;
 mod disk;
-mod drained;
+mod drain;
 mod java;
-mod minimum;
+mod min_isr;
 mod quorum;
 mod rack;
-mod records;
 mod sequences;
-mod single;
-mod steady;
+mod single_node;
+mod stale_leader;
 mod throttle;
 
 use std::process::Command;

@@ -3,15 +3,14 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use millrace_tests::bench::load::ready_batch;
 use millrace_tests::cluster::{Cluster, NewTopic, Plan};
 use millrace_tests::harness::Peer;
-use millrace_tests::raw::ProducePart;
+use millrace_tests::raw::{ProducePart, ready_batch};
 use rdkafka::consumer::{BaseConsumer, Consumer, ConsumerContext};
 use rdkafka::message::Message;
 use rdkafka::{ClientContext, Offset, Statistics, TopicPartitionList};
 
-use super::{LIMIT, TOPIC, steady};
+use super::{LIMIT, TOPIC, background_producer};
 
 const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 const LEADER: i32 = 1;
@@ -47,7 +46,7 @@ fn read(consumer: &BaseConsumer<Source>, next: &mut i64, end: i64, broker: i32) 
     let source = || *consumer.context().0.lock().unwrap_or_else(|e| e.into_inner());
     while *next < end || source() != Some(broker) {
         anyhow::ensure!(Instant::now() < deadline, "at {next} of {end}, read from {:?}", source());
-        if let Some(message) = steady::next(consumer, Duration::from_millis(50))? {
+        if let Some(message) = background_producer::next(consumer, Duration::from_millis(50))? {
             assert_eq!(message.offset(), *next);
             *next += 1;
         }
@@ -63,7 +62,7 @@ fn a_consumer_reads_in_its_rack_and_elsewhere_when_that_fails() -> anyhow::Resul
     let assignment = vec![vec![LEADER, 2, NEAR]];
     cluster.create(&NewTopic { name: TOPIC, partitions: 1, replicas: 3, assignment, configs: Vec::new() })?;
     produce(&cluster, LEADER)?;
-    let mut config = steady::client(&cluster);
+    let mut config = background_producer::client(&cluster);
     config.set("client.rack", format!("rack-{NEAR}")).set("statistics.interval.ms", "100");
     // How long the consumer stays with a replica before it asks the leader again.
     config.set("topic.metadata.refresh.interval.ms", "1000");

@@ -3,7 +3,7 @@
 //! A slow machine only lowers a client's rate, so these tests assert upper bounds and the throttle times in responses.
 //! Unit tests check the sustained rate on a simulated clock, and the benchmark row `quota` measures it.
 
-mod beside;
+mod kafka_parity;
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::{Duration, Instant};
@@ -15,9 +15,8 @@ use kafka_protocol::messages::{
     BrokerId, CreateTopicsRequest, FetchRequest, MetadataRequest, ProduceRequest, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
-use millrace_tests::bench::load::ready_batch;
 use millrace_tests::harness::{Broker, Peer, Spec, kafka_tool, proc};
-use millrace_tests::raw::Conn;
+use millrace_tests::raw::{Conn, ready_batch};
 
 const TOPIC: &str = "t";
 const LIMIT: Duration = Duration::from_secs(60);

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use millrace_tests::bench::load::ready_batch;
 use millrace_tests::harness::{Broker, free_port, metrics, proc, require};
-use millrace_tests::raw::{AclRule, Conn, FetchPart, ProducePart};
+use millrace_tests::raw::{AclRule, Conn, FetchPart, ProducePart, ready_batch};
 
 use crate::sasl::broker::spec;
 

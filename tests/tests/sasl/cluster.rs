@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use millrace_tests::bench::load::ready_batch;
 use millrace_tests::cluster::{Cluster, NewTopic, Plan};
 use millrace_tests::harness::{Peer, free_port};
-use millrace_tests::raw::ProducePart;
+use millrace_tests::raw::{ProducePart, ready_batch};
 
 use crate::sasl::broker::{SCRAM, kcat};
 

@@ -1,8 +1,8 @@
 //! TLS for clients and between brokers, with certificates that the tests make.
 
-mod change;
 mod clients;
 mod nodes;
+mod rotation;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -4,13 +4,11 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use rdkafka::ClientConfig;
 
-use super::{group, looks, producers, readers};
-use crate::checker::{History, Moment};
+use crate::checker::Moment;
 use crate::cluster::PartitionView;
 use crate::raw::Conn;
 
@@ -158,83 +156,6 @@ impl Cx {
             views.iter().any(|v| v.index == partition && v.leader >= 0).then_some(views)
         })
     }
-}
-
-/// Clients at work.
-pub struct Running {
-    pub cx: Arc<Cx>,
-    begun: History,
-    producers: Vec<JoinHandle<History>>,
-    readers: Vec<JoinHandle<History>>,
-    lookers: Vec<JoinHandle<History>>,
-}
-
-type Client = fn(&Arc<Cx>, u32) -> History;
-
-fn start(cx: &Arc<Cx>, count: u32, client: Client) -> impl Iterator<Item = JoinHandle<History>> {
-    (0..count).map(move |n| {
-        let cx = cx.clone();
-        std::thread::spawn(move || client(&cx, n))
-    })
-}
-
-impl Running {
-    pub fn start(cx: &Arc<Cx>) -> Running {
-        let begun = group::begin(cx).unwrap_or_else(|e| {
-            cx.complain(format!("{e:#}"));
-            History::default()
-        });
-        let producers =
-            start(cx, cx.load.producers, producers::idempotent).chain(start(cx, cx.load.single, producers::single));
-        let readers = start(cx, 1, readers::plain).chain(start(cx, 1, readers::assigned)).chain(start(
-            cx,
-            cx.load.members,
-            group::member,
-        ));
-        let lookers = start(cx, 1, looks::ends).chain(start(cx, 1, looks::commits));
-        Running {
-            cx: cx.clone(),
-            begun,
-            producers: producers.collect(),
-            readers: readers.collect(),
-            lookers: lookers.collect(),
-        }
-    }
-
-    /// Waits until a record is acknowledged that was not before.
-    pub fn wait_progress(&self, limit: Duration) -> anyhow::Result<Duration> {
-        let (begin, before) = (Instant::now(), self.cx.acknowledged.load(Ordering::Relaxed));
-        while self.cx.acknowledged.load(Ordering::Relaxed) <= before {
-            anyhow::ensure!(begin.elapsed() < limit, "nothing was acknowledged for {limit:?}");
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        Ok(begin.elapsed())
-    }
-
-    /// Ends producers, lets readers reach the end, and returns what all saw. `ends` names the end of each partition.
-    pub fn finish(self, ends: impl FnOnce() -> anyhow::Result<Vec<i64>>) -> anyhow::Result<History> {
-        let mut history = self.begun;
-        self.cx.stop_producing.store(true, Ordering::Relaxed);
-        let ended = join(self.producers, &mut history);
-        let goal = ended.and_then(|()| ends());
-        // Without a goal the readers end too.
-        let goal = goal.map(|goal| self.cx.goal.set(goal));
-        if goal.is_err() {
-            let _ = self.cx.goal.set(vec![-1; self.cx.load.partitions as usize]);
-        }
-        join(self.readers, &mut history)?;
-        self.cx.stop_looking.store(true, Ordering::Relaxed);
-        join(self.lookers, &mut history)?;
-        goal?.ok();
-        Ok(history)
-    }
-}
-
-fn join(threads: Vec<JoinHandle<History>>, history: &mut History) -> anyhow::Result<()> {
-    for thread in threads {
-        history.add(thread.join().map_err(|_| anyhow::anyhow!("a client panicked"))?);
-    }
-    Ok(())
 }
 
 /// Says when a reader may end: all partitions are read up to the goal, or it takes too long.

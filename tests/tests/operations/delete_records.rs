@@ -3,10 +3,9 @@
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::{DeleteRecordsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
-use millrace_tests::bench::load::ready_batch;
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::Peer;
-use millrace_tests::raw::ProducePart;
+use millrace_tests::raw::{ProducePart, ready_batch};
 
 use super::{LIMIT, TOPIC};
 

@@ -8,7 +8,7 @@ use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::{AlterClientQuotasRequest, CreateAclsRequest, DescribeAclsRequest};
 use kafka_protocol::protocol::StrBytes;
 
-use super::door::Door;
+use super::endpoint::Door;
 use super::latency::{self, Answered};
 use super::load::{self, Load, PARTITIONS, Route};
 use super::scenarios::{Bench, Row, TOPIC, WARM_UP_GB};

@@ -7,7 +7,7 @@ use rustls::ClientConfig;
 use rustls::client::Resumption;
 
 use super::certificate::{Certificate, PASSWORD};
-use super::door::Door;
+use super::endpoint::Door;
 use super::load::PARTITIONS;
 use super::scenarios::{Bench, Row, TOPIC, WARM_UP_GB};
 use super::{Meter, Options, Variant};

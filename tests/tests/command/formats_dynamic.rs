@@ -9,8 +9,8 @@ use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Broker, Peer, Spec, proc, require};
 use regex::Regex;
 
+use crate::command::conventions::Person;
 use crate::command::formats::{is_asked, steady, told};
-use crate::command::manners::Person;
 
 const LIMIT: Duration = Duration::from_secs(60);
 /// Of each answer: enough to know its shape.

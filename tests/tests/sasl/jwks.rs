@@ -7,9 +7,9 @@ use millrace_tests::certs::Authority;
 use millrace_tests::harness::{Broker, Peer, Spec, free_port, proc};
 use millrace_tests::raw::Conn;
 
-use crate::sasl::issuer::{Reply, Server, Signer, keys};
+use crate::sasl::jwks_server::{Reply, Server, Signer, keys};
+use crate::sasl::oauthbearer::{MODULE, PREFIX, oauth_spec};
 use crate::sasl::requests::metadata;
-use crate::sasl::tokens::{MODULE, PREFIX, oauth_spec};
 
 const LIMIT: Duration = Duration::from_secs(20);
 const HANDLER: &str = "OAuthBearerValidatorCallbackHandler";

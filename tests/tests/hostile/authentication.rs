@@ -8,7 +8,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use millrace_tests::raw::{Conn, frame, key};
 
-use crate::hostile::guarded::{guarded, serves};
+use crate::hostile::secured::{guarded, serves};
 use crate::hostile::{limited, survives_beside};
 
 const HANDSHAKE: i16 = 17;

@@ -6,7 +6,7 @@ use std::path::Path;
 use millrace_tests::certs::Authority;
 use millrace_tests::harness::{Broker, Peer, Spec, free_port};
 
-use crate::command::manners::Person;
+use crate::command::conventions::Person;
 use crate::command::terminal::CTRL_C;
 use crate::command::{millrace, user};
 

@@ -6,11 +6,10 @@
 
 use std::time::Duration;
 
-use millrace_tests::bench::load::ready_batch;
 use millrace_tests::cluster::{Cluster, NewTopic, Plan};
 use millrace_tests::harness::Peer;
 use millrace_tests::raw::calls::{PRODUCE_VERSION, produce_answer, produce_body};
-use millrace_tests::raw::{Conn, FetchPart, ProducePart, ProduceResult, key, producer_fields};
+use millrace_tests::raw::{Conn, FetchPart, ProducePart, ProduceResult, key, producer_fields, ready_batch};
 
 use super::{LIMIT, TOPIC};
 

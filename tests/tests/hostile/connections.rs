@@ -7,7 +7,7 @@ use millrace_tests::harness::{Broker, Peer, Spec, proc, program};
 use millrace_tests::raw::calls::{FETCH_VERSION, fetch_body};
 use millrace_tests::raw::{Batch, Conn, FetchPart, ProducePart, fill, frame, key};
 
-use crate::hostile::guarded::{Secure, guarded, secure, serves, speaks};
+use crate::hostile::secured::{Secure, guarded, secure, serves, speaks};
 use crate::hostile::{KEPT, limited, limited_broker, survives, survives_beside};
 
 #[test]

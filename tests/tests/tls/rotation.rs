@@ -8,11 +8,10 @@ use std::time::Duration;
 use kafka_protocol::messages::AlterUserScramCredentialsRequest;
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
 use kafka_protocol::protocol::StrBytes;
-use millrace_tests::bench::load::ready_batch;
 use millrace_tests::certs::Authority;
 use millrace_tests::harness::{Broker, Peer, Spec, free_port, proc};
 use millrace_tests::raw::calls::{FETCH_VERSION, fetch_answer, fetch_body};
-use millrace_tests::raw::{AclRule, Conn, FetchPart, ProducePart, key};
+use millrace_tests::raw::{AclRule, Conn, FetchPart, ProducePart, key, ready_batch};
 
 use crate::tls::clients::Client;
 use crate::tls::{LIMIT, expiry};

@@ -6,10 +6,9 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use kafka_protocol::messages::{BrokerId, FetchRequest, OffsetForLeaderEpochRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
-use millrace_tests::bench::load::ready_batch;
 use millrace_tests::cluster::{Cluster, PartitionView, Plan, Plane};
 use millrace_tests::harness::Peer;
-use millrace_tests::raw::{Conn, ProducePart};
+use millrace_tests::raw::{Conn, ProducePart, ready_batch};
 
 use super::{LIMIT, TOPIC};
 

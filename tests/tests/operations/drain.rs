@@ -5,7 +5,7 @@ use millrace_tests::harness::Peer;
 use millrace_tests::raw::{Batch, ProducePart};
 use serde_json::Value;
 
-use super::steady::Steady;
+use super::background_producer::Steady;
 use super::{LIMIT, TOPIC, millrace};
 
 const LEAVING: i32 = 3;

@@ -1,0 +1,22 @@
+//! Polls for a condition.
+
+use std::time::Duration;
+
+/// Calls `ready` until it returns something or `limit` has passed.
+pub fn wait_for<T>(
+    what: &str,
+    limit: Duration,
+    mut ready: impl FnMut() -> anyhow::Result<Option<T>>,
+) -> anyhow::Result<T> {
+    const PAUSE: Duration = Duration::from_millis(2);
+    let start = std::time::Instant::now();
+    loop {
+        if let Some(found) = ready()? {
+            return Ok(found);
+        }
+        if start.elapsed() > limit {
+            anyhow::bail!("{what}: not within {limit:?}");
+        }
+        std::thread::sleep(PAUSE);
+    }
+}
