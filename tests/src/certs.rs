@@ -1,4 +1,4 @@
-//! Authorities and certificates, made anew for each test, which ends here if that does not work.
+//! Creates CAs and certificates for a test. Panics on failure.
 #![allow(clippy::unwrap_used)]
 
 use std::os::unix::fs::OpenOptionsExt;
@@ -9,7 +9,7 @@ use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa
 
 use crate::harness::require;
 
-/// Signs certificates; its own one is in `file`.
+/// A CA. `file` holds its certificate.
 pub struct Authority {
     dir: PathBuf,
     issuer: Issuer<'static, KeyPair>,
@@ -25,7 +25,7 @@ fn named(name: &str, hosts: &[&str]) -> CertificateParams {
     params
 }
 
-/// Written whole: a broker that looks at it meanwhile sees the old file or the new one.
+/// Writes atomically, so that a broker sees either the old or the new file.
 fn write(path: &Path, text: &str) -> String {
     use std::io::Write;
     let new = path.with_extension("new");
@@ -46,31 +46,31 @@ impl Authority {
         Authority { dir: dir.to_owned(), issuer: Issuer::new(params, key), file }
     }
 
-    /// A file with a certificate for this machine and its key.
+    /// Returns a file with a certificate for localhost and its key.
     pub fn issue(&self, name: &str) -> String {
         self.issue_for(name, &["localhost", "127.0.0.1"])
     }
 
-    /// The same for these hosts; without any it is one that people have.
+    /// Like `issue`, for `hosts`. Without hosts, it is a user's certificate.
     pub fn issue_for(&self, name: &str, hosts: &[&str]) -> String {
         self.sign(name, named(name, hosts))
     }
 
-    /// The same, with a key usage that lacks `digitalSignature`.
+    /// Like `issue`, with a key usage that lacks `digitalSignature`.
     pub fn issue_for_encryption(&self, name: &str) -> String {
         let mut params = named(name, &["localhost", "127.0.0.1"]);
         params.key_usages = vec![rcgen::KeyUsagePurpose::KeyEncipherment];
         self.sign(name, params)
     }
 
-    /// The same, of which the time is over.
+    /// Like `issue`, but already expired.
     pub fn issue_expired(&self, name: &str) -> String {
         let mut params = named(name, &["localhost", "127.0.0.1"]);
         (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), date_time_ymd(2021, 1, 1));
         self.sign(name, params)
     }
 
-    /// The same that ends so long from the epoch.
+    /// Like `issue`, expiring at `end` after the Unix epoch.
     pub fn issue_until(&self, name: &str, end: Duration) -> String {
         let mut params = named(name, &["localhost", "127.0.0.1"]);
         params.not_after = date_time_ymd(1970, 1, 1) + end;
@@ -83,7 +83,7 @@ impl Authority {
         write(&self.dir.join(format!("{name}.pem")), &(cert.pem() + &key.serialize_pem()))
     }
 
-    /// A certificate of X.509 version 1, as guides for Kafka make them.
+    /// An X.509 version 1 certificate, as Kafka guides create it.
     pub fn issue_old(&self, name: &str) -> String {
         let at = |end: &str| self.dir.join(format!("{name}.{end}")).to_str().unwrap().to_owned();
         let (key, request, cert, subject) = (at("key"), at("csr"), at("crt"), format!("/O=tests/CN={name}"));

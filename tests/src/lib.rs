@@ -1,5 +1,5 @@
-//! What proves the broker: a harness that starts and ends brokers, raw-socket clients, checkers,
-//! the suites of other people's clients and the bench. See README.md.
+//! Test infrastructure: the broker and cluster harnesses, a raw Kafka client, the history checker, the runner for
+//! client suites, and the benchmarks. See README.md.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod bench;

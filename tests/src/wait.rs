@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Calls `ready` until it returns something or `limit` has passed.
+/// Polls `ready` until it returns a value or `timeout` has passed.
 pub fn wait_for<T>(
     what: &str,
     limit: Duration,

@@ -1,5 +1,5 @@
-//! Access rules, set with Kafka's own tool, for two clients that differ in their address: one may do everything, the
-//! other may read what begins with `orders`. `PEER=kafka` tries the test itself.
+//! ACLs set with Kafka's tool, for two clients at different addresses. One may do everything, and the other may read
+//! topics that start with `orders`. `PEER=kafka` validates the test.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -34,7 +34,7 @@ fn produce(conn: &mut Conn, topic: &str) -> anyhow::Result<i16> {
     Ok(conn.produce(&ProducePart { topic, partition: 0, batch: &ready_batch(100, 100) }, -1)?.error)
 }
 
-/// The names that a list of all topics has.
+/// The topic names in a Metadata response for all topics.
 fn listed(conn: &mut Conn) -> anyhow::Result<Vec<String>> {
     let request = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
     let mut names: Vec<String> =
@@ -43,7 +43,7 @@ fn listed(conn: &mut Conn) -> anyhow::Result<Vec<String>> {
     Ok(names)
 }
 
-/// What a client without a right to the cluster is told about the rules.
+/// Returns the error code and the number of resources from DescribeAcls.
 fn rules(conn: &mut Conn) -> anyhow::Result<(i16, usize)> {
     const ANY: i8 = 1;
     let request = DescribeAclsRequest::default()
@@ -58,9 +58,9 @@ fn rules(conn: &mut Conn) -> anyhow::Result<(i16, usize)> {
     Ok((answer.error_code, answer.resources.len()))
 }
 
-/// How every current producer begins, unless it is told otherwise.
+/// Sends InitProducerId, as every current producer does by default.
 fn begin_idempotent(conn: &mut Conn) -> anyhow::Result<i16> {
-    // The first time a broker has to get ids from its controller.
+    // The broker first has to get a block of ids from the controller.
     const LOADING: i16 = 14;
     let request = InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
     proc::wait_for("a producer id", LIMIT, || {
@@ -85,7 +85,7 @@ fn rights(broker: &Broker) -> anyhow::Result<()> {
 }
 
 #[test]
-fn rules_are_set_obeyed_kept_and_taken_back() -> anyhow::Result<()> {
+fn acls_are_enforced_survive_a_restart_and_can_be_deleted() -> anyhow::Result<()> {
     let spec = Spec::new(Peer::from_env())?
         .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
         .set("allow.everyone.if.no.acl.found", "true");
@@ -95,15 +95,15 @@ fn rules_are_set_obeyed_kept_and_taken_back() -> anyhow::Result<()> {
     }
     let friend = ["--add", "--allow-principal", "User:ANONYMOUS", "--allow-host", "127.0.0.1"];
     acls(&broker, &[&friend[..], &["--operation", "All", "--cluster"]].concat())?;
-    proc::wait_for("the first rule", LIMIT, || Ok((rules(&mut connect(&broker, FRIEND)?)?.1 == 1).then_some(())))?;
-    // Topics without rules are open to everybody, whatever the rules for the cluster say.
+    proc::wait_for("the first ACL", LIMIT, || Ok((rules(&mut connect(&broker, FRIEND)?)?.1 == 1).then_some(())))?;
+    // Topics without ACLs are open to all, regardless of the cluster's ACLs.
     let mut stranger = connect(&broker, STRANGER)?;
     assert_eq!((begin_idempotent(&mut stranger)?, produce(&mut stranger, "orders")?), (NONE, NONE));
     acls(&broker, &[&friend[..], &["--operation", "All", "--topic", "*", "--group", "*"]].concat())?;
     let orders = ["--operation", "Read", "--topic", "orders", "--resource-pattern-type", "prefixed"];
     let reader = ["--allow-principal", "User:*", "--allow-host", "127.0.0.2"];
     acls(&broker, &[&["--add"], &reader[..], &orders[..]].concat())?;
-    proc::wait_for("the rules", LIMIT, || Ok((rules(&mut connect(&broker, FRIEND)?)?.1 == 4).then_some(())))?;
+    proc::wait_for("the ACLs", LIMIT, || Ok((rules(&mut connect(&broker, FRIEND)?)?.1 == 4).then_some(())))?;
     rights(&broker)?;
 
     broker.stop()?;
@@ -114,7 +114,7 @@ fn rules_are_set_obeyed_kept_and_taken_back() -> anyhow::Result<()> {
     assert!(shown.contains("patternType=PREFIXED") && shown.contains("host=127.0.0.2, operation=READ"), "{shown}");
     let mut stranger = connect(&broker, STRANGER)?;
     acls(&broker, &[&["--remove", "--force"], &reader[..], &orders[..]].concat())?;
-    // An open connection feels it too.
-    proc::wait_for("the refusal", LIMIT, || Ok((fetch(&mut stranger, "orders")? == TOPIC_DENIED).then_some(())))?;
+    // The deletion also applies to an open connection.
+    proc::wait_for("the denial", LIMIT, || Ok((fetch(&mut stranger, "orders")? == TOPIC_DENIED).then_some(())))?;
     broker.stop().map(|_| ())
 }

@@ -1,9 +1,9 @@
-//! A cluster of three under fire: nothing that was acknowledged may be lost, moved, doubled or reordered, whatever is
-//! killed, paused, cut off or filled up. `tests/src/checker/README.md` says what is judged.
+//! Injects faults into a three-node cluster. No acknowledged record may be lost, moved, duplicated or reordered by
+//! kills, pauses, network partitions or full disks. `tests/src/checker/README.md` defines the guarantees.
 //!
-//! `MILLRACE_CHAOS_SEED` repeats a seed, `MILLRACE_CHAOS_FAULTS=kill,cut` chooses faults, `MILLRACE_CHAOS_SECONDS` the
-//! length of each run, `MILLRACE_SOAK_MINUTES` repeats the mixed run with new seeds for so long. `PEER=kafka` tries the
-//! test itself.
+//! `MILLRACE_CHAOS_SEED` repeats a seed, `MILLRACE_CHAOS_FAULTS=kill,cut` selects faults, and `MILLRACE_CHAOS_SECONDS`
+//! sets the length of each run. `MILLRACE_SOAK_MINUTES` repeats the mixed run with new seeds for that long.
+//! `PEER=kafka` validates the tests.
 
 use std::time::{Duration, Instant};
 
@@ -17,18 +17,18 @@ fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().and_then(|v| v.parse().ok())
 }
 
-/// The same faults in every short run, so that a change is what makes the difference; new ones in a long one.
+/// Short runs use a fixed seed, so that a new failure points to a code change. Soak runs use random seeds.
 fn seed() -> u64 {
     let new = number("MILLRACE_SOAK_MINUTES").is_some_and(|minutes| minutes > 0);
     let fallback = if new { rand::random_range(0..1_000_000) } else { 5 };
     number("MILLRACE_CHAOS_SEED").unwrap_or(fallback)
 }
 
-/// Prepares a cluster for what is to happen to it.
+/// Adds what the plan needs for these kinds of faults.
 fn prepare(plan: Plan, kinds: &[Kind]) -> Plan {
     let mut plan = plan.set("offsets.topic.num.partitions", "3").set("replica.lag.time.max.ms", "4000");
     if plan.peer == Peer::Kafka {
-        // Millrace finds a dead or silent broker faster than this by itself.
+        // Millrace's defaults detect a dead or unresponsive broker faster than this.
         plan = plan.set("broker.session.timeout.ms", "4000").set("broker.heartbeat.interval.ms", "500");
     }
     if kinds.iter().any(|kind| kind.needs_net()) {
@@ -46,7 +46,7 @@ fn prepare(plan: Plan, kinds: &[Kind]) -> Plan {
     plan
 }
 
-/// Three nodes that are broker and controller.
+/// Runs on three combined nodes.
 fn run(name: &str, kinds: &[Kind], seconds: u64, seed: u64) {
     run_on(Plan::combined(Peer::from_env(), 3), name, kinds, seconds, seed);
 }
@@ -69,13 +69,13 @@ fn kills() {
 }
 
 #[test]
-fn cuts() {
+fn network_partitions() {
     run("cuts", &[Kind::Isolate, Kind::Cut, Kind::Lose], 30, seed());
 }
 
-/// Three controllers apart from three brokers: what strikes one kind leaves the other at work.
+/// Three controllers and three brokers. A fault in one role must leave the other working.
 #[test]
-fn controllers_apart() {
+fn separate_controllers() {
     let plan = Plan::split(Peer::from_env(), 3, 3);
     run_on(plan, "apart", &[Kind::Kill, Kind::Pause, Kind::Isolate, Kind::Cut], 30, seed());
 }
@@ -91,7 +91,7 @@ fn clocks_and_delays() {
 }
 
 #[test]
-fn disks() {
+fn full_disks() {
     run("disks", &[Kind::DiskFull], 20, seed());
 }
 
@@ -108,7 +108,7 @@ fn everything_mixed() {
     run("mixed", &kinds, 40, seed());
     while begin.elapsed() < limit {
         run("mixed", &kinds, 120, seed());
-        // A slow disk needs a real one.
+        // Throttling needs a block device, not a tmpfs.
         run("slow", &[Kind::DiskSlow, Kind::Kill, Kind::Restart], 60, seed());
     }
 }

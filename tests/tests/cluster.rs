@@ -1,4 +1,4 @@
-//! Three nodes on one machine: what the harness does to them, and that they come back. `PEER=kafka` tries the test.
+//! A three-node cluster recovers from each single fault. `PEER=kafka` validates the tests.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,7 @@ fn produce(cluster: &mut Cluster) -> anyhow::Result<i64> {
     let batch = ready_batch(100, 100);
     let mut turn = 0;
     cluster.wait("an acknowledged record", LIMIT, |cluster| {
-        // As a client does that is not served: a broker that is cut off from the others may name an old leader.
+        // Try another broker each time, as clients do, because an isolated broker may report a stale leader.
         turn += 1;
         let asked = cluster.brokers()[turn % cluster.brokers().len()];
         let views = cluster.connect(asked).and_then(|mut conn| conn.partitions(TOPIC));
@@ -29,9 +29,9 @@ fn produce(cluster: &mut Cluster) -> anyhow::Result<i64> {
     })
 }
 
-/// Clients drop a connection whose broker gets another name.
+/// Clients drop a connection if its broker's address changes.
 #[test]
-fn every_node_names_the_same_addresses() -> anyhow::Result<()> {
+fn every_node_advertises_the_same_addresses() -> anyhow::Result<()> {
     let cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3).named())?;
     for asked in cluster.brokers() {
         let mut named = cluster.connect(asked)?.broker_addresses()?;
@@ -52,8 +52,8 @@ fn a_killed_leader_is_replaced_and_catches_up() -> anyhow::Result<()> {
         cluster.kill9(leader)?;
         let begin = Instant::now();
         produce(&mut cluster)?;
-        eprintln!("acknowledged {:?} after the leader's end", begin.elapsed());
-        // The broker that is asked may hear of it a moment later than the new leader.
+        eprintln!("acknowledged {:?} after the leader was killed", begin.elapsed());
+        // The queried broker may learn of the election slightly later than the new leader.
         cluster
             .wait("another leader", LIMIT, |cluster| Ok(cluster.leader(TOPIC, 0).ok().filter(|now| *now != leader)))?;
         cluster.start_node(leader)?;
@@ -71,10 +71,10 @@ fn a_killed_leader_is_replaced_and_catches_up() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Every node in turn: leaders move before it ends, so that no client is told of it by an error. A producer of librdkafka
-/// would hide a retry; what it may not hide is a record that is given up, twice in the log, or out of order.
+/// Leadership moves before each node stops, so clients see no error. librdkafka hides retries, but a failed, duplicated
+/// or reordered record would show.
 #[test]
-fn a_rolling_restart_is_no_error_to_any_client() -> anyhow::Result<()> {
+fn a_rolling_restart_causes_no_client_errors() -> anyhow::Result<()> {
     let plan = Plan::combined(Peer::from_env(), 3).set("offsets.topic.num.partitions", "3");
     let mut cluster = Cluster::start(&plan)?;
     cluster.create_topic(TOPIC, 3, 3, &[("retention.ms", "-1")])?;
@@ -94,8 +94,8 @@ fn a_rolling_restart_is_no_error_to_any_client() -> anyhow::Result<()> {
     history.log = read_log(|id| any(&cluster, id), TOPIC)?;
     let violations = check(&history);
     assert!(violations.is_empty(), "{} violations\n{}", violations.len(), report(&violations));
-    assert_eq!(history.acknowledged(), history.sends.len(), "records were given up");
-    assert_eq!(history.log.len(), history.sends.len(), "records are twice in the log");
+    assert_eq!(history.acknowledged(), history.sends.len(), "some sends failed");
+    assert_eq!(history.log.len(), history.sends.len(), "the log has duplicates");
     assert_eq!(cx.complaints.lock().unwrap().clone(), Vec::<String>::new());
     assert_eq!(cluster.alarms(), Vec::<String>::new());
     eprintln!("{} acknowledged, {} commits", history.acknowledged(), history.commits.len());
@@ -103,7 +103,7 @@ fn a_rolling_restart_is_no_error_to_any_client() -> anyhow::Result<()> {
 }
 
 #[test]
-fn brokers_and_controllers_apart() -> anyhow::Result<()> {
+fn separate_brokers_and_controllers_fail_over() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::split(Peer::from_env(), 3, 3))?;
     cluster.create_topic(TOPIC, 3, 3, &[])?;
     let active = cluster.active_controller()?;
@@ -120,13 +120,13 @@ fn brokers_and_controllers_apart() -> anyhow::Result<()> {
 }
 
 #[test]
-fn cuts_are_silent_and_heal() -> anyhow::Result<()> {
+fn the_cluster_recovers_from_network_partitions() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3).namespaces())?;
     cluster.create_topic(TOPIC, 3, 3, &[])?;
     produce(&mut cluster)?;
     let leader = cluster.leader(TOPIC, 0)?;
     cluster.isolate(leader)?;
-    assert!(cluster.connect(leader).is_err(), "a node that is cut off can be reached");
+    assert!(cluster.connect(leader).is_err(), "an isolated node is reachable");
     produce(&mut cluster)?;
     cluster.heal()?;
     cluster.wait_in_sync(TOPIC, LIMIT)?;
@@ -141,7 +141,7 @@ fn cuts_are_silent_and_heal() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Shortest of some round trips to a broker.
+/// The shortest of five round trips to a broker.
 fn round_trip(cluster: &Cluster, id: i32) -> anyhow::Result<Duration> {
     let mut conn = cluster.connect(id)?;
     let trips = (0..5).map(|_| {
@@ -152,7 +152,7 @@ fn round_trip(cluster: &Cluster, id: i32) -> anyhow::Result<Duration> {
 }
 
 #[test]
-fn delayed_and_early_nodes_work() -> anyhow::Result<()> {
+fn network_delay_and_clock_skew_are_tolerated() -> anyhow::Result<()> {
     const DELAY: Duration = Duration::from_millis(80);
     const HOUR: i64 = 3600;
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3).lines().clocks())?;
@@ -163,8 +163,9 @@ fn delayed_and_early_nodes_work() -> anyhow::Result<()> {
     assert!(round_trip(&cluster, leader)? >= DELAY / 2);
     produce(&mut cluster)?;
     cluster.heal()?;
-    cluster.wait("undelayed answers", LIMIT, |cluster| Ok((round_trip(cluster, leader)? < DELAY / 2).then_some(())))?;
-    // A clock that is set neither ends sessions nor puts replicas out of sync.
+    cluster
+        .wait("undelayed responses", LIMIT, |cluster| Ok((round_trip(cluster, leader)? < DELAY / 2).then_some(())))?;
+    // A clock step must neither expire sessions nor shrink the ISR.
     for ahead in [HOUR, -HOUR, 0] {
         cluster.set_clock(leader, ahead)?;
         produce(&mut cluster)?;
@@ -205,9 +206,9 @@ fn a_follower_with_a_slow_disk_does_not_stop_writes() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Followers that had everything when the brokers came back hear of what is written next.
+/// Followers that are caught up at the restart must still fetch new records.
 #[test]
-fn writing_goes_on_after_all_brokers_died() -> anyhow::Result<()> {
+fn writes_resume_after_all_brokers_are_killed() -> anyhow::Result<()> {
     const PARTITIONS: i32 = 8;
     let rounds = std::env::var("MILLRACE_ROUNDS").ok().and_then(|rounds| rounds.parse().ok()).unwrap_or(5);
     // A follower that misses new records stays in the ISR for the whole test, so the write would time out.
@@ -226,7 +227,7 @@ fn writing_goes_on_after_all_brokers_died() -> anyhow::Result<()> {
         for partition in 0..PARTITIONS {
             write(&cluster, partition, -1)?;
         }
-        // Every other one ends with what the followers may lack: it is answered at once when they ask again.
+        // Every second partition ends with records that followers may lack, so their first fetch returns at once.
         for partition in (0..PARTITIONS).step_by(2) {
             (0..3).try_for_each(|_| write(&cluster, partition, 1))?;
         }

@@ -1,6 +1,6 @@
-//! A single node ends at random moments, by kill -9 or by SIGTERM, while producers and a consumer group are at work:
-//! nothing that was acknowledged may be lost, moved, doubled or reordered, and committed offsets may not go back.
-//! `MILLRACE_CRASH_ROUNDS` and `MILLRACE_CRASH_SEED` choose length and moments.
+//! Kills or stops a single node at random times under producers and a consumer group. No acknowledged record may be
+//! lost, moved, duplicated or reordered, and committed offsets may not regress. `MILLRACE_CRASH_ROUNDS` sets the number
+//! of kills, and `MILLRACE_CRASH_SEED` their timing.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -21,7 +21,6 @@ fn number(name: &str, default: u64) -> u64 {
     std::env::var(name).ok().and_then(|v| v.parse().ok()).unwrap_or(default)
 }
 
-/// A broker with clients at work.
 fn at_work() -> anyhow::Result<(Broker, Running)> {
     let spec = Spec::new(Peer::from_env())?;
     let broker = Broker::start(&spec)?;
@@ -32,7 +31,7 @@ fn at_work() -> anyhow::Result<(Broker, Running)> {
     Ok((broker, running))
 }
 
-/// Ends the clients; fails with what they saw that may not be.
+/// Stops the clients and checks their history.
 fn judge(spec: &Spec, running: Running) -> anyhow::Result<History> {
     let (addr, cx) = (spec.socket(), running.cx.clone());
     let mut history = running.finish(|| ends(|_| Conn::connect(addr), TOPIC))?;
@@ -56,7 +55,7 @@ fn a_stop_under_load_waits_for_no_fetch_and_loses_nothing() -> anyhow::Result<()
         let part = FetchPart { topic: "quiet", partition: 0, offset: 0, max_bytes: 1 << 20 };
         parked.send(key::FETCH, FETCH_VERSION, &fetch_body(&part, 3_600_000, 1))?;
         running.wait_progress(LIMIT)?;
-        // It ends with 0 and without a complaint, or this fails.
+        // `stop` checks the exit code and the log.
         broker.stop()?;
         broker = Broker::start(&spec)?;
         running.wait_progress(LIMIT)?;
@@ -74,7 +73,7 @@ fn nothing_acknowledged_is_lost() -> anyhow::Result<()> {
     let (mut broker, running) = at_work()?;
     let (spec, cx) = (broker.spec.clone(), running.cx.clone());
     for round in 0..rounds {
-        // Most kills meet clients at work, however slow the machine is; some meet a broker that has just come back.
+        // Most kills hit active clients, however slow the machine is. The rest hit a broker that has just restarted.
         if rng.random_bool(0.8) {
             running.wait_progress(LIMIT)?;
         }

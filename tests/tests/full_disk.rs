@@ -1,5 +1,5 @@
-//! A disk that is really full: a small tmpfs as data directory. Producers get an error that tells them to try
-//! again, consumers still read, and when there is space again everything goes on without a restart.
+//! A small tmpfs as the data directory fills up. Producers get a retriable error, consumers can still read, and writes
+//! resume without a restart once space is freed.
 
 use std::fs;
 use std::process::Command;
@@ -14,11 +14,11 @@ const TOPIC: &str = "full";
 const DISK_MIB: u64 = 256;
 const FILLER_BYTES: usize = 96 << 20;
 const BATCH: usize = 128 << 10;
-/// LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT, NOT_ENOUGH_REPLICAS (before and after the
-/// append), KAFKA_STORAGE_ERROR: clients try again after these.
+/// LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT, NOT_ENOUGH_REPLICAS (before and after the append)
+/// and KAFKA_STORAGE_ERROR.
 const RETRIABLE: [i16; 6] = [5, 6, 7, 19, 20, 56];
 
-/// Reads the partition from its start; returns where it ends and how many batch bytes were read.
+/// Reads the whole partition. Returns its end offset and the bytes read.
 fn read_all(port: u16) -> anyhow::Result<(i64, u64)> {
     let mut conn = Conn::open(port)?;
     let (mut offset, mut bytes) = (0, 0);
@@ -35,7 +35,7 @@ fn read_all(port: u16) -> anyhow::Result<(i64, u64)> {
 }
 
 #[test]
-fn producers_wait_consumers_read_and_space_brings_it_back() -> anyhow::Result<()> {
+fn producers_retry_consumers_read_and_writes_resume_with_free_space() -> anyhow::Result<()> {
     let home = Dir::temp()?;
     let disk = Ramdisk::mount(&home.path().join("disk"), DISK_MIB)?;
     let spec = Spec::new(Peer::from_env())?.set("log.dirs", &disk.path().join("data").display().to_string());
@@ -57,24 +57,24 @@ fn producers_wait_consumers_read_and_space_brings_it_back() -> anyhow::Result<()
         }
         assert_eq!(result.base_offset, acknowledged);
         acknowledged += records;
-        assert!((acknowledged as u64) << 10 < DISK_MIB << 20, "more fits on the disk than it has");
+        assert!((acknowledged as u64) << 10 < DISK_MIB << 20, "the broker accepted more than the disk's size");
     };
-    assert!(RETRIABLE.contains(&error), "error {error} does not tell a producer to try again");
+    assert!(RETRIABLE.contains(&error), "error {error} is not retriable");
     assert!(acknowledged > 0, "nothing was accepted before the disk was full");
-    assert!(broker.is_running(), "the broker ended\n{}", broker.log_text());
+    assert!(broker.is_running(), "the broker exited\n{}", broker.log_text());
 
     let (end, bytes) = read_all(broker.port())?;
     assert_eq!(end, acknowledged, "readable up to {end}");
     assert!(bytes > acknowledged as u64 * 1024);
 
     fs::remove_file(&filler)?;
-    let result = proc::wait_for("acceptance after there is space", Duration::from_secs(30), || {
+    let result = proc::wait_for("a write after space was freed", Duration::from_secs(30), || {
         let result = conn.produce(&part, -1)?;
         std::thread::sleep(Duration::from_millis(20));
         Ok((result.error == 0).then_some(result))
     })
     .map_err(|e| anyhow::anyhow!("{e}\n{}", broker.log_text()))?;
-    // What failed may be there or not, but never twice and never in place of something acknowledged.
+    // A failed batch may or may not be in the log, but never twice, and never in place of an acknowledged one.
     assert!(result.base_offset >= acknowledged, "{} was acknowledged twice", result.base_offset);
     let (end, _) = read_all(broker.port())?;
     assert_eq!(end, result.base_offset + records);
@@ -88,7 +88,7 @@ fn producers_wait_consumers_read_and_space_brings_it_back() -> anyhow::Result<()
 }
 
 #[test]
-fn deleting_a_topic_lets_the_producers_of_another_go_on() -> anyhow::Result<()> {
+fn deleting_a_topic_frees_space_for_another() -> anyhow::Result<()> {
     const MIB: u64 = 640;
     const GONE: &str = "gone";
     let home = Dir::temp()?;
@@ -101,7 +101,7 @@ fn deleting_a_topic_lets_the_producers_of_another_go_on() -> anyhow::Result<()> 
     for topic in [TOPIC, GONE] {
         conn.create_and_wait(topic, 1, &[])?;
     }
-    // Both take turns, so that every file holds half of each.
+    // Alternate the topics, so that every file holds half of each.
     let mut kept = 0;
     while produce(&mut conn, GONE)?.error == 0 && produce(&mut conn, TOPIC)?.error == 0 {
         kept += BATCH as u64;
@@ -109,11 +109,11 @@ fn deleting_a_topic_lets_the_producers_of_another_go_on() -> anyhow::Result<()> 
     assert!(kept > MIB << 18, "{kept} bytes of each topic were accepted before the disk was full");
     assert_eq!(conn.delete_topic(GONE)?, 0);
     let deleted = Instant::now();
-    // A good part of what was deleted can be written again.
+    // At least half of the deleted bytes must become writable again.
     let goal = kept / 2;
     let mut written = 0;
     let mut first = None;
-    proc::wait_for("room for what was deleted", Duration::from_secs(30), || {
+    proc::wait_for("the reclaimed space", Duration::from_secs(30), || {
         while written < goal && produce(&mut conn, TOPIC)?.error == 0 {
             first.get_or_insert_with(|| deleted.elapsed());
             written += BATCH as u64;
@@ -168,7 +168,7 @@ fn a_full_disk_shows_in_doctor_takes_commits_and_allows_a_restart() -> anyhow::R
     assert_eq!(read_all(broker.port())?.0, accepted);
     assert_eq!(Conn::open(broker.port())?.delete_topic(TOPIC)?, 0);
     Conn::open(broker.port())?.create_and_wait(TOPIC, 1, &[])?;
-    proc::wait_for("room for a record", limit, || {
+    proc::wait_for("space for a record", limit, || {
         let result =
             Conn::open(broker.port())?.produce(&ProducePart { topic: TOPIC, partition: 0, batch: &batch }, -1)?;
         Ok((result.error == 0).then_some(()))

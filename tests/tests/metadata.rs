@@ -1,5 +1,5 @@
-//! A node on its own whose metadata is damaged or elsewhere: it says so and ends, and the data stays as it is. Where only
-//! the room for it is missing, the node goes on.
+//! A single node with a damaged or missing metadata log reports it and exits without changing its data. If the metadata
+//! disk is only full, the node keeps running.
 
 use std::fs;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use millrace_tests::raw::{Conn, FetchPart, ProducePart, ready_batch};
 const TOPIC: &str = "kept";
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Starts, writes one record and stops; returns where the log ends.
+/// Starts the node, writes one record and stops it. Returns the log end offset.
 fn write(spec: &Spec) -> anyhow::Result<i64> {
     let broker = Broker::start(spec)?;
     let mut conn = Conn::open(broker.port())?;
@@ -25,7 +25,7 @@ fn write(spec: &Spec) -> anyhow::Result<i64> {
     Ok(end)
 }
 
-/// The one line with which the node refuses to start.
+/// The single error line of a node that fails to start.
 fn refusal(spec: &Spec) -> anyhow::Result<String> {
     let mut broker = Broker::spawn(spec)?;
     let status = broker.wait_exit(LIMIT)?;
@@ -44,7 +44,7 @@ fn end(spec: &Spec) -> anyhow::Result<(i16, i64)> {
 }
 
 #[test]
-fn a_damaged_metadata_log_stops_the_node_and_costs_no_data() -> anyhow::Result<()> {
+fn a_damaged_metadata_log_stops_the_node_and_loses_no_data() -> anyhow::Result<()> {
     let spec = Spec::new(Peer::Millrace)?;
     let written = write(&spec)?;
     let metadata = spec.data_dir().join("__cluster_metadata");
@@ -67,13 +67,13 @@ fn a_damaged_metadata_log_stops_the_node_and_costs_no_data() -> anyhow::Result<(
     Ok(())
 }
 
-/// `metadata.log.dir` and `log.dirs` apart.
+/// Uses separate directories for `metadata.log.dir` and `log.dirs`.
 fn apart(spec: &Spec, metadata: &str, data: &str) -> Spec {
     let place = |name: &str| spec.dir.path().join(name).display().to_string();
     spec.clone().set("metadata.log.dir", &place(metadata)).set("log.dirs", &place(data))
 }
 
-/// The cluster that the node belongs to, by its own words.
+/// The cluster id in the node's log.
 fn cluster(broker: &Broker) -> String {
     let text = broker.log_text();
     text.split("(cluster ").nth(1).and_then(|rest| rest.split(',').next()).unwrap().to_owned()
@@ -92,22 +92,22 @@ fn new_data_directories_join_the_cluster_of_the_metadata() -> anyhow::Result<()>
         assert_eq!(cluster(&broker), id);
         assert_eq!(Conn::open(broker.port())?.create_topic(TOPIC, 1, &[])?, EXISTS);
         broker.stop()?;
-        // Earlier versions left no such file beside the metadata.
+        // Earlier versions did not write this file to the metadata directory.
         fs::remove_file(spec.dir.path().join("metadata/millrace.properties"))?;
     }
     Ok(())
 }
 
-/// An empty metadata log would know no topic, and the data of unknown topics is deleted.
+/// An empty metadata log has no topics, so the node would delete all its data.
 #[test]
-fn without_its_metadata_a_node_does_not_begin_anew() -> anyhow::Result<()> {
+fn a_node_with_data_but_no_metadata_refuses_to_start() -> anyhow::Result<()> {
     let spec = Spec::new(Peer::Millrace)?;
     let old = apart(&spec, "metadata", "data");
     let written = write(&old)?;
     let line = refusal(&apart(&spec, "elsewhere", "data"))?;
     assert!(line.contains("elsewhere/__cluster_metadata: there is no metadata"), "{line}");
     assert!(line.contains("set metadata.log.dir to where it was"), "{line}");
-    // It may be moved there.
+    // Moving the metadata log there is allowed.
     let path = |name: &str| spec.dir.path().join(name).join("__cluster_metadata");
     fs::rename(path("metadata"), path("elsewhere"))?;
     assert!(refusal(&old)?.contains("there is no metadata"));
@@ -115,9 +115,9 @@ fn without_its_metadata_a_node_does_not_begin_anew() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Nobody else could decide anything, so that the broker in the same process would end for nothing.
+/// No other controller could take over, so exiting would only stop the broker in the same process.
 #[test]
-fn changes_wait_for_room_and_nothing_else_does() -> anyhow::Result<()> {
+fn a_full_metadata_disk_blocks_only_metadata_changes() -> anyhow::Result<()> {
     const DISK_MIB: u64 = 64;
     const GROUP: &str = "readers";
     let spec = Spec::new(Peer::Millrace)?;
@@ -126,7 +126,7 @@ fn changes_wait_for_room_and_nothing_else_does() -> anyhow::Result<()> {
         .expect_log("room on the disk")
         .expect_log("metadata log")
         .expect_log("no space left");
-    // Looking for a topic must not make it.
+    // Metadata requests must not create topics.
     let spec = spec.set("auto.create.topics.enable", "false");
     let broker = Broker::start(&spec)?;
     let mut conn = Conn::open(spec.port)?;
@@ -135,7 +135,7 @@ fn changes_wait_for_room_and_nothing_else_does() -> anyhow::Result<()> {
     let changes = |name: &'static str, port| std::thread::spawn(move || Conn::open(port)?.create_topic(name, 1, &[]));
     let waits = |times: usize| {
         let waiting = || Ok((broker.log_text().matches("wait for room on the disk").count() == times).then_some(()));
-        proc::wait_for("a change that waits", LIMIT, waiting)
+        proc::wait_for("a blocked change", LIMIT, waiting)
     };
 
     disk.fill()?;
@@ -152,14 +152,14 @@ fn changes_wait_for_room_and_nothing_else_does() -> anyhow::Result<()> {
     }
     assert!(!change.is_finished());
     disk.free()?;
-    assert_eq!(change.join().unwrap()?, 0, "the change is made when there is room");
+    assert_eq!(change.join().unwrap()?, 0, "the change must complete once there is space");
 
-    // Nor does a change that waits keep the node from stopping.
+    // A blocked change does not prevent shutdown.
     disk.fill()?;
     let change = changes("never", spec.port);
     waits(2)?;
     broker.stop()?;
-    assert!(!matches!(change.join().unwrap(), Ok(0)), "it cannot have been made");
+    assert!(!matches!(change.join().unwrap(), Ok(0)), "the blocked change must not succeed");
     disk.free()?;
     let broker = Broker::start(&spec)?;
     let mut conn = Conn::open(spec.port)?;

@@ -1,4 +1,4 @@
-//! Topics that are deleted and made again, and committed offsets, while brokers of a cluster come and go.
+//! Recreated topics and committed offsets while brokers stop and start.
 
 use std::time::{Duration, Instant};
 
@@ -26,7 +26,7 @@ fn fill(cluster: &mut Cluster, topic: &str, batches: usize) -> anyhow::Result<()
     Ok(())
 }
 
-/// Deletes by way of a broker that runs.
+/// Deletes through any healthy broker.
 fn delete(cluster: &mut Cluster, topic: &str) -> anyhow::Result<()> {
     const UNKNOWN: i16 = 3;
     let mut asked = 0;
@@ -34,12 +34,12 @@ fn delete(cluster: &mut Cluster, topic: &str) -> anyhow::Result<()> {
         asked += 1;
         conn.delete_topic(topic)
     })?;
-    // A first try whose answer was lost may have deleted it.
+    // An earlier attempt whose response was lost may have deleted it.
     ensure!(error == 0 || (error == UNKNOWN && asked > 1), "topic {topic} was not deleted: error {error}");
     Ok(())
 }
 
-/// Every broker holds the new records and nothing else, and leads with them.
+/// Every broker holds only the new records, and the leaders serve them.
 fn only_new(cluster: &mut Cluster, topic: &str) -> anyhow::Result<()> {
     cluster.wait_in_sync(topic, LIMIT)?;
     let ids = cluster.ids();
@@ -50,7 +50,7 @@ fn only_new(cluster: &mut Cluster, topic: &str) -> anyhow::Result<()> {
     })?;
     ensure!(sizes[0] > 0 && sizes[0] < 2 * (PARTITIONS as u64) * (2 * BATCH as u64), "logs of {sizes:?} bytes");
     for partition in 0..PARTITIONS {
-        // Whoever has just begun to lead answers with an error, or does not know yet what is committed.
+        // A new leader may return an error, or not know the high watermark yet.
         let end = cluster.wait("the end of the log", LIMIT, |cluster| {
             let leader = cluster.leader(topic, partition);
             let end = leader.and_then(|leader| cluster.connect(leader)?.list_offset(topic, partition, -1));
@@ -62,7 +62,7 @@ fn only_new(cluster: &mut Cluster, topic: &str) -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_topic_that_comes_back_under_its_name_has_nothing_of_the_old_one() -> anyhow::Result<()> {
+fn a_recreated_topic_has_none_of_the_old_records() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     for (order, away) in
         ["away for both", "away for the deletion", "away for the creation", "all restart"].into_iter().zip([1, 2, 0, 1])
@@ -107,7 +107,7 @@ fn a_topic_that_comes_back_under_its_name_has_nothing_of_the_old_one() -> anyhow
             }
         }
         only_new(&mut cluster, topic).with_context(|| format!("a broker was {order}"))?;
-        // Whoever was away may lead as well.
+        // Let the broker that was down lead too.
         let other = cluster.ids().into_iter().find(|id| *id != away).unwrap();
         cluster.kill9(other)?;
         cluster.start_node(other)?;
@@ -117,7 +117,7 @@ fn a_topic_that_comes_back_under_its_name_has_nothing_of_the_old_one() -> anyhow
     Ok(())
 }
 
-/// Creates while a broker may be away: it is not waited for.
+/// Creates the topic without waiting for a broker that may be down.
 fn create(cluster: &mut Cluster, topic: &str) -> anyhow::Result<()> {
     use millrace_tests::cluster::NewTopic;
     let wanted =
@@ -128,13 +128,13 @@ fn create(cluster: &mut Cluster, topic: &str) -> anyhow::Result<()> {
         asked += 1;
         conn.create(&wanted)
     })?;
-    // A first try whose answer was lost may have created it.
+    // An earlier attempt whose response was lost may have created it.
     ensure!(error == 0 || (error == EXISTS && asked > 1), "topic {topic} was not created: error {error}");
     Ok(())
 }
 
 #[test]
-fn committed_offsets_do_not_go_back_when_their_coordinator_is_killed() -> anyhow::Result<()> {
+fn committed_offsets_survive_a_coordinator_kill() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     let topic = "committed";
     cluster.create_topic(topic, 1, 3, &[])?;

@@ -96,7 +96,7 @@ fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The previous version did not ask the authorizer on a plaintext controller listener.
+/// The previous version did not authorize requests on a plaintext controller listener.
 #[test]
 fn nodes_without_cluster_action_on_the_controller_listener_keep_working() -> anyhow::Result<()> {
     let plan = Plan::split(Peer::Millrace, 2, 3).binary(&previous()?);

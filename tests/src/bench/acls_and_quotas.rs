@@ -1,4 +1,4 @@
-//! What access rules cost, and what a producer over its quota costs others.
+//! The CPU cost of ACLs, and the effect of a throttled producer on other clients.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -16,10 +16,10 @@ use super::{GB, Meter, Variant};
 use crate::harness::{Broker, proc};
 use crate::raw::Conn;
 
-/// Names for the command line, and what they measure.
+/// Row names for the command line.
 pub const ROWS: [Row; 2] = [("acls", Bench::acls), ("quota", Bench::quota)];
 
-/// Kafka's numbers for what rules consist of.
+/// Kafka's wire codes for the fields of an ACL.
 const ANY: i8 = 1;
 const ALL: i8 = 2;
 const READ: i8 = 3;
@@ -45,8 +45,8 @@ fn rule((kind, pattern, name): (i8, i8, &str), user: &str, operation: i8) -> Acl
         .with_permission_type(ALLOW)
 }
 
-/// As a company may have them: this client's own, some of others for the same topic, and most for other topics, of which
-/// every tenth is for a prefix.
+/// A realistic mix: this client's ACLs, a few of other users on the same topic, and the rest on other topics. Every
+/// tenth of the rest is prefixed.
 fn rules(count: usize) -> Vec<AclCreation> {
     const SAME_TOPIC: usize = 20;
     let own = [(CLUSTER, LITERAL, "kafka-cluster"), (TOPICS, LITERAL, TOPIC)].map(|what| rule(what, "ANONYMOUS", ALL));
@@ -59,7 +59,7 @@ fn rules(count: usize) -> Vec<AclCreation> {
     own.into_iter().chain(others).collect()
 }
 
-/// Makes the rules, and waits until the broker has them.
+/// Creates the ACLs and waits until the broker has applied them.
 fn make_rules(broker: &Broker, count: usize) -> anyhow::Result<()> {
     const AT_ONCE: usize = 1_000;
     let mut conn = Conn::open(broker.port())?;
@@ -76,13 +76,13 @@ fn make_rules(broker: &Broker, count: usize) -> anyhow::Result<()> {
         .with_resource_name_filter(None)
         .with_principal_filter(None)
         .with_host_filter(None);
-    proc::wait_for("the rules", Duration::from_secs(30), || {
+    proc::wait_for("the ACLs", Duration::from_secs(30), || {
         let known: usize = conn.request(3, &all)?.resources.iter().map(|resource| resource.acls.len()).sum();
         Ok((known == count).then_some(()))
     })
 }
 
-/// Holds one client id to so many bytes a second.
+/// Sets a client id's produce quota, in bytes per second.
 fn limit(broker: &Broker, client: &str, rate: f64) -> anyhow::Result<()> {
     let entity = EntityData::default().with_entity_type(text("client-id")).with_entity_name(Some(text(client)));
     let quota = OpData::default().with_key(text("producer_byte_rate")).with_value(rate);
@@ -95,7 +95,7 @@ fn limit(broker: &Broker, client: &str, rate: f64) -> anyhow::Result<()> {
 }
 
 impl Bench {
-    /// 16 KiB batches to two brokers in turn, of which one has an authorizer and many rules.
+    /// Alternates 16 KiB batches between a broker without an authorizer and one with many ACLs.
     fn acls(&mut self, variant: Variant) -> anyhow::Result<()> {
         const RULES: usize = 10_000;
         const TURNS: usize = 20;
@@ -115,7 +115,7 @@ impl Bench {
         let (mut cpu, mut bytes) = ([0.0; 2], [0; 2]);
         let whole = Meter::of(brokers.iter().map(Broker::pid).collect())?;
         for turn in 0..TURNS * 2 {
-            // Each is first as often as it is second.
+            // Each broker goes first in half of the rounds.
             let which = (turn + turn / 2) % 2;
             let meter = Meter::start(&brokers[which])?;
             bytes[which] += self.produce_on(&brokers[which], BATCH, EACH_GB)?.values;
@@ -129,7 +129,7 @@ impl Bench {
         brokers.into_iter().try_for_each(Broker::kill9)
     }
 
-    /// A producer that writes as fast as it may, and others that write little.
+    /// One producer saturates its quota while others produce at a low rate.
     fn quota(&mut self, variant: Variant) -> anyhow::Result<()> {
         const GREEDY: &str = "greedy";
         const RATE: f64 = 10e6;

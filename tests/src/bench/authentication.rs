@@ -1,4 +1,4 @@
-//! What TLS and log-ins cost: both brokers with the same listeners and the same certificate.
+//! The cost of TLS and SASL. Both brokers use the same listeners and certificate.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,14 +14,14 @@ use super::{Meter, Options, Variant};
 use crate::harness::{Broker, Spec, free_port};
 use crate::raw::Conn;
 
-/// Names for the command line, and what they measure.
+/// Row names for the command line.
 pub const ROWS: [Row; 2] = [("tls", Bench::tls), ("logins", Bench::logins)];
 
 const MECHANISM: &str = "SCRAM-SHA-512";
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
 const USER: (&str, &str) = ("alice", "wonder");
 
-/// A broker with a listener for TLS, and one on which clients log in over it.
+/// A broker with an SSL and a SASL_SSL listener.
 struct Secured {
     spec: Spec,
     tls: Door,
@@ -61,7 +61,7 @@ impl Bench {
         let broker = Broker::start(&spec)?;
         Conn::open(broker.port())?.create_and_wait(TOPIC, PARTITIONS, variant.topic_configs())?;
         self.produce(&tls, BATCH, WARM_UP_GB)?;
-        // The way out has to be warm as well.
+        // Warm up the fetch path too.
         self.read_all(&tls)?;
         let meter = Meter::start(&broker)?;
         let done = self.produce(&tls, BATCH, 2.0)?;
@@ -72,12 +72,11 @@ impl Bench {
         broker.stop().map(drop)
     }
 
-    /// Clients that connect over TLS, log in and leave.
+    /// Clients connect over TLS, authenticate and disconnect.
     fn logins(&mut self, variant: Variant) -> anyhow::Result<()> {
         let Secured { spec, logins, certificate, .. } = Secured::new(&self.options, variant)?;
         let broker = Broker::start(&spec)?;
-        // A client of the first kind has never been there; the others come back with the ticket of an earlier session,
-        // as all Java clients do that keep running.
+        // New clients do a full handshake. The others resume with a session ticket, as long-running Java clients do.
         let kinds = [("new", Resumption::disabled()), ("resumed TLS session", Resumption::default())];
         for (kind, resumption) in kinds {
             let config = certificate.client(resumption)?;
@@ -96,7 +95,7 @@ impl Bench {
     }
 }
 
-/// Connects and logs in so many times; returns how often it was, and how often the TLS session was an earlier one.
+/// Connects and authenticates at least `count` times. Returns the number of connections and of resumed TLS sessions.
 fn log_in_often(door: &Door, config: &Arc<ClientConfig>, count: usize) -> anyhow::Result<(usize, usize)> {
     const CLIENTS: usize = 4;
     let door = &door.clone().secured(config);
@@ -106,7 +105,7 @@ fn log_in_often(door: &Door, config: &Arc<ClientConfig>, count: usize) -> anyhow
             (0..each).try_for_each(|_| {
                 let mut conn = door.open()?;
                 conn.log_in_by(MECHANISM, USER.0, USER.1)?;
-                anyhow::ensure!(conn.broker_count()? == 1, "the broker is not named");
+                anyhow::ensure!(conn.broker_count()? == 1, "Metadata does not list the broker");
                 resumed.fetch_add(usize::from(conn.is_resumed()), Ordering::Relaxed);
                 anyhow::Ok(())
             })

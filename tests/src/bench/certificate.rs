@@ -1,4 +1,4 @@
-//! A certificate that both brokers can show, and what the light client makes of it.
+//! The certificate of both brokers, and the benchmark client's TLS configuration.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::harness::require;
 
 pub const PASSWORD: &str = "bench-secret";
 
-/// RSA with 2048 bits, as guides for Kafka make it, for `localhost`.
+/// A 2048-bit RSA certificate for `localhost`, as Kafka guides create it.
 pub struct Certificate {
     /// PKCS#12, with the key.
     pub keystore: PathBuf,
@@ -34,11 +34,11 @@ impl Certificate {
         Ok(Certificate { keystore: keystore.into(), pem: pem.into() })
     }
 
-    /// TLS 1.3 with the suite that Millrace chooses, so that both brokers compute the same.
+    /// TLS 1.3 with the cipher suite that Millrace prefers, so that both brokers do the same work.
     pub fn client(&self, resumption: Resumption) -> anyhow::Result<Arc<ClientConfig>> {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(&self.pem)?)?;
-        #[expect(deprecated, reason = "for its want of post-quantum key exchange, which no client of Kafka asks for")]
+        #[expect(deprecated, reason = "deprecated for lacking post-quantum key exchange, which no Kafka client uses")]
         let provider = ring::default_provider();
         let suites = vec![ring::cipher_suite::TLS13_AES_128_GCM_SHA256];
         let provider = Arc::new(CryptoProvider { cipher_suites: suites, ..provider });

@@ -1,4 +1,4 @@
-//! The measurements of three nodes with combined roles: RF 3, min ISR 2, Millrace or Apache Kafka.
+//! Benchmarks of three combined nodes with replication factor 3 and min ISR 2, on Millrace or Apache Kafka.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -16,12 +16,12 @@ pub(super) const TOPIC: &str = "bench";
 const NODES: i32 = 3;
 const FACTOR: i16 = 3;
 const BATCH: usize = 128 << 10;
-/// Connections of the light client to each broker.
+/// Client connections per broker.
 const CONNECTIONS: usize = 2;
-/// Longest wait for something that takes seconds when it works.
+/// Timeout for steps that normally take seconds.
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// Names for the command line, and what they measure.
+/// Row names for the command line.
 pub const ROWS: [Row; 14] = [
     ("cluster-idle", Bench::cluster_idle),
     ("cluster-stream", Bench::cluster_stream),
@@ -39,7 +39,7 @@ pub const ROWS: [Row; 14] = [
     ("cluster-gap-rolling", |bench, variant| bench.gaps(variant, Blow::RollingRestart, 3)),
 ];
 
-/// A few rounds are enough to know a wait of many seconds.
+/// Kafka's gaps last many seconds, so a few rounds are enough.
 const KAFKA_ROUNDS: usize = 3;
 
 impl Bench {
@@ -57,7 +57,7 @@ impl Bench {
         Ok(cluster)
     }
 
-    /// Three processes that have formed a cluster and serve nobody.
+    /// Startup time, CPU and memory of a cluster without clients.
     fn cluster_idle(&mut self, variant: Variant) -> anyhow::Result<()> {
         const IDLE: Duration = Duration::from_secs(10);
         let begin = Instant::now();
@@ -119,7 +119,7 @@ impl Bench {
         Ok(())
     }
 
-    /// A topic of 3,000 partitions that one broker leads, and the end of that broker.
+    /// Creates 3,000 partitions with one leader, then kills that leader.
     fn cluster_3000(&mut self, variant: Variant) -> anyhow::Result<()> {
         const COUNT: i32 = 3_000;
         let mut cluster = Cluster::start(&self.plan(variant))?;
@@ -147,10 +147,10 @@ impl Bench {
         Ok(())
     }
 
-    /// A node comes back with nothing of a topic while producers write to it.
+    /// An empty replica catches up while producers write.
     fn cluster_catch_up(&mut self, variant: Variant) -> anyhow::Result<()> {
         const BEFORE: Duration = Duration::from_secs(5);
-        // As it is before a replica is lost: a topic of its own, of which the fresh one is to catch up nothing.
+        // A separate topic for the baseline with a full ISR, so that the follower need not copy that data.
         const WHOLE: &str = "whole";
         let gigabytes = 5.0 * self.options.scale;
         let mut cluster = Cluster::start(&self.plan(variant))?;
@@ -194,8 +194,8 @@ impl Bench {
         Ok(())
     }
 
-    /// Produces while `work` runs, but no more than twice what the load is for: work that never ends must not fill
-    /// the disk. Returns MB/s.
+    /// Produces while `work` runs, and returns MB/s. Stops at twice the load's total, so that a hang cannot fill the
+    /// disk.
     fn run_for(&self, cluster: &mut Cluster, load: &Load<'_>, work: impl FnOnce(&mut Cluster)) -> anyhow::Result<f64> {
         let stop = AtomicBool::new(false);
         let load = Load { total: load.total * 2, stop: Some(&stop), ..*load };
@@ -209,7 +209,7 @@ impl Bench {
         Ok(done.values as f64 / 1e6 / done.wall.as_secs_f64())
     }
 
-    /// The longest gap between two acknowledgements of one producer, again and again.
+    /// Measures the longest gap between one producer's acknowledgements, once per round.
     fn gaps(&mut self, variant: Variant, blow: Blow, rounds: usize) -> anyhow::Result<()> {
         let rounds = if variant.peer() == Peer::Kafka { rounds.min(KAFKA_ROUNDS) } else { rounds };
         let rounds = ((rounds as f64 * self.options.scale).round() as usize).max(1);
@@ -253,7 +253,7 @@ fn led_by(cluster: &Cluster, leader: i32) -> Vec<i32> {
     ids
 }
 
-/// Connections to each broker that leads something.
+/// Routes to every broker that leads a partition.
 pub(super) fn routes(cluster: &Cluster) -> anyhow::Result<Vec<Route>> {
     let views = cluster.leaders(TOPIC)?;
     let mut out = Vec::new();
@@ -265,11 +265,11 @@ pub(super) fn routes(cluster: &Cluster) -> anyhow::Result<Vec<Route>> {
             out.push(Route { door: cluster.addr(id).into(), partitions });
         }
     }
-    anyhow::ensure!(!out.is_empty(), "nobody leads");
+    anyhow::ensure!(!out.is_empty(), "no partition has a leader");
     Ok(out)
 }
 
-/// Waits until the leaders of all partitions are as wanted.
+/// Waits until every partition's leader satisfies `accept`.
 fn wait_led(cluster: &mut Cluster, count: i32, fine: impl Fn(i32) -> bool) -> anyhow::Result<()> {
     cluster.wait("leaders of all partitions", LIMIT, |cluster| {
         let views = cluster.leaders(TOPIC)?;

@@ -1,4 +1,4 @@
-//! What clients notice while a broker is drained, with the client that most of them have.
+//! Latency of a librdkafka producer while a broker is drained.
 
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,13 +24,13 @@ const VALUE: [u8; 100] = [b'x'; 100];
 const FACTOR: i16 = 2;
 const PARTITIONS: i32 = 24;
 const LEAVING: i32 = 3;
-/// Connections and leaders are found meanwhile, and the file system gives back what the load made and deleted.
+/// Lets the client find its leaders, and the file system reclaim the files that the preload deleted.
 const WARM_UP: Duration = Duration::from_secs(15);
 const FLUSH_LIMIT: Duration = Duration::from_secs(60);
 const LIMIT: Duration = Duration::from_secs(120);
 
 impl Bench {
-    /// One of three brokers gives everything to the others while a client writes.
+    /// Drains one of three brokers while a client produces.
     pub(super) fn cluster_drain(&mut self, variant: Variant) -> anyhow::Result<()> {
         let gigabytes = 2.0 * self.options.scale;
         let calm = Duration::from_secs_f64((20.0 * self.options.scale).max(3.0));
@@ -71,7 +71,7 @@ impl Bench {
     }
 }
 
-/// Waits until what was written has found its place on the disk.
+/// Waits until background writes to the disk have ended.
 fn settle(cluster: &Cluster) -> anyhow::Result<()> {
     const QUIET: u64 = 10_000_000;
     const LOOK: Duration = Duration::from_secs(2);
@@ -104,7 +104,7 @@ impl ProducerContext for Acks {
     }
 }
 
-/// librdkafka with its own settings; time counts from when a record is due.
+/// librdkafka with default settings. Latency counts from a record's scheduled send time.
 struct Steady {
     stop: Arc<AtomicBool>,
     acks: Acks,
@@ -126,7 +126,7 @@ impl Steady {
                 let record = BaseRecord::<(), _, _>::with_opaque_to(TOPIC, Box::new(due)).payload(&VALUE);
                 producer.send(record).map_err(|(error, _)| error)?;
             }
-            producer.flush(FLUSH_LIMIT).context("what was sent is not known to have arrived")
+            producer.flush(FLUSH_LIMIT).context("failed to flush the producer")
         });
         Ok(Steady { stop, acks, thread })
     }
@@ -135,7 +135,7 @@ impl Steady {
         self.stop.store(true, Ordering::Relaxed);
         self.thread.join().map_err(|_| anyhow::anyhow!("the producer panicked"))??;
         let errors = std::mem::take(&mut *self.acks.1.lock().unwrap_or_else(|e| e.into_inner()));
-        anyhow::ensure!(errors.is_empty(), "{} records were refused: {}", errors.len(), errors[0]);
+        anyhow::ensure!(errors.is_empty(), "{} records failed: {}", errors.len(), errors[0]);
         Ok(std::mem::take(&mut *self.acks.0.lock().unwrap_or_else(|e| e.into_inner())))
     }
 }

@@ -1,4 +1,4 @@
-//! How the light client gets in: where, over TLS or not, and under which client id.
+//! How the benchmark client connects: address, TLS and client id.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -8,7 +8,6 @@ use rustls::ClientConfig;
 use crate::harness::Broker;
 use crate::raw::Conn;
 
-/// One way to a broker.
 #[derive(Clone, Debug)]
 pub struct Door {
     pub addr: SocketAddr,
@@ -22,7 +21,7 @@ impl From<SocketAddr> for Door {
     }
 }
 
-/// A port of this machine.
+/// A port on localhost.
 impl From<u16> for Door {
     fn from(port: u16) -> Door {
         SocketAddr::from((Ipv4Addr::LOCALHOST, port)).into()

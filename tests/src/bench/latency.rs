@@ -1,4 +1,4 @@
-//! Open loop: requests leave at a fixed rate whether or not answers come, and time counts from the schedule.
+//! Open-loop load: requests are sent at a fixed rate regardless of responses, and latency counts from the schedule.
 
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
@@ -15,7 +15,7 @@ const TIMEOUT_MS: i32 = 60_000;
 
 pub struct Answered {
     pub acked_per_second: f64,
-    /// Microseconds from the scheduled time to the answer.
+    /// Microseconds from the scheduled send time to the response.
     pub acks: Histogram<u64>,
 }
 
@@ -38,7 +38,7 @@ pub fn open_loop(
             .zip(0..)
             .map(|(route, n)| {
                 let encoded = &encoded;
-                // Connections take turns, so that requests do not leave in bursts.
+                // Stagger the connections to avoid bursts.
                 let start = origin + gap * n / connections;
                 scope.spawn(move || {
                     options.pin_client();
@@ -72,7 +72,7 @@ fn one_connection(
     schedule: &Schedule,
 ) -> anyhow::Result<(Histogram<u64>, Instant)> {
     let mut conn = route.door.open()?;
-    anyhow::ensure!(!route.door.is_secure(), "requests are written past TLS");
+    anyhow::ensure!(!route.door.is_secure(), "the open-loop client does not support TLS");
     let sender = conn.stream().try_clone()?;
     std::thread::scope(|scope| {
         let sending = scope.spawn(|| send_all(sender, route, &Record { topic, encoded }, schedule));

@@ -1,4 +1,4 @@
-//! The light client: ready-made Produce requests and a Fetch reader that looks at batch headers only.
+//! The benchmark client: pre-encoded Produce requests, and a consumer that parses only batch headers.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,14 +18,13 @@ pub const CONNECTIONS: usize = 4;
 pub const IN_FLIGHT: usize = 5;
 pub const PARTITIONS: i32 = 6;
 const PRODUCE_TIMEOUT_MS: i32 = 60_000;
-/// Where the correlation id stands in a frame.
+/// Byte offset of the correlation id in a frame.
 const CORRELATION_AT: usize = 8;
 
-/// What one load did.
 pub struct Produced {
     pub values: u64,
     pub wall: Duration,
-    /// Microseconds from sending a request to its answer.
+    /// Microseconds from request to response.
     pub acks: Histogram<u64>,
 }
 
@@ -35,7 +34,7 @@ pub fn histogram() -> anyhow::Result<Histogram<u64>> {
     Ok(Histogram::new_with_bounds(1, LONGEST_MICROS, DIGITS)?)
 }
 
-/// One connection of a load, and the partitions that it writes to, in turn and again.
+/// One connection, and the partitions that it writes to round-robin.
 #[derive(Clone, Debug)]
 pub struct Route {
     pub door: Door,
@@ -43,7 +42,7 @@ pub struct Route {
 }
 
 impl Route {
-    /// [`CONNECTIONS`] connections to one broker that leads everything; together they pass over all partitions.
+    /// [`CONNECTIONS`] routes to a broker that leads all partitions.
     pub fn to_one(door: impl Into<Door>, partitions: i32) -> Vec<Route> {
         let (door, step) = (door.into(), CONNECTIONS as i32);
         let route = |first| Route {
@@ -54,13 +53,13 @@ impl Route {
     }
 }
 
-/// One load: batches of `batch` bytes of values over all routes until `total` bytes are acknowledged.
+/// Sends batches with `batch` bytes of values over all routes until `total` bytes are acknowledged.
 #[derive(Clone, Copy)]
 pub struct Load<'a> {
     pub routes: &'a [Route],
     pub topic: &'a str,
     pub batch: usize,
-    /// Partitions in one request, each with one batch, as a client that has records for many sends them.
+    /// Partitions per request, each with one batch.
     pub per_request: usize,
     pub total: u64,
     /// Ends the load early.
@@ -102,10 +101,10 @@ pub fn produce(load: &Load<'_>, options: &Options) -> anyhow::Result<Produced> {
     Ok(Produced { values: acks.len() * values, wall, acks })
 }
 
-/// Keeps a window of requests in flight on one connection; each goes to the next partition of its route.
+/// Keeps [`IN_FLIGHT`] requests in flight on one connection, rotating over the route's partitions.
 fn connection(load: &Load<'_>, route: &Route, encoded: &[u8], share: u64) -> anyhow::Result<Histogram<u64>> {
     let mut conn = route.door.open()?;
-    // One request serves all partitions: their indices are patched into it.
+    // Encode the request once, and patch the partition indices before each send.
     let (body, places) = produce_many_body(load.topic, load.per_request, encoded, PRODUCE_TIMEOUT_MS);
     let mut request = conn.frame((key::PRODUCE, PRODUCE_VERSION), 0, &body);
     let body_at = request.len() - body.len();
@@ -136,9 +135,8 @@ fn connection(load: &Load<'_>, route: &Route, encoded: &[u8], share: u64) -> any
     }
 }
 
-/// What one reading did.
 pub struct Consumed {
-    /// Bytes of batches, which are the values and about one percent of framing.
+    /// Batch bytes: the values plus about 1% of framing.
     pub bytes: u64,
     pub wall: Duration,
 }
@@ -190,7 +188,7 @@ fn read_partition(conn: &mut Conn, topic: &str, partition: i32) -> anyhow::Resul
     }
 }
 
-/// The offset after the whole batches in `records`, and their bytes.
+/// Returns the offset after the complete batches in `records`, and their size in bytes.
 pub fn next_offset(records: &[u8], from: i64) -> (i64, u64) {
     const PREFIX: usize = 12;
     const LAST_DELTA_AT: usize = 23;

@@ -1,4 +1,4 @@
-//! Measures Millrace and Apache Kafka alternating on the same machine: `make bench`.
+//! `make bench`: measures Millrace and Apache Kafka alternately on the same machine.
 
 pub mod acls_and_quotas;
 pub mod authentication;
@@ -28,10 +28,10 @@ use crate::harness::{Broker, Peer, Spec, proc};
 pub const RECORD: usize = 1024;
 pub const GB: f64 = 1e9;
 const MIB: f64 = 1024.0 * 1024.0;
-/// Part of the CPU that other processes may use before a measurement is called noisy.
+/// A measurement is noisy if other processes use more than this share of the CPU.
 const QUIET: f64 = 0.15;
 
-/// A broker together with its promise: what has happened when it acknowledges.
+/// A broker and its durability setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Variant {
     /// Millrace's default: synced before the acknowledgement.
@@ -75,13 +75,12 @@ impl Variant {
     }
 }
 
-/// What a whole run is made of.
 #[derive(Clone, Debug)]
 pub struct Options {
     pub variants: Vec<Variant>,
     pub rows: Vec<String>,
     pub repeats: usize,
-    /// All amounts of data are multiplied by this; 1 is the size that the published figures have.
+    /// Multiplies all data volumes. The published figures use 1.
     pub scale: f64,
     /// Broker on core 0, client on core 1.
     pub pinned: bool,
@@ -115,7 +114,7 @@ impl Options {
     }
 }
 
-/// CPU that brokers used between two moments, and whether the machine was quiet.
+/// Measures the CPU time of brokers, and of unrelated processes, over an interval.
 pub struct Meter {
     pids: Vec<u32>,
     broker: f64,
@@ -127,7 +126,7 @@ pub struct Meter {
 pub struct Used {
     pub wall: f64,
     pub cpu: f64,
-    /// Part of the machine's CPU that neither broker nor client used.
+    /// Share of the machine's CPU used by processes other than the brokers and the client.
     pub others: f64,
 }
 
@@ -156,12 +155,12 @@ impl Meter {
     }
 }
 
-/// User and system CPU seconds of all these processes.
+/// Total user and system CPU seconds.
 fn cpu_sum(pids: &[u32]) -> anyhow::Result<f64> {
     pids.iter().map(|pid| proc::cpu_seconds(*pid)).sum()
 }
 
-/// Bytes that the disk under `dir` has written since boot, after everything dirty went out.
+/// Flushes dirty pages, then returns the bytes written to `dir`'s device since boot.
 pub fn device_bytes(dir: &Path) -> anyhow::Result<u64> {
     const SECTOR: u64 = 512;
     const SECTORS_WRITTEN: usize = 6;
@@ -179,11 +178,11 @@ pub fn drop_caches() -> anyhow::Result<()> {
     fs::write("/proc/sys/vm/drop_caches", "3").context("drop caches (needs root)")
 }
 
-/// Fills most of the memory with page cache that can be given up at once, as it is on a server that has run for a day.
-/// Otherwise a load begins in free memory, and where the host of a virtual machine takes that away, the first touch of
-/// a page costs microseconds, which whichever broker comes first pays: measured, 3.65 instead of 1.31 CPU s/GB.
+/// Fills most of the memory with clean page cache, as on a long-running server. Otherwise a load starts in free memory,
+/// which a hypervisor may have reclaimed. The first touch of such a page costs microseconds, and the first broker
+/// measured pays for it: 3.65 instead of 1.31 CPU s/GB.
 pub fn fill_page_cache() -> anyhow::Result<()> {
-    /// A file that is nothing but a hole: it is read without a disk.
+    /// A sparse file, so reading it needs no disk I/O.
     static HOLE: OnceLock<fs::File> = OnceLock::new();
     const PIECE: usize = 1 << 20;
     let file = match HOLE.get() {
@@ -203,7 +202,7 @@ pub fn fill_page_cache() -> anyhow::Result<()> {
     }
 }
 
-/// Bytes that programs could have without anything being written to the disk.
+/// `MemAvailable` in bytes.
 fn available_memory() -> anyhow::Result<u64> {
     let info = fs::read_to_string("/proc/meminfo")?;
     let line = info.lines().find_map(|line| line.strip_prefix("MemAvailable:")).context("no MemAvailable")?;

@@ -1,4 +1,4 @@
-//! Figures by row and broker, and the table made of them.
+//! Collects the measurements by row and broker, and formats them.
 
 use std::collections::BTreeMap;
 
@@ -6,17 +6,17 @@ use serde_json::{Value, json};
 
 use super::{Options, Variant};
 
-/// All figures of a run, in the order in which rows first appeared.
+/// Rows keep the order of their first measurement.
 #[derive(Default)]
 pub struct Report {
     order: Vec<String>,
     values: BTreeMap<(String, Variant), Vec<f64>>,
-    /// Measurements during which something else used the machine.
+    /// Measurements disturbed by other processes.
     pub noisy: Vec<String>,
 }
 
 impl Report {
-    /// Adds one measurement of a row; names carry their unit.
+    /// Adds one measurement. The row's name includes the unit.
     pub fn add(&mut self, row: &str, variant: Variant, value: f64) {
         if !self.order.iter().any(|r| r == row) {
             self.order.push(row.to_owned());
@@ -25,7 +25,7 @@ impl Report {
         eprintln!("{row} | {} | {}", variant.name(), figure(value));
     }
 
-    /// One markdown table: median (smallest–largest) of each broker, and Millrace over Kafka.
+    /// A Markdown table with each broker's median (min–max), and the ratio of Millrace to Kafka.
     pub fn table(&self, options: &Options) -> String {
         let mut out = String::from("| figure |");
         for v in &options.variants {

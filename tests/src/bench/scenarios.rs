@@ -1,4 +1,4 @@
-//! The measurements. Each fills some rows of the table for one broker.
+//! Single-node benchmarks. Each adds rows to the report for one broker.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -22,7 +22,7 @@ pub struct Bench {
 
 pub type Row = (&'static str, fn(&mut Bench, Variant) -> anyhow::Result<()>);
 
-/// Names for the command line, and what they measure.
+/// Row names for the command line.
 pub const ROWS: [Row; 12] = [
     ("start", Bench::start),
     ("stream", Bench::stream),
@@ -38,7 +38,7 @@ pub const ROWS: [Row; 12] = [
     (MEMORY, Bench::memory),
 ];
 
-/// Takes ten minutes for each broker, so it is measured only when it is asked for.
+/// Takes ten minutes per broker, so it runs only on request.
 pub const MEMORY: &str = "memory";
 
 impl Bench {
@@ -72,7 +72,7 @@ impl Bench {
         self.produce_on(door, batch, gigabytes)
     }
 
-    /// The same with memory as it is.
+    /// Like `produce`, without filling the page cache first.
     pub(super) fn produce_on(
         &self,
         door: impl Into<Door>,
@@ -84,7 +84,7 @@ impl Bench {
         load::produce(&Load { routes, topic: TOPIC, batch, per_request: 1, total, stop: None }, &self.options)
     }
 
-    /// Empty directory to the first acknowledged record, and an idle broker.
+    /// Time from an empty directory to the first acknowledged record, then idle CPU and memory.
     fn start(&mut self, variant: Variant) -> anyhow::Result<()> {
         const IDLE: Duration = Duration::from_secs(10);
         let spec = self.options.spec(variant)?;
@@ -93,7 +93,7 @@ impl Bench {
             let broker = Broker::spawn(&spec)?;
             begin = Instant::now();
             let batch = ready_batch(100, 100);
-            // Everything is retried until it works, as a client would.
+            // Retry every step, as a client would.
             proc::wait_for("first record", Duration::from_secs(60), || {
                 let Ok(mut conn) = Conn::open(broker.port()) else {
                     return Ok(None);
@@ -147,7 +147,7 @@ impl Bench {
         }
     }
 
-    /// Everything that is there, once.
+    /// Consumes the whole topic once.
     pub(super) fn read_all(&self, door: impl Into<Door>) -> anyhow::Result<load::Consumed> {
         load::consume(&door.into(), TOPIC, PARTITIONS, &self.options)
     }
@@ -167,7 +167,7 @@ impl Bench {
         Ok(())
     }
 
-    /// Batches of so many KiB; those of 128 are in `stream`.
+    /// Produces batches of `kib` KiB. `stream` covers 128 KiB.
     fn batches(&mut self, variant: Variant, kib: usize, gigabytes: f64) -> anyhow::Result<()> {
         let row = format!("produce {kib} KiB");
         let broker = self.start_with_topic(variant)?;
@@ -306,7 +306,7 @@ impl Bench {
         self.recovery(variant, 5.0)
     }
 
-    /// kill -9, then exec until every partition acknowledges a record.
+    /// Time from a restart after SIGKILL until every partition acknowledges a record.
     fn recovery(&mut self, variant: Variant, gigabytes: f64) -> anyhow::Result<()> {
         let broker = self.start_with_topic(variant)?;
         self.produce(&broker, 128 << 10, gigabytes)?;
@@ -349,7 +349,7 @@ impl Bench {
         broker.kill9()
     }
 
-    /// Ten minutes of full load with a small retention: whether resident memory levels off.
+    /// Checks that resident memory levels off during ten minutes of full load with a short retention.
     fn memory(&mut self, variant: Variant) -> anyhow::Result<()> {
         let length = 600.0 * self.options.scale;
         let spec = self.options.spec(variant)?.set("log.retention.check.interval.ms", "5000");
@@ -372,7 +372,7 @@ impl Bench {
             (sampler.join().unwrap_or_default(), produced)
         });
         self.add("long load, GB produced", variant, produced? as f64 / GB);
-        // The first fifth is two minutes of ten, the last one as well.
+        // Compare the first two minutes with the last two.
         let fifth = sampled.len() / 5;
         let largest = |part: &[u64]| part.iter().copied().max().unwrap_or(0) as f64 / MIB;
         self.add("long load, largest resident MiB in the first fifth", variant, largest(&sampled[..fifth]));

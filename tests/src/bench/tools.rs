@@ -1,11 +1,11 @@
-//! Kafka's own load tools, as users know them.
+//! Runs Kafka's ProducerPerformance and ConsumerPerformance.
 
 use anyhow::Context;
 
 use super::Options;
 use crate::harness::kafka_tool;
 
-/// Beside the light client's core, when cores are shared out.
+/// In a pinned run, the tool uses the client's core.
 fn wrapper(options: &Options) -> &'static [&'static str] {
     if options.pinned { &["taskset", "-c", "1"] } else { &[] }
 }

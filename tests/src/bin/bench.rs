@@ -9,25 +9,25 @@ use millrace_tests::bench::scenarios::{Bench, MEMORY, Row};
 use millrace_tests::bench::{Options, Variant};
 use millrace_tests::bench::{acls_and_quotas, authentication, cluster, operations, scenarios};
 
-/// Measures Millrace and Apache Kafka in turn on this machine, and prints one markdown table.
+/// Measures Millrace and Apache Kafka alternately on this machine, and prints a Markdown table.
 #[derive(Parser)]
 struct Args {
-    /// What to measure; a name that ends in * stands for all that begin so. Without it: all but the ten minutes of `memory`.
+    /// Rows to measure; a trailing * matches a prefix. Default: all but `memory`, which takes ten minutes.
     #[arg(long, value_delimiter = ',')]
     rows: Vec<String>,
-    /// Which brokers: millrace, millrace-os (without syncs), kafka, kafka-fsync.
+    /// Brokers to measure: millrace, millrace-os (no fsync), kafka, kafka-fsync.
     #[arg(long, value_delimiter = ',', default_value = "millrace,kafka,kafka-fsync", value_parser = Variant::parse)]
     brokers: Vec<Variant>,
     /// Rounds; the brokers alternate in each.
     #[arg(long, default_value_t = 3)]
     repeats: usize,
-    /// Share of the usual amount of data.
+    /// Multiplier for the data volume.
     #[arg(long, default_value_t = 1.0)]
     scale: f64,
-    /// The broker on one core, the client on another.
+    /// Pins the broker to one core and the client to another.
     #[arg(long)]
     pinned: bool,
-    /// Writes the figures to this file as well.
+    /// Also writes the results to this file.
     #[arg(long)]
     json: Option<PathBuf>,
     /// Prints the names of the rows.
@@ -44,7 +44,7 @@ fn rows() -> impl Iterator<Item = &'static Row> {
         .chain(&cluster::ROWS)
 }
 
-/// The rows that the user named.
+/// Expands the row names from the command line.
 fn chosen(names: &[String]) -> anyhow::Result<Vec<String>> {
     if names.is_empty() {
         return Ok(rows().map(|(name, _)| (*name).to_owned()).filter(|name| name != MEMORY).collect());
@@ -54,7 +54,7 @@ fn chosen(names: &[String]) -> anyhow::Result<Vec<String>> {
         let before = out.len();
         let fits = |row: &str| name.strip_suffix('*').map_or(row == name, |start| row.starts_with(start));
         out.extend(rows().map(|(row, _)| (*row).to_owned()).filter(|row| fits(row)));
-        anyhow::ensure!(out.len() > before, "unknown row {name}; --list names them");
+        anyhow::ensure!(out.len() > before, "unknown row {name}; see --list");
     }
     Ok(out)
 }
@@ -76,7 +76,7 @@ fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Brokers alternate inside each repeat, so that a change of the machine meets both.
+/// Brokers alternate within each round, so that drift of the machine affects all of them.
 fn run(options: Options) -> anyhow::Result<Bench> {
     let mut bench = Bench { options: options.clone(), report: Report::default() };
     for name in &options.rows {

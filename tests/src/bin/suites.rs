@@ -15,7 +15,7 @@ struct Args {
     /// Runs them against Apache Kafka.
     #[arg(long, value_parser = ["kafka"])]
     peer: Option<String>,
-    /// Keeps what is found as what is expected from now on.
+    /// Records the results as the expected ones.
     #[arg(long)]
     record: bool,
     /// Three brokers, replication factor 3.
@@ -24,7 +24,7 @@ struct Args {
     /// The suite breaks connections itself.
     #[arg(long)]
     chaos: bool,
-    /// Builds the suites and runs none.
+    /// Builds the suites without running them.
     #[arg(long)]
     build: bool,
     /// Prints a row for every test, not only for failures.

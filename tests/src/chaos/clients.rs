@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use super::{Cx, group, observers, producers, readers};
 use crate::checker::History;
 
-/// Clients at work.
 pub struct Running {
     pub cx: Arc<Cx>,
     begun: History,
@@ -49,7 +48,7 @@ impl Running {
         }
     }
 
-    /// Waits until a record is acknowledged that was not before.
+    /// Waits for one more acknowledged record.
     pub fn wait_progress(&self, limit: Duration) -> anyhow::Result<Duration> {
         let (begin, before) = (Instant::now(), self.cx.acknowledged.load(Ordering::Relaxed));
         while self.cx.acknowledged.load(Ordering::Relaxed) <= before {
@@ -59,13 +58,14 @@ impl Running {
         Ok(begin.elapsed())
     }
 
-    /// Ends producers, lets readers reach the end, and returns what all saw. `ends` names the end of each partition.
+    /// Stops the producers, lets the readers catch up, and returns the combined history. `ends` returns each
+    /// partition's end offset.
     pub fn finish(self, ends: impl FnOnce() -> anyhow::Result<Vec<i64>>) -> anyhow::Result<History> {
         let mut history = self.begun;
         self.cx.stop_producing.store(true, Ordering::Relaxed);
         let ended = join(self.producers, &mut history);
         let goal = ended.and_then(|()| ends());
-        // Without a goal the readers end too.
+        // If that failed, set a goal that stops the readers at once.
         let goal = goal.map(|goal| self.cx.goal.set(goal));
         if goal.is_err() {
             let _ = self.cx.goal.set(vec![-1; self.cx.load.partitions as usize]);

@@ -1,4 +1,4 @@
-//! The clients of a run: how many, and how they are started and ended.
+//! The configuration and shared state of a run's clients.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,26 +12,26 @@ use crate::checker::Moment;
 use crate::cluster::PartitionView;
 use crate::raw::Conn;
 
-/// How long a reader may take to reach the end once everything is well.
+/// How long a reader may take to reach the end offsets after the cluster has recovered.
 const CATCH_UP: Duration = Duration::from_secs(90);
 const CONNECT_LIMIT: Duration = Duration::from_secs(1);
-/// A paused process takes connections and does not answer.
+/// A paused process accepts connections but never responds.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 
-/// What is started.
+/// The clients to start.
 #[derive(Clone, Debug)]
 pub struct Load {
     pub topic: String,
     pub partitions: i32,
     pub group: String,
-    /// Idempotent producers of librdkafka.
+    /// Idempotent librdkafka producers.
     pub producers: u32,
-    /// Records per second of each of them.
+    /// Records per second of each idempotent producer.
     pub rate: u32,
-    /// Producers that send each value once and never again; every other one to several partitions at once.
+    /// Producers that never retry. Every second one writes to several partitions per request.
     pub single: u32,
     pub members: u32,
-    /// Whether a member leaves and joins again now and then.
+    /// Whether members periodically leave and rejoin.
     pub churn: bool,
 }
 
@@ -42,7 +42,7 @@ impl Load {
     }
 }
 
-/// What all clients of a run share.
+/// State shared by all clients of a run.
 pub struct Cx {
     pub load: Load,
     pub bootstrap: String,
@@ -50,16 +50,16 @@ pub struct Cx {
     begin: Instant,
     pub stop_producing: AtomicBool,
     pub stop_looking: AtomicBool,
-    /// The end of each partition when the producers had finished.
+    /// Each partition's end offset after the producers finished.
     pub goal: OnceLock<Vec<i64>>,
     pub acknowledged: AtomicU64,
-    /// Commits of the group that were made or found.
+    /// Offset commits sent or fetched.
     pub commits: AtomicU64,
     /// Last offset that any member of the group read, by partition.
     pub group_at: Mutex<Vec<i64>>,
     numbers: AtomicU32,
     sessions: AtomicU64,
-    /// What is no violation but should not be: fatal errors of clients, readers that do not reach the end.
+    /// Failures that are not checker violations: fatal client errors, and readers that do not catch up.
     pub complaints: Mutex<Vec<String>>,
 }
 
@@ -91,12 +91,12 @@ impl Cx {
         self.begin.elapsed()
     }
 
-    /// A producer number that nobody had.
+    /// Allocates a unique producer number.
     pub fn number(&self) -> u32 {
         self.numbers.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// A reader's session that nobody had.
+    /// Allocates a unique read session.
     pub fn session(&self) -> u64 {
         self.sessions.fetch_add(1, Ordering::Relaxed)
     }
@@ -105,17 +105,17 @@ impl Cx {
         const KEPT: usize = 20;
         let mut complaints = self.complaints.lock().unwrap_or_else(|e| e.into_inner());
         if complaints.len() < KEPT {
-            eprintln!("{:8.3} complaint: {what}", self.since().as_secs_f64());
+            eprintln!("{:8.3} client error: {what}", self.since().as_secs_f64());
             complaints.push(what);
         }
     }
 
-    /// For the reader of a failure.
+    /// Prints a timestamped line for failure diagnosis.
     pub fn note(&self, what: String) {
         eprintln!("{:8.3} {what}", self.since().as_secs_f64());
     }
 
-    /// Settings that every client of librdkafka has here.
+    /// Settings common to all librdkafka clients.
     pub fn client(&self) -> ClientConfig {
         let mut config = ClientConfig::new();
         config
@@ -135,7 +135,7 @@ impl Cx {
         Conn::connect_within(*addr, CONNECT_LIMIT, ANSWER_LIMIT)
     }
 
-    /// Leader and leader epoch of a partition as some broker knows them; brokers are asked in turn from `first`.
+    /// A partition's leader and leader epoch. Tries the brokers in turn, starting at index `first`.
     pub fn leader(&self, partition: i32, first: usize) -> Option<(i32, i32)> {
         let views = self.views(partition, first)?;
         views.into_iter().find(|v| v.index == partition).map(|v| (v.leader, v.leader_epoch))
@@ -148,7 +148,7 @@ impl Cx {
         Some((leader, views.iter().filter(|v| v.leader == leader).map(|v| v.index).collect()))
     }
 
-    /// The topic as the first broker sees it that knows a leader of the partition.
+    /// The topic's metadata from the first broker that knows a leader for `partition`.
     fn views(&self, partition: i32, first: usize) -> Option<Vec<PartitionView>> {
         let brokers: Vec<i32> = self.addrs.keys().copied().collect();
         (0..brokers.len()).map(|n| brokers[(first + n) % brokers.len()]).find_map(|id| {
@@ -158,7 +158,7 @@ impl Cx {
     }
 }
 
-/// Says when a reader may end: all partitions are read up to the goal, or it takes too long.
+/// Tells a reader when to stop: at the goal offsets, or after a timeout.
 #[derive(Default)]
 pub struct Finish(Option<Instant>);
 
@@ -174,7 +174,7 @@ impl Finish {
         }
         let late = since.elapsed() > CATCH_UP;
         if late {
-            cx.complain(format!("{who} is at {at:?} after {CATCH_UP:?}, the ends are {goal:?}"));
+            cx.complain(format!("{who} is at {at:?} after {CATCH_UP:?}, the end offsets are {goal:?}"));
         }
         late
     }

@@ -1,4 +1,4 @@
-//! What is done to a cluster, and how it is undone.
+//! Injects faults into a cluster, and heals them.
 
 use std::time::Duration;
 
@@ -9,17 +9,17 @@ use rand::seq::IndexedRandom;
 use crate::cluster::{Cluster, Plane};
 use crate::damage::{Damage, Way, remove_set_aside};
 
-/// How long a node may take to come back.
+/// How long a node may take to recover.
 const BACK_LIMIT: Duration = Duration::from_secs(90);
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
-/// A node by what it does at the moment.
+/// Selects a node by its current role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Which {
     Leader(i32),
     Follower(i32),
     Controller,
-    /// Leads the first partition of committed offsets.
+    /// The leader of `__consumer_offsets-0`.
     Coordinator,
 }
 
@@ -41,12 +41,12 @@ pub enum Fault {
     },
     Lose(Which, u32),
     RollingRestart,
-    /// Takes one replica of a partition away and makes it again from nothing.
+    /// Removes one replica of a partition. Healing adds it back empty.
     Reassign(i32),
     DiskFull(Which),
     /// Bytes per second.
     DiskSlow(Which, u64),
-    /// Milliseconds, for what the node sends.
+    /// Delays outgoing frames by this many milliseconds.
     Delay(Which, u64),
     /// Seconds that the wall clock is set ahead.
     Clock(Which, i64),
@@ -55,13 +55,13 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Whether a replica may be out of sync as long as it lasts, though every node is there.
+    /// Whether the fault can keep a replica out of the ISR while all nodes run.
     fn may_hold_replicas_back(&self) -> bool {
         matches!(self, Fault::Cut { .. } | Fault::Lose(..) | Fault::DiskFull(_) | Fault::DiskSlow(..))
     }
 }
 
-/// A fault and the nodes that it met.
+/// A fault and the nodes that it affected.
 pub struct Struck {
     pub fault: Fault,
     pub nodes: Vec<i32>,
@@ -81,15 +81,15 @@ fn find(cluster: &Cluster, topic: &str, which: Which) -> anyhow::Result<i32> {
     }
 }
 
-/// The node that a fault is to meet, if it is well: there is nothing to kill twice.
+/// Resolves the target, unless that node already has a fault.
 fn well(cluster: &Cluster, topic: &str, which: Which) -> Option<i32> {
-    // Nobody is left to ask.
+    // Resolving needs a healthy broker.
     cluster.brokers().into_iter().find(|id| cluster.is_well(*id))?;
     find(cluster, topic, which).ok().filter(|id| cluster.is_well(*id))
 }
 
-/// Does it, while what was struck `before` lasts. `None`: the node that it was meant for is already struck, or the machine
-/// cannot do it.
+/// Injects `fault` while those in `before` are active. Returns `None` if the target already has a fault, or the machine
+/// does not support this one.
 pub fn strike(cluster: &mut Cluster, topic: &str, fault: &Fault, before: &[Struck]) -> anyhow::Result<Option<Struck>> {
     let struck = |nodes: Vec<i32>| Ok(Some(Struck { fault: fault.clone(), nodes }));
     let which = match fault {
@@ -186,7 +186,7 @@ fn shrink(cluster: &mut Cluster, topic: &str, partition: i32) -> anyhow::Result<
     let Some(view) = views.iter().find(|v| v.index == partition) else {
         return Ok(());
     };
-    // Now and then it is the leader that goes.
+    // Remove the leader in even epochs, and a follower in odd ones.
     let gone =
         if view.leader_epoch % 2 == 0 { Some(leader) } else { view.replicas.iter().copied().find(|r| *r != leader) };
     let rest: Vec<i32> = view.replicas.iter().copied().filter(|r| Some(*r) != gone).collect();
@@ -194,7 +194,7 @@ fn shrink(cluster: &mut Cluster, topic: &str, partition: i32) -> anyhow::Result<
 }
 
 fn change(cluster: &mut Cluster, topic: &str, partition: i32, replicas: &[i32]) -> anyhow::Result<()> {
-    // Refused while brokers are away: then there is no reassignment this time.
+    // The controller may reject this while brokers are down; the round then has no reassignment.
     let error = cluster.ask(|conn| conn.reassign(topic, partition, Some(replicas)))?;
     if error != 0 {
         eprintln!("reassignment of {topic}-{partition} to {replicas:?}: error {error}");
@@ -202,7 +202,7 @@ fn change(cluster: &mut Cluster, topic: &str, partition: i32, replicas: &[i32]) 
     Ok(())
 }
 
-/// Undoes all faults: every node runs, hears and answers, and every partition has all its replicas assigned again.
+/// Undoes all faults: every node runs and is reachable, and every partition has its full assignment.
 pub fn heal(cluster: &mut Cluster, topic: &str, struck: &[Struck]) -> anyhow::Result<()> {
     cluster.heal()?;
     cluster.right_clocks()?;
@@ -211,7 +211,7 @@ pub fn heal(cluster: &mut Cluster, topic: &str, struck: &[Struck]) -> anyhow::Re
         cluster.normal_disk(id)?;
     }
     cluster.free_disks()?;
-    // All at once: some of them may need each other to start.
+    // Spawn all before waiting, because they may need each other for a quorum.
     let down: Vec<i32> = cluster.ids().into_iter().filter(|id| cluster.pid(*id).is_none()).collect();
     down.iter().try_for_each(|id| cluster.spawn(*id))?;
     down.iter().try_for_each(|id| cluster.wait_up(*id))?;
@@ -221,7 +221,7 @@ pub fn heal(cluster: &mut Cluster, topic: &str, struck: &[Struck]) -> anyhow::Re
     Ok(())
 }
 
-/// Every broker holds every partition again.
+/// Assigns every partition to every broker again.
 pub fn restore(cluster: &mut Cluster, topic: &str) -> anyhow::Result<()> {
     let brokers = cluster.brokers();
     cluster.wait("all replicas assigned", BACK_LIMIT, |cluster| {

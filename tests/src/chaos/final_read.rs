@@ -1,4 +1,4 @@
-//! The log when everything is over.
+//! Reads the final log after all faults are healed.
 
 use std::time::{Duration, Instant};
 
@@ -7,13 +7,12 @@ use crate::checker::{At, Logged};
 use crate::cluster::Cluster;
 use crate::raw::{Conn, FetchPart, records};
 
-/// All records of a topic, each partition from its start to its end, from its leader. `connect` reaches a broker by its
-/// id, and any broker by −1.
+/// Reads every partition of a topic from its leader. `connect` takes a broker id, or −1 for any broker.
 pub fn read_log(connect: impl Fn(i32) -> anyhow::Result<Conn>, topic: &str) -> anyhow::Result<Vec<Logged>> {
     patiently(|| read_once(&connect, topic))
 }
 
-/// A broker may have heard of a new leader a moment later than that leader.
+/// A broker may learn of a new leader slightly later than that leader does.
 fn patiently<T>(mut attempt: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
     const LIMIT: Duration = Duration::from_secs(30);
     const PAUSE: Duration = Duration::from_millis(100);
@@ -32,7 +31,7 @@ fn read_once(connect: &impl Fn(i32) -> anyhow::Result<Conn>, topic: &str) -> any
         let (partition, mut offset) = (view.index, 0);
         let mut conn = connect(view.leader)?;
         let (error, end) = conn.list_offset(topic, partition, -1)?;
-        anyhow::ensure!(error == 0, "the end of {topic}-{partition}: error {error}");
+        anyhow::ensure!(error == 0, "ListOffsets for {topic}-{partition}: error {error}");
         while offset < end {
             let part = FetchPart { topic, partition, offset, max_bytes: 4 << 20 };
             let got = conn.fetch(&part, 500)?;
@@ -49,17 +48,17 @@ fn read_once(connect: &impl Fn(i32) -> anyhow::Result<Conn>, topic: &str) -> any
     Ok(out)
 }
 
-/// The end of each partition; `connect` as in [`read_log`].
+/// The end offset of each partition. See [`read_log`] for `connect`.
 pub fn ends(connect: impl Fn(i32) -> anyhow::Result<Conn>, topic: &str) -> anyhow::Result<Vec<i64>> {
     let end = |leader, partition| {
         let (error, end) = connect(leader)?.list_offset(topic, partition, -1)?;
-        anyhow::ensure!(error == 0, "the end of {topic}-{partition}: error {error}");
+        anyhow::ensure!(error == 0, "ListOffsets for {topic}-{partition}: error {error}");
         Ok(end)
     };
     patiently(|| connect(-1)?.partitions(topic)?.iter().map(|v| end(v.leader, v.index)).collect())
 }
 
-/// Lets each partition's next replica lead, so that a second read meets the copies that the first did not.
+/// Makes each partition's next replica the leader, so that a second read checks other copies.
 pub fn rotate(cluster: &mut Cluster, topic: &str) -> anyhow::Result<()> {
     const LIMIT: Duration = Duration::from_secs(60);
     let views = cluster.leaders(topic)?;
@@ -72,8 +71,8 @@ pub fn rotate(cluster: &mut Cluster, topic: &str) -> anyhow::Result<()> {
         anyhow::ensure!(error == 0, "reorder the replicas of {topic}-{}: error {error}", view.index);
         wanted.push(replicas[0]);
     }
-    cluster.wait("leaders in another order", LIMIT, |cluster| {
-        // What is elected already answers with an error of its own.
+    cluster.wait("the rotated leaders", LIMIT, |cluster| {
+        // Ignore the error code: partitions that already have their preferred leader return one.
         cluster.ask(|conn| conn.elect_preferred())?;
         let leaders = cluster.leaders(topic)?;
         Ok(leaders.iter().map(|v| v.leader).eq(wanted.iter().copied()).then_some(()))

@@ -1,4 +1,4 @@
-//! Members of the group: they read what they are assigned and commit it.
+//! Consumer group members that read their assignment and commit offsets.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ const BEGIN_LIMIT: Duration = Duration::from_secs(30);
 /// A member leaves after this many commits and joins again.
 const STAY: u64 = 40;
 
-/// Counts assignments: what is read after one is a session of its own.
+/// Starts a new read session at each rebalance.
 struct Assignments {
     cx: Arc<Cx>,
     session: AtomicU64,
@@ -47,13 +47,13 @@ fn partitions(list: &TopicPartitionList) -> Vec<i32> {
     list.elements().iter().map(|element| element.partition()).collect()
 }
 
-/// One member; with churn it leaves now and then, so that the others take its partitions over.
+/// Runs one member. With churn, it leaves periodically to force rebalances.
 pub fn member(cx: &Arc<Cx>, n: u32) -> History {
     let mut history = History::default();
     let mut finish = Finish::default();
     while !done(cx, &mut finish) {
         if let Err(e) = stay(cx, n, &mut history, &mut finish) {
-            cx.complain(format!("a member of the group: {e:#}"));
+            cx.complain(format!("group member: {e:#}"));
             std::thread::sleep(PAUSE);
         }
     }
@@ -65,8 +65,8 @@ fn done(cx: &Cx, finish: &mut Finish) -> bool {
     finish.reached(cx, "the group", &at)
 }
 
-/// Commits where every partition begins. librdkafka (2.12) may go on with a partition that was taken from it while it still
-/// asked where that begins, and shows what it fetched when it gets the partition back. With a commit it does not ask.
+/// Commits the start offset of every partition. librdkafka 2.12 may keep fetching a partition that was revoked during
+/// its offset lookup, and delivers those records when it gets the partition back. A committed offset avoids the lookup.
 pub fn begin(cx: &Arc<Cx>) -> anyhow::Result<History> {
     let mut history = History::default();
     let consumer = Guarded::new(consumer(cx)?);
@@ -103,7 +103,7 @@ fn stay(cx: &Arc<Cx>, n: u32, history: &mut History, finish: &mut Finish) -> any
     let mut consumer = join(cx)?;
     let (mut commits, mut committed) = (0, Instant::now());
     let mut pending: Option<(u64, At)> = None;
-    // The last offset by session and partition, for the reader of a failure.
+    // The last offset by session and partition, for failure diagnosis.
     let mut places: HashMap<(u64, i32), i64> = HashMap::new();
     while !done(cx, finish) {
         if cx.load.churn && commits > STAY * u64::from(n + 1) {
@@ -111,7 +111,7 @@ fn stay(cx: &Arc<Cx>, n: u32, history: &mut History, finish: &mut Finish) -> any
         }
         let polled = consumer.poll(PAUSE);
         if let Some(Err(error)) = &polled {
-            cx.note(format!("a member of the group is told: {error}"));
+            cx.note(format!("group member received an error: {error}"));
         }
         if let Some(Ok(message)) = polled {
             let id = id_of(message.payload().unwrap_or_default());
@@ -126,7 +126,7 @@ fn stay(cx: &Arc<Cx>, n: u32, history: &mut History, finish: &mut Finish) -> any
             cx.group_at.lock().unwrap_or_else(|e| e.into_inner())[at.partition as usize] = at.offset;
             pending = Some((session, at));
         }
-        // What an earlier assignment read is not committed in a later one.
+        // Do not commit a record that was read under an earlier assignment.
         let session = consumer.context().session.load(Ordering::Relaxed);
         pending = pending.filter(|(then, _)| *then == session);
         if let Some((_, at)) = pending.filter(|_| committed.elapsed() > COMMIT_EVERY) {
@@ -136,7 +136,7 @@ fn stay(cx: &Arc<Cx>, n: u32, history: &mut History, finish: &mut Finish) -> any
             commits += 1;
         }
         if consumer.is_locked_up() {
-            cx.note(String::from("a member of the group locked itself up: another one takes its place"));
+            cx.note(String::from("replacing a deadlocked group member"));
             break;
         }
     }

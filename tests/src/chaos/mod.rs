@@ -1,5 +1,5 @@
-//! Clients at work on a cluster that is being damaged, and the verdict: faults by seed, a history by the clients,
-//! judged by `checker`. A seed gives the same faults in the same order with the same pauses; what they meet is real.
+//! Runs clients against a cluster under seeded faults, and passes their history to `checker`. A seed fixes the faults,
+//! their order and the pauses, but not the timing of the real processes.
 
 mod clients;
 mod context;

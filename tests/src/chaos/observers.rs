@@ -1,4 +1,4 @@
-//! Clients that only look: ends of partitions, and what the group has committed.
+//! Clients that poll end offsets and committed offsets.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,7 +16,7 @@ const PAUSE: Duration = Duration::from_millis(30);
 const LATEST: i64 = -1;
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
-/// Asks leaders for the end of their partition, and names the epoch that they must have.
+/// Sends ListOffsets to each leader, fenced by its leader epoch.
 pub fn ends(cx: &Arc<Cx>, _: u32) -> History {
     let mut history = History::default();
     let mut turn = 0;
@@ -36,7 +36,7 @@ pub fn ends(cx: &Arc<Cx>, _: u32) -> History {
     history
 }
 
-/// ListOffsets for the latest offset at a leader epoch; `None` if the broker answers with an error.
+/// The latest offset at a leader epoch, or `None` if the broker returns an error.
 fn end(cx: &Cx, conn: &mut Conn, partition: i32, epoch: i32) -> anyhow::Result<Option<i64>> {
     const VERSION: i16 = 5;
     let part = ListOffsetsPartition::default()
@@ -51,8 +51,8 @@ fn end(cx: &Cx, conn: &mut Conn, partition: i32, epoch: i32) -> anyhow::Result<O
     Ok(part.filter(|p| p.error_code == 0).map(|p| p.offset))
 }
 
-/// Asks the coordinator what the group has committed. A coordinator that was deposed and does not know it yet may
-/// answer with what was true before; an answer counts only if all brokers agree that it still is the coordinator.
+/// Fetches the group's committed offsets. A stale coordinator may return old ones, so a response counts only if all
+/// brokers still agree on the coordinator afterwards.
 pub fn commits(cx: &Arc<Cx>, _: u32) -> History {
     let mut history = History::default();
     let mut turn = 0;
@@ -76,7 +76,7 @@ pub fn commits(cx: &Arc<Cx>, _: u32) -> History {
     history
 }
 
-/// The coordinator of the group and its epoch, if all brokers answer; the newest epoch is right.
+/// The group's coordinator with the highest leader epoch, or `None` unless all brokers respond.
 fn coordinator(cx: &Cx) -> Option<(i32, i32)> {
     let mut newest = None;
     for id in cx.addrs.keys() {
@@ -88,7 +88,7 @@ fn coordinator(cx: &Cx) -> Option<(i32, i32)> {
     newest.filter(|(_, leader)| *leader >= 0).map(|(epoch, leader)| (leader, epoch))
 }
 
-/// Where a group's offsets are: Java's hash of its name (`Utils.abs(groupId.hashCode()) % partitions`).
+/// The group's partition of the offsets topic: `Utils.abs(groupId.hashCode()) % partitions`.
 fn partition_of(group: &str, partitions: usize) -> Option<i32> {
     let hash = group.encode_utf16().fold(0i32, |h, c| h.wrapping_mul(31).wrapping_add(i32::from(c)));
     (hash & i32::MAX).checked_rem(partitions as i32)

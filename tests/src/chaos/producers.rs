@@ -1,4 +1,4 @@
-//! Producers that note the outcome of every send.
+//! Producers that record the outcome of every send.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -13,9 +13,9 @@ use super::Cx;
 use crate::checker::{History, Id, Outcome, Send};
 use crate::raw::{Batch, Conn};
 
-/// Records that one producer may have on their way.
+/// Maximum records in flight per producer.
 const WINDOW: i32 = 1_000;
-/// Longer than any fault, so that a record is given up only when something is wrong.
+/// Longer than any fault, so that a record expires only if something is wrong.
 const MESSAGE_LIMIT: &str = "150000";
 const FLUSH_LIMIT: Duration = Duration::from_secs(160);
 const PAUSE: Duration = Duration::from_millis(20);
@@ -45,24 +45,25 @@ impl ProducerContext for Acks {
     fn delivery(&self, result: &DeliveryResult<'_>, index: Box<usize>) {
         match result {
             Ok(message) => {
-                // librdkafka takes a later batch's success for that of one whose answer was lost, and then has no offset.
+                // If a batch's response is lost, librdkafka infers its success from a later batch and reports no
+                // offset.
                 let offset = Some(message.offset()).filter(|offset| Offset::from_raw(*offset) != Offset::Invalid);
                 let outcome = Outcome::Acknowledged { offset, at: self.cx.now() };
                 self.sends.lock().unwrap_or_else(|e| e.into_inner())[*index].outcome = outcome;
                 self.cx.acknowledged.fetch_add(1, Ordering::Relaxed);
             }
-            // It stays unknown: librdkafka does not say whether it was ever sent.
+            // The outcome stays unknown: librdkafka does not report whether it sent the record.
             Err((error, message)) => {
                 if !self.fatal.load(Ordering::Relaxed) {
                     let partition = message.partition();
-                    self.cx.complain(format!("a record of partition {partition} was given up: {error}"));
+                    self.cx.complain(format!("a record of partition {partition} failed: {error}"));
                 }
             }
         }
     }
 }
 
-/// librdkafka's idempotent producer. After a fatal error another client goes on under another number.
+/// Runs librdkafka's idempotent producer. After a fatal error, a new client continues under a new producer number.
 pub fn idempotent(cx: &Arc<Cx>, _: u32) -> History {
     let mut history = History::default();
     while !cx.stop_producing.load(Ordering::Relaxed) {
@@ -98,25 +99,25 @@ fn one_client(cx: &Arc<Cx>, sends: &Sends) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Hands one record over; returns the number of the next.
+/// Enqueues one record and returns the next record's number.
 fn send_one(cx: &Cx, producer: &BaseProducer<Acks>, sends: &Sends, id: Id) -> u64 {
     let partition = (id.number % cx.load.partitions as u64) as i32;
     let value = id.to_value();
     let index = id.number as usize;
     let record = BaseRecord::<(), [u8], Box<usize>>::with_opaque_to(&cx.load.topic, Box::new(index));
-    // Noted first: a record is never in the log before it is in the history.
+    // Record the send first, so that the log never has a record that the history lacks.
     let send = Send { id, partition, begun: cx.now(), outcome: Outcome::Unknown, resent: true };
     sends.lock().unwrap_or_else(|e| e.into_inner()).push(send);
     if producer.send(record.payload(&value).partition(partition)).is_ok() {
         return id.number + 1;
     }
-    // The queue is full: nothing was handed over.
+    // The queue is full, so nothing was sent.
     sends.lock().unwrap_or_else(|e| e.into_inner()).pop();
     id.number
 }
 
-/// Sends each value once, and waits for each request; after an unknown outcome it goes on under another number. Every
-/// other one writes to all partitions of a leader at once, which are then acknowledged together.
+/// Sends each value once, one request at a time, and takes a new producer number after an unknown outcome. Every second
+/// such producer writes to all of a leader's partitions per request, which are then acknowledged together.
 pub fn single(cx: &Arc<Cx>, n: u32) -> History {
     let mut history = History::default();
     let mut id = Id { producer: cx.number(), number: 0 };
@@ -150,7 +151,7 @@ pub fn single(cx: &Arc<Cx>, n: u32) -> History {
     history
 }
 
-/// One value to each of the partitions, in one request.
+/// Sends one value to each partition in a single request.
 fn send_once(cx: &Cx, conn: &mut Conn, partitions: &[i32], id: &mut Id) -> Vec<Send> {
     const STAMP: i64 = 1_700_000_000_000;
     let begun = cx.now();

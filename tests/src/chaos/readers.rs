@@ -1,4 +1,4 @@
-//! Readers that choose their partitions themselves.
+//! Consumers without a group.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,14 +15,14 @@ use crate::raw::{Conn, FetchPart, records};
 
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Our own bytes: keeps its place over every change of the leader, so that one session lasts the whole run.
+/// Reads with the raw client. It keeps its position across leader changes, so one session spans the run.
 pub fn plain(cx: &Arc<Cx>, _: u32) -> History {
     let mut history = History::default();
     let session = cx.session();
     let mut at = vec![-1i64; cx.load.partitions as usize];
     let mut conns: Vec<Option<Conn>> = at.iter().map(|_| None).collect();
     let (mut finish, mut turn) = (Finish::default(), 0);
-    while !finish.reached(cx, "the plain reader", &at) {
+    while !finish.reached(cx, "the raw reader", &at) {
         for partition in 0..cx.load.partitions {
             let index = partition as usize;
             turn += 1;
@@ -57,24 +57,24 @@ fn fetch(cx: &Cx, conn: &mut Conn, partition: i32, offset: i64) -> anyhow::Resul
     Ok(found.map(|r| (At { partition, offset: r.offset, id: id_of(&r.value) }, r.epoch)).collect())
 }
 
-/// Who sent a value; a value that nobody can have sent belongs to nobody.
+/// Parses a value. An invalid one maps to an id that no producer has.
 pub fn id_of(value: &[u8]) -> Id {
     Id::parse(value).unwrap_or(Id { producer: u32::MAX, number: u64::MAX })
 }
 
-/// librdkafka with an assignment by hand.
+/// Reads with librdkafka and a manual assignment.
 pub fn assigned(cx: &Arc<Cx>, _: u32) -> History {
     let mut history = History::default();
     if let Err(e) = assigned_to_all(cx, &mut history) {
-        cx.complain(format!("the reader by assignment: {e:#}"));
+        cx.complain(format!("the assigned consumer: {e:#}"));
     }
     history
 }
 
-/// A consumer of all partitions behind the offsets `at`.
+/// A consumer of all partitions, starting after the offsets `at`.
 fn assign(cx: &Arc<Cx>, at: &[i64]) -> anyhow::Result<Guarded<DefaultConsumerContext>> {
     let mut config = cx.client();
-    // A position that is out of range would be an error of the cluster: it must show.
+    // An out-of-range position would be a broker bug, so it must surface as an error.
     config.set("group.id", "unused").set("enable.auto.commit", "false").set("auto.offset.reset", "error");
     let consumer: BaseConsumer = config.set("fetch.wait.max.ms", "100").set("fetch.error.backoff.ms", "20").create()?;
     let mut list = TopicPartitionList::new();
@@ -90,7 +90,7 @@ fn assigned_to_all(cx: &Arc<Cx>, history: &mut History) -> anyhow::Result<()> {
     let mut at = vec![-1i64; cx.load.partitions as usize];
     let mut consumer = assign(cx, &at)?;
     let mut finish = Finish::default();
-    while !finish.reached(cx, "the reader by assignment", &at) {
+    while !finish.reached(cx, "the assigned consumer", &at) {
         match consumer.poll(PAUSE) {
             Some(Ok(message)) => {
                 let id = id_of(message.payload().unwrap_or_default());
@@ -99,12 +99,12 @@ fn assigned_to_all(cx: &Arc<Cx>, history: &mut History) -> anyhow::Result<()> {
                 history.reads.push(Read { session, at: place, epoch: None });
             }
             Some(Err(e)) if e.rdkafka_error_code() == Some(rdkafka::error::RDKafkaErrorCode::AutoOffsetReset) => {
-                cx.complain(format!("the reader by assignment was told that its position is out of range: {e}"));
+                cx.complain(format!("the assigned consumer's offset is out of range: {e}"));
             }
             _ => {}
         }
         if consumer.is_locked_up() {
-            cx.note(String::from("the reader by assignment locked itself up: another one goes on"));
+            cx.note(String::from("replacing the deadlocked assigned consumer"));
             consumer = assign(cx, &at)?;
         }
     }

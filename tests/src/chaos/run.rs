@@ -1,4 +1,4 @@
-//! One run: a cluster, its clients, faults until the time is over, and the verdict.
+//! One chaos run: starts a cluster and clients, injects faults for a set time, and checks the history.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,7 +19,7 @@ pub const PARTITIONS: i32 = 4;
 const PROGRESS_LIMIT: Duration = Duration::from_secs(60);
 const SYNC_LIMIT: Duration = Duration::from_secs(120);
 
-/// What a run is made of.
+/// The parameters of a run.
 pub struct Chaos {
     pub name: String,
     pub plan: Plan,
@@ -28,7 +28,6 @@ pub struct Chaos {
     pub length: Duration,
 }
 
-/// What a run was.
 #[derive(Debug)]
 pub struct Summary {
     pub rounds: usize,
@@ -40,7 +39,7 @@ pub struct Summary {
     pub slowest: Duration,
 }
 
-/// Runs it. The error names the seed and the folder with the logs.
+/// On failure, the error has the seed and the directory with the logs.
 pub fn chaos(chaos: &Chaos) -> anyhow::Result<Summary> {
     eprintln!("=== {}: MILLRACE_CHAOS_SEED={} for {:?}, {:?}", chaos.name, chaos.seed, chaos.length, chaos.kinds);
     let mut cluster = Cluster::start(&chaos.plan)?;
@@ -53,7 +52,7 @@ pub fn chaos(chaos: &Chaos) -> anyhow::Result<Summary> {
     })
 }
 
-/// What happened when, for the reader of a failure.
+/// A timeline of the run, for failure diagnosis.
 #[derive(Default)]
 struct Story(Vec<String>);
 
@@ -66,13 +65,13 @@ impl Story {
 }
 
 fn faults_and_verdict(chaos: &Chaos, cluster: &mut Cluster, story: &mut Story) -> anyhow::Result<Summary> {
-    // Everything is read in the end, so nothing may grow too old.
+    // The final read needs every record, so disable retention.
     cluster.create_topic(TOPIC, PARTITIONS, 3, &[("min.insync.replicas", "2"), ("retention.ms", "-1")])?;
     let addrs: BTreeMap<_, _> = cluster.brokers().into_iter().map(|id| (id, cluster.addr(id))).collect();
     let cx = Cx::new(&Load::new(TOPIC, PARTITIONS), addrs);
     let running = Running::start(&cx);
     let worked = rounds(chaos, cluster, story, &running);
-    // Whatever went wrong, clients end; a failed run has no verdict.
+    // Stop the clients even after a failure. A failed run's history is not checked.
     let finished = running.finish(|| match &worked {
         Ok(_) => ends(|id| reach(cluster, id), TOPIC),
         Err(_) => Ok(vec![-1; PARTITIONS as usize]),
@@ -84,7 +83,7 @@ fn faults_and_verdict(chaos: &Chaos, cluster: &mut Cluster, story: &mut Story) -
     let violations = check(&history);
     anyhow::ensure!(violations.is_empty(), "{} violations\n{}", violations.len(), report(&violations));
     let complaints = cx.complaints.lock().unwrap_or_else(|e| e.into_inner()).clone();
-    anyhow::ensure!(complaints.is_empty(), "clients complain:\n{}", complaints.join("\n"));
+    anyhow::ensure!(complaints.is_empty(), "client errors:\n{}", complaints.join("\n"));
     let mut alarms = cluster.alarms();
     if chaos.kinds.contains(&Kind::DiskFull) {
         const EXPECTED: [&str; 4] = ["disk full", "no space left", "No space left", "os error 28"];
@@ -93,7 +92,7 @@ fn faults_and_verdict(chaos: &Chaos, cluster: &mut Cluster, story: &mut Story) -
     if chaos.kinds.contains(&Kind::Damage) {
         alarms.retain(|line| !["Check the disk", "Waiting for the other controllers"].iter().any(|p| line.contains(p)));
     }
-    anyhow::ensure!(alarms.is_empty(), "nodes printed:\n{}", alarms.join("\n"));
+    anyhow::ensure!(alarms.is_empty(), "nodes logged errors:\n{}", alarms.join("\n"));
     Ok(Summary {
         rounds,
         slowest,
@@ -104,12 +103,12 @@ fn faults_and_verdict(chaos: &Chaos, cluster: &mut Cluster, story: &mut Story) -
     })
 }
 
-/// A broker by its id, any by −1.
+/// Connects to broker `id`, or to any broker for −1.
 fn reach(cluster: &Cluster, id: i32) -> anyhow::Result<Conn> {
     cluster.connect(if id < 0 { cluster.brokers()[0] } else { id })
 }
 
-/// The same log again from other replicas: it counts as one more reader.
+/// Reads the log again from other replicas, as one more read session.
 fn second_read(cluster: &mut Cluster, cx: &Cx, history: &mut History) -> anyhow::Result<()> {
     rotate(cluster, TOPIC)?;
     let again = read_log(|id| reach(cluster, id), TOPIC)?;
@@ -146,7 +145,7 @@ fn rounds(
             cluster.wait_in_sync(TOPIC, SYNC_LIMIT)?;
         }
         let acknowledged = cx.acknowledged.load(std::sync::atomic::Ordering::Relaxed);
-        story.tell(cx, format!("round {count}: well again after {waited:?}, {acknowledged} acknowledged"));
+        story.tell(cx, format!("round {count}: recovered after {waited:?}, {acknowledged} acknowledged"));
         count += 1;
         std::thread::sleep(step.rest);
     }
@@ -160,17 +159,17 @@ fn round(cluster: &mut Cluster, story: &mut Story, cx: &Cx, step: &Step) -> anyh
     for fault in std::iter::once(&step.first).chain(&step.second) {
         match strike(cluster, TOPIC, fault, &struck)? {
             Some(met) => {
-                story.tell(cx, format!("{fault:?} met {:?} for {:?}", met.nodes, step.hold));
+                story.tell(cx, format!("{fault:?} injected into {:?} for {:?}", met.nodes, step.hold));
                 struck.push(met);
             }
-            None => story.tell(cx, format!("{fault:?} met nobody")),
+            None => story.tell(cx, format!("{fault:?} skipped")),
         }
         std::thread::sleep(step.hold);
     }
     Ok(struck)
 }
 
-/// Copies what helps to understand a failure out of the folder that is about to vanish.
+/// Copies the logs and the timeline out of the cluster's temporary directory.
 fn keep(
     chaos: &Chaos,
     cluster: &mut Cluster,

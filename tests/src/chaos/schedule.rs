@@ -1,4 +1,4 @@
-//! Which faults come when: everything follows from the seed.
+//! Derives the sequence of faults from a seed.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use rand::{Rng, SeedableRng};
 use super::faults::{Fault, Which};
 use crate::cluster::Plane;
 
-/// A class of faults that a run is made of.
+/// A class of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Kill,
@@ -54,24 +54,24 @@ impl Kind {
     }
 }
 
-/// One round: a fault, perhaps a second one while it lasts, the end of both, and a rest.
+/// One round: a fault, optionally an overlapping second one, healing, and a pause.
 #[derive(Clone, Debug)]
 pub struct Step {
     pub first: Fault,
     pub second: Option<Fault>,
-    /// How long a fault lasts before the next thing happens.
+    /// How long each fault is held before the next action.
     pub hold: Duration,
     pub rest: Duration,
     /// Whether all replicas must be in sync before the next round.
     pub settle: bool,
 }
 
-/// The endless list of rounds of a seed.
+/// An endless sequence of rounds.
 pub struct Schedule {
     rng: StdRng,
     kinds: Vec<Kind>,
     partitions: i32,
-    /// Kinds that have not come yet: each comes once before any comes again.
+    /// Kinds not yet drawn. Each kind occurs once before any repeats.
     left: Vec<Kind>,
 }
 
@@ -119,7 +119,8 @@ impl Schedule {
             Kind::Delay => Fault::Delay(which, 1 << self.rng.random_range(1..10)),
             Kind::Damage => Fault::Damage(which, self.rng.random()),
             Kind::Clock => {
-                // Less than an hour back: `message.timestamp.after.max.ms` refuses what comes from so far in the future.
+                // Step back less than an hour, or `message.timestamp.after.max.ms` would reject the clients'
+                // timestamps.
                 const STEPS: [i64; 6] = [2, 90, 4_000, 90_000, -90, -3_000];
                 Fault::Clock(which, STEPS[self.rng.random_range(0..STEPS.len())])
             }
@@ -158,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_comes() {
+    fn every_kind_occurs_before_any_repeats() {
         let kinds = Kind::ALL.map(|(_, kind)| kind);
         let mut schedule = Schedule::new(1, &kinds, 4);
         let seen: Vec<Kind> = kinds.iter().map(|_| schedule.kind()).collect();

@@ -1,7 +1,8 @@
-//! A consumer of librdkafka that may lock itself up: when a broker leaves the metadata while an OffsetForLeaderEpoch is
-//! under way, two of its threads wait for each other for ever (its issue 5476, open as of 2.16; brokers of Apache Kafka
-//! provoke it as well). Its user goes on with another one. That it is not the cluster that keeps silent shows by a call
-//! with a limit, which the client does not keep.
+//! Detects a deadlocked librdkafka consumer, so that the caller can replace it.
+//!
+//! Two librdkafka threads deadlock if a broker leaves the metadata during an OffsetForLeaderEpoch request (librdkafka
+//! issue 5476, open as of 2.16; Apache Kafka triggers it too). A call that overruns its own timeout distinguishes this
+//! from an unresponsive cluster.
 
 use std::sync::Arc;
 use std::sync::mpsc::channel;
@@ -10,9 +11,9 @@ use std::time::{Duration, Instant};
 use rdkafka::consumer::{BaseConsumer, Consumer, ConsumerContext};
 use rdkafka::message::BorrowedMessage;
 
-/// Silence after which a consumer is looked at.
+/// A consumer that reads nothing for this long is probed.
 const SILENCE: Duration = Duration::from_secs(10);
-/// What a metadata request may take, and what any call may take.
+/// Timeouts of the probe's metadata request, and of any call.
 const ASK_LIMIT: Duration = Duration::from_secs(2);
 const CALL_LIMIT: Duration = Duration::from_secs(20);
 
@@ -27,14 +28,13 @@ impl<C: ConsumerContext + 'static> Guarded<C> {
     }
 
     fn consumer(&self) -> &Arc<BaseConsumer<C>> {
-        self.consumer.as_ref().expect("it is there until it is dropped")
+        self.consumer.as_ref().expect("only drop takes the consumer")
     }
 
     pub fn context(&self) -> &C {
         self.consumer().client().context()
     }
 
-    /// The next message or error, if there is one within `limit`.
     pub fn poll(&mut self, limit: Duration) -> Option<rdkafka::error::KafkaResult<BorrowedMessage<'_>>> {
         let polled = self.consumer.as_ref()?.poll(limit);
         if matches!(polled, Some(Ok(_))) {
@@ -43,7 +43,7 @@ impl<C: ConsumerContext + 'static> Guarded<C> {
         polled
     }
 
-    /// Whether the client itself is why nothing was read for a while.
+    /// Whether the consumer is idle because librdkafka has deadlocked.
     pub fn is_locked_up(&mut self) -> bool {
         if self.heard.elapsed() < SILENCE {
             return false;
@@ -52,7 +52,7 @@ impl<C: ConsumerContext + 'static> Guarded<C> {
         self.call(|consumer| drop(consumer.fetch_metadata(None, ASK_LIMIT))).is_none()
     }
 
-    /// Runs something that might never return; then the answer is `None`.
+    /// Runs a call that may hang. Returns `None` on timeout.
     pub fn call<T: Send + 'static>(&self, work: impl FnOnce(&BaseConsumer<C>) -> T + Send + 'static) -> Option<T> {
         let consumer = self.consumer().clone();
         within_limit(move || work(&consumer))
@@ -60,7 +60,7 @@ impl<C: ConsumerContext + 'static> Guarded<C> {
 }
 
 impl<C: ConsumerContext + 'static> Drop for Guarded<C> {
-    /// Leaves the group, if there is one, which a consumer that is locked up never ends to do.
+    /// Closing leaves the group, which never completes in a deadlocked consumer.
     fn drop(&mut self) {
         let consumer = self.consumer.take();
         within_limit(move || drop(consumer));
@@ -69,7 +69,7 @@ impl<C: ConsumerContext + 'static> Drop for Guarded<C> {
 
 fn within_limit<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     let (done, result) = channel();
-    // Nobody waits any more if the answer comes late.
+    // The receiver is gone after a timeout.
     std::thread::spawn(move || done.send(work()).ok());
     result.recv_timeout(CALL_LIMIT).ok()
 }

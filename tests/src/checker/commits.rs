@@ -1,10 +1,10 @@
-//! Committed offsets of the group.
+//! Checks the group's committed offsets.
 
 use std::collections::BTreeMap;
 
 use super::{Commit, CommitKind, Violation};
 
-/// Offsets that were found or acknowledged, against those acknowledged before.
+/// Compares each fetched or acknowledged offset with those acknowledged earlier.
 pub fn commits(all: &[Commit], out: &mut Vec<Violation>) {
     let mut partitions: BTreeMap<i32, Vec<Commit>> = BTreeMap::new();
     all.iter().for_each(|c| partitions.entry(c.partition).or_default().push(*c));

@@ -1,5 +1,5 @@
-//! Judges what happened to records: what was sent, acknowledged, read and committed, against what is in the log.
-//! The definitions stand in README.md beside this file.
+//! Checks a history of sends, acknowledgements, reads and commits against the final log. README.md in this directory
+//! defines the guarantees.
 
 mod commits;
 mod records;
@@ -13,7 +13,7 @@ pub use violation::{Violation, report};
 /// Nanoseconds since the start of the test.
 pub type Moment = u64;
 
-/// A record as its producer knows it: values carry both numbers.
+/// Identifies a record. Its value encodes both numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Id {
     pub producer: u32,
@@ -31,7 +31,7 @@ impl Id {
     }
 }
 
-/// A record at a place.
+/// A record and its position in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct At {
     pub partition: i32,
@@ -45,14 +45,14 @@ pub struct Send {
     pub partition: i32,
     pub begun: Moment,
     pub outcome: Outcome,
-    /// The client may have sent it again by itself: what the acknowledgement came from may be a later leader than the
-    /// one that wrote the record.
+    /// The client may have retried, so the acknowledgement may come from a later leader than the one that wrote the
+    /// record.
     pub resent: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Without an offset if the client only concluded it from the answer to a later batch.
+    /// The offset is missing if the client inferred success from a later batch's response.
     Acknowledged {
         offset: Option<i64>,
         at: Moment,
@@ -61,28 +61,28 @@ pub enum Outcome {
     Unknown,
 }
 
-/// A record that a reader was given.
+/// A record delivered to a reader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Read {
-    /// The reader's unbroken walk through one partition; unique over all readers.
+    /// One uninterrupted pass over a partition. Unique across readers.
     pub session: u64,
     pub at: At,
     /// The leader epoch of the batch, if the reader sees batches.
     pub epoch: Option<i32>,
 }
 
-/// The end of a partition as its leader named it.
+/// A partition's end offset as reported by its leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct End {
     pub partition: i32,
-    /// The leader's epoch, which the question named.
+    /// The leader epoch in the request.
     pub epoch: i32,
     pub offset: i64,
     pub begun: Moment,
     pub ended: Moment,
 }
 
-/// An offset of the group.
+/// An offset that the group committed or fetched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Commit {
     pub partition: i32,
@@ -111,7 +111,7 @@ pub struct Logged {
 #[derive(Clone, Debug, Default)]
 pub struct History {
     pub sends: Vec<Send>,
-    /// Each session's in its order.
+    /// In order within each session.
     pub reads: Vec<Read>,
     pub ends: Vec<End>,
     pub commits: Vec<Commit>,

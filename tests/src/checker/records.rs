@@ -1,4 +1,4 @@
-//! Records: what was sent, read and found, against the log.
+//! Checks sends, reads and end offsets against the final log.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -19,10 +19,10 @@ pub fn check(history: &History) -> Vec<Violation> {
     out
 }
 
-/// From the election of a leader to the first acknowledged record of its own epoch, at most.
+/// Upper bound on the time from a leader's election to the first acknowledged record of its epoch.
 const HAND_OVER: Moment = 2_000_000_000;
 
-/// Checks the log by itself and returns where each record stands.
+/// Checks the log alone, and returns each record's position.
 fn log(history: &History, sends: &BTreeMap<Id, &Send>, out: &mut Vec<Violation>) -> BTreeMap<Id, Logged> {
     let mut places = BTreeMap::new();
     let mut previous: BTreeMap<i32, Logged> = BTreeMap::new();
@@ -58,7 +58,7 @@ fn log(history: &History, sends: &BTreeMap<Id, &Send>, out: &mut Vec<Violation>)
     places
 }
 
-/// Where an acknowledged record stands, as far as the client was told.
+/// The position that the producer received in the acknowledgement, if any.
 fn place_of(send: &Send) -> Option<At> {
     match send.outcome {
         Outcome::Acknowledged { offset, .. } => Some(At { partition: send.partition, offset: offset?, id: send.id }),
@@ -81,7 +81,7 @@ fn acknowledged(history: &History, places: &BTreeMap<Id, Logged>, out: &mut Vec<
     }
 }
 
-/// One offset has one value and one epoch, whoever looks.
+/// All observers must see the same value and epoch at an offset.
 fn conflicts(history: &History, out: &mut Vec<Violation>) {
     let mut values: HashMap<(i32, i64), Id> = HashMap::new();
     let log = history.log.iter().map(|l| l.at);
@@ -151,9 +151,9 @@ fn ends(history: &History, places: &BTreeMap<Id, Logged>, out: &mut Vec<Violatio
     }
 }
 
-/// `acks` are in order of time. A record that one leader wrote may be acknowledged by the next one, to a client that
-/// sent it again: what such a client was told shortly before the first record of a newer epoch, or after it, does not
-/// bind a leader of an older epoch.
+/// `acks` is sorted by time. After a producer retry, the next leader may acknowledge a record that its predecessor
+/// wrote. A retried record acknowledged shortly before or after the first record of a newer epoch therefore does not
+/// constrain the older leader.
 fn stale(list: &[End], acks: &[Ack], out: &mut Vec<Violation>) {
     for end in list {
         let succeeded = acks.iter().find(|ack| ack.epoch > end.epoch).map_or(u64::MAX, |ack| ack.moment);

@@ -1,4 +1,4 @@
-//! Damages a good history in every way that the checker must see.
+//! Corrupts a valid history in every way that the checker must detect.
 
 use std::collections::BTreeSet;
 
@@ -7,10 +7,10 @@ use super::*;
 const PRODUCERS: u32 = 3;
 const PARTITIONS: i32 = 2;
 const NUMBERS: u64 = 8;
-/// Moments between two sends.
+/// Nanoseconds between two sends.
 const STEP: Moment = 10;
 
-/// Three producers in two partitions, a change of the leader in the middle, and one send of each outcome.
+/// Three producers, two partitions, a leader change halfway, and a send of each outcome.
 fn good() -> History {
     let mut h = History::default();
     let mut next = [0i64; PARTITIONS as usize];
@@ -45,14 +45,14 @@ fn good() -> History {
     h.sends.push(send(102, Outcome::Unknown));
     let at = At { partition: 0, offset: next[0], id: Id { producer: 0, number: 101 } };
     h.log.push(Logged { at, epoch: 5 });
-    // A deposed leader that does not know it yet.
+    // A stale leader.
     h.ends.push(End { partition: 0, epoch: 4, offset: 6, begun: now + 20, ended: now + 21 });
-    // A member begins again where the group has committed.
+    // A member restarts from the committed offset.
     h.reads.push(Read { session: 77, at: h.log[0].at, epoch: None });
     h
 }
 
-/// Where the record of a producer stands in the log.
+/// The index of a producer's record in the log.
 fn place(h: &History, producer: u32, number: u64) -> usize {
     h.log.iter().position(|l| l.at.id == Id { producer, number }).unwrap()
 }
@@ -64,7 +64,7 @@ fn forget(h: &mut History, id: Id) {
 
 type Damage = (&'static str, fn(&mut History));
 
-/// Each class, and something that must fire it.
+/// Each violation class, with a corruption that must trigger it.
 const DAMAGES: [Damage; 25] = [
     ("Lost", |h| h.sends.last_mut().unwrap().outcome = Outcome::Acknowledged { offset: Some(13), at: 999 }),
     ("Lost", |h| h.sends.last_mut().unwrap().outcome = Outcome::Acknowledged { offset: None, at: 999 }),
@@ -124,12 +124,12 @@ const DAMAGES: [Damage; 25] = [
 ];
 
 #[test]
-fn a_good_history_passes() {
+fn a_valid_history_passes() {
     assert_eq!(check(&good()), []);
 }
 
 #[test]
-fn who_knows_no_offset_is_satisfied_with_any() {
+fn an_acknowledgement_without_an_offset_matches_any_offset() {
     let mut history = good();
     for send in &mut history.sends {
         if let Outcome::Acknowledged { offset, .. } = &mut send.outcome {
@@ -140,9 +140,9 @@ fn who_knows_no_offset_is_satisfied_with_any() {
 }
 
 #[test]
-fn a_deposed_leader_does_not_answer_for_what_its_successor_acknowledged() {
+fn a_stale_leader_may_miss_what_its_successor_acknowledged() {
     let mut history = good();
-    // The last record that the old leader wrote is acknowledged by the new one.
+    // The new leader acknowledges the last record that the old leader wrote.
     let last = history.log.iter().rfind(|l| l.epoch == 4 && l.at.partition == 0).unwrap().at;
     let first = history.log.iter().find(|l| l.epoch == 5 && l.at.partition == 0).unwrap().at.id;
     let taken_over = history.sends.iter().find(|s| s.id == first).unwrap().begun;
@@ -153,22 +153,22 @@ fn a_deposed_leader_does_not_answer_for_what_its_successor_acknowledged() {
     history.ends.push(End { partition: 0, epoch: 4, offset: last.offset, begun, ended: begun + 1 });
     assert_eq!(check(&history), []);
     let stale = |history: &History| check(history).iter().any(|v| matches!(v, Violation::StaleEnd { .. }));
-    // What was sent once was acknowledged by the leader that wrote it.
+    // Without a retry, the leader that wrote the record also acknowledged it.
     history.sends.iter_mut().find(|s| s.id == last.id).unwrap().resent = false;
     assert!(stale(&history));
-    // One of the new epoch would have to know of it.
+    // A leader of the new epoch must have the record.
     history.sends.iter_mut().find(|s| s.id == last.id).unwrap().resent = true;
     history.ends.last_mut().unwrap().epoch = 5;
     assert!(stale(&history));
 }
 
 #[test]
-fn every_damage_is_seen() {
+fn every_corruption_is_detected() {
     for (n, (class, damage)) in DAMAGES.iter().enumerate() {
         let mut history = good();
         damage(&mut history);
         let found: Vec<&str> = check(&history).iter().map(Violation::class).collect();
-        assert!(found.contains(class), "damage {n} must fire {class}: {found:?}");
+        assert!(found.contains(class), "corruption {n} must trigger {class}: {found:?}");
     }
     let mut history = good();
     history.reads[4].epoch = Some(9);
@@ -176,16 +176,16 @@ fn every_damage_is_seen() {
 }
 
 #[test]
-fn every_class_has_a_damage() {
+fn every_violation_class_has_a_corruption() {
     let fired: BTreeSet<&str> = DAMAGES.iter().map(|(class, _)| *class).chain(["EpochChanged"]).collect();
     assert_eq!(fired, Violation::CLASSES.into_iter().collect());
 }
 
 #[test]
-fn events_that_overlap_promise_nothing() {
+fn concurrent_events_do_not_constrain_each_other() {
     let mut history = good();
     let (commit, end) = (history.commits[8], history.ends[8]);
-    // Begun before the newest acknowledgement was there, so an older answer is right.
+    // The request began before the latest acknowledgement, so an older offset is valid.
     history.commits.push(Commit { kind: CommitKind::Found, ..history.commits[0] });
     let last = history.commits.len() - 1;
     history.commits[last].begun = commit.begun.min(history.commits[0].ended);

@@ -1,11 +1,11 @@
-//! Promises that were broken.
+//! The violation classes, and their report.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use super::{At, Commit, End, Id, Logged, Read};
 
-/// A promise that was broken; README.md defines each.
+/// A violated guarantee. README.md defines each.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Violation {
     Lost(At),
@@ -27,7 +27,7 @@ pub enum Violation {
 }
 
 impl Violation {
-    /// The name of each class, as README.md has it.
+    /// The class names used in README.md.
     pub const CLASSES: [&str; 16] = [
         "Lost",
         "Moved",
@@ -75,7 +75,7 @@ impl fmt::Display for Violation {
     }
 }
 
-/// How often each class was broken, and its first cases.
+/// Lists each class with its count and first cases.
 pub fn report(violations: &[Violation]) -> String {
     const SHOWN: usize = 4;
     let mut classes: BTreeMap<&str, Vec<&Violation>> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! What is asked of a cluster: who leads what, and changes of it.
+//! Admin requests: metadata, topic creation, reassignment and leader election.
 
 use anyhow::Context;
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
@@ -21,35 +21,34 @@ const METADATA_VERSION: i16 = 12;
 const CREATE_VERSION: i16 = 7;
 const QUORUM_TOPIC: &str = "__cluster_metadata";
 
-/// A topic that does not exist yet.
 #[derive(Clone, Debug)]
 pub struct NewTopic<'a> {
     pub name: &'a str,
     pub partitions: i32,
     pub replicas: i16,
-    /// Replicas by partition; if there are any, the two numbers above do not count.
+    /// Replicas by partition. If not empty, it overrides `partitions` and `replicas`.
     pub assignment: Vec<Vec<i32>>,
     pub configs: Vec<(&'a str, &'a str)>,
 }
 
-/// What a broker says about a partition.
+/// One broker's metadata for a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionView {
     pub index: i32,
-    /// −1 if nobody leads.
+    /// −1 if there is no leader.
     pub leader: i32,
     pub leader_epoch: i32,
     pub replicas: Vec<i32>,
     pub isr: Vec<i32>,
 }
 
-/// What a broker says about the controllers.
+/// A DescribeQuorum response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quorum {
     /// The active controller, −1 if there is none.
     pub leader: i32,
     pub epoch: i32,
-    /// Node and end of its log, −1 if that is not known.
+    /// Node id and log end offset, which is −1 if unknown.
     pub voters: Vec<(i32, i64)>,
     pub observers: Vec<(i32, i64)>,
 }
@@ -67,14 +66,14 @@ fn whole(list: &[i32]) -> Vec<BrokerId> {
 }
 
 impl Conn {
-    /// Brokers that Metadata names.
+    /// The broker ids in the Metadata response.
     pub fn brokers(&mut self) -> anyhow::Result<Vec<i32>> {
         let request = MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
         let answer = self.request(METADATA_VERSION, &request)?;
         Ok(answer.brokers.iter().map(|b| b.node_id.0).collect())
     }
 
-    /// The partitions of a topic in order; none if it is not known.
+    /// A topic's partitions in order, or none if the topic is unknown.
     pub fn partitions(&mut self, topic: &str) -> anyhow::Result<Vec<PartitionView>> {
         let topics = vec![MetadataRequestTopic::default().with_name(Some(name(topic)))];
         let request = MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(false);
@@ -136,7 +135,7 @@ impl Conn {
         Ok(answer.topics.first().context("no topic in the answer")?.error_code)
     }
 
-    /// AlterPartitionReassignments of one partition; no replicas cancel what is under way. Returns the error code.
+    /// Reassigns one partition; `None` cancels the ongoing reassignment. Returns the error code.
     pub fn reassign(&mut self, topic: &str, partition: i32, replicas: Option<&[i32]>) -> anyhow::Result<i16> {
         let part = ReassignablePartition::default().with_partition_index(partition).with_replicas(replicas.map(whole));
         let topics = vec![ReassignableTopic::default().with_name(name(topic)).with_partitions(vec![part])];
@@ -180,17 +179,17 @@ impl Cluster {
         self.create(&NewTopic { name, partitions, replicas, assignment: Vec::new(), configs: configs.to_vec() })
     }
 
-    /// Like [`Cluster::create_topic`], with everything that can be said about a topic.
+    /// Like [`Cluster::create_topic`], with an optional manual assignment.
     pub fn create(&mut self, topic: &NewTopic<'_>) -> anyhow::Result<()> {
         const LIMIT: std::time::Duration = std::time::Duration::from_secs(120);
         const EXISTS: i16 = 36;
         let error = self.ask(|conn| conn.create(topic))?;
-        // A first try whose answer was lost may have created it.
+        // An earlier attempt whose response was lost may have created it.
         anyhow::ensure!(error == 0 || error == EXISTS, "create {}: error {error}", topic.name);
         self.wait_in_sync(topic.name, LIMIT)?;
         let partitions = self.leaders(topic.name)?;
         for part in partitions {
-            // A leader is named a moment before it accepts requests.
+            // Metadata lists a leader slightly before it accepts requests.
             self.wait("a new partition", LIMIT, |cluster| {
                 let answer = cluster.connect(part.leader).and_then(|mut c| c.list_offset(topic.name, part.index, -1));
                 Ok(matches!(answer, Ok((0, _))).then_some(()))
@@ -222,16 +221,16 @@ impl Cluster {
         waited.map_err(|error| error.context(self.views(topic)))
     }
 
-    /// The partitions of a topic as each broker shows them, for the reader of a failure.
+    /// Each broker's view of a topic, for failure diagnosis.
     fn views(&self, topic: &str) -> String {
         let view = |id: i32| match self.connect(id).and_then(|mut conn| conn.partitions(topic)) {
             Ok(partitions) => partitions.iter().map(|p| format!("\n  {p:?}")).collect(),
             Err(error) => format!(" {error:#}"),
         };
-        self.brokers().into_iter().map(|id| format!("\nbroker {id} says:{}", view(id))).collect()
+        self.brokers().into_iter().map(|id| format!("\nbroker {id}:{}", view(id))).collect()
     }
 
-    /// The active controller, asked from a broker that is well; waits until there is one.
+    /// Waits until a healthy broker reports an active controller.
     pub fn active_controller(&self) -> anyhow::Result<i32> {
         self.ask(|conn| {
             let leader = conn.quorum()?.leader;

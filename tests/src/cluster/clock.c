@@ -1,6 +1,6 @@
-/* Loaded before the C library: sets the wall clock of one process off by the seconds that stand, as a 64-bit integer, in
- * the file that MILLRACE_CLOCK names. The steady clock stays. Without dlsym and malloc, because an allocator asks for the
- * time before it can be used. */
+/* Preloaded library that shifts a process's wall clock by the seconds stored, as a 64-bit integer, in
+ * the file that MILLRACE_CLOCK names. The monotonic clock is unchanged. It avoids dlsym and malloc, because an allocator reads the
+ * time before it is initialized. */
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-//! Wall clocks that are set: a small library, loaded into the process, adds an offset that the test chooses.
+//! Shifts a process's wall clock through a preloaded library.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -19,7 +19,7 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// A clock that is right; `dir` is for its file.
+    /// A clock without an offset. Its file is created in `dir`.
     pub fn new(dir: &Path) -> anyhow::Result<Clock> {
         fs::create_dir_all(dir)?;
         let path = dir.join("clock");
@@ -29,13 +29,13 @@ impl Clock {
         Ok(clock)
     }
 
-    /// What the environment of the process needs.
+    /// The environment variables that the process needs.
     pub fn env(&self) -> [(String, String); 2] {
         let text = |path: &Path| path.display().to_string();
         [("LD_PRELOAD".to_owned(), text(&self.library)), ("MILLRACE_CLOCK".to_owned(), text(&self.path))]
     }
 
-    /// Seconds that the clock is ahead, from now on.
+    /// Sets the clock's offset in seconds.
     pub fn set(&self, seconds: i64) -> anyhow::Result<()> {
         Ok(self.file.write_all_at(&seconds.to_ne_bytes(), 0)?)
     }
@@ -51,8 +51,8 @@ fn library() -> anyhow::Result<PathBuf> {
         fs::write(&source, SOURCE)?;
         let done = Command::new("cc").args(["-O2", "-shared", "-fPIC", "-o"]).arg(&part).arg(&source).status();
         fs::remove_file(&source)?;
-        anyhow::ensure!(done.context("cc")?.success(), "the clock's library does not compile");
-        // Renamed when it is complete: tests run side by side.
+        anyhow::ensure!(done.context("cc")?.success(), "failed to compile clock.c");
+        // Rename atomically, because tests run concurrently.
         fs::rename(&part, &library)?;
     }
     Ok(library)

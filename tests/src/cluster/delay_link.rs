@@ -1,5 +1,5 @@
-//! The cable of a node, on which what it sends can be delayed: two TAP devices, and threads that carry frames from one
-//! to the other. Not every kernel has netem; every one has these.
+//! A network link that can delay a node's outgoing frames: two TAP devices, and threads that relay frames between them.
+//! Unlike netem, this works on every kernel.
 
 use std::io;
 use std::sync::Arc;
@@ -10,17 +10,17 @@ use std::time::{Duration, Instant};
 use rand::Rng;
 use tappers::{Interface, Tap};
 
-/// Frames on their way in one direction; more are lost, as on a real line.
+/// Queue capacity per direction. Further frames are dropped.
 const FRAMES: usize = 8192;
 const FRAME_BYTES: usize = 1 << 16;
 
-/// Ends when its devices are deleted.
+/// Its threads exit when the devices are deleted.
 pub struct Line {
     delay_us: Arc<AtomicU64>,
 }
 
 impl Line {
-    /// Makes both devices, `node` for the node's end. They are down and belong to nobody yet.
+    /// Creates both devices, down and unattached. `node` names the node's end.
     pub fn new(node: &str, other: &str) -> anyhow::Result<Line> {
         let (node, other) = (Arc::new(tap(node)?), Arc::new(tap(other)?));
         let line = Line { delay_us: Arc::default() };
@@ -29,7 +29,7 @@ impl Line {
         Ok(line)
     }
 
-    /// What the node sends takes so long from now on, give or take a half; its order stays.
+    /// Delays outgoing frames by `delay` ± 50%, preserving their order.
     pub fn delay(&self, delay: Duration) {
         self.delay_us.store(delay.as_micros() as u64, Ordering::Relaxed);
     }

@@ -1,4 +1,4 @@
-//! Disks that can be full or slow.
+//! Disks that can fill up, fail or be throttled.
 
 use std::fs;
 use std::io::{self, Read, Write};
@@ -25,7 +25,7 @@ impl Ramdisk {
             .arg(path)
             .status()
             .context("mount")?;
-        anyhow::ensure!(done.success(), "a tmpfs could not be mounted (needs root)");
+        anyhow::ensure!(done.success(), "failed to mount a tmpfs (needs root)");
         Ok(Ramdisk { path: path.to_owned() })
     }
 
@@ -33,7 +33,7 @@ impl Ramdisk {
         &self.path
     }
 
-    /// Writes a file until nothing more fits.
+    /// Writes a filler file until the disk is full.
     pub fn fill(&self) -> anyhow::Result<()> {
         const BLOCK: usize = 1 << 20;
         const SMALL: usize = 1 << 12;
@@ -51,7 +51,7 @@ impl Ramdisk {
         Ok(())
     }
 
-    /// Writes a file that leaves so much room.
+    /// Writes a filler file that leaves `mib_left` MiB free.
     pub fn fill_up_to(&self, mib_left: u64) -> anyhow::Result<()> {
         let volume = rustix::fs::statvfs(&self.path)?;
         let size = (volume.f_bavail * volume.f_frsize).saturating_sub(mib_left << 20);
@@ -59,7 +59,7 @@ impl Ramdisk {
         Ok(())
     }
 
-    /// Takes the file of [`Ramdisk::fill`] away.
+    /// Deletes the filler file.
     pub fn free(&self) -> anyhow::Result<()> {
         match fs::remove_file(self.filler()) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e.into()),
@@ -78,7 +78,7 @@ impl Drop for Ramdisk {
     }
 }
 
-/// A file system in a file, which can be made to fail: from then on every access is an I/O error.
+/// A loop-mounted file system. After [`BreakableDisk::fail`], every access returns an I/O error.
 pub struct BreakableDisk {
     path: PathBuf,
     file: PathBuf,
@@ -108,24 +108,24 @@ impl BreakableDisk {
         &self.path
     }
 
-    /// `EXT4_IOC_SHUTDOWN`, by Python: std has no ioctl.
+    /// Issues `EXT4_IOC_SHUTDOWN` through Python, because std has no ioctl.
     pub fn fail(&self) -> anyhow::Result<()> {
         const SCRIPT: &str = "import fcntl, os, struct, sys\n\
             fcntl.ioctl(os.open(sys.argv[1], os.O_RDONLY), 0x8004587d, struct.pack('I', 2))";
         let done = Command::new("python3").args(["-c", SCRIPT]).arg(&self.path).status()?;
-        anyhow::ensure!(done.success(), "the file system at {} could not be made to fail", self.path.display());
+        anyhow::ensure!(done.success(), "failed to shut down the file system at {}", self.path.display());
         Ok(())
     }
 
-    /// An empty one in its place; nobody may use the old one.
+    /// Replaces the file system with an empty one. The old one must not be in use.
     pub fn replace(&self) -> anyhow::Result<()> {
         let done = Command::new("umount").arg(&self.path).status()?;
-        anyhow::ensure!(done.success(), "{} could not be unmounted", self.path.display());
+        anyhow::ensure!(done.success(), "failed to unmount {}", self.path.display());
         // Another test's mount namespace may still hold the failed file system, and `mount` would reuse its loop device.
         let size = fs::metadata(&self.file)?.len();
         fs::remove_file(&self.file)?;
         fs::File::create(&self.file)?.set_len(size)?;
-        anyhow::ensure!(self.mount_new()?, "{} could not be mounted again", self.path.display());
+        anyhow::ensure!(self.mount_new()?, "failed to remount {}", self.path.display());
         Ok(())
     }
 }
@@ -139,7 +139,7 @@ impl Drop for BreakableDisk {
 const V1: &str = "/sys/fs/cgroup/blkio";
 const V2: &str = "/sys/fs/cgroup";
 
-/// A control group that lets a process write only slowly; the process leaves it when dropped.
+/// A cgroup that throttles a process's writes. Dropping it releases the process.
 pub struct SlowDisk {
     root: &'static str,
     group: PathBuf,
@@ -147,7 +147,7 @@ pub struct SlowDisk {
 }
 
 impl SlowDisk {
-    /// Limits what the process writes to the device under `dir`; `None` if this machine cannot.
+    /// Throttles the process's writes to `dir`'s device. Returns `None` if the machine does not support it.
     pub fn throttle(pid: u32, dir: &Path, bytes_per_second: u64) -> anyhow::Result<Option<SlowDisk>> {
         let device = fs::metadata(dir)?.dev();
         let device = format!("{}:{}", rustix::fs::major(device), rustix::fs::minor(device));
@@ -163,7 +163,7 @@ impl SlowDisk {
             return Ok(None);
         }
         let slow = SlowDisk { root, group, pid };
-        // A partition or a memory disk has no rate of its own.
+        // Partitions and tmpfs cannot be throttled.
         if fs::write(slow.group.join(file), rule).is_err() {
             return Ok(None);
         }

@@ -1,5 +1,5 @@
-//! How long one producer waits when something happens to the node that it writes to: the longest gap between two
-//! acknowledgements, from just before the blow until the producer has long been served again.
+//! Measures failover time: the longest gap between one producer's acknowledgements, from just before a disruption until
+//! well after recovery.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -10,7 +10,6 @@ use super::Cluster;
 use crate::raw::calls::produce_body;
 use crate::raw::{Conn, ProducePart, ready_batch};
 
-/// What happens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Blow {
     /// kill -9 of the partition's leader, which is not the active controller.
@@ -19,11 +18,11 @@ pub enum Blow {
     KillController,
     /// kill -9 of a node that is both.
     KillBoth,
-    /// Everything that the partition's leader sends and is sent vanishes; needs namespaces.
+    /// Drops all packets to and from the partition's leader. Needs namespaces.
     CutOffLeader,
-    /// The same with a node that is the active controller as well; needs namespaces.
+    /// Like `IsolateLeader`, for a leader that is also the active controller.
     CutOffBoth,
-    /// Every node in turn is stopped by SIGTERM and started again, with a wait for all replicas in between.
+    /// Restarts each node with SIGTERM, and waits for a full ISR in between.
     RollingRestart,
 }
 
@@ -37,7 +36,7 @@ impl Blow {
         Blow::RollingRestart,
     ];
 
-    /// Whether it takes networks of the nodes' own.
+    /// Whether it needs network namespaces.
     pub fn cuts(self) -> bool {
         matches!(self, Blow::CutOffLeader | Blow::CutOffBoth)
     }
@@ -54,29 +53,28 @@ impl Blow {
     }
 }
 
-/// What one producer saw.
 #[derive(Clone, Debug)]
 pub struct Gap {
     /// Between two acknowledgements.
     pub longest: Duration,
-    /// The longest while each node in turn was restarted; one entry for the other blows.
+    /// The longest gap during each node's restart. Other disruptions have one entry.
     pub each: Vec<Duration>,
-    /// Answers with an error or lost connections; a rolling restart should have none but NOT_LEADER_OR_FOLLOWER, which
-    /// a client follows by itself.
+    /// Error responses and lost connections. NOT_LEADER_OR_FOLLOWER is excluded, because clients handle it. A rolling
+    /// restart should cause no others.
     pub errors: Vec<String>,
 }
 
 const LIMIT: Duration = Duration::from_secs(90);
-/// How long the producer is watched after it is served again.
+/// How long the producer is observed after recovery.
 const CALM: Duration = Duration::from_secs(2);
-/// A client with a request timeout of its own gives up a silent leader; new ones ask Metadata meanwhile.
+/// The producer's request timeout. When a leader is unresponsive, it reconnects and refreshes its metadata.
 const ANSWER_LIMIT: Duration = Duration::from_millis(500);
 const CONNECT_LIMIT: Duration = Duration::from_millis(200);
 const NOT_LEADER: i16 = 6;
 const PAUSE: Duration = Duration::from_millis(2);
 
-/// Strikes once, measures, and brings the cluster back. The topic must exist with all replicas in sync; its partition 0
-/// is written to. Combined roles for [`Blow::KillBoth`] and [`Blow::CutOffBoth`].
+/// Injects one disruption, measures the gap on partition 0, and restores the cluster. The topic must exist with a full
+/// ISR. [`Disruption::KillBoth`] and [`Disruption::IsolateBoth`] need combined roles.
 pub fn gap(cluster: &mut Cluster, topic: &str, blow: Blow) -> anyhow::Result<Gap> {
     let victim = arrange(cluster, topic, blow)?;
     let stop = AtomicBool::new(false);
@@ -118,7 +116,7 @@ pub fn recover_committed_offset(cluster: &mut Cluster, topic: &str) -> anyhow::R
     Ok(start.elapsed())
 }
 
-/// Brings leader and active controller where the blow wants them, and names the node that it meets.
+/// Moves the leader to the same node as the active controller or to another, as required. Returns the node to disrupt.
 fn arrange(cluster: &mut Cluster, topic: &str, blow: Blow) -> anyhow::Result<i32> {
     cluster.wait_in_sync(topic, LIMIT)?;
     let active = cluster.active_controller()?;
@@ -130,14 +128,14 @@ fn arrange(cluster: &mut Cluster, topic: &str, blow: Blow) -> anyhow::Result<i32
         }
         _ => Some(leader),
     };
-    let wanted = wanted.context("the active controller is no broker")?;
+    let wanted = wanted.context("the active controller is not a broker")?;
     if leader != wanted {
         lead(cluster, topic, wanted)?;
     }
     Ok(if blow == Blow::KillController { active } else { wanted })
 }
 
-/// Lets a broker lead partition 0.
+/// Makes `broker` the leader of partition 0.
 pub fn lead(cluster: &mut Cluster, topic: &str, broker: i32) -> anyhow::Result<()> {
     let views = cluster.leaders(topic)?;
     let mut replicas = views.first().context("no partition")?.replicas.clone();
@@ -151,7 +149,7 @@ pub fn lead(cluster: &mut Cluster, topic: &str, broker: i32) -> anyhow::Result<(
     cluster.wait_in_sync(topic, LIMIT)
 }
 
-/// Returns the moments between which gaps are looked for.
+/// Returns the boundaries of the measured intervals.
 fn strike(cluster: &mut Cluster, topic: &str, blow: Blow, victim: i32) -> anyhow::Result<Vec<Instant>> {
     const BEFORE: Duration = Duration::from_millis(700);
     std::thread::sleep(BEFORE);
@@ -169,8 +167,8 @@ fn strike(cluster: &mut Cluster, topic: &str, blow: Blow, victim: i32) -> anyhow
             return Ok(moments);
         }
     }
-    // The victim's partition has another leader, and some time has passed with it.
-    cluster.wait("a leader that is well", LIMIT, |cluster| {
+    // Wait for a healthy leader, then observe it for a while.
+    cluster.wait("a healthy leader", LIMIT, |cluster| {
         let leader = cluster.leaders(topic)?.first().map_or(-1, |v| v.leader);
         Ok((leader >= 0 && cluster.is_well(leader)).then_some(()))
     })?;
@@ -187,8 +185,8 @@ fn restore(cluster: &mut Cluster, topic: &str, blow: Blow, victim: i32) -> anyho
         Blow::RollingRestart => {}
         Blow::KillLeader | Blow::KillController | Blow::KillBoth => cluster.start_node(victim)?,
     }
-    // One that was cut off still believes what was true before, and would tell the next round so.
-    cluster.wait("the same leader named by all", LIMIT, |cluster| {
+    // An isolated node still has stale metadata, which would mislead the next round.
+    cluster.wait("agreement on the leader", LIMIT, |cluster| {
         let named =
             cluster.brokers().into_iter().map(|id| Ok(cluster.connect(id)?.partitions(topic)?.first().cloned()));
         let Ok(views) = named.collect::<anyhow::Result<Vec<_>>>() else { return Ok(None) };
@@ -197,7 +195,7 @@ fn restore(cluster: &mut Cluster, topic: &str, blow: Blow, victim: i32) -> anyho
     cluster.wait_in_sync(topic, LIMIT)
 }
 
-/// One producer with one request at a time, which goes where Metadata sends it.
+/// A producer with one request in flight, routed by Metadata.
 struct Producer<'a> {
     addrs: Vec<(i32, std::net::SocketAddr)>,
     topic: &'a str,
@@ -205,7 +203,7 @@ struct Producer<'a> {
 }
 
 impl Producer<'_> {
-    /// The moment of each acknowledgement, and what went wrong.
+    /// Returns the time of each acknowledgement, and the errors.
     fn run(&self) -> (Vec<Instant>, Vec<String>) {
         let (mut acks, mut errors) = (Vec::new(), Vec::new());
         let batch = ready_batch(100, 100);
@@ -234,7 +232,7 @@ impl Producer<'_> {
                 std::thread::sleep(PAUSE);
             }
         }
-        // Or a producer that is never served again would seem to have waited for nothing.
+        // Otherwise a producer that never recovers would show no gap.
         acks.push(Instant::now());
         (acks, errors)
     }

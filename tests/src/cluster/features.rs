@@ -1,4 +1,4 @@
-//! Levels of features: what a broker supports, what the cluster runs at, and changes of that.
+//! Reads and updates feature levels.
 
 use std::collections::BTreeMap;
 
@@ -8,19 +8,18 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::raw::Conn;
 
-/// Shows features that may be off.
+/// This version also lists features whose minimum level is 0.
 const API_VERSIONS: i16 = 4;
 const UPDATE_VERSION: i16 = 1;
 const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;
 const TIMEOUT_MS: i32 = 30_000;
 
-/// Levels as one broker tells them.
+/// Feature levels as reported by one broker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Levels {
-    /// Lowest and highest that its software supports.
+    /// The lowest and highest supported level.
     pub supported: BTreeMap<String, (i16, i16)>,
-    /// What is on.
     pub finalized: BTreeMap<String, i16>,
 }
 
@@ -30,7 +29,7 @@ impl Levels {
         self.supported.get(feature).map_or(0, |(_, max)| *max)
     }
 
-    /// The level that the cluster runs at; 0 if the feature is off.
+    /// The finalized level, or 0 if the feature is disabled.
     pub fn now(&self, feature: &str) -> i16 {
         self.finalized.get(feature).copied().unwrap_or(0)
     }
@@ -51,7 +50,7 @@ impl Conn {
         })
     }
 
-    /// Sets the level of a feature, up or down as it comes; returns the error code and why.
+    /// Upgrades or downgrades a feature. Returns the error code and message.
     pub fn update_feature(&mut self, feature: &str, level: i16) -> anyhow::Result<(i16, String)> {
         let kind = if level >= self.levels()?.now(feature) { UPGRADE } else { SAFE_DOWNGRADE };
         let update = FeatureUpdateKey::default()

@@ -1,6 +1,5 @@
-//! Several broker processes that form one cluster, and what can be done to them: end, pause, cut off, fill up, slow
-//! down. Loopback ports by default; with [`Plan::namespaces`] each node has a network of its own.
-//! The same [`Plan`] starts Millrace or Apache Kafka.
+//! A multi-process cluster of Millrace or Apache Kafka, with fault injection: kills, pauses, network partitions, and
+//! full or slow disks. Nodes use loopback ports, unless [`Plan::namespaces`] gives each its own network.
 
 mod admin;
 mod clock;
@@ -32,7 +31,7 @@ use crate::raw::Conn;
 const FORM_LIMIT: Duration = Duration::from_secs(120);
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
-/// How long [`Cluster::ask`] goes from broker to broker.
+/// How long [`Cluster::on_any_broker`] retries.
 const ASK_LIMIT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
 
@@ -49,19 +48,19 @@ struct Node {
     slow: Option<SlowDisk>,
 }
 
-/// A running cluster; everything it started, mounted and configured goes away with it, also in a panic.
+/// A running cluster. Dropping it, also in a panic, removes its processes, mounts and networks.
 pub struct Cluster {
-    // Processes end before their networks and disks go.
+    // Field order matters: processes must be dropped before their networks and disks.
     nodes: BTreeMap<i32, Node>,
     net: Option<Net>,
     peer: Peer,
-    /// What ended processes printed that nobody should overlook.
+    /// Panics and errors logged by processes that have exited.
     alarms: Vec<String>,
     _dir: Dir,
 }
 
 impl Cluster {
-    /// Starts all nodes and waits until every broker names all brokers.
+    /// Starts all nodes and waits until every broker's metadata lists all brokers.
     pub fn start(plan: &Plan) -> anyhow::Result<Cluster> {
         let mut cluster = plan.lay_out()?;
         for id in cluster.nodes.keys().copied().collect::<Vec<_>>() {
@@ -101,7 +100,7 @@ impl Cluster {
         &self.nodes[&id].spec
     }
 
-    /// What the next start of a node uses.
+    /// The spec for the node's next start.
     pub fn spec_mut(&mut self, id: i32) -> anyhow::Result<&mut Spec> {
         Ok(&mut self.node_mut(id)?.spec)
     }
@@ -114,7 +113,7 @@ impl Cluster {
         self.ids().into_iter().filter_map(|id| self.pid(id)).collect()
     }
 
-    /// Whether the node has a process that is neither paused nor cut off.
+    /// Whether the node runs, is neither paused nor isolated, and has disk space.
     pub fn is_well(&self, id: i32) -> bool {
         self.nodes.get(&id).is_some_and(|n| n.process.is_some() && !n.paused && !n.cut_off && !n.may_exit)
     }
@@ -124,61 +123,60 @@ impl Cluster {
     }
 
     fn process(&self, id: i32) -> anyhow::Result<&Broker> {
-        self.nodes.get(&id).and_then(|n| n.process.as_ref()).with_context(|| format!("node {id} does not run"))
+        self.nodes.get(&id).and_then(|n| n.process.as_ref()).with_context(|| format!("node {id} is not running"))
     }
 
     /// Starts the process of a node and returns at once.
     pub fn spawn(&mut self, id: i32) -> anyhow::Result<()> {
         let node = self.node_mut(id)?;
-        anyhow::ensure!(node.process.is_none(), "node {id} runs already");
+        anyhow::ensure!(node.process.is_none(), "node {id} is already running");
         node.process = Some(Broker::spawn(&node.spec)?);
         Ok(())
     }
 
-    /// Starts a node that must not start; returns what it printed until it ended by itself.
+    /// Starts a node that must fail at startup, and returns its output.
     pub fn refused(&mut self, id: i32, limit: Duration) -> anyhow::Result<String> {
         let node = self.node_mut(id)?;
-        anyhow::ensure!(node.process.is_none(), "node {id} runs already");
+        anyhow::ensure!(node.process.is_none(), "node {id} is already running");
         let mut process = Broker::spawn(&node.spec)?;
         let begin = Instant::now();
         while process.is_running() {
-            anyhow::ensure!(begin.elapsed() < limit, "node {id} goes on:\n{}", process.log_text());
+            anyhow::ensure!(begin.elapsed() < limit, "node {id} did not exit:\n{}", process.log_text());
             std::thread::sleep(POLL);
         }
         Ok(process.log_text())
     }
 
-    /// Starts a node and waits until a broker names it.
+    /// Starts a node and waits until it has joined the cluster.
     pub fn start_node(&mut self, id: i32) -> anyhow::Result<()> {
         self.spawn(id)?;
         self.wait_up(id)
     }
 
-    /// SIGTERM and a wait for the end; returns how long it took.
+    /// Sends SIGTERM and waits for the exit. Returns how long it took.
     pub fn stop(&mut self, id: i32) -> anyhow::Result<Duration> {
         self.resume(id)?;
-        let broker = self.node_mut(id)?.process.take().with_context(|| format!("node {id} does not run"))?;
+        let broker = self.node_mut(id)?.process.take().with_context(|| format!("node {id} is not running"))?;
         self.note_alarms(id, &broker);
         broker.stop()
     }
 
-    /// SIGTERM, a wait for the end, a start and a wait until a broker names the node.
     pub fn restart(&mut self, id: i32) -> anyhow::Result<()> {
         self.stop(id)?;
         self.start_node(id)
     }
 
-    /// SIGKILL and a wait until the process is gone.
+    /// Sends SIGKILL and waits for the exit.
     pub fn kill9(&mut self, id: i32) -> anyhow::Result<()> {
         let node = self.node_mut(id)?;
         node.paused = false;
         node.slow = None;
-        let broker = node.process.take().with_context(|| format!("node {id} does not run"))?;
+        let broker = node.process.take().with_context(|| format!("node {id} is not running"))?;
         self.note_alarms(id, &broker);
         broker.kill9()
     }
 
-    /// SIGSTOP: the process stands still, its connections stay.
+    /// Sends SIGSTOP. The process's connections stay open.
     pub fn pause(&mut self, id: i32) -> anyhow::Result<()> {
         proc::signal(self.process(id)?.pid(), Signal::STOP)?;
         self.node_mut(id)?.paused = true;
@@ -202,29 +200,29 @@ impl Cluster {
         self.net.is_some()
     }
 
-    /// Drops silently what `from` sends to `to`; the other direction stays open.
+    /// Silently drops packets from `from` to `to`. The other direction stays open.
     pub fn cut(&mut self, from: i32, to: i32, plane: Plane) -> anyhow::Result<()> {
         self.net()?.cut(from, to, plane)
     }
 
-    /// Drops silently everything that a node sends or is sent, also by clients.
+    /// Silently drops all of a node's packets, including those of clients.
     pub fn isolate(&mut self, id: i32) -> anyhow::Result<()> {
         self.net()?.isolate(id)?;
         self.node_mut(id)?.cut_off = true;
         Ok(())
     }
 
-    /// Loses a part of the packets that a node is sent.
+    /// Drops `percent` of a node's incoming packets.
     pub fn lose(&mut self, id: i32, percent: u32) -> anyhow::Result<()> {
         self.net()?.lose(id, percent)
     }
 
-    /// Delays what a node sends, give or take a half, in a plan with [`Plan::lines`].
+    /// Delays a node's outgoing frames by `delay` ± 50%. Needs [`Plan::delay_links`].
     pub fn delay(&mut self, id: i32, delay: Duration) -> anyhow::Result<()> {
         self.net()?.delay(id, delay)
     }
 
-    /// Ends all cuts, losses and delays.
+    /// Removes all network faults.
     pub fn heal(&mut self) -> anyhow::Result<()> {
         if let Some(net) = &self.net {
             net.heal()?;
@@ -238,8 +236,7 @@ impl Cluster {
         self.nodes.get(&id).and_then(|n| n.disk.as_ref()).context("the plan has no ramdisk")
     }
 
-    /// Lets the process write only so many bytes per second until [`Cluster::normal_disk`]. `false` if this machine
-    /// cannot do it.
+    /// Throttles the node's disk writes until [`Cluster::unthrottle_disk`].
     pub fn slow_disk(&mut self, id: i32, bytes_per_second: u64) -> anyhow::Result<()> {
         let pid = self.process(id)?.pid();
         let node = self.node_mut(id)?;
@@ -253,31 +250,30 @@ impl Cluster {
         Ok(())
     }
 
-    /// Sets the wall clock of a node so many seconds ahead of the machine's, in a plan with [`Plan::clocks`].
+    /// Sets a node's wall clock `seconds` ahead of the machine's. Needs [`Plan::clocks`].
     pub fn set_clock(&mut self, id: i32, seconds: i64) -> anyhow::Result<()> {
         let clock = self.nodes.get(&id).and_then(|n| n.clock.as_ref());
         clock.context("the plan has no clocks")?.set(seconds)
     }
 
-    /// Every clock is right again.
     pub fn right_clocks(&mut self) -> anyhow::Result<()> {
         self.nodes.values().filter_map(|n| n.clock.as_ref()).try_for_each(|clock| clock.set(0))
     }
 
-    /// A connection to one broker, with short limits.
+    /// Connects to one broker with short timeouts.
     pub fn connect(&self, id: i32) -> anyhow::Result<Conn> {
         Conn::connect_within(self.addr(id), CONNECT_LIMIT, ANSWER_LIMIT)
     }
 
-    /// A connection to one broker, for what may take long.
+    /// Connects to one broker for slow requests.
     pub fn connect_patiently(&self, id: i32) -> anyhow::Result<Conn> {
         Conn::connect(self.addr(id))
     }
 
-    /// Asks the brokers that are well, one after another and again, until one answers.
+    /// Runs `request` on the healthy brokers in turn until it succeeds.
     pub fn ask<T>(&self, mut question: impl FnMut(&mut Conn) -> anyhow::Result<T>) -> anyhow::Result<T> {
         let begin = Instant::now();
-        let mut last = anyhow::anyhow!("no broker is well");
+        let mut last = anyhow::anyhow!("no broker is healthy");
         loop {
             for id in self.brokers().into_iter().filter(|id| self.is_well(*id)) {
                 match self.connect(id).and_then(|mut conn| question(&mut conn)) {
@@ -286,13 +282,13 @@ impl Cluster {
                 }
             }
             if begin.elapsed() > ASK_LIMIT {
-                return Err(last.context(format!("no broker answered within {ASK_LIMIT:?}")));
+                return Err(last.context(format!("no broker responded within {ASK_LIMIT:?}")));
             }
             std::thread::sleep(POLL);
         }
     }
 
-    /// Waits until a node that was started is named by a broker.
+    /// Waits until a started node has joined the cluster.
     pub fn wait_up(&mut self, id: i32) -> anyhow::Result<()> {
         if !self.nodes[&id].roles.broker() {
             return self.wait_voter(id);
@@ -303,7 +299,7 @@ impl Cluster {
         })
     }
 
-    /// A controller alone serves no client: it is up when the leader of the quorum hears from it.
+    /// A controller-only node serves no clients, so wait until the quorum's leader reports it as caught up.
     fn wait_voter(&mut self, id: i32) -> anyhow::Result<()> {
         self.wait("a started controller", FORM_LIMIT, |cluster| {
             let quorum = cluster.ask(|conn| conn.quorum())?;
@@ -314,9 +310,9 @@ impl Cluster {
         })
     }
 
-    /// Waits until every broker that runs names all brokers that run.
+    /// Waits until every healthy broker's metadata lists all healthy brokers.
     pub fn wait_whole(&mut self, limit: Duration) -> anyhow::Result<()> {
-        self.wait("every broker named by every broker", limit, |cluster| {
+        self.wait("all brokers in every broker's metadata", limit, |cluster| {
             let up: Vec<i32> = cluster.brokers().into_iter().filter(|id| cluster.is_well(*id)).collect();
             let whole = up.iter().all(|id| {
                 let named = cluster.connect(*id).and_then(|mut conn| conn.brokers());
@@ -326,15 +322,15 @@ impl Cluster {
         })
     }
 
-    /// Waits until a controller without a vote follows the others.
+    /// Waits until a controller appears as an observer of the quorum.
     pub fn wait_observer(&mut self, id: i32, limit: Duration) -> anyhow::Result<()> {
-        self.wait("the controller to follow", limit, |cluster| {
+        self.wait("the controller to become an observer", limit, |cluster| {
             let quorum = cluster.ask(|conn| conn.quorum())?;
             Ok(quorum.observers.iter().any(|(known, _)| *known == id).then_some(()))
         })
     }
 
-    /// Waits for something, and fails early when a process that should run has ended.
+    /// Polls `ready`, and fails early if a node exits unexpectedly.
     pub fn wait<T>(
         &mut self,
         what: &str,
@@ -352,14 +348,14 @@ impl Cluster {
         }
     }
 
-    /// Fails when a process has ended that nobody ended.
+    /// Fails if a node has exited unexpectedly.
     pub fn fail_if_dead(&mut self) -> anyhow::Result<()> {
         for (id, node) in &mut self.nodes {
             if let Some(process) = &mut node.process
                 && !node.may_exit
                 && !process.is_running()
             {
-                anyhow::bail!("node {id} ended by itself\n{}", process.log_text());
+                anyhow::bail!("node {id} exited unexpectedly\n{}", process.log_text());
             }
         }
         Ok(())
@@ -380,7 +376,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Nodes whose processes have ended by themselves; they can be started again.
+    /// Returns the nodes that exited on their own, and allows them to be started again.
     pub fn reap(&mut self) -> anyhow::Result<Vec<i32>> {
         let mut ended = Vec::new();
         for id in self.ids() {
@@ -395,12 +391,12 @@ impl Cluster {
         Ok(ended)
     }
 
-    /// What a node printed since it was started; nothing if it does not run.
+    /// A node's output since its last start. Empty if it is not running.
     pub fn log_text(&self, id: i32) -> String {
         self.nodes.get(&id).and_then(|n| n.process.as_ref()).map(Broker::log_text).unwrap_or_default()
     }
 
-    /// What every node printed since it was started.
+    /// Every running node's output since its last start.
     pub fn log_texts(&self) -> String {
         self.nodes.values().filter_map(|n| Some(n.process.as_ref()?.log_text())).collect()
     }
@@ -410,7 +406,7 @@ impl Cluster {
         const LINES: usize = 15;
         let mut out = String::new();
         for (id, node) in &self.nodes {
-            let text = node.process.as_ref().map(Broker::log_text).unwrap_or_else(|| "does not run".to_owned());
+            let text = node.process.as_ref().map(Broker::log_text).unwrap_or_else(|| "not running".to_owned());
             let lines: Vec<&str> = text.lines().collect();
             out += &format!("--- node {id}\n{}\n", lines[lines.len().saturating_sub(LINES)..].join("\n"));
         }
@@ -421,7 +417,7 @@ impl Cluster {
         self.alarms.extend(alarms(id, broker));
     }
 
-    /// Panics and errors that nodes printed so far: faults explain a WARN, they explain neither of these.
+    /// Panics and ERROR lines logged so far. Injected faults may cause a WARN, but neither of these.
     pub fn alarms(&self) -> Vec<String> {
         let running = self.nodes.iter().filter_map(|(id, n)| Some((*id, n.process.as_ref()?)));
         self.alarms.iter().cloned().chain(running.flat_map(|(id, b)| alarms(id, b))).collect()

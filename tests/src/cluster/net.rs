@@ -1,12 +1,11 @@
-//! Networks of their own for nodes: one namespace each, joined by a bridge that the tests stand on too.
+//! One network namespace per node, connected to the test process by a bridge.
 //!
 //! ```text
 //! tests ── bridge 10.a.b.1 ─┬─ veth ── namespace of node 1, 10.a.b.11
 //!                           ├─ veth ── namespace of node 2, 10.a.b.12
 //! ```
-//! Where delays are wanted, a [`Line`] takes the place of the veth pair.
-//! Cuts and losses are rules of nftables inside the namespace that is sent to: packets vanish, as on a broken
-//! wire, and nobody gets an error.
+//! To inject delays, a [`DelayLink`] replaces the veth pair. Partitions and packet loss are nftables rules in the
+//! receiver's namespace, so packets vanish and the sender gets no error.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,17 +19,17 @@ use anyhow::Context;
 use super::delay_link::Line;
 use crate::harness::require;
 
-/// Ports of every node in a network of its own.
+/// Every node uses these ports in its own namespace.
 pub(super) const BROKER_PORT: u16 = 9092;
 pub(super) const CONTROLLER_PORT: u16 = 9093;
 
-/// What is cut.
+/// The traffic that a network partition blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Plane {
     All,
-    /// What goes to or comes from the listener for clients and brokers.
+    /// The listener for clients and brokers.
     Brokers,
-    /// What goes to or comes from the listener for controllers.
+    /// The controller listener.
     Controllers,
 }
 
@@ -40,16 +39,16 @@ const TABLE: &str = "inet faults";
 /// The namespaces and the bridge of one cluster; removed when dropped.
 pub struct Net {
     tag: String,
-    /// The first two changing bytes of the addresses.
+    /// The second and third byte of every address.
     subnet: (u8, u8),
     /// The last byte of each node's address.
     hosts: BTreeMap<i32, u8>,
-    /// Cables with a delay, if the plan wants them.
+    /// Empty unless the plan has delay links.
     lines: BTreeMap<i32, Line>,
 }
 
 impl Net {
-    /// With `lines`, what nodes send can be delayed.
+    /// With `delay_links`, outgoing frames can be delayed.
     pub fn build(nodes: &[i32], lines: bool) -> anyhow::Result<Net> {
         static BUILT: AtomicU32 = AtomicU32::new(0);
         require::root();
@@ -115,7 +114,7 @@ impl Net {
         Ok(self.address(*self.hosts.get(&id).with_context(|| format!("no node {id}"))?))
     }
 
-    /// Words before a command that run it in the namespace of a node.
+    /// The command prefix that runs a program in a node's namespace.
     pub fn wrapper(&self, id: i32) -> Vec<String> {
         ["ip", "netns", "exec", &format!("{NAMES}-{}-{id}", self.tag)].map(str::to_owned).to_vec()
     }
@@ -148,7 +147,7 @@ impl Net {
     }
 
     pub fn delay(&self, id: i32, delay: Duration) -> anyhow::Result<()> {
-        self.lines.get(&id).context("the plan has no lines")?.delay(delay);
+        self.lines.get(&id).context("the plan has no delay links")?.delay(delay);
         Ok(())
     }
 
@@ -164,7 +163,7 @@ impl Net {
 impl Drop for Net {
     fn drop(&mut self) {
         for (id, host) in &self.hosts {
-            // The kernel takes its time with namespaces; without their cable they are harmless.
+            // The kernel deletes namespaces asynchronously. Without their link they are harmless.
             let _ = run(&["ip", "link", "del", &self.outer(*host)]);
             let _ = run(&["ip", "-n", &format!("{NAMES}-{}-{id}", self.tag), "link", "del", "eth0"]);
             let _ = run(&["ip", "netns", "del", &format!("{NAMES}-{}-{id}", self.tag)]);
@@ -173,7 +172,7 @@ impl Drop for Net {
     }
 }
 
-/// Removes what a run left behind that was killed: its name tells its process.
+/// Removes the namespaces and links of killed test processes. Their names contain the process id.
 fn sweep() {
     let left = |name: &str| {
         let pid: String = name.chars().take_while(char::is_ascii_digit).collect();

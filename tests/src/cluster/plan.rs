@@ -1,4 +1,4 @@
-//! What a cluster is made of.
+//! The configuration of a test cluster.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -8,13 +8,12 @@ use super::net::{BROKER_PORT, CONTROLLER_PORT};
 use super::{Clock, Cluster, Net, Node, Ramdisk};
 use crate::harness::{Dir, Peer, Spec};
 
-/// What a node does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Roles {
     Combined,
     Broker,
     Controller,
-    /// A controller that finds the quorum when it is there.
+    /// A controller that joins an existing quorum.
     Joining,
 }
 
@@ -45,7 +44,7 @@ pub struct NodePlan {
     pub settings: Vec<(String, String)>,
 }
 
-/// The nodes of a cluster and what they have in common.
+/// The nodes of a cluster and their common settings.
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub peer: Peer,
@@ -65,7 +64,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// `count` nodes that are broker and controller, with ids from 1.
+    /// `count` nodes with combined roles, with ids from 1.
     pub fn combined(peer: Peer, count: i32) -> Plan {
         Plan::of(peer, (1..=count).map(|id| (id, Roles::Combined)).collect())
     }
@@ -114,13 +113,13 @@ impl Plan {
         }
     }
 
-    /// One more broker, which is no controller.
+    /// Adds a broker-only node.
     #[must_use]
     pub fn broker(self, id: i32) -> Plan {
         self.and(id, Roles::Broker)
     }
 
-    /// One more controller, which is no founder: it finds the others by their addresses.
+    /// Adds a controller that is not an initial voter. It finds the quorum through the bootstrap servers.
     #[must_use]
     pub fn controller(self, id: i32) -> Plan {
         self.and(id, Roles::Joining)
@@ -148,7 +147,7 @@ impl Plan {
         self
     }
 
-    /// Words put before every command line; they must `exec` it.
+    /// A prefix for every command line. It must `exec` the command.
     #[must_use]
     pub fn wrap<S: Into<String>>(mut self, words: impl IntoIterator<Item = S>) -> Plan {
         self.wrapper.extend(words.into_iter().map(Into::into));
@@ -162,21 +161,21 @@ impl Plan {
         self
     }
 
-    /// Listeners for clients are called by a name, `localhost`, as users have them, and not by the address.
+    /// Client listeners use the name `localhost` instead of an IP address, as is common in practice.
     #[must_use]
     pub fn named(mut self) -> Plan {
         self.named = true;
         self
     }
 
-    /// The voters of the quorum can change (KIP-853), which a single node of Apache Kafka has to be told when it begins.
+    /// Uses a dynamic quorum (KIP-853), which Apache Kafka must be given when its storage is formatted.
     #[must_use]
     pub fn dynamic(mut self) -> Plan {
         self.dynamic = true;
         self
     }
 
-    /// Each node has an address of its own on this machine: `127.0.0.` and its id.
+    /// Gives each node the address `127.0.0.<id>`.
     #[must_use]
     pub fn apart(mut self) -> Plan {
         self.apart = true;
@@ -197,7 +196,7 @@ impl Plan {
         self
     }
 
-    /// A network for each node, with cables on which frames can be delayed.
+    /// A network namespace for each node, with links that can delay frames.
     #[must_use]
     pub fn lines(mut self) -> Plan {
         self.lines = true;
@@ -218,14 +217,14 @@ impl Plan {
         self
     }
 
-    /// The program that all nodes start with, if it is not the one that was built last.
+    /// Starts all nodes from this binary instead of the latest build.
     #[must_use]
     pub fn binary(mut self, path: &Path) -> Plan {
         self.binary = Some(path.to_owned());
         self
     }
 
-    /// Directories, networks and settings of a cluster of which nothing runs yet.
+    /// Creates the cluster's directories, networks and settings without starting a node.
     pub fn lay_out(&self) -> anyhow::Result<Cluster> {
         let ids: Vec<i32> = self.nodes.iter().map(|n| n.id).collect();
         let net = self.namespaces.then(|| Net::build(&ids, self.lines)).transpose()?;
@@ -238,7 +237,7 @@ impl Plan {
             spec.heap_mib = self.heap_mib;
             spec.env = self.env.clone();
             spec.binary = self.binary.clone();
-            // A fault makes nodes warn; what no fault explains is found by `Cluster::alarms`.
+            // Faults cause warnings, so accept all lines. `Cluster::logged_errors` finds those that no fault explains.
             spec.expected_log = vec![String::new()];
             if self.apart {
                 spec.host = IpAddr::from([127, 0, 0, u8::try_from(node.id)?]);

@@ -13,21 +13,21 @@ use super::spec::{Peer, Spec};
 use super::{kafka, proc};
 use crate::raw::Conn;
 
-/// How long a broker may take to answer Metadata; a JVM on a busy machine needs most of it.
+/// Timeout for the first Metadata response. A JVM on a busy machine needs most of it.
 const START_LIMIT: Duration = Duration::from_secs(90);
 /// Only a hang reaches this limit.
 const STOP_LIMIT: Duration = Duration::from_secs(60);
 
-/// How a start went.
+/// Startup durations.
 #[derive(Clone, Copy, Debug)]
 pub struct Launch {
-    /// From the start of the process to its line that says *ready*.
+    /// From process start to the `ready` line.
     pub ready: Duration,
-    /// From the start of the process to the first answer to Metadata that names a broker.
+    /// From process start to the first Metadata response that lists a broker.
     pub metadata: Duration,
 }
 
-/// A broker process that this program owns; it is killed when the value is dropped.
+/// A broker process, killed on drop.
 pub struct Broker {
     pub spec: Spec,
     pub launch: Launch,
@@ -50,7 +50,7 @@ impl Broker {
         Ok(broker)
     }
 
-    /// Starts the process and returns at once; the caller waits for what it wants to see.
+    /// Starts the process without waiting for readiness.
     pub fn spawn(spec: &Spec) -> anyhow::Result<Broker> {
         fs::create_dir_all(spec.dir.path())?;
         let command = match spec.peer {
@@ -92,7 +92,7 @@ impl Broker {
             if text.lines().any(|line| line.contains(marker) && line.contains(&address)) {
                 return Ok(start.elapsed());
             }
-            self.fail_if_dead_or_late(start, "printed no line that says it is ready")?;
+            self.fail_if_dead_or_late(start, "printed no ready line")?;
         }
     }
 
@@ -102,14 +102,14 @@ impl Broker {
             if matches!(answer, Ok(n) if n > 0) {
                 return Ok(start.elapsed());
             }
-            self.fail_if_dead_or_late(start, "did not answer Metadata")?;
+            self.fail_if_dead_or_late(start, "did not respond to Metadata")?;
         }
     }
 
     fn fail_if_dead_or_late(&mut self, start: Instant, what: &str) -> anyhow::Result<()> {
         if let Some(status) = self.child.try_wait()? {
             self.ended = true;
-            anyhow::bail!("the broker ended with {status} and {what}\n{}", self.log_text());
+            anyhow::bail!("the broker exited with {status} and {what}\n{}", self.log_text());
         }
         anyhow::ensure!(start.elapsed() < START_LIMIT, "the broker {what} within {START_LIMIT:?}\n{}", self.log_text());
         std::thread::sleep(Duration::from_millis(2));
@@ -128,18 +128,17 @@ impl Broker {
         self.spec.port
     }
 
-    /// Whether the process still runs.
     pub fn is_running(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// What this start printed on both streams.
+    /// Stdout and stderr since this start.
     pub fn log_text(&self) -> String {
         let out = read_from(&self.out_path, self.log_start.0).unwrap_or_default();
         out + &read_from(&self.err_path, self.log_start.1).unwrap_or_default()
     }
 
-    /// WARN and ERROR lines that the spec does not expect. Kafka's own are not judged.
+    /// WARN and ERROR lines that the spec does not expect. Always empty for Kafka.
     pub fn problems(&self) -> Vec<Problem> {
         match self.spec.peer {
             Peer::Kafka => Vec::new(),
@@ -159,7 +158,7 @@ impl Broker {
         Ok(took)
     }
 
-    /// SIGKILL, and a wait until the process is gone.
+    /// Sends SIGKILL and waits for the exit.
     pub fn kill9(mut self) -> anyhow::Result<()> {
         self.end(Signal::KILL)?;
         self.check_log()
@@ -179,7 +178,7 @@ impl Broker {
         Ok(())
     }
 
-    /// Waits until the process ends by itself.
+    /// Waits until the process exits on its own.
     pub fn wait_exit(&mut self, limit: Duration) -> anyhow::Result<ExitStatus> {
         let status = proc::wait_for("exit of the broker", limit, || Ok(self.child.try_wait()?))?;
         self.ended = true;
@@ -195,7 +194,7 @@ impl Broker {
 impl Drop for Broker {
     fn drop(&mut self) {
         if !self.ended {
-            // Errors mean that it is gone already.
+            // An error means that it has already exited.
             let _ = self.child.kill();
             let _ = self.child.wait();
         }

@@ -1,4 +1,4 @@
-//! The command line of Apache Kafka 4.3.1, fetched by Maven into the cache folder.
+//! Runs Apache Kafka 4.3.1 and its tools. Maven downloads them into the cache directory.
 
 use std::fs;
 use std::path::PathBuf;
@@ -10,11 +10,11 @@ use super::spec::Spec;
 use super::{cache_dir, repo_root, require};
 
 const VERSION: &str = "4.3.1";
-/// Of `software.amazon.msk:aws-msk-iam-auth`; `suites/msk/pom.xml` and `suites/lib.sh` name the same.
+/// The version of `software.amazon.msk:aws-msk-iam-auth`. Keep `suites/msk/pom.xml` and `suites/lib.sh` in sync.
 const MSK_VERSION: &str = "2.3.6";
-/// Any cluster id will do; a fixed one keeps runs alike.
+/// Arbitrary, but fixed to keep runs reproducible.
 const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
-/// What the start script of Kafka's distribution gives to the JVM.
+/// The JVM flags of Kafka's start script.
 const JVM_FLAGS: [&str; 6] = [
     "-server",
     "-XX:+UseG1GC",
@@ -31,21 +31,21 @@ appender.console.layout.type=PatternLayout
 appender.console.layout.pattern=[%d] %p %m (%c)%n
 ";
 
-/// The folder with Kafka's jars; Maven fills it on first use.
+/// The directory with Kafka's jars, downloaded on first use.
 pub fn jars() -> anyhow::Result<PathBuf> {
     fetched("tests/conformance/pom.xml", &format!("kafka-{VERSION}"), &format!("kafka-tools-{VERSION}.jar"))
 }
 
-/// The same for what clients of Amazon MSK have beside them.
+/// The directory with the additional jars of Amazon MSK clients.
 pub fn msk_jars() -> anyhow::Result<PathBuf> {
     fetched("tests/suites/msk/pom.xml", &format!("msk-{MSK_VERSION}"), &format!("aws-msk-iam-auth-{MSK_VERSION}.jar"))
 }
 
-/// The jars that a Maven file names, in a folder of the cache; `mark` is one of them.
+/// Downloads a POM's dependencies into the cache, unless the jar `marker` is already there.
 fn fetched(pom: &str, folder: &str, mark: &str) -> anyhow::Result<PathBuf> {
     require::program("java");
     require::program("mvn");
-    // Tests that begin together would fill the same folder, and take it away from each other.
+    // Concurrent tests would otherwise replace each other's directory.
     fs::create_dir_all(cache_dir())?;
     let turn = fs::File::create(cache_dir().join("maven.lock"))?;
     turn.lock()?;
@@ -53,7 +53,7 @@ fn fetched(pom: &str, folder: &str, mark: &str) -> anyhow::Result<PathBuf> {
     if libs.join(mark).exists() {
         return Ok(libs);
     }
-    // Renamed when it is complete, so that nobody starts with half of it.
+    // Rename atomically, so that no test sees a partial download.
     let part = cache_dir().join(folder).join(format!("libs.{}", std::process::id()));
     let ok = Command::new("bash")
         .arg(repo_root().join("tests/retry.sh"))
@@ -72,18 +72,18 @@ fn fetched(pom: &str, folder: &str, mark: &str) -> anyhow::Result<PathBuf> {
     Ok(libs)
 }
 
-/// Runs one of Kafka's command line tools to its end, behind the words of `wrapper`; returns what it printed.
+/// Runs one of Kafka's command line tools under the prefix `wrapper`, and returns its output.
 pub fn tool<S: AsRef<str>>(wrapper: &[&str], class: &str, args: &[S]) -> anyhow::Result<String> {
     run(wrapper, &format!("{}/*", jars()?.display()), class, args)
 }
 
-/// As [`tool`], with the library that logs in to Amazon MSK.
+/// Like [`tool`], with the Amazon MSK IAM library on the class path.
 pub fn msk_tool<S: AsRef<str>>(wrapper: &[&str], class: &str, args: &[S]) -> anyhow::Result<String> {
     run(wrapper, &format!("{}/*:{}/*", jars()?.display(), msk_jars()?.display()), class, args)
 }
 
 fn run<S: AsRef<str>>(wrapper: &[&str], classes: &str, class: &str, args: &[S]) -> anyhow::Result<String> {
-    // What runs for a second has no use for the better compiler.
+    // Short-lived tools do not benefit from the optimizing JIT compiler.
     let java = ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", classes, class];
     let mut words = [wrapper, &java].concat();
     words.extend(args.iter().map(AsRef::as_ref));
@@ -113,7 +113,7 @@ fn properties(spec: &Spec) -> String {
     lines.join("\n") + "\n"
 }
 
-/// Whether the node founds a quorum whose voters can change (KIP-853), or joins one. Here the founder is a broker as well.
+/// The format flag for a dynamic quorum (KIP-853). A combined node bootstraps it, and a controller-only node joins it.
 fn quorum(spec: &Spec) -> Option<&'static str> {
     spec.setting("controller.quorum.bootstrap.servers")?;
     Some(if spec.setting("process.roles") == Some("controller") { "--no-initial-controllers" } else { "--standalone" })

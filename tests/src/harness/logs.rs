@@ -1,10 +1,10 @@
-//! The lines that a broker printed, and whether they give cause for concern.
+//! Scans a broker's log for unexpected warnings, errors and panics.
 
 /// A WARN or ERROR line that no test expected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem(pub String);
 
-/// Judges log lines against the parts that a test expects.
+/// `expected` holds substrings of the lines that a test allows.
 pub struct LogScan<'a> {
     pub expected: &'a [String],
 }
@@ -20,7 +20,7 @@ impl LogScan<'_> {
     }
 }
 
-/// Levels stand as a word of their own near the start of a line; a panic says so anywhere.
+/// The level is a separate word near the start of a line. A panic message can be anywhere.
 fn is_alarming(line: &str) -> bool {
     const LEVEL_WORDS: usize = 6;
     let plain = strip_colour(line);
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn expected_parts_are_left_out() {
+    fn expected_lines_are_ignored() {
         let expected = vec!["slow".to_owned()];
         let scan = LogScan { expected: &expected };
         assert_eq!(scan.problems("x WARN slow disk\nx WARN other"), vec![Problem("x WARN other".into())]);

@@ -1,5 +1,5 @@
-//! Starts, stops and kills brokers for tests: free ports, a data directory of its own, logs kept and judged.
-//! The same [`Spec`] starts Millrace or the Apache Kafka that it is compared with.
+//! Starts, stops and kills brokers on free ports and temporary data directories, and checks their logs. The same
+//! [`Spec`] starts Millrace or Apache Kafka.
 
 mod broker;
 mod kafka;
@@ -19,8 +19,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::PathBuf;
 
-/// The folder that holds what was fetched or built for the tests and may be reused: jars, virtual
-/// environments, copies of client crates. `MILLRACE_CACHE` moves it.
+/// The cache for downloads and builds: jars, virtual environments and client crates. `MILLRACE_CACHE` overrides it.
 pub fn cache_dir() -> PathBuf {
     if let Some(dir) = std::env::var_os("MILLRACE_CACHE") {
         return PathBuf::from(dir);
@@ -34,26 +33,26 @@ pub fn repo_root() -> PathBuf {
     PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
 }
 
-/// What a broker with `http.listeners` on this port of the machine tells of itself.
+/// Scrapes `/metrics` on a local port.
 pub fn metrics(port: u16) -> anyhow::Result<String> {
     let (status, page) = http_get(port, "/metrics", "*/*")?;
     anyhow::ensure!(status == 200, "status {status}: {page}");
     Ok(page)
 }
 
-/// Asks for a page of this machine in the formats that are accepted: its status, and what it says.
+/// Sends a GET request to a local port. Returns the status and body.
 pub fn http_get(port: u16, path: &str, accept: &str) -> anyhow::Result<(u16, String)> {
     http(port, &format!("GET {path}"), accept, "")
 }
 
-/// Puts something onto a page of this machine: the status, and what is said to it.
+/// Sends a PUT request to a local port. Returns the status and body.
 pub fn http_put(port: u16, path: &str, body: &str) -> anyhow::Result<(u16, String)> {
     http(port, &format!("PUT {path}"), "*/*", body)
 }
 
 fn http(port: u16, what: &str, accept: &str, body: &str) -> anyhow::Result<(u16, String)> {
     let mut stream = TcpStream::connect(("127.0.0.1", port))?;
-    // The earlier version of the protocol has no pieces that would have to be put together.
+    // HTTP/1.0 avoids chunked responses.
     let length = body.len();
     write!(stream, "{what} HTTP/1.0\r\nhost: localhost\r\naccept: {accept}\r\ncontent-length: {length}\r\n\r\n{body}")?;
     let mut answer = String::new();

@@ -1,4 +1,4 @@
-//! What the operating system says about a process, and signals to it.
+//! Process statistics from `/proc`, and signals.
 
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -41,8 +41,8 @@ pub fn rss_bytes(pid: u32) -> anyhow::Result<u64> {
     status_kib(pid, "VmRSS:").map(|kib| kib * 1024)
 }
 
-/// Resident memory at rest, in bytes: the lowest value once it has not fallen for two seconds. Allocators give back
-/// what was freed with a delay.
+/// Idle resident bytes: the minimum, once it has not fallen for two seconds. Allocators release freed memory with a
+/// delay.
 pub fn settled_rss_bytes(pid: u32) -> anyhow::Result<u64> {
     const STILL: Duration = Duration::from_secs(2);
     const LIMIT: Duration = Duration::from_secs(20);
@@ -74,7 +74,6 @@ pub fn sample_rss(pid: u32, seconds: f64, stop: &AtomicBool) -> Vec<u64> {
     out
 }
 
-/// The largest number of resident bytes so far.
 pub fn peak_rss_bytes(pid: u32) -> anyhow::Result<u64> {
     status_kib(pid, "VmHWM:").map(|kib| kib * 1024)
 }

@@ -40,7 +40,7 @@ pub fn command(name: &str) -> Command {
     Command::new(name)
 }
 
-/// Requires the right to mount file systems and create network namespaces. Root in a default container lacks it.
+/// Requires the capabilities to mount file systems and create network namespaces. Root in a default container lacks it.
 pub fn root() {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let effective = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("CapEff:")?.trim(), 16).ok());

@@ -1,4 +1,4 @@
-//! What a broker is started with.
+//! The configuration of one broker process.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ pub enum Peer {
 }
 
 impl Peer {
-    /// `PEER=kafka` in the environment runs a test against Apache Kafka, to try the test itself.
+    /// `PEER=kafka` validates a test by running it against Apache Kafka.
     pub fn from_env() -> Peer {
         match std::env::var("PEER").as_deref() {
             Ok("kafka") => Peer::Kafka,
@@ -32,7 +32,7 @@ impl Peer {
     }
 }
 
-/// A directory that lives as long as something refers to it, or one that stays.
+/// A directory that is either deleted with its last reference, or kept.
 #[derive(Clone)]
 pub enum Dir {
     Temp(Arc<TempDir>),
@@ -43,7 +43,7 @@ impl Dir {
     pub fn temp() -> anyhow::Result<Dir> {
         // `MILLRACE_TEST_DIR` places the data on a chosen disk.
         let base = std::env::var_os("MILLRACE_TEST_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
-        // `tests/sweep.sh` knows by its name whose it is.
+        // `tests/sweep.sh` finds the owner by the process id in the name.
         let prefix = format!("millrace-test-{}-", std::process::id());
         let dir = tempfile::Builder::new().prefix(&prefix).tempdir_in(base)?;
         Ok(Dir::Temp(Arc::new(dir)))
@@ -57,7 +57,7 @@ impl Dir {
     }
 }
 
-/// What Millrace warns about, because it has no effect there yet.
+/// Settings that have no effect in Millrace yet, so it would warn about them.
 const KAFKA_ONLY: [(&str, &str); 4] = [
     ("transaction.state.log.replication.factor", "1"),
     ("transaction.state.log.min.isr", "1"),
@@ -76,22 +76,21 @@ pub struct Spec {
     pub controller_port: u16,
     /// Kafka's names; a later entry replaces an earlier one.
     pub settings: Vec<(String, String)>,
-    /// Users that a new cluster begins with, as `--add-scram` takes them.
+    /// Initial SCRAM users, in the format of `--add-scram`.
     pub first_users: Vec<String>,
-    /// Words put before the command line, like `prlimit --as=…` or `taskset -c 0`. They must `exec` it.
+    /// A command prefix such as `prlimit --as=…` or `taskset -c 0`. It must `exec` the command.
     pub wrapper: Vec<String>,
     pub env: Vec<(String, String)>,
-    /// Parts of WARN and ERROR lines that a test expects.
+    /// Substrings of the WARN and ERROR lines that a test expects.
     pub expected_log: Vec<String>,
-    /// The program, if it is not the one that was built last.
+    /// Overrides the latest build.
     pub binary: Option<PathBuf>,
     /// JVM heap of the Kafka peer in MiB.
     pub heap_mib: u32,
 }
 
 impl Spec {
-    /// A single node with what the tests need: one replica of internal topics and no wait before the first
-    /// rebalance.
+    /// A single node with unreplicated internal topics and no initial rebalance delay.
     pub fn new(peer: Peer) -> anyhow::Result<Spec> {
         let mut spec = Spec {
             peer,
@@ -114,7 +113,7 @@ impl Spec {
         ];
         match peer {
             Peer::Kafka => settings.extend(KAFKA_ONLY),
-            // Many run side by side, and there is one default port.
+            // Concurrent brokers would collide on the default port.
             Peer::Millrace => settings.push(("http.listeners", "")),
         }
         for (key, value) in settings {
@@ -130,7 +129,7 @@ impl Spec {
         self
     }
 
-    /// With a user that the cluster begins with, like `SCRAM-SHA-512=[name=alice,password=wonder]`.
+    /// Adds an initial SCRAM user, such as `SCRAM-SHA-512=[name=alice,password=wonder]`.
     #[must_use]
     pub fn first_user(mut self, user: &str) -> Spec {
         self.first_users.push(user.to_owned());

@@ -1,4 +1,4 @@
-//! Access rules, in the numbers of the protocol.
+//! ACL requests, with Kafka's wire codes.
 
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
@@ -8,10 +8,10 @@ use kafka_protocol::protocol::StrBytes;
 use super::Conn;
 
 const VERSION: i16 = 3;
-/// Any kind, pattern, operation or permission.
+/// Matches any resource type, pattern type, operation or permission.
 const ANY: i8 = 1;
 
-/// One rule.
+/// One ACL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AclRule {
     /// 2 topic, 3 group, 4 cluster, 5 transactional id.
@@ -46,7 +46,6 @@ impl Conn {
         Ok(())
     }
 
-    /// How many there are.
     pub fn count_acls(&mut self) -> anyhow::Result<usize> {
         let request = DescribeAclsRequest::default()
             .with_resource_type_filter(ANY)
@@ -59,7 +58,7 @@ impl Conn {
         Ok(self.request(VERSION, &request)?.resources.iter().map(|resource| resource.acls.len()).sum())
     }
 
-    /// Deletes all rules for this principal, or all.
+    /// Deletes the ACLs of `principal`, or all ACLs for `None`.
     pub fn delete_acls(&mut self, principal: Option<&'static str>) -> anyhow::Result<()> {
         let filter = DeleteAclsFilter::default()
             .with_resource_type_filter(ANY)

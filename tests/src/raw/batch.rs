@@ -24,7 +24,7 @@ pub enum Codec {
     Zstd = 4,
 }
 
-/// A batch to be encoded. Fields that a test wants wrong can be set to anything.
+/// A batch to encode. The fields are public so that a test can make them invalid.
 #[derive(Clone)]
 pub struct Batch {
     pub attributes: i16,
@@ -49,7 +49,7 @@ impl Batch {
         Batch { attributes: 0, base_timestamp, producer_id: -1, producer_epoch: -1, sequence: -1, count, payload }
     }
 
-    /// The bytes of the batch with a right length and checksum.
+    /// Encodes the batch with a correct length and checksum.
     pub fn encode(&self) -> Vec<u8> {
         let mut w = Writer::with_capacity(HEADER + self.payload.len());
         w.i64(0).i32((HEADER - 12 + self.payload.len()) as i32).i32(-1).i8(2).i32(0);
@@ -76,7 +76,7 @@ pub fn producer_fields(batch: &mut [u8], producer_id: i64, epoch: i16, sequence:
     seal(batch);
 }
 
-/// Fills a buffer with bytes that no codec shrinks much, the same for the same seed.
+/// Fills a buffer with incompressible bytes derived from `seed`.
 pub fn fill(buffer: &mut [u8], seed: u64) {
     let mut x = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     for chunk in buffer.chunks_mut(8) {
@@ -88,7 +88,7 @@ pub fn fill(buffer: &mut [u8], seed: u64) {
     }
 }
 
-/// A batch of about `bytes` bytes of values that do not compress.
+/// A batch with about `bytes` bytes of incompressible values, `record` bytes each.
 pub fn ready_batch(bytes: usize, record: usize) -> Vec<u8> {
     let mut value = vec![0u8; record];
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |d| d.as_millis() as i64);
@@ -101,7 +101,7 @@ pub fn ready_batch(bytes: usize, record: usize) -> Vec<u8> {
     Batch::of_values(values.iter().map(Vec::as_slice), now).encode()
 }
 
-/// Appends a record without key; `delta` is its place in the batch.
+/// Appends a record without a key. `delta` is its offset delta.
 pub fn push_record(out: &mut Vec<u8>, delta: i32, value: &[u8]) {
     let mut body = Vec::with_capacity(value.len() + 16);
     body.push(0);

@@ -1,4 +1,4 @@
-//! The few calls that tests and bench need, each in one version.
+//! Hand-encoded requests for tests and benchmarks, each in one version.
 
 use anyhow::Context;
 
@@ -41,10 +41,10 @@ pub fn produce_body(part: &ProducePart<'_>, acks: i16, timeout_ms: i32) -> Vec<u
     produce_all_body(part.topic, &[(part.partition, part.batch)], acks, timeout_ms)
 }
 
-/// Answer to [`produce_body`].
+/// Decodes the response to [`produce_body`].
 pub fn produce_answer(body: &[u8]) -> anyhow::Result<ProduceResult> {
     let answers = produce_all_answer(body)?;
-    anyhow::ensure!(answers.len() == 1, "one partition was sent");
+    anyhow::ensure!(answers.len() == 1, "expected one partition in the response");
     Ok(answers[0].1)
 }
 
@@ -59,10 +59,10 @@ fn produce_all_body(topic: &str, batches: &[(i32, &[u8])], acks: i16, timeout_ms
     w.into_vec()
 }
 
-/// Answer to a Produce request for one topic: each partition with its result.
+/// Decodes a Produce response for one topic into each partition's result.
 fn produce_all_answer(body: &[u8]) -> anyhow::Result<Vec<(i32, ProduceResult)>> {
     let mut r = Reader::new(body);
-    anyhow::ensure!(r.i32()? == 1, "one topic was sent");
+    anyhow::ensure!(r.i32()? == 1, "expected one topic in the response");
     r.string()?;
     r.array_of(|r| {
         let (partition, error, base_offset) = (r.i32()?, r.i16()?, r.i64()?);
@@ -71,7 +71,7 @@ fn produce_all_answer(body: &[u8]) -> anyhow::Result<Vec<(i32, ProduceResult)>> 
     })
 }
 
-/// Body of a Produce request with the same batch for `count` partitions, and where their indices stand in it.
+/// Body of a Produce request with the same batch for `count` partitions, and the byte offsets of the partition indices.
 pub fn produce_many_body(topic: &str, count: usize, batch: &[u8], timeout_ms: i32) -> (Vec<u8>, Vec<usize>) {
     let mut w = Writer::with_capacity(count * (batch.len() + 8) + 64);
     w.null_string().i16(-1).i32(timeout_ms).i32(1).string(topic).i32(count as i32);
@@ -85,7 +85,7 @@ pub fn produce_many_body(topic: &str, count: usize, batch: &[u8], timeout_ms: i3
     (w.into_vec(), at)
 }
 
-/// Answer to [`produce_many_body`]: the first error code that is not 0, or 0.
+/// Returns the first nonzero error code in the response to [`produce_many_body`], or 0.
 pub fn produce_many_answer(body: &[u8]) -> anyhow::Result<i16> {
     let answers = produce_all_answer(body)?;
     Ok(answers.into_iter().map(|(_, result)| result.error).find(|e| *e != 0).unwrap_or(0))
@@ -99,13 +99,13 @@ pub fn fetch_body(part: &FetchPart<'_>, max_wait_ms: i32, min_bytes: i32) -> Vec
     w.into_vec()
 }
 
-/// Answer to [`fetch_body`]: error, high watermark and where the records stand in `body`.
+/// Decodes the response to [`fetch_body`] into error code, high watermark and records.
 pub fn fetch_answer(body: &[u8]) -> anyhow::Result<(i16, i64, &[u8])> {
     let mut r = Reader::new(body);
     r.i32()?;
-    anyhow::ensure!(r.i32()? == 1, "one topic was asked");
+    anyhow::ensure!(r.i32()? == 1, "expected one topic in the response");
     r.string()?;
-    anyhow::ensure!(r.i32()? == 1, "one partition was asked");
+    anyhow::ensure!(r.i32()? == 1, "expected one partition in the response");
     r.i32()?;
     let error = r.i16()?;
     let high_watermark = r.i64()?;
@@ -115,12 +115,11 @@ pub fn fetch_answer(body: &[u8]) -> anyhow::Result<(i16, i64, &[u8])> {
 }
 
 impl Conn {
-    /// Brokers that Metadata names.
     pub fn broker_count(&mut self) -> anyhow::Result<usize> {
         Ok(self.broker_addresses()?.len())
     }
 
-    /// Ids and addresses of the brokers as Metadata names them.
+    /// The broker ids and addresses in the Metadata response.
     pub fn broker_addresses(&mut self) -> anyhow::Result<Vec<(i32, String)>> {
         let answer = self.call(key::METADATA, 1, Writer::new().i32(0).as_slice())?;
         Reader::new(&answer).array_of(|r| {
@@ -142,7 +141,7 @@ impl Conn {
         let answer = self.call(key::CREATE_TOPICS, 2, w.as_slice())?;
         let mut r = Reader::new(&answer);
         r.i32()?;
-        anyhow::ensure!(r.i32()? == 1, "one topic was created");
+        anyhow::ensure!(r.i32()? == 1, "expected one topic in the response");
         r.string()?;
         r.i16()
     }
@@ -155,7 +154,7 @@ impl Conn {
         let answer = self.call(key::DELETE_TOPICS, 1, w.as_slice())?;
         let mut r = Reader::new(&answer);
         r.i32()?;
-        anyhow::ensure!(r.i32()? == 1, "one topic was deleted");
+        anyhow::ensure!(r.i32()? == 1, "expected one topic in the response");
         r.string()?;
         r.i16()
     }
@@ -201,7 +200,7 @@ impl Conn {
         wait_for("leaders of a new topic", LIMIT, || {
             Ok((self.partitions_with_leader(name)? == partitions as usize).then_some(()))
         })?;
-        // Kafka names a leader a moment before the leader accepts requests.
+        // Kafka lists a leader slightly before it accepts requests.
         for partition in 0..partitions {
             wait_for("a new partition", LIMIT, || Ok((self.list_offset(name, partition, -1)?.0 == 0).then_some(())))?;
         }
@@ -236,7 +235,7 @@ impl Conn {
         w.i32(-1).i32(1).string(topic).i32(1).i32(partition).i64(timestamp);
         let answer = self.call(key::LIST_OFFSETS, 1, w.as_slice())?;
         let mut r = Reader::new(&answer);
-        anyhow::ensure!(r.i32()? == 1, "one topic was asked");
+        anyhow::ensure!(r.i32()? == 1, "expected one topic in the response");
         r.string()?;
         r.i32()?;
         r.i32()?;

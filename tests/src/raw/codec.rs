@@ -58,7 +58,7 @@ impl<'a> Reader<'a> {
         Reader(bytes)
     }
     pub fn take(&mut self, n: usize) -> anyhow::Result<&'a [u8]> {
-        let (head, rest) = self.0.split_at_checked(n).context("answer is too short")?;
+        let (head, rest) = self.0.split_at_checked(n).context("response is too short")?;
         self.0 = rest;
         Ok(head)
     }

@@ -1,4 +1,4 @@
-//! Consumer groups: who coordinates one, and its offsets.
+//! FindCoordinator, OffsetCommit and OffsetFetch.
 
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::{FindCoordinatorRequest, GroupId, OffsetCommitRequest, TopicName};
@@ -11,7 +11,7 @@ fn text(value: &str) -> StrBytes {
 }
 
 impl Conn {
-    /// The group's coordinator; the first question creates the topic of committed offsets.
+    /// The group's coordinator. The first such request creates `__consumer_offsets`.
     pub fn coordinator(&mut self, group: &str) -> anyhow::Result<i32> {
         let answer = self.request(3, &FindCoordinatorRequest::default().with_key(text(group)).with_key_type(0))?;
         anyhow::ensure!(answer.error_code == 0, "no coordinator: error {}", answer.error_code);
@@ -23,7 +23,7 @@ impl Conn {
         self.commit_at(group, topic, 0, offset)
     }
 
-    /// The same of any partition.
+    /// Like [`Conn::commit`], for any partition.
     pub fn commit_at(&mut self, group: &str, topic: &str, index: i32, offset: i64) -> anyhow::Result<i16> {
         let partition =
             OffsetCommitRequestPartition::default().with_partition_index(index).with_committed_offset(offset);
@@ -44,7 +44,7 @@ impl Conn {
         w.string(group).i32(1).string(topic).i32(1).i32(partition);
         let answer = self.call(key::OFFSET_FETCH, 1, w.as_slice())?;
         let mut r = Reader::new(&answer);
-        anyhow::ensure!(r.i32()? == 1, "one topic was asked");
+        anyhow::ensure!(r.i32()? == 1, "expected one topic in the response");
         r.string()?;
         r.i32()?;
         r.i32()?;

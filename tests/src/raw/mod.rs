@@ -1,6 +1,5 @@
-//! A small blocking Kafka client over a raw socket: what the tests send is exactly what stands here.
-//! Only versions before the compact encodings are used, so that a request is short to write by hand; what is asked of a
-//! cluster's administration is built from the generated messages ([`Conn::request`]).
+//! A small blocking Kafka client that sends exactly the bytes that a test specifies. Hand-encoded requests use
+//! non-flexible versions, which are simpler to write. Admin requests use the generated messages ([`Conn::request`]).
 
 mod acls;
 mod batch;
@@ -28,10 +27,9 @@ use rustls::ClientConfig;
 use socket2::{Domain, Socket, Type};
 use transport::Link;
 
-/// Longest wait for one answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(60);
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
-/// Largest answer that is read.
+/// Maximum response size.
 const ANSWER_BYTES: usize = 256 << 20;
 
 pub mod key {
@@ -50,7 +48,7 @@ pub mod key {
     pub const SASL_AUTHENTICATE: i16 = 36;
 }
 
-/// The name that a connection gives itself, if no other is chosen.
+/// The default client id.
 const CLIENT: &str = "millrace-tests";
 
 /// One connection to a broker.
@@ -69,7 +67,7 @@ impl Conn {
         Conn::connect_within(addr, CONNECT_LIMIT, ANSWER_LIMIT)
     }
 
-    /// As a client whose address is `source`.
+    /// Connects from the local address `source`.
     pub fn connect_from(source: IpAddr, addr: SocketAddr) -> anyhow::Result<Conn> {
         let socket = Socket::new(Domain::for_address(addr), Type::STREAM, None)?;
         socket.bind(&SocketAddr::from((source, 0)).into())?;
@@ -77,7 +75,7 @@ impl Conn {
         Conn::over(socket.into(), ANSWER_LIMIT)
     }
 
-    /// Waits at most `connect` for the connection and `answer` for each answer.
+    /// Uses `connect` as the connection timeout and `response` as the timeout of each response.
     pub fn connect_within(addr: SocketAddr, connect: Duration, answer: Duration) -> anyhow::Result<Conn> {
         Conn::over(TcpStream::connect_timeout(&addr, connect)?, answer)
     }
@@ -89,31 +87,31 @@ impl Conn {
         Ok(Conn { link: Link::Plain(stream), next_id: 1, client: CLIENT.to_owned() })
     }
 
-    /// Speaks TLS from now on; returns when the handshake is over.
+    /// Switches to TLS and completes the handshake.
     pub fn secured(self, config: &Arc<ClientConfig>) -> anyhow::Result<Conn> {
         match self.link {
             Link::Plain(socket) => Ok(Conn { link: Link::secure(socket, config)?, ..self }),
-            Link::Tls(_) => anyhow::bail!("the connection speaks TLS already"),
+            Link::Tls(_) => anyhow::bail!("the connection already uses TLS"),
         }
     }
 
-    /// The same with another client id.
+    /// Sets the client id.
     #[must_use]
     pub fn named(self, client: &str) -> Conn {
         Conn { client: client.to_owned(), ..self }
     }
 
-    /// Whether TLS goes on with the session of an earlier connection.
+    /// Whether the TLS session was resumed.
     pub fn is_resumed(&self) -> bool {
         self.link.is_resumed()
     }
 
-    /// The socket. What is written to it directly goes past TLS.
+    /// The underlying socket. Writes to it bypass TLS.
     pub fn stream(&self) -> &TcpStream {
         self.link.socket()
     }
 
-    /// Sends bytes as they are.
+    /// Sends bytes without framing.
     pub fn send_bytes(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
         self.link.write_all(bytes)?;
         Ok(())
@@ -132,30 +130,30 @@ impl Conn {
         frame_of(&self.client, api_and_version, correlation, body)
     }
 
-    /// Reads one answer: correlation id and body.
+    /// Reads one response and returns its correlation id and body.
     pub fn receive(&mut self) -> anyhow::Result<(i32, Vec<u8>)> {
         let mut body = Vec::new();
         let id = self.receive_into(&mut body)?;
         Ok((id, body))
     }
 
-    /// Like [`Conn::receive`], into a buffer that is used again.
+    /// Like [`Conn::receive`], into a reusable buffer.
     pub fn receive_into(&mut self, body: &mut Vec<u8>) -> anyhow::Result<i32> {
         let mut head = [0u8; 8];
-        self.link.read_exact(&mut head).context("read the head of an answer")?;
+        self.link.read_exact(&mut head).context("read a response header")?;
         let size = i32::from_be_bytes([head[0], head[1], head[2], head[3]]);
         let size =
-            usize::try_from(size).ok().filter(|n| (4..=ANSWER_BYTES).contains(n)).context("size of an answer")?;
+            usize::try_from(size).ok().filter(|n| (4..=ANSWER_BYTES).contains(n)).context("invalid response size")?;
         body.resize(size - 4, 0);
-        self.link.read_exact(body).context("read the body of an answer")?;
+        self.link.read_exact(body).context("read a response body")?;
         Ok(i32::from_be_bytes([head[4], head[5], head[6], head[7]]))
     }
 
-    /// Sends a request and reads its answer.
+    /// Sends a request and reads its response.
     pub fn call(&mut self, api: i16, version: i16, body: &[u8]) -> anyhow::Result<Vec<u8>> {
         let id = self.send(api, version, body)?;
         let (got, answer) = self.receive()?;
-        anyhow::ensure!(got == id, "answer {got} to request {id}");
+        anyhow::ensure!(got == id, "expected correlation id {id}, got {got}");
         Ok(answer)
     }
 }

@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn sees_a_flipped_bit() {
+    fn detects_a_flipped_bit() {
         let mut bytes = Batch::of_values([&b"abc"[..]], 5).encode();
         let last = bytes.len() - 1;
         bytes[last] ^= 1;

@@ -1,4 +1,4 @@
-//! How a client logs in, step by step.
+//! SASL authentication, as a whole or request by request.
 
 use std::io::Read;
 use std::time::Duration;
@@ -11,25 +11,24 @@ use millrace_security::sasl::{Credentials, Login, LoginStep, Mechanism, Secret, 
 use super::Conn;
 
 impl Conn {
-    /// SaslHandshake: the error, and how many mechanisms the answer lists.
+    /// Returns the error code and the number of mechanisms in the response.
     pub fn shake_hands(&mut self, version: i16, mechanism: &str) -> anyhow::Result<(i16, usize)> {
         let request = SaslHandshakeRequest::default().with_mechanism(StrBytes::from_string(mechanism.to_owned()));
         let answer = self.request(version, &request)?;
         Ok((answer.error_code, answer.mechanisms.len()))
     }
 
-    /// SaslAuthenticate.
     pub fn send_token(&mut self, token: &[u8]) -> anyhow::Result<SaslAuthenticateResponse> {
         self.request(2, &SaslAuthenticateRequest::default().with_auth_bytes(token.to_vec().into()))
     }
 
-    /// Logs in with SASL/PLAIN.
+    /// Authenticates with SASL/PLAIN.
     pub fn log_in(mut self, user: &str, password: &str) -> anyhow::Result<Conn> {
         self.log_in_by("PLAIN", user, password)?;
         Ok(self)
     }
 
-    /// Logs in with a mechanism that takes a password. With SCRAM this computes for milliseconds.
+    /// Authenticates with a password-based mechanism. SCRAM takes milliseconds of CPU.
     pub fn log_in_by(&mut self, mechanism: &str, user: &str, password: &str) -> anyhow::Result<()> {
         let (error, _) = self.shake_hands(1, mechanism)?;
         anyhow::ensure!(error == 0, "{mechanism}: error {error}");
@@ -45,7 +44,7 @@ impl Conn {
         Ok(())
     }
 
-    /// Whether the broker closes the connection soon, after `most` more bytes at most.
+    /// Whether the broker closes the connection promptly, after sending at most `max_bytes` more bytes.
     pub fn closes_after(&self, most: usize) -> bool {
         // Below the 30 s after which the broker closes any unauthenticated connection.
         const SOON: Duration = Duration::from_secs(25);

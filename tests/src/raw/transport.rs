@@ -1,4 +1,4 @@
-//! What the bytes of a connection go through: a socket, and TLS on top of it where that is asked for.
+//! A connection's transport: TCP, optionally with TLS.
 
 use std::io::{self, BufReader, IoSlice, Read, Write};
 use std::net::TcpStream;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, HandshakeKind, StreamOwned};
 
-/// Bytes that one read of the socket takes: `rustls` asks for 4 KiB at a time.
+/// The read buffer's size. `rustls` itself reads only 4 KiB at a time.
 const READ_BYTES: usize = 64 << 10;
 
 pub enum Link {
@@ -15,11 +15,11 @@ pub enum Link {
     Tls(Box<StreamOwned<ClientConnection, Ahead>>),
 }
 
-/// Reads more of a socket than is asked for.
+/// A socket with buffered reads and unbuffered writes.
 pub struct Ahead(BufReader<TcpStream>);
 
 impl Link {
-    /// Shakes hands with a server whose certificate is for this machine.
+    /// Completes a TLS handshake with a server whose certificate is for `localhost`.
     pub fn secure(mut socket: TcpStream, config: &Arc<ClientConfig>) -> anyhow::Result<Link> {
         let mut session = ClientConnection::new(config.clone(), ServerName::try_from("localhost")?)?;
         while session.is_handshaking() {

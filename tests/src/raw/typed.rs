@@ -1,4 +1,4 @@
-//! Requests and answers as the generated messages have them.
+//! Sends requests built from the generated `kafka-protocol` messages.
 
 use anyhow::Context;
 use bytes::{Bytes, BytesMut};
@@ -8,7 +8,7 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, Str
 use super::Conn;
 
 impl Conn {
-    /// Sends a request in one version and reads its answer.
+    /// Sends a request in `version` and decodes its response.
     pub fn request<R: Request>(&mut self, version: i16, request: &R) -> anyhow::Result<R::Response> {
         let header = RequestHeader::default()
             .with_request_api_key(R::KEY)
@@ -23,8 +23,9 @@ impl Conn {
         frame[..4].copy_from_slice(&size.to_be_bytes());
         self.send_bytes(&frame)?;
         let (id, body) = self.receive()?;
-        anyhow::ensure!(id == header.correlation_id, "answer {id} to request {}", header.correlation_id);
-        // The correlation id was read already; a flexible header has nothing but its tags behind it.
+        anyhow::ensure!(id == header.correlation_id, "got correlation id {id}, expected {}", header.correlation_id);
+        // `receive` consumed the correlation id. Put it back, so that a flexible header's tagged fields are decoded
+        // too.
         let mut body = [&id.to_be_bytes()[..], &body].concat();
         let mut body = Bytes::from(std::mem::take(&mut body));
         ResponseHeader::decode(&mut body, <R::Response as HeaderVersion>::header_version(version))?;

@@ -1,5 +1,5 @@
-//! The suites of other people's clients: a broker, or a cluster of three, is started for each, a script runs it and
-//! prints `name TAB pass|fail|skip TAB detail`, and the lines are compared with a checked-in list.
+//! Runs third-party client suites. Each gets a new broker or three-node cluster. Its script prints `name TAB
+//! pass|fail|skip TAB detail`, and those lines are compared with a checked-in list.
 
 mod verdict;
 
@@ -15,7 +15,7 @@ use crate::harness::{Broker, Peer, Spec, cache_dir, free_port, kafka_jars, millr
 use verdict::{EITHER, Line, all_passing, compare, parse};
 pub use verdict::{Row, Verdict};
 
-/// What the suites run against, and what is done with the results.
+/// The target of a run, and how its results are used.
 #[derive(Clone, Copy, Debug)]
 pub struct Mode {
     pub peer: Peer,
@@ -23,7 +23,7 @@ pub struct Mode {
     pub record: bool,
     /// Three brokers with replication factor 3 instead of one.
     pub cluster: bool,
-    /// kgo cuts its own connections every second or so.
+    /// kgo closes its own connections about once a second.
     pub chaos: bool,
 }
 
@@ -32,11 +32,11 @@ pub struct Mode {
 pub struct Suite {
     pub name: &'static str,
     settings: &'static [(&'static str, &'static str)],
-    /// Some tests have the port in their text.
+    /// Some suites hard-code the port.
     port: Option<u16>,
     /// Whether Apache Kafka runs beside the broker under test.
     reference: bool,
-    /// Whether the suite says nothing about a cluster.
+    /// Whether the suite runs only against a single broker.
     single: bool,
     /// Whether `tests/suites/NAME/settings.sh` prints the broker's settings.
     own_settings: bool,
@@ -72,7 +72,7 @@ impl Suite {
         repo_root().join(format!("tests/suites/{}.sh", self.name))
     }
 
-    /// Whether the suite has something to say in this mode.
+    /// Whether the suite applies to this mode.
     pub fn fits(&self, mode: Mode) -> bool {
         !(mode.cluster && self.single)
     }
@@ -134,7 +134,8 @@ impl Suite {
         Ok(Served::One(Box::new(Broker::start(&spec)?)))
     }
 
-    /// Adds the settings that the suite prints. It may leave files in the broker's folder, and gets some ports.
+    /// Adds the settings that the suite's `settings.sh` prints. The script gets free ports, and may write files to the
+    /// broker's directory.
     fn settle(&self, spec: Spec) -> anyhow::Result<Spec> {
         let ports = [free_port()?, free_port()?, free_port()?, free_port()?].map(|port| port.to_string());
         let out = Command::new("bash")
@@ -201,7 +202,7 @@ impl Suite {
     }
 }
 
-/// What serves a suite.
+/// The broker or cluster under test.
 enum Served {
     One(Box<Broker>),
     Three(Box<Cluster>),
@@ -229,7 +230,7 @@ impl Served {
         }
     }
 
-    /// Lines of the log that no suite explains. Nothing happens to a cluster here, so it has no reason to warn either.
+    /// Unexpected log lines. Suites inject no faults, so a cluster has no reason to warn either.
     fn problems(&mut self) -> Vec<String> {
         match self {
             Served::One(broker) => broker.problems().into_iter().map(|p| p.0).collect(),

@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_doubled_name_passes_only_as_a_whole() {
+    fn a_repeated_name_passes_only_if_all_its_lines_pass() {
         assert_eq!(parse("a\tpass\t\na\tfail\tx\na\tpass\t\n")["a"].result, "fail");
     }
 }

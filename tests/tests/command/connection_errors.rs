@@ -1,4 +1,4 @@
-//! Settings that do not fit the listener: what happened, and what to do.
+//! Client settings that do not match the listener: the error states the cause and the remedy.
 
 use millrace_tests::certs::Authority;
 
@@ -6,7 +6,7 @@ use crate::command::listeners::Secured;
 use crate::command::{millrace, user};
 
 #[test]
-fn who_is_not_let_in_learns_why_and_what_to_do() -> anyhow::Result<()> {
+fn connection_errors_state_cause_and_remedy() -> anyhow::Result<()> {
     let at = Secured::start()?;
     let stranger = Authority::new(&at.dir().join("other"), "stranger");
     let (trust, open) = (at.trust(), at.broker.addr());
@@ -26,20 +26,15 @@ fn who_is_not_let_in_learns_why_and_what_to_do() -> anyhow::Result<()> {
             user("SASL_PLAINTEXT", "SCRAM-SHA-512", ("bob", "hush")),
             ["SASL_AUTHENTICATION_FAILED", "Correct the user"],
         ),
-        (
-            "an authority that nobody trusts",
-            &at.both,
-            paul("SASL_SSL") + &foreign,
-            ["UnknownIssuer", "ssl.truststore.location"],
-        ),
-        ("the authorities of the system", &at.both, paul("SASL_SSL"), ["", "ssl.truststore.location"]),
+        ("an untrusted CA", &at.both, paul("SASL_SSL") + &foreign, ["UnknownIssuer", "ssl.truststore.location"]),
+        ("the system's CAs", &at.both, paul("SASL_SSL"), ["", "ssl.truststore.location"]),
         (
             "no certificate",
             &at.ssl,
             format!("security.protocol=SSL\n{trust}"),
             ["certificate", "ssl.keystore.location"],
         ),
-        ("a stranger's certificate", &at.ssl, format!("security.protocol=SSL\n{shows}"), ["", "trust"]),
+        ("an untrusted client certificate", &at.ssl, format!("security.protocol=SSL\n{shows}"), ["", "trust"]),
         ("plain text to TLS", &at.ssl, String::new(), ["does not answer without TLS", "security.protocol=SSL"]),
         (
             "a password in plain text to TLS",
@@ -54,13 +49,13 @@ fn who_is_not_let_in_learns_why_and_what_to_do() -> anyhow::Result<()> {
             ["during the TLS handshake", "security.protocol=PLAINTEXT"],
         ),
         (
-            "nobody where clients log in",
+            "no SASL to a SASL listener",
             &at.sasl,
             String::new(),
             ["not for everybody", "security.protocol=SASL_PLAINTEXT"],
         ),
         (
-            "a log-in where nobody asks",
+            "SASL to a plaintext listener",
             &open,
             paul("SASL_PLAINTEXT"),
             ["ILLEGAL_SASL_STATE", "security.protocol=PLAINTEXT"],
@@ -71,7 +66,7 @@ fn who_is_not_let_in_learns_why_and_what_to_do() -> anyhow::Result<()> {
         assert!(!done && expected.iter().all(|part| text.contains(part)) && !text.contains("hush"), "{case}: {text}");
         assert!(text.contains(address.as_str()), "{case}: {text}");
     }
-    // The name is checked unless the file says otherwise.
+    // Hostname verification is on unless the file disables it.
     let (other, spec) = (at.authority.issue_for("elsewhere", &["elsewhere"]), at.broker.spec.clone());
     at.broker.stop()?;
     std::fs::rename(other, spec.setting("ssl.keystore.location").unwrap())?;

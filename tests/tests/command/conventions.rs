@@ -1,5 +1,5 @@
-//! What scripts and people rely on: exit codes, what goes to which stream, questions before what destroys, and which of
-//! several clusters is meant. `PEER=kafka` tries it against Apache Kafka.
+//! CLI conventions: exit codes, stdout and stderr, confirmation of destructive commands, and contexts. `PEER=kafka`
+//! validates the tests.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -10,14 +10,14 @@ use millrace_tests::raw::AclRule;
 
 use crate::command::{PLAIN, terminal, user};
 
-/// A person at work: with a home, and nothing in the environment that is not said here.
+/// Runs `millrace` with a home directory and only the given environment variables.
 pub struct Person<'a> {
     pub home: &'a Path,
     pub env: Vec<(&'static str, String)>,
 }
 
 impl Person<'_> {
-    /// The answer of a verb that has to succeed, read from its JSON.
+    /// Runs a command that must succeed, and parses its JSON output.
     pub fn asks(&self, args: &str) -> serde_json::Value {
         let (code, out, err) = self.told(&format!("{args} -o json"));
         assert!(code == 0, "{args}: {code}\n{out}{err}");
@@ -28,19 +28,19 @@ impl Person<'_> {
         self.command(args).stdin(Stdio::null()).output().unwrap()
     }
 
-    /// Exit code, and what went to the two streams.
+    /// Returns the exit code, stdout and stderr.
     pub fn told(&self, args: &str) -> (i32, String, String) {
         let done = self.types(args);
         let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
         (done.status.code().unwrap_or(-1), text(done.stdout), text(done.stderr))
     }
 
-    /// As on a terminal, with an answer to each question; the exit code and what the screen shows.
+    /// Runs in a pseudo-terminal and replies to each prompt. Returns the exit code and the screen output.
     pub fn at_terminal(&self, args: &str, talk: &[(&str, &str)]) -> (i32, String) {
         self.at_narrow_terminal(80, args, talk)
     }
 
-    /// The same on one with other columns than most have.
+    /// Like `in_terminal`, with a given width.
     pub fn at_narrow_terminal(&self, columns: u16, args: &str, talk: &[(&str, &str)]) -> (i32, String) {
         terminal::run(&self.command(args), columns, talk).unwrap()
     }
@@ -62,7 +62,7 @@ fn exit_codes_and_streams() -> anyhow::Result<()> {
     assert_eq!((code, err.as_str()), (0, ""));
     assert_eq!(out, "topic orders created: 2 partition(s), 1 replica(s) each\n");
     let nobody = format!("127.0.0.1:{}", free_port()?);
-    // What is typed, the code, and what standard error has to say.
+    // Arguments, exit code and expected text on stderr.
     let refused = [
         ("topic describe nothing".to_owned(), 1, "UNKNOWN_TOPIC_OR_PARTITION"),
         ("topic create orders".to_owned(), 1, "TOPIC_ALREADY_EXISTS"),
@@ -81,7 +81,7 @@ fn exit_codes_and_streams() -> anyhow::Result<()> {
 }
 
 #[test]
-fn missing_rights_have_a_code_of_their_own() -> anyhow::Result<()> {
+fn authentication_and_authorization_failures_have_their_own_exit_code() -> anyhow::Result<()> {
     let spec = Spec::new(Peer::Millrace)?;
     let login = format!("127.0.0.1:{}", free_port()?);
     let spec = spec
@@ -114,31 +114,31 @@ fn missing_rights_have_a_code_of_their_own() -> anyhow::Result<()> {
     let paul = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", login)] };
     let (code, _, err) = paul.told("--command-config thief topic list");
     assert!(code == 4 && err.contains("Correct the user"), "{code} {err}");
-    // One of two is done: its name is told, and the other's error.
+    // Partial success prints the deleted topic's name and the other topic's error.
     let (code, out, err) = paul.told("--command-config paul topic delete mine theirs --yes -o name");
     assert_eq!((code, out.as_str()), (5, "mine\n"), "{err}");
     assert!(err.contains("topic theirs") && err.contains("TOPIC_AUTHORIZATION_FAILED"), "{err}");
     let (code, out, _) = paul.told("--command-config paul topic delete theirs --yes -o name");
     assert_eq!((code, out.as_str()), (4, ""));
-    // Also where the protocol has no dry run.
+    // Dry runs check permissions even if the request has no validate-only flag.
     let (code, out, err) = paul.told("--command-config paul leader elect mine --dry-run");
     assert!(code == 4 && out.is_empty() && err.contains("CLUSTER_AUTHORIZATION_FAILED"), "{code} {out}{err}");
     broker.stop().map(|_| ())
 }
 
 #[test]
-fn who_destroys_is_asked_and_told_what_is_lost() -> anyhow::Result<()> {
+fn destructive_commands_show_the_loss_and_ask_for_confirmation() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
     let home = tempfile::tempdir()?;
     let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
     assert_eq!(person.told("topic create orders").0, 0);
-    // What was pasted behind the command does not answer.
+    // Input typed before the prompt does not confirm.
     let (code, screen) = person.at_terminal("topic delete orders", &[("", "yes\n"), ("Go on?", "n\n")]);
     assert!(code == 1 && screen.contains("orders: 1 partition(s), 0 record(s)"), "{code} {screen}");
     assert_eq!(person.told("topic list -o name").1, "orders\n");
     let (code, screen) = person.at_terminal("topic delete orders", &[("Go on?", "yes\n")]);
     assert!(code == 0 && screen.contains("topic orders deleted"), "{code} {screen}");
-    // Colors are for terminals, and for those who do not mind.
+    // Color needs a terminal, and can be disabled.
     assert_eq!(person.told("topic create orders").0, 0);
     assert!(person.at_terminal("topic list", &[]).1.contains("\u{1b}["));
     assert!(!person.at_terminal("topic list --no-color", &[]).1.contains("\u{1b}["));
@@ -150,7 +150,7 @@ fn who_destroys_is_asked_and_told_what_is_lost() -> anyhow::Result<()> {
 }
 
 #[test]
-fn each_context_means_its_cluster() -> anyhow::Result<()> {
+fn contexts_select_the_cluster() -> anyhow::Result<()> {
     let brokers = [Broker::start(&Spec::new(Peer::Millrace)?)?, Broker::start(&Spec::new(Peer::Millrace)?)?];
     let home = tempfile::tempdir()?;
     let mut person = Person { home: home.path(), env: Vec::new() };
@@ -165,19 +165,19 @@ fn each_context_means_its_cluster() -> anyhow::Result<()> {
         assert_eq!(code, 0, "{args}: {err}");
         out
     };
-    // The first one is in use, until another is chosen.
+    // The first context is current until another is selected.
     assert_eq!(topics(&person, ""), "one\n");
     assert_eq!(topics(&person, " --context two"), "two\n");
     assert_eq!(person.told("context use two").0, 0);
     assert_eq!(topics(&person, ""), "two\n");
-    // The environment beats the context in use, and what is typed beats both.
+    // The environment overrides the current context, and flags override both.
     person.env = vec![("MILLRACE_CONTEXT", "one".to_owned())];
     assert_eq!(topics(&person, ""), "one\n");
     person.env = vec![("MILLRACE_BOOTSTRAP_SERVER", brokers[0].addr())];
     assert_eq!(topics(&person, ""), "one\n");
     assert_eq!(topics(&person, " --context two"), "two\n");
     assert_eq!(topics(&person, &format!(" -b {}", brokers[1].addr())), "two\n");
-    // Passwords do not go where another address was typed.
+    // A context's credentials are not sent to an address given on the command line.
     person.env.clear();
     let secret = format!("context add two --replace -b {} -c security.protocol=SSL", brokers[1].addr());
     assert_eq!(person.told(&secret).0, 0);

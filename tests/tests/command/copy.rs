@@ -1,4 +1,4 @@
-//! `millrace topic copy`: every record once and as it was, also after an interruption.
+//! `millrace topic copy` copies every record once and unchanged, even if it is interrupted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Stdio;
@@ -15,7 +15,7 @@ const KEYS: u32 = 50;
 const COUNT: u32 = 60_000;
 
 #[test]
-fn a_copy_that_was_killed_goes_on_and_copies_everything_once() -> anyhow::Result<()> {
+fn a_killed_copy_resumes_and_copies_each_record_once() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
     let (home, address) = (tempfile::tempdir()?, broker.addr());
     let run = |line: &str| shell(home.path(), &address, line);
@@ -43,9 +43,9 @@ fn a_copy_that_was_killed_goes_on_and_copies_everything_once() -> anyhow::Result
         child.kill()?;
         child.wait()?;
     }
-    assert!(interrupted > 0, "it was never killed in the middle");
-    // The broker may still be at work on what it got last.
-    wait_for("a dry run that tells what is left", LIMIT, || {
+    assert!(interrupted > 0, "the copy was never interrupted");
+    // The broker may still be appending the last batch.
+    wait_for("a dry run that reports the remaining records", LIMIT, || {
         let there = ends(&run("millrace consume u -o json"));
         let rest: Value = serde_json::from_str(&run(&format!("{copying} --dry-run -o json")))?;
         Ok((rest["records"] == json!(COUNT as usize - there) && rest["partitions"] == 5).then_some(()))
@@ -79,7 +79,7 @@ fn a_copy_that_was_killed_goes_on_and_copies_everything_once() -> anyhow::Result
     };
     let others = refusal("millrace topic copy t u --partitions 7")?;
     assert!(others.contains("has 5 partition(s) already"), "{others}");
-    // The offset map is about this copy, and not about the next one of that name.
+    // The offset map belongs to this target topic, not to a later one with the same name.
     run("millrace topic delete u --yes");
     let gone = refusal(copying)?;
     run("millrace topic create u --partitions 5");
@@ -89,12 +89,12 @@ fn a_copy_that_was_killed_goes_on_and_copies_everything_once() -> anyhow::Result
 }
 
 #[test]
-fn records_keep_their_time_also_where_topics_stamp_or_refuse_old_ones() -> anyhow::Result<()> {
+fn timestamps_are_preserved_despite_the_topics_timestamp_settings() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::from_env())?.set("log.message.timestamp.type", "LogAppendTime"))?;
     let (home, address) = (tempfile::tempdir()?, broker.addr());
     let run = |line: &str| shell(home.path(), &address, line);
     run("millrace topic create t --partitions 1 --config message.timestamp.before.max.ms=1");
-    // The second time, the copy was complete before.
+    // The second round continues a completed copy.
     for _ in 0..2 {
         run("seq 3 | millrace produce t");
         run("millrace topic copy t u");

@@ -1,4 +1,4 @@
-//! What `millrace doctor` finds when something is wrong. `PEER=kafka` tries it against Apache Kafka.
+//! `millrace doctor` reports injected faults. `PEER=kafka` validates the tests.
 
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -13,13 +13,13 @@ use crate::command::millrace;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Exit code, and what went to the two streams.
+/// Returns the exit code, stdout and stderr.
 fn ask(home: &Path, address: &str) -> (i32, String, String) {
     let person = Person { home, env: vec![("MILLRACE_BOOTSTRAP_SERVER", address.to_owned())] };
     person.told("doctor -o json")
 }
 
-/// The exit code, and what was found, where everything could be looked at.
+/// Returns the exit code and the findings. Asserts that no check was skipped.
 fn examine(home: &Path, address: &str) -> (i32, Vec<String>) {
     let (code, out, err) = ask(home, address);
     let told: Value = serde_json::from_str(&out).unwrap_or_else(|error| panic!("{error}: {out}{err}"));
@@ -39,7 +39,7 @@ fn has(found: &(i32, Vec<String>), severity: &str, what: &str) {
 }
 
 #[test]
-fn each_fault_of_a_cluster_is_found() -> anyhow::Result<()> {
+fn each_cluster_fault_is_reported() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     let home = tempfile::tempdir()?;
     cluster.create_topic("sound", 3, 3, &[("min.insync.replicas", "2")])?;
@@ -53,23 +53,23 @@ fn each_fault_of_a_cluster_is_found() -> anyhow::Result<()> {
     has(&found, "warning", "min.insync.replicas is as high as the replication factor");
     has(&found, "warning", "replication factor 1, so that one broker's failure takes the data away: topic alone");
     cluster.kill9(3)?;
-    cluster.wait("the broker to be missed", LIMIT, |_| {
+    cluster.wait("an offline partition", LIMIT, |_| {
         Ok(ask(home.path(), &address).1.contains("offline, neither").then_some(()))
     })?;
     let found = examine(home.path(), &address);
     has(&found, "warning", "broker 3 does not work");
     has(&found, "problem", "offline, neither written nor read: partition alone-");
     has(&found, "problem", "so that acks=all is refused: partition strict-0");
-    // A controller may miss a few seconds without being left behind.
-    cluster.wait("the controller to be missed", LIMIT, |_| {
+    // A controller is reported only after it has lagged for a few seconds.
+    cluster.wait("a lagging controller", LIMIT, |_| {
         Ok(ask(home.path(), &address).1.contains("controller 3 is ").then_some(()))
     })?;
     Ok(())
 }
 
-/// Brokers go on by themselves, and know of nothing that is wrong.
+/// Brokers keep serving without a quorum, and report no problem themselves.
 #[test]
-fn a_cluster_without_a_majority_of_its_controllers_is_not_well() -> anyhow::Result<()> {
+fn loss_of_the_controller_quorum_is_reported() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 1, 3))?;
     let home = tempfile::tempdir()?;
     let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.bootstrap())] };
@@ -79,20 +79,20 @@ fn a_cluster_without_a_majority_of_its_controllers_is_not_well() -> anyhow::Resu
         let (code, out, _) = person.told("cluster status -o json");
         Ok((serde_json::from_str::<Value>(&out).unwrap()["state"] == state).then_some(code))
     };
-    assert_eq!(cluster.wait("the loss to be told", LIMIT, |_| is("no_controller"))?, 6);
+    assert_eq!(cluster.wait("a report of the lost quorum", LIMIT, |_| is("no_controller"))?, 6);
     for (args, expected) in [("doctor", 6), ("cluster describe", 6), ("cluster controllers", 1)] {
         let (code, out, err) = person.told(args);
         let told = out + &err;
         assert!(code == expected && told.contains("no controller leads"), "{args}: {code} {told}");
     }
     cluster.start_node(lost[0])?;
-    assert_eq!(cluster.wait("a controller that leads", LIMIT, |_| is("ok"))?, 0);
+    assert_eq!(cluster.wait("an active controller", LIMIT, |_| is("ok"))?, 0);
     Ok(())
 }
 
-/// The address that clients are told leads nowhere, or to somebody else.
+/// An advertised address is unreachable or belongs to another process.
 #[test]
-fn wrong_addresses_are_dialled() -> anyhow::Result<()> {
+fn wrong_advertised_addresses_are_reported() -> anyhow::Result<()> {
     let mut cluster = Plan::combined(Peer::from_env(), 2).lay_out()?;
     let home = tempfile::tempdir()?;
     let wrong = format!("127.0.0.1:{}", free_port()?);
@@ -120,9 +120,9 @@ fn wrong_addresses_are_dialled() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A clock is told of also where its node is not the controller that is active.
+/// Skew is also reported for a node that is not the active controller.
 #[test]
-fn a_broker_s_wrong_clock_is_found() -> anyhow::Result<()> {
+fn clock_skew_of_a_broker_is_reported() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3).clocks())?;
     let home = tempfile::tempdir()?;
     let address = cluster.bootstrap();
@@ -135,9 +135,9 @@ fn a_broker_s_wrong_clock_is_found() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Rules may be closed to somebody; whether they are closed to everybody is only known to those who see them.
+/// The caller may lack access to ACLs. Only a caller that can read them knows whether everyone does.
 #[test]
-fn who_may_not_change_access_rules_is_told_so() -> anyhow::Result<()> {
+fn missing_permission_to_alter_acls_is_reported() -> anyhow::Result<()> {
     for (open, expected) in [("true", None), ("false", Some("neither see nor change access rules"))] {
         let spec = Spec::new(Peer::Millrace)?
             .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
@@ -152,7 +152,7 @@ fn who_may_not_change_access_rules_is_told_so() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_certificate_is_told_of_before_it_ends() -> anyhow::Result<()> {
+fn an_expiring_certificate_is_reported() -> anyhow::Result<()> {
     let at = Secured::start()?;
     let lines = crate::command::user("SASL_SSL", "PLAIN", ("paul", "p=a,ul")) + &at.trust();
     let (well, text) = millrace(at.dir(), &at.both, &lines, &["doctor"]);
@@ -164,7 +164,7 @@ fn a_certificate_is_told_of_before_it_ends() -> anyhow::Result<()> {
     let broker = Broker::start(&spec.clone().expect_log("the certificate expires soon"))?;
     let (well, text) = millrace(spec.dir.path(), &at.both, &lines, &["doctor"]);
     assert!(!well && text.contains("the certificate of broker 0 runs out in 9 day(s)"), "{text}");
-    // Also where this client uses another listener.
+    // It is also reported to a client on another listener.
     let found = examine(spec.dir.path(), &broker.addr());
     has(&found, "warning", "the certificate of listener SSL,SASL_SSL of broker 0 runs out in 9 day(s)");
     broker.stop().map(|_| ())

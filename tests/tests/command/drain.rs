@@ -1,4 +1,4 @@
-//! A broker is emptied through a listener where sessions end sooner than the work.
+//! Drains a broker through a listener whose SASL sessions expire during the operation.
 
 use std::time::{Duration, Instant};
 
@@ -30,14 +30,14 @@ fn a_broker_of_a_secured_cluster_is_drained() -> anyhow::Result<()> {
     cluster.ids().into_iter().try_for_each(|id| cluster.spawn(id))?;
     cluster.wait_whole(LIMIT)?;
     cluster.create_topic("t", 4, 2, &[])?;
-    // Where one of the others stands still, the command has to wait for it.
+    // With another broker paused, the command has to wait.
     cluster.pause(3)?;
     let lines = user("SASL_PLAINTEXT", "PLAIN", ("paul", "secret"));
     let dir = cluster.spec(1).dir.path().to_owned();
     std::thread::scope(|scope| {
         let begin = Instant::now();
         let draining = scope.spawn(|| millrace(&dir, &addresses[0], &lines, &["broker", "drain", "2"]));
-        // Longer than two sessions last.
+        // Wait for more than two session lifetimes.
         while begin.elapsed() < Duration::from_millis(3 * SESSION_MS) && !draining.is_finished() {
             std::thread::sleep(Duration::from_millis(10));
         }

@@ -1,4 +1,4 @@
-//! `--dry-run` of changes that the protocol cannot try: what would be refused is refused, and nothing changes.
+//! `--dry-run` for requests without a validate-only flag: it changes nothing, and fails where the real command would.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::command::conventions::Person;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// What is typed, and what it would do.
+/// Each command and its expected output.
 const TRIED: [(&str, &str); 4] = [
     ("reassign start t 0 --replicas 3,1", "partition t-0 would move to 3,1\n"),
     ("leader elect t", "partition t-0 would have a new leader\n"),
@@ -19,7 +19,7 @@ const TRIED: [(&str, &str); 4] = [
     ("cluster add-controller 4 --address localhost:9093", "controller 4 would have a vote\n"),
 ];
 
-/// What the cluster refuses.
+/// Commands that the cluster rejects.
 const REFUSED: [&str; 8] = [
     "reassign start t 0 --replicas 1,9",
     "reassign start t 0 --replicas 1,1",
@@ -32,8 +32,8 @@ const REFUSED: [&str; 8] = [
 ];
 
 #[test]
-fn what_is_only_tried_changes_nothing_and_is_refused_as_it_would_be() -> anyhow::Result<()> {
-    // Leaders stay where they are until somebody asks.
+fn dry_runs_change_nothing_and_fail_like_real_runs() -> anyhow::Result<()> {
+    // Leaders move only on request.
     let plan = Plan::combined(Peer::Millrace, 3).controller(4).set("auto.leader.rebalance.enable", "false");
     let mut cluster = Cluster::start(&plan)?;
     cluster.wait_observer(4, LIMIT)?;
@@ -52,13 +52,13 @@ fn what_is_only_tried_changes_nothing_and_is_refused_as_it_would_be() -> anyhow:
             Ok((told["replicas"] == json!(replicas) && leads && in_sync).then_some(()))
         })
     };
-    // The first replica leads, until another one is the first.
+    // The first replica stays the leader after the assignment is reordered.
     does("topic create t --partitions 1 --replication-factor 2");
     does("reassign start t 0 --replicas 1,2");
     placed([1, 2], &[1, 2])?;
     does("leader elect t");
     placed([1, 2], &[1])?;
-    // An operation would let the first one lead.
+    // Use the raw request, because a CLI operation would also elect the preferred leader.
     assert_eq!(cluster.ask(|conn| conn.reassign("t", 0, Some(&[2, 1])))?, 0);
     placed([2, 1], &[1])?;
     let look = || ["topic describe t", "broker list", "reassign status", "cluster status"].map(&does).join("\n");
@@ -83,7 +83,7 @@ fn what_is_only_tried_changes_nothing_and_is_refused_as_it_would_be() -> anyhow:
 }
 
 #[test]
-fn records_are_only_looked_at() -> anyhow::Result<()> {
+fn dry_runs_neither_produce_nor_commit() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
     let home = tempfile::tempdir()?;
     std::fs::write(home.path().join("lines"), "one\ntwo\nthree\n")?;
@@ -97,7 +97,7 @@ fn records_are_only_looked_at() -> anyhow::Result<()> {
     assert!(does("produce t lines --dry-run").starts_with("3 record(s) would be written to t\n"));
     assert_eq!(does("consume t"), "");
     does("produce t lines");
-    // Whoever only looks finds the same again, and the group begins where it would have.
+    // A dry run commits no offsets, so the next run reads the same records.
     assert_eq!(does("consume t --group g --count 1"), "one\n");
     for _ in 0..2 {
         assert_eq!(does("consume t --group g --dry-run"), "two\nthree\n");

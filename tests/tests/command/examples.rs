@@ -1,5 +1,5 @@
-//! Every example that `--help` shows is run as a reader would: in a shell, against a new cluster that has what the example
-//! names. A new verb brings its own; `millrace reference` tells them.
+//! Runs every example from `--help` in a shell, against a new cluster with the example's prerequisites. The examples
+//! come from `millrace reference`, so those of a new verb are included.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -11,23 +11,23 @@ use millrace_tests::harness::{Peer, program, require};
 use serde_json::Value;
 
 const LIMIT: Duration = Duration::from_secs(60);
-/// What stands in examples for the address of a controller that follows.
+/// The placeholder in examples for an observer's address.
 const OBSERVER: &str = "node4:9093";
-/// What examples leave behind on a node that the next ones use too.
+/// Removes what an example leaves on a shared node.
 const CLEAN: [&str; 3] = [
     "millrace topic list -o name | xargs -r millrace topic delete --yes",
     "millrace group list -o name | xargs -r millrace group delete --yes",
     "millrace user list -o name | xargs -r millrace user delete --yes",
 ];
-/// Beginnings of examples for one node that Apache Kafka cannot do, with the reason.
+/// Prefixes of single-node examples that Apache Kafka does not support, with the reason.
 const NOT_IN_KAFKA: [(&str, &str); 4] = [
     ("millrace backup", "it has no snapshots"),
     ("millrace storage", "its data directories have another format"),
-    ("millrace configuration", "it has settings of single brokers, and no revisions"),
-    ("millrace operation", "what takes long is done by its clients"),
+    ("millrace configuration", "it has no configuration revisions"),
+    ("millrace operation", "its clients drive long-running operations"),
 ];
 
-/// An example, and what it needs.
+/// An example and its prerequisites.
 struct Example {
     line: String,
     given: Vec<String>,
@@ -50,16 +50,16 @@ fn examples() -> anyhow::Result<Vec<Example>> {
     .collect()
 }
 
-/// The nodes that the example is meant for, as `Stage` of the command describes them.
+/// Starts the nodes for an example's `Stage`.
 fn stage(peer: Peer, on: &str) -> anyhow::Result<Cluster> {
     let plan = match on {
-        // With access rules, and who does not log in stands over them.
+        // With an authorizer. Anonymous clients are super users.
         "node" => Plan::combined(peer, 1)
             .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
             .set("super.users", "User:ANONYMOUS"),
         "cluster" => Plan::combined(peer, 3),
         "observer" => Plan::combined(peer, 3).controller(4),
-        other => anyhow::bail!("no stage is called {other}"),
+        other => anyhow::bail!("unknown stage {other}"),
     };
     begin(&plan, on)
 }
@@ -72,7 +72,7 @@ fn begin(plan: &Plan, on: &str) -> anyhow::Result<Cluster> {
     Ok(cluster)
 }
 
-/// Runs a line in a shell that finds `millrace` and the cluster; `stop 3` stops a node.
+/// Runs a line in a shell that has `millrace` and the cluster's address. `stop 3` stops node 3.
 fn run(cluster: &mut Cluster, home: &Path, line: &str) -> anyhow::Result<()> {
     if let Some(node) = line.strip_prefix("stop ") {
         return cluster.stop(node.parse()?).map(|_| ());
@@ -104,7 +104,7 @@ fn run(cluster: &mut Cluster, home: &Path, line: &str) -> anyhow::Result<()> {
 fn try_out(cluster: &mut Cluster, example: &Example) -> anyhow::Result<()> {
     let home = tempfile::tempdir()?;
     require::program("kcat");
-    // Whoever types kcat in an example has said before where the cluster is.
+    // The kcat examples assume a configured bootstrap server.
     let settings = home.path().join(".config");
     std::fs::create_dir_all(&settings)?;
     std::fs::write(settings.join("kcat.conf"), format!("metadata.broker.list={}\n", cluster.bootstrap()))?;
@@ -114,7 +114,7 @@ fn try_out(cluster: &mut Cluster, example: &Example) -> anyhow::Result<()> {
 #[test]
 fn every_example_works() -> anyhow::Result<()> {
     let examples = examples()?;
-    assert!(examples.len() > 20, "only {} examples are told", examples.len());
+    assert!(examples.len() > 20, "only {} examples are listed", examples.len());
     let mut failed = Vec::new();
     for example in &examples {
         let outcome = stage(Peer::Millrace, &example.on).and_then(|mut cluster| try_out(&mut cluster, example));
@@ -124,7 +124,7 @@ fn every_example_works() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// JVMs take their time: all examples for a cluster share one, and those that cost it a broker come last.
+/// JVMs start slowly, so all cluster examples share one cluster. Those that stop a broker run last.
 #[test]
 fn the_examples_for_a_cluster_work_on_apache_kafka() -> anyhow::Result<()> {
     let all = examples()?;
@@ -142,11 +142,11 @@ fn the_examples_for_a_cluster_work_on_apache_kafka() -> anyhow::Result<()> {
         }
     }
     drop(cluster);
-    // A vote is given to the controller that follows, and then taken from it.
+    // The observer is added as a voter, then removed.
     let mut cluster = begin(&Plan::combined(Peer::Kafka, 1).dynamic().controller(4), "observer")?;
     for example in quorum {
         let example = Example { line: example.line.replace("-controller 3", "-controller 4"), ..example };
-        // Kafka's new controller follows before it answers others, and the command says then that it is to be repeated.
+        // Kafka's new controller fetches before it accepts connections. Until then, the command asks for a retry.
         let mut outcome = try_out(&mut cluster, &example);
         let begin = std::time::Instant::now();
         while begin.elapsed() < LIMIT
@@ -160,7 +160,7 @@ fn the_examples_for_a_cluster_work_on_apache_kafka() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// All examples for a single node share one as well.
+/// All single-node examples share one node.
 #[test]
 fn the_examples_for_one_node_work_on_apache_kafka() -> anyhow::Result<()> {
     let mut cluster = stage(Peer::Kafka, "node")?;
@@ -170,7 +170,7 @@ fn the_examples_for_one_node_work_on_apache_kafka() -> anyhow::Result<()> {
         match NOT_IN_KAFKA.iter().find(|(line, _)| example.line.starts_with(line)) {
             None => failed.extend(outcome.err().map(|error| format!("{error:#}"))),
             Some((line, why)) if outcome.is_ok() => {
-                failed.push(format!("{line} works on Kafka as well, and not: {why}"))
+                failed.push(format!("{line} works on Kafka, but is listed as unsupported: {why}"))
             }
             Some(_) => {}
         }

@@ -1,5 +1,5 @@
-//! What is printed, in each format: `formats/` shows it, a file for each noun. Programs read JSON, YAML and names, so that
-//! whatever changes there has to be meant; `UPDATE_EXPECT=1` writes the files anew.
+//! Compares every output format with the files in `formats/`, one per noun. Programs parse the JSON, YAML and name
+//! formats, so a change must be deliberate. `UPDATE_EXPECT=1` rewrites the files.
 
 use expect_test::expect_file;
 use millrace_tests::harness::{Broker, Peer, Spec};
@@ -12,7 +12,7 @@ use crate::command::groups::write;
 
 const FORMATS: [&str; 5] = ["table", "wide", "json", "yaml", "name"];
 
-/// A noun: what is there, and what is asked. Changes are tried only, so that each format tells the same.
+/// A noun's set-up and commands. Changes are dry runs, so that every format shows the same state.
 struct Noun {
     name: &'static str,
     given: &'static [&'static str],
@@ -152,13 +152,13 @@ const NOUNS: [Noun; 14] = [
     },
 ];
 
-/// What somebody types, and what he is told in each format.
+/// Runs each command in every format and returns the transcript.
 pub fn told(person: &Person<'_>, asked: &[&str]) -> anyhow::Result<String> {
     let mut told = String::new();
     for args in asked {
         for format in FORMATS {
             let (code, out, err) = person.told(&format!("{args} -o {format}"));
-            // The doctor has found something.
+            // Exit code 6 means that `doctor` has findings.
             anyhow::ensure!([0, 6].contains(&code) && err.is_empty(), "{args}: {code}\n{out}{err}");
             told += &format!("$ millrace {args} -o {format}\n{out}\n");
         }
@@ -166,12 +166,12 @@ pub fn told(person: &Person<'_>, asked: &[&str]) -> anyhow::Result<String> {
     Ok(told)
 }
 
-/// Whether a verb is among what is asked.
+/// Whether one of the commands uses `verb`.
 pub fn is_asked(verb: &str, asked: &[&str]) -> bool {
     asked.iter().any(|args| format!("{args} ").starts_with(&format!("{verb} ")))
 }
 
-/// The same text on each run: without the port, ids and moments of this one.
+/// Replaces the port, ids and timestamps with fixed values.
 pub fn steady(told: &str, port: u16) -> String {
     let told = Regex::new(r"\b[A-Za-z0-9_-]{22}\b").unwrap().replace_all(told, |found: &Captures<'_>| {
         let is_id = found[0].contains(|c: char| c.is_ascii_uppercase());
@@ -184,7 +184,7 @@ pub fn steady(told: &str, port: u16) -> String {
 }
 
 #[test]
-fn answers_are_what_programs_know() -> anyhow::Result<()> {
+fn output_matches_the_golden_files() -> anyhow::Result<()> {
     let spec = Spec::new(Peer::Millrace)?
         .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
         .set("super.users", "User:ANONYMOUS");

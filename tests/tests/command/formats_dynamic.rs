@@ -1,5 +1,5 @@
-//! What is printed of several nodes, of records, and where numbers are others on each machine; as `formats.rs` has it for all
-//! else.
+//! Golden output that varies between runs or machines: clusters, records and measurements. `formats.rs` covers the
+//! rest.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::command::conventions::Person;
 use crate::command::formats::{is_asked, steady, told};
 
 const LIMIT: Duration = Duration::from_secs(60);
-/// Of each answer: enough to know its shape.
+/// Lines kept of each output, enough to show its structure.
 const LINES: usize = 10;
 
 const OF_NODES: [&str; 8] = [
@@ -26,22 +26,22 @@ const OF_NODES: [&str; 8] = [
     "cluster add-controller 4 --address localhost:9093 --dry-run",
     "doctor",
 ];
-/// When broker 3 is lost.
+/// Run while broker 3 is down.
 const OF_FAULTS: [&str; 4] = ["doctor", "cluster status", "broker list", "broker remove 3 --dry-run"];
-/// While somebody reads.
+/// Run while the group has a member.
 const OF_MEMBERS: [&str; 2] = ["group describe billing", "group explain billing"];
 const OF_RECORDS: [&str; 1] = ["produce coffees cups --partition 0"];
-/// `consume` has formats of its own.
+/// `consume` has its own formats.
 const RECORDS: [&str; 3] = ["text --keys", "json", "raw"];
 const WITH_NUMBERS: [&str; 3] = ["broker log-dirs", "bench --seconds 1", "api-versions"];
 
-/// Whether the answers of a verb are looked at here.
+/// Whether this module checks the output of `verb`.
 pub fn asks(verb: &str) -> bool {
     [&OF_NODES[..], &OF_FAULTS, &OF_RECORDS, &WITH_NUMBERS].iter().any(|asked| is_asked(verb, asked))
 }
 
 #[test]
-fn answers_about_several_nodes() -> anyhow::Result<()> {
+fn cluster_output_matches_the_golden_files() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3).controller(4))?;
     let home = tempfile::tempdir()?;
     let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.bootstrap())] };
@@ -61,7 +61,7 @@ fn answers_about_several_nodes() -> anyhow::Result<()> {
     };
     expect_file!["formats/nodes.txt"].assert_eq(&steady(&cluster, told(&person, &OF_NODES)?));
     cluster.kill9(3)?;
-    cluster.wait("all that is wrong then", LIMIT, |_| {
+    cluster.wait("both findings about node 3", LIMIT, |_| {
         let told = person.told("doctor").1;
         Ok((told.contains("broker 3 does not work") && told.contains("controller 3 is")).then_some(()))
     })?;
@@ -70,7 +70,7 @@ fn answers_about_several_nodes() -> anyhow::Result<()> {
 }
 
 #[test]
-fn answers_about_records_and_with_other_numbers() -> anyhow::Result<()> {
+fn record_and_measurement_output_matches_the_golden_files() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::Millrace)?)?;
     let home = tempfile::tempdir()?;
     std::fs::write(home.path().join("cups"), "one\ntwo\n")?;
@@ -111,7 +111,7 @@ fn answers_about_records_and_with_other_numbers() -> anyhow::Result<()> {
     broker.stop().map(|_| ())
 }
 
-/// The text with the same number in all places, and without the room that the numbers took.
+/// Replaces paths, numbers and units with fixed values, and collapses padding.
 fn shape(told: &str) -> String {
     let rules =
         [(r#"([ :"])/[\w./-]+"#, "$1/data"), (r"\b\d+(\.\d+)?\b", "1"), (r"\b[KMGT]iB\b", "B"), (r"(\S) +", "$1 ")];

@@ -1,4 +1,4 @@
-//! `millrace consume --group` is a member like any other.
+//! `millrace consume --group` is a regular group member.
 
 use std::process::{Child, Stdio};
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::command::records::{command, shell};
 const LIMIT: Duration = Duration::from_secs(60);
 
 #[test]
-fn a_group_goes_on_where_it_stopped_whoever_reads() -> anyhow::Result<()> {
+fn committed_offsets_are_shared_with_other_clients() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
     let home = tempfile::tempdir()?;
     let run = |line: &str| shell(home.path(), &broker.addr(), line);
@@ -27,9 +27,9 @@ fn a_group_goes_on_where_it_stopped_whoever_reads() -> anyhow::Result<()> {
     broker.stop().map(|_| ())
 }
 
-/// The broker that looks after the group is killed: the member finds its place with the next one.
+/// The coordinator is killed, and the member rejoins at the new one.
 #[test]
-fn a_member_outlives_its_coordinator() -> anyhow::Result<()> {
+fn a_member_survives_a_coordinator_failover() -> anyhow::Result<()> {
     let mut cluster =
         Cluster::start(&Plan::combined(Peer::from_env(), 3).set("offsets.topic.replication.factor", "3"))?;
     cluster.create_topic("t", 1, 3, &[])?;
@@ -53,7 +53,7 @@ fn a_member_outlives_its_coordinator() -> anyhow::Result<()> {
 }
 
 #[test]
-fn partitions_are_shared_and_given_back_at_ctrl_c() -> anyhow::Result<()> {
+fn partitions_are_shared_and_released_on_ctrl_c() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
     let (home, address) = (tempfile::tempdir()?, broker.addr());
     let run = |line: &str| shell(home.path(), &address, line);
@@ -65,7 +65,7 @@ fn partitions_are_shared_and_given_back_at_ctrl_c() -> anyhow::Result<()> {
     let seen = |file: &str| std::fs::read_to_string(home.path().join(file)).unwrap().lines().count();
     let mut ours = start("millrace consume t --group g --follow", "ours")?;
     let mut theirs = start("kcat -b $B -q -u -G g -X auto.offset.reset=earliest t", "theirs")?;
-    // One record for each partition, until both have their share.
+    // Produce one record per partition until both members have read something.
     let round = "for at in 0 1 2 3; do echo x | millrace produce t -p $at > /dev/null; done";
     wait_for("both members to read", LIMIT, || {
         run(round);

@@ -1,4 +1,4 @@
-//! Groups: how far they are behind, and other places to go on at. `PEER=kafka` tries it against Apache Kafka.
+//! `millrace group`: lag and offset resets. `PEER=kafka` validates the tests.
 
 use std::process::Stdio;
 
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::command::conventions::Person;
 
-/// When the first record was written, in milliseconds since 1970; three more follow, a minute apart.
+/// The first record's timestamp in ms. Three more follow, a minute apart.
 const BEGIN: i64 = 1_700_000_000_000;
 const APART: i64 = 60_000;
 
@@ -23,14 +23,14 @@ pub fn write(conn: &mut Conn, topic: &str, count: i64) -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_group_goes_on_where_it_is_told_to() -> anyhow::Result<()> {
+fn offsets_are_reset_and_lag_is_explained() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
     let home = tempfile::tempdir()?;
     let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
-    // Records as old as these would be deleted soon.
+    // Retention would otherwise delete these old records.
     assert_eq!(person.told("topic create orders --config retention.ms=-1").0, 0);
     write(&mut Conn::open(broker.port())?, "orders", 4)?;
-    // A group that does not exist yet can begin anywhere.
+    // Offsets can be set for a group that does not exist yet.
     let reset = |args: &str| {
         let told = person.asks(&format!("group reset-offsets billing {args}"));
         let moved = told["partitions"].as_array().unwrap().first().cloned().unwrap_or_default();
@@ -65,7 +65,7 @@ fn a_group_goes_on_where_it_is_told_to() -> anyhow::Result<()> {
 }
 
 #[test]
-fn members_are_seen_and_stand_in_the_way() -> anyhow::Result<()> {
+fn active_members_are_shown_and_block_reset_and_delete() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
     let home = tempfile::tempdir()?;
     let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
@@ -85,7 +85,7 @@ fn members_are_seen_and_stand_in_the_way() -> anyhow::Result<()> {
     let seen = explained(&|told| told["state"] == "Stable");
     let refusals = ["reset-offsets billing --to-latest --yes", "delete billing --yes"]
         .map(|verb| person.told(&format!("group {verb}")));
-    // At SIGTERM it leaves the group.
+    // kcat leaves the group on SIGTERM.
     proc::signal(reader.id(), rustix::process::Signal::TERM)?;
     reader.wait()?;
     let gone = explained(&|told| told["state"] == "Empty")?;
@@ -95,7 +95,7 @@ fn members_are_seen_and_stand_in_the_way() -> anyhow::Result<()> {
     for (code, _, err) in refusals {
         assert!(code == 1 && err.contains("1 member(s)") && err.contains("Stop them first"), "{code} {err}");
     }
-    // Only Millrace tells why a group rebalanced.
+    // Only Millrace reports the reason for a rebalance.
     let reasons = [&told, &gone].map(|told| told["last_rebalance"]["reason"].as_str().unwrap_or("-"));
     let expected = match Peer::from_env() {
         Peer::Millrace => ["client till at 127.0.0.1 joined", "client till at 127.0.0.1 left"],

@@ -1,4 +1,4 @@
-//! Addresses and files as people have them: copied from other tools, or saved on Windows.
+//! Real-world input: addresses copied from other tools, and files saved on Windows.
 
 use std::net::TcpListener;
 
@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use crate::command::records::{command, shell};
 
-/// A broker with the topic `t`, and a shell beside it.
+/// A broker with the topic `t`, and a shell.
 struct Desk {
     broker: Broker,
     home: TempDir,
@@ -32,7 +32,7 @@ impl Desk {
 }
 
 #[test]
-fn addresses_lead_to_the_cluster_that_is_meant_or_to_none() -> anyhow::Result<()> {
+fn bootstrap_addresses_are_normalized_or_rejected() -> anyhow::Result<()> {
     let http = format!("127.0.0.1:{}", free_port()?);
     let desk = Desk::start(&Spec::new(Peer::Millrace)?.set("http.listeners", &http))?;
     assert_eq!(desk.run("millrace topic list -o name -b PLAINTEXT://$B"), "t\n");
@@ -46,7 +46,7 @@ fn addresses_lead_to_the_cluster_that_is_meant_or_to_none() -> anyhow::Result<()
 }
 
 #[test]
-fn a_server_that_hangs_does_not_hold_up_the_next_one() -> anyhow::Result<()> {
+fn an_unresponsive_bootstrap_server_does_not_block_the_next() -> anyhow::Result<()> {
     let desk = Desk::start(&Spec::new(Peer::from_env())?)?;
     let hangs = TcpListener::bind("127.0.0.1:0")?;
     let silent = hangs.local_addr()?;
@@ -56,7 +56,7 @@ fn a_server_that_hangs_does_not_hold_up_the_next_one() -> anyhow::Result<()> {
 }
 
 #[test]
-fn settings_are_read_however_they_were_saved() -> anyhow::Result<()> {
+fn properties_files_are_read_in_any_common_encoding() -> anyhow::Result<()> {
     let desk = Desk::start(&Spec::new(Peer::Millrace)?)?;
     let savings = [r"sed '1s/^/\xef\xbb\xbf/'", "iconv -f UTF-8 -t UTF-16", "iconv -f UTF-8 -t ISO-8859-1"];
     for (number, saving) in savings.iter().enumerate() {
@@ -72,14 +72,14 @@ fn settings_are_read_however_they_were_saved() -> anyhow::Result<()> {
 }
 
 #[test]
-fn bytes_that_are_no_text_are_no_password() -> anyhow::Result<()> {
+fn a_password_must_be_utf_8() -> anyhow::Result<()> {
     let desk = Desk::start(&Spec::new(Peer::from_env())?)?;
     desk.is_refused(r"printf '\x9c\n\xf0\x01' | millrace user create ann", 1, "UTF-8");
     desk.broker.stop().map(drop)
 }
 
 #[test]
-fn a_setting_of_several_lines_is_revised_as_a_whole() -> anyhow::Result<()> {
+fn a_multi_line_setting_is_replaced_as_a_whole() -> anyhow::Result<()> {
     let desk = Desk::start(&Spec::new(Peer::Millrace)?)?;
     desk.run(r"printf 'metrics.exclude.topics=first,\\\n  second\n' | millrace configuration create c -f -");
     desk.run("millrace configuration revise c -c metrics.exclude.topics=third");
@@ -89,7 +89,7 @@ fn a_setting_of_several_lines_is_revised_as_a_whole() -> anyhow::Result<()> {
 }
 
 #[test]
-fn marks_and_line_ends_of_windows_are_no_part_of_records() -> anyhow::Result<()> {
+fn byte_order_marks_and_crlf_are_stripped_from_records() -> anyhow::Result<()> {
     let desk = Desk::start(&Spec::new(Peer::from_env())?)?;
     desk.run(r"printf '\xef\xbb\xbfa\r\n\r\nb' | millrace produce t");
     desk.run(r#"printf '\xef\xbb\xbf{"value":"c"}\r\n\r\n{"value":"d"}\n\n' | millrace produce t --format json"#);
@@ -105,7 +105,7 @@ fn marks_and_line_ends_of_windows_are_no_part_of_records() -> anyhow::Result<()>
 }
 
 #[test]
-fn names_that_clients_choose_do_not_steer_the_terminal() -> anyhow::Result<()> {
+fn control_characters_in_client_chosen_names_are_escaped() -> anyhow::Result<()> {
     let desk = Desk::start(&Spec::new(Peer::from_env())?.set("group.initial.rebalance.delay.ms", "0"))?;
     let name = r"$'x\e[2J\nbilling'";
     desk.run(&format!("echo a | millrace produce t; millrace consume t --group {name}"));

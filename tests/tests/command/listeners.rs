@@ -1,4 +1,4 @@
-//! A broker with a listener of each kind, and the way into each.
+//! The CLI connects to a listener of each security protocol.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use crate::command::{PLAIN, millrace, user};
 
 const KINDS: [&str; 3] = ["SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 
-/// One broker, the addresses of its listeners, and who signs certificates for it.
+/// A broker, its listeners' addresses and its CA.
 pub struct Secured {
     pub broker: Broker,
     pub ssl: String,
@@ -19,7 +19,7 @@ pub struct Secured {
 }
 
 impl Secured {
-    /// The listener with TLS alone wants certificates; `paul` can log in, and `alice` with SCRAM.
+    /// The SSL listener requires client certificates. `paul` authenticates with PLAIN, and `alice` with SCRAM.
     pub fn start() -> anyhow::Result<Secured> {
         let spec = Spec::new(Peer::from_env())?;
         let authority = Authority::new(&spec.dir.path().join("certs"), "authority");
@@ -72,14 +72,14 @@ impl Secured {
         self.broker.spec.dir.path()
     }
 
-    /// The lines for a client that trusts this broker's authority.
+    /// Client properties that trust the broker's CA.
     pub fn trust(&self) -> String {
         format!("ssl.truststore.type=PEM\nssl.truststore.location={}\n", self.authority.file)
     }
 }
 
 #[test]
-fn every_listener_lets_its_clients_in() -> anyhow::Result<()> {
+fn the_cli_connects_with_every_security_protocol() -> anyhow::Result<()> {
     let at = Secured::start()?;
     let (trust, duke) = (at.trust(), at.authority.issue("duke"));
     let p12 = format!("{duke}.p12");
@@ -104,11 +104,11 @@ fn every_listener_lets_its_clients_in() -> anyhow::Result<()> {
         assert!(made, "{lines}: {text}");
         let (seen, text) = run(&["topic", "describe", &topic]);
         assert!(seen && text.contains(&topic), "{lines}: {text}");
-        // This one connects to the address that the broker tells.
+        // This command connects to the advertised address.
         let (listed, text) = run(&["group", "list"]);
         assert!(listed && text.starts_with("GROUP"), "{lines}: {text}");
     }
-    // What else an application keeps in its file does no harm, and what no client of this kind has is named.
+    // Other application properties are harmless, and those without effect are reported.
     let more = format!("{}bootstrap.servers=nowhere:1\nretries=7\nacks=all\n", ways[2].1);
     let (listed, text) = millrace(at.dir(), &at.sasl, &more, &["topic", "list"]);
     assert!(listed && text.contains("without effect here: acks\n"), "{text}");

@@ -1,5 +1,5 @@
-//! `millrace` as operators of secured clusters run it: with the `client.properties` that their applications have. The tests
-//! about one broker can be tried against Apache Kafka with `PEER=kafka`.
+//! Tests of the `millrace` CLI, including secured clusters with an application's `client.properties`. `PEER=kafka` runs
+//! the single-broker tests against Apache Kafka.
 
 mod chapter;
 mod connection_errors;
@@ -31,7 +31,7 @@ use millrace_tests::harness;
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 
-/// Runs `millrace` with these lines as its file; whether it succeeded, and what it printed.
+/// Runs `millrace` with `lines` as its command config. Returns whether it succeeded, and its output.
 fn millrace(dir: &Path, address: &str, lines: &str, args: &[&str]) -> (bool, String) {
     let file = dir.join("client.properties");
     std::fs::write(&file, lines).unwrap();
@@ -42,7 +42,7 @@ fn millrace(dir: &Path, address: &str, lines: &str, args: &[&str]) -> (bool, Str
     (done.status.success(), String::from_utf8(text).unwrap())
 }
 
-/// The lines of a user with a password.
+/// Client properties for a user with a password.
 fn user(protocol: &str, mechanism: &str, (name, password): (&str, &str)) -> String {
     let module = match mechanism {
         "PLAIN" => PLAIN,

@@ -1,4 +1,4 @@
-//! Somebody at a narrow terminal moves a partition, sees how far that is, presses Ctrl-C, and comes back to it.
+//! Progress display of a reassignment: in a narrow terminal, after Ctrl-C, and when followed again.
 
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::Peer;
@@ -11,22 +11,21 @@ use crate::command::terminal::CTRL_C;
 
 const COLUMNS: u16 = 60;
 
-/// The lines that the screen has shown, also those that were written over, without colors and movements, and without the
-/// terminal's own echo of Ctrl-C, which stands where the cursor is.
+/// All lines that the screen showed, including overwritten ones, without escape sequences or the echo of Ctrl-C.
 fn lines(screen: &str) -> Vec<String> {
     let plain = Regex::new(r"\x1b\[[0-9;?]*[A-Za-z]").unwrap().replace_all(screen, "").into_owned();
     plain.replace("^C", "").split(['\r', '\n']).map(str::to_owned).collect()
 }
 
 #[test]
-fn a_move_goes_on_after_ctrl_c_and_can_be_watched_again() -> anyhow::Result<()> {
+fn a_reassignment_continues_after_ctrl_c_and_can_be_followed_again() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3))?;
     let home = tempfile::tempdir()?;
     let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.bootstrap())] };
     let run = |line: &str| shell(home.path(), &cluster.bootstrap(), line);
     run("millrace topic create orders --partitions 1 --replication-factor 1 --config retention.ms=-1");
     run("millrace reassign start orders 0 --replicas 1");
-    // Eight seconds' worth.
+    // Eight seconds of data at the throttled rate.
     run("head -c 6000000 /dev/urandom | base64 | millrace produce orders");
     let moves = "reassign start orders 0 --replicas 2 --throttle 1";
     let (code, screen) = person.at_narrow_terminal(COLUMNS, moves, &[("s left", CTRL_C)]);
@@ -37,28 +36,28 @@ fn a_move_goes_on_after_ctrl_c_and_can_be_watched_again() -> anyhow::Result<()> 
     assert!(screen.contains("millrace: interrupted") && screen.contains("Operation 2 goes on"), "{screen}");
     let told = person.asks("operation describe 2");
     assert_eq!((&told["state"], &told["steps"][0]["state"]), (&json!("running"), &json!("0 of 1 replica(s) in place")));
-    // One partition of one says nothing about the end: the bytes do.
+    // With one partition, only the byte count gives an estimate.
     let left = told["left_bytes"].as_u64().unwrap_or(0);
     assert!((1..9_000_000).contains(&left) && told["expected_end_ms"].is_i64(), "{told}");
-    // How much that is, only the broker knows that takes the replica.
+    // Only the target broker knows the remaining bytes.
     cluster.kill9(2)?;
     let told = person.asks("operation describe 2");
     assert_eq!((&told["state"], &told["expected_end_ms"]), (&json!("running"), &json!(null)), "{told}");
     cluster.start_node(2)?;
-    // Whoever comes back sees it to its end; where there is room for it, with the rate.
+    // `--follow` waits for completion, and shows the rate if the terminal is wide enough.
     let (code, screen) = person.at_narrow_terminal(100, "operation describe 2 --follow", &[]);
     assert!(code == 0 && screen.contains("done"), "{code} {screen}");
     let bar = Regex::new(r"^=*>? *0 % of the partitions, .+ MiB/.+ MiB, .+iB/s, \d+s left *$")?;
     let shown = lines(&screen);
     assert!(shown.iter().any(|line| bar.is_match(line) && line.chars().count() <= 100), "{shown:#?}");
     assert_eq!(person.asks("topic describe orders")[0]["partitions"][0]["replicas"], json!([2]));
-    // What was only made for a measurement does not stay.
+    // An interrupted benchmark deletes its topic.
     let (code, screen) = person.at_terminal("bench --seconds 60", &[("left", CTRL_C)]);
     assert!(code == 130 && person.told("topic list -o name").1 == "orders\n", "{code} {screen}");
     // Tables fit as well.
     let (_, screen) = person.at_narrow_terminal(COLUMNS, "broker log-dirs", &[]);
     assert!(lines(&screen).iter().all(|line| line.chars().count() <= COLUMNS.into()), "{screen}");
-    // Who has to wait for a leader learns that before the time is over.
+    // A producer reports a missing leader before it times out.
     cluster.kill9(2)?;
     let (settings, cup) = (home.path().join("client.properties"), home.path().join("cup"));
     std::fs::write(&settings, format!("bootstrap.servers={}\ndelivery.timeout.ms=6000\n", cluster.bootstrap()))?;

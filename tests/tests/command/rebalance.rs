@@ -1,4 +1,4 @@
-//! Replicas are spread, added and taken back. `PEER=kafka` tries it against Apache Kafka.
+//! `millrace rebalance` spreads, adds and removes replicas. `PEER=kafka` validates the tests.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +22,7 @@ fn shares(cluster: &Cluster) -> anyhow::Result<(BTreeMap<i32, usize>, BTreeMap<i
 }
 
 #[test]
-fn everything_is_spread_within_a_limit_and_stays_readable() -> anyhow::Result<()> {
+fn a_throttled_rebalance_spreads_replicas_and_keeps_all_records() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     let home = tempfile::tempdir()?;
     let address = cluster.bootstrap();
@@ -54,19 +54,19 @@ fn everything_is_spread_within_a_limit_and_stays_readable() -> anyhow::Result<()
         let (replicas, leaders) = shares(cluster)?;
         Ok((replicas.get(&3) >= Some(&3) && leaders.get(&3) >= Some(&1)).then_some(()))
     })?;
-    // No limit is left behind.
+    // The throttle is removed afterwards.
     assert!(!run("millrace topic describe t").contains("throttled"));
     assert_eq!(run("millrace consume t | sort -n | uniq | wc -l").trim(), "50000");
     Ok(())
 }
 
 #[test]
-fn fewer_replicas_are_the_way_out_when_a_broker_is_lost() -> anyhow::Result<()> {
+fn the_replication_factor_can_be_lowered_after_losing_a_broker() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     let home = tempfile::tempdir()?;
     cluster.create_topic("t", 6, 3, &[])?;
     cluster.kill9(3)?;
-    cluster.wait("the end of broker 3", LIMIT, |cluster| {
+    cluster.wait("broker 3 to be fenced", LIMIT, |cluster| {
         let known = cluster.ask(|conn| conn.brokers())?;
         Ok((!known.contains(&3)).then_some(()))
     })?;

@@ -1,4 +1,4 @@
-//! Records go in and come out as other clients write and read them. `PEER=kafka` tries it against Apache Kafka.
+//! `millrace produce` and `consume` interoperate with other clients. `PEER=kafka` validates the tests.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// A shell that finds `millrace` and the cluster; what it prints.
+/// Runs a line in a shell that has `millrace` and the cluster's address. Returns its stdout.
 pub fn shell(home: &Path, address: &str, line: &str) -> String {
     let done = command(home, address, line).output().unwrap();
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
@@ -30,7 +30,7 @@ pub fn command(home: &Path, address: &str, line: &str) -> Command {
     let mut command = Command::new("bash");
     command.args(["-eo", "pipefail", "-c", line]).current_dir(home).stdin(Stdio::null());
     command.env("PATH", path).env("HOME", home).env("MILLRACE_BOOTSTRAP_SERVER", address).env("B", address);
-    // Cargo names folders there in which kcat would find another librdkafka than its own.
+    // Cargo's library path would make kcat load the tests' librdkafka instead of its own.
     command.env_remove("LD_LIBRARY_PATH");
     command
 }
@@ -49,7 +49,7 @@ fn commands_that_would_lose_data_by_mistake_are_refused() -> anyhow::Result<()> 
 }
 
 #[test]
-fn other_clients_read_what_is_written_and_the_other_way_round() -> anyhow::Result<()> {
+fn records_round_trip_with_kcat_in_every_codec() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
     let home = tempfile::tempdir()?;
     let run = |line: &str| shell(home.path(), &broker.addr(), line);
@@ -61,7 +61,7 @@ fn other_clients_read_what_is_written_and_the_other_way_round() -> anyhow::Resul
         assert!(written.starts_with(&format!("2 record(s) written to {codec}\n")), "{written}");
         let read = run(&format!("kcat -b $B -C -e -q -t {codec} -f '%k|%S|%s|%h\\n' | sort"));
         assert_eq!(read, "ann|8|a coffee|at=bar,at=2\nbob|-1||at=bar,at=2\n", "{codec}");
-        // Keys go where applications put them.
+        // Keys are partitioned with murmur2, as in Java clients.
         run(&format!(
             "printf 'ann:more\\nbob:more\\n' | kcat -b $B -P -t {codec} -K : -z {codec} -X partitioner=murmur2_random"
         ));
@@ -79,7 +79,7 @@ fn other_clients_read_what_is_written_and_the_other_way_round() -> anyhow::Resul
 }
 
 #[test]
-fn places_by_offset_time_and_count() -> anyhow::Result<()> {
+fn ranges_are_selected_by_offset_time_and_count() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
     let home = tempfile::tempdir()?;
     let run = |line: &str| shell(home.path(), &broker.addr(), line);
@@ -104,7 +104,7 @@ fn places_by_offset_time_and_count() -> anyhow::Result<()> {
         let read = run(&format!("millrace consume t {args}"));
         assert_eq!(read.split_whitespace().collect::<Vec<_>>().join(" "), expected, "{args}");
     }
-    // A reader that has seen enough ends it, and so does whoever follows.
+    // A closed pipe ends the command, even with `--follow`.
     assert_eq!(run("millrace consume t --follow | head -1"), "0\n");
     run("millrace topic trim t --before 4 --yes");
     assert_eq!(run("millrace consume t --count 1"), "4\n");
@@ -117,7 +117,7 @@ fn places_by_offset_time_and_count() -> anyhow::Result<()> {
 }
 
 #[test]
-fn whoever_writes_is_told_how_far_it_went() -> anyhow::Result<()> {
+fn an_interrupted_produce_reports_the_records_written() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
     let home = tempfile::tempdir()?;
     let run = |line: &str| shell(home.path(), &broker.addr(), line);
@@ -131,7 +131,7 @@ fn whoever_writes_is_told_how_far_it_went() -> anyhow::Result<()> {
         out.starts_with("2 record(s) written") && err.contains("standard input: line 3: unknown field"),
         "{out}{err}"
     );
-    // Each line is written as it comes, and Ctrl-C ends between two of them.
+    // Each line is produced as it arrives, and Ctrl-C stops between lines.
     let mut writing = command(home.path(), &broker.addr(), "exec millrace produce t");
     let mut writing = writing.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
     let mut keys = writing.stdin.take().unwrap();
@@ -144,9 +144,9 @@ fn whoever_writes_is_told_how_far_it_went() -> anyhow::Result<()> {
     broker.stop().map(|_| ())
 }
 
-/// What a transaction takes back is not shown. Apache Kafka has some.
+/// Uses Apache Kafka, which supports transactions.
 #[test]
-fn transactions_are_seen_as_applications_see_them() -> anyhow::Result<()> {
+fn aborted_records_are_hidden_by_default() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::Kafka)?)?;
     let home = tempfile::tempdir()?;
     let run = |line: &str| shell(home.path(), &broker.addr(), line);
@@ -176,14 +176,14 @@ fn transactions_are_seen_as_applications_see_them() -> anyhow::Result<()> {
     broker.stop().map(|_| ())
 }
 
-/// The leader is killed while records are written: each is there once, and in order.
+/// The leader is killed during production. Each record must appear once, in order.
 #[test]
-fn nothing_is_lost_or_doubled_when_a_leader_dies() -> anyhow::Result<()> {
+fn a_leader_kill_loses_and_duplicates_nothing() -> anyhow::Result<()> {
     const COUNT: u32 = 30_000;
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     cluster.create_topic("t", 1, 3, &[("min.insync.replicas", "2")])?;
     let home = tempfile::tempdir()?;
-    // A pipe that takes its time, so that there are many batches.
+    // A slow pipe produces many batches.
     let line = format!(
         "for at in $(seq 0 1000 {}); do seq $((at + 1)) $((at + 1000)); sleep 0.05; done | millrace produce t",
         COUNT - 1000

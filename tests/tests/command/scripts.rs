@@ -9,7 +9,7 @@ use crate::command::conventions::Person;
 
 const SCRIPTS: [&str; 6] = ["acls", "configs", "console-consumer", "console-producer", "consumer-groups", "topics"];
 
-/// What such a container does, line by line, and what is printed at last.
+/// A typical set-up script. The test checks the output after `---`.
 const SET_UP: &str = r#"
 set -e
 at="--bootstrap-server $KAFKA"
@@ -33,7 +33,7 @@ echo ---
 "#;
 
 #[test]
-fn a_set_up_container_for_kafka_does_its_work() -> anyhow::Result<()> {
+fn a_set_up_script_for_kafka_works() -> anyhow::Result<()> {
     let spec = Spec::new(Peer::Millrace)?
         .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
         .set("super.users", "User:ANONYMOUS");

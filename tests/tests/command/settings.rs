@@ -1,4 +1,4 @@
-//! Settings and quotas, as people change them and programs read them. `PEER=kafka` tries it against Apache Kafka.
+//! `millrace config` and `millrace quota`. `PEER=kafka` validates the tests.
 
 use millrace_tests::harness::{Broker, Peer, Spec};
 use serde_json::json;
@@ -18,10 +18,10 @@ fn settings_are_changed_explained_and_compared() -> anyhow::Result<()> {
     };
     does("topic create orders");
     does("topic create payments");
-    // Nothing changes in a dry run, and a wrong value changes nothing at all.
+    // Neither a dry run nor a request with one invalid value changes anything.
     let tried = does("config set topic orders retention.ms=5000 --dry-run");
     assert!(tried.starts_with("topic orders would have 1 changed setting(s)\n"), "{tried}");
-    // Who keeps records for a shorter time loses some.
+    // Shortening retention deletes records, so it needs confirmation.
     for change in ["config set topic orders retention.ms=5000", "topic alter orders --config retention.bytes=5000"] {
         let (code, _, err) = person.told(change);
         assert!(code == 2 && err.contains("older records are deleted") && err.contains("--yes"), "{code} {err}");
@@ -42,7 +42,7 @@ fn settings_are_changed_explained_and_compared() -> anyhow::Result<()> {
     assert!(one["documentation"].as_str().is_some_and(|text| text.len() > 20 && !text.contains('<')), "{one}");
     let differences = person.asks("config diff topic orders payments");
     assert_eq!(differences["settings"], json!([{"key": "retention.ms", "value": "5000", "other": "86400000"}]));
-    // What holds without it is what the broker has.
+    // After `unset`, the broker's default applies.
     let back = person.asks("config unset topic orders retention.ms");
     assert_eq!(back["settings"], json!([{"key": "retention.ms", "before": "5000", "value": "86400000"}]));
     assert_eq!(does("config get topic orders retention.ms"), "retention.ms=86400000\n");
@@ -51,7 +51,7 @@ fn settings_are_changed_explained_and_compared() -> anyhow::Result<()> {
     does("config set broker 0 log.cleaner.threads=3");
     let threads = &person.asks("config explain broker 0 log.cleaner.threads")[0];
     assert_eq!((&threads["value"], &threads["source"]), (&json!("3"), &json!("dynamic_broker_config")), "{threads}");
-    // Clusters begin with min.insync.replicas.
+    // A new cluster already has min.insync.replicas in this list.
     assert!(does("config list cluster -o name").lines().any(|key| key == "log.cleaner.threads"));
     does("config unset broker 0 log.cleaner.threads");
     assert_eq!(does("config get broker 0 log.cleaner.threads"), "log.cleaner.threads=2\n");
@@ -75,7 +75,7 @@ fn settings_are_changed_explained_and_compared() -> anyhow::Result<()> {
 }
 
 #[test]
-fn loggers_are_settings_of_a_broker() -> anyhow::Result<()> {
+fn logger_levels_are_set_and_unset() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::Millrace)?)?;
     let home = tempfile::tempdir()?;
     let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
@@ -87,7 +87,7 @@ fn loggers_are_settings_of_a_broker() -> anyhow::Result<()> {
 }
 
 #[test]
-fn quotas_are_for_users_clients_both_and_addresses() -> anyhow::Result<()> {
+fn quotas_are_set_for_users_clients_and_addresses() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
     let home = tempfile::tempdir()?;
     let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };

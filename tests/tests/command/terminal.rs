@@ -1,4 +1,4 @@
-//! A terminal with somebody at it.
+//! Runs a program in a pseudo-terminal.
 
 use std::fs::File;
 use std::io::Read;
@@ -13,11 +13,11 @@ use rustix::termios::{Winsize, tcsetwinsize};
 
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// Nobody has to ask for this one.
 pub const CTRL_C: &str = "\x03";
 
-/// Runs a program at a terminal of so many columns, and types an answer to each of its questions: what the screen shows
-/// then, and the keys; those without a question are typed before the program begins. Returns the exit code, and everything that the screen has shown.
+/// Runs a program in a terminal of `columns` columns. `dialog` holds prompts and the keys to type when each appears.
+/// Leading entries with an empty prompt are typed before the program starts. Returns the exit code and all screen
+/// output.
 pub fn run(command: &Command, columns: u16, talk: &[(&str, &str)]) -> anyhow::Result<(i32, String)> {
     let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
     let ours = openpt(flags)?;
@@ -25,7 +25,7 @@ pub fn run(command: &Command, columns: u16, talk: &[(&str, &str)]) -> anyhow::Re
     unlockpt(&ours)?;
     tcsetwinsize(&ours, Winsize { ws_row: 24, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 })?;
     let theirs = ioctl_tiocgptpeer(&ours, flags)?;
-    // The program belongs to the terminal, so that keys can end it.
+    // Make it the controlling terminal, so that Ctrl-C sends SIGINT.
     let mut attached = Command::new("setsid");
     attached.args(["--ctty", "--wait"]).arg(command.get_program()).args(command.get_args()).env_clear();
     attached.envs(command.get_envs().filter_map(|(key, value)| Some((key, value?))));
@@ -36,7 +36,7 @@ pub fn run(command: &Command, columns: u16, talk: &[(&str, &str)]) -> anyhow::Re
         rustix::io::write(&ours, keys.as_bytes())?;
     }
     let mut child = attached.spawn()?;
-    // The screen ends when nobody has it any more.
+    // Reads end only once every handle to the terminal's other side is closed.
     drop(attached);
     let screen = Arc::new(Mutex::new(Vec::new()));
     let (mut shown, seen) = (File::from(ours.try_clone()?), screen.clone());
@@ -51,7 +51,7 @@ pub fn run(command: &Command, columns: u16, talk: &[(&str, &str)]) -> anyhow::Re
         wait_for(question, LIMIT, || Ok(text().contains(question).then_some(())))?;
         rustix::io::write(&ours, keys.as_bytes())?;
     }
-    let done = wait_for("the end of the program", LIMIT, || Ok(child.try_wait()?))?;
+    let done = wait_for("the program to exit", LIMIT, || Ok(child.try_wait()?))?;
     watching.join().unwrap();
     Ok((done.code().unwrap_or(-1), text()))
 }

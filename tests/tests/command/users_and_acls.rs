@@ -1,5 +1,4 @@
-//! Users and access rules: what the command makes of them is what the brokers do. `PEER=kafka` tries it against Apache
-//! Kafka.
+//! The `user` and `acl` commands agree with the broker's behaviour. `PEER=kafka` validates the tests.
 
 use std::path::Path;
 
@@ -10,7 +9,7 @@ use crate::command::conventions::Person;
 use crate::command::terminal::CTRL_C;
 use crate::command::{millrace, user};
 
-/// A broker with access rules, whose open listener belongs to a super user, and the address where users log in.
+/// A broker with an authorizer, and the address of its SASL listener. Plaintext clients are super users.
 fn guarded() -> anyhow::Result<(Broker, String)> {
     let spec = Spec::new(Peer::from_env())?;
     let login = format!("127.0.0.1:{}", free_port()?);
@@ -30,9 +29,9 @@ fn guarded() -> anyhow::Result<(Broker, String)> {
     Ok((Broker::start(&spec)?, login))
 }
 
-/// On a broker's own machine its `server.properties` is enough: it names the way that other brokers take.
+/// On a broker's host, its `server.properties` is a valid client configuration for the inter-broker listener.
 #[test]
-fn a_broker_s_own_file_leads_to_it() -> anyhow::Result<()> {
+fn server_properties_work_as_command_config() -> anyhow::Result<()> {
     let spec = Spec::new(Peer::Millrace)?;
     let authority = Authority::new(&spec.dir.path().join("certs"), "authority");
     let module = "org.apache.kafka.common.security.scram.ScramLoginModule";
@@ -58,7 +57,7 @@ fn a_broker_s_own_file_leads_to_it() -> anyhow::Result<()> {
     let person = Person { home: home.path(), env: Vec::new() };
     let (code, out, err) = person.told("--command-config server.properties topic create orders");
     assert!(code == 0 && err.is_empty(), "{code} {out}{err}");
-    // Whoever comes without a name may not.
+    // An anonymous client is denied.
     let (code, ..) = person.told(&format!("-b {} topic create more", broker.addr()));
     assert_eq!(code, 4);
     broker.stop().map(|_| ())
@@ -69,11 +68,11 @@ fn logs_in(dir: &Path, address: &str, mechanism: &str, who: (&str, &str)) -> boo
 }
 
 #[test]
-fn users_log_in_with_the_password_that_they_were_given() -> anyhow::Result<()> {
+fn users_authenticate_with_their_current_password() -> anyhow::Result<()> {
     let (broker, login) = guarded()?;
     let home = tempfile::tempdir()?;
     let root = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
-    // At a terminal it is typed twice, and seen by nobody.
+    // A terminal prompts twice and does not echo the password.
     let talk = [("New password of alice", "wonderland\n"), ("Once more", "wonderland\n")];
     let (code, screen) = root.at_terminal("user create alice", &talk);
     assert!(code == 0 && screen.contains("user alice created"), "{code} {screen}");
@@ -95,7 +94,7 @@ fn users_log_in_with_the_password_that_they_were_given() -> anyhow::Result<()> {
     let (code, out, err) = root.told("user password alice --password-file secret --iterations 8192");
     assert!(code == 0 && out.contains("SCRAM-SHA-256 and SCRAM-SHA-512"), "{code} {out}{err}");
     assert!(in_by("SCRAM-SHA-256", "cheshire") && !in_by("SCRAM-SHA-512", "wonderland"));
-    // Nobody sits at this standard input, and it is empty.
+    // Standard input is empty and not a terminal.
     let (code, _, err) = root.told("user password alice");
     assert!(code == 2 && err.contains("--password-file"), "{code} {err}");
     assert_eq!(root.told("user delete alice").0, 2);
@@ -105,9 +104,9 @@ fn users_log_in_with_the_password_that_they_were_given() -> anyhow::Result<()> {
     broker.stop().map(|_| ())
 }
 
-/// Every verdict of `acl test` is compared with what happens when the user does it.
+/// Compares each result of `acl test` with the broker's response to that user.
 #[test]
-fn the_rule_that_is_named_decides() -> anyhow::Result<()> {
+fn acl_test_agrees_with_the_broker() -> anyhow::Result<()> {
     let (broker, login) = guarded()?;
     let home = tempfile::tempdir()?;
     let root = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
@@ -124,7 +123,7 @@ fn the_rule_that_is_named_decides() -> anyhow::Result<()> {
         (told["decides"].as_str().unwrap().to_owned(), told["rule"]["permission"].clone())
     };
     assert_eq!(verdict("orders").0, "no_rule_covers");
-    // Who may read may describe; the settings of the topic are asked for as well.
+    // Read implies Describe. `topic describe` also needs DescribeConfigs.
     assert_eq!(root.told("acl add alice read,describe_configs topic ord --prefixed").0, 0);
     assert_eq!(verdict("orders"), ("rule".to_owned(), "allow".into()));
     assert_eq!(verdict("secrets").0, "no_rule_covers");

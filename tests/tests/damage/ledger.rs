@@ -9,7 +9,7 @@ use super::TIMEOUT;
 pub const TOPIC: &str = "orders";
 pub const PARTITIONS: i32 = 3;
 const GROUP: &str = "billing";
-/// So many large records per partition overflow a journal segment.
+/// This many large records per partition overflow a journal segment.
 pub const LARGE_RECORDS: usize = 40;
 const LARGE_BYTES: usize = 100_000;
 
@@ -22,7 +22,7 @@ pub struct Ledger {
     committed: i64,
 }
 
-/// How the value of a record begins.
+/// The prefix of a record's value.
 pub fn label(partition: i32, number: usize) -> String {
     format!("record-{partition}-{number:05}")
 }

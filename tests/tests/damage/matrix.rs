@@ -1,4 +1,4 @@
-//! Every kind of file, damaged in every way, on one node and on three. `MILLRACE_DAMAGE_SEED` chooses other places.
+//! Every kind of file, damaged in every way, on one node and on three. `MILLRACE_DAMAGE_SEED` selects other positions.
 
 use anyhow::{Context, Result, ensure};
 use millrace_tests::cluster::Cluster;
@@ -148,7 +148,7 @@ fn three_nodes(end: End, count: usize) -> Result<()> {
         }
         ledger.write_small(&mut cluster)?;
         [TOPIC, "__consumer_offsets"].iter().try_for_each(|topic| cluster.wait_in_sync(topic, TIMEOUT))?;
-        // The victim ends last, so it is the likeliest next leader.
+        // The victim stops last, so it is the likeliest next leader.
         (1..=3).filter(|id| *id != victim).chain([victim]).try_for_each(|id| end(&mut cluster, id))?;
         let done = format!("node {victim}: {:?}", damage.inflict(&dir, &earlier, &mut rng)?);
         eprintln!("{done}");

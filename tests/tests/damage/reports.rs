@@ -1,4 +1,4 @@
-//! What the log, the metrics, `/readyz` and `millrace doctor` say about damage.
+//! How the log, the metrics, `/readyz` and `millrace doctor` report damage.
 
 use std::fs;
 
@@ -24,7 +24,7 @@ fn wait_for_repair(cluster: &mut Cluster, id: i32) -> Result<()> {
 }
 
 #[test]
-fn the_scrubber_finds_damage_that_nobody_reads_and_all_reports_name_it() -> Result<()> {
+fn the_scrubber_finds_damage_in_unread_data_and_every_report_shows_it() -> Result<()> {
     let (mut cluster, ledger) = Ledger::start(&plan(1)?)?;
     cluster.kill9(1)?;
     let (file, intact) = flip(&cluster.spec(1).data_dir().join("store/db"), "sst", label(1, 4).as_bytes())?;

@@ -1,5 +1,5 @@
-//! What the access rules allow, side by side with Apache Kafka: both brokers get the same random rules, and the same
-//! requests of the same clients. Every verdict must agree.
+//! Compares authorization with Apache Kafka. Both brokers get the same random ACLs and the same requests from the same
+//! clients, and must make the same decisions.
 
 mod probes;
 mod random_acls;
@@ -15,14 +15,14 @@ use rand::rngs::StdRng;
 const LIMIT: Duration = Duration::from_secs(20);
 const ROUNDS: u64 = 20;
 const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
-/// Who asks, and from where.
+/// User names and source addresses.
 const CLIENTS: [(&str, [u8; 4]); 4] =
     [("alice", [127, 0, 0, 1]), ("alice", [127, 0, 0, 2]), ("bob", [127, 0, 0, 1]), ("eve", [127, 0, 0, 1])];
 
-/// One of the two brokers, and everybody who is connected to it.
+/// One of the two brokers, with its connections.
 struct Side {
     broker: Broker,
-    /// May do everything.
+    /// A super user.
     admin: Conn,
     clients: Vec<Conn>,
 }
@@ -58,17 +58,17 @@ fn start(peer: Peer, open: bool) -> anyhow::Result<Side> {
 }
 
 impl Side {
-    /// Everything that the clients may do under these rules.
+    /// Each client's authorization results under these ACLs.
     fn verdicts(&mut self, rules: &[AclRule]) -> anyhow::Result<Vec<String>> {
         self.admin.create_acls(rules)?;
-        proc::wait_for("the rules", LIMIT, || Ok((self.admin.count_acls()? == rules.len()).then_some(())))?;
+        proc::wait_for("the ACLs", LIMIT, || Ok((self.admin.count_acls()? == rules.len()).then_some(())))?;
         let mut all = Vec::new();
         for ((name, from), conn) in CLIENTS.iter().zip(&mut self.clients) {
             let verdicts = probes::ask(conn)?;
             all.extend(verdicts.into_iter().map(|verdict| format!("{name} from {from:?}: {verdict}")));
         }
         self.admin.delete_acls(None)?;
-        proc::wait_for("no rules", LIMIT, || Ok((self.admin.count_acls()? == 0).then_some(())))?;
+        proc::wait_for("the deletion of the ACLs", LIMIT, || Ok((self.admin.count_acls()? == 0).then_some(())))?;
         Ok(all)
     }
 }
@@ -86,20 +86,20 @@ fn agree(open: bool) -> anyhow::Result<()> {
         assert!(differing.is_empty(), "seed {seed}, Millrace and Kafka: {differing:#?}\nunder {rules:#?}");
         allowed += got.iter().filter(|verdict| verdict.ends_with("[0]")).count();
         if seed == 0 {
-            eprintln!("{} verdicts a round", got.len());
+            eprintln!("{} decisions per round", got.len());
         }
     }
-    assert!(allowed > 100, "nearly nothing was allowed: {allowed}");
+    assert!(allowed > 100, "too few requests were allowed: {allowed}");
     ours.broker.stop()?;
     kafkas.broker.kill9()
 }
 
 #[test]
-fn as_kafka_decides() -> anyhow::Result<()> {
+fn authorization_matches_kafka() -> anyhow::Result<()> {
     agree(false)
 }
 
 #[test]
-fn as_kafka_decides_where_everybody_may_use_what_no_rule_covers() -> anyhow::Result<()> {
+fn authorization_matches_kafka_with_allow_everyone_if_no_acl_found() -> anyhow::Result<()> {
     agree(true)
 }

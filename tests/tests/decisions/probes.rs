@@ -1,4 +1,4 @@
-//! Requests that change nothing, and what an answer says about the rights of who asked.
+//! Requests without lasting effects, whose responses reveal the caller's permissions.
 
 use std::fmt::Debug;
 
@@ -19,19 +19,19 @@ use millrace_tests::raw::{Conn, FetchPart, ProducePart, ready_batch};
 pub const TOPICS: [&str; 3] = ["orders", "orders-eu", "secret"];
 const ABSENT: &str = "absent";
 const GROUPS: [&str; 2] = ["readers", "writers"];
-/// Of a resource in configurations.
+/// Config resource types.
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
-/// Errors that are about rights: topic, group, cluster, transactional id.
+/// The authorization errors for topic, group, cluster and transactional id.
 const RIGHTS: [i32; 4] = [29, 30, 31, 53];
 
-/// The numbers behind `field`, wherever it stands in an answer.
+/// Every value of `field` in a response's debug output.
 fn numbers<'a>(answer: &'a str, field: &'a str) -> impl Iterator<Item = i32> + 'a {
     let digits = |rest: &str| rest.split(|c: char| c != '-' && !c.is_ascii_digit()).next().unwrap_or_default().parse();
     answer.split(field).skip(1).filter_map(move |rest| digits(rest).ok())
 }
 
-/// Errors about rights (0 for all others), and lists of allowed operations.
+/// The authorization errors (0 for any other code), followed by the authorized operations.
 fn verdict(answer: &str) -> Vec<i32> {
     let errors = numbers(answer, "error_code: ").map(|code| if RIGHTS.contains(&code) { code } else { 0 });
     let mut errors: Vec<i32> = errors.collect();
@@ -88,7 +88,7 @@ impl Asking<'_> {
         self.ask(name, 5, &request.with_topics(vec![asked]))
     }
 
-    /// What the client would do all day.
+    /// Probes Produce and Fetch.
     fn use_topic(&mut self, topic: &'static str) -> anyhow::Result<()> {
         let rights = |error: i16| if RIGHTS.contains(&i32::from(error)) { error } else { 0 };
         let written = self.conn.produce(&ProducePart { topic, partition: 0, batch: &ready_batch(100, 100) }, -1)?;
@@ -110,7 +110,7 @@ impl Asking<'_> {
             self.ask(name, 7, &OffsetFetchRequest::default().with_group_id(group()).with_topics(Some(vec![asked])))?;
             let part = OffsetCommitRequestPartition::default();
             let asked = OffsetCommitRequestTopic::default().with_name(topic()).with_partitions(vec![part]);
-            // Of a generation that there is none of, so that nothing is committed.
+            // The generation does not exist, so nothing is committed.
             let request = OffsetCommitRequest::default().with_group_id(group()).with_generation_id_or_member_epoch(7);
             self.ask(name, 8, &request.with_topics(vec![asked]))?;
         }
@@ -129,7 +129,7 @@ impl Asking<'_> {
     }
 }
 
-/// Whether a coordinator answers for each group. The first question makes a broker create the topic for offsets.
+/// Whether each group has a working coordinator. The first request creates the offsets topic.
 pub fn groups_are_served(conn: &mut Conn) -> anyhow::Result<bool> {
     let mut served = true;
     for group in GROUPS {
@@ -141,7 +141,7 @@ pub fn groups_are_served(conn: &mut Conn) -> anyhow::Result<bool> {
     Ok(served)
 }
 
-/// One line for each request.
+/// Returns one line per request.
 pub fn ask(conn: &mut Conn) -> anyhow::Result<Vec<String>> {
     let mut asking = Asking { conn, said: Vec::new() };
     for topic in TOPICS {

@@ -1,4 +1,4 @@
-//! Random access rules.
+//! Generates random ACLs.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
-/// What rules are for, and the names that they have.
+/// Resource types, and the resource names to choose from.
 const KINDS: [(i8, &[&str]); 5] = [
     (2, &["*", "o", "ord", "orders", "orders-eu", "secret", "absent"]),
     (2, &["*", "orders", "orders-eu"]),
@@ -22,7 +22,7 @@ const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
 const PRINCIPALS: [&str; 4] = ["User:*", "User:alice", "User:bob", "Group:alice"];
 const HOSTS: [&str; 5] = ["*", "*", "127.0.0.1", "127.0.0.2", "10.0.0.1"];
-/// Twins become one.
+/// An upper bound, because duplicates are merged.
 const MOST: usize = 12;
 
 pub fn random(rng: &mut StdRng) -> Vec<AclRule> {

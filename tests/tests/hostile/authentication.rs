@@ -1,4 +1,4 @@
-//! Log-ins in every wrong order and with every kind of wrong token.
+//! SASL requests in every wrong order, and every kind of invalid token.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -14,10 +14,10 @@ use crate::hostile::{limited, survives_beside};
 const HANDSHAKE: i16 = 17;
 const AUTHENTICATE: i16 = 36;
 const FAILED: i16 = 58;
-/// An answer that holds nothing but an error is at most this long.
+/// Maximum size of a response that holds only an error.
 const ERROR_BYTES: usize = 100;
 
-/// How far a client has come, the way to get there, and the APIs that it may use next.
+/// A stage of authentication: its name, the steps that reach it, and the APIs allowed next.
 type Stage = (&'static str, fn(&mut Conn), &'static [i16]);
 
 const STAGES: [Stage; 4] = [
@@ -31,7 +31,7 @@ const STAGES: [Stage; 4] = [
     ("before the last token", |conn| drop(challenge(conn, "carol", "abc")), &[AUTHENTICATE]),
 ];
 
-/// Begins with SCRAM; returns the server's first message.
+/// Starts SCRAM and returns the server-first message.
 fn challenge(conn: &mut Conn, user: &str, nonce: &str) -> String {
     assert_eq!(conn.shake_hands(1, "SCRAM-SHA-256").unwrap().0, 0);
     let answer = conn.send_token(format!("n,,n={user},r={nonce}").as_bytes()).unwrap();
@@ -40,7 +40,7 @@ fn challenge(conn: &mut Conn, user: &str, nonce: &str) -> String {
 }
 
 #[test]
-fn every_request_at_every_wrong_time() {
+fn no_request_is_served_before_authentication() {
     let (spec, doors) = guarded();
     survives_beside(limited(spec), doors.friend(), |broker| {
         let served = Conn::open(broker.port()).unwrap().request(0, &ApiVersionsRequest::default()).unwrap().api_keys;
@@ -58,14 +58,14 @@ fn every_request_at_every_wrong_time() {
                     assert!(conn.closes_after(ERROR_BYTES), "API {} version {version} {stage}", api.api_key);
                 }
             }
-            // What would have an effect, as a whole and right behind each other.
+            // Well-formed requests that would have an effect, alone and pipelined.
             assert_ne!(at_stage().create_topic("intruder", 1, &[]).unwrap_or(FAILED), 0, "{stage}");
             let mut conn = at_stage();
             let both = [frame(key::METADATA, 1, 1, &0i32.to_be_bytes()), frame(key::METADATA, 1, 2, &[0; 4])].concat();
             conn.send_bytes(&both).unwrap();
             assert!(conn.closes_after(ERROR_BYTES), "{stage}");
         }
-        // A request behind a token that fails is not looked at.
+        // A request pipelined after an invalid token is ignored.
         let mut conn = Conn::open(doors.sasl).unwrap();
         conn.shake_hands(0, "PLAIN").unwrap();
         let token = b"\0alice\0wrong";
@@ -78,7 +78,7 @@ fn every_request_at_every_wrong_time() {
     });
 }
 
-/// Refused with an answer, and the connection closed.
+/// Asserts an error response, followed by a close.
 fn is_refused(conn: &mut Conn, token: &[u8]) -> SaslAuthenticateResponse {
     let shown: String = String::from_utf8_lossy(token).chars().take(80).collect();
     let answer = conn.send_token(token).unwrap_or_else(|error| panic!("{shown:?}: {error}"));
@@ -88,7 +88,7 @@ fn is_refused(conn: &mut Conn, token: &[u8]) -> SaslAuthenticateResponse {
 }
 
 #[test]
-fn every_wrong_token() {
+fn invalid_tokens_are_rejected() {
     let (spec, doors) = guarded();
     survives_beside(limited(spec), doors.friend(), |broker| {
         let begin = |mechanism| {
@@ -133,7 +133,7 @@ fn every_wrong_token() {
         ] {
             is_refused(&mut begin("SCRAM-SHA-256"), first.as_bytes());
         }
-        // `%` is what the server added to.
+        // `%` stands for the nonce as extended by the server.
         for last in [
             "",
             "c=biws,r=%",
@@ -153,7 +153,7 @@ fn every_wrong_token() {
             let nonce = told.strip_prefix("r=").and_then(|told| told.split(',').next()).unwrap();
             is_refused(&mut conn, last.replace('%', nonce).as_bytes());
         }
-        // Longer than any frame of a stranger: nothing of it is taken in.
+        // This exceeds the frame limit before authentication, so the broker reads none of it.
         let mut conn = begin("PLAIN");
         let _ = conn.send(AUTHENTICATE, 0, &vec![0; 600 << 10]);
         assert!(conn.closes_after(0));
@@ -161,9 +161,9 @@ fn every_wrong_token() {
     });
 }
 
-/// The work behind it is counted in the unit tests of `broker/security`.
+/// The unit tests of `broker/security` check that both cases also take the same work.
 #[test]
-fn an_unknown_user_is_told_what_a_wrong_password_is() {
+fn an_unknown_user_is_indistinguishable_from_a_wrong_password() {
     let (spec, doors) = guarded();
     survives_beside(limited(spec), doors.friend(), |broker| {
         let plain = |token: &[u8]| {
@@ -188,14 +188,14 @@ fn an_unknown_user_is_told_what_a_wrong_password_is() {
             let is_base_36 = digits.iter().all(|digit| digit.is_ascii_digit() || digit.is_ascii_lowercase());
             assert!(is_base_36 && (16..=26).contains(&digits.len()), "{salt}");
         }
-        assert_eq!(stranger, again, "what changes is made up");
+        assert_eq!(stranger, again, "a changing salt would reveal that the user is unknown");
         serves(broker, &doors);
     });
 }
 
-/// A follower's fetch session pushes out those of consumers; everybody can call himself a follower.
+/// A follower's fetch session evicts those of consumers, and any client can claim to be a follower.
 #[test]
-fn who_is_no_broker_pushes_nobody_out() {
+fn a_client_posing_as_a_follower_evicts_no_fetch_session() {
     let (spec, doors) = guarded();
     let spec = spec
         .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")

@@ -1,4 +1,4 @@
-//! Batches that expand beyond all measure, and batches with wrong bytes: the log keeps only what is right.
+//! Decompression bombs and corrupt batches. Only valid batches may reach the log.
 
 use std::io::Write;
 
@@ -16,7 +16,7 @@ const MIB: usize = 1 << 20;
 const LARGE: (&str, &str) = ("max.message.bytes", "20000000");
 const MESSAGE_TOO_LARGE: i16 = 10;
 
-/// Valid records, compressed: one of `noise` MiB that do not shrink, the others of 1 MiB zeros each.
+/// A valid compressed batch: one incompressible record of `noise` MiB, then `zeros` records of 1 MiB of zeros.
 fn compressible(codec: Codec, noise: usize, zeros: usize) -> Batch {
     let write = |out: &mut dyn Write| {
         let mut value = vec![0; noise * MIB];
@@ -58,7 +58,7 @@ fn batch(codec: Codec, count: i32, payload: Vec<u8>) -> Batch {
     Batch { attributes: codec as i16, count, payload, ..Batch::of_values([], TIMESTAMP) }
 }
 
-/// One record of so many MiB zeros in one raw block, which snappy cannot make smaller than this.
+/// One record of `mib` MiB of zeros in one raw block, at snappy's maximum compression ratio.
 fn snappy_zeros(mib: usize) -> Batch {
     const COPY_64_OF_THE_BYTE_BEFORE: [u8; 3] = [63 << 2 | 2, 1, 0];
     let mut record = Vec::new();
@@ -75,7 +75,7 @@ fn snappy_zeros(mib: usize) -> Batch {
         payload.push((bytes.len() as u8 - 1) << 2);
         payload.extend_from_slice(bytes);
     };
-    // All that is left over behind whole copies goes in front of them.
+    // Emit the remainder that does not fill a 64-byte copy as literals first.
     let zeros = record.len() - begin;
     literal(&record[..begin]);
     (0..zeros % 64).for_each(|_| literal(&[0]));
@@ -93,7 +93,7 @@ fn stored(conn: &mut Conn) -> Vec<u8> {
 }
 
 #[test]
-fn bombs_are_refused() {
+fn decompression_bombs_are_rejected() {
     survives(limited_broker(), |broker| {
         let mut conn = Conn::open(broker.port()).unwrap();
         conn.create_and_wait(TOPIC, 1, &[LARGE, KEPT]).unwrap();
@@ -102,10 +102,10 @@ fn bombs_are_refused() {
             assert_eq!(produce(&mut conn, &bomb.encode()), MESSAGE_TOO_LARGE, "{codec:?}");
             for count in [1, i32::MAX] {
                 bomb.count = count;
-                assert_ne!(produce(&mut conn, &bomb.encode()), 0, "{codec:?} bomb with {count} records was taken");
+                assert_ne!(produce(&mut conn, &bomb.encode()), 0, "{codec:?} bomb with {count} records was accepted");
             }
         }
-        // Raw snappy that announces 4 GiB - 1 and holds nothing.
+        // Raw snappy that declares 4 GiB - 1 bytes and has no content.
         let lie = batch(Codec::Snappy, 1, vec![0xff, 0xff, 0xff, 0xff, 0x0f, 0x00]);
         assert_ne!(produce(&mut conn, &lie.encode()), 0);
         assert!(stored(&mut conn).is_empty(), "a bomb reached the log");
@@ -113,9 +113,9 @@ fn bombs_are_refused() {
 }
 
 #[test]
-fn batches_that_expand_far_are_borne_from_several_senders() {
+fn highly_compressed_batches_from_concurrent_producers_are_accepted() {
     const ROUNDS: i64 = 2;
-    // As many bytes as may come of what they shrink to, more or less.
+    // Close to the largest permitted compression ratio.
     let (gzip, zstd) = (compressible(Codec::Gzip, 1, 280), compressible(Codec::Zstd, 1, 280));
     let (lz4, snappy) = (compressible(Codec::Lz4, 0, 280), snappy_zeros(280));
     survives(limited_broker(), |broker| {
@@ -154,7 +154,7 @@ fn batches_that_expand_far_are_borne_from_several_senders() {
 }
 
 #[test]
-fn a_batch_that_takes_long_to_check_is_not_overtaken() {
+fn slow_validation_does_not_reorder_batches() {
     let (long, short) = (compressible(Codec::Lz4, 0, 200), Batch::of_values([b"short".as_slice()], TIMESTAMP));
     survives(limited_broker(), |broker| {
         let mut conn = Conn::open(broker.port()).unwrap();
@@ -174,7 +174,7 @@ fn a_batch_that_takes_long_to_check_is_not_overtaken() {
 }
 
 #[test]
-fn no_bad_byte_reaches_the_log() {
+fn no_corrupt_byte_reaches_the_log() {
     const ROUNDS: usize = 1500;
     survives(limited_broker(), |broker| {
         let mut rng = StdRng::seed_from_u64(7);
@@ -186,7 +186,7 @@ fn no_bad_byte_reaches_the_log() {
             let mut batch = Batch::of_values([value.as_slice(), b"second"], 1_700_000_000_000).encode();
             let damaged = round % 3 != 0;
             if damaged {
-                // Everything behind the length but the leader epoch and the checksum is covered by the checksum.
+                // The checksum covers everything after the length, except the leader epoch and the checksum itself.
                 let at = rng.random_range(16..batch.len());
                 batch[at] ^= 1 << rng.random_range(0..8);
             }
@@ -196,7 +196,7 @@ fn no_bad_byte_reaches_the_log() {
                 accepted.push(batch);
             }
         }
-        // The log is exactly the accepted batches with the offsets and the epoch that the broker gave them.
+        // The log holds exactly the accepted batches, with the offsets and epoch that the broker assigned.
         let bytes = stored(&mut conn);
         let mut at = 0;
         for (i, batch) in accepted.iter().enumerate() {
@@ -206,6 +206,6 @@ fn no_bad_byte_reaches_the_log() {
             assert_eq!(kept[16..], batch[16..], "batch {i}");
             at += batch.len();
         }
-        assert_eq!(at, bytes.len(), "bytes behind the last batch");
+        assert_eq!(at, bytes.len(), "bytes after the last batch");
     });
 }

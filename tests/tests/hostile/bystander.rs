@@ -22,7 +22,7 @@ pub struct Bystander {
 }
 
 impl Bystander {
-    /// Starts to produce one record after the other and to read each back.
+    /// Starts producing one record at a time and reading each back.
     pub fn start(mut conn: Conn) -> Bystander {
         conn.create_and_wait(TOPIC, 1, &[KEPT]).unwrap();
         let stop = Arc::new(AtomicBool::new(false));

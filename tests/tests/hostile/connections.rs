@@ -1,4 +1,4 @@
-//! Many connections that are slow, silent, or gone.
+//! Large numbers of slow, idle or abandoned connections.
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -37,7 +37,7 @@ fn slow_senders() {
         let request = frame(key::METADATA, 1, 1, &0i32.to_be_bytes());
         let mut conns: Vec<Conn> = (0..CONNECTIONS).map(|_| Conn::open(broker.port()).unwrap()).collect();
         let start = Instant::now();
-        // One byte of the request at a time on each connection; the last ones complete it.
+        // Send one byte at a time on each connection, then complete the request.
         let mut sent = 0;
         while start.elapsed() < LASTS && sent < request.len() - 1 {
             for conn in &mut conns {
@@ -48,29 +48,29 @@ fn slow_senders() {
         }
         for conn in &mut conns {
             conn.send_bytes(&request[sent..]).unwrap();
-            assert_eq!(conn.receive().unwrap().0, 1, "a slow request is a request");
+            assert_eq!(conn.receive().unwrap().0, 1, "a slow request must get a response");
         }
     });
 }
 
 #[test]
-fn connections_without_a_word() {
+fn idle_connections_are_closed() {
     const CONNECTIONS: usize = 1_000;
     let spec = Spec::new(Peer::Millrace).unwrap().set("connections.max.idle.ms", "5000");
     survives(limited(spec), |broker| {
         let files = proc::open_files(broker.pid()).unwrap();
         let held: Vec<Conn> = (0..CONNECTIONS).map(|_| Conn::open(broker.port()).unwrap()).collect();
-        // Half of them vanish in the middle of a request.
+        // Half of them disconnect in the middle of a request.
         for mut conn in held.into_iter().step_by(2) {
             conn.send_bytes(&[0, 0, 1, 0, 0, 3]).unwrap();
         }
         let back = || Ok((proc::open_files(broker.pid())? <= files + 5).then_some(()));
-        proc::wait_for("the broker to close what is idle", Duration::from_secs(30), back).unwrap();
+        proc::wait_for("the broker to close idle connections", Duration::from_secs(30), back).unwrap();
     });
 }
 
 #[test]
-fn readers_that_take_nothing() {
+fn stalled_consumers_do_not_block_others() {
     const READERS: usize = 100;
     const BATCHES: usize = 100;
     const ASKED: i32 = 50_000_000;
@@ -89,7 +89,7 @@ fn readers_that_take_nothing() {
         for reader in &mut readers {
             reader.send(key::FETCH, FETCH_VERSION, &fetch_body(&part, 1000, 1)).unwrap();
         }
-        // Somebody who does read is served, again and again, to the end of the log.
+        // A consumer that does read gets the whole log.
         let end = BATCHES as i64;
         for offset in 0..end {
             let part = FetchPart { offset, max_bytes: 2_000_000, ..part };
@@ -99,23 +99,23 @@ fn readers_that_take_nothing() {
     });
 }
 
-/// None of them ever says who he is: some are silent, some stop shortly before the end of their first request, and some
-/// make an effort with TLS first.
+/// Some clients send nothing, some stop just before the end of their first request, and some complete a TLS handshake
+/// first.
 #[test]
-fn ten_thousand_strangers() {
+fn ten_thousand_unauthenticated_connections() {
     const EACH_KIND: [usize; 3] = [8_000, 1_000, 1_000];
-    /// Resident memory that one of them may cost; the dearest are the unfinished requests, of up to 16 KiB.
+    /// Resident memory allowed per connection. Unfinished requests cost the most, up to 16 KiB.
     const BYTES_EACH: u64 = 20 << 10;
-    /// What may remain of them all.
+    /// Resident memory that may remain after all are closed.
     const REMAINS: u64 = 16 << 20;
-    /// The broker's patience with strangers, and some more.
+    /// The broker's authentication timeout, plus a margin.
     const PATIENCE: Duration = Duration::from_secs(60);
     let (spec, doors) = guarded();
     survives_beside(limited(spec), doors.friend(), |broker| {
         let files = proc::open_files(broker.pid()).unwrap();
         let before = proc::settled_rss_bytes(broker.pid()).unwrap();
         let [silent, slow, shaking] = EACH_KIND;
-        // The slowest come first: the others must be there before the broker loses its patience with these.
+        // Open the slowest kind first. The others must connect before these time out.
         let config = doors.client(None);
         let shaken = |_| {
             let mut stream = secure(doors.sasl_ssl, &config);
@@ -129,28 +129,28 @@ fn ten_thousand_strangers() {
         let request = frame(key::API_VERSIONS, 0, 1, &vec![0; 16_000]);
         slow.iter_mut().for_each(|conn| conn.send_bytes(&request[..request.len() - 1]).unwrap());
         let all = silent.len() + slow.len() + shaken.len();
-        // The last ones may still wait in the kernel's queue.
+        // The last ones may still be in the listen backlog.
         let there = || Ok((proc::open_files(broker.pid())? >= files + all).then_some(()));
-        proc::wait_for("all of them at the same time", Duration::from_secs(20), there).unwrap();
+        proc::wait_for("all connections to be open", Duration::from_secs(20), there).unwrap();
         let each = proc::rss_bytes(broker.pid()).unwrap().saturating_sub(before) / all as u64;
-        eprintln!("{each} bytes of resident memory for each of {all} strangers");
-        assert!(each <= BYTES_EACH, "{each} bytes of resident memory for each of {all} strangers");
+        eprintln!("{each} bytes of resident memory for each of {all} connections");
+        assert!(each <= BYTES_EACH, "{each} bytes of resident memory for each of {all} connections");
         serves(broker, &doors);
         let gone = || {
-            // To count them is work for the kernel.
+            // Counting open files is expensive, so poll slowly.
             std::thread::sleep(Duration::from_millis(500));
             Ok((proc::open_files(broker.pid())? <= files + 5).then_some(()))
         };
-        proc::wait_for("the broker to send all strangers away", PATIENCE, gone).unwrap();
+        proc::wait_for("the broker to close all unauthenticated connections", PATIENCE, gone).unwrap();
         let after = proc::settled_rss_bytes(broker.pid()).unwrap();
         assert!(after < before + REMAINS, "{before} bytes before them, {after} after them");
         serves(broker, &doors);
     });
 }
 
-/// A journal that can open no file refuses what producers send: connections must not take all that there are.
+/// The journal rejects writes if it cannot open a file, so connections must not use up all file descriptors.
 #[test]
-fn connections_leave_files_for_the_logs() {
+fn connections_leave_file_descriptors_for_storage() {
     const FILES: usize = 700;
     const STRANGERS: usize = 900;
     const BATCHES: usize = 200;
@@ -160,7 +160,7 @@ fn connections_leave_files_for_the_logs() {
         let mut conn = Conn::open(broker.port()).unwrap();
         let strangers: Vec<Conn> = (0..STRANGERS).map(|_| Conn::open(broker.port()).unwrap()).collect();
         let crowded = || Ok(broker.log_text().contains("as many connections as there may be").then_some(()));
-        proc::wait_for("the broker to take no more", Duration::from_secs(20), crowded).unwrap();
+        proc::wait_for("the connection limit", Duration::from_secs(20), crowded).unwrap();
         conn.create_and_wait("busy", 1, &[("max.message.bytes", "10000000"), KEPT]).unwrap();
         let mut value = vec![0; 1 << 20];
         fill(&mut value, 1);
@@ -175,7 +175,7 @@ fn connections_leave_files_for_the_logs() {
 }
 
 #[test]
-fn a_limit_that_was_set_for_the_cluster_counts_after_a_restart() {
+fn a_cluster_wide_connection_limit_applies_after_a_restart() {
     const LIMIT: usize = 5;
     let spec = Spec::new(Peer::Millrace).unwrap();
     let broker = Broker::start(&spec).unwrap();

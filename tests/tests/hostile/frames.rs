@@ -1,4 +1,4 @@
-//! Frames that lie about their size, end early or announce more than they hold.
+//! Frames with false lengths, truncated bodies or oversized arrays.
 
 use std::io::{Read, Write};
 use std::net::Shutdown;
@@ -8,9 +8,9 @@ use millrace_tests::raw::{Batch, Conn, ProducePart, Writer, calls, frame, key};
 
 use crate::hostile::{limited_broker, survives};
 
-/// A broken connection is closed, or its request answered, within this time.
+/// The broker must close the connection or respond within this time.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// APIs whose request starts with an array or holds one near its start, with a version of each kind of encoding.
+/// APIs with an array at or near the start of the request, each with a fixed-size and a flexible version.
 const APIS: [(i16, [i16; 2]); 16] = [
     (0, [3, 9]),
     (1, [4, 12]),
@@ -30,18 +30,18 @@ const APIS: [(i16, [i16; 2]); 16] = [
     (75, [0, 0]),
 ];
 
-/// Waits until the broker has closed the connection or sent something; false if it did neither.
+/// Whether the broker closes the connection or sends something before the timeout.
 fn reacts(conn: &Conn) -> bool {
     conn.stream().set_read_timeout(Some(PATIENCE)).unwrap();
     let mut byte = [0u8; 1];
     match conn.stream().read(&mut byte) {
-        // Nothing read means closed, a byte is an answer: both are reactions.
+        // Zero bytes mean a close, and one byte means a response.
         Ok(n) => n <= byte.len(),
         Err(error) => error.kind() == std::io::ErrorKind::ConnectionReset,
     }
 }
 
-/// Waits until the broker has closed the connection without an answer.
+/// Whether the broker closes the connection without a response.
 fn closes(conn: &Conn) -> bool {
     conn.stream().set_read_timeout(Some(PATIENCE)).unwrap();
     let mut byte = [0u8; 1];
@@ -57,15 +57,15 @@ fn impossible_lengths_close_the_connection() {
         for length in [-1, i32::MIN, 0, 1, 3, 7, i32::MAX, (100 << 20) + 1] {
             let mut conn = Conn::open(broker.port()).unwrap();
             conn.send_bytes(&length.to_be_bytes()).unwrap();
-            // Enough for the short lengths; what is left over must not be taken for a request.
+            // Completes the short frames. The broker must not parse the surplus as a request.
             let _ = conn.send_bytes(&[0; 8]);
-            assert!(closes(&conn), "a frame of {length} bytes was not refused");
+            assert!(closes(&conn), "a frame of {length} bytes was not rejected");
         }
     });
 }
 
 #[test]
-fn announced_lengths_reserve_nothing() {
+fn declared_lengths_reserve_no_memory() {
     const CONNECTIONS: usize = 300;
     survives(limited_broker(), |broker| {
         let announced = (90i32 << 20).to_be_bytes();
@@ -78,14 +78,14 @@ fn announced_lengths_reserve_nothing() {
                 conn
             })
             .collect();
-        // Served by others as before, while the frames stay unfinished.
+        // Other clients are served while the frames stay incomplete.
         let mut conn = Conn::open(broker.port()).unwrap();
         assert_eq!(conn.broker_count().unwrap(), 1);
         drop(held);
     });
 }
 
-/// Whole frames to be damaged.
+/// Valid frames to truncate.
 fn valid_frames() -> Vec<Vec<u8>> {
     let batch = Batch::of_values([b"value".as_slice()], 1_700_000_000_000).encode();
     let part = ProducePart { topic: "nowhere", partition: 0, batch: &batch };
@@ -120,16 +120,16 @@ fn truncation_at_every_byte() {
     survives(limited_broker(), |broker| {
         for whole in valid_frames() {
             for cut in 4..whole.len() {
-                // The length says more than comes.
+                // The length field exceeds the bytes sent.
                 let mut conn = Conn::open(broker.port()).unwrap();
                 conn.send_bytes(&whole[..cut]).unwrap();
                 let _ = conn.stream().shutdown(Shutdown::Write);
-                assert!(reacts(&conn), "API {}, cut at {cut}: neither closed nor answered", whole[5]);
-                // The length agrees with what comes, and the request ends inside.
+                assert!(reacts(&conn), "API {}, cut at {cut}: no close and no response", whole[5]);
+                // The length field matches, but the request is incomplete.
                 let mut conn = Conn::open(broker.port()).unwrap();
                 conn.send_bytes(&((cut - 4) as i32).to_be_bytes()).unwrap();
                 let _ = conn.send_bytes(&whole[4..cut]);
-                assert!(reacts(&conn), "API {}, body of {} bytes: neither closed nor answered", whole[5], cut - 4);
+                assert!(reacts(&conn), "API {}, body of {} bytes: no close and no response", whole[5], cut - 4);
             }
         }
     });
@@ -138,10 +138,10 @@ fn truncation_at_every_byte() {
 #[test]
 fn arrays_larger_than_their_frame() {
     survives(limited_broker(), |broker| {
-        // The smallest of them: Metadata with a count of 2^31 - 1 and nothing behind it.
+        // The smallest case: Metadata with a count of 2^31 - 1 and no elements.
         let mut conn = Conn::open(broker.port()).unwrap();
         conn.send(key::METADATA, 0, &i32::MAX.to_be_bytes()).unwrap();
-        assert!(closes(&conn), "an array of 2^31 - 1 topics was not refused");
+        assert!(closes(&conn), "an array of 2^31 - 1 topics was not rejected");
         for (api, versions) in APIS {
             for version in versions {
                 for filler in
@@ -167,13 +167,13 @@ fn unknown_apis_and_versions_close_the_connection() {
         for (api, version) in [(-1, 0), (4, 0), (999, 0), (i16::MAX, i16::MAX), (0, -1), (3, 99), (1, 3)] {
             let mut conn = Conn::open(broker.port()).unwrap();
             conn.send(api, version, &[0; 16]).unwrap();
-            assert!(closes(&conn), "API {api} version {version} was not refused");
+            assert!(closes(&conn), "API {api} version {version} was not rejected");
         }
     });
 }
 
 #[test]
-fn a_client_that_takes_no_answers_is_held_back() {
+fn a_client_that_reads_no_responses_gets_backpressure() {
     const FLOOD: usize = 2_000_000;
     survives(limited_broker(), |broker| {
         let request = frame(key::API_VERSIONS, 0, 7, &[]);
@@ -182,8 +182,8 @@ fn a_client_that_takes_no_answers_is_held_back() {
         let block: Vec<u8> = request.iter().copied().cycle().take(request.len() * 100).collect();
         // The broker stops reading long before everything is sent.
         let sent = (0..FLOOD / 100).take_while(|_| conn.stream().write_all(&block).is_ok()).count();
-        assert!(sent < FLOOD / 100, "{FLOOD} unanswered requests were taken in");
-        // What it took in is answered, in order and whole.
+        assert!(sent < FLOOD / 100, "the broker read {FLOOD} requests without backpressure");
+        // Every request that the broker read gets a complete response, in order.
         for _ in 0..sent * 100 {
             assert_eq!(conn.receive().unwrap().0, 7);
         }

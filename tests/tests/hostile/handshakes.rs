@@ -1,4 +1,4 @@
-//! TLS: less of it than there could be, something else in its place, and more of it than anybody needs.
+//! Obsolete, malformed and oversized TLS handshakes.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -14,11 +14,11 @@ use crate::hostile::secured::{guarded, secure, serves, speaks};
 use crate::hostile::{limited, survives_beside};
 
 const PATIENCE: Duration = Duration::from_secs(20);
-/// Kinds of TLS records.
+/// TLS record types.
 const ALERT: u8 = 21;
 const HANDSHAKE: u8 = 22;
 const DATA: u8 = 23;
-/// What the alerts say.
+/// TLS alert codes.
 const HANDSHAKE_FAILURE: u8 = 40;
 const PROTOCOL_VERSION: u8 = 70;
 /// TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256.
@@ -28,12 +28,12 @@ fn record(kind: u8, version: u16, body: &[u8]) -> Vec<u8> {
     [&[kind][..], &version.to_be_bytes(), &(body.len() as u16).to_be_bytes(), body].concat()
 }
 
-/// What stands behind its length, which has two bytes.
+/// Prefixes `body` with its two-byte length.
 fn sized(body: &[u8]) -> Vec<u8> {
     [&(body.len() as u16).to_be_bytes()[..], body].concat()
 }
 
-/// A ClientHello of a client that knows nothing later than TLS 1.2.
+/// A ClientHello without support for TLS 1.3.
 fn hello(version: u16, suites: &[u8]) -> Vec<u8> {
     let extension = |kind: u16, body: &[u8]| [&kind.to_be_bytes()[..], &sized(body)].concat();
     let groups = extension(10, &sized(&[0, 23, 0, 29]));
@@ -45,21 +45,21 @@ fn hello(version: u16, suites: &[u8]) -> Vec<u8> {
     record(HANDSHAKE, 0x0301, &message)
 }
 
-/// Sends bytes to a listener and returns what comes back until the broker closes, or until there are `most` bytes.
+/// Sends bytes to a listener. Returns the response up to the close, or its first `max_bytes` bytes.
 fn answer(port: u16, bytes: &[u8], most: usize) -> Vec<u8> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    // It may be closed before all is sent.
+    // The broker may close the connection before all bytes are sent.
     let _ = stream.write_all(bytes);
     let mut got = Vec::new();
     if let Err(error) = stream.take(most as u64).read_to_end(&mut got) {
-        assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset, "neither answered nor closed");
+        assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset, "no response and no close");
     }
     got
 }
 
 #[test]
-fn nothing_less_than_tls_1_2_is_spoken() {
+fn old_tls_versions_and_weak_ciphers_are_rejected() {
     let (spec, doors) = guarded();
     survives_beside(limited(spec), doors.friend(), |broker| {
         for port in [doors.ssl, doors.sasl_ssl] {
@@ -72,7 +72,8 @@ fn nothing_less_than_tls_1_2_is_spoken() {
                 let got = answer(port, &hello(0x0303, &weak), 1000);
                 assert_eq!((got[0], got[6]), (ALERT, HANDSHAKE_FAILURE), "suite {weak:x?}: {got:?}");
             }
-            // Whoever took TLS 1.3 out of the client's offer is found out by the end of the server's random bytes.
+            // The server random ends with the downgrade marker, so a client detects if TLS 1.3 was stripped from its
+            // offer.
             let got = answer(port, &hello(0x0303, &GOOD_SUITE), 43);
             assert_eq!(got[0], HANDSHAKE);
             assert_eq!(&got[35..43], b"DOWNGRD\x01");
@@ -82,7 +83,7 @@ fn nothing_less_than_tls_1_2_is_spoken() {
 }
 
 #[test]
-fn what_comes_before_a_handshake_is_no_request() {
+fn bytes_before_the_handshake_are_not_served_as_requests() {
     let (spec, doors) = guarded();
     survives_beside(limited(spec), doors.friend(), |broker| {
         let request = frame(key::API_VERSIONS, 0, 7, &[]);
@@ -93,12 +94,12 @@ fn what_comes_before_a_handshake_is_no_request() {
             record(DATA, 0x0303, &request),
             [&good[..], &record(DATA, 0x0303, &request)].concat(),
             record(ALERT, 0x0303, &[1, 0]),
-            // A message of 16 MiB, and one of which the length is not true.
+            // A 16 MiB message, and one with a false length.
             record(HANDSHAKE, 0x0303, &[1, 0xff, 0xff, 0xff, 3, 3]),
             record(HANDSHAKE, 0x0303, &[1, 0, 0, 2, 3, 3]),
             record(HANDSHAKE, 0x0303, &[]),
             [HANDSHAKE; 600].to_vec(),
-            // How SSL 2 begins.
+            // An SSL 2 hello.
             vec![0x80, 0x2e, 1, 3, 1, 0, 21, 0, 0, 0, 16],
         ];
         for port in [doors.ssl, doors.sasl_ssl] {
@@ -108,7 +109,7 @@ fn what_comes_before_a_handshake_is_no_request() {
                 let _ = stream.write_all(attempt).and_then(|()| stream.shutdown(std::net::Shutdown::Write));
                 let mut got = Vec::new();
                 let _ = stream.read_to_end(&mut got);
-                // Something of the handshake or an alert, and never what was asked for.
+                // The broker may send a handshake record or an alert, but never a Kafka response.
                 assert!(got.first().is_none_or(|kind| [ALERT, HANDSHAKE].contains(kind)), "{attempt:x?}: {got:x?}");
             }
         }
@@ -116,9 +117,9 @@ fn what_comes_before_a_handshake_is_no_request() {
     });
 }
 
-/// One message after the other that is never the last one.
+/// The client keeps sending handshake records without completing the message.
 #[test]
-fn a_handshake_without_end_is_ended() {
+fn an_endless_handshake_is_closed() {
     const CONNECTIONS: usize = 100;
     let (spec, doors) = guarded();
     survives_beside(limited(spec), doors.friend(), |broker| {
@@ -129,34 +130,34 @@ fn a_handshake_without_end_is_ended() {
             stream.set_write_timeout(Some(PATIENCE)).unwrap();
             stream.write_all(&begin).unwrap();
             let taken = (0..1000).take_while(|_| stream.write_all(&more).is_ok()).count();
-            assert!(taken < 1000, "16 MB of handshake were taken in");
+            assert!(taken < 1000, "the broker read 16 MB of handshake");
         }
         serves(broker, &doors);
     });
 }
 
-/// The client asks for another handshake and waits for it until the broker has had enough of its silence.
+/// The client requests renegotiation, and waits until the broker closes the idle connection.
 #[test]
-fn nobody_negotiates_again() {
+fn renegotiation_is_refused() {
     let (spec, doors) = guarded();
     survives_beside(limited(spec.set("connections.max.idle.ms", "4000")), doors.friend(), |broker| {
         let mut client = require::command("openssl");
-        // Cargo's leads to the library that the tests are linked with.
+        // Cargo's library path points to the library that the tests link.
         client.env_remove("LD_LIBRARY_PATH");
         client.args(["s_client", "-tls1_2", "-connect", &format!("127.0.0.1:{}", doors.ssl)]);
         let piped = client.args(["-CAfile", &doors.authority.file]).stdin(Stdio::piped());
         let mut child = piped.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        // A line with this letter alone asks for another handshake.
+        // This line makes `s_client` renegotiate.
         child.stdin.as_mut().unwrap().write_all(b"R\n").unwrap();
         let out = child.wait_with_output().unwrap();
         let said = String::from_utf8_lossy(&out.stderr).into_owned() + &String::from_utf8_lossy(&out.stdout);
-        // In each handshake it looks at the certificate.
+        // `s_client` verifies the certificate once per handshake.
         assert!(said.contains("RENEGOTIATING") && said.matches("depth=0").count() == 1, "{said}");
         serves(broker, &doors);
     });
 }
 
-/// A client that resumes a session shows no certificate: the one of its first handshake counts, as long as it is valid.
+/// A resuming client sends no certificate. The one from its first handshake applies while it is valid.
 #[test]
 fn a_session_does_not_outlive_its_certificate() {
     const LIFETIME: Duration = Duration::from_secs(1800);
@@ -172,7 +173,7 @@ fn a_session_does_not_outlive_its_certificate() {
         assert_eq!(again.conn.handshake_kind(), Some(HandshakeKind::Resumed));
         clock.set(LIFETIME.as_secs() as i64 + 1).unwrap();
         let mut late = secure(doors.ssl, &config);
-        assert!(speaks(&mut late).is_err(), "it is over, and the client still in");
+        assert!(speaks(&mut late).is_err(), "the session was accepted after its certificate expired");
         assert_eq!(late.conn.handshake_kind(), Some(HandshakeKind::Resumed));
         serves(broker, &doors);
     });

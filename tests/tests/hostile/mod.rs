@@ -1,5 +1,5 @@
-//! What a broker must bear from clients that are broken or malicious: it stays up under a memory limit, its memory
-//! stays flat, other clients are served, and no bad byte reaches a log.
+//! Broken and malicious clients. The broker must stay up under a memory limit, keep its memory flat, serve other
+//! clients, and keep corrupt bytes out of the log.
 
 mod authentication;
 mod bombs;
@@ -13,12 +13,12 @@ use millrace_tests::harness::{Broker, Peer, Spec, proc, require};
 use millrace_tests::raw::Conn;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Address space that a broker gets in these tests: far below what hostile input announces.
+/// The broker's address space limit, far below the sizes that the hostile input declares.
 const ADDRESS_SPACE: u64 = 3 << 30;
 /// Resident memory that hostile input may add.
 const GROWTH: u64 = 160 << 20;
 
-/// For topics: records are stamped with an old time, and retention would take them away after half a minute.
+/// A topic config. The records have old timestamps, so retention would delete them after 30 s.
 const KEPT: (&str, &str) = ("retention.ms", "-1");
 /// Sockets of a test process.
 const OPEN_FILES: u64 = 18_000;
@@ -32,7 +32,7 @@ fn raise_open_files() {
     setrlimit(Resource::Nofile, Rlimit { current: Some(OPEN_FILES), maximum }).unwrap();
 }
 
-/// A broker that may not take more memory than [`ADDRESS_SPACE`].
+/// A broker limited to [`ADDRESS_SPACE`].
 fn limited_broker() -> Broker {
     limited(Spec::new(Peer::Millrace).unwrap())
 }
@@ -43,20 +43,20 @@ fn limited(spec: Spec) -> Broker {
     Broker::start(&spec.wrap(["prlimit".to_owned(), limit])).unwrap()
 }
 
-/// Runs `attack` on a broker that serves another client meanwhile, and checks what must hold afterwards.
+/// Runs `attack` while another client uses the broker, then checks liveness, memory and the log.
 fn survives(broker: Broker, attack: impl FnOnce(&Broker)) {
     let friend = Conn::open(broker.port()).unwrap();
     survives_beside(broker, friend, attack);
 }
 
-/// The same, with the connection that the other client has.
+/// Like [`survives`], with a given connection for the other client.
 fn survives_beside(mut broker: Broker, friend: Conn, attack: impl FnOnce(&Broker)) {
     let bystander = bystander::Bystander::start(friend);
     let before = proc::rss_bytes(broker.pid()).unwrap();
     attack(&broker);
     let peak = proc::peak_rss_bytes(broker.pid()).unwrap();
     bystander.finish();
-    assert!(broker.is_running(), "the broker ended\n{}", broker.log_text());
+    assert!(broker.is_running(), "the broker exited\n{}", broker.log_text());
     assert!(peak < before + GROWTH, "resident memory rose from {before} to {peak} bytes");
     broker.stop().unwrap();
 }

@@ -1,4 +1,4 @@
-//! A broker whose clients log in, or speak TLS, or both; and a client for its doors that stops where it likes.
+//! A broker with SASL and TLS listeners, and a low-level client for them.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -16,18 +16,18 @@ const PATIENCE: Duration = Duration::from_secs(20);
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const SCRAM_USER: &str = "SCRAM-SHA-256=[name=carol,password=builder]";
 
-/// Where clients come in.
+/// The listeners' ports, and their CA.
 pub struct Doors {
     /// SASL without TLS.
     pub sasl: u16,
     /// SASL over TLS.
     pub sasl_ssl: u16,
-    /// TLS, with a certificate for who has one.
+    /// TLS with optional client certificates.
     pub ssl: u16,
     pub authority: Authority,
 }
 
-/// Users are alice, with PLAIN, and carol, with SCRAM-SHA-256; the harness comes in without a word.
+/// alice authenticates with PLAIN, and carol with SCRAM-SHA-256. The harness uses the plaintext listener.
 pub fn guarded() -> (Spec, Doors) {
     let spec = Spec::new(Peer::Millrace).unwrap();
     let authority = Authority::new(&spec.dir.path().join("certs"), "authority");
@@ -38,7 +38,7 @@ pub fn guarded() -> (Spec, Doors) {
     );
     let mut spec = spec
         .set("listeners", &listeners)
-        // Who comes in a crowd is not left waiting by the kernel.
+        // A large backlog, so that the kernel does not delay bursts of connections.
         .set("socket.listen.backlog.size", "4000")
         .set("ssl.keystore.location", &authority.issue("broker"))
         .set("ssl.truststore.location", &authority.file)
@@ -53,14 +53,16 @@ pub fn guarded() -> (Spec, Doors) {
 }
 
 impl Doors {
-    /// A client that is in.
     pub fn friend(&self) -> Conn {
         Conn::open(self.sasl).unwrap().log_in("alice", "wonder").unwrap()
     }
 
-    /// What a TLS client trusts and, if it has one, the file of its certificate.
+    /// A TLS client configuration that trusts the CA, optionally with the client certificate in the file `certificate`.
     pub fn client(&self, shows: Option<&str>) -> Arc<ClientConfig> {
-        #[expect(deprecated, reason = "for its want of post-quantum key exchange, which is not what is attacked")]
+        #[expect(
+            deprecated,
+            reason = "deprecated for lacking post-quantum key exchange, which these tests do not need"
+        )]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(&self.authority.file).unwrap()).unwrap();
@@ -76,7 +78,7 @@ impl Doors {
     }
 }
 
-/// A connection with TLS, whose handshake begins with the first byte that is sent.
+/// A TLS connection whose handshake starts with the first write.
 pub type Secure = StreamOwned<ClientConnection, TcpStream>;
 
 pub fn secure(port: u16, config: &Arc<ClientConfig>) -> Secure {
@@ -86,7 +88,7 @@ pub fn secure(port: u16, config: &Arc<ClientConfig>) -> Secure {
     StreamOwned::new(ClientConnection::new(config.clone(), name).unwrap(), stream)
 }
 
-/// Asks for the API versions, which everybody may, and reads the answer to its end.
+/// Sends ApiVersions, which needs no authentication, and reads the whole response.
 pub fn speaks(stream: &mut (impl Read + Write)) -> io::Result<()> {
     stream.write_all(&frame(key::API_VERSIONS, 0, 7, &[]))?;
     stream.flush()?;
@@ -98,7 +100,7 @@ pub fn speaks(stream: &mut (impl Read + Write)) -> io::Result<()> {
     Ok(())
 }
 
-/// Whether a client that logs in now is served, over TLS too.
+/// Asserts that the broker still serves new SASL, TLS and plaintext clients.
 pub fn serves(broker: &Broker, doors: &Doors) {
     assert_eq!(doors.friend().broker_count().unwrap(), 1);
     speaks(&mut secure(doors.ssl, &doors.client(None))).unwrap();

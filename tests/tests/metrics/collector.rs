@@ -1,4 +1,4 @@
-//! What a collector of OpenTelemetry gets, and that a broker does not mind how one behaves.
+//! Export to an OpenTelemetry collector that works, is absent or never responds.
 
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener};
@@ -21,15 +21,14 @@ use tonic::{Request, Response, Status};
 
 use super::{LIMIT, produce, set, start};
 
-/// What a broker says when it finds no collector.
+/// Logged when the collector is unreachable.
 const AWAY: &str = "takes no metrics and traces";
 
-/// What came in.
 #[derive(Clone, Default)]
 struct Received {
     spans: Arc<Mutex<Vec<Span>>>,
     metrics: Arc<Mutex<Vec<Metric>>>,
-    /// Attributes of the sender, and the header `api-key`.
+    /// Resource attributes, and the header `api-key`.
     senders: Arc<Mutex<BTreeSet<(String, String)>>>,
 }
 
@@ -99,7 +98,7 @@ impl MetricsService for Received {
     }
 }
 
-/// A collector on this port, for as long as the runtime lives.
+/// Runs a collector on `port` until the runtime is dropped.
 fn collect(port: u16) -> (Received, Runtime) {
     let (received, runtime) = (Received::default(), Runtime::new().unwrap());
     let server = Server::builder()
@@ -110,7 +109,7 @@ fn collect(port: u16) -> (Received, Runtime) {
     (received, runtime)
 }
 
-/// A broker that sends everything to a collector on this port, several times a second.
+/// A broker that exports all metrics and traces to `port` several times a second.
 fn sending(port: u16) -> Spec {
     let mut spec = Spec::new(Peer::Millrace).unwrap();
     for (name, value) in [
@@ -165,25 +164,25 @@ fn a_collector_gets_every_series_and_a_span_for_each_request() {
 }
 
 #[test]
-fn a_collector_that_is_away_costs_one_line_and_is_found_when_it_comes() {
+fn an_absent_collector_is_logged_once_and_used_when_it_appears() {
     const REQUESTS: usize = 5_000;
     let port = free_port().unwrap();
     let broker = Broker::start(&sending(port).expect_log(AWAY)).unwrap();
     let mut conn = Conn::open(broker.port()).unwrap();
     conn.create_and_wait("t", 1, &[]).unwrap();
     (0..REQUESTS).for_each(|_| produce(&mut conn, "t", 0, 1, 0));
-    proc::wait_for("the line", LIMIT, || Ok(broker.log_text().contains(AWAY).then_some(()))).unwrap();
+    proc::wait_for("the warning", LIMIT, || Ok(broker.log_text().contains(AWAY).then_some(()))).unwrap();
     let (received, _runtime) = collect(port);
     let came = || Ok((received.value("millrace_produced_records_total") == Some(REQUESTS as f64)).then_some(()));
     proc::wait_for("metrics", LIMIT, came).unwrap();
     let back = || Ok(broker.log_text().contains("takes metrics and traces again").then_some(()));
-    proc::wait_for("the end of it in the log", LIMIT, back).unwrap();
+    proc::wait_for("the recovery message", LIMIT, back).unwrap();
     assert_eq!(broker.log_text().matches(AWAY).count(), 1, "{}", broker.log_text());
     broker.stop().unwrap();
 }
 
 #[test]
-fn a_collector_that_never_answers_holds_nobody_up() {
+fn an_unresponsive_collector_blocks_nothing() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let spec = sending(silent.local_addr().unwrap().port()).expect_log(AWAY);
     let broker = Broker::start(&spec).unwrap();
@@ -195,7 +194,7 @@ fn a_collector_that_never_answers_holds_nobody_up() {
 }
 
 #[test]
-fn a_running_broker_begins_to_send_when_it_is_told_to() {
+fn export_can_be_enabled_at_runtime() {
     let port = free_port().unwrap();
     let (received, _runtime) = collect(port);
     let (broker, http) = start(&[]);

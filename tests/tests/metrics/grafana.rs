@@ -1,4 +1,4 @@
-//! What `docker/compose.yml` gives to Grafana fits together: the dashboard, its data source, and the files that are mounted.
+//! Grafana's dashboard, data source and mounts in `docker/compose.yml` are consistent.
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use millrace_tests::harness::repo_root;
 use serde_json::Value;
 
-/// Where Grafana's image looks for what it is given.
+/// The provisioning directory of Grafana's image.
 const GIVEN: &str = "/etc/grafana/provisioning";
 
 /// A file of `docker/`.
@@ -15,7 +15,7 @@ fn read(path: &str) -> Value {
     serde_saphyr::from_str(&text).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// Every data source that is named below this value.
+/// Collects every `datasource` field below `value`.
 fn sources<'a>(value: &'a Value, found: &mut Vec<&'a Value>) {
     match value {
         Value::Object(fields) => {
@@ -28,7 +28,7 @@ fn sources<'a>(value: &'a Value, found: &mut Vec<&'a Value>) {
 }
 
 #[test]
-fn the_dashboard_has_its_data_when_the_cluster_starts() {
+fn the_dashboard_is_provisioned_with_its_data_source() {
     let services = &read("compose.yml")["services"];
     let grafana = &services["grafana"];
     let mounts = grafana["volumes"].as_array().unwrap().iter().map(|mount| mount.as_str().unwrap());
@@ -37,7 +37,7 @@ fn the_dashboard_has_its_data_when_the_cluster_starts() {
     let file_at = |path: &str| mounts.iter().find(|(_, inside)| *inside == path).map(|(file, _)| *file);
     let given = |kind: &str| read(file_at(&format!("{GIVEN}/{kind}/millrace.yml")).unwrap());
 
-    // The dashboard shows the first Prometheus that Grafana knows.
+    // The dashboard uses Grafana's first Prometheus data source.
     let home = grafana["environment"]["GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH"].as_str().unwrap();
     let dashboard = read(file_at(home).unwrap());
     let variable = &dashboard["templating"]["list"][0];

@@ -1,4 +1,4 @@
-//! What a node tells of itself while it starts, works and stops.
+//! Health endpoints and logs while a node starts, runs and stops.
 
 use std::io::Read;
 use std::net::TcpStream;
@@ -13,7 +13,7 @@ use super::{LIMIT, produce, start, value};
 const REQUESTS: usize = 200;
 
 #[test]
-fn a_broker_is_ready_only_while_it_takes_part() {
+fn readiness_follows_the_broker_lifecycle() {
     let http = free_port().unwrap();
     let plan = Plan::split(Peer::Millrace, 2, 1)
         .set("broker.heartbeat.interval.ms", "200")
@@ -27,19 +27,19 @@ fn a_broker_is_ready_only_while_it_takes_part() {
     };
     cluster.spawn(1).unwrap();
     wait("/livez", 200);
-    assert_eq!(told("/readyz"), 503, "nobody has told it yet what it leads");
+    assert_eq!(told("/readyz"), 503, "the broker has no metadata yet");
     cluster.spawn(controller).unwrap();
     wait("/readyz", 200);
     cluster.start_node(2).unwrap();
     cluster.create_topic("t", 6, 2, &[]).unwrap();
-    // Without controllers brokers go on serving, and those who look on must not take them all out of use.
+    // Brokers keep serving without controllers, so readiness probes must not take them all out of service.
     cluster.pause(controller).unwrap();
     let is_alone =
         |cluster: &mut Cluster| Ok(cluster.log_text(1).contains("no active controller answered").then_some(()));
     cluster.wait("silence of the controllers", LIMIT, is_alone).unwrap();
     assert_eq!((told("/readyz"), told("/startedz")), (200, 200));
     cluster.resume(controller).unwrap();
-    // It wants to hand over what it leads, and nobody answers.
+    // Controlled shutdown hangs, because the controller does not respond.
     cluster.pause(controller).unwrap();
     proc::signal(cluster.pid(1).unwrap(), Signal::TERM).unwrap();
     wait("/readyz", 503);
@@ -49,7 +49,7 @@ fn a_broker_is_ready_only_while_it_takes_part() {
 }
 
 #[test]
-fn the_log_is_json_for_programs_and_says_nothing_of_requests() {
+fn json_logs_parse_and_have_no_line_per_request() {
     let (broker, http) = start(&[("logging.format", "json")]);
     let mut conn = Conn::open(broker.port()).unwrap();
     conn.create_and_wait("t", 1, &[]).unwrap();
@@ -74,23 +74,23 @@ fn the_log_is_json_for_programs_and_says_nothing_of_requests() {
 }
 
 #[test]
-fn whoever_holds_connections_to_the_pages_is_bounded() {
+fn http_connections_are_limited_per_address() {
     const FROM_ONE: usize = 16;
     let (broker, http) = start(&[]);
     let silent: Vec<TcpStream> = (0..FROM_ONE).map(|_| TcpStream::connect(("127.0.0.1", http)).unwrap()).collect();
-    // One more is closed, and clients of Kafka notice nothing.
+    // The next connection is closed, and Kafka clients are unaffected.
     let mut more = TcpStream::connect(("127.0.0.1", http)).unwrap();
     more.set_read_timeout(Some(LIMIT)).unwrap();
     assert_eq!(more.read(&mut [0]).unwrap_or(0), 0);
     Conn::open(broker.port()).unwrap().create_and_wait("t", 1, &[]).unwrap();
     drop(silent);
     let answers = || Ok(http_get(http, "/livez", "*/*").is_ok_and(|(status, _)| status == 200).then_some(()));
-    proc::wait_for("an answer", LIMIT, answers).unwrap();
+    proc::wait_for("a response", LIMIT, answers).unwrap();
     broker.stop().unwrap();
 }
 
 #[test]
-fn an_active_controller_without_the_others_is_none() {
+fn a_controller_without_a_quorum_is_not_reported_as_active() {
     let ports = [0; 3].map(|_| free_port().unwrap());
     let mut plan = Plan::combined(Peer::Millrace, 3);
     let ids = plan.lay_out().unwrap().ids();
@@ -109,5 +109,5 @@ fn an_active_controller_without_the_others_is_none() {
     cluster.wait("a warning", LIMIT, warned).unwrap();
     cluster.start_node(others[0]).unwrap();
     let any = || Ok(ports.iter().any(|port| leads(*port)).then_some(()));
-    proc::wait_for("a controller that can decide", LIMIT, any).unwrap();
+    proc::wait_for("an active controller", LIMIT, any).unwrap();
 }

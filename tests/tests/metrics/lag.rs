@@ -1,4 +1,4 @@
-//! How far groups are behind.
+//! Consumer group lag metrics.
 
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Peer, free_port, metrics, proc};
@@ -8,7 +8,7 @@ use super::{LIMIT, now_ms, produce, start, value};
 
 const HOUR: f64 = 3600.0;
 
-/// Lag in offsets and in seconds that the page shows of the group.
+/// The group's lag in offsets and in seconds.
 fn lag(http: u16, group: &str, topic: &str) -> anyhow::Result<Option<(f64, f64)>> {
     let page = metrics(http)?;
     let labels = format!("{{group=\"{group}\",topic=\"{topic}\"}}");
@@ -17,7 +17,7 @@ fn lag(http: u16, group: &str, topic: &str) -> anyhow::Result<Option<(f64, f64)>
 }
 
 #[test]
-fn a_group_is_as_far_behind_as_what_it_has_not_committed() {
+fn lag_follows_the_committed_offset() {
     let (broker, http) = start(&[]);
     let mut conn = Conn::open(broker.port()).unwrap();
     conn.create_and_wait("t", 1, &[]).unwrap();
@@ -43,9 +43,9 @@ fn a_group_is_as_far_behind_as_what_it_has_not_committed() {
     broker.stop().unwrap();
 }
 
-/// The coordinator has no replica of what the group reads.
+/// The coordinator has no replica of the consumed partition.
 #[test]
-fn lag_is_known_of_partitions_on_other_brokers() {
+fn lag_covers_partitions_on_other_brokers() {
     let ports = [free_port().unwrap(), free_port().unwrap()];
     let mut plan = Plan::combined(Peer::Millrace, 2).set("offsets.topic.num.partitions", "1");
     let ids = plan.lay_out().unwrap().ids();

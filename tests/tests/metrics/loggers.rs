@@ -1,4 +1,4 @@
-//! Levels of the log change while a node runs, also where no client of Kafka's can ask for it.
+//! Log levels change at runtime, also on nodes without a Kafka listener.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -9,7 +9,7 @@ use millrace_tests::harness::{Peer, free_port, http_get, http_put};
 use super::{LIMIT, start};
 
 #[test]
-fn a_controller_alone_says_more_when_it_is_asked_to() {
+fn log_levels_of_a_controller_only_node_change_over_http() {
     let http = free_port().unwrap();
     let mut plan = Plan::split(Peer::Millrace, 1, 1);
     let controller = *plan.lay_out().unwrap().ids().iter().max().unwrap();
@@ -24,7 +24,7 @@ fn a_controller_alone_says_more_when_it_is_asked_to() {
     assert!(!cluster.log_text(controller).contains("DEBUG"));
     let put = |name: &str, level: &str| http_put(http, &format!("/debug/loggers/{name}"), level).unwrap();
     assert_eq!(put("openraft", "debug"), (200, "openraft DEBUG\n".to_owned()));
-    cluster.wait("what it says now", LIMIT, |c| Ok(c.log_text(controller).contains("DEBUG").then_some(()))).unwrap();
+    cluster.wait("a DEBUG line", LIMIT, |c| Ok(c.log_text(controller).contains("DEBUG").then_some(()))).unwrap();
     assert_eq!(put("openraft", ""), (200, "openraft ERROR\n".to_owned()));
     assert_eq!(level(), "ERROR");
     assert_eq!(put("openraft", "LOUD").0, 400);

@@ -1,6 +1,5 @@
-//! What a broker tells Prometheus: the page that lists it is true, lag is what a consumer would see, dashboards made for
-//! Kafka and Amazon MSK find their series, a large scrape is complete, and a collector of OpenTelemetry gets it all. And what it
-//! shows of its use of the CPU.
+//! Metrics and the other HTTP endpoints: the metrics reference, consumer lag, dashboards for Kafka and Amazon MSK,
+//! large scrapes, OpenTelemetry export and CPU profiles.
 
 mod collector;
 mod grafana;
@@ -20,7 +19,7 @@ use millrace_tests::raw::{Batch, Conn, ProducePart};
 
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// A broker, and where it tells of itself.
+/// Returns a broker and its HTTP port.
 fn start(settings: &[(&str, &str)]) -> (Broker, u16) {
     let http = free_port().unwrap();
     let spec = Spec::new(Peer::Millrace).unwrap().set("http.listeners", &format!("127.0.0.1:{http}"));
@@ -28,7 +27,7 @@ fn start(settings: &[(&str, &str)]) -> (Broker, u16) {
     (Broker::start(&spec).unwrap(), http)
 }
 
-/// Changes a setting of all brokers with Kafka's tool, and returns when it counts.
+/// Sets a cluster-wide config with Kafka's tool, and waits until the metrics satisfy `applied`.
 fn set(broker: &Broker, http: u16, setting: &str, counts: impl Fn(&str) -> bool) {
     let address = broker.addr();
     let whom = ["--bootstrap-server", &address, "--entity-type", "brokers", "--entity-default"];
@@ -41,7 +40,7 @@ fn now_ms() -> i64 {
     i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis()).unwrap()
 }
 
-/// Writes records of this age, one batch.
+/// Produces one batch of `count` records with the timestamp `written_ms`.
 fn produce(conn: &mut Conn, topic: &str, partition: i32, count: usize, written_ms: i64) {
     let values = vec![&b"hello"[..]; count];
     let batch = Batch::of_values(values, written_ms).encode();
@@ -49,7 +48,7 @@ fn produce(conn: &mut Conn, topic: &str, partition: i32, count: usize, written_m
     assert_eq!(answer.error, 0);
 }
 
-/// The value of the sample that begins with `start`, name and labels.
+/// The value of the sample whose name and labels are `start`.
 fn value(page: &str, start: &str) -> Option<f64> {
     page.lines().find_map(|line| line.strip_prefix(start)?.strip_prefix(' ')?.parse().ok())
 }

@@ -1,11 +1,11 @@
-//! The names that other people's dashboards ask for.
+//! The metric names that third-party dashboards query.
 
 use millrace_tests::harness::{http_get, metrics, proc};
 use millrace_tests::raw::{Conn, FetchPart};
 
 use super::{LIMIT, produce, set, start, value};
 
-/// What public dashboards for the JMX exporter's usual rules show.
+/// Used by public dashboards for the JMX exporter's common rules.
 const JMX: [&str; 48] = [
     "kafka_controller_kafkacontroller_activecontrollercount",
     "kafka_controller_kafkacontroller_globalpartitioncount",
@@ -58,7 +58,7 @@ const JMX: [&str; 48] = [
     "kafka_server_brokertopicmetrics_messagesin_total{topic=\"t\"}",
 ];
 
-/// What Confluent's dashboards for its own rules show beyond them.
+/// Additionally used by Confluent's dashboards.
 const CONFLUENT: [&str; 12] = [
     "kafka_controller_controllerstats_uncleanleaderelectionspersec",
     "kafka_log_log_logendoffset{topic=\"t\",partition=\"0\"}",
@@ -74,7 +74,7 @@ const CONFLUENT: [&str; 12] = [
     "kafka_server_socketservermetrics_connection_count{listener=\"PLAINTEXT\"}",
 ];
 
-/// What those for Amazon MSK's open monitoring show.
+/// Used by dashboards for Amazon MSK's open monitoring.
 const MSK: [&str; 11] = [
     "kafka_controller_KafkaController_Value{name=\"ActiveControllerCount\"}",
     "kafka_controller_KafkaController_Value{name=\"OfflinePartitionsCount\"}",
@@ -106,12 +106,12 @@ fn dashboards_for_kafka_and_msk_find_their_series() {
         JMX.iter().chain(&CONFLUENT).chain(&MSK).filter(|name| value(&page, name).is_none()).collect();
     assert!(missing.is_empty(), "{missing:#?} are not in\n{page}");
     assert_eq!(value(&page, JMX[23]), Some(7.0));
-    assert!(!page.contains("\nmillrace_"), "these were not asked for");
+    assert!(!page.contains("\nmillrace_"), "native names were not requested");
     broker.stop().unwrap();
 }
 
 #[test]
-fn pages_say_how_the_node_is() {
+fn health_version_and_openmetrics_endpoints_respond() {
     let (broker, http) = start(&[]);
     let ask = |path: &str| http_get(http, path, "*/*").unwrap();
     assert_eq!(ask("/livez"), (200, "alive\n".to_owned()));

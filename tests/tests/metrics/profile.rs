@@ -1,4 +1,4 @@
-//! `/debug/pprof` shows what a broker under load does with the CPU.
+//! `/debug/pprof` profiles a broker under load.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -24,7 +24,7 @@ fn a_profile_of_a_busy_broker_names_its_functions() {
             anyhow::ensure!(status == 200 && page.starts_with("<svg") && page.trim_end().ends_with("</svg>"), "{page}");
             Ok(page.contains("::net::connection::").then_some(()))
         };
-        // As in its manual: the path is its own.
+        // pprof's standard path, as in its documentation.
         let top = || {
             let address = format!("http://127.0.0.1:{http}/debug/pprof/profile?seconds=1");
             let output = require::command("go").args(["tool", "pprof", "-top", "-cum", &address]).output()?;

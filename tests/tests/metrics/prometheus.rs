@@ -1,4 +1,4 @@
-//! What `docker/` has for Prometheus and Grafana, with a real Prometheus.
+//! Tests the alerts and dashboard in `docker/` with a real Prometheus.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,10 +12,10 @@ use tempfile::TempDir;
 
 use super::{LIMIT, now_ms, produce};
 
-/// Alerts of a broker that is gone, in the order of their names.
+/// The alerts for a dead broker, sorted by name.
 const GONE: [&str; 3] = ["MillraceFencedBrokers", "MillraceNodeDown", "MillraceUnderReplicated"];
 
-/// Alerts that the machine under the tests causes as well as the cluster: its disk may be nearly full.
+/// Alerts that the test machine can cause by itself, such as a nearly full disk.
 const MACHINE: [&str; 5] = [
     "MillraceCpuBusy",
     "MillraceDiskFilling",
@@ -24,7 +24,7 @@ const MACHINE: [&str; 5] = [
     "MillraceWorkersBusy",
 ];
 
-/// A Prometheus that asks its targets every second and waits with no alert.
+/// A Prometheus that scrapes every second, with the alerts' `for` delays removed.
 struct Prometheus {
     child: Child,
     port: u16,
@@ -71,7 +71,7 @@ impl Prometheus {
         prometheus
     }
 
-    /// Labels and values that the expression has now.
+    /// The current result of a PromQL expression.
     fn query(&self, expression: &str) -> Vec<Value> {
         let encoded: String = expression.bytes().map(|byte| format!("%{byte:02x}")).collect();
         let (_, answer) = http_get(self.port, &format!("/api/v1/query?query={encoded}"), "*/*").unwrap();
@@ -95,7 +95,7 @@ impl Prometheus {
         }
     }
 
-    /// Names of those that fire, without [`MACHINE`].
+    /// The names of firing alerts, except [`MACHINE`].
     fn alerts(&self) -> BTreeSet<String> {
         let firing = self.query("ALERTS{alertstate=\"firing\"}");
         let names = firing.iter().map(|alert| alert["metric"]["alertname"].as_str().unwrap().to_owned());
@@ -129,7 +129,7 @@ fn dashboard() -> Vec<String> {
 }
 
 #[test]
-fn prometheus_sees_what_happens_to_a_cluster() {
+fn prometheus_fills_the_dashboard_and_alerts_on_a_dead_broker() {
     let ports = [0; 3].map(|_| free_port().unwrap());
     let mut plan = Plan::combined(Peer::Millrace, 3).set("metrics.level", "PER_TOPIC_PER_PARTITION");
     let ids = plan.lay_out().unwrap().ids();
@@ -140,7 +140,7 @@ fn prometheus_sees_what_happens_to_a_cluster() {
     cluster.create_topic("t", 1, 3, &[]).unwrap();
     let leader = cluster.leader("t", 0).unwrap();
     let mut conn = cluster.connect(leader).unwrap();
-    // Written just now, or the group below is behind by half a century.
+    // Use the current time, or the group's lag would be half a century.
     produce(&mut conn, "t", 0, 10, now_ms());
     conn.fetch(&FetchPart { topic: "t", partition: 0, offset: 0, max_bytes: 1 << 20 }, 0).unwrap();
     let coordinator = cluster.ask(|conn| conn.coordinator("g")).unwrap();
@@ -160,14 +160,18 @@ fn prometheus_sees_what_happens_to_a_cluster() {
     // Before the first scrape, the rules see no active controller.
     prometheus.wait_for_evaluation();
     assert_eq!(prometheus.alerts(), BTreeSet::new());
-    assert_eq!(prometheus.query("millrace_cluster_topics").len(), 1, "only the active controller tells of the cluster");
+    assert_eq!(
+        prometheus.query("millrace_cluster_topics").len(),
+        1,
+        "only the active controller exports cluster metrics"
+    );
 
     let victim = *ids.iter().find(|id| **id != leader).unwrap();
     cluster.kill9(victim).unwrap();
     let fires = || Ok(GONE.iter().all(|alert| prometheus.alerts().contains(*alert)).then_some(()));
     proc::wait_for("alerts", LIMIT, fires).unwrap();
     cluster.start_node(victim).unwrap();
-    // Others may have come meanwhile: without their patience they count what this test does to the nodes.
+    // Other alerts may fire too: without their `for` delay, they react to this test's faults.
     let clear = || Ok(GONE.iter().all(|alert| !prometheus.alerts().contains(*alert)).then_some(()));
     proc::wait_for("the end of the alerts", LIMIT, clear).unwrap();
 }

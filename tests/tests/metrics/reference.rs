@@ -14,7 +14,7 @@ const LEVELS: [&str; 4] = ["DEFAULT", "PER_BROKER", "PER_TOPIC_PER_BROKER", "PER
 /// Series by name, with level and meaning.
 type Listed = BTreeMap<String, (String, String)>;
 
-/// A broker in which everything has happened that has a series.
+/// A broker that has exercised every metric.
 fn busy() -> (Broker, u16) {
     let spec = Spec::new(Peer::Millrace).unwrap();
     let authority = Authority::new(&spec.dir.path().join("certs"), "authority");
@@ -37,7 +37,7 @@ fn busy() -> (Broker, u16) {
     (broker, http)
 }
 
-/// Names and meanings of all series that a scrape has.
+/// The name and help text of each series in a scrape.
 fn scraped(page: &str) -> BTreeMap<String, String> {
     let heads = page.lines().filter_map(|line| line.strip_prefix("# HELP ")?.split_once(' '));
     heads.map(|(name, help)| (name.to_owned(), help.to_owned())).collect()
@@ -59,7 +59,7 @@ fn found() -> Listed {
     found
 }
 
-/// The cells of a line of the table that has a series.
+/// The cells of a table row that describes a series.
 fn cells(line: &str) -> Option<[&str; 4]> {
     let cells: Vec<&str> = line.strip_prefix("| ")?.strip_suffix(" |")?.split(" | ").collect();
     let [of_msk, series, level, meaning] = cells.try_into().ok()?;
@@ -67,7 +67,7 @@ fn cells(line: &str) -> Option<[&str; 4]> {
 }
 
 #[test]
-fn the_page_lists_every_series() {
+fn the_reference_lists_every_series() {
     let path = repo_root().join("broker/server/metrics.md");
     let text = std::fs::read_to_string(&path).unwrap();
     let mut found = found();
@@ -92,6 +92,6 @@ fn the_page_lists_every_series() {
     let (missing, wrong): (Vec<String>, Vec<String>) = (differ(&found, &listed), differ(&listed, &found));
     assert!(
         missing.is_empty() && wrong.is_empty(),
-        "not as in a scrape: {missing:#?}\nin the page only so: {wrong:#?}"
+        "missing or different in metrics.md: {missing:#?}\nonly in metrics.md: {wrong:#?}"
     );
 }

@@ -1,4 +1,4 @@
-//! A producer that goes on whatever happens, and a reader that counts.
+//! A producer that runs throughout a test, and a final check of its records.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,7 +17,7 @@ use rdkafka::{ClientConfig, ClientContext, Offset, TopicPartitionList};
 const PAUSE: Duration = Duration::from_millis(2);
 const FLUSH_LIMIT: Duration = Duration::from_secs(60);
 
-/// librdkafka as everybody has it, with errors that show at once.
+/// A librdkafka configuration close to the defaults, in which offset resets are errors.
 pub fn client(cluster: &Cluster) -> ClientConfig {
     let mut config = ClientConfig::new();
     config.set("bootstrap.servers", cluster.bootstrap()).set("log_level", "0").set("enable.auto.commit", "false");
@@ -25,7 +25,7 @@ pub fn client(cluster: &Cluster) -> ClientConfig {
     config
 }
 
-/// The next record, if one comes in time. That a broker is gone is how librdkafka goes on to another, and no error.
+/// The next record, if one arrives in time. Ignores transport failures, from which librdkafka recovers by itself.
 pub fn next<C: ConsumerContext>(
     consumer: &BaseConsumer<C>,
     wait: Duration,
@@ -52,7 +52,7 @@ impl ProducerContext for Acks {
     }
 }
 
-/// Writes numbers, one after the other, until it is stopped.
+/// Produces consecutive numbers until it is stopped.
 pub struct Steady {
     stop: Arc<AtomicBool>,
     acks: Acks,
@@ -73,11 +73,11 @@ impl Steady {
             while !stopped.load(Ordering::Relaxed) {
                 let (key, value) = (number.to_be_bytes(), number.to_string());
                 let record = BaseRecord::with_opaque_to(&topic, Box::new(number)).key(&key).payload(&value);
-                // A full queue is sent again after the poll.
+                // If the queue is full, retry the same number after the poll.
                 number += u64::from(producer.send(record).is_ok());
                 producer.poll(PAUSE);
             }
-            producer.flush(FLUSH_LIMIT).context("what was sent is not known to have arrived")
+            producer.flush(FLUSH_LIMIT).context("failed to flush the producer")
         });
         Ok(Steady { stop, acks, thread })
     }
@@ -86,18 +86,18 @@ impl Steady {
         self.acks.0.lock().unwrap_or_else(|e| e.into_inner()).len()
     }
 
-    /// What the producer was told instead of an acknowledgement.
+    /// The delivery errors so far.
     pub fn errors(&self) -> Vec<String> {
         self.acks.1.lock().unwrap_or_else(|e| e.into_inner()).clone()
     }
 
-    /// Waits until so many more were acknowledged.
+    /// Waits for `more` further acknowledgements.
     pub fn go_on(&self, cluster: &mut Cluster, more: usize) -> anyhow::Result<()> {
         let target = self.acknowledged() + more;
         cluster.wait("acknowledged records", super::LIMIT, |_| Ok((self.acknowledged() >= target).then_some(())))
     }
 
-    /// Ends, reads everything, and checks that each acknowledged number is there exactly once. Returns how many.
+    /// Stops the producer and checks that each acknowledged number is in the topic exactly once. Returns their count.
     pub fn check(self, cluster: &Cluster, topic: &str) -> anyhow::Result<usize> {
         self.stop.store(true, Ordering::Relaxed);
         self.thread.join().map_err(|_| anyhow::anyhow!("the producer panicked"))??;
@@ -107,14 +107,14 @@ impl Steady {
         let twice: Vec<u64> = found.iter().filter(|(_, count)| **count > 1).map(|(n, _)| *n).collect();
         anyhow::ensure!(
             lost.is_empty() && twice.is_empty(),
-            "of {} acknowledged: lost {lost:?}, twice {twice:?}",
+            "of {} acknowledged: lost {lost:?}, duplicated {twice:?}",
             acknowledged.len()
         );
         Ok(acknowledged.len())
     }
 }
 
-/// Every number in a topic, and how often.
+/// Counts the occurrences of each number in a topic.
 fn read_all(cluster: &Cluster, topic: &str) -> anyhow::Result<BTreeMap<u64, usize>> {
     let consumer: BaseConsumer = client(cluster).create()?;
     let views = cluster.leaders(topic)?;

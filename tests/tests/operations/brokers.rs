@@ -1,4 +1,4 @@
-//! A broker that comes, and one that is emptied and goes.
+//! Adds, drains and removes a broker under load.
 
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::Peer;
@@ -28,16 +28,16 @@ fn a_broker_joins_is_drained_and_leaves() -> anyhow::Result<()> {
     let steady = Steady::start(&cluster, TOPIC)?;
     steady.go_on(&mut cluster, 200)?;
     cluster.start_node(NEW)?;
-    // Replicas move to it, one partition after the other.
+    // Move replicas to it, one partition at a time.
     for partition in 0..PARTITIONS {
         let with_new = format!("{NEW},{},{}", 1 + partition % 3, 1 + (partition + 1) % 3);
         millrace(&cluster, &["reassign", "start", TOPIC, &partition.to_string(), "--replicas", &with_new])?;
     }
-    assert!(cluster.ask(|conn| conn.reassigning())?.is_empty(), "the command returns when everything is there");
+    assert!(cluster.ask(|conn| conn.reassigning())?.is_empty(), "the command must wait for the reassignment");
     cluster.wait_in_sync(TOPIC, LIMIT)?;
     assert_eq!(placed(&cluster)?, (vec![NEW, 1, 2], vec![1, 2, 3, NEW]));
     steady.go_on(&mut cluster, 200)?;
-    // One that cannot end, because its target stands still, is shown and taken back.
+    // A reassignment to a stopped broker cannot finish. It is listed and can be cancelled.
     let before = placed(&cluster)?.0;
     cluster.stop(3)?;
     assert_eq!(cluster.ask(|conn| conn.reassign(TOPIC, 0, Some(&[4, 1, 3])))?, 0);
@@ -48,7 +48,7 @@ fn a_broker_joins_is_drained_and_leaves() -> anyhow::Result<()> {
     assert_eq!(placed(&cluster)?.0, before);
     cluster.start_node(3)?;
     cluster.wait_in_sync(TOPIC, LIMIT)?;
-    // It is emptied; the command returns when the others have everything.
+    // The command returns once the other brokers hold all replicas.
     millrace(&cluster, &["broker", "drain", &NEW.to_string()])?;
     assert_eq!(placed(&cluster)?.1, vec![1, 2, 3]);
     cluster.stop(NEW)?;

@@ -1,5 +1,4 @@
-//! A configuration goes from broker to broker while clients work; one that a broker cannot start with goes back; and
-//! whoever is the active controller goes on with it.
+//! Configuration rollouts under load: success, rollback when a broker cannot start, and controller failover.
 
 use std::time::Duration;
 
@@ -11,14 +10,14 @@ use serde_json::Value;
 use super::background_producer::Steady;
 use super::{LIMIT, TOPIC, millrace};
 
-/// Three restarts and what lies between them, on a machine that is busy.
+/// Enough for three rolling restarts on a busy machine.
 const ROLLING: Duration = Duration::from_secs(180);
 
 fn asked(cluster: &Cluster, args: &[&str]) -> anyhow::Result<Value> {
     Ok(serde_json::from_str(&millrace(cluster, &[args, &["-o", "json"]].concat())?)?)
 }
 
-/// What each broker runs.
+/// The revision that each broker runs.
 fn running(cluster: &Cluster, configuration: &str) -> anyhow::Result<Vec<Option<String>>> {
     let described = asked(cluster, &["configuration", "describe", configuration])?;
     let brokers = described["brokers"].as_array().context("no brokers")?;
@@ -31,7 +30,7 @@ fn partitions(cluster: &mut Cluster, topic: &str) -> anyhow::Result<usize> {
 }
 
 #[test]
-fn a_revision_rolls_through_a_cluster_at_work_and_back() -> anyhow::Result<()> {
+fn a_revision_is_rolled_out_and_back_under_load() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3))?;
     cluster.create_topic(TOPIC, 6, 3, &[("min.insync.replicas", "2")])?;
     let steady = Steady::start(&cluster, TOPIC)?;
@@ -53,7 +52,7 @@ fn a_revision_rolls_through_a_cluster_at_work_and_back() -> anyhow::Result<()> {
     for id in cluster.ids() {
         assert!(cluster.log_text(id).contains("starts again, with small:1"), "{}", cluster.log_text(id));
     }
-    // The same processes, so that no supervisor has to know of it.
+    // The process ids are unchanged, so no supervisor is involved.
     assert_eq!(cluster.pids(), before);
     assert_eq!(millrace(&cluster, &["configuration", "rollback"])?, "no configuration is in force\n");
     assert_eq!(running(&cluster, "small")?, [None, None, None]);
@@ -67,13 +66,13 @@ fn a_revision_rolls_through_a_cluster_at_work_and_back() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_revision_that_one_broker_does_not_start_with_is_taken_back() -> anyhow::Result<()> {
-    // Only together with this broker's own file the revision makes no sense.
+fn a_revision_that_fails_on_one_broker_is_rolled_back() -> anyhow::Result<()> {
+    // The revision is invalid only in combination with this broker's own file.
     let plan = Plan::combined(Peer::Millrace, 3).set_on(3, "group.min.session.timeout.ms", "20000");
     let mut cluster = Cluster::start(&plan)?;
     cluster.create_topic(TOPIC, 3, 3, &[("min.insync.replicas", "2")])?;
     let steady = Steady::start(&cluster, TOPIC)?;
-    // Broker 1 is asked, and knows nothing of it.
+    // Broker 1 handles the request, and cannot see the conflict.
     millrace(&cluster, &["configuration", "create", "strict", "-c", "group.max.session.timeout.ms=10000"])?;
     let refused = millrace(&cluster, &["configuration", "apply", "strict"]).unwrap_err().to_string();
     assert!(refused.contains("broker 3 does not start with strict:1"), "{refused}");
@@ -88,7 +87,7 @@ fn a_revision_that_one_broker_does_not_start_with_is_taken_back() -> anyhow::Res
     Ok(())
 }
 
-/// A cluster at work that has just begun to apply a revision.
+/// A cluster under load that has just started a rollout.
 fn begun() -> anyhow::Result<(Cluster, Steady)> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3))?;
     cluster.create_topic(TOPIC, 3, 3, &[("min.insync.replicas", "2")])?;
@@ -99,7 +98,7 @@ fn begun() -> anyhow::Result<(Cluster, Steady)> {
 }
 
 #[test]
-fn a_rolling_change_is_paused_and_taken_back() -> anyhow::Result<()> {
+fn a_rollout_is_paused_and_cancelled() -> anyhow::Result<()> {
     let (mut cluster, steady) = begun()?;
     let steps = |cluster: &Cluster, state: &str| {
         let told = asked(cluster, &["operation", "describe", "1"])?;
@@ -108,7 +107,7 @@ fn a_rolling_change_is_paused_and_taken_back() -> anyhow::Result<()> {
     };
     cluster.wait("the first broker's turn", LIMIT, |cluster| Ok((steps(cluster, "waiting")? < 3).then_some(())))?;
     millrace(&cluster, &["operation", "pause", "1"])?;
-    // The broker whose turn it is comes to its end; no other one begins.
+    // The current broker finishes its step, and no other starts.
     cluster.wait("the end of its turn", LIMIT, |cluster| Ok((steps(cluster, "changing")? == 0).then_some(())))?;
     let left = steps(&cluster, "waiting")?;
     steady.go_on(&mut cluster, 1000)?;
@@ -128,7 +127,7 @@ fn a_rolling_change_is_paused_and_taken_back() -> anyhow::Result<()> {
 }
 
 #[test]
-fn the_next_controller_goes_on_where_the_last_one_was() -> anyhow::Result<()> {
+fn a_rollout_continues_after_a_controller_failover() -> anyhow::Result<()> {
     let (mut cluster, steady) = begun()?;
     let state = |cluster: &Cluster| asked(cluster, &["operation", "describe", "1"]);
     cluster.wait("the first broker's turn", LIMIT, |cluster| {
@@ -145,7 +144,7 @@ fn the_next_controller_goes_on_where_the_last_one_was() -> anyhow::Result<()> {
         let told = state(cluster)?["waits_for"].as_str().map(str::to_owned);
         Ok(told.filter(|why| why.contains("is not active")))
     })?;
-    eprintln!("it waits, as {waits}");
+    eprintln!("the operation waits: {waits}");
     cluster.start_node(active)?;
     let end = cluster.wait("the end of the operation", ROLLING, |cluster| {
         let told = state(cluster)?;

@@ -1,4 +1,4 @@
-//! A controller that is lost for good is replaced while the cluster works.
+//! Replaces a permanently lost controller under load.
 
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::{DescribeQuorumRequest, RemoveRaftVoterRequest, TopicName};
@@ -45,7 +45,7 @@ fn a_lost_controller_is_replaced() -> anyhow::Result<()> {
     let before = voters(&cluster)?;
     assert_eq!(ids(&before), [101, 102, LOST]);
     cluster.kill9(LOST)?;
-    // The new one finds the quorum by the addresses of the others and joins by itself.
+    // The new controller finds the quorum through the bootstrap servers and joins automatically.
     cluster.spawn(NEW)?;
     cluster.wait("a fourth voter", LIMIT, |cluster| Ok(ids(&voters(cluster)?).contains(&NEW).then_some(())))?;
     let (_, dir) = before.iter().find(|(id, _)| *id == LOST).copied().unwrap();
@@ -54,7 +54,7 @@ fn a_lost_controller_is_replaced() -> anyhow::Result<()> {
     let error = cluster.ask(|conn| Ok(conn.request(0, &remove)?.error_code))?;
     assert_eq!(error, 0);
     assert_eq!(ids(&voters(&cluster)?), [101, 102, NEW]);
-    // It counts: with it, two of three are enough.
+    // The new voter is needed for this majority of two out of three.
     cluster.kill9(101)?;
     steady.go_on(&mut cluster, 100)?;
     cluster.create_topic("another", 1, 3, &[])?;
@@ -64,7 +64,7 @@ fn a_lost_controller_is_replaced() -> anyhow::Result<()> {
 }
 
 #[test]
-fn an_operator_gives_a_new_controller_its_vote() -> anyhow::Result<()> {
+fn add_controller_promotes_an_observer_to_voter() -> anyhow::Result<()> {
     let mut cluster = Plan::split(Peer::Millrace, 1, 1).controller(NEW).lay_out()?;
     [101, 1].iter().try_for_each(|id| cluster.spawn(*id))?;
     cluster.wait_whole(LIMIT)?;
@@ -83,7 +83,7 @@ fn an_operator_gives_a_new_controller_its_vote() -> anyhow::Result<()> {
     assert_eq!(ids(&voters(&cluster)?), [101, NEW]);
     let refused = millrace(&cluster, &add).unwrap_err().to_string();
     assert!(refused.contains("is a voter already") && refused.contains("DUPLICATE_VOTER"), "{refused}");
-    // Nothing is agreed without it any more.
+    // Every commit now needs the new voter.
     cluster.create_topic(TOPIC, 1, 1, &[])?;
     assert_eq!(cluster.alarms(), Vec::<String>::new());
     Ok(())

@@ -1,4 +1,4 @@
-//! A group's coordinator moves to another broker while clients still take the old one for it.
+//! A group's coordinator moves while clients still have the old one cached.
 
 use std::time::Instant;
 
@@ -34,7 +34,7 @@ fn read(consumer: &BaseConsumer) -> anyhow::Result<(i32, i64)> {
 
 /// With Apache Kafka 4.3.1 partition 1 may never be read (confluentinc/librdkafka#5586).
 #[test]
-fn librdkafka_finds_committed_offsets_where_the_coordinator_went() -> anyhow::Result<()> {
+fn librdkafka_fetches_committed_offsets_after_the_coordinator_moves() -> anyhow::Result<()> {
     let plan = Plan::combined(Peer::from_env(), 3).set("offsets.topic.num.partitions", "1");
     let mut cluster = Cluster::start(&plan)?;
     cluster.create_topic(TOPIC, 2, 3, &[])?;

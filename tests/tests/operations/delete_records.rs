@@ -1,4 +1,4 @@
-//! DeleteRecords on a replicated partition answers when all live replicas have done it (`DelayedDeleteRecords.scala`).
+//! DeleteRecords responds once all live replicas have advanced their log start offset (`DelayedDeleteRecords.scala`).
 
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::{DeleteRecordsRequest, TopicName};
@@ -23,8 +23,8 @@ fn delete(cluster: &Cluster, leader: i32, offset: i64, timeout_ms: i32) -> anyho
 }
 
 #[test]
-fn deleted_records_are_gone_everywhere() -> anyhow::Result<()> {
-    // A paused broker shall count as alive for the whole test.
+fn delete_records_waits_for_all_live_replicas() -> anyhow::Result<()> {
+    // The paused broker must stay unfenced for the whole test.
     let plan = Plan::combined(Peer::from_env(), 3).set("broker.session.timeout.ms", "60000");
     let mut cluster = Cluster::start(&plan)?;
     cluster.create_topic(TOPIC, 1, 3, &[])?;
@@ -41,7 +41,7 @@ fn deleted_records_are_gone_everywhere() -> anyhow::Result<()> {
     assert_eq!(cluster.connect(leader)?.list_offset(TOPIC, 0, -2)?, (0, 7), "the leader's own start has moved");
     cluster.resume(follower)?;
     assert_eq!(delete(&cluster, leader, 7, LIMIT.as_millis() as i32)?, (0, 7));
-    // Whoever leads next starts there too.
+    // The next leader has the same log start offset.
     cluster.wait_in_sync(TOPIC, LIMIT)?;
     cluster.kill9(leader)?;
     let next = cluster

@@ -1,4 +1,4 @@
-//! A disk of a broker breaks or fills up while the broker leads.
+//! A leader's disk fails or fills up.
 
 use millrace_tests::cluster::{BreakableDisk, NewTopic, Plan};
 use millrace_tests::harness::Peer;
@@ -12,7 +12,7 @@ const DISK_MIB: u64 = 256;
 const PARTITIONS: usize = 8;
 
 #[test]
-fn a_broken_disk_takes_only_its_replicas() -> anyhow::Result<()> {
+fn a_failed_disk_affects_only_its_replicas() -> anyhow::Result<()> {
     let mut cluster = Plan::combined(Peer::Millrace, 3).lay_out()?;
     let dir = cluster.spec(BROKEN).dir.path().to_owned();
     let disk = BreakableDisk::mount(&dir.join("disk"), DISK_MIB)?;
@@ -26,7 +26,7 @@ fn a_broken_disk_takes_only_its_replicas() -> anyhow::Result<()> {
     let steady = Steady::start(&cluster, TOPIC)?;
     steady.go_on(&mut cluster, 500)?;
     disk.fail()?;
-    // Those that lay on it have other leaders; those on the other disk have not. The broker goes on.
+    // Only partitions on the failed disk change their leader. The broker keeps running.
     let led = cluster.wait("other leaders", LIMIT, |cluster| {
         let views = cluster.leaders(TOPIC)?;
         let led = views.iter().filter(|view| view.leader == BROKEN).count();
@@ -38,7 +38,7 @@ fn a_broken_disk_takes_only_its_replicas() -> anyhow::Result<()> {
     assert_eq!(still, PARTITIONS / 2);
     let log = cluster.log_texts();
     assert!(log.lines().any(|line| line.contains(" ERROR ") && line.contains(&broken.display().to_string())), "{log}");
-    // A new disk in its place, empty: everything comes back from the others.
+    // After the disk is replaced with an empty one, the broker replicates everything again.
     cluster.kill9(BROKEN)?;
     disk.replace()?;
     cluster.start_node(BROKEN)?;
@@ -48,15 +48,15 @@ fn a_broken_disk_takes_only_its_replicas() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Another replica leads while there is no room, nobody waits for the one that has none, and it leads again afterwards.
+/// While the disk is full, another replica leads and writes do not wait for the full one. It leads again afterwards.
 #[test]
-fn a_leader_without_room_hands_over_until_there_is_some() -> anyhow::Result<()> {
+fn a_leader_with_a_full_disk_resigns_until_space_is_freed() -> anyhow::Result<()> {
     const FULL: i32 = 1;
     const BULK: &str = "bulk";
     const BATCH: usize = 256 << 10;
-    /// Too little for the log store, which keeps a reserve.
+    /// Less than the log store's reserve.
     const LEFT_MIB: u64 = 20;
-    // Whoever waited until a full replica lags for too long would wait longer than this test does.
+    // Longer than the test, so the full replica cannot leave the ISR merely by lagging.
     let plan = Plan::combined(Peer::Millrace, 3).ramdisk(DISK_MIB).set("replica.lag.time.max.ms", "200000");
     let mut cluster = plan.lay_out()?;
     for id in cluster.ids() {
@@ -78,13 +78,16 @@ fn a_leader_without_room_hands_over_until_there_is_some() -> anyhow::Result<()> 
         if views.iter().all(|view| view.leader != FULL && view.leader >= 0) {
             return Ok(Some(()));
         }
-        // Refused from some time on.
+        // These writes eventually fail.
         let part = ProducePart { topic: BULK, partition: 0, batch: &batch };
         cluster.connect(FULL).and_then(|mut conn| conn.produce(&part, 1)).ok();
         Ok(None)
     })?;
     steady.go_on(&mut cluster, 500)?;
-    assert!(cluster.leaders(TOPIC)?.iter().all(|view| !view.isr.contains(&FULL)), "it cannot keep pace");
+    assert!(
+        cluster.leaders(TOPIC)?.iter().all(|view| !view.isr.contains(&FULL)),
+        "the full replica must leave the ISR"
+    );
     cluster.disk(FULL)?.free()?;
     cluster.wait_in_sync(TOPIC, LIMIT)?;
     assert_eq!(cluster.ask(|conn| conn.elect_preferred())?, 0);
@@ -95,9 +98,9 @@ fn a_leader_without_room_hands_over_until_there_is_some() -> anyhow::Result<()> 
     Ok(())
 }
 
-/// One of several controllers: the others decide without it, and it comes back when there is room.
+/// The other controllers keep the quorum, and this one rejoins once it has space.
 #[test]
-fn a_controller_without_room_gives_up_its_place() -> anyhow::Result<()> {
+fn a_controller_with_a_full_disk_exits() -> anyhow::Result<()> {
     const SMALL_MIB: u64 = 64;
     let mut cluster = Plan::combined(Peer::Millrace, 3).ramdisk(SMALL_MIB).lay_out()?;
     for id in cluster.ids() {
@@ -113,7 +116,7 @@ fn a_controller_without_room_gives_up_its_place() -> anyhow::Result<()> {
     let full = cluster.active_controller()?;
     cluster.disk(full)?.fill()?;
     let log = cluster.spec(full).clone();
-    // Whoever asks for a change is heard by the others.
+    // Trigger metadata writes, which the remaining controllers handle.
     let begin = std::time::Instant::now();
     let ended = loop {
         drop(cluster.ask(|conn| conn.create_topic("another", 1, &[])));
@@ -121,7 +124,7 @@ fn a_controller_without_room_gives_up_its_place() -> anyhow::Result<()> {
         if !ended.is_empty() {
             break ended;
         }
-        anyhow::ensure!(begin.elapsed() < LIMIT, "it goes on without room\n{}", cluster.logs());
+        anyhow::ensure!(begin.elapsed() < LIMIT, "the controller did not exit\n{}", cluster.logs());
     };
     assert_eq!(ended, [full]);
     let said = std::fs::read_to_string(log.dir.path().join("stderr.log"))?;

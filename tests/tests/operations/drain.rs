@@ -1,4 +1,4 @@
-//! The cluster empties a data directory, then its whole broker, while a producer goes on.
+//! Drains a data directory, then its whole broker, under load.
 
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::Peer;
@@ -11,7 +11,7 @@ use super::{LIMIT, TOPIC, millrace};
 const LEAVING: i32 = 3;
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
 
-/// Replicas in the directories of the broker, sorted by path.
+/// The replica count of each of the broker's directories, sorted by path.
 fn held(cluster: &Cluster) -> anyhow::Result<Vec<u64>> {
     let told = millrace(cluster, &["broker", "log-dirs", &LEAVING.to_string(), "-o", "json"])?;
     let mut dirs: Vec<Value> = serde_json::from_str(&told)?;
@@ -20,7 +20,7 @@ fn held(cluster: &Cluster) -> anyhow::Result<Vec<u64>> {
 }
 
 #[test]
-fn a_directory_that_is_added_takes_new_partitions() -> anyhow::Result<()> {
+fn an_added_directory_receives_new_partitions() -> anyhow::Result<()> {
     let mut cluster = Plan::combined(Peer::Millrace, 3).lay_out()?;
     let home = cluster.spec(LEAVING).dir.path().to_owned();
     let (first, second) = (home.join("a").display().to_string(), home.join("b").display().to_string());
@@ -35,12 +35,12 @@ fn a_directory_that_is_added_takes_new_partitions() -> anyhow::Result<()> {
     cluster.start_node(LEAVING)?;
     cluster.create_topic("later", 4, 3, &[])?;
     cluster.wait_in_sync("later", LIMIT)?;
-    assert_eq!(held(&cluster)?, [4, 4], "the empty one comes first");
+    assert_eq!(held(&cluster)?, [4, 4], "the empty directory must be preferred");
     Ok(())
 }
 
 #[test]
-fn a_directory_is_emptied_and_then_its_broker() -> anyhow::Result<()> {
+fn a_directory_and_then_its_broker_are_drained() -> anyhow::Result<()> {
     let mut cluster = Plan::combined(Peer::Millrace, 3).lay_out()?;
     let home = cluster.spec(LEAVING).dir.path().to_owned();
     let (first, second) = (home.join("a").display().to_string(), home.join("b").display().to_string());
@@ -63,7 +63,7 @@ fn a_directory_is_emptied_and_then_its_broker() -> anyhow::Result<()> {
     assert!(later[0] > before[0] + before[1] && later[1] == 0, "{later:?}");
     steady.go_on(&mut cluster, 200)?;
 
-    // Whoever asks for it need not wait.
+    // With `--no-wait`, the drain continues in the background.
     let told = millrace(&cluster, &["broker", "drain", &id, "--no-wait", "-o", "json"])?;
     let told: Value = serde_json::from_str(&told)?;
     let operation = told["operation"].to_string();
@@ -78,7 +78,7 @@ fn a_directory_is_emptied_and_then_its_broker() -> anyhow::Result<()> {
     for topic in [TOPIC, "later"] {
         assert!(cluster.leaders(topic)?.iter().all(|view| !view.replicas.contains(&LEAVING)));
     }
-    // A client that still writes to it is told once, and then looks for all leaders.
+    // The drained broker returns one error and closes the connection, so the client refreshes all its leaders.
     let batch = Batch::of_values([&b"late"[..]], 0).encode();
     let leader = cluster.leader(TOPIC, 0)?;
     let other = if leader == 1 { 2 } else { 1 };

@@ -1,8 +1,8 @@
-//! `acks=all` where fewer replicas are in sync than `min.insync.replicas` asks for: what was begun with enough of them
-//! waits and is not acknowledged, what comes later is refused, and both go on when the replica is back.
+//! `acks=all` with an ISR below `min.insync.replicas`. A pending write is not acknowledged, later writes are rejected,
+//! and both succeed once the replica is back.
 //!
-//! NOT_ENOUGH_REPLICAS_AFTER_APPEND does not come up: the high watermark stands still while replicas are missing
-//! (KIP-966), in Kafka as here, so that such a write ends with its own time limit.
+//! NOT_ENOUGH_REPLICAS_AFTER_APPEND does not occur. As in Kafka, the high watermark stops while the ISR is too small
+//! (KIP-966), so the pending write times out.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ const LEADER: i32 = 1;
 const FOLLOWER: i32 = 2;
 const REQUEST_TIMED_OUT: i16 = 7;
 const NOT_ENOUGH_REPLICAS: i16 = 19;
-/// Longer than a session: the follower has left the in-sync set by then.
+/// Longer than the broker session timeout, so the follower has left the ISR by then.
 const WAIT: Duration = Duration::from_secs(8);
 
 fn produce(conn: &mut Conn, batch: &[u8]) -> anyhow::Result<ProduceResult> {
@@ -48,7 +48,7 @@ fn nothing_is_acknowledged_without_enough_replicas() -> anyhow::Result<()> {
 
     cluster.pause(FOLLOWER)?;
     assert_eq!(produce(&mut conn, second)?.error, REQUEST_TIMED_OUT);
-    cluster.wait("a leader that is alone in sync", LIMIT, |cluster| {
+    cluster.wait("an ISR of only the leader", LIMIT, |cluster| {
         let view = cluster.connect(LEADER)?.partitions(TOPIC)?.swap_remove(0);
         Ok((view.isr == [LEADER]).then_some(()))
     })?;
@@ -57,7 +57,7 @@ fn nothing_is_acknowledged_without_enough_replicas() -> anyhow::Result<()> {
 
     cluster.resume(FOLLOWER)?;
     cluster.wait_in_sync(TOPIC, LIMIT)?;
-    // What a producer sends again is where it was put at first, and once.
+    // The retry is deduplicated and returns the original offset.
     let again = produce(&mut conn, second)?;
     assert_eq!((again.error, again.base_offset), (0, 10));
     let last = produce(&mut conn, third)?;

@@ -1,5 +1,5 @@
-//! What operators do to a cluster that works, with the clients and commands that they use: racks, new brokers and
-//! drained ones, other controllers, disks that break, records deleted early.
+//! Operations on a running cluster, with real clients and commands: racks, adding and draining brokers, replacing
+//! controllers, disk failures and DeleteRecords.
 
 mod background_producer;
 mod brokers;
@@ -27,7 +27,7 @@ use millrace_tests::harness;
 const TOPIC: &str = "operations";
 const LIMIT: Duration = Duration::from_secs(90);
 
-/// Runs `millrace` and returns what it printed; fails if it fails.
+/// Runs `millrace`, which must succeed, and returns its stdout.
 fn millrace(cluster: &Cluster, args: &[&str]) -> anyhow::Result<String> {
     let done = Command::new(harness::program("millrace"))
         .args(["--timeout", "60", "--bootstrap-server", &cluster.bootstrap()])

@@ -40,7 +40,7 @@ fn produce(cluster: &Cluster, leader: i32) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Reads until the offset, and until the partition is read from `broker`.
+/// Reads until offset `end` is reached and the consumer fetches from `broker`.
 fn read(consumer: &BaseConsumer<Source>, next: &mut i64, end: i64, broker: i32) -> anyhow::Result<()> {
     let deadline = Instant::now() + LIMIT;
     let source = || *consumer.context().0.lock().unwrap_or_else(|e| e.into_inner());
@@ -55,7 +55,7 @@ fn read(consumer: &BaseConsumer<Source>, next: &mut i64, end: i64, broker: i32) 
 }
 
 #[test]
-fn a_consumer_reads_in_its_rack_and_elsewhere_when_that_fails() -> anyhow::Result<()> {
+fn a_consumer_fetches_from_its_rack_and_falls_back_to_the_leader() -> anyhow::Result<()> {
     let plan = (1..=3)
         .fold(Plan::combined(Peer::from_env(), 3), |plan, id| plan.set_on(id, "broker.rack", &format!("rack-{id}")));
     let mut cluster = Cluster::start(&plan.set("replica.selector.class", RACK_AWARE))?;
@@ -64,7 +64,7 @@ fn a_consumer_reads_in_its_rack_and_elsewhere_when_that_fails() -> anyhow::Resul
     produce(&cluster, LEADER)?;
     let mut config = background_producer::client(&cluster);
     config.set("client.rack", format!("rack-{NEAR}")).set("statistics.interval.ms", "100");
-    // How long the consumer stays with a replica before it asks the leader again.
+    // How long the consumer stays with a replica before it returns to the leader.
     config.set("topic.metadata.refresh.interval.ms", "1000");
     let consumer: BaseConsumer<Source> = config.create_with_context(Source::default())?;
     let mut list = TopicPartitionList::new();
@@ -74,11 +74,11 @@ fn a_consumer_reads_in_its_rack_and_elsewhere_when_that_fails() -> anyhow::Resul
     read(&consumer, &mut next, BATCHES, NEAR)?;
     produce(&cluster, LEADER)?;
     read(&consumer, &mut next, 2 * BATCHES, NEAR)?;
-    // The replica in the rack is gone: the leader serves.
+    // Without the rack's replica, the leader serves the consumer.
     cluster.kill9(NEAR)?;
     produce(&cluster, LEADER)?;
     read(&consumer, &mut next, 3 * BATCHES, LEADER)?;
-    // It is back and in sync: the leader sends the consumer there again.
+    // Once the replica rejoins the ISR, the leader redirects the consumer to it again.
     cluster.start_node(NEAR)?;
     cluster.wait_in_sync(TOPIC, LIMIT)?;
     produce(&cluster, LEADER)?;

@@ -1,18 +1,18 @@
-//! Idempotent producers have several batches on their way. If one is refused, those behind it must not be taken before it.
+//! An idempotent producer has several batches in flight. If one is rejected, later ones must not be appended before it.
 
 use millrace_tests::harness::{Broker, Peer, Spec};
 use millrace_tests::raw::{Batch, Conn, ProducePart, producer_fields};
 
 use super::TOPIC;
 
-/// Any will do.
+/// Arbitrary.
 const PRODUCER: i64 = 7000;
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 const OUT_OF_ORDER_SEQUENCE_NUMBER: i16 = 45;
 
-/// librdkafka takes the second batch's success for the first one's as well. Apache Kafka 4.3.1 takes the second.
+/// librdkafka would infer the first batch's success from the second's. Apache Kafka 4.3.1 accepts the second batch.
 #[test]
-fn what_follows_a_refused_batch_waits_for_it() -> anyhow::Result<()> {
+fn batches_after_a_rejected_one_are_out_of_order() -> anyhow::Result<()> {
     let spec = Spec::new(Peer::from_env())?.set("auto.create.topics.enable", "false");
     let broker = Broker::start(&spec)?;
     let mut conn = Conn::open(spec.port)?;
@@ -25,7 +25,7 @@ fn what_follows_a_refused_batch_waits_for_it() -> anyhow::Result<()> {
         let answer = conn.produce(&ProducePart { topic: TOPIC, partition: 0, batch: &batch(sequence) }, -1)?;
         anyhow::Ok((answer.error, answer.base_offset))
     };
-    // It is refused as its topic is new and the broker has not heard of it.
+    // Rejected because the broker does not know the topic yet.
     assert_eq!(send(&mut conn, 0)?, (UNKNOWN_TOPIC_OR_PARTITION, -1));
     Conn::open(spec.port)?.create_and_wait(TOPIC, 1, &[])?;
     assert_eq!(send(&mut conn, 1)?, (OUT_OF_ORDER_SEQUENCE_NUMBER, -1));

@@ -1,4 +1,4 @@
-//! A broker on its own: the address that it tells, and its end when there is no disk left.
+//! A single broker: its advertised address, flush settings, and the loss of its last disk.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -11,7 +11,7 @@ use super::{LIMIT, TOPIC};
 const DISK_MIB: u64 = 256;
 
 #[test]
-fn a_client_is_told_the_address_that_it_reached() -> anyhow::Result<()> {
+fn a_wildcard_listener_advertises_the_address_that_the_client_used() -> anyhow::Result<()> {
     let mut spec = Spec::new(Peer::Millrace)?;
     spec.host = Ipv4Addr::UNSPECIFIED.into();
     let broker = Broker::start(&spec)?;
@@ -22,9 +22,9 @@ fn a_client_is_told_the_address_that_it_reached() -> anyhow::Result<()> {
     broker.stop().map(|_| ())
 }
 
-/// Under flush.policy=os such a setting is refused; a topic may have it from before.
+/// flush.policy=os rejects this topic config, but an existing topic may already have it.
 #[test]
-fn topics_that_ask_for_what_flush_policy_rules_out_are_named() -> anyhow::Result<()> {
+fn topics_with_flush_settings_that_have_no_effect_are_logged() -> anyhow::Result<()> {
     let spec = Spec::new(Peer::Millrace)?;
     let broker = Broker::start(&spec)?;
     Conn::open(spec.port)?.create_and_wait(TOPIC, 1, &[("flush.messages", "1")])?;
@@ -36,11 +36,11 @@ fn topics_that_ask_for_what_flush_policy_rules_out_are_named() -> anyhow::Result
 }
 
 #[test]
-fn a_broker_without_a_disk_ends_with_an_error() -> anyhow::Result<()> {
-    // It outlives the disk that is mounted in it.
+fn a_broker_exits_with_an_error_when_its_last_disk_fails() -> anyhow::Result<()> {
+    // Must outlive the disk that is mounted in it.
     let home = Dir::temp()?;
     let disk = BreakableDisk::mount(&home.path().join("disk"), DISK_MIB)?;
-    // The controller in this process would notice too.
+    // Keep the metadata log elsewhere, or the controller in this process would fail too.
     let (data, metadata) = (disk.path().join("data"), home.path().join("metadata"));
     let spec = Spec::new(Peer::Millrace)?
         .set("log.dirs", &data.display().to_string())
@@ -52,7 +52,7 @@ fn a_broker_without_a_disk_ends_with_an_error() -> anyhow::Result<()> {
     let part = ProducePart { topic: TOPIC, partition: 0, batch: &batch };
     assert_eq!(conn.produce(&part, -1)?.error, 0);
     disk.fail()?;
-    // The disk is found to be broken when it is needed; the answer may be an error, or none at all.
+    // The broker detects the failure on the next write. It may return an error or no response.
     let answer = conn.produce(&part, -1);
     assert!(answer.as_ref().map_or(true, |answer| answer.error != 0), "{answer:?}");
     let status = broker.wait_exit(LIMIT)?;

@@ -1,5 +1,5 @@
-//! A leader that was replaced and cannot know it: a client that comes to it with what it heard of the new leader must
-//! not be told that its records are gone, or it reads everything again and commits that.
+//! A replaced leader that does not know it yet. It must not return OFFSET_OUT_OF_RANGE for an offset from the new
+//! leader, or the consumer would reset, read everything again and commit that.
 
 use anyhow::Context;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -21,7 +21,7 @@ const NOT_COORDINATOR: i16 = 16;
 const OFFSETS: &str = "__consumer_offsets";
 const GROUP: &str = "moved-on";
 
-/// Versions of Fetch: consumers of this one are served by leaders only, and those of the other one by any replica.
+/// Fetch versions: only leaders serve the first, and any replica serves the second.
 const LEADERS_ONLY: i16 = 4;
 const ANYWHERE: i16 = 12;
 
@@ -29,7 +29,7 @@ fn fetch(conn: &mut Conn, partition: i32, offset: i64, version: i16) -> anyhow::
     fetch_after(conn, (partition, offset), -1, version)
 }
 
-/// The error that a consumer gets whose last record was of this leader epoch.
+/// The error code for a consumer whose last fetched record has leader epoch `epoch`.
 fn fetch_after(conn: &mut Conn, (partition, offset): (i32, i64), epoch: i32, version: i16) -> anyhow::Result<i16> {
     let asked = FetchPartition::default()
         .with_partition(partition)
@@ -41,11 +41,11 @@ fn fetch_after(conn: &mut Conn, (partition, offset): (i32, i64), epoch: i32, ver
     let request = FetchRequest::default().with_max_wait_ms(100).with_min_bytes(1).with_topics(vec![topic]);
     let answer = conn.request(version, &request)?;
     let found = answer.responses.first().and_then(|topic| topic.partitions.first()).context("no partition")?;
-    anyhow::ensure!(found.diverging_epoch.epoch == -1, "the consumer's log is said to differ");
+    anyhow::ensure!(found.diverging_epoch.epoch == -1, "unexpected diverging epoch");
     Ok(found.error_code)
 }
 
-/// Error and end of an epoch.
+/// The error code and end offset from OffsetForLeaderEpoch.
 fn epoch_end(conn: &mut Conn, partition: i32, epoch: i32) -> anyhow::Result<(i16, i64)> {
     let asked = OffsetForLeaderPartition::default()
         .with_partition(partition)
@@ -60,7 +60,7 @@ fn epoch_end(conn: &mut Conn, partition: i32, epoch: i32) -> anyhow::Result<(i16
     Ok((found.error_code, found.end_offset))
 }
 
-/// Waits until `asked` names a leader of the partition that is not `not`.
+/// Waits until broker `via` reports a leader other than `not`.
 fn view(cluster: &mut Cluster, asked: i32, (topic, partition): (&str, i32), not: i32) -> anyhow::Result<PartitionView> {
     cluster.wait("a leader", LIMIT, |cluster| {
         let views = cluster.connect(asked).and_then(|mut conn| conn.partitions(topic)).unwrap_or_default();
@@ -68,7 +68,7 @@ fn view(cluster: &mut Cluster, asked: i32, (topic, partition): (&str, i32), not:
     })
 }
 
-/// Has the leader acknowledge a batch; returns the end of the log.
+/// Produces a batch to the leader and returns the log end offset.
 fn produce(cluster: &mut Cluster, leader: i32, partition: i32) -> anyhow::Result<i64> {
     let batch = ready_batch(RECORDS * 100, 100);
     cluster.wait("an acknowledged batch", LIMIT, |cluster| {
@@ -78,17 +78,17 @@ fn produce(cluster: &mut Cluster, leader: i32, partition: i32) -> anyhow::Result
     })
 }
 
-/// What is beyond the end is said to be so by a leader that can know it.
+/// A leader that is sure of its leadership does report an offset beyond its end as out of range.
 fn beyond_the_end(cluster: &mut Cluster, view: &PartitionView, end: i64) -> anyhow::Result<()> {
     let (partition, epoch) = (view.index, view.leader_epoch);
-    cluster.wait("an answer of a leader that knows that it is one", LIMIT, |cluster| {
+    cluster.wait("OFFSET_OUT_OF_RANGE from a confirmed leader", LIMIT, |cluster| {
         let mut conn = cluster.connect(view.leader)?;
         let answers = (fetch(&mut conn, partition, end + 1, ANYWHERE)?, epoch_end(&mut conn, partition, epoch + 1)?);
         Ok((answers == (OFFSET_OUT_OF_RANGE, (NONE, -1))).then_some(()))
     })
 }
 
-/// The others, which do not hear it from now on, and which it does not hear. Clients reach all.
+/// Partitions `node` from the other nodes in both directions, and returns those. Clients still reach all nodes.
 fn separate(cluster: &mut Cluster, node: i32, plane: Plane) -> anyhow::Result<Vec<i32>> {
     let others: Vec<i32> = cluster.ids().into_iter().filter(|id| *id != node).collect();
     for other in &others {
@@ -109,16 +109,20 @@ fn depose(cluster: &mut Cluster, controller: bool) -> anyhow::Result<()> {
     let new = view(cluster, others[0], (TOPIC, partition), leader)?;
     let newer = produce(cluster, new.leader, partition)?;
     let mut conn = cluster.connect(leader)?;
-    assert_eq!(fetch(&mut conn, partition, end, LEADERS_ONLY)?, NONE, "it must not know yet that it was replaced");
+    assert_eq!(fetch(&mut conn, partition, end, LEADERS_ONLY)?, NONE, "the old leader must still be stale");
     for version in [LEADERS_ONLY, ANYWHERE] {
         assert_eq!(fetch(&mut conn, partition, newer, version)?, NOT_LEADER_OR_FOLLOWER);
     }
     assert_eq!(fetch_after(&mut conn, (partition, end), new.leader_epoch, ANYWHERE)?, NOT_LEADER_OR_FOLLOWER);
     assert_eq!(epoch_end(&mut conn, partition, new.leader_epoch)?, (NOT_LEADER_OR_FOLLOWER, -1));
-    assert_eq!(fetch(&mut conn, partition, end, LEADERS_ONLY)?, NONE, "what it has is served as before");
+    assert_eq!(
+        fetch(&mut conn, partition, end, LEADERS_ONLY)?,
+        NONE,
+        "the old leader must still serve its own records"
+    );
     cluster.heal()?;
-    // While it hears of it, and until it has the records itself.
-    cluster.wait("the records at the deposed leader", LIMIT, |cluster| {
+    // The old leader learns of its successor, then replicates the records.
+    cluster.wait("the records at the old leader", LIMIT, |cluster| {
         let error = fetch(&mut cluster.connect(leader)?, partition, newer, ANYWHERE)?;
         assert!([NONE, NOT_LEADER_OR_FOLLOWER].contains(&error), "error {error}");
         Ok((error == NONE).then_some(()))
@@ -130,17 +134,17 @@ fn depose(cluster: &mut Cluster, controller: bool) -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_deposed_leader_takes_nobody_s_place_in_the_log_away() -> anyhow::Result<()> {
+fn a_stale_leader_does_not_reset_consumer_offsets() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3).namespaces())?;
     cluster.create_topic(TOPIC, PARTITIONS, 3, &[])?;
-    // With the active controller in the same process, which does not know either that it was replaced, and without.
+    // First with a stale active controller in the same process, then without.
     depose(&mut cluster, true)?;
     depose(&mut cluster, false)?;
     assert_eq!(cluster.alarms(), Vec::<String>::new());
     Ok(())
 }
 
-/// Has the coordinator acknowledge an offset of the group.
+/// Commits an offset at `coordinator`, with retries.
 fn commit(cluster: &mut Cluster, coordinator: i32, offset: i64) -> anyhow::Result<()> {
     cluster.wait("an acknowledged commit", LIMIT, |cluster| {
         let done = cluster.connect(coordinator).and_then(|mut conn| conn.commit(GROUP, TOPIC, offset));
@@ -148,7 +152,8 @@ fn commit(cluster: &mut Cluster, coordinator: i32, offset: i64) -> anyhow::Resul
     })
 }
 
-/// Others coordinate the group while its coordinator is away, and it has not heard of it yet when a consumer asks.
+/// The coordinator moves while the old one is unreachable. A consumer then queries the old one before it learns of the
+/// move.
 fn overtake(cluster: &mut Cluster, offset: i64, away: Away) -> anyhow::Result<()> {
     let old = cluster.leader(OFFSETS, 0)?;
     commit(cluster, old, offset)?;
@@ -161,16 +166,16 @@ fn overtake(cluster: &mut Cluster, offset: i64, away: Away) -> anyhow::Result<()
     };
     let new = view(cluster, others[0], (OFFSETS, 0), old)?.leader;
     commit(cluster, new, offset + 1)?;
-    // A paused process finds the question when it wakes.
+    // A paused process reads the request when it resumes.
     let mut conn = cluster.connect(old)?;
     let asking = std::thread::spawn(move || conn.committed(GROUP, TOPIC, 0));
     if away == Away::Paused {
         cluster.resume(old)?;
     }
     let answer = asking.join().unwrap()?;
-    assert!([(NOT_COORDINATOR, -1), (NONE, offset + 1)].contains(&answer), "{away:?}: {answer:?}, {offset} is old");
+    assert!([(NOT_COORDINATOR, -1), (NONE, offset + 1)].contains(&answer), "{away:?}: {answer:?}, {offset} is stale");
     cluster.heal()?;
-    // It would go on naming itself to whoever asks it, and be taken for well.
+    // Until it catches up, it reports itself as the leader and appears healthy.
     view(cluster, old, (OFFSETS, 0), old)?;
     cluster.wait_whole(LIMIT)?;
     cluster.wait_in_sync(OFFSETS, LIMIT)
@@ -183,7 +188,7 @@ enum Away {
 }
 
 #[test]
-fn a_deposed_coordinator_shows_no_offset_that_was_overtaken() -> anyhow::Result<()> {
+fn a_stale_coordinator_returns_no_outdated_offset() -> anyhow::Result<()> {
     let plan = Plan::combined(Peer::Millrace, 3).set("offsets.topic.num.partitions", "1");
     let mut cluster = Cluster::start(&plan.namespaces())?;
     cluster.create_topic(TOPIC, 1, 3, &[])?;

@@ -1,5 +1,5 @@
-//! Throttles of replication (KIP-73): a replica that is moved takes no more than the rate, on either side, and what the
-//! topic does not list goes at full speed.
+//! Replication throttles (KIP-73). A listed replica is copied at no more than the leader's or follower's rate, and
+//! unlisted replicas are not throttled.
 
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ const BATCH: usize = 1 << 19;
 const BATCHES: u64 = 24;
 const SOURCE: i32 = 1;
 const TARGET: i32 = 2;
-/// Far less than a second's worth is saved up, and each side may send one batch more than the rate allows.
+/// The allowed burst: well under a second of the rate, plus one extra batch on each side.
 const FREE: u64 = RATE + 2 * BATCH as u64;
 
 fn alter(cluster: &Cluster, (resource_type, name): (i8, &str), configs: &[(&str, Option<&str>)]) -> anyhow::Result<()> {
@@ -39,14 +39,14 @@ fn alter(cluster: &Cluster, (resource_type, name): (i8, &str), configs: &[(&str,
         .with_resource_name(text(name))
         .with_configs(configs.collect());
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    // What belongs to one broker is sent to it.
+    // A broker's configs must be sent to that broker.
     let to = if resource_type == BROKER_RESOURCE { name.parse()? } else { SOURCE };
     let answer = cluster.connect(to)?.request(1, &request)?;
     anyhow::ensure!(answer.responses.iter().all(|r| r.error_code == 0), "{answer:?}");
     Ok(())
 }
 
-/// Has the partition on one broker more, and returns how long that takes; then it is taken away again.
+/// Adds a replica and removes it again. Returns how long that took.
 fn copy(cluster: &mut Cluster) -> anyhow::Result<Duration> {
     let begin = Instant::now();
     for replicas in [&[SOURCE, TARGET][..], &[SOURCE]] {
@@ -60,7 +60,7 @@ fn copy(cluster: &mut Cluster) -> anyhow::Result<Duration> {
     Ok(begin.elapsed())
 }
 
-/// A cluster with a partition on one broker, and the bytes in it.
+/// A cluster with one unreplicated partition, and that partition's size in bytes.
 fn start(batches: u64) -> anyhow::Result<(Cluster, u64)> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3))?;
     let assignment = vec![vec![SOURCE]];
@@ -75,7 +75,7 @@ fn start(batches: u64) -> anyhow::Result<(Cluster, u64)> {
     Ok((cluster, held))
 }
 
-/// One fetch uses up what the rate allows in two seconds. Those for other partitions come and go meanwhile.
+/// One fetch uses two seconds of the quota. Fetches for other partitions continue meanwhile.
 #[test]
 fn a_follower_keeps_to_a_low_rate_beside_idle_partitions() -> anyhow::Result<()> {
     const LOW: u64 = 256 << 10;
@@ -86,7 +86,7 @@ fn a_follower_keeps_to_a_low_rate_beside_idle_partitions() -> anyhow::Result<()>
     alter(&cluster, (BROKER_RESOURCE, &TARGET.to_string()), &[rate])?;
     let list = ("follower.replication.throttled.replicas", Some("*"));
     alter(&cluster, (TOPIC_RESOURCE, TOPIC), &[list])?;
-    // Nothing waits for the first fetch, nor for what the last one brings.
+    // The first fetch is not delayed, and no delay follows the last one.
     let least = Duration::from_secs_f64((held - 2 * BATCH as u64) as f64 / LOW as f64);
     let took = copy(&mut cluster)?;
     eprintln!("{held} bytes in {took:?}, at least {least:?}");

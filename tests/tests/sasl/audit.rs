@@ -1,4 +1,4 @@
-//! Who is refused something leaves a trace: a line that says why, and a number.
+//! Authorization denials are logged with their reason and counted in a metric.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ fn rule(principal: &'static str, operation: i8, permission: i8) -> AclRule {
 }
 
 #[test]
-fn refusals_are_told_with_their_reason() -> anyhow::Result<()> {
+fn denials_are_logged_and_counted() -> anyhow::Result<()> {
     const LINES: usize = 200;
     let (spec, port) = spec()?;
     require::millrace(spec.peer);
@@ -29,9 +29,9 @@ fn refusals_are_told_with_their_reason() -> anyhow::Result<()> {
     for topic in ["orders", "bills"] {
         admin.create_and_wait(topic, 1, &[])?;
     }
-    // Read for all, and not for paul.
+    // Allow Read for all users, and deny it for paul.
     admin.create_acls(&[rule("User:*", 3, 3), rule("User:paul", 3, 2)])?;
-    proc::wait_for("the rules", LIMIT, || Ok((admin.count_acls()? == 2).then_some(())))?;
+    proc::wait_for("the ACLs", LIMIT, || Ok((admin.count_acls()? == 2).then_some(())))?;
 
     let mut paul = Conn::open(port)?.log_in("paul", "p=a,ul")?;
     let batch = ready_batch(100, 100);

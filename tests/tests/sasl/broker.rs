@@ -1,4 +1,4 @@
-//! One broker with a listener for everybody and one where clients log in.
+//! One broker with a plaintext listener and a SASL listener.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 pub const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 pub const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
 
-/// Settings under which clients log in on the second port.
+/// Returns the spec and the SASL listener's port.
 pub fn spec() -> anyhow::Result<(Spec, u16)> {
     let (spec, port) = (Spec::new(Peer::from_env())?, free_port()?);
     let (open, controller) = (spec.addr(), spec.controller_port);
@@ -38,29 +38,29 @@ pub fn users(broker: &Broker, args: &[&str]) -> anyhow::Result<String> {
     kafka_tool(&[], "kafka.admin.ConfigCommand", &args)
 }
 
-/// Whether kcat, run with these arguments, succeeds; what it printed.
+/// Runs kcat. Returns whether it succeeded, and its output.
 pub fn kcat(port: u16, (mechanism, user, password): (&str, &str, &str), args: &[&str]) -> (bool, String) {
     let own =
         [format!("sasl.mechanism={mechanism}"), format!("sasl.username={user}"), format!("sasl.password={password}")];
     kcat_with(port, &own.each_ref().map(String::as_str), args)
 }
 
-/// As [`kcat`], with these options of librdkafka.
+/// Like [`kcat`], with arbitrary librdkafka options.
 pub fn kcat_with(port: u16, options: &[&str], args: &[&str]) -> (bool, String) {
     let mut command = require::command("kcat");
-    // Cargo leads programs to the librdkafka of these tests, which knows PLAIN alone.
+    // Cargo's library path points to the tests' librdkafka, which supports only PLAIN.
     command.env_remove("LD_LIBRARY_PATH");
     command.args(["-b", &format!("127.0.0.1:{port}"), "-m", "5", "-X", "security.protocol=SASL_PLAINTEXT"]);
     let options = options.iter().flat_map(|option| ["-X", option]);
     let piped = command.args(options).args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = piped.spawn().unwrap();
-    // One that does not get in may have ended before.
+    // kcat may already have exited if authentication failed.
     let _ = child.stdin.take().unwrap().write_all(b"hello\n");
     let out = child.wait_with_output().unwrap();
     (out.status.success(), format!("{}{}", String::from_utf8_lossy(&out.stdout), String::from_utf8_lossy(&out.stderr)))
 }
 
-/// A file with what a Java client needs to log in.
+/// Writes a Java client's SASL properties to a file.
 pub fn java_config(spec: &Spec, mechanism: &str, user: &str, password: &str) -> anyhow::Result<PathBuf> {
     let module = if mechanism == "PLAIN" { PLAIN } else { SCRAM };
     let path = spec.dir.path().join(format!("{user}-{mechanism}.properties"));
@@ -79,7 +79,7 @@ fn java(spec: &Spec, port: u16, (mechanism, user, password): (&str, &str, &str))
 }
 
 #[test]
-fn users_come_log_in_and_go() -> anyhow::Result<()> {
+fn users_are_created_authenticated_and_deleted() -> anyhow::Result<()> {
     let (spec, port) = spec()?;
     let broker = Broker::start(&spec)?;
     Conn::open(spec.port)?.create_and_wait("orders", 1, &[])?;
@@ -105,17 +105,19 @@ fn users_come_log_in_and_go() -> anyhow::Result<()> {
     }
     assert!(java(&spec, port, bad[1]).is_err());
 
-    // Users outlive the broker, and a deleted one is a stranger.
+    // Credentials survive a restart, and deleted ones stop working.
     broker.stop()?;
     let broker = Broker::start(&spec)?;
     assert!(kcat(port, good[0], &["-L"]).0);
     users(&broker, &["--alter", "--entity-name", "alice", "--delete-config", "SCRAM-SHA-256"])?;
-    proc::wait_for("a stranger", LIMIT, || Ok((!kcat(port, good[0], &["-L"]).0).then_some(())))?;
+    proc::wait_for("the deleted credential to be rejected", LIMIT, || {
+        Ok((!kcat(port, good[0], &["-L"]).0).then_some(()))
+    })?;
     assert!(kcat(port, good[1], &["-L"]).0);
     broker.stop().map(|_| ())
 }
 
-/// Sends for some seconds as a Java producer; fails if a record is lost.
+/// Runs a Java producer for a few seconds. Fails if a record is lost.
 fn produce(spec: &Spec, port: u16, who: (&str, &str, &str)) -> anyhow::Result<String> {
     let config = java_config(spec, who.0, who.1, who.2)?.display().to_string();
     let address = format!("127.0.0.1:{port}");
@@ -125,7 +127,7 @@ fn produce(spec: &Spec, port: u16, who: (&str, &str, &str)) -> anyhow::Result<St
 }
 
 #[test]
-fn a_new_password_and_the_end_of_sessions_disturb_nobody() -> anyhow::Result<()> {
+fn password_changes_and_reauthentication_do_not_disturb_producers() -> anyhow::Result<()> {
     let (spec, port) = spec()?;
     let broker = Broker::start(&spec)?;
     Conn::open(spec.port)?.create_and_wait("load", 1, &[])?;
@@ -134,7 +136,7 @@ fn a_new_password_and_the_end_of_sessions_disturb_nobody() -> anyhow::Result<()>
     add("bob", "SCRAM-SHA-256=[password=builder]")?;
     let begin = Instant::now();
     std::thread::scope(|scope| {
-        // Sessions with SCRAM-SHA-256 last two seconds, so that this one logs in several times.
+        // SCRAM-SHA-256 sessions last two seconds, so this producer reauthenticates several times.
         let renewing = scope.spawn(|| produce(&spec, port, ("SCRAM-SHA-256", "bob", "builder")));
         let staying = scope.spawn(|| produce(&spec, port, ("SCRAM-SHA-512", "alice", "old")));
         proc::wait_for("records", Duration::from_secs(60), || {
@@ -157,7 +159,7 @@ fn a_new_password_and_the_end_of_sessions_disturb_nobody() -> anyhow::Result<()>
 }
 
 #[test]
-fn rules_are_for_the_user_who_logged_in() -> anyhow::Result<()> {
+fn acls_apply_to_the_authenticated_user() -> anyhow::Result<()> {
     let (spec, port) = spec()?;
     let spec = spec
         .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
@@ -172,7 +174,7 @@ fn rules_are_for_the_user_who_logged_in() -> anyhow::Result<()> {
     kafka_tool(&[], "org.apache.kafka.tools.AclCommand", &[&["--bootstrap-server", &address], &rule[..]].concat())?;
     let send =
         |name| kcat(port, ("SCRAM-SHA-512", name, "same"), &["-P", "-t", "orders", "-X", "message.timeout.ms=5000"]);
-    proc::wait_for("the rule", LIMIT, || Ok(send("alice").0.then_some(())))?;
+    proc::wait_for("the ACL", LIMIT, || Ok(send("alice").0.then_some(())))?;
     let (sent, text) = send("bob");
     assert!(!sent && text.contains("authorization failed"), "{text}");
     broker.stop().map(|_| ())

@@ -1,4 +1,4 @@
-//! Three nodes that log in to each other.
+//! SASL between the brokers of a three-node cluster.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::sasl::broker::{SCRAM, kcat};
 const LIMIT: Duration = Duration::from_secs(60);
 const USER: &str = "SCRAM-SHA-512=[name=broker,password=between-us]";
 
-/// Brokers reach each other on a listener of their own, as a user that the cluster begins with.
+/// Brokers use a separate inter-broker listener, and authenticate as an initial SCRAM user.
 fn lay_out() -> anyhow::Result<(Cluster, u16)> {
     let jaas = format!("{SCRAM} required username=\"broker\" password=\"between-us\";");
     let mut cluster = Plan::combined(Peer::Millrace, 3)
@@ -36,7 +36,7 @@ fn lay_out() -> anyhow::Result<(Cluster, u16)> {
 }
 
 #[test]
-fn brokers_log_in_to_each_other() -> anyhow::Result<()> {
+fn brokers_authenticate_to_each_other() -> anyhow::Result<()> {
     let (mut cluster, internal) = lay_out()?;
     for id in cluster.ids() {
         cluster.spawn(id)?;
@@ -44,7 +44,7 @@ fn brokers_log_in_to_each_other() -> anyhow::Result<()> {
     cluster.wait_whole(LIMIT)?;
     let configs = vec![("min.insync.replicas", "3")];
     cluster.create(&NewTopic { name: "t", partitions: 1, replicas: 3, assignment: Vec::new(), configs })?;
-    // Each write needs both followers; sessions end meanwhile.
+    // Each write needs both followers, whose sessions expire meanwhile.
     let begin = std::time::Instant::now();
     let mut written = 0;
     while begin.elapsed() < Duration::from_secs(6) || (written <= 10 && begin.elapsed() < LIMIT) {
@@ -59,7 +59,7 @@ fn brokers_log_in_to_each_other() -> anyhow::Result<()> {
     assert!(!log.contains("between-us") && !log.contains("the session expired"), "{log}");
     assert!(kcat(internal, ("SCRAM-SHA-512", "broker", "between-us"), &["-L"]).0);
 
-    // One with another password is turned away, and catches up with the right one.
+    // A broker with the wrong password is rejected, and catches up once it has the right one.
     let id = cluster.brokers()[0];
     let key = "listener.name.internal.scram-sha-512.sasl.jaas.config";
     let right = cluster.spec(id).setting(key).unwrap_or_default().to_owned();
@@ -67,7 +67,9 @@ fn brokers_log_in_to_each_other() -> anyhow::Result<()> {
     let wrong = right.replace("between-us", "guess");
     *cluster.spec_mut(id)? = cluster.spec(id).clone().set(key, &wrong);
     cluster.start_node(id)?;
-    cluster.wait("a refusal", LIMIT, |cluster| Ok(cluster.log_texts().contains("cannot log in").then_some(())))?;
+    cluster.wait("an authentication failure", LIMIT, |cluster| {
+        Ok(cluster.log_texts().contains("cannot log in").then_some(()))
+    })?;
     cluster.stop(id)?;
     *cluster.spec_mut(id)? = cluster.spec(id).clone().set(key, &right);
     cluster.start_node(id)?;

@@ -12,7 +12,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 const STRANGER: i32 = 4;
 
-/// Starts all nodes but the stranger.
+/// Starts all nodes except [`OUTSIDER`].
 fn start_members(plan: &Plan) -> Result<Cluster> {
     let mut cluster = plan.lay_out()?;
     cluster.ids().into_iter().filter(|id| *id != STRANGER).try_for_each(|id| cluster.spawn(id))?;
@@ -25,7 +25,7 @@ fn set(cluster: &mut Cluster, id: i32, key: &str, value: &str) -> Result<()> {
     Ok(())
 }
 
-/// Starts the stranger, and expects that a controller logs `reason` and does not register it.
+/// Starts the outsider, and expects that a controller logs `reason` and does not register it.
 fn expect_refusal(cluster: &mut Cluster, reason: &str) -> Result<()> {
     cluster.spawn(STRANGER)?;
     cluster.wait(reason, TIMEOUT, |cluster| {
@@ -90,9 +90,9 @@ fn nodes_authenticate_with_scram() -> Result<()> {
     nodes_authenticate("SCRAM-SHA-512", SCRAM)
 }
 
-/// The stranger shares the nodes' address, so only its id tells it apart.
+/// The outsider shares the nodes' address, so only its id distinguishes it.
 #[test]
-fn an_anonymous_stranger_is_refused_while_registered_nodes_keep_working() -> Result<()> {
+fn an_unknown_anonymous_node_is_refused_while_registered_nodes_keep_working() -> Result<()> {
     let plan = Plan::combined(Peer::Millrace, 3).broker(STRANGER).broker(5);
     let mut cluster = start_members(&plan)?;
     for id in [1, 2, 3, 5] {

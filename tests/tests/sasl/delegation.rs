@@ -1,4 +1,4 @@
-//! Delegation tokens: with Kafka's own tools and Java clients, and the rules that those do not show.
+//! Delegation tokens, through Kafka's tools and Java clients, and through raw requests for the edge cases.
 
 use std::time::{Duration, Instant};
 
@@ -32,7 +32,7 @@ fn with_tokens() -> anyhow::Result<(Spec, u16)> {
     Ok((spec.set("delegation.token.secret.key", SECRET), port))
 }
 
-/// Logged in with a password.
+/// A connection authenticated with a password.
 fn paul(port: u16) -> anyhow::Result<Conn> {
     let mut conn = Conn::open(port)?;
     conn.shake_hands(1, "PLAIN")?;
@@ -66,7 +66,7 @@ fn describe(conn: &mut Conn) -> anyhow::Result<(i16, Vec<String>)> {
     Ok((answer.error_code, answer.tokens.iter().map(|token| token.token_id.to_string()).collect()))
 }
 
-/// Logs in with the token, as Kafka's own client does it.
+/// Authenticates with a delegation token, as Kafka's client does.
 fn bearer(port: u16, id: &str, proof: &[u8]) -> anyhow::Result<Conn> {
     let mut conn = Conn::open(port)?;
     conn.shake_hands(1, "SCRAM-SHA-512")?;
@@ -89,13 +89,13 @@ fn bearer(port: u16, id: &str, proof: &[u8]) -> anyhow::Result<Conn> {
     Ok(conn)
 }
 
-/// Whether a client gets anything with the token.
+/// Whether the token authenticates and a request succeeds.
 fn opens(port: u16, id: &str, proof: &[u8]) -> bool {
     bearer(port, id, proof).is_ok_and(|mut conn| metadata(&mut conn))
 }
 
 #[test]
-fn a_token_is_for_its_owner_and_makes_no_others() -> anyhow::Result<()> {
+fn a_token_belongs_to_its_owner_and_cannot_manage_tokens() -> anyhow::Result<()> {
     let (spec, port) = with_tokens()?;
     let broker = Broker::start(&spec)?;
     let mut paul = paul(port)?;
@@ -112,13 +112,13 @@ fn a_token_is_for_its_owner_and_makes_no_others() -> anyhow::Result<()> {
     assert_eq!(renew(&mut conn, &token.hmac, -1)?.0, NOT_ALLOWED);
     assert_eq!(expire(&mut conn, &token.hmac, -1)?, NOT_ALLOWED);
     assert_eq!(describe(&mut conn)?.0, NOT_ALLOWED);
-    // Nor does somebody who never said who he is.
+    // An unauthenticated client cannot create a token either.
     assert_eq!(create(&mut Conn::open(spec.port)?, None, -1)?.error_code, NOT_ALLOWED);
     let group = CreatableRenewers::default().with_principal_type(StrBytes::from_static_str("Group"));
     let odd = CreateDelegationTokenRequest::default().with_renewers(vec![group]);
     assert_eq!(paul.request(2, &odd)?.error_code, NO_PRINCIPAL);
 
-    // Without an authorizer everybody can have tokens of others, and has no say in them.
+    // Without an authorizer, any user can create a token for another owner, but cannot renew it.
     let other = create(&mut paul, Some("alice"), -1)?;
     assert_eq!(
         (other.error_code, &*other.principal_name, &*other.token_requester_principal_name),
@@ -132,13 +132,13 @@ fn a_token_is_for_its_owner_and_makes_no_others() -> anyhow::Result<()> {
 
     let (error, until) = renew(&mut paul, &token.hmac, 2 * DAY_MS)?;
     assert!(error == 0 && until >= token.expiry_timestamp_ms, "{error} {until}");
-    // Tokens outlive the broker.
+    // Tokens survive a restart.
     broker.stop()?;
     let broker = Broker::start(&spec)?;
     let mut paul = self::paul(port)?;
     assert!(opens(port, &token.token_id, &token.hmac));
     assert_eq!(expire(&mut paul, &token.hmac, -1)?, 0);
-    proc::wait_for("the end of the token", LIMIT, || Ok((!opens(port, &token.token_id, &token.hmac)).then_some(())))?;
+    proc::wait_for("the token to expire", LIMIT, || Ok((!opens(port, &token.token_id, &token.hmac)).then_some(())))?;
     assert_eq!(renew(&mut paul, &token.hmac, -1)?.0, NOT_FOUND);
     if spec.peer == Peer::Millrace {
         let log = broker.log_text();
@@ -159,11 +159,11 @@ fn a_session_ends_with_its_token_which_is_then_removed() -> anyhow::Result<()> {
     assert_eq!(token.max_timestamp_ms, token.issue_timestamp_ms + LIFE_MS);
     let mut conn = bearer(port, &token.token_id, &token.hmac)?;
     assert!(metadata(&mut conn));
-    proc::wait_for("the end of the session", LIMIT, || Ok((!metadata(&mut conn)).then_some(())))?;
+    proc::wait_for("the session to expire", LIMIT, || Ok((!metadata(&mut conn)).then_some(())))?;
     assert!(begun.elapsed() >= Duration::from_millis(LIFE_MS as u64), "{:?}", begun.elapsed());
     assert!(!opens(port, &token.token_id, &token.hmac));
-    assert!(metadata(&mut paul), "who came with a password stays");
-    proc::wait_for("its removal", LIMIT, || Ok(describe(&mut paul)?.1.is_empty().then_some(())))?;
+    assert!(metadata(&mut paul), "a password session must stay open");
+    proc::wait_for("the token's removal", LIMIT, || Ok(describe(&mut paul)?.1.is_empty().then_some(())))?;
     broker.stop().map(|_| ())
 }
 
@@ -187,7 +187,7 @@ fn tokens(spec: &Spec, port: u16, who: (&str, &str), args: &[&str]) -> anyhow::R
     kafka_tool(&[], "org.apache.kafka.tools.DelegationTokenCommand", &args)
 }
 
-/// Lists topics with a Java client that has nothing but the token.
+/// Lists topics with a Java client that authenticates with only the token.
 fn list(spec: &Spec, port: u16, mechanism: &str, (id, proof): (&str, &str)) -> anyhow::Result<String> {
     let path = spec.dir.path().join(format!("token-{mechanism}.properties"));
     let module = format!("{SCRAM} required username=\"{id}\" password=\"{proof}\" tokenauth=\"true\";");
@@ -199,7 +199,7 @@ fn list(spec: &Spec, port: u16, mechanism: &str, (id, proof): (&str, &str)) -> a
 }
 
 #[test]
-fn kafkas_tools_make_tokens_and_java_clients_use_them() -> anyhow::Result<()> {
+fn kafkas_tools_create_tokens_and_java_clients_use_them() -> anyhow::Result<()> {
     let (spec, port) = with_tokens()?;
     let broker = Broker::start(&spec)?;
     Conn::open(spec.port)?.create_and_wait("orders", 1, &[])?;

@@ -1,4 +1,4 @@
-//! Keys of OAUTHBEARER that come from a server, which is sometimes away or says nonsense.
+//! OAUTHBEARER keys from a JWKS server that rotates them, is down or returns invalid responses.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -15,7 +15,7 @@ const LIMIT: Duration = Duration::from_secs(20);
 const HANDLER: &str = "OAuthBearerValidatorCallbackHandler";
 const REFRESH: &str = "sasl.oauthbearer.jwks.endpoint.refresh.ms";
 
-/// Whether a client with this token gets in.
+/// Whether the token authenticates.
 fn logs_in(port: u16, token: &str) -> anyhow::Result<bool> {
     let mut conn = Conn::open(port)?;
     anyhow::ensure!(conn.shake_hands(1, "OAUTHBEARER")?.0 == 0);
@@ -23,23 +23,23 @@ fn logs_in(port: u16, token: &str) -> anyhow::Result<bool> {
     Ok(answer.error_code == 0 && answer.auth_bytes.is_empty() && metadata(&mut conn))
 }
 
-/// A broker that asks this address for keys.
+/// A broker that fetches keys from `url`.
 fn asking(url: &str, more: &[(&str, &str)]) -> anyhow::Result<(Spec, u16)> {
     let (spec, port) = oauth_spec(HANDLER, &[&[("sasl.oauthbearer.jwks.endpoint.url", url)], more].concat())?;
-    // Kafka wants to be told the address twice.
+    // Kafka also needs the URL in an allow list.
     let allow = format!("JAVA_TOOL_OPTIONS=-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}");
     Ok((if spec.peer == Peer::Kafka { spec.wrap(["env", &allow]) } else { spec }, port))
 }
 
 #[test]
-fn keys_change_while_clients_log_in() -> anyhow::Result<()> {
+fn keys_rotate_while_clients_authenticate() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let authority = Authority::new(dir.path(), "authority");
     let (old, new) = (Signer::new("old"), Signer::new("new"));
     let server = Server::start(free_port()?, Some(&authority.issue("issuer")), Reply::Keys(keys(&[&old])))?;
     let trust = format!("ssl.truststore.type=\"PEM\" ssl.truststore.location=\"{}\"", authority.file);
     let jaas = (&*format!("{PREFIX}.sasl.jaas.config"), &*format!("{MODULE} required {trust};"));
-    // Nothing but tokens with an unknown key makes the broker ask again.
+    // With this refresh interval, only an unknown key id triggers a fetch.
     let (spec, port) = asking(&format!("https://localhost:{}/keys", server.port), &[(REFRESH, "3600000"), jaas])?;
     let broker = Broker::start(&spec)?;
     let done = AtomicBool::new(false);
@@ -47,16 +47,16 @@ fn keys_change_while_clients_log_in() -> anyhow::Result<()> {
         let steady = scope.spawn(|| {
             let (token, mut times) = (old.token(), 0);
             while times <= 10 || !done.load(Ordering::Relaxed) {
-                assert!(logs_in(port, &token)?, "the {times}th time");
+                assert!(logs_in(port, &token)?, "attempt {times}");
                 times += 1;
             }
             anyhow::Ok(())
         });
         let changed = (|| {
-            assert!(!logs_in(port, &new.token())?, "a key that nobody published");
-            assert!(!logs_in(port, &new.token_as("old"))?, "another key under a known name");
+            assert!(!logs_in(port, &new.token())?, "an unpublished key was accepted");
+            assert!(!logs_in(port, &new.token_as("old"))?, "a wrong key with a known id was accepted");
             server.set(Reply::Keys(keys(&[&old, &new])));
-            // This one was looked for a moment ago; another unknown one brings both.
+            // The broker has just looked this id up. Another unknown id triggers a fetch, which returns both keys.
             let other = new.token_as("other");
             proc::wait_for("the new key", LIMIT, || {
                 Ok((logs_in(port, &other)? || logs_in(port, &new.token())?).then_some(()))
@@ -67,7 +67,7 @@ fn keys_change_while_clients_log_in() -> anyhow::Result<()> {
         steady.join().unwrap()?;
         anyhow::Ok(())
     })?;
-    // Strangers can name as many keys as they like.
+    // Unauthenticated clients can send any number of key ids, so fetches must be rate limited.
     let (before, begin) = (server.asked(), Instant::now());
     for n in 0..200 {
         assert!(!logs_in(port, &new.token_as(&n.to_string()))?);
@@ -78,7 +78,7 @@ fn keys_change_while_clients_log_in() -> anyhow::Result<()> {
 }
 
 #[test]
-fn former_keys_stay_while_the_server_has_none() -> anyhow::Result<()> {
+fn cached_keys_stay_in_use_while_the_server_fails() -> anyhow::Result<()> {
     let (old, new) = (Signer::new("old"), Signer::new("new"));
     let server = Server::start(free_port()?, None, Reply::Keys(keys(&[&old])))?;
     let (address, backoff) = (server.port, "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms");
@@ -100,13 +100,13 @@ fn former_keys_stay_while_the_server_has_none() -> anyhow::Result<()> {
     told("Connection refused")?;
     let server = Server::start(address, None, Reply::Moved(keys(&[&new])))?;
     proc::wait_for("the new key", LIMIT, || Ok(logs_in(port, &new.token())?.then_some(())))?;
-    assert!(!logs_in(port, &old.token())?, "a key that was taken back");
+    assert!(!logs_in(port, &old.token())?, "a revoked key was accepted");
     drop(server);
     broker.stop().map(|_| ())
 }
 
 #[test]
-fn without_keys_there_is_no_start() -> anyhow::Result<()> {
+fn the_broker_does_not_start_without_keys() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let authority = Authority::new(dir.path(), "authority");
     let server =

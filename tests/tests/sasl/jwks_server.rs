@@ -1,4 +1,4 @@
-//! Who signs tokens: a small server for its keys, over HTTP or HTTPS, that can misbehave; and the tokens.
+//! A mock OAuth issuer: a JWKS server over HTTP or HTTPS that can misbehave, and a token signer.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -15,19 +15,19 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
-/// What the server does with a request.
+/// How the server responds.
 #[derive(Clone)]
 pub enum Reply {
     Keys(String),
-    /// The same at another address, which is all that the first one tells.
+    /// Redirects to another path, which serves the keys.
     Moved(String),
-    /// An answer that never ends.
+    /// A response that never ends.
     Endless,
-    /// None at all.
+    /// No response.
     Silence,
 }
 
-/// A server that ends with the value.
+/// Stops on drop.
 pub struct Server {
     pub port: u16,
     reply: Arc<Mutex<Reply>>,
@@ -37,7 +37,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Listens on the port; with TLS if there is a file with a certificate and its key.
+    /// Listens on `port`. Uses TLS if `certificate` names a file with a certificate and its key.
     pub fn start(port: u16, certificate: Option<&str>, reply: Reply) -> anyhow::Result<Server> {
         let tls = certificate.map(tls).transpose()?;
         let listener = TcpListener::bind(("127.0.0.1", port))?;
@@ -51,7 +51,7 @@ impl Server {
                 }
                 asked.fetch_add(1, Ordering::Relaxed);
                 let (reply, tls) = (reply.clone(), tls.clone());
-                // The client leaves when it has enough, and so does this.
+                // The thread ends when the client disconnects.
                 std::thread::spawn(move || match tls {
                     None => answer(stream, &reply),
                     Some(tls) => answer(StreamOwned::new(ServerConnection::new(tls)?, stream), &reply),
@@ -65,7 +65,7 @@ impl Server {
         *self.reply.lock().unwrap() = reply;
     }
 
-    /// How many connections there were.
+    /// The number of accepted connections.
     pub fn asked(&self) -> usize {
         self.asked.load(Ordering::Relaxed)
     }
@@ -126,14 +126,14 @@ impl Signer {
         Signer { id, key: EcdsaKeyPair::from_pkcs8(kind, key.as_ref(), &random).unwrap() }
     }
 
-    /// The key as one of a JWK Set.
+    /// The public key as a JWK.
     fn public(&self) -> String {
         let point = self.key.public_key().as_ref();
         let (x, y) = (URL_SAFE_NO_PAD.encode(&point[1..33]), URL_SAFE_NO_PAD.encode(&point[33..]));
         format!(r#"{{"kty":"EC","crv":"P-256","use":"sig","kid":"{}","x":"{x}","y":"{y}"}}"#, self.id)
     }
 
-    /// A token of alice's that says it is signed with the key `id`.
+    /// A token for alice whose header claims the key `id`.
     pub fn token_as(&self, id: &str) -> String {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or(Duration::ZERO).as_secs();
         let header = URL_SAFE_NO_PAD.encode(format!(r#"{{"alg":"ES256","kid":"{id}"}}"#));

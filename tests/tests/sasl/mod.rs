@@ -1,5 +1,5 @@
-//! Clients that log in: librdkafka through kcat, and Java through Kafka's own tools, which also make the users. The
-//! tests about one broker can be tried against Apache Kafka with `PEER=kafka`.
+//! SASL authentication of librdkafka (through kcat) and of Java clients (through Kafka's tools, which also create the
+//! users). `PEER=kafka` runs the single-broker tests against Apache Kafka.
 
 mod audit;
 mod broker;

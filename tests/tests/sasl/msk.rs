@@ -1,5 +1,5 @@
-//! AWS_MSK_IAM: clients for Amazon MSK as they are, with Amazon's library for Java and with franz-go. Apache Kafka itself has
-//! no such mechanism.
+//! AWS_MSK_IAM with unmodified Amazon MSK clients: Amazon's Java library and franz-go. Apache Kafka has no such
+//! mechanism.
 
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use crate::sasl::broker::spec;
 
 const LIMIT: Duration = Duration::from_secs(30);
 const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
-/// What Amazon's documentation tells users of Java to set, apart from TLS.
+/// The Java settings from Amazon's documentation, without TLS.
 const CLIENT: &str = "security.protocol=SASL_PLAINTEXT
 sasl.mechanism=AWS_MSK_IAM
 sasl.jaas.config=software.amazon.msk.auth.iam.IAMLoginModule required;
@@ -25,7 +25,7 @@ sasl.client.callback.handler.class=software.amazon.msk.auth.iam.IAMClientCallbac
 ";
 const ALICE: (&str, &str) = ("AKIAALICE", "wonder/land+");
 const BOB: (&str, &str) = ("AKIABOB", "builder");
-/// Bob may write to and read from topics that begin with his name, as a policy for MSK says it.
+/// An MSK policy that lets Bob write and read topics that start with his name.
 const BOBS_POLICY: &str = r#"{"Version": "2012-10-17", "Statement": [
   {"Effect": "Allow", "Action": ["kafka-cluster:Connect", "kafka-cluster:WriteDataIdempotently"], "Resource": "arn:aws:kafka:*:*:cluster/test/*"},
   {"Effect": "Allow", "Action": ["kafka-cluster:*Topic", "kafka-cluster:WriteData", "kafka-cluster:ReadData"],
@@ -35,7 +35,7 @@ const EXPIRED: &str = r#"{"action":"kafka-cluster:Connect","host":"127.0.0.1","u
 
 struct Cluster {
     broker: Broker,
-    /// Where clients log in.
+    /// The SASL listener's port.
     port: u16,
     http: u16,
     keys: PathBuf,
@@ -43,7 +43,7 @@ struct Cluster {
     franz_go: PathBuf,
 }
 
-/// Written whole, and for its owner alone.
+/// Writes the file atomically, with mode 0600.
 fn write_keys(path: &Path, keys: &[((&str, &str), &str, Option<&str>)]) -> anyhow::Result<()> {
     let entry = |((id, secret), user, policy): &((&str, &str), &str, Option<&str>)| {
         let policy = policy.map(|policy| format!(r#", "PolicyDocument": {policy}"#)).unwrap_or_default();
@@ -90,7 +90,7 @@ impl Cluster {
         msk_tool(&environment, class, &[&to[..], args].concat())
     }
 
-    /// Runs the program on franz-go; what it printed, also on failure.
+    /// Runs the franz-go client. The inner result is its stdout on success and its stderr on failure.
     fn go(&self, (id, secret): (&str, &str), args: &[&str]) -> anyhow::Result<Result<String, String>> {
         let mut command = Command::new(&self.franz_go);
         command.args(args).env("AWS_REGION", "eu-west-1");
@@ -140,7 +140,7 @@ fn build_franz_go() -> anyhow::Result<PathBuf> {
 }
 
 #[test]
-fn clients_for_msk_log_in_unchanged() -> anyhow::Result<()> {
+fn unmodified_msk_clients_authenticate() -> anyhow::Result<()> {
     let cluster = start(&[
         ("connections.max.reauth.ms", "2000"),
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
@@ -153,7 +153,7 @@ fn clients_for_msk_log_in_unchanged() -> anyhow::Result<()> {
     assert!(cluster.java(ALICE, TOPICS, &["--list"])?.contains("orders"));
     assert_eq!(cluster.writes(ALICE, "orders")?.as_deref(), Ok("from franz-go\n"));
 
-    // Sessions last two seconds, so that this one logs in several times.
+    // Sessions last two seconds, so this producer reauthenticates several times.
     let begin = Instant::now();
     let load = ["--topic", "orders", "--max-messages", "3000", "--throughput", "500"];
     let sent = cluster.java(ALICE, "org.apache.kafka.tools.VerifiableProducer", &load)?;
@@ -173,7 +173,7 @@ fn clients_for_msk_log_in_unchanged() -> anyhow::Result<()> {
 }
 
 #[test]
-fn requests_that_are_forged_or_old_are_refused() -> anyhow::Result<()> {
+fn forged_and_expired_signatures_are_rejected() -> anyhow::Result<()> {
     let cluster = start(&[])?;
     let host = format!("127.0.0.1:{}", cluster.port);
     let token = cluster.go(ALICE, &["token", &host])?.unwrap();
@@ -206,7 +206,7 @@ fn requests_that_are_forged_or_old_are_refused() -> anyhow::Result<()> {
 }
 
 #[test]
-fn policies_decide_and_keys_change_while_clients_work() -> anyhow::Result<()> {
+fn policies_are_enforced_and_keys_rotate_at_runtime() -> anyhow::Result<()> {
     let cluster = start(&[])?;
     for topic in ["orders", "bobs"] {
         Conn::open(cluster.broker.port())?.create_and_wait(topic, 1, &[])?;
@@ -235,7 +235,7 @@ fn removing_the_key_that_has_the_policy_grants_nothing() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_connection_ends_with_its_key_or_its_right_to_connect() -> anyhow::Result<()> {
+fn a_connection_closes_when_its_key_or_connect_permission_is_revoked() -> anyhow::Result<()> {
     let cluster = start(&[])?;
     let no_connect = BOBS_POLICY.replace("\"kafka-cluster:Connect\", ", "");
     let (other, rotated) = (("AKIABOB2", "second"), (BOB.0, "rotated"));

@@ -1,4 +1,4 @@
-//! OAUTHBEARER: tokens that everybody can make, and one that somebody else has signed.
+//! OAUTHBEARER with unsecured and signed tokens.
 
 use std::process::Command;
 
@@ -10,13 +10,13 @@ use crate::sasl::broker::{kcat_with, spec};
 pub const MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
 const CLASSES: &str = "org.apache.kafka.common.security.oauthbearer";
 pub const PREFIX: &str = "listener.name.sasl_plaintext.oauthbearer";
-/// Signed the token below, which is alice's until the year 2100.
+/// The key that signed `TOKEN`, which is valid for alice until 2100.
 const KEYS: &str = "{\"keys\":[{\"kty\":\"EC\",\"crv\":\"P-256\",\"kid\":\"e\",\"x\":\"qnXQOF9t4alQBXOcx11RiZZDR81Qpij__4arW2Qrsdc\",\"y\":\"\
     WgPmOE1yJRlE3gXN1HV_CkMddipFswLX7Bgx9xGKA7Q\"}]}";
 const TOKEN: &str = "eyJhbGciOiAiRVMyNTYiLCAia2lkIjogImUifQ.eyJzdWIiOiAiYWxpY2UiLCAiaWF0IjogMTAwMDAwMDAwMCwgImV4cCI6IDQxM\
     DI0NDQ4MDB9.L_pr6d9bg-YZNKwgBZU3KoFs_zstIVLhQUmxiHzzWnkCb6McLeEjw63q7ZvXr7JAHiu03A-BTspoEUrRELpBTg";
 
-/// A broker that takes tokens on the second port, by this class of Kafka's.
+/// A broker with OAUTHBEARER on its SASL listener, using Kafka's callback handler class `handler`.
 pub fn oauth_spec(handler: &str, more: &[(&str, &str)]) -> anyhow::Result<(Spec, u16)> {
     let (mut spec, port) = spec()?;
     spec = spec
@@ -35,7 +35,7 @@ fn oauth(handler: &str, more: &[(&str, &str)]) -> anyhow::Result<(Broker, u16)> 
 }
 
 #[test]
-fn unsecured_tokens_where_they_are_asked_for() -> anyhow::Result<()> {
+fn unsecured_tokens_are_accepted_when_configured() -> anyhow::Result<()> {
     let (broker, port) = oauth("internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler", &[])?;
     Conn::open(broker.port())?.create_and_wait("orders", 1, &[])?;
     let options = [
@@ -50,14 +50,14 @@ fn unsecured_tokens_where_they_are_asked_for() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_signed_token_is_enough_and_another_one_is_not() -> anyhow::Result<()> {
+fn a_signed_token_is_accepted_and_a_forged_one_is_not() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let file = |name: &str, text: &str| {
         let path = dir.path().join(name);
         std::fs::write(&path, text).map(|()| format!("file://{}", path.display()))
     };
     let url = file("keys.json", KEYS)?;
-    // Its virtual machine would have to be allowed to read the file.
+    // Kafka's JVM would need the file in an allow list.
     require::millrace(Peer::from_env());
     let keys = [("sasl.oauthbearer.jwks.endpoint.url", url.as_str())];
     let (broker, port) = oauth("OAuthBearerValidatorCallbackHandler", &keys)?;

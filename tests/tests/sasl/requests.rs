@@ -1,4 +1,4 @@
-//! What a client is told that does something else than log in.
+//! Responses to requests that violate the SASL protocol.
 
 use std::io::{Read, Write};
 use std::time::{Duration, Instant};
@@ -20,7 +20,7 @@ pub fn metadata(conn: &mut Conn) -> bool {
 }
 
 #[test]
-fn requests_at_the_wrong_time() -> anyhow::Result<()> {
+fn requests_in_the_wrong_sasl_state_are_rejected() -> anyhow::Result<()> {
     const DELAY: Duration = Duration::from_millis(400);
     let (spec, port) = spec()?;
     let spec = spec.set("connection.failed.authentication.delay.ms", &DELAY.as_millis().to_string());
@@ -48,7 +48,7 @@ fn requests_at_the_wrong_time() -> anyhow::Result<()> {
     conn.shake_hands(1, "PLAIN")?;
     let begin = Instant::now();
     let answer = conn.send_token(b"\0paul\0wrong")?;
-    assert!(begin.elapsed() >= DELAY, "guessing is slow: {:?}", begin.elapsed());
+    assert!(begin.elapsed() >= DELAY, "the failure was not delayed: {:?}", begin.elapsed());
     let told = answer.error_message.unwrap_or_default();
     assert_eq!((answer.error_code, &*told), (FAILED, "Authentication failed: Invalid username or password"));
     assert!(conn.closes_after(0));
@@ -59,9 +59,9 @@ fn requests_at_the_wrong_time() -> anyhow::Result<()> {
     assert!(metadata(&mut conn));
     assert_eq!(conn.shake_hands(1, "PLAIN")?, (ILLEGAL_STATE, 0));
     assert_eq!(conn.send_token(b"")?.error_code, ILLEGAL_STATE);
-    assert!(metadata(&mut conn), "nothing was lost by that");
+    assert!(metadata(&mut conn), "the session must remain usable");
 
-    // Where nobody logs in, everybody is in.
+    // A plaintext listener rejects SASL handshakes.
     let mut conn = Conn::open(spec.port)?;
     assert_eq!(conn.shake_hands(1, "PLAIN")?, (ILLEGAL_STATE, 0));
     broker.stop().map(|_| ())
@@ -73,7 +73,7 @@ fn versions() -> ApiVersionsRequest {
 }
 
 #[test]
-fn tokens_without_headers_and_frames_that_are_too_long() -> anyhow::Result<()> {
+fn raw_tokens_work_and_oversized_frames_are_rejected() -> anyhow::Result<()> {
     let (spec, port) = spec()?;
     let broker = Broker::start(&spec)?;
     let sized = |token: &[u8]| [&(token.len() as i32).to_be_bytes()[..], token].concat();

@@ -1,4 +1,4 @@
-//! What must not be told is told nobody: not in the log, however much it says, nor in answers, metrics or printed settings.
+//! Secrets never appear in the log at any level, in responses, in metrics or in `--print-config`.
 
 use std::process::Command;
 
@@ -10,11 +10,11 @@ use millrace_tests::raw::Conn;
 
 use crate::sasl::broker::{PLAIN, spec};
 
-/// A part of each secret here.
+/// Every secret in this test contains this text.
 const HUSH: &str = "hush";
 const BROKER: i8 = 4;
 
-/// Everything that the broker says about its settings.
+/// The broker's full DescribeConfigs response.
 fn settings(conn: &mut Conn, node: &str) -> anyhow::Result<String> {
     let broker = DescribeConfigsResource::default()
         .with_resource_type(BROKER)
@@ -28,7 +28,7 @@ fn settings(conn: &mut Conn, node: &str) -> anyhow::Result<String> {
 }
 
 #[test]
-fn secrets_are_told_nobody() -> anyhow::Result<()> {
+fn secrets_are_never_disclosed() -> anyhow::Result<()> {
     let (spec, port) = spec()?;
     require::millrace(spec.peer);
     let http = free_port()?;
@@ -41,7 +41,7 @@ fn secrets_are_told_nobody() -> anyhow::Result<()> {
         .set("listener.name.sasl_plaintext.ssl.key.password", "hush-key")
         .first_user("SCRAM-SHA-512=[name=alice,password=hush-alice]");
     spec.env.push(("KAFKA_LOG4J_ROOT_LOGLEVEL".to_owned(), "TRACE".to_owned()));
-    // At this level it also warns of what is part of an election.
+    // At this level, openraft also warns about normal election steps.
     spec.expected_log.push("openraft::".to_owned());
     let mut printed = Command::new(millrace_binary());
     for (key, value) in &spec.settings {

@@ -1,25 +1,25 @@
-//! Clients that applications use: librdkafka in kcat, and Kafka's own tools.
+//! TLS clients: librdkafka through kcat, and Kafka's Java tools.
 
 use std::io::Write;
 use std::process::{Child, Command, Stdio};
 
 use millrace_tests::harness::{kafka_tool, require};
 
-/// What a client shows and trusts.
+/// A client's TLS and SASL settings.
 #[derive(Clone, Copy)]
 pub struct Client<'a> {
     pub port: u16,
     pub trusts: &'a str,
     /// File with certificate and key.
     pub shows: Option<&'a str>,
-    /// Mechanism, name and password, where clients log in.
+    /// The SASL mechanism, user and password.
     pub user: Option<(&'a str, &'a str, &'a str)>,
 }
 
 impl Client<'_> {
     fn kcat(&self, args: &[&str]) -> Command {
         let mut command = require::command("kcat");
-        // Cargo's leads to the library that the tests are linked with, which has no TLS.
+        // Cargo's library path points to the tests' librdkafka, which lacks TLS.
         command.env_remove("LD_LIBRARY_PATH");
         command.args(["-b", &format!("localhost:{}", self.port)]);
         match self.user {
@@ -41,22 +41,22 @@ impl Client<'_> {
         command
     }
 
-    /// Writes a record; `Err` is what the client says.
+    /// Produces a record. `Err` holds the client's stderr.
     pub fn write(&self, topic: &str, text: &str) -> Result<(), String> {
         let limit = ["-X", "message.timeout.ms=60000", "-P", "-t", topic];
         let mut child = self.kcat(&limit).spawn().unwrap();
-        // A client that gives up at once does not read it.
+        // A client that fails at once does not read its input.
         let _ = child.stdin.take().unwrap().write_all(text.as_bytes());
         let out = child.wait_with_output().unwrap();
         if out.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&out.stderr).into_owned()) }
     }
 
-    /// A client that writes each line that it is given, until there are no more.
+    /// Starts a client that produces each line of its stdin.
     pub fn writer(&self, topic: &str) -> Child {
         self.kcat(&["-P", "-t", topic]).spawn().unwrap()
     }
 
-    /// What the client is told of the brokers.
+    /// The client's metadata listing.
     pub fn brokers(&self) -> String {
         String::from_utf8_lossy(&self.kcat(&["-L"]).output().unwrap().stdout).into_owned()
     }
@@ -66,7 +66,7 @@ impl Client<'_> {
         self.consume(&["-t", topic, "-e"])
     }
 
-    /// The first records of a topic, as they come.
+    /// Waits for the first `records` records of a topic.
     pub fn read_first(&self, topic: &str, records: usize) -> String {
         self.consume(&["-t", topic, "-c", &records.to_string()])
     }
@@ -101,7 +101,7 @@ impl Client<'_> {
         settings
     }
 
-    /// Writes so many records of 1000 bytes with the Java client.
+    /// Produces `records` records of 1000 bytes with the Java client.
     pub fn write_with_java(&self, topic: &str, records: usize) -> anyhow::Result<String> {
         let config = tempfile::NamedTempFile::new()?;
         std::fs::write(&config, self.java().join("\n"))?;

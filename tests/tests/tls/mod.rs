@@ -1,4 +1,4 @@
-//! TLS for clients and between brokers, with certificates that the tests make.
+//! TLS for clients and between brokers, with generated certificates.
 
 mod clients;
 mod nodes;
@@ -15,10 +15,10 @@ use millrace_tests::cluster::Plan;
 use millrace_tests::harness::{Broker, Peer, Spec, free_port, kafka_tool, metrics, proc, require};
 
 const LIMIT: Duration = Duration::from_secs(60);
-/// Listeners that differ in what they ask of clients.
+/// The values of `ssl.client.auth`, which also serve as listener names.
 const ASKING: [&str; 3] = ["none", "requested", "required"];
 
-/// A broker with a listener for each of [`ASKING`], whose ports are returned, and an authority that it trusts.
+/// A broker with one listener per [`CLIENT_AUTH`] value. Returns their ports and the trusted CA.
 fn secured() -> (Spec, [u16; 3], Authority) {
     let spec = Spec::new(Peer::from_env()).unwrap();
     let authority = Authority::new(&spec.dir.path().join("certs"), "authority");
@@ -41,9 +41,9 @@ fn secured() -> (Spec, [u16; 3], Authority) {
     (spec.set("listeners", &listeners).set("listener.security.protocol.map", &map), ports, authority)
 }
 
-/// Only `duke` may do anything, so that who can write was recognised.
+/// Only super users may write, so a successful write proves the principal mapping.
 #[test]
-fn certificates_decide_who_a_client_is() {
+fn client_certificates_determine_the_principal() {
     let (spec, [none, requested, required], authority) = secured();
     let spec = spec
         .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
@@ -62,12 +62,12 @@ fn certificates_decide_who_a_client_is() {
     assert_eq!(client(required, Some(&duke)).read("t"), "hello\nhello\nhello\n");
     client(required, Some(&duke)).write_with_java("t", 1000).unwrap();
 
-    // Known and without rights, or nobody at all.
+    // Authenticated without permission, or anonymous.
     for (port, shows) in [(required, Some(&other)), (requested, None), (none, Some(&duke)), (none, None)] {
         let why = client(port, shows.map(String::as_str)).write("t", "no").unwrap_err();
         assert!(why.contains("authorization") || why.contains("authorized"), "{why}");
     }
-    // No connection comes about.
+    // The handshake fails.
     for (port, shows) in
         [(required, None), (required, Some(&foreign)), (requested, Some(&foreign)), (required, Some(&expired))]
     {
@@ -102,14 +102,14 @@ fn a_client_certificate_must_be_for_signatures() {
 }
 
 #[test]
-fn who_speaks_something_else_is_told_in_the_log() {
+fn protocol_mismatches_are_logged() {
     let (spec, [none, ..], _) = secured();
     let broker = Broker::start(&spec).unwrap();
     let say = |port: u16, bytes: &[u8]| {
         let mut stream = TcpStream::connect(("localhost", port)).unwrap();
         stream.write_all(bytes).unwrap();
         stream.set_read_timeout(Some(LIMIT)).unwrap();
-        // Closed or reset; nothing that could be an answer.
+        // The broker closes or resets the connection without a response.
         assert_eq!(stream.read(&mut [0; 100]).unwrap_or(0), 0);
     };
     say(none, &[0, 0, 0, 20, 0, 18, 0, 3]);
@@ -122,9 +122,9 @@ fn who_speaks_something_else_is_told_in_the_log() {
     broker.stop().unwrap();
 }
 
-/// The certificate is for names: a client that is sent to an address could not check it.
+/// The certificate has host names, so a client could not verify an advertised IP address.
 #[test]
-fn clients_are_told_the_name_that_they_ask_for() {
+fn the_advertised_host_is_the_one_that_the_client_requested() {
     let (spec, [none, ..], authority) = secured();
     require::millrace(spec.peer);
     let bound = spec.setting("listeners").unwrap().replace("none://localhost", "none://127.0.0.1");
@@ -134,9 +134,9 @@ fn clients_are_told_the_name_that_they_ask_for() {
     broker.stop().unwrap();
 }
 
-/// More connections begin a handshake and stop than there are places for.
+/// More handshakes stall than the broker has slots for.
 #[test]
-fn handshakes_that_never_end_keep_nobody_out() {
+fn stalled_handshakes_do_not_block_other_clients() {
     const IDLERS: usize = 700;
     let (spec, [none, ..], authority) = secured();
     let broker = Broker::start(&spec).unwrap();
@@ -149,20 +149,20 @@ fn handshakes_that_never_end_keep_nobody_out() {
     Client { port: none, trusts: &authority.file, shows: None, user: None }.write("t", "hello").unwrap();
     for mut idler in idlers {
         idler.set_read_timeout(Some(LIMIT)).unwrap();
-        // An alert may come before the end.
+        // An alert may precede the close.
         while idler.read(&mut [0; 100]).is_ok_and(|read| read > 0) {}
     }
     broker.stop().unwrap();
 }
 
-/// The end of the broker's certificate, as its metrics tell.
+/// The certificate's expiry time from the broker's metrics.
 fn expiry(port: u16) -> anyhow::Result<u64> {
     let page = metrics(port)?;
     let line = page.lines().find(|line| line.starts_with("millrace_tls_certificate_expiry_timestamp_seconds{"));
     Ok(line.and_then(|line| line.rsplit_once(' ')).map_or(Ok(0), |(_, value)| value.parse())?)
 }
 
-/// Names another file for the listener that asks for no certificates.
+/// Sets the keystore of the listener `none`.
 fn set_keystore(broker: &Broker, file: &str) -> anyhow::Result<String> {
     let (address, setting) = (broker.addr(), format!("listener.name.none.ssl.keystore.location={file}"));
     let whom = ["--bootstrap-server", &address, "--entity-type", "brokers", "--entity-name", "0"];
@@ -170,7 +170,7 @@ fn set_keystore(broker: &Broker, file: &str) -> anyhow::Result<String> {
 }
 
 #[test]
-fn new_certificates_are_taken_over_under_load() {
+fn certificates_are_reloaded_under_load() {
     const LATER: u64 = 2_500_000_000;
     let (spec, [none, ..], authority) = secured();
     let http = free_port().unwrap();
@@ -190,14 +190,14 @@ fn new_certificates_are_taken_over_under_load() {
             |seconds| proc::wait_for("the new certificate", LIMIT, || Ok((expiry(http)? == seconds).then_some(())));
         authority.issue_until("broker", Duration::from_secs(LATER));
         until(LATER).unwrap();
-        // What cannot be used changes nothing, and what comes after it does.
+        // An invalid file is ignored, and a later valid one is loaded.
         std::fs::write(spec.setting("ssl.keystore.location").unwrap(), "nonsense").unwrap();
         let said = || Ok(broker.log_text().contains("former ones stay in use").then_some(()));
         proc::wait_for("the warning", LIMIT, said).unwrap();
         assert_eq!(expiry(http).unwrap(), LATER);
         authority.issue_until("broker", Duration::from_secs(LATER + 1));
         until(LATER + 1).unwrap();
-        // A setting of the listener, changed with Kafka's tool.
+        // A dynamic listener config, changed with Kafka's tool.
         let copy = spec.dir.path().join("copy.pem").to_str().unwrap().to_owned();
         std::fs::copy(spec.setting("ssl.keystore.location").unwrap(), &copy).unwrap();
         authority.issue_until("broker", Duration::from_secs(LATER + 2));
@@ -212,15 +212,14 @@ fn new_certificates_are_taken_over_under_load() {
     broker.stop().unwrap();
 }
 
-/// The listener for clients of the harness stays; followers fetch through the other one.
+/// The harness keeps its plaintext listener. Followers fetch through the TLS one.
 #[test]
-fn brokers_reach_each_other_by_tls() {
+fn brokers_replicate_over_ssl() {
     followers_use("SSL", Plan::combined(Peer::from_env(), 3));
 }
 
-/// The same where they have a password besides.
 #[test]
-fn brokers_log_in_by_tls() {
+fn brokers_replicate_over_sasl_ssl() {
     const JAAS: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"broker\" password=\"b\" user_broker=\"b\" user_alice=\"wonder\";";
     let plan = Plan::combined(Peer::from_env(), 3)
         .set("sasl.enabled.mechanisms", "PLAIN")
@@ -229,7 +228,7 @@ fn brokers_log_in_by_tls() {
     followers_use("SASL_SSL", plan);
 }
 
-/// Three brokers that reach each other by this protocol, and clients that do so too while one of them is killed.
+/// Three brokers and their clients use `protocol` while one broker is killed.
 fn followers_use(protocol: &str, plan: Plan) {
     let mut cluster = plan.lay_out().unwrap();
     let dir = cluster.spec(1).dir.path().parent().unwrap().join("certs");

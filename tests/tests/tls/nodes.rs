@@ -1,4 +1,4 @@
-//! Nodes that know each other by their certificates, and strangers who would like to be one.
+//! Nodes authenticate each other by certificate, and reject impersonators.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -11,11 +11,11 @@ use millrace_tests::raw::{Reader, Writer, frame, key};
 
 use super::LIMIT;
 
-/// What a controller says of whoever it does not let in.
+/// Logged by a controller when it rejects a node.
 const REFUSED: &str = "refused at the listener of the controllers";
 const NO_RIGHTS: i16 = 31;
 
-/// Nodes that are not started yet, and an authority that all of them trust.
+/// Nodes that have not started yet, and the CA that they trust.
 fn lay_out(plan: &Plan) -> (Cluster, Authority) {
     let mut cluster = plan.lay_out().unwrap();
     let authority = Authority::new(&cluster.spec(1).dir.path().parent().unwrap().join("certs"), "authority");
@@ -27,7 +27,7 @@ fn lay_out(plan: &Plan) -> (Cluster, Authority) {
     (cluster, authority)
 }
 
-/// TLS on the way to all other nodes; the listener for the harness stays as it is.
+/// Enables TLS to all other nodes. The harness's listener stays plaintext.
 fn equip(cluster: &mut Cluster, id: i32, trusts: &str, shows: &str) {
     let is_broker = cluster.brokers().contains(&id);
     let spec = cluster.spec_mut(id).unwrap();
@@ -60,7 +60,7 @@ fn s_client(address: &str, shows: &str) -> Command {
     command
 }
 
-/// Whether the controller answers with the certificate that is in its file now.
+/// Whether the controller presents the certificate that is now in its keystore file.
 fn shows_its_file(cluster: &Cluster, id: i32) -> bool {
     let file = cluster.spec(id).setting("ssl.keystore.location").unwrap();
     let mut child = s_client(&address(cluster, id, "CONTROLLER"), file).spawn().unwrap();
@@ -82,7 +82,7 @@ fn lose_active_controller(cluster: &mut Cluster) -> i32 {
 }
 
 #[test]
-fn a_cluster_over_tls_outlives_its_controllers_and_certificates() {
+fn a_tls_cluster_survives_controller_failover_and_certificate_rotation() {
     let (mut cluster, authority) = lay_out(&Plan::combined(Peer::from_env(), 3).apart());
     for id in cluster.ids() {
         cluster.spawn(id).unwrap();
@@ -108,7 +108,7 @@ fn a_cluster_over_tls_outlives_its_controllers_and_certificates() {
 }
 
 #[test]
-fn a_controller_of_its_own_speaks_tls_with_its_broker() {
+fn a_separate_controller_and_its_broker_use_tls() {
     let (mut cluster, _) = lay_out(&Plan::split(Peer::Millrace, 1, 1).apart());
     cluster.spec_mut(101).unwrap().binary = Some(program("millrace-controller"));
     cluster.spawn(101).unwrap();
@@ -119,7 +119,7 @@ fn a_controller_of_its_own_speaks_tls_with_its_broker() {
     assert_eq!(cluster.alarms(), Vec::<String>::new());
 }
 
-/// Brokers, active controller, voters and followers of the quorum.
+/// The brokers, the active controller, the voters and the observers.
 fn members(cluster: &Cluster) -> (Vec<i32>, i32, Vec<i32>, Vec<i32>) {
     let ids = |nodes: &[(i32, i64)]| nodes.iter().map(|(id, _)| *id).collect();
     let asked = cluster.ask(|conn| {
@@ -129,7 +129,7 @@ fn members(cluster: &Cluster) -> (Vec<i32>, i32, Vec<i32>, Vec<i32>) {
     asked.unwrap()
 }
 
-/// Starts a node that must stay outside, and lets it try until it complains.
+/// Starts a node that must be rejected, and lets it retry until it logs that it is waiting.
 fn knock(cluster: &mut Cluster, id: i32, why: &str) {
     let before = members(cluster);
     cluster.spawn(id).unwrap();
@@ -139,14 +139,14 @@ fn knock(cluster: &mut Cluster, id: i32, why: &str) {
     };
     let tried = |cluster: &mut Cluster| Ok(cluster.log_text(id).contains("waiting for").then_some(()));
     cluster.wait(why, LIMIT, tried).unwrap();
-    // Each controller says it once, however often the stranger came back by now.
+    // Each controller logs the rejection once, regardless of retries.
     assert_eq!([1, 2, 3].map(|by| said(cluster, by)), [1; 3], "{why}\n{}", cluster.logs());
     cluster.kill9(id).unwrap();
     assert_eq!(members(cluster), before);
 }
 
 #[test]
-fn strangers_are_turned_away() {
+fn nodes_without_a_matching_certificate_are_rejected() {
     let (mut cluster, authority) = lay_out(&Plan::combined(Peer::Millrace, 3).apart().broker(8).controller(9));
     for id in 1..=3 {
         cluster.spawn(id).unwrap();
@@ -166,7 +166,7 @@ fn strangers_are_turned_away() {
         *cluster.spec_mut(id).unwrap() = cluster.spec(id).clone().set("ssl.keystore.location", shows);
         knock(&mut cluster, id, why);
     }
-    // A node of its own that says it is another one.
+    // A node with a valid certificate that claims another node's id.
     let eight = cluster.spec(8).clone();
     let servers = [1, 2, 3].map(|id| address(&cluster, id, "CONTROLLER")).join(",");
     let posing = eight.clone().set("ssl.keystore.location", &authority.issue_for("node-8", &["127.0.0.8"]));
@@ -181,10 +181,10 @@ fn strangers_are_turned_away() {
     followers_show_certificates(&cluster, &authority, &alice);
 }
 
-/// Fetches as a follower: the error of the answer.
+/// Fetches as a follower and returns the error code.
 fn fetch_as(replica: i32, address: &str, shows: &str) -> i16 {
     let mut body = Writer::new();
-    // Waits for nothing, wants nothing: no partitions, no session.
+    // No wait, no partitions and no session.
     body.i32(replica).i32(0).i32(0).i32(1000).i8(0).i32(0).i32(-1).i32(0).i32(0);
     let mut child = s_client(address, shows).arg("-quiet").spawn().unwrap();
     child.stdin.as_mut().unwrap().write_all(&frame(key::FETCH, 7, 1, &body.into_vec())).unwrap();

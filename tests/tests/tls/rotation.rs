@@ -1,4 +1,4 @@
-//! What changes while clients write and read over TLS: the broker's certificate, a password, a right.
+//! Changes the broker's certificate, a password and an ACL while clients produce and consume over TLS.
 
 use std::io::Write;
 use std::process::{Child, Output};
@@ -19,11 +19,11 @@ use crate::tls::{LIMIT, expiry};
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const DENIED: i16 = 29;
 const RECORDS: usize = 20_000;
-/// The password `new` with the salt `salt`: PBKDF2 with HMAC-SHA-512, 4096 times.
+/// The password `new` with the salt `salt`: PBKDF2 with HMAC-SHA-512 and 4096 iterations.
 const NEW: &str = "2597b6c074c8c5144385b7e455851cfba414ae3c7ec8daf68d91b5ec035e5080\
     950a1a88cc5776e1fb8a094d00093a82e48bad9e379ab0477edf530138d3764c";
 
-/// A listener with TLS, where alice logs in with SCRAM, and one without, for bob and paul; http is the last port.
+/// Returns three ports: SASL_SSL for alice with SCRAM, SASL_PLAINTEXT for bob and paul, and HTTP.
 fn spec() -> (Spec, [u16; 3], Authority) {
     let spec = Spec::new(Peer::Millrace).unwrap();
     let authority = Authority::new(&spec.dir.path().join("certs"), "authority");
@@ -53,7 +53,7 @@ fn rule(principal: &'static str, operation: i8) -> AclRule {
     AclRule { kind: 2, pattern: 3, name: "*", principal, host: "*", operation, permission: 3 }
 }
 
-/// Tells the others to stop, also when the test fails.
+/// Stops the other threads on drop, even if the test fails.
 struct End<'a>(&'a AtomicBool);
 
 impl Drop for End<'_> {
@@ -62,7 +62,7 @@ impl Drop for End<'_> {
     }
 }
 
-/// Writes and reads on one connection until it is told to stop; any error ends the test.
+/// Produces and fetches on one connection until `done`. Any error fails the test.
 fn work(mut conn: Conn, done: &AtomicBool) {
     let (mut rounds, batch) = (0, ready_batch(10, 100));
     while rounds <= 100 || !done.load(Ordering::Relaxed) {
@@ -89,7 +89,7 @@ fn change_password(admin: &mut Conn) {
     assert_eq!(answer.results[0].error_code, 0);
 }
 
-/// Hands a line at a time to the client until it is told to stop, and then all that is left.
+/// Feeds the client one line at a time until `done`, then all remaining lines.
 fn write_lines(mut client: Child, done: &AtomicBool) -> Output {
     let mut lines = client.stdin.take().unwrap();
     for line in 0..RECORDS {
@@ -106,14 +106,14 @@ fn write_lines(mut client: Child, done: &AtomicBool) -> Output {
     client.wait_with_output().unwrap()
 }
 
-/// Bob has two open connections: on one he reads again and again, on the other he waits for a record.
+/// Bob has two open connections. One fetches repeatedly, and the other has a pending fetch.
 fn take_right_from_bob(admin: &mut Conn, inside: u16) {
     let bob = || Conn::open(inside).unwrap().log_in("bob", "builder").unwrap();
     let part = FetchPart { topic: "still", partition: 0, offset: 0, max_bytes: 1 << 20 };
     let (mut reading, mut waiting) = (bob(), bob());
     assert_eq!(reading.fetch(&part, 0).unwrap().error, 0);
     waiting.send(key::FETCH, FETCH_VERSION, &fetch_body(&part, 60_000, 1)).unwrap();
-    // By then the other request waits.
+    // After this round trip, the other fetch is parked.
     assert_eq!(reading.fetch(&part, 100).unwrap().error, 0);
     admin.delete_acls(Some("User:bob")).unwrap();
     // A request that starts after the broker has applied the deletion is denied, also on an open connection.
@@ -122,11 +122,11 @@ fn take_right_from_bob(admin: &mut Conn, inside: u16) {
     admin.produce(&ProducePart { topic: "still", partition: 0, batch: &ready_batch(1, 100) }, -1).unwrap();
     let (_, answer) = waiting.receive().unwrap();
     let (error, _, records) = fetch_answer(&answer).unwrap();
-    assert_eq!((error, records.len()), (DENIED, 0), "what came later is read without the right");
+    assert_eq!((error, records.len()), (DENIED, 0), "a pending fetch returned records after the ACL was deleted");
 }
 
 #[test]
-fn keys_passwords_and_rights_change_under_load() {
+fn certificates_passwords_and_acls_change_under_load() {
     const LATER: u64 = 2_500_000_000;
     let (spec, [secure, inside, http], authority) = spec();
     let broker = Broker::start(&spec).unwrap();
@@ -136,7 +136,7 @@ fn keys_passwords_and_rights_change_under_load() {
     }
     // All for alice, Read for bob.
     admin.create_acls(&[rule("User:alice", 2), rule("User:bob", 3)]).unwrap();
-    proc::wait_for("the rules", LIMIT, || Ok((admin.count_acls()? == 2).then_some(()))).unwrap();
+    proc::wait_for("the ACLs", LIMIT, || Ok((admin.count_acls()? == 2).then_some(()))).unwrap();
     let alice = |password| Client {
         port: secure,
         trusts: &authority.file,
@@ -158,7 +158,7 @@ fn keys_passwords_and_rights_change_under_load() {
         alice("new").write("steady", "hello").unwrap();
         assert!(alice("old").write("steady", "no").unwrap_err().to_lowercase().contains("authentication"));
 
-        assert!(admin.list_offset("load", 0, -1).unwrap().1 < RECORDS as i64, "the changes came when all was done");
+        assert!(admin.list_offset("load", 0, -1).unwrap().1 < RECORDS as i64, "the load ended before the changes");
         drop(end);
         let written = writer.join().unwrap();
         assert!(written.status.success(), "{}", String::from_utf8_lossy(&written.stderr));
