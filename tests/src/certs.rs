@@ -84,7 +84,7 @@ impl Authority {
     }
 
     /// An X.509 version 1 certificate, as Kafka guides create it.
-    pub fn issue_old(&self, name: &str) -> String {
+    pub fn issue_v1(&self, name: &str) -> String {
         let at = |end: &str| self.dir.join(format!("{name}.{end}")).to_str().unwrap().to_owned();
         let (key, request, cert, subject) = (at("key"), at("csr"), at("crt"), format!("/O=tests/CN={name}"));
         let authority_key = self.file.replace(".pem", ".key");

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// Polls `ready` until it returns a value or `timeout` has passed.
 pub fn wait_for<T>(
     what: &str,
-    limit: Duration,
+    timeout: Duration,
     mut ready: impl FnMut() -> anyhow::Result<Option<T>>,
 ) -> anyhow::Result<T> {
     const PAUSE: Duration = Duration::from_millis(2);
@@ -14,8 +14,8 @@ pub fn wait_for<T>(
         if let Some(found) = ready()? {
             return Ok(found);
         }
-        if start.elapsed() > limit {
-            anyhow::bail!("{what}: not within {limit:?}");
+        if start.elapsed() > timeout {
+            anyhow::bail!("{what}: not within {timeout:?}");
         }
         std::thread::sleep(PAUSE);
     }

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use kafka_protocol::messages::{DescribeAclsRequest, InitProducerIdRequest, MetadataRequest};
 use millrace_tests::harness::{Broker, Peer, Spec, kafka_tool, proc};
-use millrace_tests::raw::{Conn, FetchPart, ProducePart, ready_batch};
+use millrace_tests::raw::{Conn, FetchPart, ProducePart, sample_batch};
 
-const LIMIT: Duration = Duration::from_secs(60);
-const FRIEND: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 1));
-const STRANGER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 2));
+const TIMEOUT: Duration = Duration::from_secs(60);
+const ADMIN: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 1));
+const READER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 2));
 const TOPICS: [&str; 3] = ["orders", "orders-eu", "secret"];
 const NONE: i16 = 0;
 const TOPIC_DENIED: i16 = 29;
@@ -31,7 +31,7 @@ fn fetch(conn: &mut Conn, topic: &str) -> anyhow::Result<i16> {
 }
 
 fn produce(conn: &mut Conn, topic: &str) -> anyhow::Result<i16> {
-    Ok(conn.produce(&ProducePart { topic, partition: 0, batch: &ready_batch(100, 100) }, -1)?.error)
+    Ok(conn.produce(&ProducePart { topic, partition: 0, batch: &sample_batch(100, 100) }, -1)?.error)
 }
 
 /// The topic names in a Metadata response for all topics.
@@ -44,7 +44,7 @@ fn listed(conn: &mut Conn) -> anyhow::Result<Vec<String>> {
 }
 
 /// Returns the error code and the number of resources from DescribeAcls.
-fn rules(conn: &mut Conn) -> anyhow::Result<(i16, usize)> {
+fn describe_acls(conn: &mut Conn) -> anyhow::Result<(i16, usize)> {
     const ANY: i8 = 1;
     let request = DescribeAclsRequest::default()
         .with_resource_type_filter(ANY)
@@ -54,33 +54,36 @@ fn rules(conn: &mut Conn) -> anyhow::Result<(i16, usize)> {
         .with_pattern_type_filter(ANY)
         .with_operation(ANY)
         .with_permission_type(ANY);
-    let answer = conn.request(3, &request)?;
-    Ok((answer.error_code, answer.resources.len()))
+    let response = conn.request(3, &request)?;
+    Ok((response.error_code, response.resources.len()))
 }
 
 /// Sends InitProducerId, as every current producer does by default.
-fn begin_idempotent(conn: &mut Conn) -> anyhow::Result<i16> {
+fn init_producer_id(conn: &mut Conn) -> anyhow::Result<i16> {
     // The broker first has to get a block of ids from the controller.
     const LOADING: i16 = 14;
     let request = InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
-    proc::wait_for("a producer id", LIMIT, || {
+    proc::wait_for("a producer id", TIMEOUT, || {
         let error = conn.request(4, &request)?.error_code;
         Ok((error != LOADING).then_some(error))
     })
 }
 
-fn rights(broker: &Broker) -> anyhow::Result<()> {
-    let (mut friend, mut stranger) = (connect(broker, FRIEND)?, connect(broker, STRANGER)?);
+fn assert_permissions(broker: &Broker) -> anyhow::Result<()> {
+    let (mut admin, mut restricted) = (connect(broker, ADMIN)?, connect(broker, READER)?);
     for topic in TOPICS {
-        assert_eq!(produce(&mut friend, topic)?, NONE);
-        assert_eq!(produce(&mut stranger, topic)?, TOPIC_DENIED);
+        assert_eq!(produce(&mut admin, topic)?, NONE);
+        assert_eq!(produce(&mut restricted, topic)?, TOPIC_DENIED);
         let reads = if topic == "secret" { TOPIC_DENIED } else { NONE };
-        assert_eq!(fetch(&mut stranger, topic)?, reads, "{topic}");
+        assert_eq!(fetch(&mut restricted, topic)?, reads, "{topic}");
     }
-    assert_eq!(listed(&mut friend)?, TOPICS);
-    assert_eq!(listed(&mut stranger)?, TOPICS[..2]);
-    assert_eq!((begin_idempotent(&mut stranger)?, rules(&mut stranger)?), (CLUSTER_DENIED, (CLUSTER_DENIED, 0)));
-    assert_eq!(rules(&mut friend)?, (NONE, 4));
+    assert_eq!(listed(&mut admin)?, TOPICS);
+    assert_eq!(listed(&mut restricted)?, TOPICS[..2]);
+    assert_eq!(
+        (init_producer_id(&mut restricted)?, describe_acls(&mut restricted)?),
+        (CLUSTER_DENIED, (CLUSTER_DENIED, 0))
+    );
+    assert_eq!(describe_acls(&mut admin)?, (NONE, 4));
     Ok(())
 }
 
@@ -93,28 +96,30 @@ fn acls_are_enforced_survive_a_restart_and_can_be_deleted() -> anyhow::Result<()
     for topic in TOPICS {
         Conn::open(spec.port)?.create_and_wait(topic, 1, &[])?;
     }
-    let friend = ["--add", "--allow-principal", "User:ANONYMOUS", "--allow-host", "127.0.0.1"];
-    acls(&broker, &[&friend[..], &["--operation", "All", "--cluster"]].concat())?;
-    proc::wait_for("the first ACL", LIMIT, || Ok((rules(&mut connect(&broker, FRIEND)?)?.1 == 1).then_some(())))?;
+    let admin = ["--add", "--allow-principal", "User:ANONYMOUS", "--allow-host", "127.0.0.1"];
+    acls(&broker, &[&admin[..], &["--operation", "All", "--cluster"]].concat())?;
+    proc::wait_for("the first ACL", TIMEOUT, || {
+        Ok((describe_acls(&mut connect(&broker, ADMIN)?)?.1 == 1).then_some(()))
+    })?;
     // Topics without ACLs are open to all, regardless of the cluster's ACLs.
-    let mut stranger = connect(&broker, STRANGER)?;
-    assert_eq!((begin_idempotent(&mut stranger)?, produce(&mut stranger, "orders")?), (NONE, NONE));
-    acls(&broker, &[&friend[..], &["--operation", "All", "--topic", "*", "--group", "*"]].concat())?;
+    let mut restricted = connect(&broker, READER)?;
+    assert_eq!((init_producer_id(&mut restricted)?, produce(&mut restricted, "orders")?), (NONE, NONE));
+    acls(&broker, &[&admin[..], &["--operation", "All", "--topic", "*", "--group", "*"]].concat())?;
     let orders = ["--operation", "Read", "--topic", "orders", "--resource-pattern-type", "prefixed"];
     let reader = ["--allow-principal", "User:*", "--allow-host", "127.0.0.2"];
     acls(&broker, &[&["--add"], &reader[..], &orders[..]].concat())?;
-    proc::wait_for("the ACLs", LIMIT, || Ok((rules(&mut connect(&broker, FRIEND)?)?.1 == 4).then_some(())))?;
-    rights(&broker)?;
+    proc::wait_for("the ACLs", TIMEOUT, || Ok((describe_acls(&mut connect(&broker, ADMIN)?)?.1 == 4).then_some(())))?;
+    assert_permissions(&broker)?;
 
     broker.stop()?;
     let broker = Broker::start(&spec)?;
-    rights(&broker)?;
+    assert_permissions(&broker)?;
 
     let shown = acls(&broker, &["--list", "--topic", "orders", "--resource-pattern-type", "match"])?;
     assert!(shown.contains("patternType=PREFIXED") && shown.contains("host=127.0.0.2, operation=READ"), "{shown}");
-    let mut stranger = connect(&broker, STRANGER)?;
+    let mut restricted = connect(&broker, READER)?;
     acls(&broker, &[&["--remove", "--force"], &reader[..], &orders[..]].concat())?;
     // The deletion also applies to an open connection.
-    proc::wait_for("the denial", LIMIT, || Ok((fetch(&mut stranger, "orders")? == TOPIC_DENIED).then_some(())))?;
+    proc::wait_for("the denial", TIMEOUT, || Ok((fetch(&mut restricted, "orders")? == TOPIC_DENIED).then_some(())))?;
     broker.stop().map(|_| ())
 }

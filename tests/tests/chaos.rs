@@ -35,7 +35,7 @@ fn prepare(plan: Plan, kinds: &[Kind]) -> Plan {
         plan = plan.namespaces();
     }
     if kinds.contains(&Kind::Delay) {
-        plan = plan.lines();
+        plan = plan.delay_links();
     }
     if kinds.contains(&Kind::Clock) {
         plan = plan.clocks();
@@ -65,7 +65,7 @@ fn run_on(plan: Plan, name: &str, kinds: &[Kind], seconds: u64, seed: u64) {
 
 #[test]
 fn kills() {
-    run("kills", &[Kind::Kill, Kind::Massacre, Kind::Pause], 30, seed());
+    run("kills", &[Kind::Kill, Kind::KillMany, Kind::Pause], 30, seed());
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn full_disks() {
 
 #[test]
 fn damaged_files() {
-    run("damage", &[Kind::Damage, Kind::Kill, Kind::Massacre], 60, seed());
+    run("damage", &[Kind::Damage, Kind::Kill, Kind::KillMany], 60, seed());
 }
 
 #[test]

@@ -6,26 +6,26 @@ use millrace_tests::chaos::{Cx, Load, Running, ends, read_log};
 use millrace_tests::checker::{check, report};
 use millrace_tests::cluster::{Cluster, Plan, Plane};
 use millrace_tests::harness::Peer;
-use millrace_tests::raw::{ProducePart, ready_batch};
+use millrace_tests::raw::{ProducePart, sample_batch};
 
 const TOPIC: &str = "cluster";
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Produces to the leader of partition 0 until it is acknowledged.
 fn produce(cluster: &mut Cluster) -> anyhow::Result<i64> {
-    let batch = ready_batch(100, 100);
+    let batch = sample_batch(100, 100);
     let mut turn = 0;
-    cluster.wait("an acknowledged record", LIMIT, |cluster| {
+    cluster.wait("an acknowledged record", TIMEOUT, |cluster| {
         // Try another broker each time, as clients do, because an isolated broker may report a stale leader.
         turn += 1;
         let asked = cluster.brokers()[turn % cluster.brokers().len()];
         let views = cluster.connect(asked).and_then(|mut conn| conn.partitions(TOPIC));
         let leader = views.map(|views| views.first().map_or(-1, |v| v.leader));
         let part = ProducePart { topic: TOPIC, partition: 0, batch: &batch };
-        let answer = leader
+        let response = leader
             .and_then(|id| if id < 0 { anyhow::bail!("no leader") } else { cluster.connect(id) })
             .and_then(|mut conn| conn.produce(&part, -1));
-        Ok(answer.ok().filter(|a| a.error == 0).map(|a| a.base_offset))
+        Ok(response.ok().filter(|a| a.error == 0).map(|a| a.base_offset))
     })
 }
 
@@ -54,20 +54,21 @@ fn a_killed_leader_is_replaced_and_catches_up() -> anyhow::Result<()> {
         produce(&mut cluster)?;
         eprintln!("acknowledged {:?} after the leader was killed", begin.elapsed());
         // The queried broker may learn of the election slightly later than the new leader.
-        cluster
-            .wait("another leader", LIMIT, |cluster| Ok(cluster.leader(TOPIC, 0).ok().filter(|now| *now != leader)))?;
+        cluster.wait("another leader", TIMEOUT, |cluster| {
+            Ok(cluster.leader(TOPIC, 0).ok().filter(|now| *now != leader))
+        })?;
         cluster.start_node(leader)?;
-        cluster.wait_in_sync(TOPIC, LIMIT)?;
+        cluster.wait_in_sync(TOPIC, TIMEOUT)?;
     }
     let active = cluster.active_controller()?;
     cluster.stop(active)?;
     produce(&mut cluster)?;
-    cluster.wait("another active controller", LIMIT, |cluster| {
+    cluster.wait("another active controller", TIMEOUT, |cluster| {
         Ok(cluster.active_controller().ok().filter(|now| *now != active))
     })?;
     cluster.start_node(active)?;
-    cluster.wait_in_sync(TOPIC, LIMIT)?;
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }
 
@@ -82,11 +83,11 @@ fn a_rolling_restart_causes_no_client_errors() -> anyhow::Result<()> {
     let load = Load { single: 0, churn: false, ..Load::new(TOPIC, 3) };
     let cx = Cx::new(&load, addrs);
     let running = Running::start(&cx);
-    running.wait_progress(LIMIT)?;
+    running.wait_progress(TIMEOUT)?;
     for id in cluster.ids() {
         cluster.restart(id)?;
-        cluster.wait_in_sync(TOPIC, LIMIT)?;
-        let slowest = running.wait_progress(LIMIT)?;
+        cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+        let slowest = running.wait_progress(TIMEOUT)?;
         eprintln!("node {id} restarted, the next acknowledgement came after {slowest:?}");
     }
     let any = |cluster: &Cluster, id: i32| cluster.connect(if id < 0 { cluster.brokers()[0] } else { id });
@@ -96,8 +97,8 @@ fn a_rolling_restart_causes_no_client_errors() -> anyhow::Result<()> {
     assert!(violations.is_empty(), "{} violations\n{}", violations.len(), report(&violations));
     assert_eq!(history.acknowledged(), history.sends.len(), "some sends failed");
     assert_eq!(history.log.len(), history.sends.len(), "the log has duplicates");
-    assert_eq!(cx.complaints.lock().unwrap().clone(), Vec::<String>::new());
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    assert_eq!(cx.client_errors.lock().unwrap().clone(), Vec::<String>::new());
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     eprintln!("{} acknowledged, {} commits", history.acknowledged(), history.commits.len());
     Ok(())
 }
@@ -109,13 +110,13 @@ fn separate_brokers_and_controllers_fail_over() -> anyhow::Result<()> {
     let active = cluster.active_controller()?;
     assert!(cluster.controllers().contains(&active));
     cluster.kill9(active)?;
-    let leader = cluster.wait("a leader", LIMIT, |cluster| Ok(cluster.leader(TOPIC, 0).ok()))?;
+    let leader = cluster.wait("a leader", TIMEOUT, |cluster| Ok(cluster.leader(TOPIC, 0).ok()))?;
     cluster.kill9(leader)?;
     produce(&mut cluster)?;
     cluster.start_node(active)?;
     cluster.start_node(leader)?;
-    cluster.wait_in_sync(TOPIC, LIMIT)?;
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }
 
@@ -129,15 +130,15 @@ fn the_cluster_recovers_from_network_partitions() -> anyhow::Result<()> {
     assert!(cluster.connect(leader).is_err(), "an isolated node is reachable");
     produce(&mut cluster)?;
     cluster.heal()?;
-    cluster.wait_in_sync(TOPIC, LIMIT)?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
     let (a, b) = (cluster.ids()[0], cluster.ids()[1]);
     cluster.cut(a, b, Plane::Controllers)?;
     cluster.cut(b, a, Plane::Brokers)?;
     cluster.lose(cluster.ids()[2], 5)?;
     produce(&mut cluster)?;
     cluster.heal()?;
-    cluster.wait_in_sync(TOPIC, LIMIT)?;
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }
 
@@ -155,7 +156,7 @@ fn round_trip(cluster: &Cluster, id: i32) -> anyhow::Result<Duration> {
 fn network_delay_and_clock_skew_are_tolerated() -> anyhow::Result<()> {
     const DELAY: Duration = Duration::from_millis(80);
     const HOUR: i64 = 3600;
-    let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3).lines().clocks())?;
+    let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3).delay_links().clocks())?;
     cluster.create_topic(TOPIC, 3, 3, &[])?;
     produce(&mut cluster)?;
     let leader = cluster.leader(TOPIC, 0)?;
@@ -164,7 +165,7 @@ fn network_delay_and_clock_skew_are_tolerated() -> anyhow::Result<()> {
     produce(&mut cluster)?;
     cluster.heal()?;
     cluster
-        .wait("undelayed responses", LIMIT, |cluster| Ok((round_trip(cluster, leader)? < DELAY / 2).then_some(())))?;
+        .wait("undelayed responses", TIMEOUT, |cluster| Ok((round_trip(cluster, leader)? < DELAY / 2).then_some(())))?;
     // A clock step must neither expire sessions nor shrink the ISR.
     for ahead in [HOUR, -HOUR, 0] {
         cluster.set_clock(leader, ahead)?;
@@ -172,8 +173,8 @@ fn network_delay_and_clock_skew_are_tolerated() -> anyhow::Result<()> {
         let view = cluster.leaders(TOPIC)?.remove(0);
         assert_eq!((view.leader, view.isr.len()), (leader, 3));
     }
-    cluster.wait_in_sync(TOPIC, LIMIT)?;
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }
 
@@ -186,8 +187,8 @@ fn a_paused_leader_is_replaced_and_catches_up() -> anyhow::Result<()> {
     cluster.pause(leader)?;
     produce(&mut cluster)?;
     cluster.resume(leader)?;
-    cluster.wait_in_sync(TOPIC, LIMIT)?;
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }
 
@@ -198,11 +199,11 @@ fn a_follower_with_a_slow_disk_does_not_stop_writes() -> anyhow::Result<()> {
     cluster.create_topic(TOPIC, 1, 3, &[])?;
     let leader = cluster.leader(TOPIC, 0)?;
     let follower = cluster.brokers().into_iter().find(|id| *id != leader).unwrap();
-    cluster.slow_disk(follower, BYTES_PER_SECOND)?;
+    cluster.throttle_disk(follower, BYTES_PER_SECOND)?;
     produce(&mut cluster)?;
-    cluster.normal_disk(follower)?;
-    cluster.wait_in_sync(TOPIC, LIMIT)?;
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    cluster.unthrottle_disk(follower)?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }
 
@@ -214,16 +215,16 @@ fn writes_resume_after_all_brokers_are_killed() -> anyhow::Result<()> {
     // A follower that misses new records stays in the ISR for the whole test, so the write would time out.
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3).set("replica.lag.time.max.ms", "3600000"))?;
     cluster.create_topic(TOPIC, PARTITIONS, 3, &[("min.insync.replicas", "2")])?;
-    let batch = ready_batch(100, 100);
+    let batch = sample_batch(100, 100);
     let write = |cluster: &Cluster, partition, acks| -> anyhow::Result<()> {
-        let mut conn = cluster.connect_patiently(cluster.leader(TOPIC, partition)?)?;
+        let mut conn = cluster.connect_long_timeout(cluster.leader(TOPIC, partition)?)?;
         let part = ProducePart { topic: TOPIC, partition, batch: &batch };
-        let answer = conn.produce(&part, acks)?;
-        anyhow::ensure!(answer.error == 0, "partition {partition}: error {}", answer.error);
+        let response = conn.produce(&part, acks)?;
+        anyhow::ensure!(response.error == 0, "partition {partition}: error {}", response.error);
         Ok(())
     };
     for round in 0..rounds {
-        cluster.wait_in_sync(TOPIC, LIMIT).map_err(|error| error.context(format!("round {round}")))?;
+        cluster.wait_in_sync(TOPIC, TIMEOUT).map_err(|error| error.context(format!("round {round}")))?;
         for partition in 0..PARTITIONS {
             write(&cluster, partition, -1)?;
         }
@@ -233,9 +234,9 @@ fn writes_resume_after_all_brokers_are_killed() -> anyhow::Result<()> {
         }
         cluster.brokers().into_iter().try_for_each(|id| cluster.kill9(id))?;
         cluster.brokers().into_iter().try_for_each(|id| cluster.spawn(id))?;
-        cluster.wait_whole(LIMIT)?;
+        cluster.wait_formed(TIMEOUT)?;
     }
-    cluster.wait_in_sync(TOPIC, LIMIT)
+    cluster.wait_in_sync(TOPIC, TIMEOUT)
 }
 
 /// The benchmark row `cluster-gap-rolling` measures how long producers wait meanwhile.
@@ -244,13 +245,13 @@ fn a_restarted_broker_takes_its_leadership_back() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     cluster.create_topic(TOPIC, 1, 3, &[])?;
     for _ in 0..3 {
-        cluster.wait_in_sync(TOPIC, LIMIT)?;
+        cluster.wait_in_sync(TOPIC, TIMEOUT)?;
         let leader = cluster.leader(TOPIC, 0)?;
         cluster.restart(leader)?;
-        cluster.wait_in_sync(TOPIC, LIMIT)?;
-        cluster.ask(|conn| conn.elect_preferred())?;
+        cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+        cluster.on_any_broker(|conn| conn.elect_preferred())?;
         for id in cluster.brokers() {
-            cluster.wait("the preferred leader in every broker's metadata", LIMIT, |cluster| {
+            cluster.wait("the preferred leader in every broker's metadata", TIMEOUT, |cluster| {
                 Ok((cluster.connect(id)?.partitions(TOPIC)?[0].leader == leader).then_some(()))
             })?;
         }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use millrace_tests::bench::load::next_offset;
 use millrace_tests::cluster::Ramdisk;
 use millrace_tests::harness::{Broker, Dir, Peer, Spec, proc, program};
-use millrace_tests::raw::{Conn, FetchPart, ProducePart, ready_batch};
+use millrace_tests::raw::{Conn, FetchPart, ProducePart, sample_batch};
 
 const TOPIC: &str = "full";
 const DISK_MIB: u64 = 256;
@@ -46,7 +46,7 @@ fn producers_retry_consumers_read_and_writes_resume_with_free_space() -> anyhow:
     let filler = disk.path().join("filler");
     fs::write(&filler, vec![1u8; FILLER_BYTES])?;
 
-    let batch = ready_batch(BATCH, 1024);
+    let batch = sample_batch(BATCH, 1024);
     let part = ProducePart { topic: TOPIC, partition: 0, batch: &batch };
     let records = (BATCH / 1024) as i64;
     let mut acknowledged = 0;
@@ -96,7 +96,7 @@ fn deleting_a_topic_frees_space_for_another() -> anyhow::Result<()> {
     let spec = Spec::new(Peer::from_env())?.set("log.dirs", &disk.path().join("data").display().to_string());
     let broker = Broker::start(&spec.expect_log("space").expect_log("full"))?;
     let mut conn = Conn::open(broker.port())?;
-    let batch = ready_batch(BATCH, 1024);
+    let batch = sample_batch(BATCH, 1024);
     let produce = |conn: &mut Conn, topic| conn.produce(&ProducePart { topic, partition: 0, batch: &batch }, -1);
     for topic in [TOPIC, GONE] {
         conn.create_and_wait(topic, 1, &[])?;
@@ -144,7 +144,7 @@ fn a_full_disk_shows_in_doctor_takes_commits_and_allows_a_restart() -> anyhow::R
         })
     };
     let broker = Broker::start(&used)?;
-    let (mut conn, batch) = (Conn::open(broker.port())?, ready_batch(BATCH, 1024));
+    let (mut conn, batch) = (Conn::open(broker.port())?, sample_batch(BATCH, 1024));
     conn.create_and_wait(TOPIC, 1, &[])?;
     commit(&broker, 1)?;
     let mut accepted = 0;

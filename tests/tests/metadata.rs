@@ -7,17 +7,17 @@ use std::time::Duration;
 
 use millrace_tests::cluster::Ramdisk;
 use millrace_tests::harness::{Broker, Peer, Spec, proc};
-use millrace_tests::raw::{Conn, FetchPart, ProducePart, ready_batch};
+use millrace_tests::raw::{Conn, FetchPart, ProducePart, sample_batch};
 
 const TOPIC: &str = "kept";
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts the node, writes one record and stops it. Returns the log end offset.
 fn write(spec: &Spec) -> anyhow::Result<i64> {
     let broker = Broker::start(spec)?;
     let mut conn = Conn::open(broker.port())?;
     conn.create_and_wait(TOPIC, 1, &[])?;
-    let batch = ready_batch(100, 100);
+    let batch = sample_batch(100, 100);
     let done = conn.produce(&ProducePart { topic: TOPIC, partition: 0, batch: &batch }, -1)?;
     anyhow::ensure!(done.error == 0, "error {}", done.error);
     let (_, end) = conn.list_offset(TOPIC, 0, -1)?;
@@ -26,14 +26,14 @@ fn write(spec: &Spec) -> anyhow::Result<i64> {
 }
 
 /// The single error line of a node that fails to start.
-fn refusal(spec: &Spec) -> anyhow::Result<String> {
+fn startup_error(spec: &Spec) -> anyhow::Result<String> {
     let mut broker = Broker::spawn(spec)?;
-    let status = broker.wait_exit(LIMIT)?;
+    let status = broker.wait_exit(TIMEOUT)?;
     let text = broker.log_text();
     anyhow::ensure!(!status.success() && !text.contains("ready"), "it started:\n{text}");
-    let said: Vec<&str> = text.lines().filter(|line| line.starts_with("millrace-broker: ")).collect();
-    anyhow::ensure!(said.len() == 1, "{text}");
-    Ok(said[0].to_owned())
+    let errors: Vec<&str> = text.lines().filter(|line| line.starts_with("millrace-broker: ")).collect();
+    anyhow::ensure!(errors.len() == 1, "{text}");
+    Ok(errors[0].to_owned())
 }
 
 fn end(spec: &Spec) -> anyhow::Result<(i16, i64)> {
@@ -56,7 +56,7 @@ fn a_damaged_metadata_log_stops_the_node_and_loses_no_data() -> anyhow::Result<(
         let mut damaged = whole.clone();
         damaged[whole.len() / 2] ^= 1;
         fs::write(file, damaged)?;
-        let line = refusal(&spec)?;
+        let line = startup_error(&spec)?;
         let path = metadata.display().to_string();
         for word in [&path, "metadata log cannot be read", "restore the directory from a backup"] {
             assert!(line.contains(word), "{word:?} is not in {line:?}");
@@ -68,9 +68,9 @@ fn a_damaged_metadata_log_stops_the_node_and_loses_no_data() -> anyhow::Result<(
 }
 
 /// Uses separate directories for `metadata.log.dir` and `log.dirs`.
-fn apart(spec: &Spec, metadata: &str, data: &str) -> Spec {
-    let place = |name: &str| spec.dir.path().join(name).display().to_string();
-    spec.clone().set("metadata.log.dir", &place(metadata)).set("log.dirs", &place(data))
+fn with_dirs(spec: &Spec, metadata: &str, data: &str) -> Spec {
+    let path = |name: &str| spec.dir.path().join(name).display().to_string();
+    spec.clone().set("metadata.log.dir", &path(metadata)).set("log.dirs", &path(data))
 }
 
 /// The cluster id in the node's log.
@@ -83,12 +83,12 @@ fn cluster(broker: &Broker) -> String {
 fn new_data_directories_join_the_cluster_of_the_metadata() -> anyhow::Result<()> {
     const EXISTS: i16 = 36;
     let spec = Spec::new(Peer::Millrace)?;
-    let first = Broker::start(&apart(&spec, "metadata", "data"))?;
+    let first = Broker::start(&with_dirs(&spec, "metadata", "data"))?;
     let id = cluster(&first);
     assert_eq!(Conn::open(first.port())?.create_topic(TOPIC, 1, &[])?, 0);
     first.stop()?;
     for data in ["new", "newer"] {
-        let broker = Broker::start(&apart(&spec, "metadata", data).expect_log("the only replica of kept-0"))?;
+        let broker = Broker::start(&with_dirs(&spec, "metadata", data).expect_log("the only replica of kept-0"))?;
         assert_eq!(cluster(&broker), id);
         assert_eq!(Conn::open(broker.port())?.create_topic(TOPIC, 1, &[])?, EXISTS);
         broker.stop()?;
@@ -102,16 +102,16 @@ fn new_data_directories_join_the_cluster_of_the_metadata() -> anyhow::Result<()>
 #[test]
 fn a_node_with_data_but_no_metadata_refuses_to_start() -> anyhow::Result<()> {
     let spec = Spec::new(Peer::Millrace)?;
-    let old = apart(&spec, "metadata", "data");
+    let old = with_dirs(&spec, "metadata", "data");
     let written = write(&old)?;
-    let line = refusal(&apart(&spec, "elsewhere", "data"))?;
+    let line = startup_error(&with_dirs(&spec, "elsewhere", "data"))?;
     assert!(line.contains("elsewhere/__cluster_metadata: there is no metadata"), "{line}");
     assert!(line.contains("set metadata.log.dir to where it was"), "{line}");
     // Moving the metadata log there is allowed.
     let path = |name: &str| spec.dir.path().join(name).join("__cluster_metadata");
     fs::rename(path("metadata"), path("elsewhere"))?;
-    assert!(refusal(&old)?.contains("there is no metadata"));
-    assert_eq!(end(&apart(&spec, "elsewhere", "data"))?, (0, written));
+    assert!(startup_error(&old)?.contains("there is no metadata"));
+    assert_eq!(end(&with_dirs(&spec, "elsewhere", "data"))?, (0, written));
     Ok(())
 }
 
@@ -122,7 +122,7 @@ fn a_full_metadata_disk_blocks_only_metadata_changes() -> anyhow::Result<()> {
     const GROUP: &str = "readers";
     let spec = Spec::new(Peer::Millrace)?;
     let disk = Ramdisk::mount(&spec.dir.path().join("small"), DISK_MIB)?;
-    let spec = apart(&spec, "small/metadata", "data")
+    let spec = with_dirs(&spec, "small/metadata", "data")
         .expect_log("room on the disk")
         .expect_log("metadata log")
         .expect_log("no space left");
@@ -135,13 +135,13 @@ fn a_full_metadata_disk_blocks_only_metadata_changes() -> anyhow::Result<()> {
     let changes = |name: &'static str, port| std::thread::spawn(move || Conn::open(port)?.create_topic(name, 1, &[]));
     let waits = |times: usize| {
         let waiting = || Ok((broker.log_text().matches("wait for room on the disk").count() == times).then_some(()));
-        proc::wait_for("a blocked change", LIMIT, waiting)
+        proc::wait_for("a blocked change", TIMEOUT, waiting)
     };
 
     disk.fill()?;
     let change = changes("later", spec.port);
     waits(1)?;
-    let batch = ready_batch(1000, 100);
+    let batch = sample_batch(1000, 100);
     for round in 0..10 {
         let done = conn.produce(&ProducePart { topic: TOPIC, partition: 0, batch: &batch }, -1)?;
         assert_eq!((done.error, done.base_offset), (0, round * 10));

@@ -5,22 +5,22 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use millrace_tests::cluster::{Cluster, Plan, failover};
 use millrace_tests::harness::Peer;
-use millrace_tests::raw::{ProducePart, ready_batch};
+use millrace_tests::raw::{ProducePart, sample_batch};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const PARTITIONS: i32 = 3;
 /// Bytes of a batch, which has one record.
 const BATCH: usize = 100;
 
 /// Appends `batches` to every partition.
 fn fill(cluster: &mut Cluster, topic: &str, batches: usize) -> anyhow::Result<()> {
-    let batch = ready_batch(BATCH, BATCH);
+    let batch = sample_batch(BATCH, BATCH);
     for partition in (0..PARTITIONS).cycle().take(PARTITIONS as usize * batches) {
-        cluster.wait("an acknowledged batch", LIMIT, |cluster| {
+        cluster.wait("an acknowledged batch", TIMEOUT, |cluster| {
             let part = ProducePart { topic, partition, batch: &batch };
             let leader = cluster.leader(topic, partition);
-            let answer = leader.and_then(|leader| cluster.connect(leader)?.produce(&part, -1));
-            Ok(answer.ok().filter(|answer| answer.error == 0))
+            let response = leader.and_then(|leader| cluster.connect(leader)?.produce(&part, -1));
+            Ok(response.ok().filter(|response| response.error == 0))
         })?;
     }
     Ok(())
@@ -29,21 +29,21 @@ fn fill(cluster: &mut Cluster, topic: &str, batches: usize) -> anyhow::Result<()
 /// Deletes through any healthy broker.
 fn delete(cluster: &mut Cluster, topic: &str) -> anyhow::Result<()> {
     const UNKNOWN: i16 = 3;
-    let mut asked = 0;
-    let error = cluster.ask(|conn| {
-        asked += 1;
+    let mut attempts = 0;
+    let error = cluster.on_any_broker(|conn| {
+        attempts += 1;
         conn.delete_topic(topic)
     })?;
     // An earlier attempt whose response was lost may have deleted it.
-    ensure!(error == 0 || (error == UNKNOWN && asked > 1), "topic {topic} was not deleted: error {error}");
+    ensure!(error == 0 || (error == UNKNOWN && attempts > 1), "topic {topic} was not deleted: error {error}");
     Ok(())
 }
 
 /// Every broker holds only the new records, and the leaders serve them.
 fn only_new(cluster: &mut Cluster, topic: &str) -> anyhow::Result<()> {
-    cluster.wait_in_sync(topic, LIMIT)?;
+    cluster.wait_in_sync(topic, TIMEOUT)?;
     let ids = cluster.ids();
-    let sizes = cluster.wait("equal logs", LIMIT, |cluster| {
+    let sizes = cluster.wait("equal logs", TIMEOUT, |cluster| {
         let sizes = ids.iter().map(|id| cluster.connect(*id)?.log_bytes(topic));
         let sizes = sizes.collect::<anyhow::Result<Vec<u64>>>().ok();
         Ok(sizes.filter(|sizes| sizes.windows(2).all(|pair| pair[0] == pair[1])))
@@ -51,7 +51,7 @@ fn only_new(cluster: &mut Cluster, topic: &str) -> anyhow::Result<()> {
     ensure!(sizes[0] > 0 && sizes[0] < 2 * (PARTITIONS as u64) * (2 * BATCH as u64), "logs of {sizes:?} bytes");
     for partition in 0..PARTITIONS {
         // A new leader may return an error, or not know the high watermark yet.
-        let end = cluster.wait("the end of the log", LIMIT, |cluster| {
+        let end = cluster.wait("the end of the log", TIMEOUT, |cluster| {
             let leader = cluster.leader(topic, partition);
             let end = leader.and_then(|leader| cluster.connect(leader)?.list_offset(topic, partition, -1));
             Ok(end.ok().filter(|(error, end)| *error == 0 && *end > 0))
@@ -102,7 +102,7 @@ fn a_recreated_topic_has_none_of_the_old_records() -> anyhow::Result<()> {
                 for id in cluster.ids() {
                     cluster.spawn(id)?;
                 }
-                cluster.wait_whole(LIMIT)?;
+                cluster.wait_formed(TIMEOUT)?;
                 fill(&mut cluster, topic, 1)?;
             }
         }
@@ -123,13 +123,13 @@ fn create(cluster: &mut Cluster, topic: &str) -> anyhow::Result<()> {
     let wanted =
         NewTopic { name: topic, partitions: PARTITIONS, replicas: 3, assignment: Vec::new(), configs: Vec::new() };
     const EXISTS: i16 = 36;
-    let mut asked = 0;
-    let error = cluster.ask(|conn| {
-        asked += 1;
+    let mut attempts = 0;
+    let error = cluster.on_any_broker(|conn| {
+        attempts += 1;
         conn.create(&wanted)
     })?;
     // An earlier attempt whose response was lost may have created it.
-    ensure!(error == 0 || (error == EXISTS && asked > 1), "topic {topic} was not created: error {error}");
+    ensure!(error == 0 || (error == EXISTS && attempts > 1), "topic {topic} was not created: error {error}");
     Ok(())
 }
 
@@ -139,21 +139,21 @@ fn committed_offsets_survive_a_coordinator_kill() -> anyhow::Result<()> {
     let topic = "committed";
     cluster.create_topic(topic, 1, 3, &[])?;
     let group = "going-on";
-    let coordinator = |cluster: &Cluster| cluster.ask(|conn| conn.coordinator(group));
+    let coordinator = |cluster: &Cluster| cluster.on_any_broker(|conn| conn.coordinator(group));
     let mut next = 0;
     for round in 0..4 {
         let mut acknowledged = -1;
         for _ in 0..50 {
             next += 1;
-            acknowledged = cluster.wait("an acknowledged commit", LIMIT, |cluster| {
+            acknowledged = cluster.wait("an acknowledged commit", TIMEOUT, |cluster| {
                 let done = coordinator(cluster).and_then(|id| cluster.connect(id)?.commit(group, topic, next));
                 Ok(matches!(done, Ok(0)).then_some(next))
             })?;
         }
-        let killed = cluster.wait("a coordinator", LIMIT, |cluster| Ok(coordinator(cluster).ok()))?;
+        let killed = cluster.wait("a coordinator", TIMEOUT, |cluster| Ok(coordinator(cluster).ok()))?;
         cluster.kill9(killed)?;
         let begin = Instant::now();
-        let found = cluster.wait("the committed offset", LIMIT, |cluster| {
+        let found = cluster.wait("the committed offset", TIMEOUT, |cluster| {
             let id = coordinator(cluster).ok().filter(|id| *id != killed);
             let found = id.map(|id| cluster.connect(id)?.committed(group, topic, 0)).transpose().ok().flatten();
             Ok(found.filter(|(error, _)| *error == 0))
@@ -161,7 +161,7 @@ fn committed_offsets_survive_a_coordinator_kill() -> anyhow::Result<()> {
         eprintln!("round {round}: offset {} from the new coordinator after {:?}", found.1, begin.elapsed());
         ensure!(found.1 >= acknowledged, "{} was acknowledged, {} is left", acknowledged, found.1);
         cluster.start_node(killed)?;
-        cluster.wait_in_sync("__consumer_offsets", LIMIT)?;
+        cluster.wait_in_sync("__consumer_offsets", TIMEOUT)?;
     }
     Ok(())
 }

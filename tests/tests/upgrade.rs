@@ -13,7 +13,7 @@ use millrace_tests::raw::Conn;
 
 const TOPIC: &str = "upgrade";
 const PARTITIONS: i32 = 4;
-const LIMIT: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 /// Gates Millrace's own metadata records.
 const FEATURE: &str = "millrace.version";
 const INVALID_UPDATE_VERSION: i16 = 95;
@@ -25,7 +25,7 @@ fn previous() -> anyhow::Result<PathBuf> {
     Ok(path)
 }
 
-fn reach(cluster: &Cluster, id: i32) -> anyhow::Result<Conn> {
+fn connect(cluster: &Cluster, id: i32) -> anyhow::Result<Conn> {
     cluster.connect(if id < 0 { cluster.brokers()[0] } else { id })
 }
 
@@ -47,7 +47,7 @@ fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
     let addrs = cluster.brokers().into_iter().map(|id| (id, cluster.addr(id))).collect();
     let cx = Cx::new(&Load::new(TOPIC, PARTITIONS), addrs);
     let running = Running::start(&cx);
-    running.wait_progress(LIMIT)?;
+    running.wait_progress(TIMEOUT)?;
     let ids = cluster.ids();
     let before = cluster.connect(ids[0])?.levels()?;
     // The first node is upgraded, rolled back and upgraded again.
@@ -56,8 +56,8 @@ fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
         eprintln!("node {id} to {}", binary.map_or("this version", |_| "the previous version"));
         cluster.spec_mut(id)?.binary = binary.cloned();
         cluster.restart(id)?;
-        cluster.wait_in_sync(TOPIC, LIMIT)?;
-        running.wait_progress(LIMIT)?;
+        cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+        running.wait_progress(TIMEOUT)?;
         let levels = cluster.connect(id)?.levels()?;
         assert_eq!(levels.finalized, before.finalized, "a restart changed the finalized levels");
         if levels.highest(FEATURE) > before.highest(FEATURE) && id != ids[2] {
@@ -68,26 +68,26 @@ fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
     let known = cluster.connect(ids[0])?.levels()?.highest(FEATURE);
     assert_eq!(raise(&cluster, ids[0])?, None);
     for id in &ids {
-        cluster.wait("the finalized level on every node", LIMIT, |cluster| {
+        cluster.wait("the finalized level on every node", TIMEOUT, |cluster| {
             Ok((cluster.connect(*id)?.levels()?.now(FEATURE) == known).then_some(()))
         })?;
     }
     if known > before.highest(FEATURE) {
         cluster.stop(ids[0])?;
         cluster.spec_mut(ids[0])?.binary = Some(previous);
-        let printed = cluster.refused(ids[0], LIMIT)?;
+        let printed = cluster.start_failing(ids[0], TIMEOUT)?;
         eprintln!("{}", printed.lines().last().unwrap_or_default());
         cluster.spec_mut(ids[0])?.binary = None;
         cluster.start_node(ids[0])?;
-        cluster.wait_in_sync(TOPIC, LIMIT)?;
+        cluster.wait_in_sync(TOPIC, TIMEOUT)?;
     }
-    running.wait_progress(LIMIT)?;
-    let mut history = running.finish(|| ends(|id| reach(&cluster, id), TOPIC))?;
-    history.log = read_log(|id| reach(&cluster, id), TOPIC)?;
+    running.wait_progress(TIMEOUT)?;
+    let mut history = running.finish(|| ends(|id| connect(&cluster, id), TOPIC))?;
+    history.log = read_log(|id| connect(&cluster, id), TOPIC)?;
     let violations = check(&history);
     assert!(violations.is_empty(), "{} violations\n{}", violations.len(), report(&violations));
-    assert_eq!(cx.complaints.lock().unwrap().clone(), Vec::<String>::new());
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    assert_eq!(cx.client_errors.lock().unwrap().clone(), Vec::<String>::new());
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     let (acknowledged, reads, commits) = (history.acknowledged(), history.reads.len(), history.commits.len());
     eprintln!(
         "{FEATURE} {} to {known}; {acknowledged} acknowledged, {reads} reads, {commits} commits",
@@ -109,7 +109,7 @@ fn nodes_without_cluster_action_on_the_controller_listener_keep_working() -> any
     for id in cluster.ids() {
         cluster.spec_mut(id)?.binary = None;
         cluster.restart(id)?;
-        cluster.wait_whole(LIMIT)?;
+        cluster.wait_formed(TIMEOUT)?;
         cluster.create_topic(&format!("after-{id}"), 1, 2, &[])?;
     }
     assert!(cluster.log_texts().contains("accepted only because a known node has this address"));

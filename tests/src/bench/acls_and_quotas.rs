@@ -8,8 +8,8 @@ use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::{AlterClientQuotasRequest, CreateAclsRequest, DescribeAclsRequest};
 use kafka_protocol::protocol::StrBytes;
 
-use super::endpoint::Door;
-use super::latency::{self, Answered};
+use super::endpoint::Endpoint;
+use super::latency::{self, Latencies};
 use super::load::{self, Load, PARTITIONS, Route};
 use super::scenarios::{Bench, Row, TOPIC, WARM_UP_GB};
 use super::{GB, Meter, Variant};
@@ -34,7 +34,7 @@ fn text(text: impl Into<String>) -> StrBytes {
     StrBytes::from_string(text.into())
 }
 
-fn rule((kind, pattern, name): (i8, i8, &str), user: &str, operation: i8) -> AclCreation {
+fn acl((kind, pattern, name): (i8, i8, &str), user: &str, operation: i8) -> AclCreation {
     AclCreation::default()
         .with_resource_type(kind)
         .with_resource_pattern_type(pattern)
@@ -47,25 +47,25 @@ fn rule((kind, pattern, name): (i8, i8, &str), user: &str, operation: i8) -> Acl
 
 /// A realistic mix: this client's ACLs, a few of other users on the same topic, and the rest on other topics. Every
 /// tenth of the rest is prefixed.
-fn rules(count: usize) -> Vec<AclCreation> {
+fn acls(count: usize) -> Vec<AclCreation> {
     const SAME_TOPIC: usize = 20;
-    let own = [(CLUSTER, LITERAL, "kafka-cluster"), (TOPICS, LITERAL, TOPIC)].map(|what| rule(what, "ANONYMOUS", ALL));
+    let own = [(CLUSTER, LITERAL, "kafka-cluster"), (TOPICS, LITERAL, TOPIC)].map(|what| acl(what, "ANONYMOUS", ALL));
     let others = (own.len()..count).map(|n| {
         let (topic, user) = (format!("team-{}.events", n / 4), format!("app-{n}"));
         let pattern = if n.is_multiple_of(10) { PREFIXED } else { LITERAL };
         let what = if n < SAME_TOPIC { (TOPICS, LITERAL, TOPIC) } else { (TOPICS, pattern, topic.as_str()) };
-        rule(what, &user, if n.is_multiple_of(2) { READ } else { WRITE })
+        acl(what, &user, if n.is_multiple_of(2) { READ } else { WRITE })
     });
     own.into_iter().chain(others).collect()
 }
 
 /// Creates the ACLs and waits until the broker has applied them.
-fn make_rules(broker: &Broker, count: usize) -> anyhow::Result<()> {
+fn create_acls(broker: &Broker, count: usize) -> anyhow::Result<()> {
     const AT_ONCE: usize = 1_000;
     let mut conn = Conn::open(broker.port())?;
-    for some in rules(count).chunks(AT_ONCE) {
-        let answer = conn.request(3, &CreateAclsRequest::default().with_creations(some.to_vec()))?;
-        let error = answer.results.iter().map(|result| result.error_code).find(|error| *error != 0);
+    for some in acls(count).chunks(AT_ONCE) {
+        let response = conn.request(3, &CreateAclsRequest::default().with_creations(some.to_vec()))?;
+        let error = response.results.iter().map(|result| result.error_code).find(|error| *error != 0);
         anyhow::ensure!(error.is_none(), "CreateAcls: error {error:?}");
     }
     let all = DescribeAclsRequest::default()
@@ -83,13 +83,13 @@ fn make_rules(broker: &Broker, count: usize) -> anyhow::Result<()> {
 }
 
 /// Sets a client id's produce quota, in bytes per second.
-fn limit(broker: &Broker, client: &str, rate: f64) -> anyhow::Result<()> {
+fn set_quota(broker: &Broker, client: &str, rate: f64) -> anyhow::Result<()> {
     let entity = EntityData::default().with_entity_type(text("client-id")).with_entity_name(Some(text(client)));
     let quota = OpData::default().with_key(text("producer_byte_rate")).with_value(rate);
     let entry = EntryData::default().with_entity(vec![entity]).with_ops(vec![quota]);
-    let answer =
+    let response =
         Conn::open(broker.port())?.request(1, &AlterClientQuotasRequest::default().with_entries(vec![entry]))?;
-    let error = answer.entries.first().map(|entry| entry.error_code);
+    let error = response.entries.first().map(|entry| entry.error_code);
     anyhow::ensure!(error == Some(0), "AlterClientQuotas: error {error:?}");
     Ok(())
 }
@@ -97,18 +97,18 @@ fn limit(broker: &Broker, client: &str, rate: f64) -> anyhow::Result<()> {
 impl Bench {
     /// Alternates 16 KiB batches between a broker without an authorizer and one with many ACLs.
     fn acls(&mut self, variant: Variant) -> anyhow::Result<()> {
-        const RULES: usize = 10_000;
+        const ACLS: usize = 10_000;
         const TURNS: usize = 20;
         const BATCH: usize = 16 << 10;
         const EACH_GB: f64 = 0.1;
-        let guarded = (self.options.spec(variant)?)
+        let with_authorizer = (self.options.spec(variant)?)
             .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
             .set("allow.everyone.if.no.acl.found", "true");
-        let brokers = [Broker::start(&self.options.spec(variant)?)?, Broker::start(&guarded)?];
+        let brokers = [Broker::start(&self.options.spec(variant)?)?, Broker::start(&with_authorizer)?];
         for broker in &brokers {
             Conn::open(broker.port())?.create_and_wait(TOPIC, PARTITIONS, variant.topic_configs())?;
         }
-        make_rules(&brokers[1], RULES)?;
+        create_acls(&brokers[1], ACLS)?;
         for broker in &brokers {
             self.produce(broker, BATCH, WARM_UP_GB)?;
         }
@@ -121,7 +121,7 @@ impl Bench {
             bytes[which] += self.produce_on(&brokers[which], BATCH, EACH_GB)?.values;
             cpu[which] += meter.stop()?.cpu;
         }
-        self.judge("access rules", variant, &whole.stop()?);
+        self.flag_noise("access rules", variant, &whole.stop()?);
         let [without, with] = [0, 1].map(|which| cpu[which] / (bytes[which] as f64 / GB));
         self.add("produce 16 KiB without an authorizer, broker CPU s/GB", variant, without);
         self.add("produce 16 KiB with 10,000 access rules, broker CPU s/GB", variant, with);
@@ -138,13 +138,13 @@ impl Bench {
         let length = Duration::from_secs_f64((20.0 * self.options.scale).max(3.0));
         let broker = self.start_with_topic(variant)?;
         self.produce(&broker, BATCH, WARM_UP_GB)?;
-        limit(&broker, GREEDY, RATE)?;
+        set_quota(&broker, GREEDY, RATE)?;
         let others = Route::to_one(&broker, PARTITIONS);
         let measure = |length| latency::open_loop(&others, TOPIC, OTHERS, length, &self.options);
         measure(length / 4)?;
         let alone = measure(length)?;
         let stop = AtomicBool::new(false);
-        let routes = Route::to_one(Door::from(&broker).named(GREEDY), PARTITIONS);
+        let routes = Route::to_one(Endpoint::from(&broker).named(GREEDY), PARTITIONS);
         let load =
             Load { routes: &routes, topic: TOPIC, batch: BATCH, per_request: 1, total: u64::MAX, stop: Some(&stop) };
         let (beside, greedy) = std::thread::scope(|scope| {
@@ -156,14 +156,14 @@ impl Bench {
         })?;
         let rate = greedy.values as f64 / 1e6 / greedy.wall.as_secs_f64();
         self.add("producer with a quota of 10 MB/s, MB/s in its first 20 s", variant, rate);
-        let mut tell = |what: &str, answered: &Answered| {
+        let mut report = |what: &str, latencies: &Latencies| {
             for (name, q) in [("p50", 0.5), ("p99", 0.99)] {
-                let ms = answered.acks.value_at_quantile(q) as f64 / 1e3;
+                let ms = latencies.acks.value_at_quantile(q) as f64 / 1e3;
                 self.add(&format!("others' acks {what}, {name} ms"), variant, ms);
             }
         };
-        tell("without it", &alone);
-        tell("beside it", &beside);
+        report("without it", &alone);
+        report("beside it", &beside);
         broker.kill9()
     }
 }

@@ -7,7 +7,7 @@ use rustls::ClientConfig;
 use rustls::client::Resumption;
 
 use super::certificate::{Certificate, PASSWORD};
-use super::endpoint::Door;
+use super::endpoint::Endpoint;
 use super::load::PARTITIONS;
 use super::scenarios::{Bench, Row, TOPIC, WARM_UP_GB};
 use super::{Meter, Options, Variant};
@@ -24,8 +24,8 @@ const USER: (&str, &str) = ("alice", "wonder");
 /// A broker with an SSL and a SASL_SSL listener.
 struct Secured {
     spec: Spec,
-    tls: Door,
-    logins: Door,
+    tls: Endpoint,
+    logins: Endpoint,
     certificate: Certificate,
 }
 
@@ -37,7 +37,7 @@ impl Secured {
         let secure = format!("SSL://127.0.0.1:{tls},SASL_SSL://127.0.0.1:{logins}");
         let map = "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT";
         let spec = spec
-            .first_user(&format!("{MECHANISM}=[name={},password={}]", USER.0, USER.1))
+            .initial_user(&format!("{MECHANISM}=[name={},password={}]", USER.0, USER.1))
             .set("listeners", &format!("PLAINTEXT://{open},{secure},CONTROLLER://{controller}"))
             .set("listener.security.protocol.map", map)
             .set("controller.listener.names", "CONTROLLER")
@@ -66,7 +66,7 @@ impl Bench {
         let meter = Meter::start(&broker)?;
         let done = self.produce(&tls, BATCH, 2.0)?;
         let used = meter.stop()?;
-        self.judge("produce over TLS", variant, &used);
+        self.flag_noise("produce over TLS", variant, &used);
         self.produced("produce 128 KiB over TLS 1.3", variant, &done, &used);
         self.consume("consume warm over TLS 1.3", (&broker, &tls), variant)?;
         broker.stop().map(drop)
@@ -81,11 +81,11 @@ impl Bench {
         for (kind, resumption) in kinds {
             let config = certificate.client(resumption)?;
             let count = ((3_000.0 * self.options.scale) as usize).max(1);
-            log_in_often(&logins, &config, count)?;
+            authenticate_repeatedly(&logins, &config, count)?;
             let meter = Meter::start(&broker)?;
-            let (done, resumed) = log_in_often(&logins, &config, count)?;
+            let (done, resumed) = authenticate_repeatedly(&logins, &config, count)?;
             let used = meter.stop()?;
-            self.judge(&format!("log-ins, {kind}"), variant, &used);
+            self.flag_noise(&format!("log-ins, {kind}"), variant, &used);
             let row = format!("TLS 1.3 and {MECHANISM} log-ins, {kind}");
             self.add(&format!("{row}, per broker CPU s"), variant, done as f64 / used.cpu);
             self.add(&format!("{row}, per s"), variant, done as f64 / used.wall);
@@ -96,14 +96,18 @@ impl Bench {
 }
 
 /// Connects and authenticates at least `count` times. Returns the number of connections and of resumed TLS sessions.
-fn log_in_often(door: &Door, config: &Arc<ClientConfig>, count: usize) -> anyhow::Result<(usize, usize)> {
+fn authenticate_repeatedly(
+    endpoint: &Endpoint,
+    config: &Arc<ClientConfig>,
+    count: usize,
+) -> anyhow::Result<(usize, usize)> {
     const CLIENTS: usize = 4;
-    let door = &door.clone().secured(config);
+    let endpoint = &endpoint.clone().secured(config);
     let (each, resumed) = (count.div_ceil(CLIENTS), AtomicUsize::new(0));
     std::thread::scope(|scope| {
         let client = || {
             (0..each).try_for_each(|_| {
-                let mut conn = door.open()?;
+                let mut conn = endpoint.open()?;
                 conn.log_in_by(MECHANISM, USER.0, USER.1)?;
                 anyhow::ensure!(conn.broker_count()? == 1, "Metadata does not list the broker");
                 resumed.fetch_add(usize::from(conn.is_resumed()), Ordering::Relaxed);

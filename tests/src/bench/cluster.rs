@@ -8,7 +8,7 @@ use anyhow::Context;
 use super::load::{self, Load, PARTITIONS, Route};
 use super::scenarios::{Bench, Row};
 use super::{GB, MIB, Meter, Variant, fill_page_cache, latency};
-use crate::cluster::failover::{self, Blow};
+use crate::cluster::failover::{self, Disruption};
 use crate::cluster::{Cluster, NewTopic, Plan, java_producer};
 use crate::harness::{Peer, proc};
 
@@ -19,7 +19,7 @@ const BATCH: usize = 128 << 10;
 /// Client connections per broker.
 const CONNECTIONS: usize = 2;
 /// Timeout for steps that normally take seconds.
-const LIMIT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Row names for the command line.
 pub const ROWS: [Row; 14] = [
@@ -31,12 +31,12 @@ pub const ROWS: [Row; 14] = [
     ("cluster-drain", Bench::cluster_drain),
     ("cluster-crash", Bench::cluster_crash),
     ("cluster-gap-java", Bench::java_gaps),
-    ("cluster-gap-leader", |bench, variant| bench.gaps(variant, Blow::KillLeader, 20)),
-    ("cluster-gap-controller", |bench, variant| bench.gaps(variant, Blow::KillController, 10)),
-    ("cluster-gap-both", |bench, variant| bench.gaps(variant, Blow::KillBoth, 10)),
-    ("cluster-gap-cut", |bench, variant| bench.gaps(variant, Blow::CutOffLeader, 5)),
-    ("cluster-gap-cut-both", |bench, variant| bench.gaps(variant, Blow::CutOffBoth, 5)),
-    ("cluster-gap-rolling", |bench, variant| bench.gaps(variant, Blow::RollingRestart, 3)),
+    ("cluster-gap-leader", |bench, variant| bench.gaps(variant, Disruption::KillLeader, 20)),
+    ("cluster-gap-controller", |bench, variant| bench.gaps(variant, Disruption::KillController, 10)),
+    ("cluster-gap-both", |bench, variant| bench.gaps(variant, Disruption::KillBoth, 10)),
+    ("cluster-gap-cut", |bench, variant| bench.gaps(variant, Disruption::IsolateLeader, 5)),
+    ("cluster-gap-cut-both", |bench, variant| bench.gaps(variant, Disruption::IsolateBoth, 5)),
+    ("cluster-gap-rolling", |bench, variant| bench.gaps(variant, Disruption::RollingRestart, 3)),
 ];
 
 /// Kafka's gaps last many seconds, so a few rounds are enough.
@@ -87,7 +87,7 @@ impl Bench {
         let done = load::produce(&load(self.options.bytes(1.0)), &self.options)?;
         let used = meter.stop()?;
         let row = |what: &str| format!("RF 3, produce 128 KiB, {what}");
-        self.judge("RF 3, produce 128 KiB", variant, &used);
+        self.flag_noise("RF 3, produce 128 KiB", variant, &used);
         self.add(&row("MB/s"), variant, done.values as f64 / 1e6 / done.wall.as_secs_f64());
         self.add(&row("sum of broker CPU s/GB"), variant, used.cpu / (done.values as f64 / GB));
         for (name, q) in [("p50", 0.5), ("p99", 0.99)] {
@@ -104,12 +104,12 @@ impl Bench {
         let length = Duration::from_secs_f64((30.0 * self.options.scale).max(3.0));
         let cluster = self.start_cluster(variant)?;
         let mut routes = routes(&cluster)?;
-        routes.dedup_by_key(|route| route.door.addr);
+        routes.dedup_by_key(|route| route.endpoint.addr);
         latency::open_loop(&routes, TOPIC, RATE, length / 3, &self.options)?;
         let meter = Meter::of(cluster.pids())?;
         let done = latency::open_loop(&routes, TOPIC, RATE, length, &self.options)?;
         let used = meter.stop()?;
-        self.judge("RF 3, latency", variant, &used);
+        self.flag_noise("RF 3, latency", variant, &used);
         self.add("RF 3, 1,000 × 100 B per s, acked/s", variant, done.acked_per_second);
         for (name, q) in [("p50", 0.5), ("p99", 0.99), ("p99.9", 0.999)] {
             let ms = done.acks.value_at_quantile(q) as f64 / 1e3;
@@ -134,11 +134,11 @@ impl Bench {
             assignment: vec![replicas; COUNT as usize],
             configs: variant.topic_configs().to_vec(),
         };
-        let error = cluster.connect_patiently(active)?.create(&topic)?;
+        let error = cluster.connect_long_timeout(active)?.create(&topic)?;
         anyhow::ensure!(error == 0, "create {COUNT} partitions: error {error}");
         wait_led(&mut cluster, COUNT, |leader| leader >= 0)?;
         self.add("3 nodes, create 3,000 partitions until all lead, s", variant, begin.elapsed().as_secs_f64());
-        cluster.wait_in_sync(TOPIC, LIMIT)?;
+        cluster.wait_in_sync(TOPIC, TIMEOUT)?;
         let begin = Instant::now();
         cluster.kill9(victim)?;
         wait_led(&mut cluster, COUNT, |leader| leader >= 0 && leader != victim)?;
@@ -151,13 +151,13 @@ impl Bench {
     fn cluster_catch_up(&mut self, variant: Variant) -> anyhow::Result<()> {
         const BEFORE: Duration = Duration::from_secs(5);
         // A separate topic for the baseline with a full ISR, so that the follower need not copy that data.
-        const WHOLE: &str = "whole";
+        const BASELINE: &str = "whole";
         let gigabytes = 5.0 * self.options.scale;
         let mut cluster = Cluster::start(&self.plan(variant))?;
         let active = cluster.active_controller()?;
         let fresh = cluster.brokers().into_iter().find(|id| *id != active).context("no second broker")?;
         let leaders: Vec<i32> = cluster.brokers().into_iter().filter(|id| *id != fresh).collect();
-        for name in [TOPIC, WHOLE] {
+        for name in [TOPIC, BASELINE] {
             let assignment = (0..PARTITIONS as usize).map(|n| led_by(&cluster, leaders[n % leaders.len()])).collect();
             let configs = variant.topic_configs().to_vec();
             cluster.create(&NewTopic { name, partitions: PARTITIONS, replicas: FACTOR, assignment, configs })?;
@@ -166,8 +166,8 @@ impl Bench {
         let total = (gigabytes * GB) as u64;
         let load = Load { routes: &routes, topic: TOPIC, batch: BATCH, per_request: 1, total, stop: None };
         fill_page_cache()?;
-        let whole = self.run_for(&mut cluster, &Load { topic: WHOLE, ..load }, |_| std::thread::sleep(BEFORE))?;
-        cluster.connect(active)?.delete_topic(WHOLE)?;
+        let whole = self.run_for(&mut cluster, &Load { topic: BASELINE, ..load }, |_| std::thread::sleep(BEFORE))?;
+        cluster.connect(active)?.delete_topic(BASELINE)?;
         cluster.stop(fresh)?;
         fill_page_cache()?;
         load::produce(&load, &self.options).with_context(|| cluster.logs())?;
@@ -178,7 +178,7 @@ impl Bench {
         let begin = Instant::now();
         let mut complete = false;
         let during = self.run_for(&mut cluster, &load, |cluster| {
-            complete = cluster.start_node(fresh).and_then(|()| cluster.wait_in_sync(TOPIC, LIMIT * 2)).is_ok();
+            complete = cluster.start_node(fresh).and_then(|()| cluster.wait_in_sync(TOPIC, TIMEOUT * 2)).is_ok();
         })?;
         let took = begin.elapsed().as_secs_f64();
         let got = cluster.connect(fresh)?.log_bytes(TOPIC)?;
@@ -210,18 +210,18 @@ impl Bench {
     }
 
     /// Measures the longest gap between one producer's acknowledgements, once per round.
-    fn gaps(&mut self, variant: Variant, blow: Blow, rounds: usize) -> anyhow::Result<()> {
+    fn gaps(&mut self, variant: Variant, disruption: Disruption, rounds: usize) -> anyhow::Result<()> {
         let rounds = if variant.peer() == Peer::Kafka { rounds.min(KAFKA_ROUNDS) } else { rounds };
         let rounds = ((rounds as f64 * self.options.scale).round() as usize).max(1);
         let plan = self.plan(variant);
-        let mut cluster = Cluster::start(&if blow.cuts() { plan.namespaces() } else { plan })?;
+        let mut cluster = Cluster::start(&if disruption.needs_namespaces() { plan.namespaces() } else { plan })?;
         cluster.create_topic(TOPIC, 1, FACTOR, variant.topic_configs())?;
-        let row = format!("longest gap between acks, {}, s", blow.name());
+        let row = format!("longest gap between acks, {}, s", disruption.name());
         for round in 0..rounds {
-            let gap =
-                failover::gap(&mut cluster, TOPIC, blow).with_context(|| format!("round {} of {rounds}", round + 1))?;
+            let gap = failover::gap(&mut cluster, TOPIC, disruption)
+                .with_context(|| format!("round {} of {rounds}", round + 1))?;
             gap.each.iter().for_each(|each| self.add(&row, variant, each.as_secs_f64()));
-            if blow == Blow::RollingRestart {
+            if disruption == Disruption::RollingRestart {
                 let errors = gap.errors.len();
                 self.add("errors at the producer in a rolling restart", variant, errors as f64);
                 gap.errors.iter().take(5).for_each(|e| eprintln!("    {e}"));
@@ -262,7 +262,7 @@ pub(super) fn routes(cluster: &Cluster) -> anyhow::Result<Vec<Route>> {
         for first in 0..CONNECTIONS.min(led.len()) {
             let mut partitions = led.clone();
             partitions.rotate_left(first);
-            out.push(Route { door: cluster.addr(id).into(), partitions });
+            out.push(Route { endpoint: cluster.addr(id).into(), partitions });
         }
     }
     anyhow::ensure!(!out.is_empty(), "no partition has a leader");
@@ -270,9 +270,9 @@ pub(super) fn routes(cluster: &Cluster) -> anyhow::Result<Vec<Route>> {
 }
 
 /// Waits until every partition's leader satisfies `accept`.
-fn wait_led(cluster: &mut Cluster, count: i32, fine: impl Fn(i32) -> bool) -> anyhow::Result<()> {
-    cluster.wait("leaders of all partitions", LIMIT, |cluster| {
+fn wait_led(cluster: &mut Cluster, count: i32, accept: impl Fn(i32) -> bool) -> anyhow::Result<()> {
+    cluster.wait("leaders of all partitions", TIMEOUT, |cluster| {
         let views = cluster.leaders(TOPIC)?;
-        Ok((views.len() == count as usize && views.iter().all(|p| fine(p.leader))).then_some(()))
+        Ok((views.len() == count as usize && views.iter().all(|p| accept(p.leader))).then_some(()))
     })
 }

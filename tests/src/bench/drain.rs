@@ -26,25 +26,25 @@ const PARTITIONS: i32 = 24;
 const LEAVING: i32 = 3;
 /// Lets the client find its leaders, and the file system reclaim the files that the preload deleted.
 const WARM_UP: Duration = Duration::from_secs(15);
-const FLUSH_LIMIT: Duration = Duration::from_secs(60);
-const LIMIT: Duration = Duration::from_secs(120);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 impl Bench {
     /// Drains one of three brokers while a client produces.
     pub(super) fn cluster_drain(&mut self, variant: Variant) -> anyhow::Result<()> {
         let gigabytes = 2.0 * self.options.scale;
-        let calm = Duration::from_secs_f64((20.0 * self.options.scale).max(3.0));
+        let baseline = Duration::from_secs_f64((20.0 * self.options.scale).max(3.0));
         let mut cluster = Cluster::start(&self.plan(variant))?;
         cluster.create_topic(TOPIC, PARTITIONS, FACTOR, variant.topic_configs())?;
         let routes = routes(&cluster)?;
         let total = (gigabytes * GB) as u64;
         let load = Load { routes: &routes, topic: TOPIC, batch: 128 << 10, per_request: 1, total, stop: None };
         load::produce(&load, &self.options)?;
-        settle(&cluster)?;
-        let client = Steady::start(&cluster)?;
+        wait_quiet_disk(&cluster)?;
+        let client = BackgroundProducer::start(&cluster)?;
         std::thread::sleep(WARM_UP);
         let begin = Instant::now();
-        std::thread::sleep(calm);
+        std::thread::sleep(baseline);
         let drain = Instant::now();
         let done = Command::new(program("millrace"))
             .args(["--timeout", "60", "--bootstrap-server", &cluster.bootstrap()])
@@ -72,14 +72,14 @@ impl Bench {
 }
 
 /// Waits until background writes to the disk have ended.
-fn settle(cluster: &Cluster) -> anyhow::Result<()> {
-    const QUIET: u64 = 10_000_000;
-    const LOOK: Duration = Duration::from_secs(2);
+fn wait_quiet_disk(cluster: &Cluster) -> anyhow::Result<()> {
+    const QUIET_BYTES: u64 = 10_000_000;
+    const INTERVAL: Duration = Duration::from_secs(2);
     let dir = cluster.spec(LEAVING).data_dir();
-    proc::wait_for("a quiet disk", LIMIT, || {
+    proc::wait_for("a quiet disk", TIMEOUT, || {
         let before = device_bytes(&dir)?;
-        std::thread::sleep(LOOK);
-        Ok((device_bytes(&dir)? - before < QUIET).then_some(()))
+        std::thread::sleep(INTERVAL);
+        Ok((device_bytes(&dir)? - before < QUIET_BYTES).then_some(()))
     })
 }
 
@@ -105,14 +105,14 @@ impl ProducerContext for Acks {
 }
 
 /// librdkafka with default settings. Latency counts from a record's scheduled send time.
-struct Steady {
+struct BackgroundProducer {
     stop: Arc<AtomicBool>,
     acks: Acks,
     thread: JoinHandle<anyhow::Result<()>>,
 }
 
-impl Steady {
-    fn start(cluster: &Cluster) -> anyhow::Result<Steady> {
+impl BackgroundProducer {
+    fn start(cluster: &Cluster) -> anyhow::Result<BackgroundProducer> {
         let (stop, acks) = (Arc::new(AtomicBool::new(false)), Acks::default());
         let mut config = ClientConfig::new();
         config.set("bootstrap.servers", cluster.bootstrap()).set("log_level", "0");
@@ -126,9 +126,9 @@ impl Steady {
                 let record = BaseRecord::<(), _, _>::with_opaque_to(TOPIC, Box::new(due)).payload(&VALUE);
                 producer.send(record).map_err(|(error, _)| error)?;
             }
-            producer.flush(FLUSH_LIMIT).context("failed to flush the producer")
+            producer.flush(FLUSH_TIMEOUT).context("failed to flush the producer")
         });
-        Ok(Steady { stop, acks, thread })
+        Ok(BackgroundProducer { stop, acks, thread })
     }
 
     fn stop(self) -> anyhow::Result<Vec<Ack>> {

@@ -9,46 +9,46 @@ use crate::harness::Broker;
 use crate::raw::Conn;
 
 #[derive(Clone, Debug)]
-pub struct Door {
+pub struct Endpoint {
     pub addr: SocketAddr,
     tls: Option<Arc<ClientConfig>>,
     client: Option<&'static str>,
 }
 
-impl From<SocketAddr> for Door {
-    fn from(addr: SocketAddr) -> Door {
-        Door { addr, tls: None, client: None }
+impl From<SocketAddr> for Endpoint {
+    fn from(addr: SocketAddr) -> Endpoint {
+        Endpoint { addr, tls: None, client: None }
     }
 }
 
 /// A port on localhost.
-impl From<u16> for Door {
-    fn from(port: u16) -> Door {
+impl From<u16> for Endpoint {
+    fn from(port: u16) -> Endpoint {
         SocketAddr::from((Ipv4Addr::LOCALHOST, port)).into()
     }
 }
 
-impl From<&Broker> for Door {
-    fn from(broker: &Broker) -> Door {
+impl From<&Broker> for Endpoint {
+    fn from(broker: &Broker) -> Endpoint {
         broker.spec.socket().into()
     }
 }
 
-impl From<&Door> for Door {
-    fn from(door: &Door) -> Door {
-        door.clone()
+impl From<&Endpoint> for Endpoint {
+    fn from(endpoint: &Endpoint) -> Endpoint {
+        endpoint.clone()
     }
 }
 
-impl Door {
+impl Endpoint {
     #[must_use]
-    pub fn secured(self, config: &Arc<ClientConfig>) -> Door {
-        Door { tls: Some(config.clone()), ..self }
+    pub fn secured(self, config: &Arc<ClientConfig>) -> Endpoint {
+        Endpoint { tls: Some(config.clone()), ..self }
     }
 
     #[must_use]
-    pub fn named(self, client: &'static str) -> Door {
-        Door { client: Some(client), ..self }
+    pub fn named(self, client: &'static str) -> Endpoint {
+        Endpoint { client: Some(client), ..self }
     }
 
     pub fn is_secure(&self) -> bool {

@@ -7,13 +7,13 @@ use hdrhistogram::Histogram;
 
 use super::Options;
 use super::load::{Route, histogram};
-use crate::raw::calls::{PRODUCE_VERSION, produce_answer, produce_body};
-use crate::raw::{ProducePart, frame, key, ready_batch};
+use crate::raw::calls::{PRODUCE_VERSION, produce_body, produce_response};
+use crate::raw::{ProducePart, frame, key, sample_batch};
 
 const VALUE: usize = 100;
 const TIMEOUT_MS: i32 = 60_000;
 
-pub struct Answered {
+pub struct Latencies {
     pub acked_per_second: f64,
     /// Microseconds from the scheduled send time to the response.
     pub acks: Histogram<u64>,
@@ -26,8 +26,8 @@ pub fn open_loop(
     rate: u32,
     length: Duration,
     options: &Options,
-) -> anyhow::Result<Answered> {
-    let encoded = ready_batch(VALUE, VALUE);
+) -> anyhow::Result<Latencies> {
+    let encoded = sample_batch(VALUE, VALUE);
     let connections = routes.len() as u32;
     let gap = Duration::from_secs(1) * connections / rate;
     let count = (length.as_secs_f64() / gap.as_secs_f64()) as u32;
@@ -56,7 +56,7 @@ pub fn open_loop(
         end = end.max(last);
     }
     let acked_per_second = acks.len() as f64 / (end - origin).as_secs_f64();
-    Ok(Answered { acked_per_second, acks })
+    Ok(Latencies { acked_per_second, acks })
 }
 
 struct Schedule {
@@ -71,16 +71,16 @@ fn one_connection(
     encoded: &[u8],
     schedule: &Schedule,
 ) -> anyhow::Result<(Histogram<u64>, Instant)> {
-    let mut conn = route.door.open()?;
-    anyhow::ensure!(!route.door.is_secure(), "the open-loop client does not support TLS");
+    let mut conn = route.endpoint.open()?;
+    anyhow::ensure!(!route.endpoint.is_secure(), "the open-loop client does not support TLS");
     let sender = conn.stream().try_clone()?;
     std::thread::scope(|scope| {
         let sending = scope.spawn(|| send_all(sender, route, &Record { topic, encoded }, schedule));
         let mut acks = histogram()?;
-        let mut answer = Vec::new();
+        let mut response = Vec::new();
         for i in 0..schedule.count {
-            conn.receive_into(&mut answer)?;
-            let result = produce_answer(&answer)?;
+            conn.receive_into(&mut response)?;
+            let result = produce_response(&response)?;
             anyhow::ensure!(result.error == 0, "produce: error {}", result.error);
             let due = schedule.start + schedule.gap * i;
             acks.saturating_record(due.elapsed().as_micros() as u64);

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use hdrhistogram::Histogram;
 
-use super::endpoint::Door;
+use super::endpoint::Endpoint;
 use super::{Options, RECORD};
 use crate::raw::calls::{
-    FETCH_VERSION, PRODUCE_VERSION, fetch_answer, fetch_body, produce_many_answer, produce_many_body,
+    FETCH_VERSION, PRODUCE_VERSION, fetch_body, fetch_response, produce_many_body, produce_many_response,
 };
-use crate::raw::{Conn, FetchPart, key, ready_batch};
+use crate::raw::{Conn, FetchPart, key, sample_batch};
 
 pub const CONNECTIONS: usize = 4;
 pub const IN_FLIGHT: usize = 5;
@@ -37,16 +37,16 @@ pub fn histogram() -> anyhow::Result<Histogram<u64>> {
 /// One connection, and the partitions that it writes to round-robin.
 #[derive(Clone, Debug)]
 pub struct Route {
-    pub door: Door,
+    pub endpoint: Endpoint,
     pub partitions: Vec<i32>,
 }
 
 impl Route {
     /// [`CONNECTIONS`] routes to a broker that leads all partitions.
-    pub fn to_one(door: impl Into<Door>, partitions: i32) -> Vec<Route> {
-        let (door, step) = (door.into(), CONNECTIONS as i32);
+    pub fn to_one(endpoint: impl Into<Endpoint>, partitions: i32) -> Vec<Route> {
+        let (endpoint, step) = (endpoint.into(), CONNECTIONS as i32);
         let route = |first| Route {
-            door: door.clone(),
+            endpoint: endpoint.clone(),
             partitions: (0..partitions).map(|n| (first + n * step) % partitions).collect(),
         };
         (0..step).map(route).collect()
@@ -73,7 +73,7 @@ impl Load<'_> {
 }
 
 pub fn produce(load: &Load<'_>, options: &Options) -> anyhow::Result<Produced> {
-    let encoded = ready_batch(load.batch, RECORD);
+    let encoded = sample_batch(load.batch, RECORD);
     let values = ((load.batch / RECORD).max(1) * RECORD * load.per_request) as u64;
     let requests = (load.total / values).max(1);
     let count = load.routes.len() as u64;
@@ -103,30 +103,30 @@ pub fn produce(load: &Load<'_>, options: &Options) -> anyhow::Result<Produced> {
 
 /// Keeps [`IN_FLIGHT`] requests in flight on one connection, rotating over the route's partitions.
 fn connection(load: &Load<'_>, route: &Route, encoded: &[u8], share: u64) -> anyhow::Result<Histogram<u64>> {
-    let mut conn = route.door.open()?;
+    let mut conn = route.endpoint.open()?;
     // Encode the request once, and patch the partition indices before each send.
-    let (body, places) = produce_many_body(load.topic, load.per_request, encoded, PRODUCE_TIMEOUT_MS);
+    let (body, index_offsets) = produce_many_body(load.topic, load.per_request, encoded, PRODUCE_TIMEOUT_MS);
     let mut request = conn.frame((key::PRODUCE, PRODUCE_VERSION), 0, &body);
     let body_at = request.len() - body.len();
     let mut acks = histogram()?;
     let mut sent = VecDeque::with_capacity(IN_FLIGHT);
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     let mut partitions = route.partitions.iter().cycle();
     let mut started = 0;
     loop {
         let more = started < share && !load.stopped();
         if more && sent.len() < IN_FLIGHT {
             request[CORRELATION_AT..CORRELATION_AT + 4].copy_from_slice(&(started as i32).to_be_bytes());
-            for place in &places {
+            for index_offset in &index_offsets {
                 let partition = partitions.next().context("a route without partitions")?;
-                request[body_at + place..body_at + place + 4].copy_from_slice(&partition.to_be_bytes());
+                request[body_at + index_offset..body_at + index_offset + 4].copy_from_slice(&partition.to_be_bytes());
             }
             sent.push_back(Instant::now());
             conn.send_bytes(&request)?;
             started += 1;
         } else if let Some(at) = sent.pop_front() {
-            conn.receive_into(&mut answer)?;
-            let error = produce_many_answer(&answer)?;
+            conn.receive_into(&mut response)?;
+            let error = produce_many_response(&response)?;
             anyhow::ensure!(error == 0, "produce: error {error}");
             acks.saturating_record(at.elapsed().as_micros() as u64);
         } else {
@@ -142,7 +142,7 @@ pub struct Consumed {
 }
 
 /// Reads partitions from their start to their end.
-pub fn consume(door: &Door, topic: &str, partitions: i32, options: &Options) -> anyhow::Result<Consumed> {
+pub fn consume(endpoint: &Endpoint, topic: &str, partitions: i32, options: &Options) -> anyhow::Result<Consumed> {
     const READERS: i32 = 3;
     let start = Instant::now();
     let parts: Vec<anyhow::Result<u64>> = std::thread::scope(|scope| {
@@ -150,7 +150,7 @@ pub fn consume(door: &Door, topic: &str, partitions: i32, options: &Options) -> 
             .map(|n| {
                 scope.spawn(move || {
                     options.pin_client();
-                    let mut conn = door.open()?;
+                    let mut conn = endpoint.open()?;
                     let mut bytes = 0;
                     for partition in (n..partitions).step_by(READERS as usize) {
                         bytes += read_partition(&mut conn, topic, partition)?;
@@ -170,13 +170,13 @@ pub fn consume(door: &Door, topic: &str, partitions: i32, options: &Options) -> 
 
 fn read_partition(conn: &mut Conn, topic: &str, partition: i32) -> anyhow::Result<u64> {
     const MAX_BYTES: i32 = 4 << 20;
-    let mut answer = Vec::with_capacity(MAX_BYTES as usize * 2);
+    let mut response = Vec::with_capacity(MAX_BYTES as usize * 2);
     let (mut offset, mut bytes) = (0, 0);
     loop {
         let part = FetchPart { topic, partition, offset, max_bytes: MAX_BYTES };
         conn.send(key::FETCH, FETCH_VERSION, &fetch_body(&part, 1000, 1))?;
-        conn.receive_into(&mut answer)?;
-        let (error, high_watermark, records) = fetch_answer(&answer)?;
+        conn.receive_into(&mut response)?;
+        let (error, high_watermark, records) = fetch_response(&response)?;
         anyhow::ensure!(error == 0, "fetch {topic}-{partition} at {offset}: error {error}");
         let (next, whole) = next_offset(records, offset);
         bytes += whole;

@@ -29,7 +29,7 @@ pub const RECORD: usize = 1024;
 pub const GB: f64 = 1e9;
 const MIB: f64 = 1024.0 * 1024.0;
 /// A measurement is noisy if other processes use more than this share of the CPU.
-const QUIET: f64 = 0.15;
+const NOISE_THRESHOLD: f64 = 0.15;
 
 /// A broker and its durability setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -108,7 +108,7 @@ impl Options {
             let mut set = rustix::thread::CpuSet::new();
             set.set(1);
             if let Err(e) = rustix::thread::sched_setaffinity(None, &set) {
-                eprintln!("the client could not be pinned: {e}");
+                eprintln!("failed to pin the client: {e}");
             }
         }
     }

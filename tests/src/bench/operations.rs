@@ -11,7 +11,7 @@ use super::scenarios::{Bench, Row, TOPIC, WARM_UP_GB};
 use super::{Meter, Variant, latency};
 use crate::harness::{Broker, Peer, free_port, metrics, proc, program};
 use crate::raw::calls::{FETCH_VERSION, fetch_body};
-use crate::raw::{Conn, FetchPart, ProducePart, key, ready_batch};
+use crate::raw::{Conn, FetchPart, ProducePart, key, sample_batch};
 
 /// Row names for the command line.
 pub const ROWS: [Row; 3] = [("cli", Bench::cli), ("scrape", Bench::scrape), ("bystander", Bench::bystander)];
@@ -51,7 +51,7 @@ impl Bench {
             let http = free_port()?;
             let spec = self.options.spec(variant)?.set("http.listeners", &format!("127.0.0.1:{http}"));
             let broker = Broker::start(&spec.set("metrics.level", level))?;
-            let (mut conn, batch) = (Conn::open(broker.port())?, ready_batch(100, 100));
+            let (mut conn, batch) = (Conn::open(broker.port())?, sample_batch(100, 100));
             for topic in conn.create_numbered_topics(1_000, 10)? {
                 let error = conn.produce(&ProducePart { topic: &topic, partition: 0, batch: &batch }, -1)?.error;
                 ensure!(error == 0, "produce to {topic}: error {error}");

@@ -3,14 +3,14 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use super::endpoint::Door;
+use super::endpoint::Endpoint;
 use super::load::{self, Load, PARTITIONS, Route};
 use super::report::Report;
 use super::{
-    GB, MIB, Meter, Options, QUIET, Used, Variant, device_bytes, drop_caches, fill_page_cache, latency, tools,
+    GB, MIB, Meter, NOISE_THRESHOLD, Options, Used, Variant, device_bytes, drop_caches, fill_page_cache, latency, tools,
 };
 use crate::harness::{Broker, proc};
-use crate::raw::{Conn, ProducePart, ready_batch};
+use crate::raw::{Conn, ProducePart, sample_batch};
 
 pub(super) const TOPIC: &str = "bench";
 pub(super) const WARM_UP_GB: f64 = 0.5;
@@ -46,8 +46,8 @@ impl Bench {
         self.report.add(row, variant, value);
     }
 
-    pub(super) fn judge(&mut self, row: &str, variant: Variant, used: &Used) {
-        if used.others > QUIET {
+    pub(super) fn flag_noise(&mut self, row: &str, variant: Variant, used: &Used) {
+        if used.others > NOISE_THRESHOLD {
             self.report.noisy.push(format!(
                 "{row} on {}: other processes used {:.0} % of the CPU",
                 variant.name(),
@@ -64,22 +64,22 @@ impl Bench {
 
     pub(super) fn produce(
         &self,
-        door: impl Into<Door>,
+        endpoint: impl Into<Endpoint>,
         batch: usize,
         gigabytes: f64,
     ) -> anyhow::Result<load::Produced> {
         fill_page_cache()?;
-        self.produce_on(door, batch, gigabytes)
+        self.produce_on(endpoint, batch, gigabytes)
     }
 
     /// Like `produce`, without filling the page cache first.
     pub(super) fn produce_on(
         &self,
-        door: impl Into<Door>,
+        endpoint: impl Into<Endpoint>,
         batch: usize,
         gigabytes: f64,
     ) -> anyhow::Result<load::Produced> {
-        let routes = &Route::to_one(door, PARTITIONS);
+        let routes = &Route::to_one(endpoint, PARTITIONS);
         let total = self.options.bytes(gigabytes);
         load::produce(&Load { routes, topic: TOPIC, batch, per_request: 1, total, stop: None }, &self.options)
     }
@@ -92,7 +92,7 @@ impl Bench {
         let broker = {
             let broker = Broker::spawn(&spec)?;
             begin = Instant::now();
-            let batch = ready_batch(100, 100);
+            let batch = sample_batch(100, 100);
             // Retry every step, as a client would.
             proc::wait_for("first record", Duration::from_secs(60), || {
                 let Ok(mut conn) = Conn::open(broker.port()) else {
@@ -124,18 +124,18 @@ impl Bench {
         let meter = Meter::start(&broker)?;
         let done = self.produce(&broker, 128 << 10, 2.0)?;
         let used = meter.stop()?;
-        self.judge("produce 128 KiB", variant, &used);
+        self.flag_noise("produce 128 KiB", variant, &used);
         let written = device_bytes(&dir)? - device;
         self.produced("produce 128 KiB", variant, &done, &used);
         self.add("device bytes per byte produced, 128 KiB", variant, written as f64 / done.values as f64);
         self.add("resident MiB after load", variant, proc::rss_bytes(broker.pid())? as f64 / MIB);
-        self.consume("consume warm", (&broker, &Door::from(&broker)), variant)?;
+        self.consume("consume warm", (&broker, &Endpoint::from(&broker)), variant)?;
         let spec = broker.spec.clone();
         broker.stop()?;
         drop_caches()?;
         let broker = Broker::start(&spec)?;
         drop_caches()?;
-        self.consume("consume cold", (&broker, &Door::from(&broker)), variant)?;
+        self.consume("consume cold", (&broker, &Endpoint::from(&broker)), variant)?;
         broker.stop().map(|_| ())
     }
 
@@ -148,20 +148,20 @@ impl Bench {
     }
 
     /// Consumes the whole topic once.
-    pub(super) fn read_all(&self, door: impl Into<Door>) -> anyhow::Result<load::Consumed> {
-        load::consume(&door.into(), TOPIC, PARTITIONS, &self.options)
+    pub(super) fn read_all(&self, endpoint: impl Into<Endpoint>) -> anyhow::Result<load::Consumed> {
+        load::consume(&endpoint.into(), TOPIC, PARTITIONS, &self.options)
     }
 
     pub(super) fn consume(
         &mut self,
         row: &str,
-        (broker, door): (&Broker, &Door),
+        (broker, endpoint): (&Broker, &Endpoint),
         variant: Variant,
     ) -> anyhow::Result<()> {
         let meter = Meter::start(broker)?;
-        let done = self.read_all(door)?;
+        let done = self.read_all(endpoint)?;
         let used = meter.stop()?;
-        self.judge(row, variant, &used);
+        self.flag_noise(row, variant, &used);
         self.add(&format!("{row}, MB/s"), variant, done.bytes as f64 / 1e6 / done.wall.as_secs_f64());
         self.add(&format!("{row}, broker CPU s/GB"), variant, used.cpu / (done.bytes as f64 / GB));
         Ok(())
@@ -177,7 +177,7 @@ impl Bench {
         let meter = Meter::start(&broker)?;
         let done = self.produce(&broker, kib << 10, gigabytes)?;
         let used = meter.stop()?;
-        self.judge(&row, variant, &used);
+        self.flag_noise(&row, variant, &used);
         let written = device_bytes(&dir)? - device;
         self.produced(&row, variant, &done, &used);
         let each = written as f64 / done.values as f64;
@@ -192,7 +192,7 @@ impl Bench {
         let routes = Route::to_one(broker.port(), PARTITIONS);
         let done = latency::open_loop(&routes, TOPIC, 2_000, length, &self.options)?;
         let used = meter.stop()?;
-        self.judge("latency", variant, &used);
+        self.flag_noise("latency", variant, &used);
         self.add("2,000 × 100 B per s, acked/s", variant, done.acked_per_second);
         for (name, q) in [("p50", 0.5), ("p99", 0.99), ("p99.9", 0.999)] {
             self.add(
@@ -292,7 +292,7 @@ impl Bench {
         let done = load::produce(&gigabytes(0.5), &self.options)?;
         let used = meter.stop()?;
         let row = format!("{count} partitions, produce 1 KiB batches");
-        self.judge(&row, variant, &used);
+        self.flag_noise(&row, variant, &used);
         self.add(&format!("{row}, MB/s"), variant, done.values as f64 / 1e6 / done.wall.as_secs_f64());
         self.add(&format!("{row}, broker CPU s/GB"), variant, used.cpu / (done.values as f64 / GB));
         Ok(())
@@ -314,7 +314,7 @@ impl Bench {
         broker.kill9()?;
         let broker = Broker::spawn(&spec)?;
         let begin = Instant::now();
-        let batch = ready_batch(100, 100);
+        let batch = sample_batch(100, 100);
         for partition in 0..PARTITIONS {
             proc::wait_for("acknowledgement after the kill", Duration::from_secs(300), || {
                 let part = ProducePart { topic: TOPIC, partition, batch: &batch };

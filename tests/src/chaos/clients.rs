@@ -13,7 +13,7 @@ pub struct Running {
     begun: History,
     producers: Vec<JoinHandle<History>>,
     readers: Vec<JoinHandle<History>>,
-    lookers: Vec<JoinHandle<History>>,
+    observers: Vec<JoinHandle<History>>,
 }
 
 type Client = fn(&Arc<Cx>, u32) -> History;
@@ -28,7 +28,7 @@ fn start(cx: &Arc<Cx>, count: u32, client: Client) -> impl Iterator<Item = JoinH
 impl Running {
     pub fn start(cx: &Arc<Cx>) -> Running {
         let begun = group::begin(cx).unwrap_or_else(|e| {
-            cx.complain(format!("{e:#}"));
+            cx.record_error(format!("{e:#}"));
             History::default()
         });
         let producers =
@@ -38,21 +38,21 @@ impl Running {
             cx.load.members,
             group::member,
         ));
-        let lookers = start(cx, 1, observers::ends).chain(start(cx, 1, observers::commits));
+        let observers = start(cx, 1, observers::ends).chain(start(cx, 1, observers::commits));
         Running {
             cx: cx.clone(),
             begun,
             producers: producers.collect(),
             readers: readers.collect(),
-            lookers: lookers.collect(),
+            observers: observers.collect(),
         }
     }
 
     /// Waits for one more acknowledged record.
-    pub fn wait_progress(&self, limit: Duration) -> anyhow::Result<Duration> {
+    pub fn wait_progress(&self, timeout: Duration) -> anyhow::Result<Duration> {
         let (begin, before) = (Instant::now(), self.cx.acknowledged.load(Ordering::Relaxed));
         while self.cx.acknowledged.load(Ordering::Relaxed) <= before {
-            anyhow::ensure!(begin.elapsed() < limit, "nothing was acknowledged for {limit:?}");
+            anyhow::ensure!(begin.elapsed() < timeout, "nothing was acknowledged for {timeout:?}");
             std::thread::sleep(Duration::from_millis(5));
         }
         Ok(begin.elapsed())
@@ -71,8 +71,8 @@ impl Running {
             let _ = self.cx.goal.set(vec![-1; self.cx.load.partitions as usize]);
         }
         join(self.readers, &mut history)?;
-        self.cx.stop_looking.store(true, Ordering::Relaxed);
-        join(self.lookers, &mut history)?;
+        self.cx.stop_observing.store(true, Ordering::Relaxed);
+        join(self.observers, &mut history)?;
         goal?.ok();
         Ok(history)
     }

@@ -8,15 +8,15 @@ use std::time::{Duration, Instant};
 
 use rdkafka::ClientConfig;
 
-use crate::checker::Moment;
+use crate::checker::Nanos;
 use crate::cluster::PartitionView;
 use crate::raw::Conn;
 
 /// How long a reader may take to reach the end offsets after the cluster has recovered.
 const CATCH_UP: Duration = Duration::from_secs(90);
-const CONNECT_LIMIT: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A paused process accepts connections but never responds.
-const ANSWER_LIMIT: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The clients to start.
 #[derive(Clone, Debug)]
@@ -49,7 +49,7 @@ pub struct Cx {
     pub addrs: BTreeMap<i32, SocketAddr>,
     begin: Instant,
     pub stop_producing: AtomicBool,
-    pub stop_looking: AtomicBool,
+    pub stop_observing: AtomicBool,
     /// Each partition's end offset after the producers finished.
     pub goal: OnceLock<Vec<i64>>,
     pub acknowledged: AtomicU64,
@@ -60,7 +60,7 @@ pub struct Cx {
     numbers: AtomicU32,
     sessions: AtomicU64,
     /// Failures that are not checker violations: fatal client errors, and readers that do not catch up.
-    pub complaints: Mutex<Vec<String>>,
+    pub client_errors: Mutex<Vec<String>>,
 }
 
 impl Cx {
@@ -72,19 +72,19 @@ impl Cx {
             addrs,
             begin: Instant::now(),
             stop_producing: AtomicBool::new(false),
-            stop_looking: AtomicBool::new(false),
+            stop_observing: AtomicBool::new(false),
             goal: OnceLock::new(),
             acknowledged: AtomicU64::new(0),
             commits: AtomicU64::new(0),
             group_at: Mutex::new(vec![-1; load.partitions as usize]),
             numbers: AtomicU32::new(0),
             sessions: AtomicU64::new(0),
-            complaints: Mutex::new(Vec::new()),
+            client_errors: Mutex::new(Vec::new()),
         })
     }
 
-    pub fn now(&self) -> Moment {
-        self.begin.elapsed().as_nanos() as Moment
+    pub fn now(&self) -> Nanos {
+        self.begin.elapsed().as_nanos() as Nanos
     }
 
     pub fn since(&self) -> Duration {
@@ -101,17 +101,17 @@ impl Cx {
         self.sessions.fetch_add(1, Ordering::Relaxed)
     }
 
-    pub fn complain(&self, what: String) {
+    pub fn record_error(&self, what: String) {
         const KEPT: usize = 20;
-        let mut complaints = self.complaints.lock().unwrap_or_else(|e| e.into_inner());
-        if complaints.len() < KEPT {
+        let mut client_errors = self.client_errors.lock().unwrap_or_else(|e| e.into_inner());
+        if client_errors.len() < KEPT {
             eprintln!("{:8.3} client error: {what}", self.since().as_secs_f64());
-            complaints.push(what);
+            client_errors.push(what);
         }
     }
 
     /// Prints a timestamped line for failure diagnosis.
-    pub fn note(&self, what: String) {
+    pub fn log(&self, what: String) {
         eprintln!("{:8.3} {what}", self.since().as_secs_f64());
     }
 
@@ -132,7 +132,7 @@ impl Cx {
 
     pub fn connect(&self, id: i32) -> anyhow::Result<Conn> {
         let addr = self.addrs.get(&id).ok_or_else(|| anyhow::anyhow!("no broker {id}"))?;
-        Conn::connect_within(*addr, CONNECT_LIMIT, ANSWER_LIMIT)
+        Conn::connect_within(*addr, CONNECT_TIMEOUT, RESPONSE_TIMEOUT)
     }
 
     /// A partition's leader and leader epoch. Tries the brokers in turn, starting at index `first`.
@@ -174,7 +174,7 @@ impl Finish {
         }
         let late = since.elapsed() > CATCH_UP;
         if late {
-            cx.complain(format!("{who} is at {at:?} after {CATCH_UP:?}, the end offsets are {goal:?}"));
+            cx.record_error(format!("{who} is at {at:?} after {CATCH_UP:?}, the end offsets are {goal:?}"));
         }
         late
     }

@@ -10,12 +10,12 @@ use crate::cluster::{Cluster, Plane};
 use crate::damage::{Damage, Way, remove_set_aside};
 
 /// How long a node may take to recover.
-const BACK_LIMIT: Duration = Duration::from_secs(90);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// Selects a node by its current role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Which {
+pub enum Target {
     Leader(i32),
     Follower(i32),
     Controller,
@@ -25,33 +25,33 @@ pub enum Which {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
-    Kill(Which),
+    Kill(Target),
     /// Two nodes, or all.
     KillMany {
         all: bool,
     },
-    Pause(Which),
-    Isolate(Which),
+    Pause(Target),
+    Isolate(Target),
     /// `to` counts from the node after `from`.
     Cut {
-        from: Which,
+        from: Target,
         to: usize,
         plane: Plane,
         both: bool,
     },
-    Lose(Which, u32),
+    Lose(Target, u32),
     RollingRestart,
     /// Removes one replica of a partition. Healing adds it back empty.
     Reassign(i32),
-    DiskFull(Which),
+    DiskFull(Target),
     /// Bytes per second.
-    DiskSlow(Which, u64),
+    DiskSlow(Target, u64),
     /// Delays outgoing frames by this many milliseconds.
-    Delay(Which, u64),
+    Delay(Target, u64),
     /// Seconds that the wall clock is set ahead.
-    Clock(Which, i64),
+    Clock(Target, i64),
     /// Kills the node and damages one of its files, chosen by this seed.
-    Damage(Which, u64),
+    Damage(Target, u64),
 }
 
 impl Fault {
@@ -62,17 +62,17 @@ impl Fault {
 }
 
 /// A fault and the nodes that it affected.
-pub struct Struck {
+pub struct Injected {
     pub fault: Fault,
     pub nodes: Vec<i32>,
 }
 
-fn find(cluster: &Cluster, topic: &str, which: Which) -> anyhow::Result<i32> {
-    match which {
-        Which::Leader(partition) => cluster.leader(topic, partition),
-        Which::Controller => cluster.active_controller(),
-        Which::Coordinator => cluster.leader(OFFSETS_TOPIC, 0).or_else(|_| cluster.leader(topic, 0)),
-        Which::Follower(partition) => {
+fn find(cluster: &Cluster, topic: &str, target: Target) -> anyhow::Result<i32> {
+    match target {
+        Target::Leader(partition) => cluster.leader(topic, partition),
+        Target::Controller => cluster.active_controller(),
+        Target::Coordinator => cluster.leader(OFFSETS_TOPIC, 0).or_else(|_| cluster.leader(topic, 0)),
+        Target::Follower(partition) => {
             let views = cluster.leaders(topic)?;
             let view = views.iter().find(|v| v.index == partition);
             let follower = view.and_then(|v| v.replicas.iter().copied().find(|id| *id != v.leader));
@@ -82,32 +82,39 @@ fn find(cluster: &Cluster, topic: &str, which: Which) -> anyhow::Result<i32> {
 }
 
 /// Resolves the target, unless that node already has a fault.
-fn well(cluster: &Cluster, topic: &str, which: Which) -> Option<i32> {
+fn healthy_target(cluster: &Cluster, topic: &str, target: Target) -> Option<i32> {
     // Resolving needs a healthy broker.
-    cluster.brokers().into_iter().find(|id| cluster.is_well(*id))?;
-    find(cluster, topic, which).ok().filter(|id| cluster.is_well(*id))
+    cluster.brokers().into_iter().find(|id| cluster.is_healthy(*id))?;
+    find(cluster, topic, target).ok().filter(|id| cluster.is_healthy(*id))
 }
 
 /// Injects `fault` while those in `before` are active. Returns `None` if the target already has a fault, or the machine
 /// does not support this one.
-pub fn strike(cluster: &mut Cluster, topic: &str, fault: &Fault, before: &[Struck]) -> anyhow::Result<Option<Struck>> {
-    let struck = |nodes: Vec<i32>| Ok(Some(Struck { fault: fault.clone(), nodes }));
-    let which = match fault {
-        Fault::KillMany { all } => return struck(kill_many(cluster, *all)?),
-        Fault::RollingRestart => return struck(rolling_restart(cluster, topic, before)?),
+pub fn inject(
+    cluster: &mut Cluster,
+    topic: &str,
+    fault: &Fault,
+    before: &[Injected],
+) -> anyhow::Result<Option<Injected>> {
+    let injected = |nodes: Vec<i32>| Ok(Some(Injected { fault: fault.clone(), nodes }));
+    let target = match fault {
+        Fault::KillMany { all } => return injected(kill_many(cluster, *all)?),
+        Fault::RollingRestart => return injected(rolling_restart(cluster, topic, before)?),
         Fault::Reassign(partition) => {
             shrink(cluster, topic, *partition)?;
-            return struck(Vec::new());
+            return injected(Vec::new());
         }
-        Fault::Kill(which) | Fault::Pause(which) | Fault::Isolate(which) | Fault::Lose(which, _) => *which,
+        Fault::Kill(target) | Fault::Pause(target) | Fault::Isolate(target) | Fault::Lose(target, _) => *target,
         Fault::Cut { from, .. } => *from,
-        Fault::Damage(which, _) => {
-            [topic, OFFSETS_TOPIC].iter().try_for_each(|topic| cluster.wait_in_sync(topic, BACK_LIMIT))?;
-            *which
+        Fault::Damage(target, _) => {
+            [topic, OFFSETS_TOPIC].iter().try_for_each(|topic| cluster.wait_in_sync(topic, RECOVERY_TIMEOUT))?;
+            *target
         }
-        Fault::DiskFull(which) | Fault::DiskSlow(which, _) | Fault::Delay(which, _) | Fault::Clock(which, _) => *which,
+        Fault::DiskFull(target) | Fault::DiskSlow(target, _) | Fault::Delay(target, _) | Fault::Clock(target, _) => {
+            *target
+        }
     };
-    let Some(id) = well(cluster, topic, which) else {
+    let Some(id) = healthy_target(cluster, topic, target) else {
         return Ok(None);
     };
     match fault {
@@ -120,8 +127,8 @@ pub fn strike(cluster: &mut Cluster, topic: &str, fault: &Fault, before: &[Struc
         Fault::Delay(_, millis) => cluster.delay(id, Duration::from_millis(*millis))?,
         Fault::Clock(_, seconds) => cluster.set_clock(id, *seconds)?,
         Fault::DiskSlow(_, rate) => {
-            cluster.slow_disk(id, *rate)?;
-            return Ok(Some(Struck { fault: fault.clone(), nodes: vec![id] }));
+            cluster.throttle_disk(id, *rate)?;
+            return Ok(Some(Injected { fault: fault.clone(), nodes: vec![id] }));
         }
         Fault::Cut { to, plane, both, .. } => {
             let ids = cluster.ids();
@@ -131,11 +138,11 @@ pub fn strike(cluster: &mut Cluster, topic: &str, fault: &Fault, before: &[Struc
             if *both {
                 cluster.cut(other, id, *plane)?;
             }
-            return struck(vec![id, other]);
+            return injected(vec![id, other]);
         }
         Fault::KillMany { .. } | Fault::RollingRestart | Fault::Reassign(_) => {}
     }
-    struck(vec![id])
+    injected(vec![id])
 }
 
 fn damage(cluster: &mut Cluster, id: i32, seed: u64) -> anyhow::Result<()> {
@@ -161,9 +168,9 @@ fn kill_many(cluster: &mut Cluster, all: bool) -> anyhow::Result<Vec<i32>> {
     Ok(ids)
 }
 
-fn rolling_restart(cluster: &mut Cluster, topic: &str, before: &[Struck]) -> anyhow::Result<Vec<i32>> {
-    let held_back = before.iter().any(|struck| struck.fault.may_hold_replicas_back());
-    let ids: Vec<i32> = cluster.ids().into_iter().filter(|id| cluster.is_well(*id)).collect();
+fn rolling_restart(cluster: &mut Cluster, topic: &str, before: &[Injected]) -> anyhow::Result<Vec<i32>> {
+    let held_back = before.iter().any(|injected| injected.fault.may_hold_replicas_back());
+    let ids: Vec<i32> = cluster.ids().into_iter().filter(|id| cluster.is_healthy(*id)).collect();
     let controllers = cluster.controllers();
     if controllers.iter().filter(|id| ids.contains(id)).count() * 2 <= controllers.len() {
         // A node that starts waits for an active controller.
@@ -171,8 +178,8 @@ fn rolling_restart(cluster: &mut Cluster, topic: &str, before: &[Struck]) -> any
     }
     for id in &ids {
         cluster.restart(*id)?;
-        if !held_back && cluster.ids().iter().all(|id| cluster.is_well(*id)) {
-            cluster.wait_in_sync(topic, BACK_LIMIT)?;
+        if !held_back && cluster.ids().iter().all(|id| cluster.is_healthy(*id)) {
+            cluster.wait_in_sync(topic, RECOVERY_TIMEOUT)?;
         }
     }
     Ok(ids)
@@ -190,12 +197,12 @@ fn shrink(cluster: &mut Cluster, topic: &str, partition: i32) -> anyhow::Result<
     let gone =
         if view.leader_epoch % 2 == 0 { Some(leader) } else { view.replicas.iter().copied().find(|r| *r != leader) };
     let rest: Vec<i32> = view.replicas.iter().copied().filter(|r| Some(*r) != gone).collect();
-    change(cluster, topic, partition, &rest)
+    reassign(cluster, topic, partition, &rest)
 }
 
-fn change(cluster: &mut Cluster, topic: &str, partition: i32, replicas: &[i32]) -> anyhow::Result<()> {
+fn reassign(cluster: &mut Cluster, topic: &str, partition: i32, replicas: &[i32]) -> anyhow::Result<()> {
     // The controller may reject this while brokers are down; the round then has no reassignment.
-    let error = cluster.ask(|conn| conn.reassign(topic, partition, Some(replicas)))?;
+    let error = cluster.on_any_broker(|conn| conn.reassign(topic, partition, Some(replicas)))?;
     if error != 0 {
         eprintln!("reassignment of {topic}-{partition} to {replicas:?}: error {error}");
     }
@@ -203,19 +210,19 @@ fn change(cluster: &mut Cluster, topic: &str, partition: i32, replicas: &[i32]) 
 }
 
 /// Undoes all faults: every node runs and is reachable, and every partition has its full assignment.
-pub fn heal(cluster: &mut Cluster, topic: &str, struck: &[Struck]) -> anyhow::Result<()> {
+pub fn heal(cluster: &mut Cluster, topic: &str, injected: &[Injected]) -> anyhow::Result<()> {
     cluster.heal()?;
-    cluster.right_clocks()?;
+    cluster.reset_clocks()?;
     for id in cluster.ids() {
         cluster.resume(id)?;
-        cluster.normal_disk(id)?;
+        cluster.unthrottle_disk(id)?;
     }
     cluster.free_disks()?;
     // Spawn all before waiting, because they may need each other for a quorum.
     let down: Vec<i32> = cluster.ids().into_iter().filter(|id| cluster.pid(*id).is_none()).collect();
     down.iter().try_for_each(|id| cluster.spawn(*id))?;
     down.iter().try_for_each(|id| cluster.wait_up(*id))?;
-    if struck.iter().any(|s| matches!(s.fault, Fault::Reassign(_))) {
+    if injected.iter().any(|s| matches!(s.fault, Fault::Reassign(_))) {
         restore(cluster, topic)?;
     }
     Ok(())
@@ -224,15 +231,15 @@ pub fn heal(cluster: &mut Cluster, topic: &str, struck: &[Struck]) -> anyhow::Re
 /// Assigns every partition to every broker again.
 pub fn restore(cluster: &mut Cluster, topic: &str) -> anyhow::Result<()> {
     let brokers = cluster.brokers();
-    cluster.wait("all replicas assigned", BACK_LIMIT, |cluster| {
+    cluster.wait("all replicas assigned", RECOVERY_TIMEOUT, |cluster| {
         let views = cluster.leaders(topic)?;
-        let busy = cluster.ask(|conn| conn.reassigning())?;
+        let busy = cluster.on_any_broker(|conn| conn.reassigning())?;
         let short: Vec<_> = views.iter().filter(|v| brokers.iter().any(|id| !v.replicas.contains(id))).collect();
         for view in &short {
             if !busy.iter().any(|(name, index)| name == topic && *index == view.index) {
                 let mut replicas = view.replicas.clone();
                 replicas.extend(brokers.iter().filter(|id| !view.replicas.contains(id)));
-                change(cluster, topic, view.index, &replicas)?;
+                reassign(cluster, topic, view.index, &replicas)?;
             }
         }
         Ok(short.is_empty().then_some(()))

@@ -3,29 +3,29 @@
 use std::time::{Duration, Instant};
 
 use super::readers::id_of;
-use crate::checker::{At, Logged};
+use crate::checker::{LogRecord, Position};
 use crate::cluster::Cluster;
 use crate::raw::{Conn, FetchPart, records};
 
 /// Reads every partition of a topic from its leader. `connect` takes a broker id, or −1 for any broker.
-pub fn read_log(connect: impl Fn(i32) -> anyhow::Result<Conn>, topic: &str) -> anyhow::Result<Vec<Logged>> {
-    patiently(|| read_once(&connect, topic))
+pub fn read_log(connect: impl Fn(i32) -> anyhow::Result<Conn>, topic: &str) -> anyhow::Result<Vec<LogRecord>> {
+    with_retries(|| read_once(&connect, topic))
 }
 
 /// A broker may learn of a new leader slightly later than that leader does.
-fn patiently<T>(mut attempt: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
-    const LIMIT: Duration = Duration::from_secs(30);
+fn with_retries<T>(mut attempt: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    const TIMEOUT: Duration = Duration::from_secs(30);
     const PAUSE: Duration = Duration::from_millis(100);
     let begin = Instant::now();
     loop {
         match attempt() {
-            Err(_) if begin.elapsed() < LIMIT => std::thread::sleep(PAUSE),
-            answer => return answer,
+            Err(_) if begin.elapsed() < TIMEOUT => std::thread::sleep(PAUSE),
+            response => return response,
         }
     }
 }
 
-fn read_once(connect: &impl Fn(i32) -> anyhow::Result<Conn>, topic: &str) -> anyhow::Result<Vec<Logged>> {
+fn read_once(connect: &impl Fn(i32) -> anyhow::Result<Conn>, topic: &str) -> anyhow::Result<Vec<LogRecord>> {
     let mut out = Vec::new();
     for view in connect(-1)?.partitions(topic)? {
         let (partition, mut offset) = (view.index, 0);
@@ -38,8 +38,8 @@ fn read_once(connect: &impl Fn(i32) -> anyhow::Result<Conn>, topic: &str) -> any
             anyhow::ensure!(got.error == 0, "fetch {topic}-{partition} at {offset}: error {}", got.error);
             let before = offset;
             for record in records(&got.records)?.into_iter().filter(|r| r.offset >= before) {
-                let at = At { partition, offset: record.offset, id: id_of(&record.value) };
-                out.push(Logged { at, epoch: record.epoch });
+                let at = Position { partition, offset: record.offset, id: id_of(&record.value) };
+                out.push(LogRecord { at, epoch: record.epoch });
                 offset = record.offset + 1;
             }
             anyhow::ensure!(offset > before, "no progress at {offset} of {topic}-{partition}, which ends at {end}");
@@ -55,25 +55,25 @@ pub fn ends(connect: impl Fn(i32) -> anyhow::Result<Conn>, topic: &str) -> anyho
         anyhow::ensure!(error == 0, "ListOffsets for {topic}-{partition}: error {error}");
         Ok(end)
     };
-    patiently(|| connect(-1)?.partitions(topic)?.iter().map(|v| end(v.leader, v.index)).collect())
+    with_retries(|| connect(-1)?.partitions(topic)?.iter().map(|v| end(v.leader, v.index)).collect())
 }
 
 /// Makes each partition's next replica the leader, so that a second read checks other copies.
 pub fn rotate(cluster: &mut Cluster, topic: &str) -> anyhow::Result<()> {
-    const LIMIT: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
     let views = cluster.leaders(topic)?;
     let mut wanted = Vec::new();
     for view in &views {
         let mut replicas = view.replicas.clone();
         let leads = replicas.iter().position(|id| *id == view.leader).unwrap_or(0);
         replicas.rotate_left((leads + 1) % view.replicas.len());
-        let error = cluster.ask(|conn| conn.reassign(topic, view.index, Some(&replicas)))?;
+        let error = cluster.on_any_broker(|conn| conn.reassign(topic, view.index, Some(&replicas)))?;
         anyhow::ensure!(error == 0, "reorder the replicas of {topic}-{}: error {error}", view.index);
         wanted.push(replicas[0]);
     }
-    cluster.wait("the rotated leaders", LIMIT, |cluster| {
+    cluster.wait("the rotated leaders", TIMEOUT, |cluster| {
         // Ignore the error code: partitions that already have their preferred leader return one.
-        cluster.ask(|conn| conn.elect_preferred())?;
+        cluster.on_any_broker(|conn| conn.elect_preferred())?;
         let leaders = cluster.leaders(topic)?;
         Ok(leaders.iter().map(|v| v.leader).eq(wanted.iter().copied()).then_some(()))
     })

@@ -13,14 +13,14 @@ use rdkafka::{Offset, TopicPartitionList};
 use super::Cx;
 use super::context::Finish;
 use super::readers::id_of;
-use super::watchdog::Guarded;
-use crate::checker::{At, Commit, CommitKind, History, Id, Read};
+use super::watchdog::WatchedConsumer;
+use crate::checker::{Commit, CommitKind, History, Id, Position, Read};
 
 const PAUSE: Duration = Duration::from_millis(20);
 const COMMIT_EVERY: Duration = Duration::from_millis(250);
-const BEGIN_LIMIT: Duration = Duration::from_secs(30);
+const FIRST_COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// A member leaves after this many commits and joins again.
-const STAY: u64 = 40;
+const COMMITS_PER_JOIN: u64 = 40;
 
 /// Starts a new read session at each rebalance.
 struct Assignments {
@@ -39,7 +39,7 @@ impl ConsumerContext for Assignments {
             Rebalance::Revoke(list) => format!("revoked {:?}", partitions(list)),
             Rebalance::Error(error) => error.to_string(),
         };
-        self.cx.note(format!("the group's session {session}: {what}"));
+        self.cx.log(format!("the group's session {session}: {what}"));
     }
 }
 
@@ -52,8 +52,8 @@ pub fn member(cx: &Arc<Cx>, n: u32) -> History {
     let mut history = History::default();
     let mut finish = Finish::default();
     while !done(cx, &mut finish) {
-        if let Err(e) = stay(cx, n, &mut history, &mut finish) {
-            cx.complain(format!("group member: {e:#}"));
+        if let Err(e) = consume_until_leave(cx, n, &mut history, &mut finish) {
+            cx.record_error(format!("group member: {e:#}"));
             std::thread::sleep(PAUSE);
         }
     }
@@ -69,25 +69,25 @@ fn done(cx: &Cx, finish: &mut Finish) -> bool {
 /// its offset lookup, and delivers those records when it gets the partition back. A committed offset avoids the lookup.
 pub fn begin(cx: &Arc<Cx>) -> anyhow::Result<History> {
     let mut history = History::default();
-    let consumer = Guarded::new(consumer(cx)?);
+    let consumer = WatchedConsumer::new(consumer(cx)?);
     for partition in 0..cx.load.partitions {
-        let before = At { partition, offset: -1, id: Id { producer: 0, number: 0 } };
+        let before = Position { partition, offset: -1, id: Id { producer: 0, number: 0 } };
         while history
             .commits
             .last()
             .is_none_or(|c: &Commit| (c.partition, c.kind) != (partition, CommitKind::Acknowledged))
         {
-            anyhow::ensure!(cx.since() < BEGIN_LIMIT, "the group's first commit did not succeed");
+            anyhow::ensure!(cx.since() < FIRST_COMMIT_TIMEOUT, "the group's first commit did not succeed");
             history.commits.push(commit(cx, &consumer, before)?);
         }
     }
     Ok(history)
 }
 
-fn join(cx: &Arc<Cx>) -> anyhow::Result<Guarded<Assignments>> {
+fn join(cx: &Arc<Cx>) -> anyhow::Result<WatchedConsumer<Assignments>> {
     let consumer = consumer(cx)?;
     consumer.subscribe(&[&cx.load.topic])?;
-    Ok(Guarded::new(consumer))
+    Ok(WatchedConsumer::new(consumer))
 }
 
 fn consumer(cx: &Arc<Cx>) -> anyhow::Result<BaseConsumer<Assignments>> {
@@ -99,28 +99,28 @@ fn consumer(cx: &Arc<Cx>) -> anyhow::Result<BaseConsumer<Assignments>> {
     Ok(config.create_with_context(context)?)
 }
 
-fn stay(cx: &Arc<Cx>, n: u32, history: &mut History, finish: &mut Finish) -> anyhow::Result<()> {
+fn consume_until_leave(cx: &Arc<Cx>, n: u32, history: &mut History, finish: &mut Finish) -> anyhow::Result<()> {
     let mut consumer = join(cx)?;
     let (mut commits, mut committed) = (0, Instant::now());
-    let mut pending: Option<(u64, At)> = None;
+    let mut pending: Option<(u64, Position)> = None;
     // The last offset by session and partition, for failure diagnosis.
-    let mut places: HashMap<(u64, i32), i64> = HashMap::new();
+    let mut last_offsets: HashMap<(u64, i32), i64> = HashMap::new();
     while !done(cx, finish) {
-        if cx.load.churn && commits > STAY * u64::from(n + 1) {
+        if cx.load.churn && commits > COMMITS_PER_JOIN * u64::from(n + 1) {
             break;
         }
         let polled = consumer.poll(PAUSE);
         if let Some(Err(error)) = &polled {
-            cx.note(format!("group member received an error: {error}"));
+            cx.log(format!("group member received an error: {error}"));
         }
         if let Some(Ok(message)) = polled {
             let id = id_of(message.payload().unwrap_or_default());
-            let at = At { partition: message.partition(), offset: message.offset(), id };
+            let at = Position { partition: message.partition(), offset: message.offset(), id };
             let session = consumer.context().session.load(Ordering::Relaxed);
             if let Some(before) =
-                places.insert((session, at.partition), at.offset).filter(|before| before + 1 != at.offset)
+                last_offsets.insert((session, at.partition), at.offset).filter(|before| before + 1 != at.offset)
             {
-                cx.note(format!("session {session} read {at:?} after offset {before}"));
+                cx.log(format!("session {session} read {at:?} after offset {before}"));
             }
             history.reads.push(Read { session, at, epoch: None });
             cx.group_at.lock().unwrap_or_else(|e| e.into_inner())[at.partition as usize] = at.offset;
@@ -135,15 +135,15 @@ fn stay(cx: &Arc<Cx>, n: u32, history: &mut History, finish: &mut Finish) -> any
             (pending, committed) = (None, Instant::now());
             commits += 1;
         }
-        if consumer.is_locked_up() {
-            cx.note(String::from("replacing a deadlocked group member"));
+        if consumer.is_deadlocked() {
+            cx.log(String::from("replacing a deadlocked group member"));
             break;
         }
     }
     Ok(())
 }
 
-fn commit(cx: &Cx, consumer: &Guarded<Assignments>, at: At) -> anyhow::Result<Commit> {
+fn commit(cx: &Cx, consumer: &WatchedConsumer<Assignments>, at: Position) -> anyhow::Result<Commit> {
     let (partition, offset) = (at.partition, at.offset + 1);
     let mut list = TopicPartitionList::new();
     list.add_partition_offset(&cx.load.topic, partition, Offset::Offset(offset))?;

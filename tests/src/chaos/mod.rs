@@ -15,7 +15,7 @@ mod watchdog;
 
 pub use clients::Running;
 pub use context::{Cx, Load};
-pub use faults::{Fault, Which};
+pub use faults::{Fault, Target};
 pub use final_read::{ends, read_log};
 pub use run::{Chaos, Summary, chaos};
 pub use schedule::{Kind, Schedule, Step};

@@ -9,7 +9,7 @@ use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 
 use super::Cx;
-use crate::checker::{Commit, CommitKind, End, History};
+use crate::checker::{Commit, CommitKind, EndOffset, History};
 use crate::raw::Conn;
 
 const PAUSE: Duration = Duration::from_millis(30);
@@ -20,7 +20,7 @@ const OFFSETS_TOPIC: &str = "__consumer_offsets";
 pub fn ends(cx: &Arc<Cx>, _: u32) -> History {
     let mut history = History::default();
     let mut turn = 0;
-    while !cx.stop_looking.load(Ordering::Relaxed) {
+    while !cx.stop_observing.load(Ordering::Relaxed) {
         std::thread::sleep(PAUSE);
         turn += 1;
         let partition = turn as i32 % cx.load.partitions;
@@ -28,9 +28,9 @@ pub fn ends(cx: &Arc<Cx>, _: u32) -> History {
             continue;
         };
         let begun = cx.now();
-        let answer = cx.connect(leader).and_then(|mut conn| end(cx, &mut conn, partition, epoch));
-        if let Ok(Some(offset)) = answer {
-            history.ends.push(End { partition, epoch, offset, begun, ended: cx.now() });
+        let response = cx.connect(leader).and_then(|mut conn| end(cx, &mut conn, partition, epoch));
+        if let Ok(Some(offset)) = response {
+            history.ends.push(EndOffset { partition, epoch, offset, begun, ended: cx.now() });
         }
     }
     history
@@ -46,8 +46,8 @@ fn end(cx: &Cx, conn: &mut Conn, partition: i32, epoch: i32) -> anyhow::Result<O
     let name = TopicName(StrBytes::from_string(cx.load.topic.clone()));
     let topic = ListOffsetsTopic::default().with_name(name).with_partitions(vec![part]);
     let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic]);
-    let answer = conn.request(VERSION, &request)?;
-    let part = answer.topics.first().and_then(|t| t.partitions.first());
+    let response = conn.request(VERSION, &request)?;
+    let part = response.topics.first().and_then(|t| t.partitions.first());
     Ok(part.filter(|p| p.error_code == 0).map(|p| p.offset))
 }
 
@@ -56,7 +56,7 @@ fn end(cx: &Cx, conn: &mut Conn, partition: i32, epoch: i32) -> anyhow::Result<O
 pub fn commits(cx: &Arc<Cx>, _: u32) -> History {
     let mut history = History::default();
     let mut turn = 0;
-    while !cx.stop_looking.load(Ordering::Relaxed) {
+    while !cx.stop_observing.load(Ordering::Relaxed) {
         std::thread::sleep(PAUSE);
         turn += 1;
         let partition = turn % cx.load.partitions;
@@ -64,9 +64,9 @@ pub fn commits(cx: &Arc<Cx>, _: u32) -> History {
             continue;
         };
         let begun = cx.now();
-        let answer = cx.connect(coordinator).and_then(|mut c| c.committed(&cx.load.group, &cx.load.topic, partition));
+        let response = cx.connect(coordinator).and_then(|mut c| c.committed(&cx.load.group, &cx.load.topic, partition));
         let ended = cx.now();
-        if let Ok((0, offset)) = answer
+        if let Ok((0, offset)) = response
             && self::coordinator(cx) == Some((coordinator, epoch))
         {
             history.commits.push(Commit { partition, offset, kind: CommitKind::Found, begun, ended });

@@ -16,8 +16,8 @@ use crate::raw::{Batch, Conn};
 /// Maximum records in flight per producer.
 const WINDOW: i32 = 1_000;
 /// Longer than any fault, so that a record expires only if something is wrong.
-const MESSAGE_LIMIT: &str = "150000";
-const FLUSH_LIMIT: Duration = Duration::from_secs(160);
+const MESSAGE_TIMEOUT_MS: &str = "150000";
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(160);
 const PAUSE: Duration = Duration::from_millis(20);
 const NOT_ENOUGH_REPLICAS: i16 = 19;
 
@@ -34,7 +34,7 @@ impl rdkafka::ClientContext for Acks {
     fn error(&self, error: rdkafka::error::KafkaError, reason: &str) {
         if error.rdkafka_error_code() == Some(RDKafkaErrorCode::Fatal) {
             self.fatal.store(true, Ordering::Relaxed);
-            self.cx.complain(format!("fatal error of an idempotent producer: {reason}"));
+            self.cx.record_error(format!("fatal error of an idempotent producer: {reason}"));
         }
     }
 }
@@ -56,7 +56,7 @@ impl ProducerContext for Acks {
             Err((error, message)) => {
                 if !self.fatal.load(Ordering::Relaxed) {
                     let partition = message.partition();
-                    self.cx.complain(format!("a record of partition {partition} failed: {error}"));
+                    self.cx.record_error(format!("a record of partition {partition} failed: {error}"));
                 }
             }
         }
@@ -69,7 +69,7 @@ pub fn idempotent(cx: &Arc<Cx>, _: u32) -> History {
     while !cx.stop_producing.load(Ordering::Relaxed) {
         let sends = Sends::default();
         if let Err(e) = one_client(cx, &sends) {
-            cx.complain(format!("idempotent producer: {e:#}"));
+            cx.record_error(format!("idempotent producer: {e:#}"));
         }
         history.sends.append(&mut sends.lock().unwrap_or_else(|e| e.into_inner()));
     }
@@ -80,7 +80,8 @@ fn one_client(cx: &Arc<Cx>, sends: &Sends) -> anyhow::Result<()> {
     let acks = Acks { cx: cx.clone(), sends: sends.clone(), fatal: AtomicBool::new(false) };
     let mut config = cx.client();
     config.set("enable.idempotence", "true").set("acks", "all").set("linger.ms", "2");
-    let producer: BaseProducer<Acks> = config.set("message.timeout.ms", MESSAGE_LIMIT).create_with_context(acks)?;
+    let producer: BaseProducer<Acks> =
+        config.set("message.timeout.ms", MESSAGE_TIMEOUT_MS).create_with_context(acks)?;
     let fatal = || producer.context().fatal.load(Ordering::Relaxed);
     let (number, burst) = (cx.number(), (cx.load.rate * PAUSE.as_millis() as u32 / 1_000).max(1));
     let mut next = 0;
@@ -94,7 +95,7 @@ fn one_client(cx: &Arc<Cx>, sends: &Sends) -> anyhow::Result<()> {
         producer.poll(PAUSE);
     }
     if !fatal() {
-        producer.flush(FLUSH_LIMIT)?;
+        producer.flush(FLUSH_TIMEOUT)?;
     }
     Ok(())
 }
@@ -163,11 +164,11 @@ fn send_once(cx: &Cx, conn: &mut Conn, partitions: &[i32], id: &mut Id) -> Vec<S
         id.number += 1;
     }
     let parts: Vec<(i32, &[u8])> = partitions.iter().copied().zip(batches.iter().map(|b| &b[..])).collect();
-    let answers = conn.produce_all(&cx.load.topic, &parts, -1).unwrap_or_default();
-    for (partition, answer) in answers {
+    let responses = conn.produce_all(&cx.load.topic, &parts, -1).unwrap_or_default();
+    for (partition, response) in responses {
         if let Some(send) = sends.iter_mut().find(|send| send.partition == partition) {
-            send.outcome = match answer.error {
-                0 => Outcome::Acknowledged { offset: Some(answer.base_offset), at: cx.now() },
+            send.outcome = match response.error {
+                0 => Outcome::Acknowledged { offset: Some(response.base_offset), at: cx.now() },
                 NOT_ENOUGH_REPLICAS => Outcome::Failed,
                 _ => Outcome::Unknown,
             };

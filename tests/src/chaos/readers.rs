@@ -9,8 +9,8 @@ use rdkafka::{Offset, TopicPartitionList};
 
 use super::Cx;
 use super::context::Finish;
-use super::watchdog::Guarded;
-use crate::checker::{At, History, Id, Read};
+use super::watchdog::WatchedConsumer;
+use crate::checker::{History, Id, Position, Read};
 use crate::raw::{Conn, FetchPart, records};
 
 const PAUSE: Duration = Duration::from_millis(20);
@@ -47,14 +47,14 @@ pub fn plain(cx: &Arc<Cx>, _: u32) -> History {
     history
 }
 
-fn fetch(cx: &Cx, conn: &mut Conn, partition: i32, offset: i64) -> anyhow::Result<Vec<(At, i32)>> {
+fn fetch(cx: &Cx, conn: &mut Conn, partition: i32, offset: i64) -> anyhow::Result<Vec<(Position, i32)>> {
     const MAX_BYTES: i32 = 1 << 20;
     const WAIT_MS: i32 = 20;
     let part = FetchPart { topic: &cx.load.topic, partition, offset, max_bytes: MAX_BYTES };
     let got = conn.fetch(&part, WAIT_MS)?;
     anyhow::ensure!(got.error == 0, "error {}", got.error);
     let found = records(&got.records)?.into_iter().filter(|r| r.offset >= offset);
-    Ok(found.map(|r| (At { partition, offset: r.offset, id: id_of(&r.value) }, r.epoch)).collect())
+    Ok(found.map(|r| (Position { partition, offset: r.offset, id: id_of(&r.value) }, r.epoch)).collect())
 }
 
 /// Parses a value. An invalid one maps to an id that no producer has.
@@ -66,13 +66,13 @@ pub fn id_of(value: &[u8]) -> Id {
 pub fn assigned(cx: &Arc<Cx>, _: u32) -> History {
     let mut history = History::default();
     if let Err(e) = assigned_to_all(cx, &mut history) {
-        cx.complain(format!("the assigned consumer: {e:#}"));
+        cx.record_error(format!("the assigned consumer: {e:#}"));
     }
     history
 }
 
 /// A consumer of all partitions, starting after the offsets `at`.
-fn assign(cx: &Arc<Cx>, at: &[i64]) -> anyhow::Result<Guarded<DefaultConsumerContext>> {
+fn assign(cx: &Arc<Cx>, at: &[i64]) -> anyhow::Result<WatchedConsumer<DefaultConsumerContext>> {
     let mut config = cx.client();
     // An out-of-range position would be a broker bug, so it must surface as an error.
     config.set("group.id", "unused").set("enable.auto.commit", "false").set("auto.offset.reset", "error");
@@ -82,7 +82,7 @@ fn assign(cx: &Arc<Cx>, at: &[i64]) -> anyhow::Result<Guarded<DefaultConsumerCon
         list.add_partition_offset(&cx.load.topic, partition, Offset::Offset(last + 1))?;
     }
     consumer.assign(&list)?;
-    Ok(Guarded::new(consumer))
+    Ok(WatchedConsumer::new(consumer))
 }
 
 fn assigned_to_all(cx: &Arc<Cx>, history: &mut History) -> anyhow::Result<()> {
@@ -94,17 +94,17 @@ fn assigned_to_all(cx: &Arc<Cx>, history: &mut History) -> anyhow::Result<()> {
         match consumer.poll(PAUSE) {
             Some(Ok(message)) => {
                 let id = id_of(message.payload().unwrap_or_default());
-                let place = At { partition: message.partition(), offset: message.offset(), id };
-                at[place.partition as usize] = place.offset;
-                history.reads.push(Read { session, at: place, epoch: None });
+                let position = Position { partition: message.partition(), offset: message.offset(), id };
+                at[position.partition as usize] = position.offset;
+                history.reads.push(Read { session, at: position, epoch: None });
             }
             Some(Err(e)) if e.rdkafka_error_code() == Some(rdkafka::error::RDKafkaErrorCode::AutoOffsetReset) => {
-                cx.complain(format!("the assigned consumer's offset is out of range: {e}"));
+                cx.record_error(format!("the assigned consumer's offset is out of range: {e}"));
             }
             _ => {}
         }
-        if consumer.is_locked_up() {
-            cx.note(String::from("replacing the deadlocked assigned consumer"));
+        if consumer.is_deadlocked() {
+            cx.log(String::from("replacing the deadlocked assigned consumer"));
             consumer = assign(cx, &at)?;
         }
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::clients::Running;
 use super::context::{Cx, Load};
-use super::faults::{Struck, heal, strike};
+use super::faults::{Injected, heal, inject};
 use super::final_read::{ends, read_log, rotate};
 use super::schedule::{Kind, Schedule, Step};
 use crate::checker::{History, Read, check, report};
@@ -16,8 +16,8 @@ use crate::raw::Conn;
 const TOPIC: &str = "chaos";
 pub const PARTITIONS: i32 = 4;
 /// How long producers may wait for an acknowledgement once all nodes are back.
-const PROGRESS_LIMIT: Duration = Duration::from_secs(60);
-const SYNC_LIMIT: Duration = Duration::from_secs(120);
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
+const SYNC_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The parameters of a run.
 pub struct Chaos {
@@ -43,56 +43,57 @@ pub struct Summary {
 pub fn chaos(chaos: &Chaos) -> anyhow::Result<Summary> {
     eprintln!("=== {}: MILLRACE_CHAOS_SEED={} for {:?}, {:?}", chaos.name, chaos.seed, chaos.length, chaos.kinds);
     let mut cluster = Cluster::start(&chaos.plan)?;
-    let mut story = Story::default();
-    let outcome = faults_and_verdict(chaos, &mut cluster, &mut story);
+    let mut timeline = Timeline::default();
+    let outcome = run_and_check(chaos, &mut cluster, &mut timeline);
     outcome.map_err(|e| {
-        let kept =
-            keep(chaos, &mut cluster, &story, &e).map_or_else(|e| e.to_string(), |dir| dir.display().to_string());
+        let kept = save_logs(chaos, &mut cluster, &timeline, &e)
+            .map_or_else(|e| e.to_string(), |dir| dir.display().to_string());
         anyhow::anyhow!("{} with MILLRACE_CHAOS_SEED={} (logs in {kept}): {e:#}", chaos.name, chaos.seed)
     })
 }
 
 /// A timeline of the run, for failure diagnosis.
 #[derive(Default)]
-struct Story(Vec<String>);
+struct Timeline(Vec<String>);
 
-impl Story {
-    fn tell(&mut self, cx: &Cx, what: String) {
+impl Timeline {
+    fn record(&mut self, cx: &Cx, what: String) {
         let line = format!("{:8.3} {what}", cx.since().as_secs_f64());
         eprintln!("{line}");
         self.0.push(line);
     }
 }
 
-fn faults_and_verdict(chaos: &Chaos, cluster: &mut Cluster, story: &mut Story) -> anyhow::Result<Summary> {
+fn run_and_check(chaos: &Chaos, cluster: &mut Cluster, timeline: &mut Timeline) -> anyhow::Result<Summary> {
     // The final read needs every record, so disable retention.
     cluster.create_topic(TOPIC, PARTITIONS, 3, &[("min.insync.replicas", "2"), ("retention.ms", "-1")])?;
     let addrs: BTreeMap<_, _> = cluster.brokers().into_iter().map(|id| (id, cluster.addr(id))).collect();
     let cx = Cx::new(&Load::new(TOPIC, PARTITIONS), addrs);
     let running = Running::start(&cx);
-    let worked = rounds(chaos, cluster, story, &running);
+    let worked = rounds(chaos, cluster, timeline, &running);
     // Stop the clients even after a failure. A failed run's history is not checked.
     let finished = running.finish(|| match &worked {
-        Ok(_) => ends(|id| reach(cluster, id), TOPIC),
+        Ok(_) => ends(|id| connect(cluster, id), TOPIC),
         Err(_) => Ok(vec![-1; PARTITIONS as usize]),
     });
     let (rounds, slowest) = worked?;
     let mut history = finished?;
-    history.log = read_log(|id| reach(cluster, id), TOPIC)?;
+    history.log = read_log(|id| connect(cluster, id), TOPIC)?;
     second_read(cluster, &cx, &mut history)?;
     let violations = check(&history);
     anyhow::ensure!(violations.is_empty(), "{} violations\n{}", violations.len(), report(&violations));
-    let complaints = cx.complaints.lock().unwrap_or_else(|e| e.into_inner()).clone();
-    anyhow::ensure!(complaints.is_empty(), "client errors:\n{}", complaints.join("\n"));
-    let mut alarms = cluster.alarms();
+    let client_errors = cx.client_errors.lock().unwrap_or_else(|e| e.into_inner()).clone();
+    anyhow::ensure!(client_errors.is_empty(), "client errors:\n{}", client_errors.join("\n"));
+    let mut logged_errors = cluster.logged_errors();
     if chaos.kinds.contains(&Kind::DiskFull) {
         const EXPECTED: [&str; 4] = ["disk full", "no space left", "No space left", "os error 28"];
-        alarms.retain(|line| !EXPECTED.iter().any(|part| line.contains(part)));
+        logged_errors.retain(|line| !EXPECTED.iter().any(|part| line.contains(part)));
     }
     if chaos.kinds.contains(&Kind::Damage) {
-        alarms.retain(|line| !["Check the disk", "Waiting for the other controllers"].iter().any(|p| line.contains(p)));
+        logged_errors
+            .retain(|line| !["Check the disk", "Waiting for the other controllers"].iter().any(|p| line.contains(p)));
     }
-    anyhow::ensure!(alarms.is_empty(), "nodes logged errors:\n{}", alarms.join("\n"));
+    anyhow::ensure!(logged_errors.is_empty(), "nodes logged errors:\n{}", logged_errors.join("\n"));
     Ok(Summary {
         rounds,
         slowest,
@@ -104,14 +105,14 @@ fn faults_and_verdict(chaos: &Chaos, cluster: &mut Cluster, story: &mut Story) -
 }
 
 /// Connects to broker `id`, or to any broker for −1.
-fn reach(cluster: &Cluster, id: i32) -> anyhow::Result<Conn> {
+fn connect(cluster: &Cluster, id: i32) -> anyhow::Result<Conn> {
     cluster.connect(if id < 0 { cluster.brokers()[0] } else { id })
 }
 
 /// Reads the log again from other replicas, as one more read session.
 fn second_read(cluster: &mut Cluster, cx: &Cx, history: &mut History) -> anyhow::Result<()> {
     rotate(cluster, TOPIC)?;
-    let again = read_log(|id| reach(cluster, id), TOPIC)?;
+    let again = read_log(|id| connect(cluster, id), TOPIC)?;
     anyhow::ensure!(
         again.len() == history.log.len(),
         "one replica has {} records and another {}",
@@ -126,59 +127,59 @@ fn second_read(cluster: &mut Cluster, cx: &Cx, history: &mut History) -> anyhow:
 fn rounds(
     chaos: &Chaos,
     cluster: &mut Cluster,
-    story: &mut Story,
+    timeline: &mut Timeline,
     running: &Running,
 ) -> anyhow::Result<(usize, Duration)> {
     let begin = Instant::now();
     let cx = &running.cx;
-    let (mut count, mut slowest) = (0, running.wait_progress(PROGRESS_LIMIT)?);
+    let (mut count, mut slowest) = (0, running.wait_progress(PROGRESS_TIMEOUT)?);
     for step in Schedule::new(chaos.seed, &chaos.kinds, PARTITIONS) {
         if begin.elapsed() > chaos.length {
             break;
         }
-        let struck = round(cluster, story, cx, &step)?;
-        story.tell(cx, format!("round {count}: heal"));
-        heal(cluster, TOPIC, &struck)?;
-        let waited = running.wait_progress(PROGRESS_LIMIT).map_err(|e| e.context(cluster.logs()))?;
+        let injected = round(cluster, timeline, cx, &step)?;
+        timeline.record(cx, format!("round {count}: heal"));
+        heal(cluster, TOPIC, &injected)?;
+        let waited = running.wait_progress(PROGRESS_TIMEOUT).map_err(|e| e.context(cluster.logs()))?;
         slowest = slowest.max(waited);
         if step.settle {
-            cluster.wait_in_sync(TOPIC, SYNC_LIMIT)?;
+            cluster.wait_in_sync(TOPIC, SYNC_TIMEOUT)?;
         }
         let acknowledged = cx.acknowledged.load(std::sync::atomic::Ordering::Relaxed);
-        story.tell(cx, format!("round {count}: recovered after {waited:?}, {acknowledged} acknowledged"));
+        timeline.record(cx, format!("round {count}: recovered after {waited:?}, {acknowledged} acknowledged"));
         count += 1;
         std::thread::sleep(step.rest);
     }
-    cluster.wait_whole(SYNC_LIMIT)?;
-    cluster.wait_in_sync(TOPIC, SYNC_LIMIT)?;
+    cluster.wait_formed(SYNC_TIMEOUT)?;
+    cluster.wait_in_sync(TOPIC, SYNC_TIMEOUT)?;
     Ok((count, slowest))
 }
 
-fn round(cluster: &mut Cluster, story: &mut Story, cx: &Cx, step: &Step) -> anyhow::Result<Vec<Struck>> {
-    let mut struck = Vec::new();
+fn round(cluster: &mut Cluster, timeline: &mut Timeline, cx: &Cx, step: &Step) -> anyhow::Result<Vec<Injected>> {
+    let mut injected = Vec::new();
     for fault in std::iter::once(&step.first).chain(&step.second) {
-        match strike(cluster, TOPIC, fault, &struck)? {
-            Some(met) => {
-                story.tell(cx, format!("{fault:?} injected into {:?} for {:?}", met.nodes, step.hold));
-                struck.push(met);
+        match inject(cluster, TOPIC, fault, &injected)? {
+            Some(done) => {
+                timeline.record(cx, format!("{fault:?} injected into {:?} for {:?}", done.nodes, step.hold));
+                injected.push(done);
             }
-            None => story.tell(cx, format!("{fault:?} skipped")),
+            None => timeline.record(cx, format!("{fault:?} skipped")),
         }
         std::thread::sleep(step.hold);
     }
-    Ok(struck)
+    Ok(injected)
 }
 
 /// Copies the logs and the timeline out of the cluster's temporary directory.
-fn keep(
+fn save_logs(
     chaos: &Chaos,
     cluster: &mut Cluster,
-    story: &Story,
+    timeline: &Timeline,
     error: &anyhow::Error,
 ) -> anyhow::Result<std::path::PathBuf> {
     let dir = std::env::temp_dir().join(format!("millrace-chaos-{}-{}", chaos.name, chaos.seed));
     fs::create_dir_all(&dir)?;
-    fs::write(dir.join("story.txt"), format!("{}\n\n{error:#}\n", story.0.join("\n")))?;
+    fs::write(dir.join("story.txt"), format!("{}\n\n{error:#}\n", timeline.0.join("\n")))?;
     for id in cluster.ids() {
         let from = cluster.spec(id).dir.path().to_owned();
         for name in ["stdout.log", "stderr.log"] {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use super::faults::{Fault, Which};
+use super::faults::{Fault, Target};
 use crate::cluster::Plane;
 
 /// A class of faults.
@@ -13,7 +13,7 @@ use crate::cluster::Plane;
 pub enum Kind {
     Kill,
     /// Two or all nodes at once.
-    Massacre,
+    KillMany,
     Pause,
     Isolate,
     Cut,
@@ -30,7 +30,7 @@ pub enum Kind {
 impl Kind {
     pub const ALL: [(&'static str, Kind); 13] = [
         ("kill", Kind::Kill),
-        ("massacre", Kind::Massacre),
+        ("massacre", Kind::KillMany),
         ("pause", Kind::Pause),
         ("isolate", Kind::Isolate),
         ("cut", Kind::Cut),
@@ -88,41 +88,41 @@ impl Schedule {
         self.left.swap_remove(at)
     }
 
-    fn which(&mut self) -> Which {
+    fn target(&mut self) -> Target {
         let partition = self.rng.random_range(0..self.partitions);
         match self.rng.random_range(0..6) {
-            0 | 1 => Which::Leader(partition),
-            2 | 3 => Which::Controller,
-            4 => Which::Coordinator,
-            _ => Which::Follower(partition),
+            0 | 1 => Target::Leader(partition),
+            2 | 3 => Target::Controller,
+            4 => Target::Coordinator,
+            _ => Target::Follower(partition),
         }
     }
 
     fn fault(&mut self, kind: Kind) -> Fault {
-        const MOST_PERCENT: u32 = 25;
-        let which = self.which();
+        const MAX_PERCENT: u32 = 25;
+        let target = self.target();
         match kind {
-            Kind::Kill => Fault::Kill(which),
-            Kind::Massacre => Fault::KillMany { all: self.rng.random_bool(0.5) },
-            Kind::Pause => Fault::Pause(which),
-            Kind::Isolate => Fault::Isolate(which),
+            Kind::Kill => Fault::Kill(target),
+            Kind::KillMany => Fault::KillMany { all: self.rng.random_bool(0.5) },
+            Kind::Pause => Fault::Pause(target),
+            Kind::Isolate => Fault::Isolate(target),
             Kind::Cut => {
                 let planes = [Plane::All, Plane::Brokers, Plane::Controllers];
                 let plane = planes[self.rng.random_range(0..planes.len())];
-                Fault::Cut { from: which, to: self.rng.random_range(0..8), plane, both: self.rng.random_bool(0.5) }
+                Fault::Cut { from: target, to: self.rng.random_range(0..8), plane, both: self.rng.random_bool(0.5) }
             }
-            Kind::Lose => Fault::Lose(which, self.rng.random_range(1..=MOST_PERCENT)),
+            Kind::Lose => Fault::Lose(target, self.rng.random_range(1..=MAX_PERCENT)),
             Kind::Restart => Fault::RollingRestart,
             Kind::Reassign => Fault::Reassign(self.rng.random_range(0..self.partitions)),
-            Kind::DiskFull => Fault::DiskFull(which),
-            Kind::DiskSlow => Fault::DiskSlow(which, 1 << self.rng.random_range(16..21)),
-            Kind::Delay => Fault::Delay(which, 1 << self.rng.random_range(1..10)),
-            Kind::Damage => Fault::Damage(which, self.rng.random()),
+            Kind::DiskFull => Fault::DiskFull(target),
+            Kind::DiskSlow => Fault::DiskSlow(target, 1 << self.rng.random_range(16..21)),
+            Kind::Delay => Fault::Delay(target, 1 << self.rng.random_range(1..10)),
+            Kind::Damage => Fault::Damage(target, self.rng.random()),
             Kind::Clock => {
                 // Step back less than an hour, or `message.timestamp.after.max.ms` would reject the clients'
                 // timestamps.
                 const STEPS: [i64; 6] = [2, 90, 4_000, 90_000, -90, -3_000];
-                Fault::Clock(which, STEPS[self.rng.random_range(0..STEPS.len())])
+                Fault::Clock(target, STEPS[self.rng.random_range(0..STEPS.len())])
             }
         }
     }

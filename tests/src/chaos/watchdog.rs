@@ -12,19 +12,19 @@ use rdkafka::consumer::{BaseConsumer, Consumer, ConsumerContext};
 use rdkafka::message::BorrowedMessage;
 
 /// A consumer that reads nothing for this long is probed.
-const SILENCE: Duration = Duration::from_secs(10);
+const IDLE: Duration = Duration::from_secs(10);
 /// Timeouts of the probe's metadata request, and of any call.
-const ASK_LIMIT: Duration = Duration::from_secs(2);
-const CALL_LIMIT: Duration = Duration::from_secs(20);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 
-pub struct Guarded<C: ConsumerContext + 'static> {
+pub struct WatchedConsumer<C: ConsumerContext + 'static> {
     consumer: Option<Arc<BaseConsumer<C>>>,
-    heard: Instant,
+    last_read: Instant,
 }
 
-impl<C: ConsumerContext + 'static> Guarded<C> {
-    pub fn new(consumer: BaseConsumer<C>) -> Guarded<C> {
-        Guarded { consumer: Some(Arc::new(consumer)), heard: Instant::now() }
+impl<C: ConsumerContext + 'static> WatchedConsumer<C> {
+    pub fn new(consumer: BaseConsumer<C>) -> WatchedConsumer<C> {
+        WatchedConsumer { consumer: Some(Arc::new(consumer)), last_read: Instant::now() }
     }
 
     fn consumer(&self) -> &Arc<BaseConsumer<C>> {
@@ -35,41 +35,41 @@ impl<C: ConsumerContext + 'static> Guarded<C> {
         self.consumer().client().context()
     }
 
-    pub fn poll(&mut self, limit: Duration) -> Option<rdkafka::error::KafkaResult<BorrowedMessage<'_>>> {
-        let polled = self.consumer.as_ref()?.poll(limit);
+    pub fn poll(&mut self, timeout: Duration) -> Option<rdkafka::error::KafkaResult<BorrowedMessage<'_>>> {
+        let polled = self.consumer.as_ref()?.poll(timeout);
         if matches!(polled, Some(Ok(_))) {
-            self.heard = Instant::now();
+            self.last_read = Instant::now();
         }
         polled
     }
 
     /// Whether the consumer is idle because librdkafka has deadlocked.
-    pub fn is_locked_up(&mut self) -> bool {
-        if self.heard.elapsed() < SILENCE {
+    pub fn is_deadlocked(&mut self) -> bool {
+        if self.last_read.elapsed() < IDLE {
             return false;
         }
-        self.heard = Instant::now();
-        self.call(|consumer| drop(consumer.fetch_metadata(None, ASK_LIMIT))).is_none()
+        self.last_read = Instant::now();
+        self.call(|consumer| drop(consumer.fetch_metadata(None, PROBE_TIMEOUT))).is_none()
     }
 
     /// Runs a call that may hang. Returns `None` on timeout.
     pub fn call<T: Send + 'static>(&self, work: impl FnOnce(&BaseConsumer<C>) -> T + Send + 'static) -> Option<T> {
         let consumer = self.consumer().clone();
-        within_limit(move || work(&consumer))
+        with_timeout(move || work(&consumer))
     }
 }
 
-impl<C: ConsumerContext + 'static> Drop for Guarded<C> {
+impl<C: ConsumerContext + 'static> Drop for WatchedConsumer<C> {
     /// Closing leaves the group, which never completes in a deadlocked consumer.
     fn drop(&mut self) {
         let consumer = self.consumer.take();
-        within_limit(move || drop(consumer));
+        with_timeout(move || drop(consumer));
     }
 }
 
-fn within_limit<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+fn with_timeout<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     let (done, result) = channel();
     // The receiver is gone after a timeout.
     std::thread::spawn(move || done.send(work()).ok());
-    result.recv_timeout(CALL_LIMIT).ok()
+    result.recv_timeout(CALL_TIMEOUT).ok()
 }

@@ -11,7 +11,7 @@ pub fn commits(all: &[Commit], out: &mut Vec<Violation>) {
     for list in partitions.values_mut() {
         list.sort_by_key(|c| c.begun);
         backward(list, out);
-        from_nowhere(list, out);
+        phantoms(list, out);
     }
 }
 
@@ -28,17 +28,17 @@ fn backward(list: &[Commit], out: &mut Vec<Violation>) {
         }
         let counts = matches!(commit.kind, CommitKind::Acknowledged | CommitKind::Found);
         if let Some(before) = largest.filter(|l| counts && commit.offset < l.offset) {
-            out.push(Violation::CommitWentBack { before, after: *commit });
+            out.push(Violation::CommitRegressed { before, after: *commit });
         }
     }
 }
 
-fn from_nowhere(list: &[Commit], out: &mut Vec<Violation>) {
+fn phantoms(list: &[Commit], out: &mut Vec<Violation>) {
     for found in list.iter().filter(|c| c.kind == CommitKind::Found && c.offset >= 0) {
         let tried = |c: &&Commit| matches!(c.kind, CommitKind::Acknowledged | CommitKind::Unknown);
         let known = list.iter().filter(tried).any(|c| c.offset == found.offset && c.begun < found.ended);
         if !known {
-            out.push(Violation::CommitFromNowhere(*found));
+            out.push(Violation::PhantomCommit(*found));
         }
     }
 }

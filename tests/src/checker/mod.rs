@@ -11,7 +11,7 @@ pub use records::check;
 pub use violation::{Violation, report};
 
 /// Nanoseconds since the start of the test.
-pub type Moment = u64;
+pub type Nanos = u64;
 
 /// Identifies a record. Its value encodes both numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,7 +33,7 @@ impl Id {
 
 /// A record and its position in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct At {
+pub struct Position {
     pub partition: i32,
     pub offset: i64,
     pub id: Id,
@@ -43,7 +43,7 @@ pub struct At {
 pub struct Send {
     pub id: Id,
     pub partition: i32,
-    pub begun: Moment,
+    pub begun: Nanos,
     pub outcome: Outcome,
     /// The client may have retried, so the acknowledgement may come from a later leader than the one that wrote the
     /// record.
@@ -55,7 +55,7 @@ pub enum Outcome {
     /// The offset is missing if the client inferred success from a later batch's response.
     Acknowledged {
         offset: Option<i64>,
-        at: Moment,
+        at: Nanos,
     },
     Failed,
     Unknown,
@@ -66,20 +66,20 @@ pub enum Outcome {
 pub struct Read {
     /// One uninterrupted pass over a partition. Unique across readers.
     pub session: u64,
-    pub at: At,
+    pub at: Position,
     /// The leader epoch of the batch, if the reader sees batches.
     pub epoch: Option<i32>,
 }
 
 /// A partition's end offset as reported by its leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct End {
+pub struct EndOffset {
     pub partition: i32,
     /// The leader epoch in the request.
     pub epoch: i32,
     pub offset: i64,
-    pub begun: Moment,
-    pub ended: Moment,
+    pub begun: Nanos,
+    pub ended: Nanos,
 }
 
 /// An offset that the group committed or fetched.
@@ -89,8 +89,8 @@ pub struct Commit {
     /// −1 if none was found.
     pub offset: i64,
     pub kind: CommitKind,
-    pub begun: Moment,
-    pub ended: Moment,
+    pub begun: Nanos,
+    pub ended: Nanos,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,8 +102,8 @@ pub enum CommitKind {
 
 /// A record of the final read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Logged {
-    pub at: At,
+pub struct LogRecord {
+    pub at: Position,
     pub epoch: i32,
 }
 
@@ -113,10 +113,10 @@ pub struct History {
     pub sends: Vec<Send>,
     /// In order within each session.
     pub reads: Vec<Read>,
-    pub ends: Vec<End>,
+    pub ends: Vec<EndOffset>,
     pub commits: Vec<Commit>,
     /// Each partition in reading order.
-    pub log: Vec<Logged>,
+    pub log: Vec<LogRecord>,
 }
 
 impl History {

@@ -4,29 +4,29 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 
 use super::commits::commits;
-use super::{At, End, History, Id, Logged, Moment, Outcome, Read, Send, Violation};
+use super::{EndOffset, History, Id, LogRecord, Nanos, Outcome, Position, Read, Send, Violation};
 
 /// All violations of a history.
 pub fn check(history: &History) -> Vec<Violation> {
     let mut out = Vec::new();
     let sends: BTreeMap<Id, &Send> = history.sends.iter().map(|s| (s.id, s)).collect();
-    let places = log(history, &sends, &mut out);
-    acknowledged(history, &places, &mut out);
+    let positions = log(history, &sends, &mut out);
+    acknowledged(history, &positions, &mut out);
     conflicts(history, &mut out);
     reads(history, &sends, &mut out);
-    ends(history, &places, &mut out);
+    ends(history, &positions, &mut out);
     commits(&history.commits, &mut out);
     out
 }
 
 /// Upper bound on the time from a leader's election to the first acknowledged record of its epoch.
-const HAND_OVER: Moment = 2_000_000_000;
+const HANDOVER: Nanos = 2_000_000_000;
 
 /// Checks the log alone, and returns each record's position.
-fn log(history: &History, sends: &BTreeMap<Id, &Send>, out: &mut Vec<Violation>) -> BTreeMap<Id, Logged> {
-    let mut places = BTreeMap::new();
-    let mut previous: BTreeMap<i32, Logged> = BTreeMap::new();
-    let mut newest: BTreeMap<(i32, u32), At> = BTreeMap::new();
+fn log(history: &History, sends: &BTreeMap<Id, &Send>, out: &mut Vec<Violation>) -> BTreeMap<Id, LogRecord> {
+    let mut positions = BTreeMap::new();
+    let mut previous: BTreeMap<i32, LogRecord> = BTreeMap::new();
+    let mut newest: BTreeMap<(i32, u32), Position> = BTreeMap::new();
     for logged in &history.log {
         let at = logged.at;
         let before = previous.insert(at.partition, *logged);
@@ -35,18 +35,18 @@ fn log(history: &History, sends: &BTreeMap<Id, &Send>, out: &mut Vec<Violation>)
             out.push(Violation::Gap { partition: at.partition, expected, found: at.offset });
         }
         if let Some(before) = before.filter(|b| b.epoch > logged.epoch) {
-            out.push(Violation::EpochWentBack { before, after: *logged });
+            out.push(Violation::EpochRegressed { before, after: *logged });
         }
         if sends.get(&at.id).is_none_or(|s| s.outcome == Outcome::Failed) {
             out.push(Violation::Phantom(at));
         }
-        match places.entry(at.id) {
+        match positions.entry(at.id) {
             Entry::Occupied(first) => {
-                let first: &Logged = first.get();
-                out.push(Violation::Twice { first: first.at, second: at });
+                let first: &LogRecord = first.get();
+                out.push(Violation::Duplicate { first: first.at, second: at });
             }
-            Entry::Vacant(place) => {
-                place.insert(*logged);
+            Entry::Vacant(entry) => {
+                entry.insert(*logged);
             }
         }
         if let Some(before) = newest.insert((at.partition, at.id.producer), at)
@@ -55,22 +55,24 @@ fn log(history: &History, sends: &BTreeMap<Id, &Send>, out: &mut Vec<Violation>)
             out.push(Violation::OutOfOrder { before, after: at });
         }
     }
-    places
+    positions
 }
 
 /// The position that the producer received in the acknowledgement, if any.
-fn place_of(send: &Send) -> Option<At> {
+fn acknowledged_position(send: &Send) -> Option<Position> {
     match send.outcome {
-        Outcome::Acknowledged { offset, .. } => Some(At { partition: send.partition, offset: offset?, id: send.id }),
+        Outcome::Acknowledged { offset, .. } => {
+            Some(Position { partition: send.partition, offset: offset?, id: send.id })
+        }
         Outcome::Failed | Outcome::Unknown => None,
     }
 }
 
-fn acknowledged(history: &History, places: &BTreeMap<Id, Logged>, out: &mut Vec<Violation>) {
+fn acknowledged(history: &History, positions: &BTreeMap<Id, LogRecord>, out: &mut Vec<Violation>) {
     for send in &history.sends {
         let Outcome::Acknowledged { offset, .. } = send.outcome else { continue };
-        let found = places.get(&send.id).map(|logged| logged.at);
-        let expected = At { partition: send.partition, offset: offset.unwrap_or(-1), id: send.id };
+        let found = positions.get(&send.id).map(|logged| logged.at);
+        let expected = Position { partition: send.partition, offset: offset.unwrap_or(-1), id: send.id };
         match found {
             None => out.push(Violation::Lost(expected)),
             Some(found) if found.partition != send.partition || offset.is_some_and(|offset| offset != found.offset) => {
@@ -85,7 +87,7 @@ fn acknowledged(history: &History, places: &BTreeMap<Id, Logged>, out: &mut Vec<
 fn conflicts(history: &History, out: &mut Vec<Violation>) {
     let mut values: HashMap<(i32, i64), Id> = HashMap::new();
     let log = history.log.iter().map(|l| l.at);
-    let acknowledged = history.sends.iter().filter_map(place_of);
+    let acknowledged = history.sends.iter().filter_map(acknowledged_position);
     for at in log.chain(acknowledged).chain(history.reads.iter().map(|r| r.at)) {
         let known = *values.entry((at.partition, at.offset)).or_insert(at.id);
         if known != at.id {
@@ -109,14 +111,14 @@ fn reads(history: &History, sends: &BTreeMap<Id, &Send>, out: &mut Vec<Violation
     for read in &history.reads {
         let at = read.at;
         if by_offset.get(&(at.partition, at.offset)) != Some(&at.id) {
-            out.push(Violation::ReadAndGone(*read));
+            out.push(Violation::ReadNotInLog(*read));
         }
         if sends.get(&at.id).is_none_or(|s| s.outcome == Outcome::Failed) {
             out.push(Violation::Phantom(at));
         }
         if let Some(before) = newest.insert((read.session, at.partition), *read) {
             if at.offset <= before.at.offset {
-                out.push(Violation::WentBack { before, after: *read });
+                out.push(Violation::ReadRegressed { before, after: *read });
             } else if at.offset > before.at.offset + 1 {
                 out.push(Violation::Skipped { before, after: *read });
             }
@@ -126,25 +128,25 @@ fn reads(history: &History, sends: &BTreeMap<Id, &Send>, out: &mut Vec<Violation
 
 /// An acknowledged record of a partition.
 struct Ack {
-    moment: Moment,
-    at: At,
+    time: Nanos,
+    at: Position,
     epoch: i32,
     resent: bool,
 }
 
-fn ends(history: &History, places: &BTreeMap<Id, Logged>, out: &mut Vec<Violation>) {
+fn ends(history: &History, positions: &BTreeMap<Id, LogRecord>, out: &mut Vec<Violation>) {
     let mut acks: BTreeMap<i32, Vec<Ack>> = BTreeMap::new();
     for send in &history.sends {
-        if let Outcome::Acknowledged { at: moment, .. } = send.outcome
-            && let Some(Logged { at, epoch }) = places.get(&send.id).copied()
+        if let Outcome::Acknowledged { at: time, .. } = send.outcome
+            && let Some(LogRecord { at, epoch }) = positions.get(&send.id).copied()
         {
-            acks.entry(send.partition).or_default().push(Ack { moment, at, epoch, resent: send.resent });
+            acks.entry(send.partition).or_default().push(Ack { time, at, epoch, resent: send.resent });
         }
     }
-    acks.values_mut().for_each(|list| list.sort_by_key(|ack| ack.moment));
-    let mut questions: BTreeMap<i32, Vec<End>> = BTreeMap::new();
-    history.ends.iter().for_each(|end| questions.entry(end.partition).or_default().push(*end));
-    for (partition, mut list) in questions {
+    acks.values_mut().for_each(|list| list.sort_by_key(|ack| ack.time));
+    let mut queries: BTreeMap<i32, Vec<EndOffset>> = BTreeMap::new();
+    history.ends.iter().for_each(|end| queries.entry(end.partition).or_default().push(*end));
+    for (partition, mut list) in queries {
         list.sort_by_key(|end| end.begun);
         stale(&list, acks.get(&partition).map_or(&[], Vec::as_slice), out);
         backward(&list, out);
@@ -154,11 +156,11 @@ fn ends(history: &History, places: &BTreeMap<Id, Logged>, out: &mut Vec<Violatio
 /// `acks` is sorted by time. After a producer retry, the next leader may acknowledge a record that its predecessor
 /// wrote. A retried record acknowledged shortly before or after the first record of a newer epoch therefore does not
 /// constrain the older leader.
-fn stale(list: &[End], acks: &[Ack], out: &mut Vec<Violation>) {
+fn stale(list: &[EndOffset], acks: &[Ack], out: &mut Vec<Violation>) {
     for end in list {
-        let succeeded = acks.iter().find(|ack| ack.epoch > end.epoch).map_or(u64::MAX, |ack| ack.moment);
-        let binds = |ack: &&Ack| ack.epoch <= end.epoch && (!ack.resent || ack.moment + HAND_OVER <= succeeded);
-        let known = acks.iter().take_while(|ack| ack.moment < end.begun).filter(binds);
+        let succeeded = acks.iter().find(|ack| ack.epoch > end.epoch).map_or(u64::MAX, |ack| ack.time);
+        let binds = |ack: &&Ack| ack.epoch <= end.epoch && (!ack.resent || ack.time + HANDOVER <= succeeded);
+        let known = acks.iter().take_while(|ack| ack.time < end.begun).filter(binds);
         let newest = known.map(|ack| ack.at).max_by_key(|at| at.offset);
         if let Some(acknowledged) = newest.filter(|at| end.offset <= at.offset) {
             out.push(Violation::StaleEnd { end: *end, acknowledged });
@@ -166,11 +168,11 @@ fn stale(list: &[End], acks: &[Ack], out: &mut Vec<Violation>) {
     }
 }
 
-fn backward(list: &[End], out: &mut Vec<Violation>) {
-    let mut by_finish: Vec<&End> = list.iter().collect();
+fn backward(list: &[EndOffset], out: &mut Vec<Violation>) {
+    let mut by_finish: Vec<&EndOffset> = list.iter().collect();
     by_finish.sort_by_key(|end| end.ended);
     let mut finished = 0;
-    let mut largest: BTreeMap<i32, End> = BTreeMap::new();
+    let mut largest: BTreeMap<i32, EndOffset> = BTreeMap::new();
     for end in list {
         while let Some(earlier) = by_finish.get(finished).filter(|e| e.ended < end.begun) {
             let top = largest.entry(earlier.epoch).or_insert(**earlier);
@@ -181,7 +183,7 @@ fn backward(list: &[End], out: &mut Vec<Violation>) {
         }
         let newest = largest.range(..=end.epoch).map(|(_, e)| *e).max_by_key(|e| e.offset);
         if let Some(before) = newest.filter(|e| end.offset < e.offset) {
-            out.push(Violation::EndWentBack { before, after: *end });
+            out.push(Violation::EndRegressed { before, after: *end });
         }
     }
 }

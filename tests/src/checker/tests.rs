@@ -8,10 +8,10 @@ const PRODUCERS: u32 = 3;
 const PARTITIONS: i32 = 2;
 const NUMBERS: u64 = 8;
 /// Nanoseconds between two sends.
-const STEP: Moment = 10;
+const STEP: Nanos = 10;
 
 /// Three producers, two partitions, a leader change halfway, and a send of each outcome.
-fn good() -> History {
+fn valid_history() -> History {
     let mut h = History::default();
     let mut next = [0i64; PARTITIONS as usize];
     let mut now = 0;
@@ -19,15 +19,15 @@ fn good() -> History {
         for producer in 0..PRODUCERS {
             let partition = (number % PARTITIONS as u64) as i32;
             let id = Id { producer, number };
-            let at = At { partition, offset: next[partition as usize], id };
+            let at = Position { partition, offset: next[partition as usize], id };
             next[partition as usize] += 1;
             now += STEP;
             let outcome = Outcome::Acknowledged { offset: Some(at.offset), at: now + 2 };
             h.sends.push(Send { id, partition, begun: now, outcome, resent: false });
             let epoch = if number < NUMBERS / 2 { 4 } else { 5 };
-            h.log.push(Logged { at, epoch });
+            h.log.push(LogRecord { at, epoch });
             h.reads.push(Read { session: at.partition as u64, at, epoch: Some(epoch) });
-            h.ends.push(End { partition, epoch, offset: at.offset + 1, begun: now + 3, ended: now + 4 });
+            h.ends.push(EndOffset { partition, epoch, offset: at.offset + 1, begun: now + 3, ended: now + 4 });
             let commit = |kind, begun| Commit { partition, offset: at.offset + 1, kind, begun, ended: begun + 1 };
             h.commits.push(commit(CommitKind::Acknowledged, now + 5));
             h.commits.push(commit(CommitKind::Found, now + 7));
@@ -43,17 +43,17 @@ fn good() -> History {
     h.sends.push(send(100, Outcome::Failed));
     h.sends.push(send(101, Outcome::Unknown));
     h.sends.push(send(102, Outcome::Unknown));
-    let at = At { partition: 0, offset: next[0], id: Id { producer: 0, number: 101 } };
-    h.log.push(Logged { at, epoch: 5 });
+    let at = Position { partition: 0, offset: next[0], id: Id { producer: 0, number: 101 } };
+    h.log.push(LogRecord { at, epoch: 5 });
     // A stale leader.
-    h.ends.push(End { partition: 0, epoch: 4, offset: 6, begun: now + 20, ended: now + 21 });
+    h.ends.push(EndOffset { partition: 0, epoch: 4, offset: 6, begun: now + 20, ended: now + 21 });
     // A member restarts from the committed offset.
     h.reads.push(Read { session: 77, at: h.log[0].at, epoch: None });
     h
 }
 
 /// The index of a producer's record in the log.
-fn place(h: &History, producer: u32, number: u64) -> usize {
+fn index_of(h: &History, producer: u32, number: u64) -> usize {
     h.log.iter().position(|l| l.at.id == Id { producer, number }).unwrap()
 }
 
@@ -62,10 +62,10 @@ fn forget(h: &mut History, id: Id) {
     h.sends.iter_mut().filter(|s| s.id == id).for_each(|s| s.outcome = Outcome::Unknown);
 }
 
-type Damage = (&'static str, fn(&mut History));
+type Corruption = (&'static str, fn(&mut History));
 
 /// Each violation class, with a corruption that must trigger it.
-const DAMAGES: [Damage; 25] = [
+const CORRUPTIONS: [Corruption; 25] = [
     ("Lost", |h| h.sends.last_mut().unwrap().outcome = Outcome::Acknowledged { offset: Some(13), at: 999 }),
     ("Lost", |h| h.sends.last_mut().unwrap().outcome = Outcome::Acknowledged { offset: None, at: 999 }),
     ("Lost", |h| {
@@ -73,19 +73,19 @@ const DAMAGES: [Damage; 25] = [
         h.log.remove(last);
     }),
     ("Moved", |h| {
-        let (a, b) = (place(h, 0, 2), place(h, 1, 2));
+        let (a, b) = (index_of(h, 0, 2), index_of(h, 1, 2));
         let id = h.log[a].at.id;
         h.log[a].at.id = h.log[b].at.id;
         h.log[b].at.id = id;
     }),
     ("Moved", |h| h.sends[3].partition = 0),
-    ("Twice", |h| {
-        let mut again = h.log[place(h, 1, 7)];
+    ("Duplicate", |h| {
+        let mut again = h.log[index_of(h, 1, 7)];
         again.at.offset = h.log.iter().filter(|l| l.at.partition == 1).count() as i64;
         h.log.push(again);
     }),
     ("OutOfOrder", |h| {
-        let (a, b) = (place(h, 0, 0), place(h, 0, 2));
+        let (a, b) = (index_of(h, 0, 0), index_of(h, 0, 2));
         let ids = (h.log[a].at.id, h.log[b].at.id);
         (h.log[a].at.id, h.log[b].at.id) = (ids.1, ids.0);
         forget(h, ids.0);
@@ -101,36 +101,36 @@ const DAMAGES: [Damage; 25] = [
     ("Phantom", |h| h.log.last_mut().unwrap().at.id.producer = 99),
     ("Phantom", |h| h.log.last_mut().unwrap().at.id.number = 100),
     ("Phantom", |h| h.reads.last_mut().unwrap().at.id.producer = 99),
-    ("ReadAndGone", |h| {
+    ("ReadNotInLog", |h| {
         let mut read = h.reads[0];
         (read.session, read.at.offset, read.at.id.number) = (88, 13, 102);
         h.reads.push(read);
     }),
-    ("WentBack", |h| h.reads.push(h.reads[h.reads.len() - 2])),
-    ("WentBack", |h| h.reads.last_mut().unwrap().session = 0),
+    ("ReadRegressed", |h| h.reads.push(h.reads[h.reads.len() - 2])),
+    ("ReadRegressed", |h| h.reads.last_mut().unwrap().session = 0),
     ("Skipped", |h| {
         h.reads.remove(4);
     }),
     ("StaleEnd", |h| h.ends[5].offset -= 1),
     ("StaleEnd", |h| h.ends.last_mut().unwrap().epoch = 5),
-    ("EndWentBack", |h| {
+    ("EndRegressed", |h| {
         let end = h.ends[20];
-        h.ends.push(End { offset: 40, begun: end.begun - 8, ended: end.begun - 7, ..end });
+        h.ends.push(EndOffset { offset: 40, begun: end.begun - 8, ended: end.begun - 7, ..end });
     }),
-    ("CommitWentBack", |h| h.commits.last_mut().unwrap().offset -= 1),
-    ("CommitWentBack", |h| h.commits.last_mut().unwrap().offset = -1),
-    ("CommitFromNowhere", |h| h.commits.last_mut().unwrap().offset += 100),
-    ("EpochWentBack", |h| h.log.last_mut().unwrap().epoch = 4),
+    ("CommitRegressed", |h| h.commits.last_mut().unwrap().offset -= 1),
+    ("CommitRegressed", |h| h.commits.last_mut().unwrap().offset = -1),
+    ("PhantomCommit", |h| h.commits.last_mut().unwrap().offset += 100),
+    ("EpochRegressed", |h| h.log.last_mut().unwrap().epoch = 4),
 ];
 
 #[test]
 fn a_valid_history_passes() {
-    assert_eq!(check(&good()), []);
+    assert_eq!(check(&valid_history()), []);
 }
 
 #[test]
 fn an_acknowledgement_without_an_offset_matches_any_offset() {
-    let mut history = good();
+    let mut history = valid_history();
     for send in &mut history.sends {
         if let Outcome::Acknowledged { offset, .. } = &mut send.outcome {
             *offset = None;
@@ -141,7 +141,7 @@ fn an_acknowledgement_without_an_offset_matches_any_offset() {
 
 #[test]
 fn a_stale_leader_may_miss_what_its_successor_acknowledged() {
-    let mut history = good();
+    let mut history = valid_history();
     // The new leader acknowledges the last record that the old leader wrote.
     let last = history.log.iter().rfind(|l| l.epoch == 4 && l.at.partition == 0).unwrap().at;
     let first = history.log.iter().find(|l| l.epoch == 5 && l.at.partition == 0).unwrap().at.id;
@@ -150,7 +150,7 @@ fn a_stale_leader_may_miss_what_its_successor_acknowledged() {
     (send.outcome, send.resent) = (Outcome::Acknowledged { offset: Some(last.offset), at: taken_over }, true);
     history.ends.retain(|end| end.partition != 0 || end.epoch != 4 || end.offset <= last.offset);
     let begun = taken_over + 10 * STEP;
-    history.ends.push(End { partition: 0, epoch: 4, offset: last.offset, begun, ended: begun + 1 });
+    history.ends.push(EndOffset { partition: 0, epoch: 4, offset: last.offset, begun, ended: begun + 1 });
     assert_eq!(check(&history), []);
     let stale = |history: &History| check(history).iter().any(|v| matches!(v, Violation::StaleEnd { .. }));
     // Without a retry, the leader that wrote the record also acknowledged it.
@@ -164,40 +164,40 @@ fn a_stale_leader_may_miss_what_its_successor_acknowledged() {
 
 #[test]
 fn every_corruption_is_detected() {
-    for (n, (class, damage)) in DAMAGES.iter().enumerate() {
-        let mut history = good();
-        damage(&mut history);
+    for (n, (class, corrupt)) in CORRUPTIONS.iter().enumerate() {
+        let mut history = valid_history();
+        corrupt(&mut history);
         let found: Vec<&str> = check(&history).iter().map(Violation::class).collect();
         assert!(found.contains(class), "corruption {n} must trigger {class}: {found:?}");
     }
-    let mut history = good();
+    let mut history = valid_history();
     history.reads[4].epoch = Some(9);
     assert_eq!(check(&history).iter().map(Violation::class).collect::<Vec<_>>(), ["EpochChanged"]);
 }
 
 #[test]
 fn every_violation_class_has_a_corruption() {
-    let fired: BTreeSet<&str> = DAMAGES.iter().map(|(class, _)| *class).chain(["EpochChanged"]).collect();
+    let fired: BTreeSet<&str> = CORRUPTIONS.iter().map(|(class, _)| *class).chain(["EpochChanged"]).collect();
     assert_eq!(fired, Violation::CLASSES.into_iter().collect());
 }
 
 #[test]
 fn concurrent_events_do_not_constrain_each_other() {
-    let mut history = good();
+    let mut history = valid_history();
     let (commit, end) = (history.commits[8], history.ends[8]);
     // The request began before the latest acknowledgement, so an older offset is valid.
     history.commits.push(Commit { kind: CommitKind::Found, ..history.commits[0] });
     let last = history.commits.len() - 1;
     history.commits[last].begun = commit.begun.min(history.commits[0].ended);
     history.commits[last].ended = 5_000;
-    history.ends.push(End { offset: 0, begun: 1, ended: 5_000, ..end });
+    history.ends.push(EndOffset { offset: 0, begun: 1, ended: 5_000, ..end });
     assert_eq!(check(&history), []);
 }
 
 #[test]
 fn the_report_counts_classes() {
-    let mut history = good();
+    let mut history = valid_history();
     history.log.clear();
     let text = report(&check(&history));
-    assert!(text.contains("Lost: 24") && text.contains("ReadAndGone: 25"), "{text}");
+    assert!(text.contains("Lost: 24") && text.contains("ReadNotInLog: 25"), "{text}");
 }

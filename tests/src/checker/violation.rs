@@ -3,26 +3,26 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::{At, Commit, End, Id, Logged, Read};
+use super::{Commit, EndOffset, Id, LogRecord, Position, Read};
 
 /// A violated guarantee. README.md defines each.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Violation {
-    Lost(At),
-    Moved { acknowledged: At, found: At },
-    Twice { first: At, second: At },
-    OutOfOrder { before: At, after: At },
+    Lost(Position),
+    Moved { acknowledged: Position, found: Position },
+    Duplicate { first: Position, second: Position },
+    OutOfOrder { before: Position, after: Position },
     Conflict { partition: i32, offset: i64, ids: (Id, Id) },
     Gap { partition: i32, expected: i64, found: i64 },
-    Phantom(At),
-    ReadAndGone(Read),
-    WentBack { before: Read, after: Read },
+    Phantom(Position),
+    ReadNotInLog(Read),
+    ReadRegressed { before: Read, after: Read },
     Skipped { before: Read, after: Read },
-    StaleEnd { end: End, acknowledged: At },
-    EndWentBack { before: End, after: End },
-    CommitWentBack { before: Commit, after: Commit },
-    CommitFromNowhere(Commit),
-    EpochWentBack { before: Logged, after: Logged },
+    StaleEnd { end: EndOffset, acknowledged: Position },
+    EndRegressed { before: EndOffset, after: EndOffset },
+    CommitRegressed { before: Commit, after: Commit },
+    PhantomCommit(Commit),
+    EpochRegressed { before: LogRecord, after: LogRecord },
     EpochChanged { partition: i32, offset: i64, epochs: (i32, i32) },
 }
 
@@ -31,19 +31,19 @@ impl Violation {
     pub const CLASSES: [&str; 16] = [
         "Lost",
         "Moved",
-        "Twice",
+        "Duplicate",
         "OutOfOrder",
         "Conflict",
         "Gap",
         "Phantom",
-        "ReadAndGone",
-        "WentBack",
+        "ReadNotInLog",
+        "ReadRegressed",
         "Skipped",
         "StaleEnd",
-        "EndWentBack",
-        "CommitWentBack",
-        "CommitFromNowhere",
-        "EpochWentBack",
+        "EndRegressed",
+        "CommitRegressed",
+        "PhantomCommit",
+        "EpochRegressed",
         "EpochChanged",
     ];
 
@@ -51,19 +51,19 @@ impl Violation {
         match self {
             Violation::Lost(_) => "Lost",
             Violation::Moved { .. } => "Moved",
-            Violation::Twice { .. } => "Twice",
+            Violation::Duplicate { .. } => "Duplicate",
             Violation::OutOfOrder { .. } => "OutOfOrder",
             Violation::Conflict { .. } => "Conflict",
             Violation::Gap { .. } => "Gap",
             Violation::Phantom(_) => "Phantom",
-            Violation::ReadAndGone(_) => "ReadAndGone",
-            Violation::WentBack { .. } => "WentBack",
+            Violation::ReadNotInLog(_) => "ReadNotInLog",
+            Violation::ReadRegressed { .. } => "ReadRegressed",
             Violation::Skipped { .. } => "Skipped",
             Violation::StaleEnd { .. } => "StaleEnd",
-            Violation::EndWentBack { .. } => "EndWentBack",
-            Violation::CommitWentBack { .. } => "CommitWentBack",
-            Violation::CommitFromNowhere(_) => "CommitFromNowhere",
-            Violation::EpochWentBack { .. } => "EpochWentBack",
+            Violation::EndRegressed { .. } => "EndRegressed",
+            Violation::CommitRegressed { .. } => "CommitRegressed",
+            Violation::PhantomCommit(_) => "PhantomCommit",
+            Violation::EpochRegressed { .. } => "EpochRegressed",
             Violation::EpochChanged { .. } => "EpochChanged",
         }
     }

@@ -61,7 +61,7 @@ fn ids(list: &[BrokerId]) -> Vec<i32> {
     list.iter().map(|id| id.0).collect()
 }
 
-fn whole(list: &[i32]) -> Vec<BrokerId> {
+fn broker_ids(list: &[i32]) -> Vec<BrokerId> {
     list.iter().copied().map(BrokerId).collect()
 }
 
@@ -69,16 +69,16 @@ impl Conn {
     /// The broker ids in the Metadata response.
     pub fn brokers(&mut self) -> anyhow::Result<Vec<i32>> {
         let request = MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
-        let answer = self.request(METADATA_VERSION, &request)?;
-        Ok(answer.brokers.iter().map(|b| b.node_id.0).collect())
+        let response = self.request(METADATA_VERSION, &request)?;
+        Ok(response.brokers.iter().map(|b| b.node_id.0).collect())
     }
 
     /// A topic's partitions in order, or none if the topic is unknown.
     pub fn partitions(&mut self, topic: &str) -> anyhow::Result<Vec<PartitionView>> {
         let topics = vec![MetadataRequestTopic::default().with_name(Some(name(topic)))];
         let request = MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(false);
-        let answer = self.request(METADATA_VERSION, &request)?;
-        let topic = answer.topics.first().context("no topic in the answer")?;
+        let response = self.request(METADATA_VERSION, &request)?;
+        let topic = response.topics.first().context("no topic in the response")?;
         let mut views: Vec<PartitionView> = topic
             .partitions
             .iter()
@@ -98,9 +98,9 @@ impl Conn {
     pub fn quorum(&mut self) -> anyhow::Result<Quorum> {
         let partitions = vec![PartitionData::default().with_partition_index(0)];
         let topics = vec![TopicData::default().with_topic_name(name(QUORUM_TOPIC)).with_partitions(partitions)];
-        let answer = self.request(1, &DescribeQuorumRequest::default().with_topics(topics))?;
-        anyhow::ensure!(answer.error_code == 0, "DescribeQuorum: error {}", answer.error_code);
-        let part = answer.topics.first().and_then(|t| t.partitions.first()).context("no quorum in the answer")?;
+        let response = self.request(1, &DescribeQuorumRequest::default().with_topics(topics))?;
+        anyhow::ensure!(response.error_code == 0, "DescribeQuorum: error {}", response.error_code);
+        let part = response.topics.first().and_then(|t| t.partitions.first()).context("no quorum in the response")?;
         anyhow::ensure!(part.error_code == 0, "DescribeQuorum: error {}", part.error_code);
         let nodes = |list: &[kafka_protocol::messages::describe_quorum_response::ReplicaState]| {
             list.iter().map(|r| (r.replica_id.0, r.log_end_offset)).collect()
@@ -121,7 +121,7 @@ impl Conn {
                 .with_value(Some(StrBytes::from_string((*value).to_owned())))
         });
         let assignment = topic.assignment.iter().zip(0..).map(|(replicas, index)| {
-            CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(whole(replicas))
+            CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(broker_ids(replicas))
         });
         let manual = !topic.assignment.is_empty();
         let wanted = CreatableTopic::default()
@@ -131,29 +131,30 @@ impl Conn {
             .with_assignments(assignment.collect())
             .with_configs(configs.collect());
         let request = CreateTopicsRequest::default().with_topics(vec![wanted]).with_timeout_ms(TIMEOUT_MS);
-        let answer = self.request(CREATE_VERSION, &request)?;
-        Ok(answer.topics.first().context("no topic in the answer")?.error_code)
+        let response = self.request(CREATE_VERSION, &request)?;
+        Ok(response.topics.first().context("no topic in the response")?.error_code)
     }
 
     /// Reassigns one partition; `None` cancels the ongoing reassignment. Returns the error code.
     pub fn reassign(&mut self, topic: &str, partition: i32, replicas: Option<&[i32]>) -> anyhow::Result<i16> {
-        let part = ReassignablePartition::default().with_partition_index(partition).with_replicas(replicas.map(whole));
+        let part =
+            ReassignablePartition::default().with_partition_index(partition).with_replicas(replicas.map(broker_ids));
         let topics = vec![ReassignableTopic::default().with_name(name(topic)).with_partitions(vec![part])];
         let request = AlterPartitionReassignmentsRequest::default().with_topics(topics).with_timeout_ms(TIMEOUT_MS);
-        let answer = self.request(0, &request)?;
-        if answer.error_code != 0 {
-            return Ok(answer.error_code);
+        let response = self.request(0, &request)?;
+        if response.error_code != 0 {
+            return Ok(response.error_code);
         }
-        let part = answer.responses.first().and_then(|t| t.partitions.first());
-        Ok(part.context("no partition in the answer")?.error_code)
+        let part = response.responses.first().and_then(|t| t.partitions.first());
+        Ok(part.context("no partition in the response")?.error_code)
     }
 
     /// Partitions that are being reassigned: topic and index.
     pub fn reassigning(&mut self) -> anyhow::Result<Vec<(String, i32)>> {
         let request = ListPartitionReassignmentsRequest::default().with_topics(None).with_timeout_ms(TIMEOUT_MS);
-        let answer = self.request(0, &request)?;
-        anyhow::ensure!(answer.error_code == 0, "ListPartitionReassignments: error {}", answer.error_code);
-        let all = answer.topics.iter();
+        let response = self.request(0, &request)?;
+        anyhow::ensure!(response.error_code == 0, "ListPartitionReassignments: error {}", response.error_code);
+        let all = response.topics.iter();
         Ok(all.flat_map(|t| t.partitions.iter().map(|p| (t.name.to_string(), p.partition_index))).collect())
     }
 
@@ -181,18 +182,18 @@ impl Cluster {
 
     /// Like [`Cluster::create_topic`], with an optional manual assignment.
     pub fn create(&mut self, topic: &NewTopic<'_>) -> anyhow::Result<()> {
-        const LIMIT: std::time::Duration = std::time::Duration::from_secs(120);
+        const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(120);
         const EXISTS: i16 = 36;
-        let error = self.ask(|conn| conn.create(topic))?;
+        let error = self.on_any_broker(|conn| conn.create(topic))?;
         // An earlier attempt whose response was lost may have created it.
         anyhow::ensure!(error == 0 || error == EXISTS, "create {}: error {error}", topic.name);
-        self.wait_in_sync(topic.name, LIMIT)?;
+        self.wait_in_sync(topic.name, TIMEOUT)?;
         let partitions = self.leaders(topic.name)?;
         for part in partitions {
             // Metadata lists a leader slightly before it accepts requests.
-            self.wait("a new partition", LIMIT, |cluster| {
-                let answer = cluster.connect(part.leader).and_then(|mut c| c.list_offset(topic.name, part.index, -1));
-                Ok(matches!(answer, Ok((0, _))).then_some(()))
+            self.wait("a new partition", TIMEOUT, |cluster| {
+                let response = cluster.connect(part.leader).and_then(|mut c| c.list_offset(topic.name, part.index, -1));
+                Ok(matches!(response, Ok((0, _))).then_some(()))
             })?;
         }
         Ok(())
@@ -200,7 +201,7 @@ impl Cluster {
 
     /// The partitions of a topic in order.
     pub fn leaders(&self, topic: &str) -> anyhow::Result<Vec<PartitionView>> {
-        self.ask(|conn| conn.partitions(topic))
+        self.on_any_broker(|conn| conn.partitions(topic))
     }
 
     /// The broker that leads a partition; fails if none does.
@@ -212,11 +213,11 @@ impl Cluster {
     }
 
     /// Waits until every replica of a topic is in sync and every partition has a leader.
-    pub fn wait_in_sync(&mut self, topic: &str, limit: std::time::Duration) -> anyhow::Result<()> {
-        let waited = self.wait(&format!("all replicas of {topic} in sync"), limit, |cluster| {
+    pub fn wait_in_sync(&mut self, topic: &str, timeout: std::time::Duration) -> anyhow::Result<()> {
+        let waited = self.wait(&format!("all replicas of {topic} in sync"), timeout, |cluster| {
             let partitions = cluster.leaders(topic)?;
-            let fine = |p: &PartitionView| p.leader >= 0 && p.isr.len() == p.replicas.len();
-            Ok((!partitions.is_empty() && partitions.iter().all(fine)).then_some(()))
+            let in_sync = |p: &PartitionView| p.leader >= 0 && p.isr.len() == p.replicas.len();
+            Ok((!partitions.is_empty() && partitions.iter().all(in_sync)).then_some(()))
         });
         waited.map_err(|error| error.context(self.views(topic)))
     }
@@ -232,7 +233,7 @@ impl Cluster {
 
     /// Waits until a healthy broker reports an active controller.
     pub fn active_controller(&self) -> anyhow::Result<i32> {
-        self.ask(|conn| {
+        self.on_any_broker(|conn| {
             let leader = conn.quorum()?.leader;
             anyhow::ensure!(leader >= 0, "there is no active controller");
             Ok(leader)

@@ -15,18 +15,18 @@ const FRAMES: usize = 8192;
 const FRAME_BYTES: usize = 1 << 16;
 
 /// Its threads exit when the devices are deleted.
-pub struct Line {
+pub struct DelayLink {
     delay_us: Arc<AtomicU64>,
 }
 
-impl Line {
+impl DelayLink {
     /// Creates both devices, down and unattached. `node` names the node's end.
-    pub fn new(node: &str, other: &str) -> anyhow::Result<Line> {
+    pub fn new(node: &str, other: &str) -> anyhow::Result<DelayLink> {
         let (node, other) = (Arc::new(tap(node)?), Arc::new(tap(other)?));
-        let line = Line { delay_us: Arc::default() };
-        carry(node.clone(), other.clone(), line.delay_us.clone())?;
-        carry(other, node, Arc::default())?;
-        Ok(line)
+        let link = DelayLink { delay_us: Arc::default() };
+        relay(node.clone(), other.clone(), link.delay_us.clone())?;
+        relay(other, node, Arc::default())?;
+        Ok(link)
     }
 
     /// Delays outgoing frames by `delay` ± 50%, preserving their order.
@@ -39,7 +39,7 @@ fn tap(name: &str) -> io::Result<Tap> {
     Tap::new_named(Interface::new(name)?)
 }
 
-fn carry(from: Arc<Tap>, to: Arc<Tap>, delay_us: Arc<AtomicU64>) -> io::Result<()> {
+fn relay(from: Arc<Tap>, to: Arc<Tap>, delay_us: Arc<AtomicU64>) -> io::Result<()> {
     let (queue, due) = sync_channel(FRAMES);
     let thread = |name: &str| std::thread::Builder::new().name(name.to_owned());
     thread("line-in").spawn(move || take(&from, &queue, &delay_us))?;

@@ -8,10 +8,10 @@ use anyhow::Context;
 
 use super::Cluster;
 use crate::raw::calls::produce_body;
-use crate::raw::{Conn, ProducePart, ready_batch};
+use crate::raw::{Conn, ProducePart, sample_batch};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Blow {
+pub enum Disruption {
     /// kill -9 of the partition's leader, which is not the active controller.
     KillLeader,
     /// kill -9 of the active controller, which does not lead the partition.
@@ -19,36 +19,36 @@ pub enum Blow {
     /// kill -9 of a node that is both.
     KillBoth,
     /// Drops all packets to and from the partition's leader. Needs namespaces.
-    CutOffLeader,
+    IsolateLeader,
     /// Like `IsolateLeader`, for a leader that is also the active controller.
-    CutOffBoth,
+    IsolateBoth,
     /// Restarts each node with SIGTERM, and waits for a full ISR in between.
     RollingRestart,
 }
 
-impl Blow {
-    pub const ALL: [Blow; 6] = [
-        Blow::KillLeader,
-        Blow::KillController,
-        Blow::KillBoth,
-        Blow::CutOffLeader,
-        Blow::CutOffBoth,
-        Blow::RollingRestart,
+impl Disruption {
+    pub const ALL: [Disruption; 6] = [
+        Disruption::KillLeader,
+        Disruption::KillController,
+        Disruption::KillBoth,
+        Disruption::IsolateLeader,
+        Disruption::IsolateBoth,
+        Disruption::RollingRestart,
     ];
 
     /// Whether it needs network namespaces.
-    pub fn cuts(self) -> bool {
-        matches!(self, Blow::CutOffLeader | Blow::CutOffBoth)
+    pub fn needs_namespaces(self) -> bool {
+        matches!(self, Disruption::IsolateLeader | Disruption::IsolateBoth)
     }
 
     pub fn name(self) -> &'static str {
         match self {
-            Blow::KillLeader => "leader killed",
-            Blow::KillController => "active controller killed",
-            Blow::KillBoth => "leader and active controller killed",
-            Blow::CutOffLeader => "leader cut off silently",
-            Blow::CutOffBoth => "leader and active controller cut off silently",
-            Blow::RollingRestart => "controlled rolling restart",
+            Disruption::KillLeader => "leader killed",
+            Disruption::KillController => "active controller killed",
+            Disruption::KillBoth => "leader and active controller killed",
+            Disruption::IsolateLeader => "leader cut off silently",
+            Disruption::IsolateBoth => "leader and active controller cut off silently",
+            Disruption::RollingRestart => "controlled rolling restart",
         }
     }
 }
@@ -64,36 +64,36 @@ pub struct Gap {
     pub errors: Vec<String>,
 }
 
-const LIMIT: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 /// How long the producer is observed after recovery.
-const CALM: Duration = Duration::from_secs(2);
+const OBSERVE: Duration = Duration::from_secs(2);
 /// The producer's request timeout. When a leader is unresponsive, it reconnects and refreshes its metadata.
-const ANSWER_LIMIT: Duration = Duration::from_millis(500);
-const CONNECT_LIMIT: Duration = Duration::from_millis(200);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 const NOT_LEADER: i16 = 6;
 const PAUSE: Duration = Duration::from_millis(2);
 
 /// Injects one disruption, measures the gap on partition 0, and restores the cluster. The topic must exist with a full
 /// ISR. [`Disruption::KillBoth`] and [`Disruption::IsolateBoth`] need combined roles.
-pub fn gap(cluster: &mut Cluster, topic: &str, blow: Blow) -> anyhow::Result<Gap> {
-    let victim = arrange(cluster, topic, blow)?;
+pub fn gap(cluster: &mut Cluster, topic: &str, disruption: Disruption) -> anyhow::Result<Gap> {
+    let victim = arrange(cluster, topic, disruption)?;
     let stop = AtomicBool::new(false);
     let addrs: Vec<_> = cluster.brokers().into_iter().map(|id| (id, cluster.addr(id))).collect();
     let seen = std::thread::scope(|scope| {
         let producer = scope.spawn(|| Producer { addrs, topic, stop: &stop }.run());
-        let struck = strike(cluster, topic, blow, victim);
+        let injected = inject(cluster, topic, disruption, victim);
         stop.store(true, Ordering::Relaxed);
         let seen = producer.join().map_err(|_| anyhow::anyhow!("the producer panicked"))?;
-        struck.map(|moments| (seen, moments))
+        injected.map(|boundaries| (seen, boundaries))
     });
-    let back = restore(cluster, topic, blow, victim);
-    let ((acks, errors), moments) = seen?;
+    let back = restore(cluster, topic, disruption, victim);
+    let ((acks, errors), boundaries) = seen?;
     back?;
     let gaps: Vec<(Instant, Duration)> = acks.windows(2).map(|w| (w[0], w[1] - w[0])).collect();
     let within = |from: Instant, to: Instant| {
         gaps.iter().filter(|(at, gap)| *at + *gap >= from && *at <= to).map(|(_, gap)| *gap).max().unwrap_or_default()
     };
-    let each: Vec<Duration> = moments.windows(2).map(|w| within(w[0], w[1])).collect();
+    let each: Vec<Duration> = boundaries.windows(2).map(|w| within(w[0], w[1])).collect();
     Ok(Gap { longest: each.iter().copied().max().unwrap_or_default(), each, errors })
 }
 
@@ -101,14 +101,14 @@ pub fn gap(cluster: &mut Cluster, topic: &str, blow: Blow) -> anyhow::Result<Gap
 pub fn recover_committed_offset(cluster: &mut Cluster, topic: &str) -> anyhow::Result<Duration> {
     const GROUP: &str = "recovered";
     const OFFSET: i64 = 7;
-    let coordinator = |cluster: &Cluster| cluster.connect(cluster.ask(|conn| conn.coordinator(GROUP))?);
-    cluster.wait("an acknowledged commit", LIMIT, |cluster| {
+    let coordinator = |cluster: &Cluster| cluster.connect(cluster.on_any_broker(|conn| conn.coordinator(GROUP))?);
+    cluster.wait("an acknowledged commit", TIMEOUT, |cluster| {
         Ok(coordinator(cluster).and_then(|mut conn| conn.commit(GROUP, topic, OFFSET)).ok().filter(|error| *error == 0))
     })?;
     cluster.ids().into_iter().try_for_each(|id| cluster.kill9(id))?;
     let start = Instant::now();
     cluster.ids().into_iter().try_for_each(|id| cluster.spawn(id))?;
-    let (_, offset) = cluster.wait("the committed offset", LIMIT, |cluster| {
+    let (_, offset) = cluster.wait("the committed offset", TIMEOUT, |cluster| {
         let found = coordinator(cluster).and_then(|mut conn| conn.committed(GROUP, topic, 0));
         Ok(found.ok().filter(|(error, _)| *error == 0))
     })?;
@@ -117,13 +117,13 @@ pub fn recover_committed_offset(cluster: &mut Cluster, topic: &str) -> anyhow::R
 }
 
 /// Moves the leader to the same node as the active controller or to another, as required. Returns the node to disrupt.
-fn arrange(cluster: &mut Cluster, topic: &str, blow: Blow) -> anyhow::Result<i32> {
-    cluster.wait_in_sync(topic, LIMIT)?;
+fn arrange(cluster: &mut Cluster, topic: &str, disruption: Disruption) -> anyhow::Result<i32> {
+    cluster.wait_in_sync(topic, TIMEOUT)?;
     let active = cluster.active_controller()?;
     let leader = cluster.leader(topic, 0)?;
-    let wanted = match blow {
-        Blow::KillBoth | Blow::CutOffBoth => cluster.brokers().into_iter().find(|id| *id == active),
-        Blow::KillLeader | Blow::KillController | Blow::CutOffLeader if leader == active => {
+    let wanted = match disruption {
+        Disruption::KillBoth | Disruption::IsolateBoth => cluster.brokers().into_iter().find(|id| *id == active),
+        Disruption::KillLeader | Disruption::KillController | Disruption::IsolateLeader if leader == active => {
             cluster.brokers().into_iter().find(|id| *id != active)
         }
         _ => Some(leader),
@@ -132,7 +132,7 @@ fn arrange(cluster: &mut Cluster, topic: &str, blow: Blow) -> anyhow::Result<i32
     if leader != wanted {
         lead(cluster, topic, wanted)?;
     }
-    Ok(if blow == Blow::KillController { active } else { wanted })
+    Ok(if disruption == Disruption::KillController { active } else { wanted })
 }
 
 /// Makes `broker` the leader of partition 0.
@@ -140,59 +140,59 @@ pub fn lead(cluster: &mut Cluster, topic: &str, broker: i32) -> anyhow::Result<(
     let views = cluster.leaders(topic)?;
     let mut replicas = views.first().context("no partition")?.replicas.clone();
     replicas.sort_by_key(|id| *id != broker);
-    let error = cluster.ask(|conn| conn.reassign(topic, 0, Some(&replicas)))?;
+    let error = cluster.on_any_broker(|conn| conn.reassign(topic, 0, Some(&replicas)))?;
     anyhow::ensure!(error == 0, "reorder the replicas of {topic}: error {error}");
-    cluster.wait("another leader", LIMIT, |cluster| {
-        cluster.ask(|conn| conn.elect_preferred())?;
+    cluster.wait("another leader", TIMEOUT, |cluster| {
+        cluster.on_any_broker(|conn| conn.elect_preferred())?;
         Ok((cluster.leader(topic, 0)? == broker).then_some(()))
     })?;
-    cluster.wait_in_sync(topic, LIMIT)
+    cluster.wait_in_sync(topic, TIMEOUT)
 }
 
 /// Returns the boundaries of the measured intervals.
-fn strike(cluster: &mut Cluster, topic: &str, blow: Blow, victim: i32) -> anyhow::Result<Vec<Instant>> {
+fn inject(cluster: &mut Cluster, topic: &str, disruption: Disruption, victim: i32) -> anyhow::Result<Vec<Instant>> {
     const BEFORE: Duration = Duration::from_millis(700);
     std::thread::sleep(BEFORE);
-    let mut moments = vec![Instant::now()];
-    match blow {
-        Blow::KillLeader | Blow::KillController | Blow::KillBoth => cluster.kill9(victim)?,
-        Blow::CutOffLeader | Blow::CutOffBoth => cluster.isolate(victim)?,
-        Blow::RollingRestart => {
+    let mut boundaries = vec![Instant::now()];
+    match disruption {
+        Disruption::KillLeader | Disruption::KillController | Disruption::KillBoth => cluster.kill9(victim)?,
+        Disruption::IsolateLeader | Disruption::IsolateBoth => cluster.isolate(victim)?,
+        Disruption::RollingRestart => {
             for id in cluster.ids() {
                 cluster.restart(id)?;
-                cluster.wait_in_sync(topic, LIMIT)?;
-                std::thread::sleep(CALM / 4);
-                moments.push(Instant::now());
+                cluster.wait_in_sync(topic, TIMEOUT)?;
+                std::thread::sleep(OBSERVE / 4);
+                boundaries.push(Instant::now());
             }
-            return Ok(moments);
+            return Ok(boundaries);
         }
     }
     // Wait for a healthy leader, then observe it for a while.
-    cluster.wait("a healthy leader", LIMIT, |cluster| {
+    cluster.wait("a healthy leader", TIMEOUT, |cluster| {
         let leader = cluster.leaders(topic)?.first().map_or(-1, |v| v.leader);
-        Ok((leader >= 0 && cluster.is_well(leader)).then_some(()))
+        Ok((leader >= 0 && cluster.is_healthy(leader)).then_some(()))
     })?;
-    std::thread::sleep(CALM);
+    std::thread::sleep(OBSERVE);
     cluster.active_controller()?;
-    std::thread::sleep(CALM);
-    moments.push(Instant::now());
-    Ok(moments)
+    std::thread::sleep(OBSERVE);
+    boundaries.push(Instant::now());
+    Ok(boundaries)
 }
 
-fn restore(cluster: &mut Cluster, topic: &str, blow: Blow, victim: i32) -> anyhow::Result<()> {
-    match blow {
-        Blow::CutOffLeader | Blow::CutOffBoth => cluster.heal()?,
-        Blow::RollingRestart => {}
-        Blow::KillLeader | Blow::KillController | Blow::KillBoth => cluster.start_node(victim)?,
+fn restore(cluster: &mut Cluster, topic: &str, disruption: Disruption, victim: i32) -> anyhow::Result<()> {
+    match disruption {
+        Disruption::IsolateLeader | Disruption::IsolateBoth => cluster.heal()?,
+        Disruption::RollingRestart => {}
+        Disruption::KillLeader | Disruption::KillController | Disruption::KillBoth => cluster.start_node(victim)?,
     }
     // An isolated node still has stale metadata, which would mislead the next round.
-    cluster.wait("agreement on the leader", LIMIT, |cluster| {
+    cluster.wait("agreement on the leader", TIMEOUT, |cluster| {
         let named =
             cluster.brokers().into_iter().map(|id| Ok(cluster.connect(id)?.partitions(topic)?.first().cloned()));
         let Ok(views) = named.collect::<anyhow::Result<Vec<_>>>() else { return Ok(None) };
         Ok(views.windows(2).all(|pair| pair[0] == pair[1]).then_some(()))
     })?;
-    cluster.wait_in_sync(topic, LIMIT)
+    cluster.wait_in_sync(topic, TIMEOUT)
 }
 
 /// A producer with one request in flight, routed by Metadata.
@@ -206,7 +206,7 @@ impl Producer<'_> {
     /// Returns the time of each acknowledgement, and the errors.
     fn run(&self) -> (Vec<Instant>, Vec<String>) {
         let (mut acks, mut errors) = (Vec::new(), Vec::new());
-        let batch = ready_batch(100, 100);
+        let batch = sample_batch(100, 100);
         let body = produce_body(&ProducePart { topic: self.topic, partition: 0, batch: &batch }, -1, 30_000);
         let mut turn = 0;
         while !self.stop.load(Ordering::Relaxed) {
@@ -239,15 +239,15 @@ impl Producer<'_> {
 
     fn leader(&self, turn: usize) -> Option<Conn> {
         let (_, addr) = self.addrs[turn % self.addrs.len()];
-        let mut conn = Conn::connect_within(addr, CONNECT_LIMIT, ANSWER_LIMIT).ok()?;
+        let mut conn = Conn::connect_within(addr, CONNECT_TIMEOUT, RESPONSE_TIMEOUT).ok()?;
         let leader = conn.partitions(self.topic).ok()?.first()?.leader;
         let (_, addr) = self.addrs.iter().find(|(id, _)| *id == leader)?;
-        Conn::connect_within(*addr, CONNECT_LIMIT, ANSWER_LIMIT).ok()
+        Conn::connect_within(*addr, CONNECT_TIMEOUT, RESPONSE_TIMEOUT).ok()
     }
 }
 
 fn send(conn: &mut Conn, body: &[u8]) -> anyhow::Result<i16> {
-    use crate::raw::calls::{PRODUCE_VERSION, produce_answer};
-    let answer = conn.call(crate::raw::key::PRODUCE, PRODUCE_VERSION, body)?;
-    Ok(produce_answer(&answer)?.error)
+    use crate::raw::calls::{PRODUCE_VERSION, produce_response};
+    let response = conn.call(crate::raw::key::PRODUCE, PRODUCE_VERSION, body)?;
+    Ok(produce_response(&response)?.error)
 }

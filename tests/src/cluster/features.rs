@@ -40,10 +40,10 @@ impl Conn {
         let request = ApiVersionsRequest::default()
             .with_client_software_name(StrBytes::from_static_str("millrace-tests"))
             .with_client_software_version(StrBytes::from_static_str("1"));
-        let answer = self.request(API_VERSIONS, &request)?;
-        anyhow::ensure!(answer.error_code == 0, "ApiVersions: error {}", answer.error_code);
-        let supported = answer.supported_features.iter();
-        let finalized = answer.finalized_features.iter();
+        let response = self.request(API_VERSIONS, &request)?;
+        anyhow::ensure!(response.error_code == 0, "ApiVersions: error {}", response.error_code);
+        let supported = response.supported_features.iter();
+        let finalized = response.finalized_features.iter();
         Ok(Levels {
             supported: supported.map(|f| (f.name.to_string(), (f.min_version, f.max_version))).collect(),
             finalized: finalized.map(|f| (f.name.to_string(), f.max_version_level)).collect(),
@@ -58,7 +58,7 @@ impl Conn {
             .with_max_version_level(level)
             .with_upgrade_type(kind);
         let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]).with_timeout_ms(TIMEOUT_MS);
-        let answer = self.request(UPDATE_VERSION, &request)?;
-        Ok((answer.error_code, answer.error_message.map(|m| m.to_string()).unwrap_or_default()))
+        let response = self.request(UPDATE_VERSION, &request)?;
+        Ok((response.error_code, response.error_message.map(|m| m.to_string()).unwrap_or_default()))
     }
 }

@@ -58,7 +58,7 @@ fn wait_for_records(cluster: &mut Cluster, topic: &str) -> Result<()> {
 }
 
 fn end_offset(cluster: &Cluster, topic: &str) -> Result<i64> {
-    cluster.ask(|conn| {
+    cluster.on_any_broker(|conn| {
         let leader = conn.partitions(topic)?.first().map_or(-1, |view| view.leader);
         let (error, offset) = cluster.connect(leader)?.list_offset(topic, 0, -1)?;
         ensure!(error == 0, "ListOffsets: error {error}");

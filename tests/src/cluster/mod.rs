@@ -28,11 +28,11 @@ use crate::harness::{Broker, Dir, Peer, Spec, proc, require};
 use crate::raw::Conn;
 
 /// How long a whole cluster may take to form; three JVMs on two cores need most of it.
-const FORM_LIMIT: Duration = Duration::from_secs(120);
-const CONNECT_LIMIT: Duration = Duration::from_secs(2);
-const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+const FORM_TIMEOUT: Duration = Duration::from_secs(120);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long [`Cluster::on_any_broker`] retries.
-const ASK_LIMIT: Duration = Duration::from_secs(60);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
 
 struct Node {
@@ -42,7 +42,7 @@ struct Node {
     clock: Option<Clock>,
     process: Option<Broker>,
     paused: bool,
-    cut_off: bool,
+    isolated: bool,
     /// Its disk is full, so it may exit: a controller does when it cannot write the metadata log.
     may_exit: bool,
     slow: Option<SlowDisk>,
@@ -55,18 +55,18 @@ pub struct Cluster {
     net: Option<Net>,
     peer: Peer,
     /// Panics and errors logged by processes that have exited.
-    alarms: Vec<String>,
+    logged_errors: Vec<String>,
     _dir: Dir,
 }
 
 impl Cluster {
     /// Starts all nodes and waits until every broker's metadata lists all brokers.
     pub fn start(plan: &Plan) -> anyhow::Result<Cluster> {
-        let mut cluster = plan.lay_out()?;
+        let mut cluster = plan.prepare()?;
         for id in cluster.nodes.keys().copied().collect::<Vec<_>>() {
             cluster.spawn(id)?;
         }
-        cluster.wait_whole(FORM_LIMIT)?;
+        cluster.wait_formed(FORM_TIMEOUT)?;
         Ok(cluster)
     }
 
@@ -114,8 +114,8 @@ impl Cluster {
     }
 
     /// Whether the node runs, is neither paused nor isolated, and has disk space.
-    pub fn is_well(&self, id: i32) -> bool {
-        self.nodes.get(&id).is_some_and(|n| n.process.is_some() && !n.paused && !n.cut_off && !n.may_exit)
+    pub fn is_healthy(&self, id: i32) -> bool {
+        self.nodes.get(&id).is_some_and(|n| n.process.is_some() && !n.paused && !n.isolated && !n.may_exit)
     }
 
     fn node_mut(&mut self, id: i32) -> anyhow::Result<&mut Node> {
@@ -135,13 +135,13 @@ impl Cluster {
     }
 
     /// Starts a node that must fail at startup, and returns its output.
-    pub fn refused(&mut self, id: i32, limit: Duration) -> anyhow::Result<String> {
+    pub fn start_failing(&mut self, id: i32, timeout: Duration) -> anyhow::Result<String> {
         let node = self.node_mut(id)?;
         anyhow::ensure!(node.process.is_none(), "node {id} is already running");
         let mut process = Broker::spawn(&node.spec)?;
         let begin = Instant::now();
         while process.is_running() {
-            anyhow::ensure!(begin.elapsed() < limit, "node {id} did not exit:\n{}", process.log_text());
+            anyhow::ensure!(begin.elapsed() < timeout, "node {id} did not exit:\n{}", process.log_text());
             std::thread::sleep(POLL);
         }
         Ok(process.log_text())
@@ -157,7 +157,7 @@ impl Cluster {
     pub fn stop(&mut self, id: i32) -> anyhow::Result<Duration> {
         self.resume(id)?;
         let broker = self.node_mut(id)?.process.take().with_context(|| format!("node {id} is not running"))?;
-        self.note_alarms(id, &broker);
+        self.save_logged_errors(id, &broker);
         broker.stop()
     }
 
@@ -172,7 +172,7 @@ impl Cluster {
         node.paused = false;
         node.slow = None;
         let broker = node.process.take().with_context(|| format!("node {id} is not running"))?;
-        self.note_alarms(id, &broker);
+        self.save_logged_errors(id, &broker);
         broker.kill9()
     }
 
@@ -208,7 +208,7 @@ impl Cluster {
     /// Silently drops all of a node's packets, including those of clients.
     pub fn isolate(&mut self, id: i32) -> anyhow::Result<()> {
         self.net()?.isolate(id)?;
-        self.node_mut(id)?.cut_off = true;
+        self.node_mut(id)?.isolated = true;
         Ok(())
     }
 
@@ -227,7 +227,7 @@ impl Cluster {
         if let Some(net) = &self.net {
             net.heal()?;
         }
-        self.nodes.values_mut().for_each(|n| n.cut_off = false);
+        self.nodes.values_mut().for_each(|n| n.isolated = false);
         Ok(())
     }
 
@@ -237,7 +237,7 @@ impl Cluster {
     }
 
     /// Throttles the node's disk writes until [`Cluster::unthrottle_disk`].
-    pub fn slow_disk(&mut self, id: i32, bytes_per_second: u64) -> anyhow::Result<()> {
+    pub fn throttle_disk(&mut self, id: i32, bytes_per_second: u64) -> anyhow::Result<()> {
         let pid = self.process(id)?.pid();
         let node = self.node_mut(id)?;
         node.slow = SlowDisk::throttle(pid, node.spec.dir.path(), bytes_per_second)?;
@@ -245,7 +245,7 @@ impl Cluster {
         Ok(())
     }
 
-    pub fn normal_disk(&mut self, id: i32) -> anyhow::Result<()> {
+    pub fn unthrottle_disk(&mut self, id: i32) -> anyhow::Result<()> {
         self.node_mut(id)?.slow = None;
         Ok(())
     }
@@ -256,33 +256,33 @@ impl Cluster {
         clock.context("the plan has no clocks")?.set(seconds)
     }
 
-    pub fn right_clocks(&mut self) -> anyhow::Result<()> {
+    pub fn reset_clocks(&mut self) -> anyhow::Result<()> {
         self.nodes.values().filter_map(|n| n.clock.as_ref()).try_for_each(|clock| clock.set(0))
     }
 
     /// Connects to one broker with short timeouts.
     pub fn connect(&self, id: i32) -> anyhow::Result<Conn> {
-        Conn::connect_within(self.addr(id), CONNECT_LIMIT, ANSWER_LIMIT)
+        Conn::connect_within(self.addr(id), CONNECT_TIMEOUT, RESPONSE_TIMEOUT)
     }
 
     /// Connects to one broker for slow requests.
-    pub fn connect_patiently(&self, id: i32) -> anyhow::Result<Conn> {
+    pub fn connect_long_timeout(&self, id: i32) -> anyhow::Result<Conn> {
         Conn::connect(self.addr(id))
     }
 
     /// Runs `request` on the healthy brokers in turn until it succeeds.
-    pub fn ask<T>(&self, mut question: impl FnMut(&mut Conn) -> anyhow::Result<T>) -> anyhow::Result<T> {
+    pub fn on_any_broker<T>(&self, mut request: impl FnMut(&mut Conn) -> anyhow::Result<T>) -> anyhow::Result<T> {
         let begin = Instant::now();
         let mut last = anyhow::anyhow!("no broker is healthy");
         loop {
-            for id in self.brokers().into_iter().filter(|id| self.is_well(*id)) {
-                match self.connect(id).and_then(|mut conn| question(&mut conn)) {
-                    Ok(answer) => return Ok(answer),
+            for id in self.brokers().into_iter().filter(|id| self.is_healthy(*id)) {
+                match self.connect(id).and_then(|mut conn| request(&mut conn)) {
+                    Ok(response) => return Ok(response),
                     Err(e) => last = e,
                 }
             }
-            if begin.elapsed() > ASK_LIMIT {
-                return Err(last.context(format!("no broker responded within {ASK_LIMIT:?}")));
+            if begin.elapsed() > RETRY_TIMEOUT {
+                return Err(last.context(format!("no broker responded within {RETRY_TIMEOUT:?}")));
             }
             std::thread::sleep(POLL);
         }
@@ -293,16 +293,16 @@ impl Cluster {
         if !self.nodes[&id].roles.broker() {
             return self.wait_voter(id);
         }
-        self.wait("a started broker", FORM_LIMIT, |cluster| {
-            let answer = cluster.connect(id).and_then(|mut conn| conn.brokers());
-            Ok(matches!(answer, Ok(named) if named.contains(&id)).then_some(()))
+        self.wait("a started broker", FORM_TIMEOUT, |cluster| {
+            let response = cluster.connect(id).and_then(|mut conn| conn.brokers());
+            Ok(matches!(response, Ok(named) if named.contains(&id)).then_some(()))
         })
     }
 
     /// A controller-only node serves no clients, so wait until the quorum's leader reports it as caught up.
     fn wait_voter(&mut self, id: i32) -> anyhow::Result<()> {
-        self.wait("a started controller", FORM_LIMIT, |cluster| {
-            let quorum = cluster.ask(|conn| conn.quorum())?;
+        self.wait("a started controller", FORM_TIMEOUT, |cluster| {
+            let quorum = cluster.on_any_broker(|conn| conn.quorum())?;
             let end = quorum.voters.iter().map(|(_, end)| *end).max().unwrap_or(0);
             const BEHIND: i64 = 50;
             let near = quorum.voters.iter().any(|(voter, at)| *voter == id && *at >= 0 && at + BEHIND >= end);
@@ -311,9 +311,9 @@ impl Cluster {
     }
 
     /// Waits until every healthy broker's metadata lists all healthy brokers.
-    pub fn wait_whole(&mut self, limit: Duration) -> anyhow::Result<()> {
-        self.wait("all brokers in every broker's metadata", limit, |cluster| {
-            let up: Vec<i32> = cluster.brokers().into_iter().filter(|id| cluster.is_well(*id)).collect();
+    pub fn wait_formed(&mut self, timeout: Duration) -> anyhow::Result<()> {
+        self.wait("all brokers in every broker's metadata", timeout, |cluster| {
+            let up: Vec<i32> = cluster.brokers().into_iter().filter(|id| cluster.is_healthy(*id)).collect();
             let whole = up.iter().all(|id| {
                 let named = cluster.connect(*id).and_then(|mut conn| conn.brokers());
                 named.is_ok_and(|named| up.iter().all(|id| named.contains(id)))
@@ -323,9 +323,9 @@ impl Cluster {
     }
 
     /// Waits until a controller appears as an observer of the quorum.
-    pub fn wait_observer(&mut self, id: i32, limit: Duration) -> anyhow::Result<()> {
-        self.wait("the controller to become an observer", limit, |cluster| {
-            let quorum = cluster.ask(|conn| conn.quorum())?;
+    pub fn wait_observer(&mut self, id: i32, timeout: Duration) -> anyhow::Result<()> {
+        self.wait("the controller to become an observer", timeout, |cluster| {
+            let quorum = cluster.on_any_broker(|conn| conn.quorum())?;
             Ok(quorum.observers.iter().any(|(known, _)| *known == id).then_some(()))
         })
     }
@@ -334,7 +334,7 @@ impl Cluster {
     pub fn wait<T>(
         &mut self,
         what: &str,
-        limit: Duration,
+        timeout: Duration,
         mut ready: impl FnMut(&mut Cluster) -> anyhow::Result<Option<T>>,
     ) -> anyhow::Result<T> {
         let begin = Instant::now();
@@ -343,7 +343,7 @@ impl Cluster {
                 return Ok(found);
             }
             self.fail_if_dead()?;
-            anyhow::ensure!(begin.elapsed() < limit, "{what}: not within {limit:?}\n{}", self.logs());
+            anyhow::ensure!(begin.elapsed() < timeout, "{what}: not within {timeout:?}\n{}", self.logs());
             std::thread::sleep(POLL);
         }
     }
@@ -384,7 +384,7 @@ impl Cluster {
             if node.process.as_mut().is_some_and(|p| !p.is_running())
                 && let Some(broker) = node.process.take()
             {
-                self.note_alarms(id, &broker);
+                self.save_logged_errors(id, &broker);
                 ended.push(id);
             }
         }
@@ -413,18 +413,18 @@ impl Cluster {
         out
     }
 
-    fn note_alarms(&mut self, id: i32, broker: &Broker) {
-        self.alarms.extend(alarms(id, broker));
+    fn save_logged_errors(&mut self, id: i32, broker: &Broker) {
+        self.logged_errors.extend(logged_errors(id, broker));
     }
 
     /// Panics and ERROR lines logged so far. Injected faults may cause a WARN, but neither of these.
-    pub fn alarms(&self) -> Vec<String> {
+    pub fn logged_errors(&self) -> Vec<String> {
         let running = self.nodes.iter().filter_map(|(id, n)| Some((*id, n.process.as_ref()?)));
-        self.alarms.iter().cloned().chain(running.flat_map(|(id, b)| alarms(id, b))).collect()
+        self.logged_errors.iter().cloned().chain(running.flat_map(|(id, b)| logged_errors(id, b))).collect()
     }
 }
 
-fn alarms(id: i32, broker: &Broker) -> Vec<String> {
+fn logged_errors(id: i32, broker: &Broker) -> Vec<String> {
     if broker.spec.peer == Peer::Kafka {
         return Vec::new();
     }

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 
-use super::delay_link::Line;
+use super::delay_link::DelayLink;
 use crate::harness::require;
 
 /// Every node uses these ports in its own namespace.
@@ -44,47 +44,47 @@ pub struct Net {
     /// The last byte of each node's address.
     hosts: BTreeMap<i32, u8>,
     /// Empty unless the plan has delay links.
-    lines: BTreeMap<i32, Line>,
+    delay_links: BTreeMap<i32, DelayLink>,
 }
 
 impl Net {
     /// With `delay_links`, outgoing frames can be delayed.
-    pub fn build(nodes: &[i32], lines: bool) -> anyhow::Result<Net> {
+    pub fn build(nodes: &[i32], delay_links: bool) -> anyhow::Result<Net> {
         static BUILT: AtomicU32 = AtomicU32::new(0);
         require::root();
         ["ip", "nft"].into_iter().for_each(require::program);
-        require::that(!lines || fs::exists("/dev/net/tun")?, "/dev/net/tun");
+        require::that(!delay_links || fs::exists("/dev/net/tun")?, "/dev/net/tun");
         sweep();
         let number = BUILT.fetch_add(1, Ordering::Relaxed);
         let tag = format!("{}x{number}", std::process::id());
         let subnet = free_subnet(std::process::id().wrapping_mul(31).wrapping_add(number))?;
         let hosts = nodes.iter().zip(11..).map(|(id, host)| (*id, host)).collect();
-        let mut net = Net { tag, subnet, hosts, lines: BTreeMap::new() };
+        let mut net = Net { tag, subnet, hosts, delay_links: BTreeMap::new() };
         let bridge = net.bridge();
         run(&["ip", "link", "add", &bridge, "type", "bridge"]).context("a bridge (needs root)")?;
         run(&["ip", "addr", "add", &format!("{}/24", net.address(1)), "dev", &bridge])?;
         run(&["ip", "link", "set", &bridge, "up"])?;
         for id in nodes {
-            net.add(*id, lines)?;
+            net.add(*id, delay_links)?;
         }
         Ok(net)
     }
 
-    fn add(&mut self, id: i32, line: bool) -> anyhow::Result<()> {
-        let (space, bridge, ip) = (self.space(id)?, self.bridge(), self.ip(id)?);
+    fn add(&mut self, id: i32, delayed: bool) -> anyhow::Result<()> {
+        let (namespace, bridge, ip) = (self.namespace(id)?, self.bridge(), self.ip(id)?);
         let (outer, inner) = (self.outer(self.hosts[&id]), "eth0");
-        run(&["ip", "netns", "add", &space])?;
-        if line {
+        run(&["ip", "netns", "add", &namespace])?;
+        if delayed {
             let node = format!("mw{}n{}", self.tag, self.hosts[&id]);
-            self.lines.insert(id, Line::new(&node, &outer).context("a TAP device")?);
-            run(&["ip", "link", "set", &node, "netns", &space, "name", inner])?;
+            self.delay_links.insert(id, DelayLink::new(&node, &outer).context("a TAP device")?);
+            run(&["ip", "link", "set", &node, "netns", &namespace, "name", inner])?;
         } else {
-            run(&["ip", "link", "add", &outer, "type", "veth", "peer", "name", inner, "netns", &space])?;
+            run(&["ip", "link", "add", &outer, "type", "veth", "peer", "name", inner, "netns", &namespace])?;
         }
         run(&["ip", "link", "set", &outer, "master", &bridge, "up"])?;
-        run(&["ip", "-n", &space, "addr", "add", &format!("{ip}/24"), "dev", inner])?;
-        run(&["ip", "-n", &space, "link", "set", inner, "up"])?;
-        run(&["ip", "-n", &space, "link", "set", "lo", "up"])?;
+        run(&["ip", "-n", &namespace, "addr", "add", &format!("{ip}/24"), "dev", inner])?;
+        run(&["ip", "-n", &namespace, "link", "set", inner, "up"])?;
+        run(&["ip", "-n", &namespace, "link", "set", "lo", "up"])?;
         let rules = [
             format!("add table {TABLE}"),
             format!("add chain {TABLE} in {{ type filter hook input priority 0; }}"),
@@ -101,7 +101,7 @@ impl Net {
         format!("mb{}", self.tag)
     }
 
-    fn space(&self, id: i32) -> anyhow::Result<String> {
+    fn namespace(&self, id: i32) -> anyhow::Result<String> {
         anyhow::ensure!(self.hosts.contains_key(&id), "no node {id}");
         Ok(format!("{NAMES}-{}-{id}", self.tag))
     }
@@ -120,8 +120,8 @@ impl Net {
     }
 
     fn nft(&self, id: i32, rule: &str) -> anyhow::Result<()> {
-        let space = self.space(id)?;
-        run(&["ip", "netns", "exec", &space, "nft", rule])
+        let namespace = self.namespace(id)?;
+        run(&["ip", "netns", "exec", &namespace, "nft", rule])
     }
 
     pub fn cut(&self, from: i32, to: i32, plane: Plane) -> anyhow::Result<()> {
@@ -147,7 +147,7 @@ impl Net {
     }
 
     pub fn delay(&self, id: i32, delay: Duration) -> anyhow::Result<()> {
-        self.lines.get(&id).context("the plan has no delay links")?.delay(delay);
+        self.delay_links.get(&id).context("the plan has no delay links")?.delay(delay);
         Ok(())
     }
 
@@ -155,7 +155,7 @@ impl Net {
         for id in self.hosts.keys() {
             self.nft(*id, &format!("flush table {TABLE}"))?;
         }
-        self.lines.values().for_each(|line| line.delay(Duration::ZERO));
+        self.delay_links.values().for_each(|link| link.delay(Duration::ZERO));
         Ok(())
     }
 }

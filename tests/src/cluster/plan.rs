@@ -55,9 +55,9 @@ pub struct Plan {
     namespaces: bool,
     named: bool,
     dynamic: bool,
-    apart: bool,
+    separate_addresses: bool,
     clocks: bool,
-    lines: bool,
+    delay_links: bool,
     ramdisk_mib: Option<u64>,
     heap_mib: u32,
     binary: Option<PathBuf>,
@@ -91,9 +91,9 @@ impl Plan {
             namespaces: false,
             named: false,
             dynamic: false,
-            apart: false,
+            separate_addresses: false,
             clocks: false,
-            lines: false,
+            delay_links: false,
             ramdisk_mib: None,
             heap_mib: 512,
             binary: None,
@@ -177,8 +177,8 @@ impl Plan {
 
     /// Gives each node the address `127.0.0.<id>`.
     #[must_use]
-    pub fn apart(mut self) -> Plan {
-        self.apart = true;
+    pub fn separate_addresses(mut self) -> Plan {
+        self.separate_addresses = true;
         self
     }
 
@@ -198,8 +198,8 @@ impl Plan {
 
     /// A network namespace for each node, with links that can delay frames.
     #[must_use]
-    pub fn lines(mut self) -> Plan {
-        self.lines = true;
+    pub fn delay_links(mut self) -> Plan {
+        self.delay_links = true;
         self.namespaces()
     }
 
@@ -225,9 +225,9 @@ impl Plan {
     }
 
     /// Creates the cluster's directories, networks and settings without starting a node.
-    pub fn lay_out(&self) -> anyhow::Result<Cluster> {
+    pub fn prepare(&self) -> anyhow::Result<Cluster> {
         let ids: Vec<i32> = self.nodes.iter().map(|n| n.id).collect();
-        let net = self.namespaces.then(|| Net::build(&ids, self.lines)).transpose()?;
+        let net = self.namespaces.then(|| Net::build(&ids, self.delay_links)).transpose()?;
         let dir = Dir::temp()?;
         let mut specs = Vec::new();
         for node in &self.nodes {
@@ -237,9 +237,9 @@ impl Plan {
             spec.heap_mib = self.heap_mib;
             spec.env = self.env.clone();
             spec.binary = self.binary.clone();
-            // Faults cause warnings, so accept all lines. `Cluster::logged_errors` finds those that no fault explains.
+            // Faults cause warnings, so accept all delay_links. `Cluster::logged_errors` finds those that no fault explains.
             spec.expected_log = vec![String::new()];
-            if self.apart {
+            if self.separate_addresses {
                 spec.host = IpAddr::from([127, 0, 0, u8::try_from(node.id)?]);
             }
             if let Some(net) = &net {
@@ -253,7 +253,7 @@ impl Plan {
         let voters = self.voters(&specs);
         let mut nodes = BTreeMap::new();
         for (node, spec) in self.nodes.iter().zip(specs) {
-            let mut spec = self.settle(node, spec, &voters);
+            let mut spec = self.configure(node, spec, &voters);
             let disk = match self.ramdisk_mib {
                 None => None,
                 Some(mib) => {
@@ -271,23 +271,23 @@ impl Plan {
                 clock,
                 process: None,
                 paused: false,
-                cut_off: false,
+                isolated: false,
                 may_exit: false,
                 slow: None,
             };
             nodes.insert(node.id, node_state);
         }
-        Ok(Cluster { nodes, net, peer: self.peer, alarms: Vec::new(), _dir: dir })
+        Ok(Cluster { nodes, net, peer: self.peer, logged_errors: Vec::new(), _dir: dir })
     }
 
     fn voters(&self, specs: &[Spec]) -> String {
-        let founder = |roles: Roles| matches!(roles, Roles::Combined | Roles::Controller);
-        let voters = self.nodes.iter().zip(specs).filter(|(node, _)| founder(node.roles));
+        let initial_voter = |roles: Roles| matches!(roles, Roles::Combined | Roles::Controller);
+        let voters = self.nodes.iter().zip(specs).filter(|(node, _)| initial_voter(node.roles));
         let voters = voters.map(|(node, spec)| format!("{}@{}:{}", node.id, spec.host, spec.controller_port));
         voters.collect::<Vec<_>>().join(",")
     }
 
-    fn settle(&self, node: &NodePlan, spec: Spec, voters: &str) -> Spec {
+    fn configure(&self, node: &NodePlan, spec: Spec, voters: &str) -> Spec {
         let client = match self.named {
             true => format!("PLAINTEXT://localhost:{}", spec.port),
             false => format!("PLAINTEXT://{}", spec.addr()),

@@ -14,9 +14,9 @@ use super::{kafka, proc};
 use crate::raw::Conn;
 
 /// Timeout for the first Metadata response. A JVM on a busy machine needs most of it.
-const START_LIMIT: Duration = Duration::from_secs(90);
+const START_TIMEOUT: Duration = Duration::from_secs(90);
 /// Only a hang reaches this limit.
-const STOP_LIMIT: Duration = Duration::from_secs(60);
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Startup durations.
 #[derive(Clone, Copy, Debug)]
@@ -98,8 +98,8 @@ impl Broker {
 
     fn wait_metadata(&mut self, start: Instant) -> anyhow::Result<Duration> {
         loop {
-            let answer = Conn::connect(self.spec.socket()).and_then(|mut conn| conn.broker_count());
-            if matches!(answer, Ok(n) if n > 0) {
+            let response = Conn::connect(self.spec.socket()).and_then(|mut conn| conn.broker_count());
+            if matches!(response, Ok(n) if n > 0) {
                 return Ok(start.elapsed());
             }
             self.fail_if_dead_or_late(start, "did not respond to Metadata")?;
@@ -111,7 +111,11 @@ impl Broker {
             self.ended = true;
             anyhow::bail!("the broker exited with {status} and {what}\n{}", self.log_text());
         }
-        anyhow::ensure!(start.elapsed() < START_LIMIT, "the broker {what} within {START_LIMIT:?}\n{}", self.log_text());
+        anyhow::ensure!(
+            start.elapsed() < START_TIMEOUT,
+            "the broker {what} within {START_TIMEOUT:?}\n{}",
+            self.log_text()
+        );
         std::thread::sleep(Duration::from_millis(2));
         Ok(())
     }
@@ -179,15 +183,15 @@ impl Broker {
     }
 
     /// Waits until the process exits on its own.
-    pub fn wait_exit(&mut self, limit: Duration) -> anyhow::Result<ExitStatus> {
-        let status = proc::wait_for("exit of the broker", limit, || Ok(self.child.try_wait()?))?;
+    pub fn wait_exit(&mut self, timeout: Duration) -> anyhow::Result<ExitStatus> {
+        let status = proc::wait_for("exit of the broker", timeout, || Ok(self.child.try_wait()?))?;
         self.ended = true;
         Ok(status)
     }
 
     fn end(&mut self, signal: Signal) -> anyhow::Result<ExitStatus> {
         proc::signal(self.child.id(), signal)?;
-        self.wait_exit(STOP_LIMIT).with_context(|| format!("after {signal:?}\n{}", self.log_text()))
+        self.wait_exit(STOP_TIMEOUT).with_context(|| format!("after {signal:?}\n{}", self.log_text()))
     }
 }
 
@@ -236,7 +240,7 @@ fn millrace_command(spec: &Spec) -> anyhow::Result<Vec<String>> {
     for (key, value) in &spec.settings {
         push(key, value);
     }
-    command.extend(spec.first_users.iter().flat_map(|user| ["--add-scram".to_owned(), user.clone()]));
+    command.extend(spec.initial_users.iter().flat_map(|user| ["--add-scram".to_owned(), user.clone()]));
     Ok(command)
 }
 

@@ -33,24 +33,24 @@ appender.console.layout.pattern=[%d] %p %m (%c)%n
 
 /// The directory with Kafka's jars, downloaded on first use.
 pub fn jars() -> anyhow::Result<PathBuf> {
-    fetched("tests/conformance/pom.xml", &format!("kafka-{VERSION}"), &format!("kafka-tools-{VERSION}.jar"))
+    download("tests/conformance/pom.xml", &format!("kafka-{VERSION}"), &format!("kafka-tools-{VERSION}.jar"))
 }
 
 /// The directory with the additional jars of Amazon MSK clients.
 pub fn msk_jars() -> anyhow::Result<PathBuf> {
-    fetched("tests/suites/msk/pom.xml", &format!("msk-{MSK_VERSION}"), &format!("aws-msk-iam-auth-{MSK_VERSION}.jar"))
+    download("tests/suites/msk/pom.xml", &format!("msk-{MSK_VERSION}"), &format!("aws-msk-iam-auth-{MSK_VERSION}.jar"))
 }
 
 /// Downloads a POM's dependencies into the cache, unless the jar `marker` is already there.
-fn fetched(pom: &str, folder: &str, mark: &str) -> anyhow::Result<PathBuf> {
+fn download(pom: &str, folder: &str, marker: &str) -> anyhow::Result<PathBuf> {
     require::program("java");
     require::program("mvn");
     // Concurrent tests would otherwise replace each other's directory.
     fs::create_dir_all(cache_dir())?;
-    let turn = fs::File::create(cache_dir().join("maven.lock"))?;
-    turn.lock()?;
+    let lock = fs::File::create(cache_dir().join("maven.lock"))?;
+    lock.lock()?;
     let libs = cache_dir().join(folder).join("libs");
-    if libs.join(mark).exists() {
+    if libs.join(marker).exists() {
         return Ok(libs);
     }
     // Rename atomically, so that no test sees a partial download.
@@ -142,7 +142,7 @@ pub fn command(spec: &Spec) -> anyhow::Result<Vec<String>> {
             ])
             .arg(&config)
             .args(quorum(spec))
-            .args(spec.first_users.iter().flat_map(|user| ["--add-scram", user]))
+            .args(spec.initial_users.iter().flat_map(|user| ["--add-scram", user]))
             .stdin(Stdio::null())
             .output()
             .context("java")?;

@@ -55,9 +55,9 @@ fn http(port: u16, what: &str, accept: &str, body: &str) -> anyhow::Result<(u16,
     // HTTP/1.0 avoids chunked responses.
     let length = body.len();
     write!(stream, "{what} HTTP/1.0\r\nhost: localhost\r\naccept: {accept}\r\ncontent-length: {length}\r\n\r\n{body}")?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    let (head, page) = answer.split_once("\r\n\r\n").unwrap_or((&answer, ""));
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    let (head, page) = response.split_once("\r\n\r\n").unwrap_or((&response, ""));
     let status = head.split(' ').nth(1).unwrap_or_default().parse()?;
     Ok((status, page.to_owned()))
 }

@@ -45,13 +45,13 @@ pub fn rss_bytes(pid: u32) -> anyhow::Result<u64> {
 /// delay.
 pub fn settled_rss_bytes(pid: u32) -> anyhow::Result<u64> {
     const STILL: Duration = Duration::from_secs(2);
-    const LIMIT: Duration = Duration::from_secs(20);
+    const TIMEOUT: Duration = Duration::from_secs(20);
     const TICK: Duration = Duration::from_millis(200);
     const NOISE: u64 = 64 << 10;
     let begin = Instant::now();
     let mut lowest = rss_bytes(pid)?;
     let mut since = Instant::now();
-    while since.elapsed() < STILL && begin.elapsed() < LIMIT {
+    while since.elapsed() < STILL && begin.elapsed() < TIMEOUT {
         std::thread::sleep(TICK);
         let now = rss_bytes(pid)?;
         if now + NOISE < lowest {

@@ -77,7 +77,7 @@ pub struct Spec {
     /// Kafka's names; a later entry replaces an earlier one.
     pub settings: Vec<(String, String)>,
     /// Initial SCRAM users, in the format of `--add-scram`.
-    pub first_users: Vec<String>,
+    pub initial_users: Vec<String>,
     /// A command prefix such as `prlimit --as=…` or `taskset -c 0`. It must `exec` the command.
     pub wrapper: Vec<String>,
     pub env: Vec<(String, String)>,
@@ -99,7 +99,7 @@ impl Spec {
             port: free_port()?,
             controller_port: free_port()?,
             settings: Vec::new(),
-            first_users: Vec::new(),
+            initial_users: Vec::new(),
             wrapper: Vec::new(),
             env: Vec::new(),
             expected_log: Vec::new(),
@@ -131,8 +131,8 @@ impl Spec {
 
     /// Adds an initial SCRAM user, such as `SCRAM-SHA-512=[name=alice,password=wonder]`.
     #[must_use]
-    pub fn first_user(mut self, user: &str) -> Spec {
-        self.first_users.push(user.to_owned());
+    pub fn initial_user(mut self, user: &str) -> Spec {
+        self.initial_users.push(user.to_owned());
         self
     }
 

@@ -68,8 +68,8 @@ impl Conn {
             .with_host_filter(None)
             .with_operation(ANY)
             .with_permission_type(ANY);
-        let answer = self.request(VERSION, &DeleteAclsRequest::default().with_filters(vec![filter]))?;
-        anyhow::ensure!(answer.filter_results.iter().all(|result| result.error_code == 0), "{answer:?}");
+        let response = self.request(VERSION, &DeleteAclsRequest::default().with_filters(vec![filter]))?;
+        anyhow::ensure!(response.filter_results.iter().all(|result| result.error_code == 0), "{response:?}");
         Ok(())
     }
 }

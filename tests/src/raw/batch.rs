@@ -89,7 +89,7 @@ pub fn fill(buffer: &mut [u8], seed: u64) {
 }
 
 /// A batch with about `bytes` bytes of incompressible values, `record` bytes each.
-pub fn ready_batch(bytes: usize, record: usize) -> Vec<u8> {
+pub fn sample_batch(bytes: usize, record: usize) -> Vec<u8> {
     let mut value = vec![0u8; record];
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |d| d.as_millis() as i64);
     let values: Vec<Vec<u8>> = (0..(bytes / record).max(1) as u64)

@@ -42,10 +42,10 @@ pub fn produce_body(part: &ProducePart<'_>, acks: i16, timeout_ms: i32) -> Vec<u
 }
 
 /// Decodes the response to [`produce_body`].
-pub fn produce_answer(body: &[u8]) -> anyhow::Result<ProduceResult> {
-    let answers = produce_all_answer(body)?;
-    anyhow::ensure!(answers.len() == 1, "expected one partition in the response");
-    Ok(answers[0].1)
+pub fn produce_response(body: &[u8]) -> anyhow::Result<ProduceResult> {
+    let responses = produce_all_response(body)?;
+    anyhow::ensure!(responses.len() == 1, "expected one partition in the response");
+    Ok(responses[0].1)
 }
 
 /// Body of a Produce request with a batch for each of several partitions.
@@ -60,7 +60,7 @@ fn produce_all_body(topic: &str, batches: &[(i32, &[u8])], acks: i16, timeout_ms
 }
 
 /// Decodes a Produce response for one topic into each partition's result.
-fn produce_all_answer(body: &[u8]) -> anyhow::Result<Vec<(i32, ProduceResult)>> {
+fn produce_all_response(body: &[u8]) -> anyhow::Result<Vec<(i32, ProduceResult)>> {
     let mut r = Reader::new(body);
     anyhow::ensure!(r.i32()? == 1, "expected one topic in the response");
     r.string()?;
@@ -86,9 +86,9 @@ pub fn produce_many_body(topic: &str, count: usize, batch: &[u8], timeout_ms: i3
 }
 
 /// Returns the first nonzero error code in the response to [`produce_many_body`], or 0.
-pub fn produce_many_answer(body: &[u8]) -> anyhow::Result<i16> {
-    let answers = produce_all_answer(body)?;
-    Ok(answers.into_iter().map(|(_, result)| result.error).find(|e| *e != 0).unwrap_or(0))
+pub fn produce_many_response(body: &[u8]) -> anyhow::Result<i16> {
+    let responses = produce_all_response(body)?;
+    Ok(responses.into_iter().map(|(_, result)| result.error).find(|e| *e != 0).unwrap_or(0))
 }
 
 /// Body of a Fetch request for one partition.
@@ -100,7 +100,7 @@ pub fn fetch_body(part: &FetchPart<'_>, max_wait_ms: i32, min_bytes: i32) -> Vec
 }
 
 /// Decodes the response to [`fetch_body`] into error code, high watermark and records.
-pub fn fetch_answer(body: &[u8]) -> anyhow::Result<(i16, i64, &[u8])> {
+pub fn fetch_response(body: &[u8]) -> anyhow::Result<(i16, i64, &[u8])> {
     let mut r = Reader::new(body);
     r.i32()?;
     anyhow::ensure!(r.i32()? == 1, "expected one topic in the response");
@@ -121,8 +121,8 @@ impl Conn {
 
     /// The broker ids and addresses in the Metadata response.
     pub fn broker_addresses(&mut self) -> anyhow::Result<Vec<(i32, String)>> {
-        let answer = self.call(key::METADATA, 1, Writer::new().i32(0).as_slice())?;
-        Reader::new(&answer).array_of(|r| {
+        let response = self.call(key::METADATA, 1, Writer::new().i32(0).as_slice())?;
+        Reader::new(&response).array_of(|r| {
             let (id, host, port) = (r.i32()?, r.string()?, r.i32()?);
             r.opt_string()?;
             Ok((id, format!("{host}:{port}")))
@@ -138,8 +138,8 @@ impl Conn {
             w.string(key).string(value);
         }
         w.i32(TIMEOUT_MS).bool(false);
-        let answer = self.call(key::CREATE_TOPICS, 2, w.as_slice())?;
-        let mut r = Reader::new(&answer);
+        let response = self.call(key::CREATE_TOPICS, 2, w.as_slice())?;
+        let mut r = Reader::new(&response);
         r.i32()?;
         anyhow::ensure!(r.i32()? == 1, "expected one topic in the response");
         r.string()?;
@@ -151,8 +151,8 @@ impl Conn {
         const TIMEOUT_MS: i32 = 50_000;
         let mut w = Writer::new();
         w.i32(1).string(name).i32(TIMEOUT_MS);
-        let answer = self.call(key::DELETE_TOPICS, 1, w.as_slice())?;
-        let mut r = Reader::new(&answer);
+        let response = self.call(key::DELETE_TOPICS, 1, w.as_slice())?;
+        let mut r = Reader::new(&response);
         r.i32()?;
         anyhow::ensure!(r.i32()? == 1, "expected one topic in the response");
         r.string()?;
@@ -161,8 +161,8 @@ impl Conn {
 
     /// Partitions of a topic that have a leader; 0 if the topic is not known yet.
     pub fn partitions_with_leader(&mut self, topic: &str) -> anyhow::Result<usize> {
-        let answer = self.call(key::METADATA, 1, Writer::new().i32(1).string(topic).as_slice())?;
-        let mut r = Reader::new(&answer);
+        let response = self.call(key::METADATA, 1, Writer::new().i32(1).string(topic).as_slice())?;
+        let mut r = Reader::new(&response);
         r.array_of(|r| Ok((r.i32()?, r.string()?, r.i32()?, r.opt_string()?)))?;
         r.i32()?;
         let topics = r.array_of(|r| {
@@ -179,7 +179,7 @@ impl Conn {
             })?;
             Ok(if error == 0 { leaders.iter().filter(|ok| **ok).count() } else { 0 })
         })?;
-        topics.first().copied().context("no topic in the answer")
+        topics.first().copied().context("no topic in the response")
     }
 
     /// Creates the topics `t0`, `t1` and so on, one request each, and returns their names.
@@ -194,22 +194,22 @@ impl Conn {
 
     /// Creates a topic and waits until every partition has a leader.
     pub fn create_and_wait(&mut self, name: &str, partitions: i32, configs: &[(&str, &str)]) -> anyhow::Result<()> {
-        const LIMIT: std::time::Duration = std::time::Duration::from_secs(120);
+        const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(120);
         let error = self.create_topic(name, partitions, configs)?;
         anyhow::ensure!(error == 0, "create {name}: error {error}");
-        wait_for("leaders of a new topic", LIMIT, || {
+        wait_for("leaders of a new topic", TIMEOUT, || {
             Ok((self.partitions_with_leader(name)? == partitions as usize).then_some(()))
         })?;
         // Kafka lists a leader slightly before it accepts requests.
         for partition in 0..partitions {
-            wait_for("a new partition", LIMIT, || Ok((self.list_offset(name, partition, -1)?.0 == 0).then_some(())))?;
+            wait_for("a new partition", TIMEOUT, || Ok((self.list_offset(name, partition, -1)?.0 == 0).then_some(())))?;
         }
         Ok(())
     }
 
     pub fn produce(&mut self, part: &ProducePart<'_>, acks: i16) -> anyhow::Result<ProduceResult> {
-        let answer = self.call(key::PRODUCE, PRODUCE_VERSION, &produce_body(part, acks, PRODUCE_TIMEOUT_MS))?;
-        produce_answer(&answer)
+        let response = self.call(key::PRODUCE, PRODUCE_VERSION, &produce_body(part, acks, PRODUCE_TIMEOUT_MS))?;
+        produce_response(&response)
     }
 
     /// Sends a batch to each of several partitions in one request; returns each partition with its result.
@@ -220,12 +220,12 @@ impl Conn {
         acks: i16,
     ) -> anyhow::Result<Vec<(i32, ProduceResult)>> {
         let body = produce_all_body(topic, batches, acks, PRODUCE_TIMEOUT_MS);
-        produce_all_answer(&self.call(key::PRODUCE, PRODUCE_VERSION, &body)?)
+        produce_all_response(&self.call(key::PRODUCE, PRODUCE_VERSION, &body)?)
     }
 
     pub fn fetch(&mut self, part: &FetchPart<'_>, max_wait_ms: i32) -> anyhow::Result<FetchResult> {
-        let answer = self.call(key::FETCH, FETCH_VERSION, &fetch_body(part, max_wait_ms, 1))?;
-        let (error, high_watermark, records) = fetch_answer(&answer)?;
+        let response = self.call(key::FETCH, FETCH_VERSION, &fetch_body(part, max_wait_ms, 1))?;
+        let (error, high_watermark, records) = fetch_response(&response)?;
         Ok(FetchResult { error, high_watermark, records: records.to_vec() })
     }
 
@@ -233,8 +233,8 @@ impl Conn {
     pub fn list_offset(&mut self, topic: &str, partition: i32, timestamp: i64) -> anyhow::Result<(i16, i64)> {
         let mut w = Writer::new();
         w.i32(-1).i32(1).string(topic).i32(1).i32(partition).i64(timestamp);
-        let answer = self.call(key::LIST_OFFSETS, 1, w.as_slice())?;
-        let mut r = Reader::new(&answer);
+        let response = self.call(key::LIST_OFFSETS, 1, w.as_slice())?;
+        let mut r = Reader::new(&response);
         anyhow::ensure!(r.i32()? == 1, "expected one topic in the response");
         r.string()?;
         r.i32()?;
@@ -246,8 +246,8 @@ impl Conn {
 
     /// Bytes of a topic's partitions in the directories of the broker (DescribeLogDirs).
     pub fn log_bytes(&mut self, topic: &str) -> anyhow::Result<u64> {
-        let answer = self.call(key::DESCRIBE_LOG_DIRS, 1, Writer::new().i32(-1).as_slice())?;
-        let mut r = Reader::new(&answer);
+        let response = self.call(key::DESCRIBE_LOG_DIRS, 1, Writer::new().i32(-1).as_slice())?;
+        let mut r = Reader::new(&response);
         r.i32()?;
         let mut sum = 0;
         r.array_of(|r| {
@@ -273,8 +273,8 @@ impl Conn {
 
     /// A new producer id and epoch for an idempotent producer.
     pub fn init_producer_id(&mut self) -> anyhow::Result<(i64, i16)> {
-        let answer = self.call(key::INIT_PRODUCER_ID, 0, Writer::new().null_string().i32(60_000).as_slice())?;
-        let mut r = Reader::new(&answer);
+        let response = self.call(key::INIT_PRODUCER_ID, 0, Writer::new().null_string().i32(60_000).as_slice())?;
+        let mut r = Reader::new(&response);
         r.i32()?;
         let error = r.i16()?;
         anyhow::ensure!(error == 0, "InitProducerId: error {error}");

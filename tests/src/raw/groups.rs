@@ -13,9 +13,9 @@ fn text(value: &str) -> StrBytes {
 impl Conn {
     /// The group's coordinator. The first such request creates `__consumer_offsets`.
     pub fn coordinator(&mut self, group: &str) -> anyhow::Result<i32> {
-        let answer = self.request(3, &FindCoordinatorRequest::default().with_key(text(group)).with_key_type(0))?;
-        anyhow::ensure!(answer.error_code == 0, "no coordinator: error {}", answer.error_code);
-        Ok(answer.node_id.0)
+        let response = self.request(3, &FindCoordinatorRequest::default().with_key(text(group)).with_key_type(0))?;
+        anyhow::ensure!(response.error_code == 0, "no coordinator: error {}", response.error_code);
+        Ok(response.node_id.0)
     }
 
     /// Commits an offset of partition 0 for a group without members; returns the error code.
@@ -34,16 +34,16 @@ impl Conn {
             .with_group_id(GroupId(text(group)))
             .with_generation_id_or_member_epoch(-1)
             .with_topics(vec![topic]);
-        let answer = self.request(8, &request)?;
-        Ok(answer.topics[0].partitions[0].error_code)
+        let response = self.request(8, &request)?;
+        Ok(response.topics[0].partitions[0].error_code)
     }
 
     /// Offset that a group has committed: (error, offset).
     pub fn committed(&mut self, group: &str, topic: &str, partition: i32) -> anyhow::Result<(i16, i64)> {
         let mut w = Writer::new();
         w.string(group).i32(1).string(topic).i32(1).i32(partition);
-        let answer = self.call(key::OFFSET_FETCH, 1, w.as_slice())?;
-        let mut r = Reader::new(&answer);
+        let response = self.call(key::OFFSET_FETCH, 1, w.as_slice())?;
+        let mut r = Reader::new(&response);
         anyhow::ensure!(r.i32()? == 1, "expected one topic in the response");
         r.string()?;
         r.i32()?;

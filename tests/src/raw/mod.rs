@@ -12,7 +12,7 @@ mod transport;
 mod typed;
 
 pub use acls::AclRule;
-pub use batch::{Batch, Codec, fill, producer_fields, push_record, ready_batch};
+pub use batch::{Batch, Codec, fill, producer_fields, push_record, sample_batch};
 pub use calls::{FetchPart, FetchResult, ProducePart, ProduceResult};
 pub use codec::{Reader, Writer};
 pub use records::{Record, records};
@@ -25,12 +25,12 @@ use std::time::Duration;
 use anyhow::Context;
 use rustls::ClientConfig;
 use socket2::{Domain, Socket, Type};
-use transport::Link;
+use transport::Transport;
 
-const ANSWER_LIMIT: Duration = Duration::from_secs(60);
-const CONNECT_LIMIT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum response size.
-const ANSWER_BYTES: usize = 256 << 20;
+const MAX_RESPONSE_BYTES: usize = 256 << 20;
 
 pub mod key {
     pub const PRODUCE: i16 = 0;
@@ -53,7 +53,7 @@ const CLIENT: &str = "millrace-tests";
 
 /// One connection to a broker.
 pub struct Conn {
-    link: Link,
+    transport: Transport,
     next_id: i32,
     client: String,
 }
@@ -64,34 +64,34 @@ impl Conn {
     }
 
     pub fn connect(addr: SocketAddr) -> anyhow::Result<Conn> {
-        Conn::connect_within(addr, CONNECT_LIMIT, ANSWER_LIMIT)
+        Conn::connect_within(addr, CONNECT_TIMEOUT, RESPONSE_TIMEOUT)
     }
 
     /// Connects from the local address `source`.
     pub fn connect_from(source: IpAddr, addr: SocketAddr) -> anyhow::Result<Conn> {
         let socket = Socket::new(Domain::for_address(addr), Type::STREAM, None)?;
         socket.bind(&SocketAddr::from((source, 0)).into())?;
-        socket.connect_timeout(&addr.into(), CONNECT_LIMIT)?;
-        Conn::over(socket.into(), ANSWER_LIMIT)
+        socket.connect_timeout(&addr.into(), CONNECT_TIMEOUT)?;
+        Conn::over(socket.into(), RESPONSE_TIMEOUT)
     }
 
     /// Uses `connect` as the connection timeout and `response` as the timeout of each response.
-    pub fn connect_within(addr: SocketAddr, connect: Duration, answer: Duration) -> anyhow::Result<Conn> {
-        Conn::over(TcpStream::connect_timeout(&addr, connect)?, answer)
+    pub fn connect_within(addr: SocketAddr, connect: Duration, response: Duration) -> anyhow::Result<Conn> {
+        Conn::over(TcpStream::connect_timeout(&addr, connect)?, response)
     }
 
-    fn over(stream: TcpStream, answer: Duration) -> anyhow::Result<Conn> {
+    fn over(stream: TcpStream, response: Duration) -> anyhow::Result<Conn> {
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(answer))?;
-        stream.set_write_timeout(Some(answer))?;
-        Ok(Conn { link: Link::Plain(stream), next_id: 1, client: CLIENT.to_owned() })
+        stream.set_read_timeout(Some(response))?;
+        stream.set_write_timeout(Some(response))?;
+        Ok(Conn { transport: Transport::Plain(stream), next_id: 1, client: CLIENT.to_owned() })
     }
 
     /// Switches to TLS and completes the handshake.
     pub fn secured(self, config: &Arc<ClientConfig>) -> anyhow::Result<Conn> {
-        match self.link {
-            Link::Plain(socket) => Ok(Conn { link: Link::secure(socket, config)?, ..self }),
-            Link::Tls(_) => anyhow::bail!("the connection already uses TLS"),
+        match self.transport {
+            Transport::Plain(socket) => Ok(Conn { transport: Transport::secure(socket, config)?, ..self }),
+            Transport::Tls(_) => anyhow::bail!("the connection already uses TLS"),
         }
     }
 
@@ -103,17 +103,17 @@ impl Conn {
 
     /// Whether the TLS session was resumed.
     pub fn is_resumed(&self) -> bool {
-        self.link.is_resumed()
+        self.transport.is_resumed()
     }
 
     /// The underlying socket. Writes to it bypass TLS.
     pub fn stream(&self) -> &TcpStream {
-        self.link.socket()
+        self.transport.socket()
     }
 
     /// Sends bytes without framing.
     pub fn send_bytes(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
-        self.link.write_all(bytes)?;
+        self.transport.write_all(bytes)?;
         Ok(())
     }
 
@@ -121,7 +121,7 @@ impl Conn {
     pub fn send(&mut self, api: i16, version: i16, body: &[u8]) -> anyhow::Result<i32> {
         let id = self.next_id;
         self.next_id = self.next_id.wrapping_add(1);
-        self.link.write_all(&self.frame((api, version), id, body))?;
+        self.transport.write_all(&self.frame((api, version), id, body))?;
         Ok(id)
     }
 
@@ -140,21 +140,23 @@ impl Conn {
     /// Like [`Conn::receive`], into a reusable buffer.
     pub fn receive_into(&mut self, body: &mut Vec<u8>) -> anyhow::Result<i32> {
         let mut head = [0u8; 8];
-        self.link.read_exact(&mut head).context("read a response header")?;
+        self.transport.read_exact(&mut head).context("read a response header")?;
         let size = i32::from_be_bytes([head[0], head[1], head[2], head[3]]);
-        let size =
-            usize::try_from(size).ok().filter(|n| (4..=ANSWER_BYTES).contains(n)).context("invalid response size")?;
+        let size = usize::try_from(size)
+            .ok()
+            .filter(|n| (4..=MAX_RESPONSE_BYTES).contains(n))
+            .context("invalid response size")?;
         body.resize(size - 4, 0);
-        self.link.read_exact(body).context("read a response body")?;
+        self.transport.read_exact(body).context("read a response body")?;
         Ok(i32::from_be_bytes([head[4], head[5], head[6], head[7]]))
     }
 
     /// Sends a request and reads its response.
     pub fn call(&mut self, api: i16, version: i16, body: &[u8]) -> anyhow::Result<Vec<u8>> {
         let id = self.send(api, version, body)?;
-        let (got, answer) = self.receive()?;
+        let (got, response) = self.receive()?;
         anyhow::ensure!(got == id, "expected correlation id {id}, got {got}");
-        Ok(answer)
+        Ok(response)
     }
 }
 

@@ -10,69 +10,69 @@ use rustls::{ClientConfig, ClientConnection, HandshakeKind, StreamOwned};
 /// The read buffer's size. `rustls` itself reads only 4 KiB at a time.
 const READ_BYTES: usize = 64 << 10;
 
-pub enum Link {
+pub enum Transport {
     Plain(TcpStream),
-    Tls(Box<StreamOwned<ClientConnection, Ahead>>),
+    Tls(Box<StreamOwned<ClientConnection, BufferedSocket>>),
 }
 
 /// A socket with buffered reads and unbuffered writes.
-pub struct Ahead(BufReader<TcpStream>);
+pub struct BufferedSocket(BufReader<TcpStream>);
 
-impl Link {
+impl Transport {
     /// Completes a TLS handshake with a server whose certificate is for `localhost`.
-    pub fn secure(mut socket: TcpStream, config: &Arc<ClientConfig>) -> anyhow::Result<Link> {
+    pub fn secure(mut socket: TcpStream, config: &Arc<ClientConfig>) -> anyhow::Result<Transport> {
         let mut session = ClientConnection::new(config.clone(), ServerName::try_from("localhost")?)?;
         while session.is_handshaking() {
             session.complete_io(&mut socket)?;
         }
-        let ahead = Ahead(BufReader::with_capacity(READ_BYTES, socket));
-        Ok(Link::Tls(Box::new(StreamOwned::new(session, ahead))))
+        let buffered = BufferedSocket(BufReader::with_capacity(READ_BYTES, socket));
+        Ok(Transport::Tls(Box::new(StreamOwned::new(session, buffered))))
     }
 
     pub fn is_resumed(&self) -> bool {
-        matches!(self, Link::Tls(tls) if tls.conn.handshake_kind() == Some(HandshakeKind::Resumed))
+        matches!(self, Transport::Tls(tls) if tls.conn.handshake_kind() == Some(HandshakeKind::Resumed))
     }
 
     pub fn socket(&self) -> &TcpStream {
         match self {
-            Link::Plain(socket) => socket,
-            Link::Tls(tls) => tls.sock.0.get_ref(),
+            Transport::Plain(socket) => socket,
+            Transport::Tls(tls) => tls.sock.0.get_ref(),
         }
     }
 }
 
-impl Read for Link {
+impl Read for Transport {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         match self {
-            Link::Plain(socket) => socket.read(into),
-            Link::Tls(tls) => tls.read(into),
+            Transport::Plain(socket) => socket.read(into),
+            Transport::Tls(tls) => tls.read(into),
         }
     }
 }
 
-impl Write for Link {
+impl Write for Transport {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self {
-            Link::Plain(socket) => socket.write(bytes),
-            Link::Tls(tls) => tls.write(bytes),
+            Transport::Plain(socket) => socket.write(bytes),
+            Transport::Tls(tls) => tls.write(bytes),
         }
     }
 
     fn flush(&mut self) -> io::Result<()> {
         match self {
-            Link::Plain(socket) => socket.flush(),
-            Link::Tls(tls) => tls.flush(),
+            Transport::Plain(socket) => socket.flush(),
+            Transport::Tls(tls) => tls.flush(),
         }
     }
 }
 
-impl Read for Ahead {
+impl Read for BufferedSocket {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         self.0.read(into)
     }
 }
 
-impl Write for Ahead {
+impl Write for BufferedSocket {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.get_mut().write(bytes)
     }

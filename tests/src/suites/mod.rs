@@ -99,8 +99,8 @@ impl Suite {
     /// Runs the suite against a fresh broker or cluster.
     pub fn run(&self, mode: Mode) -> anyhow::Result<Vec<Row>> {
         let reference = self.reference.then(start_reference).transpose()?;
-        let mut served = self.serve(mode)?;
-        let lines = self.lines(&served, mode, reference.as_ref())?;
+        let mut target = self.start_target(mode)?;
+        let lines = self.lines(&target, mode, reference.as_ref())?;
         if mode.record {
             self.write(&lines, mode)?;
         }
@@ -111,32 +111,32 @@ impl Suite {
             parse(&fs::read_to_string(self.expected_file(mode)).context("no list of expected results")?)
         };
         let mut rows = compare(&lines, &expected);
-        rows.extend(served.problems().into_iter().map(|line| Row::failure(format!("{}.log", self.name), line)));
-        if let Err(error) = served.stop() {
+        rows.extend(target.problems().into_iter().map(|line| Row::failure(format!("{}.log", self.name), line)));
+        if let Err(error) = target.stop() {
             rows.push(Row::failure(format!("{}.stop", self.name), format!("{error:#}")));
         }
         Ok(rows)
     }
 
-    fn serve(&self, mode: Mode) -> anyhow::Result<Served> {
+    fn start_target(&self, mode: Mode) -> anyhow::Result<Target> {
         const BROKERS: i32 = 3;
         if mode.cluster {
             let plan = self.settings.iter().fold(Plan::combined(mode.peer, BROKERS), |plan, (k, v)| plan.set(k, v));
-            return Ok(Served::Three(Box::new(Cluster::start(&plan)?)));
+            return Ok(Target::Three(Box::new(Cluster::start(&plan)?)));
         }
         let mut spec = self.settings.iter().fold(Spec::new(mode.peer)?, |spec, (k, v)| spec.set(k, v));
         if let Some(port) = self.port {
             spec.port = port;
         }
         if self.own_settings {
-            spec = self.settle(spec)?;
+            spec = self.add_settings(spec)?;
         }
-        Ok(Served::One(Box::new(Broker::start(&spec)?)))
+        Ok(Target::One(Box::new(Broker::start(&spec)?)))
     }
 
     /// Adds the settings that the suite's `settings.sh` prints. The script gets free ports, and may write files to the
     /// broker's directory.
-    fn settle(&self, spec: Spec) -> anyhow::Result<Spec> {
+    fn add_settings(&self, spec: Spec) -> anyhow::Result<Spec> {
         let ports = [free_port()?, free_port()?, free_port()?, free_port()?].map(|port| port.to_string());
         let out = Command::new("bash")
             .arg(repo_root().join(format!("tests/suites/{}/settings.sh", self.name)))
@@ -153,13 +153,13 @@ impl Suite {
         Ok(text.lines().filter_map(|line| line.split_once('=')).fold(spec, |spec, (key, value)| spec.set(key, value)))
     }
 
-    fn lines(&self, served: &Served, mode: Mode, reference: Option<&Broker>) -> anyhow::Result<BTreeMap<String, Line>> {
-        let raw = served.dir().join("suite.log");
+    fn lines(&self, target: &Target, mode: Mode, reference: Option<&Broker>) -> anyhow::Result<BTreeMap<String, Line>> {
+        let raw = target.dir().join("suite.log");
         let mut command = Command::new("bash");
         command
             .arg(self.script())
-            .env("BROKERS", served.bootstrap())
-            .env("DIR", served.dir())
+            .env("BROKERS", target.bootstrap())
+            .env("DIR", target.dir())
             .env("MILLRACE_BROKER", millrace_binary())
             .env("RAW_LOG", &raw)
             .stdin(Stdio::null())
@@ -183,7 +183,7 @@ impl Suite {
             fs::create_dir_all(&keep)?;
             fs::write(PathBuf::from(&keep).join(format!("{}.log", self.name)), &shown)?;
             fs::write(PathBuf::from(&keep).join(format!("{}.tsv", self.name)), &out.stdout)?;
-            fs::write(PathBuf::from(keep).join(format!("{}.broker.log", self.name)), served.log_text())?;
+            fs::write(PathBuf::from(keep).join(format!("{}.broker.log", self.name)), target.log_text())?;
         }
         anyhow::ensure!(!lines.is_empty(), "{} printed no line\n{}", self.name, last(&shown));
         Ok(lines)
@@ -203,48 +203,48 @@ impl Suite {
 }
 
 /// The broker or cluster under test.
-enum Served {
+enum Target {
     One(Box<Broker>),
     Three(Box<Cluster>),
 }
 
-impl Served {
+impl Target {
     fn bootstrap(&self) -> String {
         match self {
-            Served::One(broker) => broker.addr(),
-            Served::Three(cluster) => cluster.bootstrap(),
+            Target::One(broker) => broker.addr(),
+            Target::Three(cluster) => cluster.bootstrap(),
         }
     }
 
     fn dir(&self) -> PathBuf {
         match self {
-            Served::One(broker) => broker.spec.dir.path().to_owned(),
-            Served::Three(cluster) => cluster.spec(1).dir.path().to_owned(),
+            Target::One(broker) => broker.spec.dir.path().to_owned(),
+            Target::Three(cluster) => cluster.spec(1).dir.path().to_owned(),
         }
     }
 
     fn log_text(&self) -> String {
         match self {
-            Served::One(broker) => broker.log_text(),
-            Served::Three(cluster) => cluster.log_texts(),
+            Target::One(broker) => broker.log_text(),
+            Target::Three(cluster) => cluster.log_texts(),
         }
     }
 
     /// Unexpected log lines. Suites inject no faults, so a cluster has no reason to warn either.
     fn problems(&mut self) -> Vec<String> {
         match self {
-            Served::One(broker) => broker.problems().into_iter().map(|p| p.0).collect(),
-            Served::Three(cluster) => {
+            Target::One(broker) => broker.problems().into_iter().map(|p| p.0).collect(),
+            Target::Three(cluster) => {
                 let ended = cluster.fail_if_dead().err().map(|e| format!("{e:#}").replace('\n', " "));
-                ended.into_iter().chain(cluster.alarms()).collect()
+                ended.into_iter().chain(cluster.logged_errors()).collect()
             }
         }
     }
 
     fn stop(self) -> anyhow::Result<()> {
         match self {
-            Served::One(broker) => broker.stop().map(|_| ()),
-            Served::Three(mut cluster) => cluster.ids().into_iter().try_for_each(|id| cluster.stop(id).map(|_| ())),
+            Target::One(broker) => broker.stop().map(|_| ()),
+            Target::Three(mut cluster) => cluster.ids().into_iter().try_for_each(|id| cluster.stop(id).map(|_| ())),
         }
     }
 }

@@ -10,7 +10,7 @@ use regex::Regex;
 
 use crate::command::records::shell;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Every command on these pages must be in a `SCRIPTED` section, `BROKER_COMMANDS` or `CONTROLLER_COMMANDS`.
 const PAGES: [&str; 3] = ["clusters.md", "operations.md", "monitoring.md"];
 /// Sections whose commands run as written, in this order, on one cluster.
@@ -110,13 +110,13 @@ fn documented_broker_commands_work() -> anyhow::Result<()> {
     }
     let listed = BROKER_COMMANDS.iter().chain(&CONTROLLER_COMMANDS).map(|line| (*line).to_owned());
     assert_eq!(documented, listed.collect(), "the documented and the tested commands differ");
-    let mut cluster = Plan::combined(Peer::Millrace, 3).broker(4).lay_out()?;
+    let mut cluster = Plan::combined(Peer::Millrace, 3).broker(4).prepare()?;
     for id in [1, 3] {
         let dirs = ["a", "b"].map(|name| cluster.spec(id).dir.path().join(name).display().to_string());
         *cluster.spec_mut(id)? = cluster.spec(id).clone().set("log.dirs", &dirs.join(","));
     }
     (1..=3).try_for_each(|id| cluster.spawn(id))?;
-    cluster.wait_whole(LIMIT)?;
+    cluster.wait_formed(TIMEOUT)?;
     cluster.create_topic("orders", 12, 3, &[])?;
     cluster.start_node(4)?;
     for line in BROKER_COMMANDS {
@@ -135,12 +135,12 @@ fn documented_broker_commands_work() -> anyhow::Result<()> {
 #[test]
 fn documented_controller_replacement_works() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3).controller(4))?;
-    cluster.wait_observer(4, LIMIT)?;
+    cluster.wait_observer(4, TIMEOUT)?;
     let address = format!("{}:{}", cluster.spec(4).host, cluster.spec(4).controller_port);
     for line in CONTROLLER_COMMANDS {
         run(&cluster, &line.replace("node4:9093", &address))?;
     }
-    let voters: Vec<i32> = cluster.ask(|conn| conn.quorum())?.voters.iter().map(|(id, _)| *id).collect();
+    let voters: Vec<i32> = cluster.on_any_broker(|conn| conn.quorum())?.voters.iter().map(|(id, _)| *id).collect();
     assert_eq!(voters, [1, 3, 4]);
     Ok(())
 }

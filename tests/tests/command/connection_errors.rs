@@ -8,10 +8,10 @@ use crate::command::{millrace, user};
 #[test]
 fn connection_errors_state_cause_and_remedy() -> anyhow::Result<()> {
     let at = Secured::start()?;
-    let stranger = Authority::new(&at.dir().join("other"), "stranger");
+    let untrusted_ca = Authority::new(&at.dir().join("other"), "stranger");
     let (trust, open) = (at.trust(), at.broker.addr());
-    let foreign = format!("ssl.truststore.location={}\n", stranger.file);
-    let shows = format!("{trust}ssl.keystore.location={}\n", stranger.issue("duke"));
+    let foreign = format!("ssl.truststore.location={}\n", untrusted_ca.file);
+    let client_certificate = format!("{trust}ssl.keystore.location={}\n", untrusted_ca.issue("duke"));
     let paul = |protocol| user(protocol, "PLAIN", ("paul", "p=a,ul"));
     let cases = [
         (
@@ -34,7 +34,12 @@ fn connection_errors_state_cause_and_remedy() -> anyhow::Result<()> {
             format!("security.protocol=SSL\n{trust}"),
             ["certificate", "ssl.keystore.location"],
         ),
-        ("an untrusted client certificate", &at.ssl, format!("security.protocol=SSL\n{shows}"), ["", "trust"]),
+        (
+            "an untrusted client certificate",
+            &at.ssl,
+            format!("security.protocol=SSL\n{client_certificate}"),
+            ["", "trust"],
+        ),
         ("plain text to TLS", &at.ssl, String::new(), ["does not answer without TLS", "security.protocol=SSL"]),
         (
             "a password in plain text to TLS",
@@ -73,8 +78,8 @@ fn connection_errors_state_cause_and_remedy() -> anyhow::Result<()> {
     let broker = millrace_tests::harness::Broker::start(&spec)?;
     let (done, text) = millrace(spec.dir.path(), &at.both, &(paul("SASL_SSL") + &trust), &["topic", "list"]);
     assert!(!done && text.contains("ssl.endpoint.identification.algorithm"), "{text}");
-    let careless = paul("SASL_SSL") + &trust + "ssl.endpoint.identification.algorithm=\n";
-    let (done, text) = millrace(spec.dir.path(), &at.both, &careless, &["topic", "list"]);
+    let unverified = paul("SASL_SSL") + &trust + "ssl.endpoint.identification.algorithm=\n";
+    let (done, text) = millrace(spec.dir.path(), &at.both, &unverified, &["topic", "list"]);
     assert!(done, "{text}");
     broker.stop().map(|_| ())
 }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::command::records::{command, shell};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const KEYS: u32 = 50;
 const COUNT: u32 = 60_000;
 
@@ -34,7 +34,7 @@ fn a_killed_copy_resumes_and_copies_each_record_once() -> anyhow::Result<()> {
     for _ in 0..3 {
         let before = ends(&run("test -e t-u.offsets && millrace consume u -o json || true"));
         let mut child = command(home.path(), &address, copying).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-        wait_for("some records to be copied", LIMIT, || {
+        wait_for("some records to be copied", TIMEOUT, || {
             let done = child.try_wait()?.is_some();
             let more = command(home.path(), &address, "millrace consume u -o json").output()?;
             Ok((done || ends(&String::from_utf8(more.stdout)?) > before).then_some(()))
@@ -45,7 +45,7 @@ fn a_killed_copy_resumes_and_copies_each_record_once() -> anyhow::Result<()> {
     }
     assert!(interrupted > 0, "the copy was never interrupted");
     // The broker may still be appending the last batch.
-    wait_for("a dry run that reports the remaining records", LIMIT, || {
+    wait_for("a dry run that reports the remaining records", TIMEOUT, || {
         let there = ends(&run("millrace consume u -o json"));
         let rest: Value = serde_json::from_str(&run(&format!("{copying} --dry-run -o json")))?;
         Ok((rest["records"] == json!(COUNT as usize - there) && rest["partitions"] == 5).then_some(()))
@@ -53,15 +53,15 @@ fn a_killed_copy_resumes_and_copies_each_record_once() -> anyhow::Result<()> {
     run(copying);
     let copy = run("millrace consume u -o json");
     let mut of_key: BTreeMap<String, Vec<u32>> = BTreeMap::new();
-    let mut homes: BTreeSet<(String, i64)> = BTreeSet::new();
+    let mut placements: BTreeSet<(String, i64)> = BTreeSet::new();
     for line in copy.lines() {
         let record: Value = serde_json::from_str(line)?;
         let key = record["key"].as_str().unwrap().to_owned();
         let number = record["value"].as_str().unwrap().split(' ').next().unwrap().parse()?;
-        homes.insert((key.clone(), record["partition"].as_i64().unwrap()));
+        placements.insert((key.clone(), record["partition"].as_i64().unwrap()));
         of_key.entry(key).or_default().push(number);
     }
-    assert_eq!(homes.len(), KEYS as usize, "a key has one partition");
+    assert_eq!(placements.len(), KEYS as usize, "a key has one partition");
     for (key, numbers) in of_key {
         let first: u32 = key.parse()?;
         let expected: Vec<u32> = (first..COUNT).step_by(KEYS as usize).collect();
@@ -100,7 +100,7 @@ fn timestamps_are_preserved_despite_the_topics_timestamp_settings() -> anyhow::R
         run("millrace topic copy t u");
         assert_eq!(run("millrace consume u --timestamps"), run("millrace consume t --timestamps"));
         let settings = |topic: &str| run(&format!("millrace config list topic {topic} --all"));
-        wait_for("the settings of the topic", LIMIT, || Ok((settings("u") == settings("t")).then_some(())))?;
+        wait_for("the settings of the topic", TIMEOUT, || Ok((settings("u") == settings("t")).then_some(())))?;
     }
     broker.stop().map(|_| ())
 }

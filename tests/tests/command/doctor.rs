@@ -7,32 +7,32 @@ use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Broker, Peer, Spec, free_port};
 use serde_json::Value;
 
-use crate::command::conventions::Person;
+use crate::command::conventions::Cli;
 use crate::command::listeners::Secured;
 use crate::command::millrace;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the exit code, stdout and stderr.
-fn ask(home: &Path, address: &str) -> (i32, String, String) {
-    let person = Person { home, env: vec![("MILLRACE_BOOTSTRAP_SERVER", address.to_owned())] };
-    person.told("doctor -o json")
+fn doctor(home: &Path, address: &str) -> (i32, String, String) {
+    let cli = Cli { home, env: vec![("MILLRACE_BOOTSTRAP_SERVER", address.to_owned())] };
+    cli.run("doctor -o json")
 }
 
 /// Returns the exit code and the findings. Asserts that no check was skipped.
-fn examine(home: &Path, address: &str) -> (i32, Vec<String>) {
-    let (code, out, err) = ask(home, address);
-    let told: Value = serde_json::from_str(&out).unwrap_or_else(|error| panic!("{error}: {out}{err}"));
-    for check in told["checks"].as_array().unwrap() {
+fn findings(home: &Path, address: &str) -> (i32, Vec<String>) {
+    let (code, out, err) = doctor(home, address);
+    let output: Value = serde_json::from_str(&out).unwrap_or_else(|error| panic!("{error}: {out}{err}"));
+    for check in output["checks"].as_array().unwrap() {
         assert_eq!(check["skipped"], Value::Null, "{check}");
     }
-    let found = told["findings"].as_array().unwrap().iter();
+    let found = output["findings"].as_array().unwrap().iter();
     let found = found.map(|finding| format!("{} {}", finding["severity"], finding["what"]).replace('"', ""));
     (code, found.collect())
 }
 
 #[track_caller]
-fn has(found: &(i32, Vec<String>), severity: &str, what: &str) {
+fn assert_finding(found: &(i32, Vec<String>), severity: &str, what: &str) {
     let there = found.1.iter().any(|finding| finding.starts_with(severity) && finding.contains(what));
     assert!(there, "{severity} {what} is not among {found:#?}");
     assert_eq!(found.0, 6);
@@ -43,26 +43,30 @@ fn each_cluster_fault_is_reported() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     let home = tempfile::tempdir()?;
     cluster.create_topic("sound", 3, 3, &[("min.insync.replicas", "2")])?;
-    cluster.wait_in_sync("sound", LIMIT)?;
+    cluster.wait_in_sync("sound", TIMEOUT)?;
     let address = cluster.bootstrap();
-    let well = examine(home.path(), &address);
-    assert_eq!(well, (0, Vec::new()));
+    let healthy = findings(home.path(), &address);
+    assert_eq!(healthy, (0, Vec::new()));
     cluster.create_topic("strict", 1, 3, &[("min.insync.replicas", "3")])?;
     cluster.create_topic("alone", 3, 1, &[])?;
-    let found = examine(home.path(), &address);
-    has(&found, "warning", "min.insync.replicas is as high as the replication factor");
-    has(&found, "warning", "replication factor 1, so that one broker's failure takes the data away: topic alone");
+    let found = findings(home.path(), &address);
+    assert_finding(&found, "warning", "min.insync.replicas is as high as the replication factor");
+    assert_finding(
+        &found,
+        "warning",
+        "replication factor 1, so that one broker's failure takes the data away: topic alone",
+    );
     cluster.kill9(3)?;
-    cluster.wait("an offline partition", LIMIT, |_| {
-        Ok(ask(home.path(), &address).1.contains("offline, neither").then_some(()))
+    cluster.wait("an offline partition", TIMEOUT, |_| {
+        Ok(doctor(home.path(), &address).1.contains("offline, neither").then_some(()))
     })?;
-    let found = examine(home.path(), &address);
-    has(&found, "warning", "broker 3 does not work");
-    has(&found, "problem", "offline, neither written nor read: partition alone-");
-    has(&found, "problem", "so that acks=all is refused: partition strict-0");
+    let found = findings(home.path(), &address);
+    assert_finding(&found, "warning", "broker 3 does not work");
+    assert_finding(&found, "problem", "offline, neither written nor read: partition alone-");
+    assert_finding(&found, "problem", "so that acks=all is refused: partition strict-0");
     // A controller is reported only after it has lagged for a few seconds.
-    cluster.wait("a lagging controller", LIMIT, |_| {
-        Ok(ask(home.path(), &address).1.contains("controller 3 is ").then_some(()))
+    cluster.wait("a lagging controller", TIMEOUT, |_| {
+        Ok(doctor(home.path(), &address).1.contains("controller 3 is ").then_some(()))
     })?;
     Ok(())
 }
@@ -72,28 +76,28 @@ fn each_cluster_fault_is_reported() -> anyhow::Result<()> {
 fn loss_of_the_controller_quorum_is_reported() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 1, 3))?;
     let home = tempfile::tempdir()?;
-    let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.bootstrap())] };
+    let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.bootstrap())] };
     let lost = &cluster.controllers()[..2];
     lost.iter().try_for_each(|id| cluster.kill9(*id))?;
     let is = |state: &str| {
-        let (code, out, _) = person.told("cluster status -o json");
+        let (code, out, _) = cli.run("cluster status -o json");
         Ok((serde_json::from_str::<Value>(&out).unwrap()["state"] == state).then_some(code))
     };
-    assert_eq!(cluster.wait("a report of the lost quorum", LIMIT, |_| is("no_controller"))?, 6);
+    assert_eq!(cluster.wait("a report of the lost quorum", TIMEOUT, |_| is("no_controller"))?, 6);
     for (args, expected) in [("doctor", 6), ("cluster describe", 6), ("cluster controllers", 1)] {
-        let (code, out, err) = person.told(args);
-        let told = out + &err;
-        assert!(code == expected && told.contains("no controller leads"), "{args}: {code} {told}");
+        let (code, out, err) = cli.run(args);
+        let output = out + &err;
+        assert!(code == expected && output.contains("no controller leads"), "{args}: {code} {output}");
     }
     cluster.start_node(lost[0])?;
-    assert_eq!(cluster.wait("an active controller", LIMIT, |_| is("ok"))?, 0);
+    assert_eq!(cluster.wait("an active controller", TIMEOUT, |_| is("ok"))?, 0);
     Ok(())
 }
 
 /// An advertised address is unreachable or belongs to another process.
 #[test]
 fn wrong_advertised_addresses_are_reported() -> anyhow::Result<()> {
-    let mut cluster = Plan::combined(Peer::from_env(), 2).lay_out()?;
+    let mut cluster = Plan::combined(Peer::from_env(), 2).prepare()?;
     let home = tempfile::tempdir()?;
     let wrong = format!("127.0.0.1:{}", free_port()?);
     let closed = format!("127.0.0.1:{}", free_port()?);
@@ -109,14 +113,12 @@ fn wrong_advertised_addresses_are_reported() -> anyhow::Result<()> {
     }
     cluster.ids().into_iter().try_for_each(|id| cluster.spawn(id))?;
     let address = cluster.spec(1).addr();
-    cluster.wait(
-        "both brokers",
-        LIMIT,
-        |cluster| Ok((cluster.ask(|conn| conn.brokers())?.len() == 2).then_some(())),
-    )?;
-    let found = examine(home.path(), &address);
-    has(&found, "problem", &format!("clients cannot connect to broker 2: it tells them {wrong}"));
-    has(&found, "note", &format!("listener OUTSIDE of broker 1 cannot be reached from here ({closed})"));
+    cluster.wait("both brokers", TIMEOUT, |cluster| {
+        Ok((cluster.on_any_broker(|conn| conn.brokers())?.len() == 2).then_some(()))
+    })?;
+    let found = findings(home.path(), &address);
+    assert_finding(&found, "problem", &format!("clients cannot connect to broker 2: it tells them {wrong}"));
+    assert_finding(&found, "note", &format!("listener OUTSIDE of broker 1 cannot be reached from here ({closed})"));
     Ok(())
 }
 
@@ -126,12 +128,12 @@ fn clock_skew_of_a_broker_is_reported() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3).clocks())?;
     let home = tempfile::tempdir()?;
     let address = cluster.bootstrap();
-    assert_eq!(examine(home.path(), &address), (0, Vec::new()));
+    assert_eq!(findings(home.path(), &address), (0, Vec::new()));
     let active = cluster.active_controller()?;
     let other = cluster.ids().into_iter().find(|id| *id != active).unwrap();
     cluster.set_clock(other, -60)?;
-    let found = examine(home.path(), &address);
-    has(&found, "warning", &format!("the clock of broker {other} is 60 s behind the one here"));
+    let found = findings(home.path(), &address);
+    assert_finding(&found, "warning", &format!("the clock of broker {other} is 60 s behind the one here"));
     Ok(())
 }
 
@@ -143,7 +145,7 @@ fn missing_permission_to_alter_acls_is_reported() -> anyhow::Result<()> {
             .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
             .set("allow.everyone.if.no.acl.found", open);
         let broker = Broker::start(&spec)?;
-        let (code, out, err) = ask(spec.dir.path(), &broker.addr());
+        let (code, out, err) = doctor(spec.dir.path(), &broker.addr());
         assert_eq!(code, if expected.is_some() { 6 } else { 0 }, "{out}{err}");
         assert!(out.contains(expected.unwrap_or("\"findings\": []")), "{out}{err}");
         broker.stop()?;
@@ -155,17 +157,17 @@ fn missing_permission_to_alter_acls_is_reported() -> anyhow::Result<()> {
 fn an_expiring_certificate_is_reported() -> anyhow::Result<()> {
     let at = Secured::start()?;
     let lines = crate::command::user("SASL_SSL", "PLAIN", ("paul", "p=a,ul")) + &at.trust();
-    let (well, text) = millrace(at.dir(), &at.both, &lines, &["doctor"]);
-    assert!(well, "{text}");
+    let (healthy, text) = millrace(at.dir(), &at.both, &lines, &["doctor"]);
+    assert!(healthy, "{text}");
     let spec = at.broker.spec.clone();
     at.broker.stop()?;
     let soon = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)? + Duration::from_secs(10 * 24 * 3600 - 3600);
     std::fs::rename(at.authority.issue_until("soon", soon), spec.setting("ssl.keystore.location").unwrap())?;
     let broker = Broker::start(&spec.clone().expect_log("the certificate expires soon"))?;
-    let (well, text) = millrace(spec.dir.path(), &at.both, &lines, &["doctor"]);
-    assert!(!well && text.contains("the certificate of broker 0 runs out in 9 day(s)"), "{text}");
+    let (healthy, text) = millrace(spec.dir.path(), &at.both, &lines, &["doctor"]);
+    assert!(!healthy && text.contains("the certificate of broker 0 runs out in 9 day(s)"), "{text}");
     // It is also reported to a client on another listener.
-    let found = examine(spec.dir.path(), &broker.addr());
-    has(&found, "warning", "the certificate of listener SSL,SASL_SSL of broker 0 runs out in 9 day(s)");
+    let found = findings(spec.dir.path(), &broker.addr());
+    assert_finding(&found, "warning", "the certificate of listener SSL,SASL_SSL of broker 0 runs out in 9 day(s)");
     broker.stop().map(|_| ())
 }

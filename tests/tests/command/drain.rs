@@ -7,7 +7,7 @@ use millrace_tests::harness::{Peer, free_port};
 
 use crate::command::{PLAIN, millrace, user};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const SESSION_MS: u64 = 1500;
 
 #[test]
@@ -18,7 +18,7 @@ fn a_broker_of_a_secured_cluster_is_drained() -> anyhow::Result<()> {
         .set("sasl.enabled.mechanisms", "PLAIN")
         .set("listener.name.sasl_plaintext.plain.sasl.jaas.config", &jaas)
         .set("connections.max.reauth.ms", &SESSION_MS.to_string())
-        .lay_out()?;
+        .prepare()?;
     let mut addresses = Vec::new();
     for id in cluster.ids() {
         let address = format!("127.0.0.1:{}", free_port()?);
@@ -28,7 +28,7 @@ fn a_broker_of_a_secured_cluster_is_drained() -> anyhow::Result<()> {
         addresses.push(address);
     }
     cluster.ids().into_iter().try_for_each(|id| cluster.spawn(id))?;
-    cluster.wait_whole(LIMIT)?;
+    cluster.wait_formed(TIMEOUT)?;
     cluster.create_topic("t", 4, 2, &[])?;
     // With another broker paused, the command has to wait.
     cluster.pause(3)?;

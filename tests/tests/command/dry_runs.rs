@@ -7,12 +7,12 @@ use millrace_tests::harness::proc::wait_for;
 use millrace_tests::harness::{Broker, Peer, Spec};
 use serde_json::json;
 
-use crate::command::conventions::Person;
+use crate::command::conventions::Cli;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Each command and its expected output.
-const TRIED: [(&str, &str); 4] = [
+const ACCEPTED: [(&str, &str); 4] = [
     ("reassign start t 0 --replicas 3,1", "partition t-0 would move to 3,1\n"),
     ("leader elect t", "partition t-0 would have a new leader\n"),
     ("cluster remove-controller 3", "controller 3 would have no vote\n"),
@@ -36,40 +36,40 @@ fn dry_runs_change_nothing_and_fail_like_real_runs() -> anyhow::Result<()> {
     // Leaders move only on request.
     let plan = Plan::combined(Peer::Millrace, 3).controller(4).set("auto.leader.rebalance.enable", "false");
     let mut cluster = Cluster::start(&plan)?;
-    cluster.wait_observer(4, LIMIT)?;
+    cluster.wait_observer(4, TIMEOUT)?;
     let home = tempfile::tempdir()?;
-    let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.bootstrap())] };
-    let does = |args: &str| {
-        let (code, out, err) = person.told(args);
+    let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.bootstrap())] };
+    let succeed = |args: &str| {
+        let (code, out, err) = cli.run(args);
         assert!(code == 0 && err.is_empty(), "{args}: {code}\n{out}{err}");
         out
     };
     let placed = |replicas: [i32; 2], leader: &[i32]| {
-        wait_for("the replicas in their order", LIMIT, || {
-            let told = &person.asks("topic describe t")[0]["partitions"][0];
-            let leads = leader.iter().any(|id| told["leader"] == *id);
-            let in_sync = told["in_sync"].as_array().is_some_and(|all| all.len() == 2);
-            Ok((told["replicas"] == json!(replicas) && leads && in_sync).then_some(()))
+        wait_for("the replicas in their order", TIMEOUT, || {
+            let output = &cli.json("topic describe t")[0]["partitions"][0];
+            let leads = leader.iter().any(|id| output["leader"] == *id);
+            let in_sync = output["in_sync"].as_array().is_some_and(|all| all.len() == 2);
+            Ok((output["replicas"] == json!(replicas) && leads && in_sync).then_some(()))
         })
     };
     // The first replica stays the leader after the assignment is reordered.
-    does("topic create t --partitions 1 --replication-factor 2");
-    does("reassign start t 0 --replicas 1,2");
+    succeed("topic create t --partitions 1 --replication-factor 2");
+    succeed("reassign start t 0 --replicas 1,2");
     placed([1, 2], &[1, 2])?;
-    does("leader elect t");
+    succeed("leader elect t");
     placed([1, 2], &[1])?;
     // Use the raw request, because a CLI operation would also elect the preferred leader.
-    assert_eq!(cluster.ask(|conn| conn.reassign("t", 0, Some(&[2, 1])))?, 0);
+    assert_eq!(cluster.on_any_broker(|conn| conn.reassign("t", 0, Some(&[2, 1])))?, 0);
     placed([2, 1], &[1])?;
-    let look = || ["topic describe t", "broker list", "reassign status", "cluster status"].map(&does).join("\n");
-    let before = look();
-    for (args, expected) in TRIED {
-        let told = does(&format!("{args} --dry-run"));
-        assert!(told.starts_with(expected), "{args}: {told}");
+    let state = || ["topic describe t", "broker list", "reassign status", "cluster status"].map(&succeed).join("\n");
+    let before = state();
+    for (args, expected) in ACCEPTED {
+        let output = succeed(&format!("{args} --dry-run"));
+        assert!(output.starts_with(expected), "{args}: {output}");
     }
     for args in REFUSED {
-        let (code, _, err) = person.told(args);
-        let (tried, out, why) = person.told(&format!("{args} --dry-run"));
+        let (code, _, err) = cli.run(args);
+        let (tried, out, why) = cli.run(&format!("{args} --dry-run"));
         let name =
             |text: &str| text.lines().next().and_then(|line| line.rsplit_once(' ')).map(|(_, name)| name.to_owned());
         assert!(
@@ -77,8 +77,8 @@ fn dry_runs_change_nothing_and_fail_like_real_runs() -> anyhow::Result<()> {
             "{args}: {err}{tried} {out}{why}"
         );
     }
-    assert_eq!(look(), before);
-    assert_eq!(does("leader elect t"), "partition t-0 has a new leader\n");
+    assert_eq!(state(), before);
+    assert_eq!(succeed("leader elect t"), "partition t-0 has a new leader\n");
     Ok(())
 }
 
@@ -87,23 +87,23 @@ fn dry_runs_neither_produce_nor_commit() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
     let home = tempfile::tempdir()?;
     std::fs::write(home.path().join("lines"), "one\ntwo\nthree\n")?;
-    let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
-    let does = |args: &str| {
-        let (code, out, err) = person.told(args);
+    let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
+    let succeed = |args: &str| {
+        let (code, out, err) = cli.run(args);
         assert!(code == 0 && err.is_empty(), "{args}: {code}\n{out}{err}");
         out
     };
-    does("topic create t --partitions 1");
-    assert!(does("produce t lines --dry-run").starts_with("3 record(s) would be written to t\n"));
-    assert_eq!(does("consume t"), "");
-    does("produce t lines");
+    succeed("topic create t --partitions 1");
+    assert!(succeed("produce t lines --dry-run").starts_with("3 record(s) would be written to t\n"));
+    assert_eq!(succeed("consume t"), "");
+    succeed("produce t lines");
     // A dry run commits no offsets, so the next run reads the same records.
-    assert_eq!(does("consume t --group g --count 1"), "one\n");
+    assert_eq!(succeed("consume t --group g --count 1"), "one\n");
     for _ in 0..2 {
-        assert_eq!(does("consume t --group g --dry-run"), "two\nthree\n");
+        assert_eq!(succeed("consume t --group g --dry-run"), "two\nthree\n");
     }
-    assert_eq!(does("consume t --group g"), "two\nthree\n");
-    assert!(does("bench --clients 3 --dry-run").contains("with 3 partition(s) for 10 s"));
-    assert_eq!(does("topic list -o name"), "t\n");
+    assert_eq!(succeed("consume t --group g"), "two\nthree\n");
+    assert!(succeed("bench --clients 3 --dry-run").contains("with 3 partition(s) for 10 s"));
+    assert_eq!(succeed("topic list -o name"), "t\n");
     broker.stop().map(|_| ())
 }

@@ -10,7 +10,7 @@ use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Peer, program, require};
 use serde_json::Value;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The placeholder in examples for an observer's address.
 const OBSERVER: &str = "node4:9093";
 /// Removes what an example leaves on a shared node.
@@ -35,8 +35,8 @@ struct Example {
 }
 
 fn examples() -> anyhow::Result<Vec<Example>> {
-    let told = Command::new(program("millrace")).args(["reference", "-o", "json"]).output()?;
-    let verbs: Value = serde_json::from_slice(&told.stdout)?;
+    let output = Command::new(program("millrace")).args(["reference", "-o", "json"]).output()?;
+    let verbs: Value = serde_json::from_slice(&output.stdout)?;
     let text = |value: &Value| value.as_str().map(str::to_owned).context("not a text");
     let all = verbs.as_array().context("no verbs")?.iter().filter_map(|verb| verb["examples"].as_array()).flatten();
     all.map(|example| {
@@ -67,7 +67,7 @@ fn stage(peer: Peer, on: &str) -> anyhow::Result<Cluster> {
 fn begin(plan: &Plan, on: &str) -> anyhow::Result<Cluster> {
     let mut cluster = Cluster::start(plan)?;
     if on == "observer" {
-        cluster.wait_observer(4, LIMIT)?;
+        cluster.wait_observer(4, TIMEOUT)?;
     }
     Ok(cluster)
 }
@@ -101,7 +101,7 @@ fn run(cluster: &mut Cluster, home: &Path, line: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn try_out(cluster: &mut Cluster, example: &Example) -> anyhow::Result<()> {
+fn run_example(cluster: &mut Cluster, example: &Example) -> anyhow::Result<()> {
     let home = tempfile::tempdir()?;
     require::program("kcat");
     // The kcat examples assume a configured bootstrap server.
@@ -117,7 +117,7 @@ fn every_example_works() -> anyhow::Result<()> {
     assert!(examples.len() > 20, "only {} examples are listed", examples.len());
     let mut failed = Vec::new();
     for example in &examples {
-        let outcome = stage(Peer::Millrace, &example.on).and_then(|mut cluster| try_out(&mut cluster, example));
+        let outcome = stage(Peer::Millrace, &example.on).and_then(|mut cluster| run_example(&mut cluster, example));
         failed.extend(outcome.err().map(|error| format!("{error:#}")));
     }
     assert!(failed.is_empty(), "{}", failed.join("\n\n"));
@@ -136,7 +136,7 @@ fn the_examples_for_a_cluster_work_on_apache_kafka() -> anyhow::Result<()> {
     let mut cluster = stage(Peer::Kafka, "cluster")?;
     let mut failed = Vec::new();
     for example in &rest {
-        failed.extend(try_out(&mut cluster, example).err().map(|error| format!("{error:#}")));
+        failed.extend(run_example(&mut cluster, example).err().map(|error| format!("{error:#}")));
         if !example.given.iter().any(|line| line.starts_with("stop ")) {
             run(&mut cluster, Path::new("/"), CLEAN[0])?;
         }
@@ -147,12 +147,12 @@ fn the_examples_for_a_cluster_work_on_apache_kafka() -> anyhow::Result<()> {
     for example in quorum {
         let example = Example { line: example.line.replace("-controller 3", "-controller 4"), ..example };
         // Kafka's new controller fetches before it accepts connections. Until then, the command asks for a retry.
-        let mut outcome = try_out(&mut cluster, &example);
+        let mut outcome = run_example(&mut cluster, &example);
         let begin = std::time::Instant::now();
-        while begin.elapsed() < LIMIT
+        while begin.elapsed() < TIMEOUT
             && outcome.as_ref().is_err_and(|e| format!("{e:#}").contains("Repeat the command"))
         {
-            outcome = try_out(&mut cluster, &example);
+            outcome = run_example(&mut cluster, &example);
         }
         failed.extend(outcome.err().map(|error| format!("{error:#}")));
     }
@@ -166,7 +166,7 @@ fn the_examples_for_one_node_work_on_apache_kafka() -> anyhow::Result<()> {
     let mut cluster = stage(Peer::Kafka, "node")?;
     let mut failed = Vec::new();
     for example in examples()?.iter().filter(|example| example.on == "node") {
-        let outcome = try_out(&mut cluster, example);
+        let outcome = run_example(&mut cluster, example);
         match NOT_IN_KAFKA.iter().find(|(line, _)| example.line.starts_with(line)) {
             None => failed.extend(outcome.err().map(|error| format!("{error:#}"))),
             Some((line, why)) if outcome.is_ok() => {

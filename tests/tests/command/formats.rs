@@ -6,7 +6,7 @@ use millrace_tests::harness::{Broker, Peer, Spec};
 use millrace_tests::raw::Conn;
 use regex::{Captures, Regex};
 
-use crate::command::conventions::Person;
+use crate::command::conventions::Cli;
 use crate::command::formats_dynamic;
 use crate::command::groups::write;
 
@@ -16,14 +16,14 @@ const FORMATS: [&str; 5] = ["table", "wide", "json", "yaml", "name"];
 struct Noun {
     name: &'static str,
     given: &'static [&'static str],
-    asked: &'static [&'static str],
+    commands: &'static [&'static str],
 }
 
 const NOUNS: [Noun; 14] = [
     Noun {
         name: "topic",
         given: &["topic create invoices --partitions 2 --config retention.ms=-1"],
-        asked: &[
+        commands: &[
             "topic list",
             "topic create refunds --partitions 3 --dry-run",
             "topic describe orders invoices",
@@ -39,7 +39,7 @@ const NOUNS: [Noun; 14] = [
             "acl add alice read,describe_configs topic ord --prefixed",
             "acl add * write topic orders --deny --host 10.0.0.0/8",
         ],
-        asked: &[
+        commands: &[
             "acl list",
             "acl add alice read group billing --dry-run",
             "acl remove topic orders --dry-run",
@@ -51,7 +51,7 @@ const NOUNS: [Noun; 14] = [
     Noun {
         name: "user",
         given: &["user create alice --password-file secret"],
-        asked: &[
+        commands: &[
             "user list",
             "user create bob --mechanism SCRAM-SHA-512 --dry-run",
             "user password alice --iterations 8192 --dry-run",
@@ -64,7 +64,7 @@ const NOUNS: [Noun; 14] = [
             "quota set producer_byte_rate=1048576 request_percentage=12.5 --user alice",
             "quota set consumer_byte_rate=2048 --user-defaults --client app",
         ],
-        asked: &[
+        commands: &[
             "quota list",
             "quota set producer_byte_rate=2097152 --user alice --dry-run",
             "quota unset --user alice --dry-run",
@@ -73,7 +73,7 @@ const NOUNS: [Noun; 14] = [
     Noun {
         name: "config",
         given: &["topic create payments"],
-        asked: &[
+        commands: &[
             "config list topic orders",
             "config get topic orders retention.ms cleanup.policy",
             "config set topic orders retention.ms=5000 --dry-run",
@@ -88,7 +88,7 @@ const NOUNS: [Noun; 14] = [
             "group reset-offsets billing --topic orders --to-offset 1 --yes",
             "group reset-offsets audit --topic orders --to-latest --yes",
         ],
-        asked: &[
+        commands: &[
             "group list",
             "group describe billing",
             "group explain audit",
@@ -99,20 +99,20 @@ const NOUNS: [Noun; 14] = [
     Noun {
         name: "cluster",
         given: &[],
-        asked: &["cluster status", "cluster describe", "cluster brokers", "cluster controllers", "cluster features"],
+        commands: &["cluster status", "cluster describe", "cluster brokers", "cluster controllers", "cluster features"],
     },
-    Noun { name: "broker", given: &[], asked: &["broker list"] },
-    Noun { name: "leader", given: &[], asked: &["leader elect orders", "leader elect orders --dry-run"] },
+    Noun { name: "broker", given: &[], commands: &["broker list"] },
+    Noun { name: "leader", given: &[], commands: &["leader elect orders", "leader elect orders --dry-run"] },
     Noun {
         name: "reassign",
         given: &[],
-        asked: &["reassign start orders 0 --replicas 0 --dry-run", "reassign status", "reassign cancel orders"],
+        commands: &["reassign start orders 0 --replicas 0 --dry-run", "reassign status", "reassign cancel orders"],
     },
-    Noun { name: "rebalance", given: &[], asked: &["rebalance status", "rebalance cancel"] },
+    Noun { name: "rebalance", given: &[], commands: &["rebalance status", "rebalance cancel"] },
     Noun {
         name: "context",
         given: &["context add prod -b kafka1:9094,kafka2:9094", "context add test -b localhost:9092"],
-        asked: &[
+        commands: &[
             "context list",
             "context add next -b localhost:9093 --dry-run",
             "context use test",
@@ -127,7 +127,7 @@ const NOUNS: [Noun; 14] = [
             "configuration apply production --yes",
             "configuration create old -c num.partitions=6",
         ],
-        asked: &[
+        commands: &[
             "configuration list",
             "configuration create test -c num.partitions=6 --dry-run",
             "configuration revise production -c num.partitions=6 --dry-run",
@@ -142,7 +142,7 @@ const NOUNS: [Noun; 14] = [
     Noun {
         name: "operation",
         given: &["configuration apply production:1 --paused"],
-        asked: &[
+        commands: &[
             "operation list",
             "operation describe 2",
             "operation pause 2 --dry-run",
@@ -153,34 +153,34 @@ const NOUNS: [Noun; 14] = [
 ];
 
 /// Runs each command in every format and returns the transcript.
-pub fn told(person: &Person<'_>, asked: &[&str]) -> anyhow::Result<String> {
-    let mut told = String::new();
-    for args in asked {
+pub fn transcript(cli: &Cli<'_>, commands: &[&str]) -> anyhow::Result<String> {
+    let mut output = String::new();
+    for args in commands {
         for format in FORMATS {
-            let (code, out, err) = person.told(&format!("{args} -o {format}"));
+            let (code, out, err) = cli.run(&format!("{args} -o {format}"));
             // Exit code 6 means that `doctor` has findings.
             anyhow::ensure!([0, 6].contains(&code) && err.is_empty(), "{args}: {code}\n{out}{err}");
-            told += &format!("$ millrace {args} -o {format}\n{out}\n");
+            output += &format!("$ millrace {args} -o {format}\n{out}\n");
         }
     }
-    Ok(told)
+    Ok(output)
 }
 
 /// Whether one of the commands uses `verb`.
-pub fn is_asked(verb: &str, asked: &[&str]) -> bool {
-    asked.iter().any(|args| format!("{args} ").starts_with(&format!("{verb} ")))
+pub fn uses_verb(verb: &str, commands: &[&str]) -> bool {
+    commands.iter().any(|args| format!("{args} ").starts_with(&format!("{verb} ")))
 }
 
 /// Replaces the port, ids and timestamps with fixed values.
-pub fn steady(told: &str, port: u16) -> String {
-    let told = Regex::new(r"\b[A-Za-z0-9_-]{22}\b").unwrap().replace_all(told, |found: &Captures<'_>| {
+pub fn normalize(output: &str, port: u16) -> String {
+    let output = Regex::new(r"\b[A-Za-z0-9_-]{22}\b").unwrap().replace_all(output, |found: &Captures<'_>| {
         let is_id = found[0].contains(|c: char| c.is_ascii_uppercase());
         if is_id { "Aa0Aa0Aa0Aa0Aa0Aa0Aa0A".to_owned() } else { found[0].to_owned() }
     });
-    let told = Regex::new(r"\b[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\b").unwrap().replace_all(&told, "UUID");
-    let told = Regex::new(r"((_ms|timestamp)\W+)\d{13}\b").unwrap().replace_all(&told, "${1}1700000000000");
-    let told = Regex::new(&format!(r"\b{port}\b")).unwrap().replace_all(&told, "9092");
-    Regex::new(r"\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ").unwrap().replace_all(&told, "2023-11-14T22:13:20Z").into_owned()
+    let output = Regex::new(r"\b[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\b").unwrap().replace_all(&output, "UUID");
+    let output = Regex::new(r"((_ms|timestamp)\W+)\d{13}\b").unwrap().replace_all(&output, "${1}1700000000000");
+    let output = Regex::new(&format!(r"\b{port}\b")).unwrap().replace_all(&output, "9092");
+    Regex::new(r"\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ").unwrap().replace_all(&output, "2023-11-14T22:13:20Z").into_owned()
 }
 
 #[test]
@@ -191,20 +191,20 @@ fn output_matches_the_golden_files() -> anyhow::Result<()> {
     let broker = Broker::start(&spec)?;
     let home = tempfile::tempdir()?;
     std::fs::write(home.path().join("secret"), "wonderland")?;
-    let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
-    assert_eq!(person.told("topic create orders --config retention.ms=-1").0, 0);
+    let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
+    assert_eq!(cli.run("topic create orders --config retention.ms=-1").0, 0);
     write(&mut Conn::open(broker.port())?, "orders", 2)?;
-    let verbs = person.asks("reference");
-    for Noun { name, given, asked } in NOUNS {
+    let verbs = cli.json("reference");
+    for Noun { name, given, commands } in NOUNS {
         for args in given {
-            let (code, out, err) = person.told(args);
+            let (code, out, err) = cli.run(args);
             anyhow::ensure!(code == 0, "{args}: {code}\n{out}{err}");
         }
         for verb in verbs.as_array().into_iter().flatten().filter(|verb| verb["command"][0] == name) {
             let typed = format!("{name} {}", verb["command"][1].as_str().unwrap_or_default());
-            assert!(is_asked(&typed, asked) || formats_dynamic::asks(&typed), "nothing is asked with {typed}");
+            assert!(uses_verb(&typed, commands) || formats_dynamic::covers(&typed), "no command covers {typed}");
         }
-        expect_file![format!("formats/{name}.txt")].assert_eq(&steady(&told(&person, asked)?, broker.port()));
+        expect_file![format!("formats/{name}.txt")].assert_eq(&normalize(&transcript(&cli, commands)?, broker.port()));
     }
     broker.stop().map(|_| ())
 }

@@ -9,14 +9,14 @@ use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Broker, Peer, Spec, proc, require};
 use regex::Regex;
 
-use crate::command::conventions::Person;
-use crate::command::formats::{is_asked, steady, told};
+use crate::command::conventions::Cli;
+use crate::command::formats::{normalize, transcript, uses_verb};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Lines kept of each output, enough to show its structure.
 const LINES: usize = 10;
 
-const OF_NODES: [&str; 8] = [
+const NODE_COMMANDS: [&str; 8] = [
     "broker drain 3 --dry-run",
     "broker undrain 3 --dry-run",
     "rebalance plan",
@@ -27,45 +27,47 @@ const OF_NODES: [&str; 8] = [
     "doctor",
 ];
 /// Run while broker 3 is down.
-const OF_FAULTS: [&str; 4] = ["doctor", "cluster status", "broker list", "broker remove 3 --dry-run"];
+const FAULT_COMMANDS: [&str; 4] = ["doctor", "cluster status", "broker list", "broker remove 3 --dry-run"];
 /// Run while the group has a member.
-const OF_MEMBERS: [&str; 2] = ["group describe billing", "group explain billing"];
-const OF_RECORDS: [&str; 1] = ["produce coffees cups --partition 0"];
+const MEMBER_COMMANDS: [&str; 2] = ["group describe billing", "group explain billing"];
+const RECORD_COMMANDS: [&str; 1] = ["produce coffees cups --partition 0"];
 /// `consume` has its own formats.
 const RECORDS: [&str; 3] = ["text --keys", "json", "raw"];
 const WITH_NUMBERS: [&str; 3] = ["broker log-dirs", "bench --seconds 1", "api-versions"];
 
 /// Whether this module checks the output of `verb`.
-pub fn asks(verb: &str) -> bool {
-    [&OF_NODES[..], &OF_FAULTS, &OF_RECORDS, &WITH_NUMBERS].iter().any(|asked| is_asked(verb, asked))
+pub fn covers(verb: &str) -> bool {
+    [&NODE_COMMANDS[..], &FAULT_COMMANDS, &RECORD_COMMANDS, &WITH_NUMBERS]
+        .iter()
+        .any(|commands| uses_verb(verb, commands))
 }
 
 #[test]
 fn cluster_output_matches_the_golden_files() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3).controller(4))?;
     let home = tempfile::tempdir()?;
-    let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.bootstrap())] };
-    cluster.wait_observer(4, LIMIT)?;
+    let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.bootstrap())] };
+    cluster.wait_observer(4, TIMEOUT)?;
     let topic = "topic create orders --partitions 3 --replication-factor 2 --config min.insync.replicas=1";
     for args in [topic, "reassign start orders 0 --replicas 1,2", "reassign start orders 1 --replicas 2,3"]
         .into_iter()
         .chain(["reassign start orders 2 --replicas 3,1", "leader elect"])
     {
-        let (code, out, err) = person.told(args);
+        let (code, out, err) = cli.run(args);
         anyhow::ensure!(code == 0, "{args}: {code}\n{out}{err}");
     }
-    let steady = |cluster: &Cluster, told: String| {
-        let ports = cluster.ids().into_iter().fold(told, |told, id| steady(&told, cluster.spec(id).port));
+    let normalize = |cluster: &Cluster, output: String| {
+        let ports = cluster.ids().into_iter().fold(output, |output, id| normalize(&output, cluster.spec(id).port));
         let late = Regex::new(r"\b\d+ s behind( and lacks \d+ record\(s\))?").unwrap();
         late.replace_all(&ports, "10 s behind").into_owned()
     };
-    expect_file!["formats/nodes.txt"].assert_eq(&steady(&cluster, told(&person, &OF_NODES)?));
+    expect_file!["formats/nodes.txt"].assert_eq(&normalize(&cluster, transcript(&cli, &NODE_COMMANDS)?));
     cluster.kill9(3)?;
-    cluster.wait("both findings about node 3", LIMIT, |_| {
-        let told = person.told("doctor").1;
-        Ok((told.contains("broker 3 does not work") && told.contains("controller 3 is")).then_some(()))
+    cluster.wait("both findings about node 3", TIMEOUT, |_| {
+        let output = cli.run("doctor").1;
+        Ok((output.contains("broker 3 does not work") && output.contains("controller 3 is")).then_some(()))
     })?;
-    expect_file!["formats/faults.txt"].assert_eq(&steady(&cluster, told(&person, &OF_FAULTS)?));
+    expect_file!["formats/faults.txt"].assert_eq(&normalize(&cluster, transcript(&cli, &FAULT_COMMANDS)?));
     Ok(())
 }
 
@@ -74,14 +76,14 @@ fn record_and_measurement_output_matches_the_golden_files() -> anyhow::Result<()
     let broker = Broker::start(&Spec::new(Peer::Millrace)?)?;
     let home = tempfile::tempdir()?;
     std::fs::write(home.path().join("cups"), "one\ntwo\n")?;
-    let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
-    assert_eq!(person.told("topic create coffees").0, 0);
-    let mut records = told(&person, &OF_RECORDS)?;
+    let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
+    assert_eq!(cli.run("topic create coffees").0, 0);
+    let mut records = transcript(&cli, &RECORD_COMMANDS)?;
     for format in RECORDS {
         let args = format!("consume coffees --to 2 --format {format}");
-        records += &format!("$ millrace {args}\n{}\n", person.told(&args).1);
+        records += &format!("$ millrace {args}\n{}\n", cli.run(&args).1);
     }
-    expect_file!["formats/records.txt"].assert_eq(&steady(&records, broker.port()));
+    expect_file!["formats/records.txt"].assert_eq(&normalize(&records, broker.port()));
     let mut reader = require::command("kcat")
         .args([
             "-b",
@@ -97,25 +99,25 @@ fn record_and_measurement_output_matches_the_golden_files() -> anyhow::Result<()
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()?;
-    let read = proc::wait_for("a member that has read everything", LIMIT, || {
-        let (_, out, _) = person.told("group explain billing");
+    let read = proc::wait_for("a member that has read everything", TIMEOUT, || {
+        let (_, out, _) = cli.run("group explain billing");
         Ok((out.contains("everything was read") && out.contains("state Stable")).then_some(()))
     });
-    let members = read.and_then(|()| told(&person, &OF_MEMBERS));
+    let members = read.and_then(|()| transcript(&cli, &MEMBER_COMMANDS));
     reader.kill()?;
     reader.wait()?;
-    expect_file!["formats/members.txt"].assert_eq(&steady(&members?, broker.port()));
-    let answers = told(&person, &WITH_NUMBERS)?;
-    let shapes = answers.split("\n\n$ ").map(|answer| answer.lines().take(LINES).collect::<Vec<_>>().join("\n"));
+    expect_file!["formats/members.txt"].assert_eq(&normalize(&members?, broker.port()));
+    let outputs = transcript(&cli, &WITH_NUMBERS)?;
+    let shapes = outputs.split("\n\n$ ").map(|output| output.lines().take(LINES).collect::<Vec<_>>().join("\n"));
     expect_file!["formats/numbers.txt"].assert_eq(&shape(&shapes.collect::<Vec<_>>().join("\n\n$ ")));
     broker.stop().map(|_| ())
 }
 
 /// Replaces paths, numbers and units with fixed values, and collapses padding.
-fn shape(told: &str) -> String {
+fn shape(output: &str) -> String {
     let rules =
         [(r#"([ :"])/[\w./-]+"#, "$1/data"), (r"\b\d+(\.\d+)?\b", "1"), (r"\b[KMGT]iB\b", "B"), (r"(\S) +", "$1 ")];
     rules
         .iter()
-        .fold(told.to_owned(), |text, (pattern, all)| Regex::new(pattern).unwrap().replace_all(&text, *all).into())
+        .fold(output.to_owned(), |text, (pattern, all)| Regex::new(pattern).unwrap().replace_all(&text, *all).into())
 }

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::command::records::{command, shell};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 fn committed_offsets_are_shared_with_other_clients() -> anyhow::Result<()> {
@@ -40,12 +40,12 @@ fn a_member_survives_a_coordinator_failover() -> anyhow::Result<()> {
     let mut member = command(home.path(), &address, reading).stdout(file).stderr(Stdio::inherit()).spawn()?;
     let read = || std::fs::read_to_string(home.path().join("read")).unwrap();
     run("echo one | millrace produce t");
-    cluster.wait("the first record", LIMIT, |_| Ok((read() == "one\n").then_some(())))?;
-    let told: Value = serde_json::from_str(&run("millrace group describe g -o json"))?;
-    let coordinator = told[0]["coordinator"].as_i64().unwrap();
+    cluster.wait("the first record", TIMEOUT, |_| Ok((read() == "one\n").then_some(())))?;
+    let output: Value = serde_json::from_str(&run("millrace group describe g -o json"))?;
+    let coordinator = output[0]["coordinator"].as_i64().unwrap();
     cluster.kill9(i32::try_from(coordinator)?)?;
     run("echo two | millrace produce t");
-    cluster.wait("the second record", LIMIT, |_| Ok(read().contains("two").then_some(())))?;
+    cluster.wait("the second record", TIMEOUT, |_| Ok(read().contains("two").then_some(())))?;
     signal(member.id(), Signal::INT)?;
     assert_eq!(member.wait()?.code(), Some(130));
     assert_eq!(run("millrace consume t --group g"), "");
@@ -67,7 +67,7 @@ fn partitions_are_shared_and_released_on_ctrl_c() -> anyhow::Result<()> {
     let mut theirs = start("kcat -b $B -q -u -G g -X auto.offset.reset=earliest t", "theirs")?;
     // Produce one record per partition until both members have read something.
     let round = "for at in 0 1 2 3; do echo x | millrace produce t -p $at > /dev/null; done";
-    wait_for("both members to read", LIMIT, || {
+    wait_for("both members to read", TIMEOUT, || {
         run(round);
         Ok((seen("ours") > 0 && seen("theirs") > 0).then_some(()))
     })?;
@@ -82,7 +82,7 @@ fn partitions_are_shared_and_released_on_ctrl_c() -> anyhow::Result<()> {
     assert_eq!(members(), 1);
     let before = seen("theirs");
     run(round);
-    wait_for("the other member to read everything", LIMIT, || Ok((seen("theirs") >= before + 4).then_some(())))?;
+    wait_for("the other member to read everything", TIMEOUT, || Ok((seen("theirs") >= before + 4).then_some(())))?;
     theirs.kill()?;
     theirs.wait()?;
     broker.stop().map(|_| ())

@@ -6,7 +6,7 @@ use millrace_tests::harness::{Broker, Peer, Spec, proc, require};
 use millrace_tests::raw::{Batch, Conn, ProducePart};
 use serde_json::{Value, json};
 
-use crate::command::conventions::Person;
+use crate::command::conventions::Cli;
 
 /// The first record's timestamp in ms. Three more follow, a minute apart.
 const BEGIN: i64 = 1_700_000_000_000;
@@ -26,14 +26,14 @@ pub fn write(conn: &mut Conn, topic: &str, count: i64) -> anyhow::Result<()> {
 fn offsets_are_reset_and_lag_is_explained() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
     let home = tempfile::tempdir()?;
-    let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
+    let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
     // Retention would otherwise delete these old records.
-    assert_eq!(person.told("topic create orders --config retention.ms=-1").0, 0);
+    assert_eq!(cli.run("topic create orders --config retention.ms=-1").0, 0);
     write(&mut Conn::open(broker.port())?, "orders", 4)?;
     // Offsets can be set for a group that does not exist yet.
     let reset = |args: &str| {
-        let told = person.asks(&format!("group reset-offsets billing {args}"));
-        let moved = told["partitions"].as_array().unwrap().first().cloned().unwrap_or_default();
+        let output = cli.json(&format!("group reset-offsets billing {args}"));
+        let moved = output["partitions"].as_array().unwrap().first().cloned().unwrap_or_default();
         (moved["before"].clone(), moved["offset"].clone())
     };
     assert_eq!(reset("--topic orders --to-earliest --yes"), (Value::Null, json!(0)));
@@ -44,22 +44,22 @@ fn offsets_are_reset_and_lag_is_explained() -> anyhow::Result<()> {
     assert_eq!(reset("--to-time 2023-11-14T22:14:21Z --yes"), (json!(1), json!(2)));
     assert_eq!(reset("--to-time 1h --dry-run"), (json!(2), json!(4)));
     assert_eq!(reset("--to-offset 99 --dry-run"), (json!(2), json!(4)));
-    let (code, _, err) = person.told("group reset-offsets billing --to-earliest");
+    let (code, _, err) = cli.run("group reset-offsets billing --to-earliest");
     assert!(code == 2 && err.contains("orders-0: 0 instead of 2") && err.contains("--yes"), "{code} {err}");
-    assert_eq!(person.told("group reset-offsets billing").0, 2);
-    assert_eq!(person.told("group reset-offsets nobody --to-latest --yes").0, 1);
+    assert_eq!(cli.run("group reset-offsets billing").0, 2);
+    assert_eq!(cli.run("group reset-offsets nobody --to-latest --yes").0, 1);
 
-    let told = person.asks("group explain billing");
-    let place = &told["partitions"][0];
+    let output = cli.json("group explain billing");
+    let place = &output["partitions"][0];
     let expected = [("committed", 2), ("end", 4), ("lag", 2), ("lag_ms", APART), ("waits_since", BEGIN + 2 * APART)];
     for (field, value) in expected {
-        assert_eq!(place[field], json!(value), "{field}: {told}");
+        assert_eq!(place[field], json!(value), "{field}: {output}");
     }
-    assert_eq!(told["state"], "Empty");
-    let text = person.told("group explain billing").1;
+    assert_eq!(output["state"], "Empty");
+    let text = cli.run("group explain billing").1;
     assert!(text.contains("farthest behind is orders-0, by 2 record(s) and 60.0 seconds"), "{text}");
-    assert_eq!(person.told("group delete billing --yes").1, "group billing deleted: offsets of 1 partition(s)\n");
-    let (code, _, err) = person.told("group explain billing");
+    assert_eq!(cli.run("group delete billing --yes").1, "group billing deleted: offsets of 1 partition(s)\n");
+    let (code, _, err) = cli.run("group explain billing");
     assert!(code == 1 && err.contains("GROUP_ID_NOT_FOUND"), "{code} {err}");
     broker.stop().map(|_| ())
 }
@@ -68,8 +68,8 @@ fn offsets_are_reset_and_lag_is_explained() -> anyhow::Result<()> {
 fn active_members_are_shown_and_block_reset_and_delete() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
     let home = tempfile::tempdir()?;
-    let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
-    assert_eq!(person.told("topic create orders --partitions 2").0, 0);
+    let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
+    assert_eq!(cli.run("topic create orders --partitions 2").0, 0);
     let mut reader = require::command("kcat")
         .args(["-b", &broker.addr(), "-X", "client.id=till", "-G", "billing", "orders"])
         .stdout(Stdio::null())
@@ -77,26 +77,26 @@ fn active_members_are_shown_and_block_reset_and_delete() -> anyhow::Result<()> {
         .spawn()?;
     let explained = |is: &dyn Fn(&Value) -> bool| {
         proc::wait_for("the group", std::time::Duration::from_secs(60), || {
-            let (code, out, _) = person.told("group explain billing -o json");
-            let told: Value = if code == 0 { serde_json::from_str(&out)? } else { Value::Null };
-            Ok(is(&told).then_some(told))
+            let (code, out, _) = cli.run("group explain billing -o json");
+            let output: Value = if code == 0 { serde_json::from_str(&out)? } else { Value::Null };
+            Ok(is(&output).then_some(output))
         })
     };
-    let seen = explained(&|told| told["state"] == "Stable");
+    let seen = explained(&|output| output["state"] == "Stable");
     let refusals = ["reset-offsets billing --to-latest --yes", "delete billing --yes"]
-        .map(|verb| person.told(&format!("group {verb}")));
+        .map(|verb| cli.run(&format!("group {verb}")));
     // kcat leaves the group on SIGTERM.
     proc::signal(reader.id(), rustix::process::Signal::TERM)?;
     reader.wait()?;
-    let gone = explained(&|told| told["state"] == "Empty")?;
-    let told = seen?;
-    assert_eq!(told["members"][0]["partitions"], 2, "{told}");
-    assert_eq!(told["partitions"][1]["client_id"], "till", "{told}");
+    let gone = explained(&|output| output["state"] == "Empty")?;
+    let output = seen?;
+    assert_eq!(output["members"][0]["partitions"], 2, "{output}");
+    assert_eq!(output["partitions"][1]["client_id"], "till", "{output}");
     for (code, _, err) in refusals {
         assert!(code == 1 && err.contains("1 member(s)") && err.contains("Stop them first"), "{code} {err}");
     }
     // Only Millrace reports the reason for a rebalance.
-    let reasons = [&told, &gone].map(|told| told["last_rebalance"]["reason"].as_str().unwrap_or("-"));
+    let reasons = [&output, &gone].map(|output| output["last_rebalance"]["reason"].as_str().unwrap_or("-"));
     let expected = match Peer::from_env() {
         Peer::Millrace => ["client till at 127.0.0.1 joined", "client till at 127.0.0.1 left"],
         _ => ["-", "-"],

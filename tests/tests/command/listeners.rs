@@ -87,7 +87,7 @@ fn the_cli_connects_with_every_security_protocol() -> anyhow::Result<()> {
         .args(["pkcs12", "-export", "-in", &duke, "-passout", "pass:changeit", "-out", &p12])
         .status()?;
     assert!(made.success());
-    let ways = [
+    let cases = [
         (&at.ssl, format!("security.protocol=SSL\n{trust}ssl.keystore.type=PEM\nssl.keystore.location={duke}\n")),
         (
             &at.ssl,
@@ -97,7 +97,7 @@ fn the_cli_connects_with_every_security_protocol() -> anyhow::Result<()> {
         (&at.sasl, user("SASL_PLAINTEXT", "SCRAM-SHA-512", ("alice", "land"))),
         (&at.both, user("SASL_SSL", "SCRAM-SHA-256", ("alice", "wonder")) + &trust),
     ];
-    for (n, (address, lines)) in ways.iter().enumerate() {
+    for (n, (address, lines)) in cases.iter().enumerate() {
         let topic = format!("topic-{n}");
         let run = |args: &[&str]| millrace(at.dir(), address, lines, args);
         let (made, text) = run(&["topic", "create", &topic]);
@@ -109,7 +109,7 @@ fn the_cli_connects_with_every_security_protocol() -> anyhow::Result<()> {
         assert!(listed && text.starts_with("GROUP"), "{lines}: {text}");
     }
     // Other application properties are harmless, and those without effect are reported.
-    let more = format!("{}bootstrap.servers=nowhere:1\nretries=7\nacks=all\n", ways[2].1);
+    let more = format!("{}bootstrap.servers=nowhere:1\nretries=7\nacks=all\n", cases[2].1);
     let (listed, text) = millrace(at.dir(), &at.sasl, &more, &["topic", "list"]);
     assert!(listed && text.contains("without effect here: acks\n"), "{text}");
     at.broker.stop().map(|_| ())

@@ -5,7 +5,7 @@ use millrace_tests::harness::Peer;
 use regex::Regex;
 use serde_json::json;
 
-use crate::command::conventions::Person;
+use crate::command::conventions::Cli;
 use crate::command::records::shell;
 use crate::command::terminal::CTRL_C;
 
@@ -21,41 +21,44 @@ fn lines(screen: &str) -> Vec<String> {
 fn a_reassignment_continues_after_ctrl_c_and_can_be_followed_again() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3))?;
     let home = tempfile::tempdir()?;
-    let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.bootstrap())] };
+    let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.bootstrap())] };
     let run = |line: &str| shell(home.path(), &cluster.bootstrap(), line);
     run("millrace topic create orders --partitions 1 --replication-factor 1 --config retention.ms=-1");
     run("millrace reassign start orders 0 --replicas 1");
     // Eight seconds of data at the throttled rate.
     run("head -c 6000000 /dev/urandom | base64 | millrace produce orders");
     let moves = "reassign start orders 0 --replicas 2 --throttle 1";
-    let (code, screen) = person.at_narrow_terminal(COLUMNS, moves, &[("s left", CTRL_C)]);
+    let (code, screen) = cli.in_terminal_of_width(COLUMNS, moves, &[("s left", CTRL_C)]);
     assert_eq!(code, 130, "{screen}");
     let shown = lines(&screen);
     let bar = Regex::new(r"^\d+ %, \d+s left *$")?;
     assert!(shown.iter().any(|line| bar.is_match(line)), "{shown:#?}");
     assert!(screen.contains("millrace: interrupted") && screen.contains("Operation 2 goes on"), "{screen}");
-    let told = person.asks("operation describe 2");
-    assert_eq!((&told["state"], &told["steps"][0]["state"]), (&json!("running"), &json!("0 of 1 replica(s) in place")));
+    let output = cli.json("operation describe 2");
+    assert_eq!(
+        (&output["state"], &output["steps"][0]["state"]),
+        (&json!("running"), &json!("0 of 1 replica(s) in place"))
+    );
     // With one partition, only the byte count gives an estimate.
-    let left = told["left_bytes"].as_u64().unwrap_or(0);
-    assert!((1..9_000_000).contains(&left) && told["expected_end_ms"].is_i64(), "{told}");
+    let left = output["left_bytes"].as_u64().unwrap_or(0);
+    assert!((1..9_000_000).contains(&left) && output["expected_end_ms"].is_i64(), "{output}");
     // Only the target broker knows the remaining bytes.
     cluster.kill9(2)?;
-    let told = person.asks("operation describe 2");
-    assert_eq!((&told["state"], &told["expected_end_ms"]), (&json!("running"), &json!(null)), "{told}");
+    let output = cli.json("operation describe 2");
+    assert_eq!((&output["state"], &output["expected_end_ms"]), (&json!("running"), &json!(null)), "{output}");
     cluster.start_node(2)?;
     // `--follow` waits for completion, and shows the rate if the terminal is wide enough.
-    let (code, screen) = person.at_narrow_terminal(100, "operation describe 2 --follow", &[]);
+    let (code, screen) = cli.in_terminal_of_width(100, "operation describe 2 --follow", &[]);
     assert!(code == 0 && screen.contains("done"), "{code} {screen}");
     let bar = Regex::new(r"^=*>? *0 % of the partitions, .+ MiB/.+ MiB, .+iB/s, \d+s left *$")?;
     let shown = lines(&screen);
     assert!(shown.iter().any(|line| bar.is_match(line) && line.chars().count() <= 100), "{shown:#?}");
-    assert_eq!(person.asks("topic describe orders")[0]["partitions"][0]["replicas"], json!([2]));
+    assert_eq!(cli.json("topic describe orders")[0]["partitions"][0]["replicas"], json!([2]));
     // An interrupted benchmark deletes its topic.
-    let (code, screen) = person.at_terminal("bench --seconds 60", &[("left", CTRL_C)]);
-    assert!(code == 130 && person.told("topic list -o name").1 == "orders\n", "{code} {screen}");
+    let (code, screen) = cli.in_terminal("bench --seconds 60", &[("left", CTRL_C)]);
+    assert!(code == 130 && cli.run("topic list -o name").1 == "orders\n", "{code} {screen}");
     // Tables fit as well.
-    let (_, screen) = person.at_narrow_terminal(COLUMNS, "broker log-dirs", &[]);
+    let (_, screen) = cli.in_terminal_of_width(COLUMNS, "broker log-dirs", &[]);
     assert!(lines(&screen).iter().all(|line| line.chars().count() <= COLUMNS.into()), "{screen}");
     // A producer reports a missing leader before it times out.
     cluster.kill9(2)?;
@@ -63,8 +66,8 @@ fn a_reassignment_continues_after_ctrl_c_and_can_be_followed_again() -> anyhow::
     std::fs::write(&settings, format!("bootstrap.servers={}\ndelivery.timeout.ms=6000\n", cluster.bootstrap()))?;
     std::fs::write(&cup, "a coffee\n")?;
     let args = format!("produce orders {} --command-config {}", cup.display(), settings.display());
-    let (code, _, err) = person.told(&args);
-    let told = ["still trying to write, for 6s at most", "no leader: partition orders-0", "`millrace doctor`"];
-    assert!(code == 1 && told.iter().all(|part| err.contains(part)), "{code} {err}");
+    let (code, _, err) = cli.run(&args);
+    let output = ["still trying to write, for 6s at most", "no leader: partition orders-0", "`millrace doctor`"];
+    assert!(code == 1 && output.iter().all(|part| err.contains(part)), "{code} {err}");
     Ok(())
 }

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::command::records::shell;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How many replicas and leaders of `t` each broker has.
 fn shares(cluster: &Cluster) -> anyhow::Result<(BTreeMap<i32, usize>, BTreeMap<i32, usize>)> {
@@ -31,7 +31,7 @@ fn a_throttled_rebalance_spreads_replicas_and_keeps_all_records() -> anyhow::Res
     for at in 0..6 {
         run(&format!("millrace reassign start t {at} --replicas 1"));
     }
-    cluster.wait("the partitions on broker 1", LIMIT, |cluster| {
+    cluster.wait("the partitions on broker 1", TIMEOUT, |cluster| {
         Ok((shares(cluster)?.0 == BTreeMap::from([(1, 6)])).then_some(()))
     })?;
     run("seq 50000 | sed 's/.*/&:&/' | millrace produce t -K :");
@@ -44,13 +44,13 @@ fn a_throttled_rebalance_spreads_replicas_and_keeps_all_records() -> anyhow::Res
     assert_eq!(shares(&cluster)?.0, even);
     assert!(run("millrace rebalance plan t").contains("where it should be"));
     run("millrace rebalance apply t --replication-factor 3 --throttle 0");
-    cluster.wait_in_sync("t", LIMIT)?;
+    cluster.wait_in_sync("t", TIMEOUT)?;
     assert_eq!(shares(&cluster)?, (BTreeMap::from([(1, 6), (2, 6), (3, 6)]), even.clone()));
     run("millrace rebalance apply t --replication-factor 2 --throttle 0");
     run("millrace broker drain 3");
     assert_eq!(shares(&cluster)?.0, BTreeMap::from([(1, 6), (2, 6)]));
     run("millrace broker undrain 3");
-    cluster.wait("leaders on broker 3", LIMIT, |cluster| {
+    cluster.wait("leaders on broker 3", TIMEOUT, |cluster| {
         let (replicas, leaders) = shares(cluster)?;
         Ok((replicas.get(&3) >= Some(&3) && leaders.get(&3) >= Some(&1)).then_some(()))
     })?;
@@ -66,8 +66,8 @@ fn the_replication_factor_can_be_lowered_after_losing_a_broker() -> anyhow::Resu
     let home = tempfile::tempdir()?;
     cluster.create_topic("t", 6, 3, &[])?;
     cluster.kill9(3)?;
-    cluster.wait("broker 3 to be fenced", LIMIT, |cluster| {
-        let known = cluster.ask(|conn| conn.brokers())?;
+    cluster.wait("broker 3 to be fenced", TIMEOUT, |cluster| {
+        let known = cluster.on_any_broker(|conn| conn.brokers())?;
         Ok((!known.contains(&3)).then_some(()))
     })?;
     let address = format!("{},{}", cluster.addr(1), cluster.addr(2));

@@ -11,7 +11,7 @@ use millrace_tests::harness::{Broker, Peer, Spec, program, require};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs a line in a shell that has `millrace` and the cluster's address. Returns its stdout.
 pub fn shell(home: &Path, address: &str, line: &str) -> String {
@@ -136,7 +136,7 @@ fn an_interrupted_produce_reports_the_records_written() -> anyhow::Result<()> {
     let mut writing = writing.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
     let mut keys = writing.stdin.take().unwrap();
     keys.write_all(b"3\n")?;
-    wait_for("the third line", LIMIT, || Ok((run("millrace consume t") == "1\n2\n3\n").then_some(())))?;
+    wait_for("the third line", TIMEOUT, || Ok((run("millrace consume t") == "1\n2\n3\n").then_some(())))?;
     signal(writing.id(), Signal::INT)?;
     let done = writing.wait_with_output()?;
     let err = String::from_utf8(done.stderr)?;
@@ -157,14 +157,14 @@ fn aborted_records_are_hidden_by_default() -> anyhow::Result<()> {
             .set("bootstrap.servers", broker.addr())
             .set("transactional.id", value)
             .create()?;
-        producer.init_transactions(LIMIT)?;
+        producer.init_transactions(TIMEOUT)?;
         producer.begin_transaction()?;
         producer.send(BaseRecord::<(), _>::to("t").payload(value)).map_err(|(error, _)| error)?;
-        producer.flush(LIMIT)?;
+        producer.flush(TIMEOUT)?;
         if commit {
-            producer.commit_transaction(LIMIT)?
+            producer.commit_transaction(TIMEOUT)?
         } else {
-            producer.abort_transaction(LIMIT)?
+            producer.abort_transaction(TIMEOUT)?
         }
         Ok(())
     };
@@ -191,7 +191,7 @@ fn a_leader_kill_loses_and_duplicates_nothing() -> anyhow::Result<()> {
     let writing =
         command(home.path(), &cluster.bootstrap(), &line).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let bootstrap = cluster.bootstrap();
-    cluster.wait("the first records", LIMIT, |_| {
+    cluster.wait("the first records", TIMEOUT, |_| {
         Ok((!shell(home.path(), &bootstrap, "millrace consume t -n 1").is_empty()).then_some(()))
     })?;
     let leader = cluster.leader("t", 0)?;

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use millrace_tests::harness::{Broker, Peer, Spec, program};
 
-use crate::command::conventions::Person;
+use crate::command::conventions::Cli;
 
 const SCRIPTS: [&str; 6] = ["acls", "configs", "console-consumer", "console-producer", "consumer-groups", "topics"];
 
@@ -48,17 +48,17 @@ fn a_set_up_script_for_kafka_works() -> anyhow::Result<()> {
     let (out, err) = (String::from_utf8(done.stdout)?, String::from_utf8(done.stderr)?);
     assert!(done.status.success() && err.is_empty(), "{out}{err}");
     assert_eq!(out.split_once("---\n").map(|(_, last)| last), Some("orders\npayments\na\t1\nb\t2\n"), "{out}");
-    let person = Person { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
-    let said = [
+    let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
+    let printed = [
         "user list",
         "quota list",
         "config get topic orders segment.bytes",
         "acl test ann write topic orders",
         "acl test bob write topic orders",
     ]
-    .map(|args| person.told(args).1);
+    .map(|args| cli.run(args).1);
     let expected = ["ann", "1048576", "segment.bytes=1048576\n", "allowed", "denied"];
-    assert!(said.iter().zip(expected).all(|(said, part)| said.contains(part)), "{said:#?}");
+    assert!(printed.iter().zip(expected).all(|(printed, part)| printed.contains(part)), "{printed:#?}");
     let wrong = Command::new(home.path().join("kafka-topics.sh")).args(["--create", "--partitions", "3"]).output()?;
     let why = String::from_utf8(wrong.stderr)?;
     assert!(wrong.status.code() == Some(2) && why.contains("--topic") && why.contains("kafka-topics.sh"), "{why}");

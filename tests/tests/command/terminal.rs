@@ -11,14 +11,14 @@ use millrace_tests::harness::proc::wait_for;
 use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
 use rustix::termios::{Winsize, tcsetwinsize};
 
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub const CTRL_C: &str = "\x03";
 
 /// Runs a program in a terminal of `columns` columns. `dialog` holds prompts and the keys to type when each appears.
 /// Leading entries with an empty prompt are typed before the program starts. Returns the exit code and all screen
 /// output.
-pub fn run(command: &Command, columns: u16, talk: &[(&str, &str)]) -> anyhow::Result<(i32, String)> {
+pub fn run(command: &Command, columns: u16, dialog: &[(&str, &str)]) -> anyhow::Result<(i32, String)> {
     let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
     let ours = openpt(flags)?;
     grantpt(&ours)?;
@@ -31,7 +31,7 @@ pub fn run(command: &Command, columns: u16, talk: &[(&str, &str)]) -> anyhow::Re
     attached.envs(command.get_envs().filter_map(|(key, value)| Some((key, value?))));
     attached.current_dir(command.get_current_dir().unwrap_or(Path::new("/")));
     attached.env("TERM", "xterm").stdin(theirs.try_clone()?).stdout(theirs.try_clone()?).stderr(theirs);
-    let early = talk.iter().take_while(|(question, _)| question.is_empty());
+    let early = dialog.iter().take_while(|(prompt, _)| prompt.is_empty());
     for (_, keys) in early.clone() {
         rustix::io::write(&ours, keys.as_bytes())?;
     }
@@ -47,11 +47,11 @@ pub fn run(command: &Command, columns: u16, talk: &[(&str, &str)]) -> anyhow::Re
         }
     });
     let text = || String::from_utf8_lossy(&screen.lock().unwrap()).into_owned();
-    for (question, keys) in &talk[early.count()..] {
-        wait_for(question, LIMIT, || Ok(text().contains(question).then_some(())))?;
+    for (prompt, keys) in &dialog[early.count()..] {
+        wait_for(prompt, TIMEOUT, || Ok(text().contains(prompt).then_some(())))?;
         rustix::io::write(&ours, keys.as_bytes())?;
     }
-    let done = wait_for("the program to exit", LIMIT, || Ok(child.try_wait()?))?;
+    let done = wait_for("the program to exit", TIMEOUT, || Ok(child.try_wait()?))?;
     watching.join().unwrap();
     Ok((done.code().unwrap_or(-1), text()))
 }

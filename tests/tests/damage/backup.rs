@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Result;
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::raw::{ProducePart, ready_batch};
+use millrace_tests::raw::{ProducePart, sample_batch};
 
 use super::ledger::{Ledger, TOPIC, label};
 use super::{TIMEOUT, data, flip, millrace, plan, scratch, split_plan, succeed};
@@ -21,8 +21,8 @@ fn metadata(cluster: &Cluster) -> Result<Vec<String>> {
 
 /// Takes a backup while a producer writes to another topic.
 fn back_up_under_load(cluster: &Cluster, backup: &str) -> Result<()> {
-    let (done, batch) = (AtomicBool::new(false), ready_batch(10_000, 100));
-    let mut conn = cluster.connect_patiently(cluster.leader("busy", 0)?)?;
+    let (done, batch) = (AtomicBool::new(false), sample_batch(10_000, 100));
+    let mut conn = cluster.connect_long_timeout(cluster.leader("busy", 0)?)?;
     std::thread::scope(|scope| {
         scope.spawn(|| {
             for _ in (0..5_000).take_while(|_| !done.load(Ordering::Relaxed)) {
@@ -60,14 +60,14 @@ fn restores_everything(plan: Plan) -> Result<()> {
         succeed(&cluster, &restore)?;
         cluster.spawn(id)?;
     }
-    cluster.wait_whole(TIMEOUT)?;
+    cluster.wait_formed(TIMEOUT)?;
     ledger.wait_served(&mut cluster)?;
     [TOPIC, "busy"].iter().try_for_each(|topic| cluster.wait_in_sync(topic, TIMEOUT))?;
     assert_eq!(metadata(&cluster)?, expected);
     ledger.write_small(&mut cluster)?;
     cluster.ids().into_iter().try_for_each(|id| cluster.restart(id))?;
     ledger.wait_served(&mut cluster)?;
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }
 
@@ -115,10 +115,10 @@ fn a_directory_that_is_named_twice_is_refused_before_anything_is_written() -> Re
 /// Root can read every file, so a broken link stands for one of another user.
 #[test]
 fn unreadable_restored_metadata_stops_the_start() -> Result<()> {
-    let mut cluster = plan(1)?.lay_out()?;
+    let mut cluster = plan(1)?.prepare()?;
     let dir = cluster.spec(1).data_dir();
     fs::create_dir_all(&dir)?;
     std::os::unix::fs::symlink("nowhere", dir.join("restored-metadata"))?;
-    assert!(cluster.refused(1, TIMEOUT)?.contains("give the restored files to the user"));
+    assert!(cluster.start_failing(1, TIMEOUT)?.contains("give the restored files to the user"));
     Ok(())
 }

@@ -13,7 +13,7 @@ fn works_without(calls: &str, error: &str) -> Result<()> {
     let (mut cluster, ledger) = Ledger::start(&plan(1)?.wrap(["strace", "-Df", "-o/dev/null", &trace, &inject]))?;
     cluster.restart(1)?;
     ledger.wait_served(&mut cluster)?;
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }
 

@@ -65,8 +65,9 @@ impl Ledger {
             let batch = Batch::of_values([&value[..]], 0).encode();
             let part = ProducePart { topic: TOPIC, partition, batch: &batch };
             let result = cluster.wait("an acknowledged record", TIMEOUT, |cluster| {
-                let result =
-                    cluster.leader(TOPIC, partition).and_then(|id| cluster.connect_patiently(id)?.produce(&part, -1));
+                let result = cluster
+                    .leader(TOPIC, partition)
+                    .and_then(|id| cluster.connect_long_timeout(id)?.produce(&part, -1));
                 Ok(result.ok().filter(|result| result.error == 0))
             })?;
             log.push((result.base_offset, value));
@@ -116,7 +117,7 @@ impl Ledger {
 }
 
 fn coordinator(cluster: &Cluster) -> Result<i32> {
-    cluster.ask(|conn| conn.coordinator(GROUP))
+    cluster.on_any_broker(|conn| conn.coordinator(GROUP))
 }
 
 /// Reads a partition from its start to its end, as a consumer would.

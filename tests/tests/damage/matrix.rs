@@ -9,7 +9,7 @@ use rand::{Rng, SeedableRng};
 use serde_json::Value;
 
 use super::ledger::{Ledger, PARTITIONS, TOPIC, read};
-use super::{TIMEOUT, UNWELL, data, millrace, page, plan, scratch, succeed};
+use super::{TIMEOUT, UNHEALTHY, data, millrace, page, plan, scratch, succeed};
 
 type End = fn(&mut Cluster, i32) -> Result<()>;
 
@@ -63,7 +63,7 @@ fn repair_alone(cluster: &mut Cluster, ledger: &Ledger, damage: Damage) -> Resul
     let report: Value = serde_json::from_str(&report)?;
     // A consistent older copy shows only against the other directory.
     let is_older_copy = damage.way == Way::Stale && code == 0;
-    ensure!(code == UNWELL || is_older_copy || !damage.dir.starts_with("store"), "verify found nothing: {report}");
+    ensure!(code == UNHEALTHY || is_older_copy || !damage.dir.starts_with("store"), "verify found nothing: {report}");
     if is_older_copy || !damage.dir.starts_with("store") {
         return Ok(());
     }
@@ -114,19 +114,19 @@ fn one_node(end: End, count: usize) -> Result<()> {
 
 /// The victim rejoins every ISR, and then serves every partition from its own files.
 fn expect_repair(cluster: &mut Cluster, ledger: &Ledger, victim: i32) -> Result<()> {
-    cluster.wait_whole(TIMEOUT)?;
+    cluster.wait_formed(TIMEOUT)?;
     ledger.wait_served(cluster)?;
     let replicas: Vec<i32> = (0..3).map(|n| (victim - 1 + n) % 3 + 1).collect();
     for partition in 0..PARTITIONS {
         cluster.wait("the victim to serve its own copy", TIMEOUT, |cluster| {
-            let moved =
-                cluster.ask(|conn| conn.reassign(TOPIC, partition, Some(&replicas)).and(conn.elect_preferred()));
+            let moved = cluster
+                .on_any_broker(|conn| conn.reassign(TOPIC, partition, Some(&replicas)).and(conn.elect_preferred()));
             Ok((moved.is_ok() && ledger.is_served_by(cluster, victim, partition)?).then_some(()))
         })?;
     }
     [TOPIC, "__consumer_offsets"].iter().try_for_each(|topic| cluster.wait_in_sync(topic, TIMEOUT))?;
     cluster.wait("three voters", TIMEOUT, |cluster| {
-        let voters = cluster.ask(|conn| conn.quorum()).map(|quorum| (quorum.voters, quorum.observers));
+        let voters = cluster.on_any_broker(|conn| conn.quorum()).map(|quorum| (quorum.voters, quorum.observers));
         Ok(voters
             .ok()
             .filter(|(voters, observers)| voters.len() == 3 && observers.iter().all(|(id, _)| *id != victim))

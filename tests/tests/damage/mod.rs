@@ -19,7 +19,7 @@ use millrace_tests::harness::{self, Peer, free_port, http_get};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The exit code of `doctor` and `storage verify` if they find a problem.
-const UNWELL: i32 = 6;
+const UNHEALTHY: i32 = 6;
 
 /// Small journal segments, so that a few megabytes reach the SSTs.
 fn small(plan: Plan) -> Plan {

@@ -6,7 +6,7 @@ use anyhow::Result;
 use millrace_tests::cluster::{Cluster, Plan};
 
 use super::ledger::{LARGE_RECORDS, Ledger, PARTITIONS, TOPIC, label, read};
-use super::{TIMEOUT, UNWELL, data, flip, millrace, plan, scratch, split_plan, succeed};
+use super::{TIMEOUT, UNHEALTHY, data, flip, millrace, plan, scratch, split_plan, succeed};
 
 const IN_JOURNAL: usize = LARGE_RECORDS + 2;
 
@@ -33,7 +33,7 @@ fn two_of_three_are_repaired(plan: &Plan) -> Result<()> {
         cluster.wait_up(3)?;
     }
     (1..=2).try_for_each(|id| cluster.spawn(id))?;
-    cluster.wait_whole(TIMEOUT)?;
+    cluster.wait_formed(TIMEOUT)?;
     cluster.wait_in_sync(TOPIC, TIMEOUT)?;
     ledger.wait_served(&mut cluster)
 }
@@ -61,7 +61,7 @@ fn with_every_replica_damaged_nothing_is_served_until_one_is_salvaged() -> Resul
         Ok((1..=3).all(settled).then_some(()))
     })?;
     assert!(cluster.leader(TOPIC, 0).is_err(), "{}", cluster.logs());
-    assert_eq!(millrace(&cluster, &["doctor"])?.0, UNWELL);
+    assert_eq!(millrace(&cluster, &["doctor"])?.0, UNHEALTHY);
 
     let salvaged = (1..=3).find(|id| cluster.pid(*id).is_none()).unwrap_or(cluster.leaders(TOPIC)?[0].replicas[2]);
     let store = cluster.spec(salvaged).data_dir().join("store");
@@ -95,7 +95,7 @@ fn a_damaged_directory_stays_offline_while_the_other_is_served() -> Result<()> {
     cluster.start_node(1)?;
     cluster.wait("a leader in the intact directory", TIMEOUT, |cluster| Ok(cluster.leader("elsewhere", 0).ok()))?;
     assert!((0..PARTITIONS).all(|partition| read(&cluster, 1, partition).is_err()));
-    assert_eq!(millrace(&cluster, &["doctor"])?.0, UNWELL);
+    assert_eq!(millrace(&cluster, &["doctor"])?.0, UNHEALTHY);
 
     cluster.stop(1)?;
     fs::write(current, intact)?;
@@ -123,7 +123,7 @@ fn unreplicated_partitions_of_a_missing_directory_stay_offline() -> Result<()> {
         cluster.start_node(1)?;
         log = cluster.wait("doctor to report the directory", TIMEOUT, |cluster| {
             let (code, report, _) = millrace(cluster, &["doctor", "-o", "json"])?;
-            Ok(Some(report).filter(|report| code == UNWELL && report.contains("the only replica of")))
+            Ok(Some(report).filter(|report| code == UNHEALTHY && report.contains("the only replica of")))
         })?;
         assert!(log.contains("orders-") && !ledger.is_served(&cluster)?, "{log}");
         cluster.stop(1)?;

@@ -6,10 +6,10 @@ use anyhow::Result;
 use millrace_tests::cluster::Cluster;
 use millrace_tests::cluster::failover::lead;
 use millrace_tests::damage::replace_dir;
-use millrace_tests::raw::{ProducePart, ready_batch};
+use millrace_tests::raw::{ProducePart, sample_batch};
 
 use super::ledger::{LARGE_RECORDS, Ledger, TOPIC, label, read};
-use super::{TIMEOUT, UNWELL, data, flip, millrace, page, plan, scratch, succeed};
+use super::{TIMEOUT, UNHEALTHY, data, flip, millrace, page, plan, scratch, succeed};
 
 fn wait_for_metric(cluster: &mut Cluster, id: i32, has: impl Fn(&str) -> bool) -> Result<String> {
     cluster.wait("a metric", TIMEOUT, |cluster| {
@@ -31,14 +31,14 @@ fn the_scrubber_finds_damage_in_unread_data_and_every_report_shows_it() -> Resul
     cluster.start_node(1)?;
     let metric = wait_for_metric(&mut cluster, 1, |line| line.starts_with("millrace_storage_fault{"))?;
     let ((status, ready), (code, doctor, _)) = (page(&cluster, 1, "/readyz")?, millrace(&cluster, &["doctor"])?);
-    assert_eq!((status, code), (503, UNWELL), "{ready}\n{doctor}");
+    assert_eq!((status, code), (503, UNHEALTHY), "{ready}\n{doctor}");
     let name = file.file_name().unwrap().display().to_string();
     for report in [&metric, &ready, &doctor, &cluster.log_text(1)] {
         assert!([&name, "orders-1", "4-4"].iter().all(|part| report.contains(part)), "{report}");
         assert!(*report == metric || report.contains("millrace storage repair"), "{report}");
     }
     let (code, _, why) = millrace(&cluster, &["backup", "create", scratch(&cluster, 1, "backup").to_str().unwrap()])?;
-    assert!(code == UNWELL && why.contains("orders-1"), "{why}");
+    assert!(code == UNHEALTHY && why.contains("orders-1"), "{why}");
     assert!(read(&cluster, 1, 1).is_err() && ledger.is_served_by(&cluster, 1, 0)?);
 
     fs::write(file, intact)?;
@@ -71,7 +71,7 @@ fn replicas_that_are_all_damaged_in_different_places_repair_each_other() -> Resu
         flip(&cluster.spec(id).data_dir().join("store/db"), "sst", label(0, 2 * id as usize).as_bytes())?;
         cluster.spawn(id)?;
     }
-    cluster.wait_whole(TIMEOUT)?;
+    cluster.wait_formed(TIMEOUT)?;
     (1..=3).try_for_each(|id| wait_for_repair(&mut cluster, id))?;
     cluster.wait_in_sync(TOPIC, TIMEOUT)?;
     ledger.wait_served(&mut cluster)
@@ -90,7 +90,7 @@ fn a_single_node_refuses_to_start_until_the_file_is_restored() -> Result<()> {
         cluster.kill9(1)?;
         let (file, intact) = flip(&data.join(dir), extension, text)?;
         for _ in 0..2 {
-            let log = cluster.refused(1, TIMEOUT)?;
+            let log = cluster.start_failing(1, TIMEOUT)?;
             assert!(log.contains(dir) && log.contains(message), "{log}");
         }
         fs::write(file, intact)?;
@@ -109,11 +109,11 @@ fn logs_that_older_metadata_does_not_know_are_kept_until_the_operator_deletes_th
     replace_dir(&metadata, &earlier)?;
     cluster.start_node(1)?;
     cluster.create_topic("later", 1, 1, &[])?;
-    let part = ProducePart { topic: "later", partition: 0, batch: &ready_batch(100, 100) };
-    assert_eq!(cluster.connect_patiently(1)?.produce(&part, -1)?.error, 0);
+    let part = ProducePart { topic: "later", partition: 0, batch: &sample_batch(100, 100) };
+    assert_eq!(cluster.connect_long_timeout(1)?.produce(&part, -1)?.error, 0);
     cluster.stop(1)?;
     replace_dir(&earlier, &metadata)?;
-    assert!(cluster.refused(1, TIMEOUT)?.contains("--accept-stale"));
+    assert!(cluster.start_failing(1, TIMEOUT)?.contains("--accept-stale"));
 
     succeed(&cluster, &["storage", "repair", &dir, "--accept-stale", "--yes"])?;
     cluster.start_node(1)?;
@@ -144,7 +144,7 @@ fn followers_keep_committed_records_that_a_stale_leader_lacks() -> Result<()> {
     (1..=3).filter(|id| *id != victim).chain([victim]).try_for_each(|id| cluster.stop(id).map(drop))?;
     replace_dir(&earlier, &store)?;
     (1..=3).try_for_each(|id| cluster.spawn(id))?;
-    cluster.wait_whole(TIMEOUT)?;
+    cluster.wait_formed(TIMEOUT)?;
     [TOPIC, "__consumer_offsets"].iter().try_for_each(|topic| cluster.wait_in_sync(topic, TIMEOUT))?;
     ledger.wait_served(&mut cluster)
 }

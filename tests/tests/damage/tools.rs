@@ -4,7 +4,7 @@ use anyhow::Result;
 use millrace_tests::damage::checksums;
 
 use super::ledger::{LARGE_RECORDS, Ledger, TOPIC, label, read};
-use super::{TIMEOUT, UNWELL, data, flip, millrace, plan, succeed};
+use super::{TIMEOUT, UNHEALTHY, data, flip, millrace, plan, succeed};
 
 #[test]
 fn repair_lists_the_loss_asks_and_keeps_everything_else() -> Result<()> {
@@ -21,10 +21,10 @@ fn repair_lists_the_loss_asks_and_keeps_everything_else() -> Result<()> {
     let before = checksums(&path)?;
     let (code, report, _) = millrace(&cluster, &["storage", "verify", &dir])?;
     let lost = ["orders-0: offsets 4-4".to_owned(), format!("orders-0: offsets {IN_JOURNAL}-{IN_JOURNAL}")];
-    assert!(code == UNWELL && lost.iter().all(|line| report.contains(line)), "{report}");
+    assert!(code == UNHEALTHY && lost.iter().all(|line| report.contains(line)), "{report}");
     let (code, dump, _) =
         millrace(&cluster, &["storage", "dump", &dir, "--topic", TOPIC, "-p", "0", "--records", "-o", "json"])?;
-    assert_eq!((code, dump.lines().count()), (UNWELL, ledger.logs[0].len() - lost.len()));
+    assert_eq!((code, dump.lines().count()), (UNHEALTHY, ledger.logs[0].len() - lost.len()));
     assert!(succeed(&cluster, &["storage", "repair", &dir, "--dry-run"])?.contains(&lost[0]));
     let (code, _, why) = millrace(&cluster, &["storage", "repair", &dir])?;
     assert!(code != 0 && why.contains("--yes"), "{why}");

@@ -12,7 +12,7 @@ use millrace_tests::raw::{AclRule, Conn};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-const LIMIT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 const ROUNDS: u64 = 20;
 const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 /// User names and source addresses.
@@ -49,7 +49,7 @@ fn start(peer: Peer, open: bool) -> anyhow::Result<Side> {
     for topic in probes::TOPICS {
         admin.create_and_wait(topic, 1, &[])?;
     }
-    proc::wait_for("group coordinators", LIMIT, || Ok(probes::groups_are_served(&mut admin)?.then_some(())))?;
+    proc::wait_for("group coordinators", TIMEOUT, || Ok(probes::groups_are_served(&mut admin)?.then_some(())))?;
     let connect = |(name, from): (&str, [u8; 4])| {
         Conn::connect_from(IpAddr::from(from), ([127, 0, 0, 1], port).into())?.log_in(name, "secret")
     };
@@ -59,16 +59,16 @@ fn start(peer: Peer, open: bool) -> anyhow::Result<Side> {
 
 impl Side {
     /// Each client's authorization results under these ACLs.
-    fn verdicts(&mut self, rules: &[AclRule]) -> anyhow::Result<Vec<String>> {
-        self.admin.create_acls(rules)?;
-        proc::wait_for("the ACLs", LIMIT, || Ok((self.admin.count_acls()? == rules.len()).then_some(())))?;
+    fn decisions(&mut self, acls: &[AclRule]) -> anyhow::Result<Vec<String>> {
+        self.admin.create_acls(acls)?;
+        proc::wait_for("the ACLs", TIMEOUT, || Ok((self.admin.count_acls()? == acls.len()).then_some(())))?;
         let mut all = Vec::new();
         for ((name, from), conn) in CLIENTS.iter().zip(&mut self.clients) {
-            let verdicts = probes::ask(conn)?;
-            all.extend(verdicts.into_iter().map(|verdict| format!("{name} from {from:?}: {verdict}")));
+            let decisions = probes::probe(conn)?;
+            all.extend(decisions.into_iter().map(|decision| format!("{name} from {from:?}: {decision}")));
         }
         self.admin.delete_acls(None)?;
-        proc::wait_for("the deletion of the ACLs", LIMIT, || Ok((self.admin.count_acls()? == 0).then_some(())))?;
+        proc::wait_for("the deletion of the ACLs", TIMEOUT, || Ok((self.admin.count_acls()? == 0).then_some(())))?;
         Ok(all)
     }
 }
@@ -80,11 +80,11 @@ fn agree(open: bool) -> anyhow::Result<()> {
     })?;
     let mut allowed = 0;
     for seed in 0..ROUNDS {
-        let rules = random_acls::random(&mut StdRng::seed_from_u64(seed));
-        let (got, wanted) = (ours.verdicts(&rules)?, kafkas.verdicts(&rules)?);
+        let acls = random_acls::random(&mut StdRng::seed_from_u64(seed));
+        let (got, wanted) = (ours.decisions(&acls)?, kafkas.decisions(&acls)?);
         let differing: Vec<_> = got.iter().zip(&wanted).filter(|(got, wanted)| got != wanted).collect();
-        assert!(differing.is_empty(), "seed {seed}, Millrace and Kafka: {differing:#?}\nunder {rules:#?}");
-        allowed += got.iter().filter(|verdict| verdict.ends_with("[0]")).count();
+        assert!(differing.is_empty(), "seed {seed}, Millrace and Kafka: {differing:#?}\nunder {acls:#?}");
+        allowed += got.iter().filter(|decision| decision.ends_with("[0]")).count();
         if seed == 0 {
             eprintln!("{} decisions per round", got.len());
         }

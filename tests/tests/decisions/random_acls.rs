@@ -23,7 +23,7 @@ const PREFIXED: i8 = 4;
 const PRINCIPALS: [&str; 4] = ["User:*", "User:alice", "User:bob", "Group:alice"];
 const HOSTS: [&str; 5] = ["*", "*", "127.0.0.1", "127.0.0.2", "10.0.0.1"];
 /// An upper bound, because duplicates are merged.
-const MOST: usize = 12;
+const MAX_ACLS: usize = 12;
 
 pub fn random(rng: &mut StdRng) -> Vec<AclRule> {
     let one = |_| {
@@ -39,5 +39,5 @@ pub fn random(rng: &mut StdRng) -> Vec<AclRule> {
             permission: if rng.random_bool(0.25) { DENY } else { ALLOW },
         }
     };
-    (0..MOST).map(one).collect::<BTreeSet<_>>().into_iter().collect()
+    (0..MAX_ACLS).map(one).collect::<BTreeSet<_>>().into_iter().collect()
 }

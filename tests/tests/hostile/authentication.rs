@@ -8,8 +8,8 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use millrace_tests::raw::{Conn, frame, key};
 
-use crate::hostile::secured::{guarded, serves};
-use crate::hostile::{limited, survives_beside};
+use crate::hostile::secured::{assert_serving, secured_spec};
+use crate::hostile::{limited, survives_with};
 
 const HANDSHAKE: i16 = 17;
 const AUTHENTICATE: i16 = 36;
@@ -27,27 +27,27 @@ const STAGES: [Stage; 4] = [
         |conn| drop(conn.request(0, &ApiVersionsRequest::default()).unwrap()),
         &[HANDSHAKE, key::API_VERSIONS],
     ),
-    ("before the first token", |conn| assert_eq!(conn.shake_hands(1, "PLAIN").unwrap().0, 0), &[AUTHENTICATE]),
+    ("before the first token", |conn| assert_eq!(conn.sasl_handshake(1, "PLAIN").unwrap().0, 0), &[AUTHENTICATE]),
     ("before the last token", |conn| drop(challenge(conn, "carol", "abc")), &[AUTHENTICATE]),
 ];
 
 /// Starts SCRAM and returns the server-first message.
 fn challenge(conn: &mut Conn, user: &str, nonce: &str) -> String {
-    assert_eq!(conn.shake_hands(1, "SCRAM-SHA-256").unwrap().0, 0);
-    let answer = conn.send_token(format!("n,,n={user},r={nonce}").as_bytes()).unwrap();
-    assert_eq!(answer.error_code, 0);
-    String::from_utf8(answer.auth_bytes.to_vec()).unwrap()
+    assert_eq!(conn.sasl_handshake(1, "SCRAM-SHA-256").unwrap().0, 0);
+    let response = conn.sasl_authenticate(format!("n,,n={user},r={nonce}").as_bytes()).unwrap();
+    assert_eq!(response.error_code, 0);
+    String::from_utf8(response.auth_bytes.to_vec()).unwrap()
 }
 
 #[test]
 fn no_request_is_served_before_authentication() {
-    let (spec, doors) = guarded();
-    survives_beside(limited(spec), doors.friend(), |broker| {
+    let (spec, listeners) = secured_spec();
+    survives_with(limited(spec), listeners.authenticated(), |broker| {
         let served = Conn::open(broker.port()).unwrap().request(0, &ApiVersionsRequest::default()).unwrap().api_keys;
         assert!(served.len() > 40);
         for (stage, prepare, allowed) in STAGES {
             let at_stage = || {
-                let mut conn = Conn::open(doors.sasl).unwrap();
+                let mut conn = Conn::open(listeners.sasl).unwrap();
                 prepare(&mut conn);
                 conn
             };
@@ -66,34 +66,34 @@ fn no_request_is_served_before_authentication() {
             assert!(conn.closes_after(ERROR_BYTES), "{stage}");
         }
         // A request pipelined after an invalid token is ignored.
-        let mut conn = Conn::open(doors.sasl).unwrap();
-        conn.shake_hands(0, "PLAIN").unwrap();
+        let mut conn = Conn::open(listeners.sasl).unwrap();
+        conn.sasl_handshake(0, "PLAIN").unwrap();
         let token = b"\0alice\0wrong";
         let sized = [&(token.len() as i32).to_be_bytes()[..], token].concat();
         conn.send_bytes(&[sized, frame(key::METADATA, 1, 1, &0i32.to_be_bytes())].concat()).unwrap();
         assert!(conn.closes_after(0));
-        let all = doors.friend().request(12, &MetadataRequest::default().with_topics(None)).unwrap().topics;
+        let all = listeners.authenticated().request(12, &MetadataRequest::default().with_topics(None)).unwrap().topics;
         assert!(all.iter().all(|topic| topic.name.as_ref().is_some_and(|name| name.as_str() != "intruder")), "{all:?}");
-        serves(broker, &doors);
+        assert_serving(broker, &listeners);
     });
 }
 
 /// Asserts an error response, followed by a close.
-fn is_refused(conn: &mut Conn, token: &[u8]) -> SaslAuthenticateResponse {
+fn assert_rejected(conn: &mut Conn, token: &[u8]) -> SaslAuthenticateResponse {
     let shown: String = String::from_utf8_lossy(token).chars().take(80).collect();
-    let answer = conn.send_token(token).unwrap_or_else(|error| panic!("{shown:?}: {error}"));
-    assert_eq!(answer.error_code, FAILED, "{shown:?}");
-    assert!(answer.auth_bytes.is_empty() && conn.closes_after(0), "{shown:?}");
-    answer
+    let response = conn.sasl_authenticate(token).unwrap_or_else(|error| panic!("{shown:?}: {error}"));
+    assert_eq!(response.error_code, FAILED, "{shown:?}");
+    assert!(response.auth_bytes.is_empty() && conn.closes_after(0), "{shown:?}");
+    response
 }
 
 #[test]
 fn invalid_tokens_are_rejected() {
-    let (spec, doors) = guarded();
-    survives_beside(limited(spec), doors.friend(), |broker| {
+    let (spec, listeners) = secured_spec();
+    survives_with(limited(spec), listeners.authenticated(), |broker| {
         let begin = |mechanism| {
-            let mut conn = Conn::open(doors.sasl).unwrap();
-            assert_eq!(conn.shake_hands(1, mechanism).unwrap().0, 0);
+            let mut conn = Conn::open(listeners.sasl).unwrap();
+            assert_eq!(conn.sasl_handshake(1, mechanism).unwrap().0, 0);
             conn
         };
         let long = "x".repeat(16 << 10);
@@ -112,7 +112,7 @@ fn invalid_tokens_are_rejected() {
             format!("\0alice\0wonder{long}").as_bytes(),
             format!("\0{long}{long}{long}\0wonder").as_bytes(),
         ] {
-            is_refused(&mut begin("PLAIN"), token);
+            assert_rejected(&mut begin("PLAIN"), token);
         }
         for first in [
             "",
@@ -131,7 +131,7 @@ fn invalid_tokens_are_rejected() {
             &format!("n,,n=carol,r={long}"),
             "\0alice\0wonder",
         ] {
-            is_refused(&mut begin("SCRAM-SHA-256"), first.as_bytes());
+            assert_rejected(&mut begin("SCRAM-SHA-256"), first.as_bytes());
         }
         // `%` stands for the nonce as extended by the server.
         for last in [
@@ -148,69 +148,70 @@ fn invalid_tokens_are_rejected() {
             "r=%,c=biws,p=AAAA",
             "v=AAAA",
         ] {
-            let mut conn = Conn::open(doors.sasl).unwrap();
-            let told = challenge(&mut conn, "carol", "abc");
-            let nonce = told.strip_prefix("r=").and_then(|told| told.split(',').next()).unwrap();
-            is_refused(&mut conn, last.replace('%', nonce).as_bytes());
+            let mut conn = Conn::open(listeners.sasl).unwrap();
+            let server_first = challenge(&mut conn, "carol", "abc");
+            let nonce =
+                server_first.strip_prefix("r=").and_then(|server_first| server_first.split(',').next()).unwrap();
+            assert_rejected(&mut conn, last.replace('%', nonce).as_bytes());
         }
         // This exceeds the frame limit before authentication, so the broker reads none of it.
         let mut conn = begin("PLAIN");
         let _ = conn.send(AUTHENTICATE, 0, &vec![0; 600 << 10]);
         assert!(conn.closes_after(0));
-        serves(broker, &doors);
+        assert_serving(broker, &listeners);
     });
 }
 
 /// The unit tests of `broker/security` check that both cases also take the same work.
 #[test]
 fn an_unknown_user_is_indistinguishable_from_a_wrong_password() {
-    let (spec, doors) = guarded();
-    survives_beside(limited(spec), doors.friend(), |broker| {
+    let (spec, listeners) = secured_spec();
+    survives_with(limited(spec), listeners.authenticated(), |broker| {
         let plain = |token: &[u8]| {
-            let mut conn = Conn::open(doors.sasl).unwrap();
-            conn.shake_hands(1, "PLAIN").unwrap();
-            is_refused(&mut conn, token)
+            let mut conn = Conn::open(listeners.sasl).unwrap();
+            conn.sasl_handshake(1, "PLAIN").unwrap();
+            assert_rejected(&mut conn, token)
         };
         assert_eq!(plain(b"\0alice\0wrong"), plain(b"\0nobody\0wonder"));
         let scram = |user: &str| {
-            let mut conn = Conn::open(doors.sasl).unwrap();
-            let told = challenge(&mut conn, user, "abc");
-            let (nonce, rest) = told.split_once(",s=").unwrap();
+            let mut conn = Conn::open(listeners.sasl).unwrap();
+            let server_first = challenge(&mut conn, user, "abc");
+            let (nonce, rest) = server_first.split_once(",s=").unwrap();
             let (salt, iterations) = rest.split_once(',').unwrap();
             let proof = format!("c=biws,{nonce},p={}=", "A".repeat(43));
-            (salt.to_owned(), iterations.to_owned(), is_refused(&mut conn, proof.as_bytes()))
+            (salt.to_owned(), iterations.to_owned(), assert_rejected(&mut conn, proof.as_bytes()))
         };
-        let [known, stranger, again] = ["carol", "nobody", "nobody"].map(scram);
-        assert_eq!((&known.1, &known.2), (&stranger.1, &stranger.2));
+        let [known, unknown, again] = ["carol", "nobody", "nobody"].map(scram);
+        assert_eq!((&known.1, &known.2), (&unknown.1, &unknown.2));
         // Both are 130 random bits in base 36, as in Kafka. Leading zeros are dropped, so the length varies.
-        for salt in [&known.0, &stranger.0] {
+        for salt in [&known.0, &unknown.0] {
             let digits = BASE64_STANDARD.decode(salt).unwrap();
             let is_base_36 = digits.iter().all(|digit| digit.is_ascii_digit() || digit.is_ascii_lowercase());
             assert!(is_base_36 && (16..=26).contains(&digits.len()), "{salt}");
         }
-        assert_eq!(stranger, again, "a changing salt would reveal that the user is unknown");
-        serves(broker, &doors);
+        assert_eq!(unknown, again, "a changing salt would reveal that the user is unknown");
+        assert_serving(broker, &listeners);
     });
 }
 
 /// A follower's fetch session evicts those of consumers, and any client can claim to be a follower.
 #[test]
 fn a_client_posing_as_a_follower_evicts_no_fetch_session() {
-    let (spec, doors) = guarded();
+    let (spec, listeners) = secured_spec();
     let spec = spec
         .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
         .set("super.users", "User:alice")
         .set("max.incremental.fetch.session.cache.slots", "1");
-    survives_beside(limited(spec), doors.friend(), |broker| {
-        let mut alice = doors.friend();
+    survives_with(limited(spec), listeners.authenticated(), |broker| {
+        let mut alice = listeners.authenticated();
         alice.create_and_wait("mine", 1, &[]).unwrap();
         let topic = FetchTopic::default().with_topic(TopicName(StrBytes::from_static_str("mine")));
         let part = FetchPartition::default().with_partition_max_bytes(1000);
         let begin = FetchRequest::default().with_topics(vec![topic.with_partitions(vec![part])]).with_session_epoch(0);
         let session = alice.request(12, &begin.clone().with_replica_id(BrokerId(-1))).unwrap().session_id;
         assert_ne!(session, 0);
-        let mut stranger = Conn::open(broker.port()).unwrap();
-        assert_eq!(stranger.request(12, &begin.with_replica_id(BrokerId(7))).unwrap().session_id, 0);
+        let mut unknown = Conn::open(broker.port()).unwrap();
+        assert_eq!(unknown.request(12, &begin.with_replica_id(BrokerId(7))).unwrap().session_id, 0);
         let next = FetchRequest::default().with_replica_id(BrokerId(-1)).with_session_id(session).with_session_epoch(1);
         assert_eq!(alice.request(12, &next).unwrap().error_code, 0, "the session is gone");
     });

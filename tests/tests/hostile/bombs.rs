@@ -2,12 +2,12 @@
 
 use std::io::Write;
 
-use millrace_tests::raw::calls::{PRODUCE_VERSION, produce_answer, produce_body};
+use millrace_tests::raw::calls::{PRODUCE_VERSION, produce_body, produce_response};
 use millrace_tests::raw::{Batch, Codec, Conn, FetchPart, ProducePart, fill, key, push_record};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use crate::hostile::{KEPT, limited_broker, survives};
+use crate::hostile::{NO_RETENTION, limited_broker, survives};
 
 const TOPIC: &str = "target";
 const TIMESTAMP: i64 = 1_700_000_000_000;
@@ -96,7 +96,7 @@ fn stored(conn: &mut Conn) -> Vec<u8> {
 fn decompression_bombs_are_rejected() {
     survives(limited_broker(), |broker| {
         let mut conn = Conn::open(broker.port()).unwrap();
-        conn.create_and_wait(TOPIC, 1, &[LARGE, KEPT]).unwrap();
+        conn.create_and_wait(TOPIC, 1, &[LARGE, NO_RETENTION]).unwrap();
         for codec in [Codec::Gzip, Codec::Zstd] {
             let mut bomb = compressible(codec, 0, 256);
             assert_eq!(produce(&mut conn, &bomb.encode()), MESSAGE_TOO_LARGE, "{codec:?}");
@@ -120,9 +120,9 @@ fn highly_compressed_batches_from_concurrent_producers_are_accepted() {
     let (lz4, snappy) = (compressible(Codec::Lz4, 0, 280), snappy_zeros(280));
     survives(limited_broker(), |broker| {
         let mut conn = Conn::open(broker.port()).unwrap();
-        conn.create_and_wait("kept", 2, &[LARGE, KEPT]).unwrap();
-        conn.create_and_wait("recompressed", 3, &[LARGE, KEPT, ("compression.type", "lz4")]).unwrap();
-        conn.create_and_wait("expanded", 1, &[LARGE, KEPT, ("compression.type", "uncompressed")]).unwrap();
+        conn.create_and_wait("kept", 2, &[LARGE, NO_RETENTION]).unwrap();
+        conn.create_and_wait("recompressed", 3, &[LARGE, NO_RETENTION, ("compression.type", "lz4")]).unwrap();
+        conn.create_and_wait("expanded", 1, &[LARGE, NO_RETENTION, ("compression.type", "uncompressed")]).unwrap();
         std::thread::scope(|scope| {
             let senders = [
                 ("kept", 0, &lz4),
@@ -158,7 +158,7 @@ fn slow_validation_does_not_reorder_batches() {
     let (long, short) = (compressible(Codec::Lz4, 0, 200), Batch::of_values([b"short".as_slice()], TIMESTAMP));
     survives(limited_broker(), |broker| {
         let mut conn = Conn::open(broker.port()).unwrap();
-        conn.create_and_wait(TOPIC, 1, &[LARGE, KEPT]).unwrap();
+        conn.create_and_wait(TOPIC, 1, &[LARGE, NO_RETENTION]).unwrap();
         let batches = [&short, &long, &short, &short, &long, &short];
         for batch in batches {
             let part = ProducePart { topic: TOPIC, partition: 0, batch: &batch.encode() };
@@ -166,7 +166,7 @@ fn slow_validation_does_not_reorder_batches() {
         }
         let mut expected = 0;
         for batch in batches {
-            let done = produce_answer(&conn.receive().unwrap().1).unwrap();
+            let done = produce_response(&conn.receive().unwrap().1).unwrap();
             assert_eq!((done.error, done.base_offset), (0, expected));
             expected += i64::from(batch.count);
         }
@@ -179,7 +179,7 @@ fn no_corrupt_byte_reaches_the_log() {
     survives(limited_broker(), |broker| {
         let mut rng = StdRng::seed_from_u64(7);
         let mut conn = Conn::open(broker.port()).unwrap();
-        conn.create_and_wait(TOPIC, 1, &[KEPT]).unwrap();
+        conn.create_and_wait(TOPIC, 1, &[NO_RETENTION]).unwrap();
         let mut accepted = Vec::new();
         for round in 0..ROUNDS {
             let value = (round as u64).to_be_bytes();

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use millrace_tests::raw::{Batch, Conn, FetchPart, ProducePart};
 
-use crate::hostile::KEPT;
+use crate::hostile::NO_RETENTION;
 
 /// Pause between two round trips.
 const PACE: Duration = Duration::from_millis(10);
@@ -24,7 +24,7 @@ pub struct Bystander {
 impl Bystander {
     /// Starts producing one record at a time and reading each back.
     pub fn start(mut conn: Conn) -> Bystander {
-        conn.create_and_wait(TOPIC, 1, &[KEPT]).unwrap();
+        conn.create_and_wait(TOPIC, 1, &[NO_RETENTION]).unwrap();
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = stop.clone();
         let thread = std::thread::spawn(move || {

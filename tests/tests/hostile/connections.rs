@@ -7,8 +7,8 @@ use millrace_tests::harness::{Broker, Peer, Spec, proc, program};
 use millrace_tests::raw::calls::{FETCH_VERSION, fetch_body};
 use millrace_tests::raw::{Batch, Conn, FetchPart, ProducePart, fill, frame, key};
 
-use crate::hostile::secured::{Secure, guarded, secure, serves, speaks};
-use crate::hostile::{KEPT, limited, limited_broker, survives, survives_beside};
+use crate::hostile::secured::{Secure, api_versions, assert_serving, secure, secured_spec};
+use crate::hostile::{NO_RETENTION, limited, limited_broker, survives, survives_with};
 
 #[test]
 fn five_thousand_connections() {
@@ -73,10 +73,10 @@ fn idle_connections_are_closed() {
 fn stalled_consumers_do_not_block_others() {
     const READERS: usize = 100;
     const BATCHES: usize = 100;
-    const ASKED: i32 = 50_000_000;
+    const MAX_BYTES: i32 = 50_000_000;
     survives(limited_broker(), |broker| {
         let mut conn = Conn::open(broker.port()).unwrap();
-        conn.create_and_wait("slow", 1, &[("max.message.bytes", "10000000"), KEPT]).unwrap();
+        conn.create_and_wait("slow", 1, &[("max.message.bytes", "10000000"), NO_RETENTION]).unwrap();
         let mut value = vec![0; 1 << 20];
         fill(&mut value, 1);
         let batch = Batch::of_values([value.as_slice()], 1_700_000_000_000).encode();
@@ -84,7 +84,7 @@ fn stalled_consumers_do_not_block_others() {
             let part = ProducePart { topic: "slow", partition: 0, batch: &batch };
             assert_eq!(conn.produce(&part, -1).unwrap().error, 0);
         }
-        let part = FetchPart { topic: "slow", partition: 0, offset: 0, max_bytes: ASKED };
+        let part = FetchPart { topic: "slow", partition: 0, offset: 0, max_bytes: MAX_BYTES };
         let mut readers: Vec<Conn> = (0..READERS).map(|_| Conn::open(broker.port()).unwrap()).collect();
         for reader in &mut readers {
             reader.send(key::FETCH, FETCH_VERSION, &fetch_body(&part, 1000, 1)).unwrap();
@@ -107,44 +107,44 @@ fn ten_thousand_unauthenticated_connections() {
     /// Resident memory allowed per connection. Unfinished requests cost the most, up to 16 KiB.
     const BYTES_EACH: u64 = 20 << 10;
     /// Resident memory that may remain after all are closed.
-    const REMAINS: u64 = 16 << 20;
+    const RETAINED: u64 = 16 << 20;
     /// The broker's authentication timeout, plus a margin.
-    const PATIENCE: Duration = Duration::from_secs(60);
-    let (spec, doors) = guarded();
-    survives_beside(limited(spec), doors.friend(), |broker| {
+    const TIMEOUT: Duration = Duration::from_secs(60);
+    let (spec, listeners) = secured_spec();
+    survives_with(limited(spec), listeners.authenticated(), |broker| {
         let files = proc::open_files(broker.pid()).unwrap();
         let before = proc::settled_rss_bytes(broker.pid()).unwrap();
-        let [silent, slow, shaking] = EACH_KIND;
+        let [silent, slow, tls] = EACH_KIND;
         // Open the slowest kind first. The others must connect before these time out.
-        let config = doors.client(None);
-        let shaken = |_| {
-            let mut stream = secure(doors.sasl_ssl, &config);
-            speaks(&mut stream).unwrap();
+        let config = listeners.client(None);
+        let handshaken = |_| {
+            let mut stream = secure(listeners.sasl_ssl, &config);
+            api_versions(&mut stream).unwrap();
             stream
         };
-        let shaken: Vec<Secure> = (0..shaking).map(shaken).collect();
-        let open = |_| Conn::open(doors.sasl).unwrap();
+        let handshaken: Vec<Secure> = (0..tls).map(handshaken).collect();
+        let open = |_| Conn::open(listeners.sasl).unwrap();
         let silent: Vec<Conn> = (0..silent).map(open).collect();
         let mut slow: Vec<Conn> = (0..slow).map(open).collect();
         let request = frame(key::API_VERSIONS, 0, 1, &vec![0; 16_000]);
         slow.iter_mut().for_each(|conn| conn.send_bytes(&request[..request.len() - 1]).unwrap());
-        let all = silent.len() + slow.len() + shaken.len();
+        let all = silent.len() + slow.len() + handshaken.len();
         // The last ones may still be in the listen backlog.
         let there = || Ok((proc::open_files(broker.pid())? >= files + all).then_some(()));
         proc::wait_for("all connections to be open", Duration::from_secs(20), there).unwrap();
         let each = proc::rss_bytes(broker.pid()).unwrap().saturating_sub(before) / all as u64;
         eprintln!("{each} bytes of resident memory for each of {all} connections");
         assert!(each <= BYTES_EACH, "{each} bytes of resident memory for each of {all} connections");
-        serves(broker, &doors);
+        assert_serving(broker, &listeners);
         let gone = || {
             // Counting open files is expensive, so poll slowly.
             std::thread::sleep(Duration::from_millis(500));
             Ok((proc::open_files(broker.pid())? <= files + 5).then_some(()))
         };
-        proc::wait_for("the broker to close all unauthenticated connections", PATIENCE, gone).unwrap();
+        proc::wait_for("the broker to close all unauthenticated connections", TIMEOUT, gone).unwrap();
         let after = proc::settled_rss_bytes(broker.pid()).unwrap();
-        assert!(after < before + REMAINS, "{before} bytes before them, {after} after them");
-        serves(broker, &doors);
+        assert!(after < before + RETAINED, "{before} bytes before them, {after} after them");
+        assert_serving(broker, &listeners);
     });
 }
 
@@ -152,16 +152,16 @@ fn ten_thousand_unauthenticated_connections() {
 #[test]
 fn connections_leave_file_descriptors_for_storage() {
     const FILES: usize = 700;
-    const STRANGERS: usize = 900;
+    const CONNECTIONS: usize = 900;
     const BATCHES: usize = 200;
     let limit = format!("--nofile={FILES}:{FILES}");
     let spec = Spec::new(Peer::Millrace).unwrap().set("socket.listen.backlog.size", "1000").wrap(["prlimit", &limit]);
     survives(limited(spec), |broker| {
         let mut conn = Conn::open(broker.port()).unwrap();
-        let strangers: Vec<Conn> = (0..STRANGERS).map(|_| Conn::open(broker.port()).unwrap()).collect();
+        let idle: Vec<Conn> = (0..CONNECTIONS).map(|_| Conn::open(broker.port()).unwrap()).collect();
         let crowded = || Ok(broker.log_text().contains("as many connections as there may be").then_some(()));
         proc::wait_for("the connection limit", Duration::from_secs(20), crowded).unwrap();
-        conn.create_and_wait("busy", 1, &[("max.message.bytes", "10000000"), KEPT]).unwrap();
+        conn.create_and_wait("busy", 1, &[("max.message.bytes", "10000000"), NO_RETENTION]).unwrap();
         let mut value = vec![0; 1 << 20];
         fill(&mut value, 1);
         let batch = Batch::of_values([value.as_slice()], 1_700_000_000_000).encode();
@@ -169,24 +169,24 @@ fn connections_leave_file_descriptors_for_storage() {
             let part = ProducePart { topic: "busy", partition: 0, batch: &batch };
             assert_eq!(conn.produce(&part, -1).unwrap().error, 0);
         }
-        drop(strangers);
+        drop(idle);
         assert_eq!(Conn::open(broker.port()).unwrap().broker_count().unwrap(), 1);
     });
 }
 
 #[test]
 fn a_cluster_wide_connection_limit_applies_after_a_restart() {
-    const LIMIT: usize = 5;
+    const MAX_CONNECTIONS: usize = 5;
     let spec = Spec::new(Peer::Millrace).unwrap();
     let broker = Broker::start(&spec).unwrap();
-    let set = ["config", "set", "cluster", &format!("max.connections.per.ip={LIMIT}")].map(str::to_owned);
+    let set = ["config", "set", "cluster", &format!("max.connections.per.ip={MAX_CONNECTIONS}")].map(str::to_owned);
     let address = format!("127.0.0.1:{}", broker.port());
     let done = Command::new(program("millrace")).args(["-b", &address]).args(set).output().unwrap();
     assert!(done.status.success(), "{done:?}");
     broker.stop().unwrap();
     let broker = Broker::start(&spec).unwrap();
-    let answers = |conn: &mut Conn| conn.broker_count().is_ok();
-    let mut conns: Vec<Conn> = (0..LIMIT + 3).filter_map(|_| Conn::open(broker.port()).ok()).collect();
-    let served = conns.iter_mut().map(answers).filter(|served| *served).count();
-    assert!((1..=LIMIT).contains(&served), "{served} connections at the same time, of {LIMIT}");
+    let responds = |conn: &mut Conn| conn.broker_count().is_ok();
+    let mut conns: Vec<Conn> = (0..MAX_CONNECTIONS + 3).filter_map(|_| Conn::open(broker.port()).ok()).collect();
+    let served = conns.iter_mut().map(responds).filter(|served| *served).count();
+    assert!((1..=MAX_CONNECTIONS).contains(&served), "{served} connections at the same time, of {MAX_CONNECTIONS}");
 }

@@ -9,7 +9,7 @@ use millrace_tests::raw::{Batch, Conn, ProducePart, Writer, calls, frame, key};
 use crate::hostile::{limited_broker, survives};
 
 /// The broker must close the connection or respond within this time.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// APIs with an array at or near the start of the request, each with a fixed-size and a flexible version.
 const APIS: [(i16, [i16; 2]); 16] = [
     (0, [3, 9]),
@@ -32,7 +32,7 @@ const APIS: [(i16, [i16; 2]); 16] = [
 
 /// Whether the broker closes the connection or sends something before the timeout.
 fn reacts(conn: &Conn) -> bool {
-    conn.stream().set_read_timeout(Some(PATIENCE)).unwrap();
+    conn.stream().set_read_timeout(Some(TIMEOUT)).unwrap();
     let mut byte = [0u8; 1];
     match conn.stream().read(&mut byte) {
         // Zero bytes mean a close, and one byte means a response.
@@ -43,7 +43,7 @@ fn reacts(conn: &Conn) -> bool {
 
 /// Whether the broker closes the connection without a response.
 fn closes(conn: &Conn) -> bool {
-    conn.stream().set_read_timeout(Some(PATIENCE)).unwrap();
+    conn.stream().set_read_timeout(Some(TIMEOUT)).unwrap();
     let mut byte = [0u8; 1];
     match conn.stream().read(&mut byte) {
         Ok(n) => n == 0,

@@ -10,10 +10,10 @@ use millrace_tests::harness::require;
 use millrace_tests::raw::{frame, key};
 use rustls::HandshakeKind;
 
-use crate::hostile::secured::{guarded, secure, serves, speaks};
-use crate::hostile::{limited, survives_beside};
+use crate::hostile::secured::{api_versions, assert_serving, secure, secured_spec};
+use crate::hostile::{limited, survives_with};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// TLS record types.
 const ALERT: u8 = 21;
 const HANDSHAKE: u8 = 22;
@@ -46,13 +46,13 @@ fn hello(version: u16, suites: &[u8]) -> Vec<u8> {
 }
 
 /// Sends bytes to a listener. Returns the response up to the close, or its first `max_bytes` bytes.
-fn answer(port: u16, bytes: &[u8], most: usize) -> Vec<u8> {
+fn exchange(port: u16, bytes: &[u8], max_bytes: usize) -> Vec<u8> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     // The broker may close the connection before all bytes are sent.
     let _ = stream.write_all(bytes);
     let mut got = Vec::new();
-    if let Err(error) = stream.take(most as u64).read_to_end(&mut got) {
+    if let Err(error) = stream.take(max_bytes as u64).read_to_end(&mut got) {
         assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset, "no response and no close");
     }
     got
@@ -60,32 +60,32 @@ fn answer(port: u16, bytes: &[u8], most: usize) -> Vec<u8> {
 
 #[test]
 fn old_tls_versions_and_weak_ciphers_are_rejected() {
-    let (spec, doors) = guarded();
-    survives_beside(limited(spec), doors.friend(), |broker| {
-        for port in [doors.ssl, doors.sasl_ssl] {
+    let (spec, listeners) = secured_spec();
+    survives_with(limited(spec), listeners.authenticated(), |broker| {
+        for port in [listeners.ssl, listeners.sasl_ssl] {
             for old in [0x0300, 0x0301, 0x0302] {
-                let got = answer(port, &hello(old, &GOOD_SUITE), 1000);
+                let got = exchange(port, &hello(old, &GOOD_SUITE), 1000);
                 assert_eq!((got[0], got[6]), (ALERT, PROTOCOL_VERSION), "version {old:x}: {got:?}");
             }
             // Without encryption, with RC4, without forward secrecy.
             for weak in [[0x00, 0x01], [0x00, 0x05], [0x00, 0x2f], [0x00, 0x9c]] {
-                let got = answer(port, &hello(0x0303, &weak), 1000);
+                let got = exchange(port, &hello(0x0303, &weak), 1000);
                 assert_eq!((got[0], got[6]), (ALERT, HANDSHAKE_FAILURE), "suite {weak:x?}: {got:?}");
             }
             // The server random ends with the downgrade marker, so a client detects if TLS 1.3 was stripped from its
             // offer.
-            let got = answer(port, &hello(0x0303, &GOOD_SUITE), 43);
+            let got = exchange(port, &hello(0x0303, &GOOD_SUITE), 43);
             assert_eq!(got[0], HANDSHAKE);
             assert_eq!(&got[35..43], b"DOWNGRD\x01");
         }
-        serves(broker, &doors);
+        assert_serving(broker, &listeners);
     });
 }
 
 #[test]
 fn bytes_before_the_handshake_are_not_served_as_requests() {
-    let (spec, doors) = guarded();
-    survives_beside(limited(spec), doors.friend(), |broker| {
+    let (spec, listeners) = secured_spec();
+    survives_with(limited(spec), listeners.authenticated(), |broker| {
         let request = frame(key::API_VERSIONS, 0, 7, &[]);
         let good = hello(0x0303, &GOOD_SUITE);
         let attempts = [
@@ -102,10 +102,10 @@ fn bytes_before_the_handshake_are_not_served_as_requests() {
             // An SSL 2 hello.
             vec![0x80, 0x2e, 1, 3, 1, 0, 21, 0, 0, 0, 16],
         ];
-        for port in [doors.ssl, doors.sasl_ssl] {
+        for port in [listeners.ssl, listeners.sasl_ssl] {
             for attempt in &attempts {
                 let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-                stream.set_read_timeout(Some(PATIENCE)).unwrap();
+                stream.set_read_timeout(Some(TIMEOUT)).unwrap();
                 let _ = stream.write_all(attempt).and_then(|()| stream.shutdown(std::net::Shutdown::Write));
                 let mut got = Vec::new();
                 let _ = stream.read_to_end(&mut got);
@@ -113,7 +113,7 @@ fn bytes_before_the_handshake_are_not_served_as_requests() {
                 assert!(got.first().is_none_or(|kind| [ALERT, HANDSHAKE].contains(kind)), "{attempt:x?}: {got:x?}");
             }
         }
-        serves(broker, &doors);
+        assert_serving(broker, &listeners);
     });
 }
 
@@ -121,39 +121,39 @@ fn bytes_before_the_handshake_are_not_served_as_requests() {
 #[test]
 fn an_endless_handshake_is_closed() {
     const CONNECTIONS: usize = 100;
-    let (spec, doors) = guarded();
-    survives_beside(limited(spec), doors.friend(), |broker| {
+    let (spec, listeners) = secured_spec();
+    survives_with(limited(spec), listeners.authenticated(), |broker| {
         let begin = record(HANDSHAKE, 0x0303, &[&[1, 0, 0xff, 0xff][..], &[0; 16_000]].concat());
         let more = record(HANDSHAKE, 0x0303, &[0; 16_000]);
         for _ in 0..CONNECTIONS {
-            let mut stream = TcpStream::connect(("127.0.0.1", doors.sasl_ssl)).unwrap();
-            stream.set_write_timeout(Some(PATIENCE)).unwrap();
+            let mut stream = TcpStream::connect(("127.0.0.1", listeners.sasl_ssl)).unwrap();
+            stream.set_write_timeout(Some(TIMEOUT)).unwrap();
             stream.write_all(&begin).unwrap();
             let taken = (0..1000).take_while(|_| stream.write_all(&more).is_ok()).count();
             assert!(taken < 1000, "the broker read 16 MB of handshake");
         }
-        serves(broker, &doors);
+        assert_serving(broker, &listeners);
     });
 }
 
 /// The client requests renegotiation, and waits until the broker closes the idle connection.
 #[test]
 fn renegotiation_is_refused() {
-    let (spec, doors) = guarded();
-    survives_beside(limited(spec.set("connections.max.idle.ms", "4000")), doors.friend(), |broker| {
+    let (spec, listeners) = secured_spec();
+    survives_with(limited(spec.set("connections.max.idle.ms", "4000")), listeners.authenticated(), |broker| {
         let mut client = require::command("openssl");
         // Cargo's library path points to the library that the tests link.
         client.env_remove("LD_LIBRARY_PATH");
-        client.args(["s_client", "-tls1_2", "-connect", &format!("127.0.0.1:{}", doors.ssl)]);
-        let piped = client.args(["-CAfile", &doors.authority.file]).stdin(Stdio::piped());
+        client.args(["s_client", "-tls1_2", "-connect", &format!("127.0.0.1:{}", listeners.ssl)]);
+        let piped = client.args(["-CAfile", &listeners.authority.file]).stdin(Stdio::piped());
         let mut child = piped.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         // This line makes `s_client` renegotiate.
         child.stdin.as_mut().unwrap().write_all(b"R\n").unwrap();
         let out = child.wait_with_output().unwrap();
-        let said = String::from_utf8_lossy(&out.stderr).into_owned() + &String::from_utf8_lossy(&out.stdout);
+        let output = String::from_utf8_lossy(&out.stderr).into_owned() + &String::from_utf8_lossy(&out.stdout);
         // `s_client` verifies the certificate once per handshake.
-        assert!(said.contains("RENEGOTIATING") && said.matches("depth=0").count() == 1, "{said}");
-        serves(broker, &doors);
+        assert!(output.contains("RENEGOTIATING") && output.matches("depth=0").count() == 1, "{output}");
+        assert_serving(broker, &listeners);
     });
 }
 
@@ -161,20 +161,20 @@ fn renegotiation_is_refused() {
 #[test]
 fn a_session_does_not_outlive_its_certificate() {
     const LIFETIME: Duration = Duration::from_secs(1800);
-    let (mut spec, doors) = guarded();
+    let (mut spec, listeners) = secured_spec();
     let clock = Clock::new(spec.dir.path()).unwrap();
     spec.env.extend(clock.env());
-    survives_beside(limited(spec), doors.friend(), |broker| {
+    survives_with(limited(spec), listeners.authenticated(), |broker| {
         let end = SystemTime::now().duration_since(UNIX_EPOCH).unwrap() + LIFETIME;
-        let config = doors.client(Some(&doors.authority.issue_until("brief", end)));
-        speaks(&mut secure(doors.ssl, &config)).unwrap();
-        let mut again = secure(doors.ssl, &config);
-        speaks(&mut again).unwrap();
+        let config = listeners.client(Some(&listeners.authority.issue_until("brief", end)));
+        api_versions(&mut secure(listeners.ssl, &config)).unwrap();
+        let mut again = secure(listeners.ssl, &config);
+        api_versions(&mut again).unwrap();
         assert_eq!(again.conn.handshake_kind(), Some(HandshakeKind::Resumed));
         clock.set(LIFETIME.as_secs() as i64 + 1).unwrap();
-        let mut late = secure(doors.ssl, &config);
-        assert!(speaks(&mut late).is_err(), "the session was accepted after its certificate expired");
+        let mut late = secure(listeners.ssl, &config);
+        assert!(api_versions(&mut late).is_err(), "the session was accepted after its certificate expired");
         assert_eq!(late.conn.handshake_kind(), Some(HandshakeKind::Resumed));
-        serves(broker, &doors);
+        assert_serving(broker, &listeners);
     });
 }

@@ -19,7 +19,7 @@ const ADDRESS_SPACE: u64 = 3 << 30;
 const GROWTH: u64 = 160 << 20;
 
 /// A topic config. The records have old timestamps, so retention would delete them after 30 s.
-const KEPT: (&str, &str) = ("retention.ms", "-1");
+const NO_RETENTION: (&str, &str) = ("retention.ms", "-1");
 /// Sockets of a test process.
 const OPEN_FILES: u64 = 18_000;
 
@@ -28,7 +28,10 @@ fn raise_open_files() {
     if current.is_none_or(|now| now >= OPEN_FILES) {
         return;
     }
-    require::that(maximum.is_none_or(|most| most >= OPEN_FILES), &format!("a hard limit of {OPEN_FILES} open files"));
+    require::that(
+        maximum.is_none_or(|max_bytes| max_bytes >= OPEN_FILES),
+        &format!("a hard limit of {OPEN_FILES} open files"),
+    );
     setrlimit(Resource::Nofile, Rlimit { current: Some(OPEN_FILES), maximum }).unwrap();
 }
 
@@ -45,13 +48,13 @@ fn limited(spec: Spec) -> Broker {
 
 /// Runs `attack` while another client uses the broker, then checks liveness, memory and the log.
 fn survives(broker: Broker, attack: impl FnOnce(&Broker)) {
-    let friend = Conn::open(broker.port()).unwrap();
-    survives_beside(broker, friend, attack);
+    let conn = Conn::open(broker.port()).unwrap();
+    survives_with(broker, conn, attack);
 }
 
 /// Like [`survives`], with a given connection for the other client.
-fn survives_beside(mut broker: Broker, friend: Conn, attack: impl FnOnce(&Broker)) {
-    let bystander = bystander::Bystander::start(friend);
+fn survives_with(mut broker: Broker, conn: Conn, attack: impl FnOnce(&Broker)) {
+    let bystander = bystander::Bystander::start(conn);
     let before = proc::rss_bytes(broker.pid()).unwrap();
     attack(&broker);
     let peak = proc::peak_rss_bytes(broker.pid()).unwrap();

@@ -19,10 +19,10 @@ use tokio::runtime::Runtime;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status};
 
-use super::{LIMIT, produce, set, start};
+use super::{TIMEOUT, produce, set, start};
 
 /// Logged when the collector is unreachable.
-const AWAY: &str = "takes no metrics and traces";
+const UNREACHABLE: &str = "takes no metrics and traces";
 
 #[derive(Clone, Default)]
 struct Received {
@@ -135,7 +135,7 @@ fn a_collector_gets_every_series_and_a_span_for_each_request() {
     let produced = || -> Vec<Span> {
         received.spans.lock().unwrap().iter().filter(|span| span.name == "Produce").cloned().collect()
     };
-    proc::wait_for("spans", LIMIT, || Ok((produced().len() >= REQUESTS).then_some(()))).unwrap();
+    proc::wait_for("spans", TIMEOUT, || Ok((produced().len() >= REQUESTS).then_some(()))).unwrap();
     let spans = produced();
     assert_eq!(spans.len(), REQUESTS);
     for span in &spans {
@@ -149,7 +149,7 @@ fn a_collector_gets_every_series_and_a_span_for_each_request() {
 
     let records =
         || Ok((received.value("millrace_produced_records_total") == Some(10.0 * REQUESTS as f64)).then_some(()));
-    proc::wait_for("metrics", LIMIT, records).unwrap();
+    proc::wait_for("metrics", TIMEOUT, records).unwrap();
     let page = metrics(http).unwrap();
     let sent: BTreeSet<String> = received.metrics.lock().unwrap().iter().map(|metric| metric.name.clone()).collect();
     let series = page.lines().filter_map(|line| line.strip_prefix("# HELP ")?.split(' ').next());
@@ -157,8 +157,8 @@ fn a_collector_gets_every_series_and_a_span_for_each_request() {
     assert!(missing.is_empty() && sent.len() > 50, "not sent: {missing:?}");
 
     let senders = received.senders.lock().unwrap().clone();
-    let says = |key: &str, value: &str| senders.contains(&(key.to_owned(), value.to_owned()));
-    assert!(says("service.name", "events") && says("api-key", "a secret"), "{senders:?}");
+    let has = |key: &str, value: &str| senders.contains(&(key.to_owned(), value.to_owned()));
+    assert!(has("service.name", "events") && has("api-key", "a secret"), "{senders:?}");
     assert!(!broker.log_text().contains("a secret"));
     broker.stop().unwrap();
 }
@@ -167,24 +167,24 @@ fn a_collector_gets_every_series_and_a_span_for_each_request() {
 fn an_absent_collector_is_logged_once_and_used_when_it_appears() {
     const REQUESTS: usize = 5_000;
     let port = free_port().unwrap();
-    let broker = Broker::start(&sending(port).expect_log(AWAY)).unwrap();
+    let broker = Broker::start(&sending(port).expect_log(UNREACHABLE)).unwrap();
     let mut conn = Conn::open(broker.port()).unwrap();
     conn.create_and_wait("t", 1, &[]).unwrap();
     (0..REQUESTS).for_each(|_| produce(&mut conn, "t", 0, 1, 0));
-    proc::wait_for("the warning", LIMIT, || Ok(broker.log_text().contains(AWAY).then_some(()))).unwrap();
+    proc::wait_for("the warning", TIMEOUT, || Ok(broker.log_text().contains(UNREACHABLE).then_some(()))).unwrap();
     let (received, _runtime) = collect(port);
     let came = || Ok((received.value("millrace_produced_records_total") == Some(REQUESTS as f64)).then_some(()));
-    proc::wait_for("metrics", LIMIT, came).unwrap();
+    proc::wait_for("metrics", TIMEOUT, came).unwrap();
     let back = || Ok(broker.log_text().contains("takes metrics and traces again").then_some(()));
-    proc::wait_for("the recovery message", LIMIT, back).unwrap();
-    assert_eq!(broker.log_text().matches(AWAY).count(), 1, "{}", broker.log_text());
+    proc::wait_for("the recovery message", TIMEOUT, back).unwrap();
+    assert_eq!(broker.log_text().matches(UNREACHABLE).count(), 1, "{}", broker.log_text());
     broker.stop().unwrap();
 }
 
 #[test]
 fn an_unresponsive_collector_blocks_nothing() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
-    let spec = sending(silent.local_addr().unwrap().port()).expect_log(AWAY);
+    let spec = sending(silent.local_addr().unwrap().port()).expect_log(UNREACHABLE);
     let broker = Broker::start(&spec).unwrap();
     let _connection = silent.accept().unwrap();
     let mut conn = Conn::open(broker.port()).unwrap();
@@ -205,6 +205,6 @@ fn export_can_be_enabled_at_runtime() {
         conn.broker_count()?;
         Ok(received.spans.lock().unwrap().iter().any(|span| span.name == "Metadata").then_some(()))
     };
-    proc::wait_for("a span", LIMIT, traced).unwrap();
+    proc::wait_for("a span", TIMEOUT, traced).unwrap();
     broker.stop().unwrap();
 }

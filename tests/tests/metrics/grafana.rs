@@ -7,7 +7,7 @@ use millrace_tests::harness::repo_root;
 use serde_json::Value;
 
 /// The provisioning directory of Grafana's image.
-const GIVEN: &str = "/etc/grafana/provisioning";
+const PROVISIONING: &str = "/etc/grafana/provisioning";
 
 /// A file of `docker/`.
 fn read(path: &str) -> Value {
@@ -35,7 +35,7 @@ fn the_dashboard_is_provisioned_with_its_data_source() {
     let mounts: Vec<(&str, &str)> =
         mounts.map(|mount| mount.strip_suffix(":ro").unwrap().split_once(':').unwrap()).collect();
     let file_at = |path: &str| mounts.iter().find(|(_, inside)| *inside == path).map(|(file, _)| *file);
-    let given = |kind: &str| read(file_at(&format!("{GIVEN}/{kind}/millrace.yml")).unwrap());
+    let given = |kind: &str| read(file_at(&format!("{PROVISIONING}/{kind}/millrace.yml")).unwrap());
 
     // The dashboard uses Grafana's first Prometheus data source.
     let home = grafana["environment"]["GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH"].as_str().unwrap();

@@ -8,7 +8,7 @@ use millrace_tests::harness::{Peer, free_port, http_get, metrics, proc};
 use millrace_tests::raw::{Conn, FetchPart};
 use rustix::process::Signal;
 
-use super::{LIMIT, produce, start, value};
+use super::{TIMEOUT, produce, start, value};
 
 const REQUESTS: usize = 200;
 
@@ -19,15 +19,16 @@ fn readiness_follows_the_broker_lifecycle() {
         .set("broker.heartbeat.interval.ms", "200")
         .set("broker.session.timeout.ms", "2000")
         .set_on(1, "http.listeners", &format!("127.0.0.1:{http}"));
-    let mut cluster = plan.lay_out().unwrap();
+    let mut cluster = plan.prepare().unwrap();
     let controller = *cluster.ids().iter().max().unwrap();
-    let told = |path: &str| http_get(http, path, "*/*").map_or(0, |(status, _)| status);
+    let response = |path: &str| http_get(http, path, "*/*").map_or(0, |(status, _)| status);
     let wait = |path: &str, status: u16| {
-        proc::wait_for(&format!("{status} from {path}"), LIMIT, || Ok((told(path) == status).then_some(()))).unwrap();
+        proc::wait_for(&format!("{status} from {path}"), TIMEOUT, || Ok((response(path) == status).then_some(())))
+            .unwrap();
     };
     cluster.spawn(1).unwrap();
     wait("/livez", 200);
-    assert_eq!(told("/readyz"), 503, "the broker has no metadata yet");
+    assert_eq!(response("/readyz"), 503, "the broker has no metadata yet");
     cluster.spawn(controller).unwrap();
     wait("/readyz", 200);
     cluster.start_node(2).unwrap();
@@ -36,14 +37,14 @@ fn readiness_follows_the_broker_lifecycle() {
     cluster.pause(controller).unwrap();
     let is_alone =
         |cluster: &mut Cluster| Ok(cluster.log_text(1).contains("no active controller answered").then_some(()));
-    cluster.wait("silence of the controllers", LIMIT, is_alone).unwrap();
-    assert_eq!((told("/readyz"), told("/startedz")), (200, 200));
+    cluster.wait("silence of the controllers", TIMEOUT, is_alone).unwrap();
+    assert_eq!((response("/readyz"), response("/startedz")), (200, 200));
     cluster.resume(controller).unwrap();
     // Controlled shutdown hangs, because the controller does not respond.
     cluster.pause(controller).unwrap();
     proc::signal(cluster.pid(1).unwrap(), Signal::TERM).unwrap();
     wait("/readyz", 503);
-    assert_eq!((told("/livez"), told("/startedz")), (200, 503));
+    assert_eq!((response("/livez"), response("/startedz")), (200, 503));
     assert_eq!(http_get(http, "/readyz", "*/*").unwrap().1, "not ready: it stops\n");
     cluster.resume(controller).unwrap();
 }
@@ -63,8 +64,8 @@ fn json_logs_parse_and_have_no_line_per_request() {
     let more = after.lines().count() - before.lines().count();
     assert!(more < 5, "{more} lines for {} requests", 2 * REQUESTS);
     for line in after.lines() {
-        let told: serde_json::Value = serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"));
-        assert!(["timestamp", "level", "target"].iter().all(|field| told[field].is_string()), "{line}");
+        let response: serde_json::Value = serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"));
+        assert!(["timestamp", "level", "target"].iter().all(|field| response[field].is_string()), "{line}");
     }
     for (page, part) in [("/debug/heap", "in use by the program"), ("/debug/tasks", "tasks: ")] {
         let (status, text) = http_get(http, page, "*/*").unwrap();
@@ -75,17 +76,17 @@ fn json_logs_parse_and_have_no_line_per_request() {
 
 #[test]
 fn http_connections_are_limited_per_address() {
-    const FROM_ONE: usize = 16;
+    const PER_ADDRESS: usize = 16;
     let (broker, http) = start(&[]);
-    let silent: Vec<TcpStream> = (0..FROM_ONE).map(|_| TcpStream::connect(("127.0.0.1", http)).unwrap()).collect();
+    let silent: Vec<TcpStream> = (0..PER_ADDRESS).map(|_| TcpStream::connect(("127.0.0.1", http)).unwrap()).collect();
     // The next connection is closed, and Kafka clients are unaffected.
     let mut more = TcpStream::connect(("127.0.0.1", http)).unwrap();
-    more.set_read_timeout(Some(LIMIT)).unwrap();
+    more.set_read_timeout(Some(TIMEOUT)).unwrap();
     assert_eq!(more.read(&mut [0]).unwrap_or(0), 0);
     Conn::open(broker.port()).unwrap().create_and_wait("t", 1, &[]).unwrap();
     drop(silent);
-    let answers = || Ok(http_get(http, "/livez", "*/*").is_ok_and(|(status, _)| status == 200).then_some(()));
-    proc::wait_for("a response", LIMIT, answers).unwrap();
+    let responses = || Ok(http_get(http, "/livez", "*/*").is_ok_and(|(status, _)| status == 200).then_some(()));
+    proc::wait_for("a response", TIMEOUT, responses).unwrap();
     broker.stop().unwrap();
 }
 
@@ -93,21 +94,21 @@ fn http_connections_are_limited_per_address() {
 fn a_controller_without_a_quorum_is_not_reported_as_active() {
     let ports = [0; 3].map(|_| free_port().unwrap());
     let mut plan = Plan::combined(Peer::Millrace, 3);
-    let ids = plan.lay_out().unwrap().ids();
+    let ids = plan.prepare().unwrap().ids();
     for (id, port) in ids.iter().zip(ports) {
         plan = plan.set_on(*id, "http.listeners", &format!("127.0.0.1:{port}"));
     }
     let mut cluster = Cluster::start(&plan).unwrap();
     let leads = |port: u16| metrics(port).is_ok_and(|page| value(&page, "millrace_active_controllers") == Some(1.0));
-    let active = proc::wait_for("a controller", LIMIT, || Ok(ports.iter().position(|port| leads(*port)))).unwrap();
+    let active = proc::wait_for("a controller", TIMEOUT, || Ok(ports.iter().position(|port| leads(*port)))).unwrap();
     let others: Vec<i32> = ids.iter().copied().filter(|id| *id != ids[active]).collect();
     others.iter().for_each(|id| cluster.kill9(*id).unwrap());
-    proc::wait_for("the quorum's loss", LIMIT, || Ok((!leads(ports[active])).then_some(()))).unwrap();
+    proc::wait_for("the quorum's loss", TIMEOUT, || Ok((!leads(ports[active])).then_some(()))).unwrap();
     let warned = |cluster: &mut Cluster| {
         Ok(cluster.log_text(ids[active]).contains("half of the controllers or more do not answer").then_some(()))
     };
-    cluster.wait("a warning", LIMIT, warned).unwrap();
+    cluster.wait("a warning", TIMEOUT, warned).unwrap();
     cluster.start_node(others[0]).unwrap();
     let any = || Ok(ports.iter().any(|port| leads(*port)).then_some(()));
-    proc::wait_for("an active controller", LIMIT, any).unwrap();
+    proc::wait_for("an active controller", TIMEOUT, any).unwrap();
 }

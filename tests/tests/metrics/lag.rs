@@ -4,7 +4,7 @@ use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Peer, free_port, metrics, proc};
 use millrace_tests::raw::Conn;
 
-use super::{LIMIT, now_ms, produce, start, value};
+use super::{TIMEOUT, now_ms, produce, start, value};
 
 const HOUR: f64 = 3600.0;
 
@@ -29,7 +29,7 @@ fn lag_follows_the_committed_offset() {
     }
     let shows = |offset: i64, behind: f64, hours: f64| {
         let mut conn = Conn::open(broker.port()).unwrap();
-        proc::wait_for("a commit", LIMIT, || Ok((conn.commit("readers", "t", offset)? == 0).then_some(()))).unwrap();
+        proc::wait_for("a commit", TIMEOUT, || Ok((conn.commit("readers", "t", offset)? == 0).then_some(()))).unwrap();
         let (records, seconds) = lag(http, "readers", "t").unwrap().unwrap();
         assert_eq!(records, behind, "at offset {offset}");
         let passed = (now_ms() - begin) as f64 / 1000.0;
@@ -48,27 +48,27 @@ fn lag_follows_the_committed_offset() {
 fn lag_covers_partitions_on_other_brokers() {
     let ports = [free_port().unwrap(), free_port().unwrap()];
     let mut plan = Plan::combined(Peer::Millrace, 2).set("offsets.topic.num.partitions", "1");
-    let ids = plan.lay_out().unwrap().ids();
+    let ids = plan.prepare().unwrap().ids();
     for (id, port) in ids.iter().zip(ports) {
         plan = plan.set_on(*id, "http.listeners", &format!("127.0.0.1:{port}"));
     }
     let mut cluster = Cluster::start(&plan).unwrap();
     cluster.create_topic("t", 2, 1, &[]).unwrap();
-    let coordinator = cluster.ask(|conn| conn.coordinator("readers")).unwrap();
+    let coordinator = cluster.on_any_broker(|conn| conn.coordinator("readers")).unwrap();
     let views = cluster.leaders("t").unwrap();
     let elsewhere = views.iter().position(|view| view.leader != coordinator).unwrap();
     let leader = views[elsewhere].leader;
     let written = now_ms() - 3_600_000;
     produce(&mut cluster.connect(leader).unwrap(), "t", elsewhere as i32, 10, written);
     cluster
-        .wait("a commit", LIMIT, |cluster| {
+        .wait("a commit", TIMEOUT, |cluster| {
             let code = cluster.connect(coordinator)?.commit_at("readers", "t", elsewhere as i32, 4)?;
             Ok((code == 0).then_some(()))
         })
         .unwrap();
     let http = ports[ids.iter().position(|id| *id == coordinator).unwrap()];
     let (records, seconds) =
-        proc::wait_for("the lag", LIMIT, || Ok(lag(http, "readers", "t")?.filter(|(_, s)| *s > 0.0))).unwrap();
+        proc::wait_for("the lag", TIMEOUT, || Ok(lag(http, "readers", "t")?.filter(|(_, s)| *s > 0.0))).unwrap();
     assert_eq!(records, 6.0);
     assert!((HOUR - 1.0..HOUR + 60.0).contains(&seconds), "{seconds}");
 }

@@ -6,13 +6,13 @@ use std::net::TcpStream;
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Peer, free_port, http_get, http_put};
 
-use super::{LIMIT, start};
+use super::{TIMEOUT, start};
 
 #[test]
 fn log_levels_of_a_controller_only_node_change_over_http() {
     let http = free_port().unwrap();
     let mut plan = Plan::split(Peer::Millrace, 1, 1);
-    let controller = *plan.lay_out().unwrap().ids().iter().max().unwrap();
+    let controller = *plan.prepare().unwrap().ids().iter().max().unwrap();
     plan = plan.set_on(controller, "http.listeners", &format!("127.0.0.1:{http}"));
     let mut cluster = Cluster::start(&plan).unwrap();
     let level = || {
@@ -24,7 +24,7 @@ fn log_levels_of_a_controller_only_node_change_over_http() {
     assert!(!cluster.log_text(controller).contains("DEBUG"));
     let put = |name: &str, level: &str| http_put(http, &format!("/debug/loggers/{name}"), level).unwrap();
     assert_eq!(put("openraft", "debug"), (200, "openraft DEBUG\n".to_owned()));
-    cluster.wait("a DEBUG line", LIMIT, |c| Ok(c.log_text(controller).contains("DEBUG").then_some(()))).unwrap();
+    cluster.wait("a DEBUG line", TIMEOUT, |c| Ok(c.log_text(controller).contains("DEBUG").then_some(()))).unwrap();
     assert_eq!(put("openraft", ""), (200, "openraft ERROR\n".to_owned()));
     assert_eq!(level(), "ERROR");
     assert_eq!(put("openraft", "LOUD").0, 400);

@@ -17,7 +17,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use millrace_tests::harness::{Broker, Peer, Spec, free_port, kafka_tool, metrics, proc};
 use millrace_tests::raw::{Batch, Conn, ProducePart};
 
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns a broker and its HTTP port.
 fn start(settings: &[(&str, &str)]) -> (Broker, u16) {
@@ -28,12 +28,12 @@ fn start(settings: &[(&str, &str)]) -> (Broker, u16) {
 }
 
 /// Sets a cluster-wide config with Kafka's tool, and waits until the metrics satisfy `applied`.
-fn set(broker: &Broker, http: u16, setting: &str, counts: impl Fn(&str) -> bool) {
+fn set(broker: &Broker, http: u16, setting: &str, applied: impl Fn(&str) -> bool) {
     let address = broker.addr();
     let whom = ["--bootstrap-server", &address, "--entity-type", "brokers", "--entity-default"];
     let args = [&whom[..], &["--alter", "--add-config", setting]].concat();
     kafka_tool(&[], "kafka.admin.ConfigCommand", &args).unwrap();
-    proc::wait_for(setting, LIMIT, || Ok(counts(&metrics(http)?).then_some(()))).unwrap();
+    proc::wait_for(setting, TIMEOUT, || Ok(applied(&metrics(http)?).then_some(()))).unwrap();
 }
 
 fn now_ms() -> i64 {
@@ -44,8 +44,8 @@ fn now_ms() -> i64 {
 fn produce(conn: &mut Conn, topic: &str, partition: i32, count: usize, written_ms: i64) {
     let values = vec![&b"hello"[..]; count];
     let batch = Batch::of_values(values, written_ms).encode();
-    let answer = conn.produce(&ProducePart { topic, partition, batch: &batch }, -1).unwrap();
-    assert_eq!(answer.error, 0);
+    let response = conn.produce(&ProducePart { topic, partition, batch: &batch }, -1).unwrap();
+    assert_eq!(response.error, 0);
 }
 
 /// The value of the sample whose name and labels are `start`.

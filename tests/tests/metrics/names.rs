@@ -3,7 +3,7 @@
 use millrace_tests::harness::{http_get, metrics, proc};
 use millrace_tests::raw::{Conn, FetchPart};
 
-use super::{LIMIT, produce, set, start, value};
+use super::{TIMEOUT, produce, set, start, value};
 
 /// Used by public dashboards for the JMX exporter's common rules.
 const JMX: [&str; 48] = [
@@ -97,7 +97,7 @@ fn dashboards_for_kafka_and_msk_find_their_series() {
     conn.coordinator("g").unwrap();
     produce(&mut conn, "t", 0, 10, 0);
     conn.fetch(&FetchPart { topic: "t", partition: 0, offset: 0, max_bytes: 1 << 20 }, 0).unwrap();
-    proc::wait_for("a commit", LIMIT, || Ok((conn.commit("g", "t", 3)? == 0).then_some(()))).unwrap();
+    proc::wait_for("a commit", TIMEOUT, || Ok((conn.commit("g", "t", 3)? == 0).then_some(()))).unwrap();
     assert!(!metrics(http).unwrap().contains("\nkafka_"));
     set(&broker, http, "metrics.names=[jmx,msk]", |page| page.contains("\nkafka_"));
     set(&broker, http, "metrics.level=PER_TOPIC_PER_PARTITION", |page| page.contains("\nkafka_log_log_size"));

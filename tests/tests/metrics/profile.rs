@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use millrace_tests::harness::{http_get, proc, require};
 use millrace_tests::raw::Conn;
 
-use super::{LIMIT, produce, start};
+use super::{TIMEOUT, produce, start};
 
 #[test]
 fn a_profile_of_a_busy_broker_names_its_functions() {
@@ -32,8 +32,8 @@ fn a_profile_of_a_busy_broker_names_its_functions() {
             anyhow::ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
             Ok((text.contains("Type: cpu") && text.contains("::net::connection::")).then_some(()))
         };
-        let named = proc::wait_for("a flame graph with connections", LIMIT, graph)
-            .and_then(|()| proc::wait_for("a profile with connections", LIMIT, top));
+        let named = proc::wait_for("a flame graph with connections", TIMEOUT, graph)
+            .and_then(|()| proc::wait_for("a profile with connections", TIMEOUT, top));
         done.store(true, Ordering::Relaxed);
         named.unwrap();
     });

@@ -10,10 +10,10 @@ use millrace_tests::raw::FetchPart;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{LIMIT, now_ms, produce};
+use super::{TIMEOUT, now_ms, produce};
 
 /// The alerts for a dead broker, sorted by name.
-const GONE: [&str; 3] = ["MillraceFencedBrokers", "MillraceNodeDown", "MillraceUnderReplicated"];
+const DEAD_BROKER: [&str; 3] = ["MillraceFencedBrokers", "MillraceNodeDown", "MillraceUnderReplicated"];
 
 /// Alerts that the test machine can cause by itself, such as a nearly full disk.
 const MACHINE: [&str; 5] = [
@@ -44,9 +44,9 @@ impl Prometheus {
         for rules in fs::read_dir(repo_root().join("docker/prometheus/rules")).unwrap() {
             let path = rules.unwrap().path();
             let text = fs::read_to_string(&path).unwrap();
-            let patient = |line: &&str| !line.trim_start().starts_with("for: ");
-            let hasty: Vec<&str> = text.lines().filter(patient).collect();
-            fs::write(dir.path().join(path.file_name().unwrap()), hasty.join("\n")).unwrap();
+            let is_kept = |line: &&str| !line.trim_start().starts_with("for: ");
+            let without_delays: Vec<&str> = text.lines().filter(is_kept).collect();
+            fs::write(dir.path().join(path.file_name().unwrap()), without_delays.join("\n")).unwrap();
         }
         let targets: Vec<String> = targets.iter().map(|port| format!("'127.0.0.1:{port}'")).collect();
         let config = format!(
@@ -67,17 +67,17 @@ impl Prometheus {
             .unwrap();
         let prometheus = Prometheus { child, port, _dir: dir };
         let ready = || Ok(http_get(port, "/-/ready", "*/*").ok().filter(|(status, _)| *status == 200));
-        proc::wait_for("Prometheus", LIMIT, ready).unwrap();
+        proc::wait_for("Prometheus", TIMEOUT, ready).unwrap();
         prometheus
     }
 
     /// The current result of a PromQL expression.
     fn query(&self, expression: &str) -> Vec<Value> {
         let encoded: String = expression.bytes().map(|byte| format!("%{byte:02x}")).collect();
-        let (_, answer) = http_get(self.port, &format!("/api/v1/query?query={encoded}"), "*/*").unwrap();
-        let answer: Value = serde_json::from_str(&answer).unwrap();
-        assert_eq!(answer["status"], "success", "{expression}: {answer}");
-        answer["data"]["result"].as_array().unwrap().clone()
+        let (_, response) = http_get(self.port, &format!("/api/v1/query?query={encoded}"), "*/*").unwrap();
+        let response: Value = serde_json::from_str(&response).unwrap();
+        assert_eq!(response["status"], "success", "{expression}: {response}");
+        response["data"]["result"].as_array().unwrap().clone()
     }
 
     /// Waits until every rule group has completed an evaluation that began after this call.
@@ -91,7 +91,7 @@ impl Prometheus {
         for _ in 0..2 {
             let before = times();
             let evaluated = || Ok(times().iter().zip(&before).all(|(now, then)| now != then).then_some(()));
-            proc::wait_for("an evaluation of the rules", LIMIT, evaluated).unwrap();
+            proc::wait_for("an evaluation of the rules", TIMEOUT, evaluated).unwrap();
         }
     }
 
@@ -132,7 +132,7 @@ fn dashboard() -> Vec<String> {
 fn prometheus_fills_the_dashboard_and_alerts_on_a_dead_broker() {
     let ports = [0; 3].map(|_| free_port().unwrap());
     let mut plan = Plan::combined(Peer::Millrace, 3).set("metrics.level", "PER_TOPIC_PER_PARTITION");
-    let ids = plan.lay_out().unwrap().ids();
+    let ids = plan.prepare().unwrap().ids();
     for (id, port) in ids.iter().zip(ports) {
         plan = plan.set_on(*id, "http.listeners", &format!("127.0.0.1:{port}"));
     }
@@ -143,9 +143,9 @@ fn prometheus_fills_the_dashboard_and_alerts_on_a_dead_broker() {
     // Use the current time, or the group's lag would be half a century.
     produce(&mut conn, "t", 0, 10, now_ms());
     conn.fetch(&FetchPart { topic: "t", partition: 0, offset: 0, max_bytes: 1 << 20 }, 0).unwrap();
-    let coordinator = cluster.ask(|conn| conn.coordinator("g")).unwrap();
+    let coordinator = cluster.on_any_broker(|conn| conn.coordinator("g")).unwrap();
     let commit = |cluster: &mut Cluster| Ok((cluster.connect(coordinator)?.commit("g", "t", 3)? == 0).then_some(()));
-    cluster.wait("a commit", LIMIT, commit).unwrap();
+    cluster.wait("a commit", TIMEOUT, commit).unwrap();
 
     let prometheus = Prometheus::start(&ports);
     let mut without = dashboard();
@@ -154,7 +154,7 @@ fn prometheus_fills_the_dashboard_and_alerts_on_a_dead_broker() {
         without.retain(|expression| prometheus.query(expression).is_empty());
         Ok(without.is_empty().then_some(()))
     };
-    if let Err(error) = proc::wait_for("data for each panel", LIMIT, shown) {
+    if let Err(error) = proc::wait_for("data for each panel", TIMEOUT, shown) {
         panic!("{error}; none for {without:#?}");
     }
     // Before the first scrape, the rules see no active controller.
@@ -168,10 +168,10 @@ fn prometheus_fills_the_dashboard_and_alerts_on_a_dead_broker() {
 
     let victim = *ids.iter().find(|id| **id != leader).unwrap();
     cluster.kill9(victim).unwrap();
-    let fires = || Ok(GONE.iter().all(|alert| prometheus.alerts().contains(*alert)).then_some(()));
-    proc::wait_for("alerts", LIMIT, fires).unwrap();
+    let fires = || Ok(DEAD_BROKER.iter().all(|alert| prometheus.alerts().contains(*alert)).then_some(()));
+    proc::wait_for("alerts", TIMEOUT, fires).unwrap();
     cluster.start_node(victim).unwrap();
     // Other alerts may fire too: without their `for` delay, they react to this test's faults.
-    let clear = || Ok(GONE.iter().all(|alert| !prometheus.alerts().contains(*alert)).then_some(()));
-    proc::wait_for("the end of the alerts", LIMIT, clear).unwrap();
+    let clear = || Ok(DEAD_BROKER.iter().all(|alert| !prometheus.alerts().contains(*alert)).then_some(()));
+    proc::wait_for("the end of the alerts", TIMEOUT, clear).unwrap();
 }

@@ -7,7 +7,7 @@ use millrace_tests::certs::Authority;
 use millrace_tests::harness::{Broker, Peer, Spec, free_port, metrics, proc, repo_root};
 use millrace_tests::raw::{Conn, FetchPart};
 
-use super::{LIMIT, produce, set};
+use super::{TIMEOUT, produce, set};
 
 const LEVELS: [&str; 4] = ["DEFAULT", "PER_BROKER", "PER_TOPIC_PER_BROKER", "PER_TOPIC_PER_PARTITION"];
 
@@ -27,13 +27,13 @@ fn busy() -> (Broker, u16) {
         .set("ssl.keystore.location", &authority.issue("broker"));
     std::fs::create_dir_all(spec.data_dir().join("store.damaged-1")).unwrap();
     let broker = Broker::start(&spec.expect_log("store.damaged-1")).unwrap();
-    proc::wait_for("a fault", LIMIT, || Ok(metrics(http)?.contains("millrace_storage_fault").then_some(()))).unwrap();
+    proc::wait_for("a fault", TIMEOUT, || Ok(metrics(http)?.contains("millrace_storage_fault").then_some(()))).unwrap();
     let mut conn = Conn::open(broker.port()).unwrap();
     conn.create_and_wait("t", 1, &[]).unwrap();
     conn.coordinator("g").unwrap();
     produce(&mut conn, "t", 0, 10, 0);
     conn.fetch(&FetchPart { topic: "t", partition: 0, offset: 0, max_bytes: 1 << 20 }, 0).unwrap();
-    proc::wait_for("a commit", LIMIT, || Ok((conn.commit("g", "t", 3)? == 0).then_some(()))).unwrap();
+    proc::wait_for("a commit", TIMEOUT, || Ok((conn.commit("g", "t", 3)? == 0).then_some(()))).unwrap();
     (broker, http)
 }
 

@@ -15,7 +15,7 @@ use rdkafka::producer::{BaseProducer, BaseRecord, Producer, ProducerContext};
 use rdkafka::{ClientConfig, ClientContext, Offset, TopicPartitionList};
 
 const PAUSE: Duration = Duration::from_millis(2);
-const FLUSH_LIMIT: Duration = Duration::from_secs(60);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A librdkafka configuration close to the defaults, in which offset resets are errors.
 pub fn client(cluster: &Cluster) -> ClientConfig {
@@ -53,14 +53,14 @@ impl ProducerContext for Acks {
 }
 
 /// Produces consecutive numbers until it is stopped.
-pub struct Steady {
+pub struct BackgroundProducer {
     stop: Arc<AtomicBool>,
     acks: Acks,
     thread: JoinHandle<anyhow::Result<()>>,
 }
 
-impl Steady {
-    pub fn start(cluster: &Cluster, topic: &str) -> anyhow::Result<Steady> {
+impl BackgroundProducer {
+    pub fn start(cluster: &Cluster, topic: &str) -> anyhow::Result<BackgroundProducer> {
         let (stop, acks) = (Arc::new(AtomicBool::new(false)), Acks::default());
         let producer: BaseProducer<Acks> = client(cluster)
             .set("enable.idempotence", "true")
@@ -77,9 +77,9 @@ impl Steady {
                 number += u64::from(producer.send(record).is_ok());
                 producer.poll(PAUSE);
             }
-            producer.flush(FLUSH_LIMIT).context("failed to flush the producer")
+            producer.flush(FLUSH_TIMEOUT).context("failed to flush the producer")
         });
-        Ok(Steady { stop, acks, thread })
+        Ok(BackgroundProducer { stop, acks, thread })
     }
 
     pub fn acknowledged(&self) -> usize {
@@ -92,9 +92,9 @@ impl Steady {
     }
 
     /// Waits for `more` further acknowledgements.
-    pub fn go_on(&self, cluster: &mut Cluster, more: usize) -> anyhow::Result<()> {
+    pub fn wait_for_acks(&self, cluster: &mut Cluster, more: usize) -> anyhow::Result<()> {
         let target = self.acknowledged() + more;
-        cluster.wait("acknowledged records", super::LIMIT, |_| Ok((self.acknowledged() >= target).then_some(())))
+        cluster.wait("acknowledged records", super::TIMEOUT, |_| Ok((self.acknowledged() >= target).then_some(())))
     }
 
     /// Stops the producer and checks that each acknowledged number is in the topic exactly once. Returns their count.
@@ -121,11 +121,11 @@ fn read_all(cluster: &Cluster, topic: &str) -> anyhow::Result<BTreeMap<u64, usiz
     let (mut list, mut ends) = (TopicPartitionList::new(), BTreeMap::new());
     for view in &views {
         list.add_partition_offset(topic, view.index, Offset::Beginning)?;
-        let (_, end) = consumer.fetch_watermarks(topic, view.index, super::LIMIT)?;
+        let (_, end) = consumer.fetch_watermarks(topic, view.index, super::TIMEOUT)?;
         ends.insert(view.index, end);
     }
     consumer.assign(&list)?;
-    let (mut found, deadline) = (BTreeMap::new(), Instant::now() + super::LIMIT);
+    let (mut found, deadline) = (BTreeMap::new(), Instant::now() + super::TIMEOUT);
     ends.retain(|_, end| *end > 0);
     while !ends.is_empty() {
         anyhow::ensure!(Instant::now() < deadline, "partitions not read to the end: {ends:?}");

@@ -7,19 +7,19 @@ use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::Peer;
 use serde_json::Value;
 
-use super::background_producer::Steady;
-use super::{LIMIT, TOPIC, millrace};
+use super::background_producer::BackgroundProducer;
+use super::{TIMEOUT, TOPIC, millrace};
 
 /// Enough for three rolling restarts on a busy machine.
 const ROLLING: Duration = Duration::from_secs(180);
 
-fn asked(cluster: &Cluster, args: &[&str]) -> anyhow::Result<Value> {
+fn cli_json(cluster: &Cluster, args: &[&str]) -> anyhow::Result<Value> {
     Ok(serde_json::from_str(&millrace(cluster, &[args, &["-o", "json"]].concat())?)?)
 }
 
 /// The revision that each broker runs.
 fn running(cluster: &Cluster, configuration: &str) -> anyhow::Result<Vec<Option<String>>> {
-    let described = asked(cluster, &["configuration", "describe", configuration])?;
+    let described = cli_json(cluster, &["configuration", "describe", configuration])?;
     let brokers = described["brokers"].as_array().context("no brokers")?;
     Ok(brokers.iter().map(|broker| broker["runs"].as_str().map(str::to_owned)).collect())
 }
@@ -33,11 +33,11 @@ fn partitions(cluster: &mut Cluster, topic: &str) -> anyhow::Result<usize> {
 fn a_revision_is_rolled_out_and_back_under_load() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3))?;
     cluster.create_topic(TOPIC, 6, 3, &[("min.insync.replicas", "2")])?;
-    let steady = Steady::start(&cluster, TOPIC)?;
-    steady.go_on(&mut cluster, 200)?;
+    let producer = BackgroundProducer::start(&cluster, TOPIC)?;
+    producer.wait_for_acks(&mut cluster, 200)?;
     let before = cluster.pids();
     let settings = ["-c", "num.partitions=5", "-c", "log.retention.hours=3"];
-    let made = asked(&cluster, &[&["configuration", "create", "small"][..], &settings].concat())?;
+    let made = cli_json(&cluster, &[&["configuration", "create", "small"][..], &settings].concat())?;
     assert_eq!(made["need_restart"], serde_json::json!(["num.partitions"]));
     let plan = millrace(&cluster, &["configuration", "apply", "small", "--dry-run"])?;
     assert!(plan.contains("brokers 1,2,3 restart, one after the other"), "{plan}");
@@ -46,9 +46,9 @@ fn a_revision_is_rolled_out_and_back_under_load() -> anyhow::Result<()> {
     assert_eq!(millrace(&cluster, &["configuration", "apply", "small", "--yes"])?, "small:1 is in force\n");
     assert_eq!(running(&cluster, "small")?, vec![Some("small:1".to_owned()); 3]);
     assert_eq!(partitions(&mut cluster, "after")?, 5);
-    let explained = asked(&cluster, &["config", "explain", "broker", "2", "num.partitions"])?;
+    let explained = cli_json(&cluster, &["config", "explain", "broker", "2", "num.partitions"])?;
     assert_eq!(explained[0]["synonyms"][0]["place"], "configuration small:1", "{explained}");
-    steady.go_on(&mut cluster, 200)?;
+    producer.wait_for_acks(&mut cluster, 200)?;
     for id in cluster.ids() {
         assert!(cluster.log_text(id).contains("starts again, with small:1"), "{}", cluster.log_text(id));
     }
@@ -57,11 +57,11 @@ fn a_revision_is_rolled_out_and_back_under_load() -> anyhow::Result<()> {
     assert_eq!(millrace(&cluster, &["configuration", "rollback"])?, "no configuration is in force\n");
     assert_eq!(running(&cluster, "small")?, [None, None, None]);
     assert_eq!(partitions(&mut cluster, "back")?, 1);
-    steady.go_on(&mut cluster, 200)?;
-    assert_eq!(steady.errors(), Vec::<String>::new());
-    let count = steady.check(&cluster, TOPIC)?;
+    producer.wait_for_acks(&mut cluster, 200)?;
+    assert_eq!(producer.errors(), Vec::<String>::new());
+    let count = producer.check(&cluster, TOPIC)?;
     eprintln!("{count} acknowledged, all read once");
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }
 
@@ -71,89 +71,89 @@ fn a_revision_that_fails_on_one_broker_is_rolled_back() -> anyhow::Result<()> {
     let plan = Plan::combined(Peer::Millrace, 3).set_on(3, "group.min.session.timeout.ms", "20000");
     let mut cluster = Cluster::start(&plan)?;
     cluster.create_topic(TOPIC, 3, 3, &[("min.insync.replicas", "2")])?;
-    let steady = Steady::start(&cluster, TOPIC)?;
+    let producer = BackgroundProducer::start(&cluster, TOPIC)?;
     // Broker 1 handles the request, and cannot see the conflict.
     millrace(&cluster, &["configuration", "create", "strict", "-c", "group.max.session.timeout.ms=10000"])?;
     let refused = millrace(&cluster, &["configuration", "apply", "strict"]).unwrap_err().to_string();
     assert!(refused.contains("broker 3 does not start with strict:1"), "{refused}");
     assert!(refused.contains("group.min.session.timeout.ms=20000"), "{refused}");
     assert_eq!(running(&cluster, "strict")?, [None, None, None]);
-    let history = asked(&cluster, &["configuration", "history"])?;
+    let history = cli_json(&cluster, &["configuration", "history"])?;
     assert_eq!(history[0]["state"], "failed");
-    steady.go_on(&mut cluster, 200)?;
-    assert_eq!(steady.errors(), Vec::<String>::new());
-    steady.check(&cluster, TOPIC)?;
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    producer.wait_for_acks(&mut cluster, 200)?;
+    assert_eq!(producer.errors(), Vec::<String>::new());
+    producer.check(&cluster, TOPIC)?;
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }
 
 /// A cluster under load that has just started a rollout.
-fn begun() -> anyhow::Result<(Cluster, Steady)> {
+fn start_rollout() -> anyhow::Result<(Cluster, BackgroundProducer)> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3))?;
     cluster.create_topic(TOPIC, 3, 3, &[("min.insync.replicas", "2")])?;
-    let steady = Steady::start(&cluster, TOPIC)?;
+    let producer = BackgroundProducer::start(&cluster, TOPIC)?;
     millrace(&cluster, &["configuration", "create", "small", "-c", "num.partitions=5"])?;
     millrace(&cluster, &["configuration", "apply", "small", "--no-wait"])?;
-    Ok((cluster, steady))
+    Ok((cluster, producer))
 }
 
 #[test]
 fn a_rollout_is_paused_and_cancelled() -> anyhow::Result<()> {
-    let (mut cluster, steady) = begun()?;
+    let (mut cluster, producer) = start_rollout()?;
     let steps = |cluster: &Cluster, state: &str| {
-        let told = asked(cluster, &["operation", "describe", "1"])?;
-        let steps = told["steps"].as_array().into_iter().flatten();
+        let output = cli_json(cluster, &["operation", "describe", "1"])?;
+        let steps = output["steps"].as_array().into_iter().flatten();
         anyhow::Ok(steps.filter(|step| step["state"] == state).count())
     };
-    cluster.wait("the first broker's turn", LIMIT, |cluster| Ok((steps(cluster, "waiting")? < 3).then_some(())))?;
+    cluster.wait("the first broker's turn", TIMEOUT, |cluster| Ok((steps(cluster, "waiting")? < 3).then_some(())))?;
     millrace(&cluster, &["operation", "pause", "1"])?;
     // The current broker finishes its step, and no other starts.
-    cluster.wait("the end of its turn", LIMIT, |cluster| Ok((steps(cluster, "changing")? == 0).then_some(())))?;
+    cluster.wait("the end of its turn", TIMEOUT, |cluster| Ok((steps(cluster, "changing")? == 0).then_some(())))?;
     let left = steps(&cluster, "waiting")?;
-    steady.go_on(&mut cluster, 1000)?;
+    producer.wait_for_acks(&mut cluster, 1000)?;
     assert!(left > 0 && steps(&cluster, "waiting")? == left, "{left}");
-    assert_eq!(asked(&cluster, &["operation", "describe", "1"])?["state"], "paused");
+    assert_eq!(cli_json(&cluster, &["operation", "describe", "1"])?["state"], "paused");
     assert_eq!(running(&cluster, "small")?.iter().flatten().count(), 3 - left);
     millrace(&cluster, &["operation", "cancel", "1"])?;
     cluster.wait("the former configuration", ROLLING, |cluster| {
-        Ok((asked(cluster, &["operation", "describe", "1"])?["state"] == "cancelled").then_some(()))
+        Ok((cli_json(cluster, &["operation", "describe", "1"])?["state"] == "cancelled").then_some(()))
     })?;
     assert_eq!(running(&cluster, "small")?, [None, None, None]);
-    steady.go_on(&mut cluster, 200)?;
-    assert_eq!(steady.errors(), Vec::<String>::new());
-    steady.check(&cluster, TOPIC)?;
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    producer.wait_for_acks(&mut cluster, 200)?;
+    assert_eq!(producer.errors(), Vec::<String>::new());
+    producer.check(&cluster, TOPIC)?;
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }
 
 #[test]
 fn a_rollout_continues_after_a_controller_failover() -> anyhow::Result<()> {
-    let (mut cluster, steady) = begun()?;
-    let state = |cluster: &Cluster| asked(cluster, &["operation", "describe", "1"]);
-    cluster.wait("the first broker's turn", LIMIT, |cluster| {
-        let told = state(cluster)?;
-        let mut steps = told["steps"].as_array().into_iter().flatten();
+    let (mut cluster, producer) = start_rollout()?;
+    let state = |cluster: &Cluster| cli_json(cluster, &["operation", "describe", "1"]);
+    cluster.wait("the first broker's turn", TIMEOUT, |cluster| {
+        let output = state(cluster)?;
+        let mut steps = output["steps"].as_array().into_iter().flatten();
         Ok(steps.any(|step| step["state"] != "waiting").then_some(()))
     })?;
     let active = cluster.active_controller()?;
     cluster.kill9(active)?;
-    cluster.wait("a new active controller", LIMIT, |cluster| {
+    cluster.wait("a new active controller", TIMEOUT, |cluster| {
         Ok(cluster.active_controller().is_ok_and(|id| id != active && id >= 0).then_some(()))
     })?;
-    let waits = cluster.wait("what the operation waits for", LIMIT, |cluster| {
-        let told = state(cluster)?["waits_for"].as_str().map(str::to_owned);
-        Ok(told.filter(|why| why.contains("is not active")))
+    let waits = cluster.wait("what the operation waits for", TIMEOUT, |cluster| {
+        let output = state(cluster)?["waits_for"].as_str().map(str::to_owned);
+        Ok(output.filter(|why| why.contains("is not active")))
     })?;
     eprintln!("the operation waits: {waits}");
     cluster.start_node(active)?;
     let end = cluster.wait("the end of the operation", ROLLING, |cluster| {
-        let told = state(cluster)?;
-        Ok((!told["ended_ms"].is_null()).then_some(told))
+        let output = state(cluster)?;
+        Ok((!output["ended_ms"].is_null()).then_some(output))
     })?;
     assert_eq!(end["state"], "done", "{end}");
     assert_eq!(running(&cluster, "small")?, vec![Some("small:1".to_owned()); 3]);
-    steady.go_on(&mut cluster, 200)?;
-    steady.check(&cluster, TOPIC)?;
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    producer.wait_for_acks(&mut cluster, 200)?;
+    producer.check(&cluster, TOPIC)?;
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }

@@ -7,20 +7,20 @@ use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::Peer;
 use uuid::Uuid;
 
-use super::background_producer::Steady;
-use super::{LIMIT, TOPIC, millrace};
+use super::background_producer::BackgroundProducer;
+use super::{TIMEOUT, TOPIC, millrace};
 
 const LOST: i32 = 103;
 const NEW: i32 = 104;
 
 /// Id and directory of the voters.
 fn voters(cluster: &Cluster) -> anyhow::Result<Vec<(i32, Uuid)>> {
-    cluster.ask(|conn| {
+    cluster.on_any_broker(|conn| {
         let name = TopicName(StrBytes::from_static_str("__cluster_metadata"));
         let partitions = vec![PartitionData::default().with_partition_index(0)];
         let topics = vec![TopicData::default().with_topic_name(name).with_partitions(partitions)];
-        let answer = conn.request(2, &DescribeQuorumRequest::default().with_topics(topics))?;
-        let part = &answer.topics[0].partitions[0];
+        let response = conn.request(2, &DescribeQuorumRequest::default().with_topics(topics))?;
+        let part = &response.topics[0].partitions[0];
         anyhow::ensure!(part.error_code == 0, "DescribeQuorum: error {}", part.error_code);
         Ok(part.current_voters.iter().map(|voter| (voter.replica_id.0, voter.replica_directory_id)).collect())
     })
@@ -36,45 +36,45 @@ fn ids(voters: &[(i32, Uuid)]) -> Vec<i32> {
 fn a_lost_controller_is_replaced() -> anyhow::Result<()> {
     let plan = Plan::split(Peer::Millrace, 3, 3).controller(NEW);
     let plan = plan.set_on(NEW, "controller.quorum.auto.join.enable", "true");
-    let mut cluster = plan.lay_out()?;
+    let mut cluster = plan.prepare()?;
     let first: Vec<i32> = cluster.ids().into_iter().filter(|id| *id != NEW).collect();
     first.iter().try_for_each(|id| cluster.spawn(*id))?;
-    cluster.wait_whole(LIMIT)?;
+    cluster.wait_formed(TIMEOUT)?;
     cluster.create_topic(TOPIC, 3, 3, &[])?;
-    let steady = Steady::start(&cluster, TOPIC)?;
+    let producer = BackgroundProducer::start(&cluster, TOPIC)?;
     let before = voters(&cluster)?;
     assert_eq!(ids(&before), [101, 102, LOST]);
     cluster.kill9(LOST)?;
     // The new controller finds the quorum through the bootstrap servers and joins automatically.
     cluster.spawn(NEW)?;
-    cluster.wait("a fourth voter", LIMIT, |cluster| Ok(ids(&voters(cluster)?).contains(&NEW).then_some(())))?;
+    cluster.wait("a fourth voter", TIMEOUT, |cluster| Ok(ids(&voters(cluster)?).contains(&NEW).then_some(())))?;
     let (_, dir) = before.iter().find(|(id, _)| *id == LOST).copied().unwrap();
     let remove =
         RemoveRaftVoterRequest::default().with_cluster_id(None).with_voter_id(LOST).with_voter_directory_id(dir);
-    let error = cluster.ask(|conn| Ok(conn.request(0, &remove)?.error_code))?;
+    let error = cluster.on_any_broker(|conn| Ok(conn.request(0, &remove)?.error_code))?;
     assert_eq!(error, 0);
     assert_eq!(ids(&voters(&cluster)?), [101, 102, NEW]);
     // The new voter is needed for this majority of two out of three.
     cluster.kill9(101)?;
-    steady.go_on(&mut cluster, 100)?;
+    producer.wait_for_acks(&mut cluster, 100)?;
     cluster.create_topic("another", 1, 3, &[])?;
-    steady.check(&cluster, TOPIC)?;
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    producer.check(&cluster, TOPIC)?;
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }
 
 #[test]
 fn add_controller_promotes_an_observer_to_voter() -> anyhow::Result<()> {
-    let mut cluster = Plan::split(Peer::Millrace, 1, 1).controller(NEW).lay_out()?;
+    let mut cluster = Plan::split(Peer::Millrace, 1, 1).controller(NEW).prepare()?;
     [101, 1].iter().try_for_each(|id| cluster.spawn(*id))?;
-    cluster.wait_whole(LIMIT)?;
+    cluster.wait_formed(TIMEOUT)?;
     let address = format!("{}:{}", cluster.spec(NEW).host, cluster.spec(NEW).controller_port);
     let new = NEW.to_string();
     let add = ["cluster", "add-controller", &new, "--address", &address];
     let refused = millrace(&cluster, &add).unwrap_err().to_string();
     assert!(refused.contains("controller 104 does not follow the quorum"), "{refused}");
     cluster.spawn(NEW)?;
-    cluster.wait("an observer", LIMIT, |cluster| {
+    cluster.wait("an observer", TIMEOUT, |cluster| {
         let described = millrace(cluster, &["cluster", "describe"])?;
         Ok(described.lines().any(|line| line.contains(&new) && line.contains("observer")).then_some(()))
     })?;
@@ -85,6 +85,6 @@ fn add_controller_promotes_an_observer_to_voter() -> anyhow::Result<()> {
     assert!(refused.contains("is a voter already") && refused.contains("DUPLICATE_VOTER"), "{refused}");
     // Every commit now needs the new voter.
     cluster.create_topic(TOPIC, 1, 1, &[])?;
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }

@@ -11,7 +11,7 @@ use rdkafka::message::Message;
 use rdkafka::{Offset, TopicPartitionList};
 
 use super::background_producer::{client, next};
-use super::{LIMIT, TOPIC};
+use super::{TIMEOUT, TOPIC};
 
 const OFFSETS: &str = "__consumer_offsets";
 
@@ -24,8 +24,8 @@ fn list(partitions: &[i32], offset: Offset) -> anyhow::Result<TopicPartitionList
 /// Partition and offset of the next record.
 fn read(consumer: &BaseConsumer) -> anyhow::Result<(i32, i64)> {
     let begin = Instant::now();
-    while begin.elapsed() < LIMIT / 3 {
-        if let Some(message) = next(consumer, LIMIT / 100)? {
+    while begin.elapsed() < TIMEOUT / 3 {
+        if let Some(message) = next(consumer, TIMEOUT / 100)? {
             return Ok((message.partition(), message.offset()));
         }
     }
@@ -41,8 +41,8 @@ fn librdkafka_fetches_committed_offsets_after_the_coordinator_moves() -> anyhow:
     let batch = Batch::of_values([&b"first"[..], &b"second"[..]], 0).encode();
     for partition in 0..2 {
         let leader = cluster.leader(TOPIC, partition)?;
-        let answer = cluster.connect(leader)?.produce(&ProducePart { topic: TOPIC, partition, batch: &batch }, -1)?;
-        assert_eq!(answer.error, 0);
+        let response = cluster.connect(leader)?.produce(&ProducePart { topic: TOPIC, partition, batch: &batch }, -1)?;
+        assert_eq!(response.error, 0);
     }
     let consumer: BaseConsumer = client(&cluster).set("group.id", "readers").create()?;
     consumer.commit(&list(&[0, 1], Offset::Offset(1))?, CommitMode::Sync)?;

@@ -5,73 +5,76 @@ use millrace_tests::harness::Peer;
 use millrace_tests::raw::{Batch, ProducePart};
 use serde_json::Value;
 
-use super::background_producer::Steady;
-use super::{LIMIT, TOPIC, millrace};
+use super::background_producer::BackgroundProducer;
+use super::{TIMEOUT, TOPIC, millrace};
 
 const LEAVING: i32 = 3;
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
 
 /// The replica count of each of the broker's directories, sorted by path.
 fn held(cluster: &Cluster) -> anyhow::Result<Vec<u64>> {
-    let told = millrace(cluster, &["broker", "log-dirs", &LEAVING.to_string(), "-o", "json"])?;
-    let mut dirs: Vec<Value> = serde_json::from_str(&told)?;
+    let output = millrace(cluster, &["broker", "log-dirs", &LEAVING.to_string(), "-o", "json"])?;
+    let mut dirs: Vec<Value> = serde_json::from_str(&output)?;
     dirs.sort_by_key(|dir| dir["path"].to_string());
     Ok(dirs.iter().filter_map(|dir| dir["replicas"].as_u64()).collect())
 }
 
 #[test]
 fn an_added_directory_receives_new_partitions() -> anyhow::Result<()> {
-    let mut cluster = Plan::combined(Peer::Millrace, 3).lay_out()?;
+    let mut cluster = Plan::combined(Peer::Millrace, 3).prepare()?;
     let home = cluster.spec(LEAVING).dir.path().to_owned();
     let (first, second) = (home.join("a").display().to_string(), home.join("b").display().to_string());
     *cluster.spec_mut(LEAVING)? = cluster.spec(LEAVING).clone().set("log.dirs", &first);
     (1..=3).try_for_each(|id| cluster.spawn(id))?;
-    cluster.wait_whole(LIMIT)?;
+    cluster.wait_formed(TIMEOUT)?;
     cluster.create_topic(TOPIC, 4, 3, &[])?;
-    cluster.wait_in_sync(TOPIC, LIMIT)?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
     assert_eq!(held(&cluster)?, [4]);
     cluster.stop(LEAVING)?;
     *cluster.spec_mut(LEAVING)? = cluster.spec(LEAVING).clone().set("log.dirs", &format!("{first},{second}"));
     cluster.start_node(LEAVING)?;
     cluster.create_topic("later", 4, 3, &[])?;
-    cluster.wait_in_sync("later", LIMIT)?;
+    cluster.wait_in_sync("later", TIMEOUT)?;
     assert_eq!(held(&cluster)?, [4, 4], "the empty directory must be preferred");
     Ok(())
 }
 
 #[test]
 fn a_directory_and_then_its_broker_are_drained() -> anyhow::Result<()> {
-    let mut cluster = Plan::combined(Peer::Millrace, 3).lay_out()?;
+    let mut cluster = Plan::combined(Peer::Millrace, 3).prepare()?;
     let home = cluster.spec(LEAVING).dir.path().to_owned();
     let (first, second) = (home.join("a").display().to_string(), home.join("b").display().to_string());
     let spec = cluster.spec(LEAVING).clone().set("log.dirs", &format!("{first},{second}"));
     *cluster.spec_mut(LEAVING)? = spec;
     (1..=3).try_for_each(|id| cluster.spawn(id))?;
-    cluster.wait_whole(LIMIT)?;
+    cluster.wait_formed(TIMEOUT)?;
     cluster.create_topic(TOPIC, 12, 2, &[])?;
-    let steady = Steady::start(&cluster, TOPIC)?;
-    steady.go_on(&mut cluster, 200)?;
+    let producer = BackgroundProducer::start(&cluster, TOPIC)?;
+    producer.wait_for_acks(&mut cluster, 200)?;
     let before = held(&cluster)?;
     assert!(before.iter().all(|count| *count > 0), "{before:?}");
 
     let id = LEAVING.to_string();
-    let told = millrace(&cluster, &["broker", "drain", &id, "--directory", &second])?;
-    assert!(told.starts_with(&format!("{} replica(s) moved away from {second} of broker {id}\n", before[1])), "{told}");
+    let output = millrace(&cluster, &["broker", "drain", &id, "--directory", &second])?;
+    assert!(
+        output.starts_with(&format!("{} replica(s) moved away from {second} of broker {id}\n", before[1])),
+        "{output}"
+    );
     assert_eq!(held(&cluster)?, [before[0] + before[1], 0]);
     cluster.create_topic("later", 6, 2, &[])?;
     let later = held(&cluster)?;
     assert!(later[0] > before[0] + before[1] && later[1] == 0, "{later:?}");
-    steady.go_on(&mut cluster, 200)?;
+    producer.wait_for_acks(&mut cluster, 200)?;
 
     // With `--no-wait`, the drain continues in the background.
-    let told = millrace(&cluster, &["broker", "drain", &id, "--no-wait", "-o", "json"])?;
-    let told: Value = serde_json::from_str(&told)?;
-    let operation = told["operation"].to_string();
-    cluster.wait("the end of the operation", LIMIT, |cluster| {
-        let told = millrace(cluster, &["operation", "describe", &operation, "-o", "json"])?;
-        let told: Value = serde_json::from_str(&told)?;
-        anyhow::ensure!(told["reason"].is_null(), "{told}");
-        Ok((told["state"] == "done").then_some(()))
+    let output = millrace(&cluster, &["broker", "drain", &id, "--no-wait", "-o", "json"])?;
+    let output: Value = serde_json::from_str(&output)?;
+    let operation = output["operation"].to_string();
+    cluster.wait("the end of the operation", TIMEOUT, |cluster| {
+        let output = millrace(cluster, &["operation", "describe", &operation, "-o", "json"])?;
+        let output: Value = serde_json::from_str(&output)?;
+        anyhow::ensure!(output["reason"].is_null(), "{output}");
+        Ok((output["state"] == "done").then_some(()))
     })?;
     let brokers: Value = serde_json::from_str(&millrace(&cluster, &["broker", "list", "-o", "json"])?)?;
     assert_eq!(brokers[2]["drained"], true, "{brokers}");
@@ -88,8 +91,8 @@ fn a_directory_and_then_its_broker_are_drained() -> anyhow::Result<()> {
         assert_eq!(write()?.error, NOT_LEADER_OR_FOLLOWER);
         assert_eq!((0..10).all(|_| write().is_ok()), stays, "broker {id}");
     }
-    steady.go_on(&mut cluster, 200)?;
-    steady.check(&cluster, TOPIC)?;
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    producer.wait_for_acks(&mut cluster, 200)?;
+    producer.check(&cluster, TOPIC)?;
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }

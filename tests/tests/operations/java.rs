@@ -11,6 +11,6 @@ fn a_java_producer_writes_each_record_once_across_leader_kills() -> anyhow::Resu
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     cluster.create_topic(TOPIC, 1, 3, &[])?;
     java_producer::kill_leaders(&mut cluster, TOPIC, 3)?;
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }

@@ -25,7 +25,7 @@ use millrace_tests::cluster::Cluster;
 use millrace_tests::harness;
 
 const TOPIC: &str = "operations";
-const LIMIT: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Runs `millrace`, which must succeed, and returns its stdout.
 fn millrace(cluster: &Cluster, args: &[&str]) -> anyhow::Result<String> {

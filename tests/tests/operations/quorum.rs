@@ -22,7 +22,7 @@ fn many_large_changes_at_once_are_all_committed() -> anyhow::Result<()> {
     let active = cluster.active_controller()?;
     std::thread::scope(|scope| {
         for chunk in rules.chunks(RULES) {
-            let mut conn = cluster.connect_patiently(active).unwrap();
+            let mut conn = cluster.connect_long_timeout(active).unwrap();
             scope.spawn(move || conn.create_acls(chunk).map_err(|e| e.to_string()[..200].to_owned()).unwrap());
         }
     });
@@ -31,13 +31,13 @@ fn many_large_changes_at_once_are_all_committed() -> anyhow::Result<()> {
 
 #[test]
 fn a_longer_fetch_timeout_allows_longer_round_trips() -> anyhow::Result<()> {
-    let plan = Plan::combined(Peer::Millrace, 3).namespaces().lines();
+    let plan = Plan::combined(Peer::Millrace, 3).namespaces().delay_links();
     let mut cluster = Cluster::start(&plan.set("controller.quorum.fetch.timeout.ms", "10000"))?;
-    let epoch = cluster.ask(|conn| conn.quorum())?.epoch;
+    let epoch = cluster.on_any_broker(|conn| conn.quorum())?.epoch;
     (1..=3).try_for_each(|id| cluster.delay(id, Duration::from_millis(120)))?;
     for number in 0..8 {
         cluster.create_topic(&format!("t{number}"), 1, 3, &[])?;
     }
-    assert_eq!(cluster.ask(|conn| conn.quorum())?.epoch, epoch, "{}", cluster.logs());
+    assert_eq!(cluster.on_any_broker(|conn| conn.quorum())?.epoch, epoch, "{}", cluster.logs());
     Ok(())
 }

@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use millrace_tests::cluster::{Cluster, NewTopic, Plan};
 use millrace_tests::harness::Peer;
-use millrace_tests::raw::{ProducePart, ready_batch};
+use millrace_tests::raw::{ProducePart, sample_batch};
 use rdkafka::consumer::{BaseConsumer, Consumer, ConsumerContext};
 use rdkafka::message::Message;
 use rdkafka::{ClientContext, Offset, Statistics, TopicPartitionList};
 
-use super::{LIMIT, TOPIC, background_producer};
+use super::{TIMEOUT, TOPIC, background_producer};
 
 const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 const LEADER: i32 = 1;
@@ -31,7 +31,7 @@ impl ClientContext for Source {
 impl ConsumerContext for Source {}
 
 fn produce(cluster: &Cluster, leader: i32) -> anyhow::Result<()> {
-    let (mut conn, batch) = (cluster.connect(leader)?, ready_batch(100, 100));
+    let (mut conn, batch) = (cluster.connect(leader)?, sample_batch(100, 100));
     for _ in 0..BATCHES {
         let part = ProducePart { topic: TOPIC, partition: 0, batch: &batch };
         let done = conn.produce(&part, -1).map_err(|error| error.context(cluster.logs()))?;
@@ -42,7 +42,7 @@ fn produce(cluster: &Cluster, leader: i32) -> anyhow::Result<()> {
 
 /// Reads until offset `end` is reached and the consumer fetches from `broker`.
 fn read(consumer: &BaseConsumer<Source>, next: &mut i64, end: i64, broker: i32) -> anyhow::Result<()> {
-    let deadline = Instant::now() + LIMIT;
+    let deadline = Instant::now() + TIMEOUT;
     let source = || *consumer.context().0.lock().unwrap_or_else(|e| e.into_inner());
     while *next < end || source() != Some(broker) {
         anyhow::ensure!(Instant::now() < deadline, "at {next} of {end}, read from {:?}", source());
@@ -80,9 +80,9 @@ fn a_consumer_fetches_from_its_rack_and_falls_back_to_the_leader() -> anyhow::Re
     read(&consumer, &mut next, 3 * BATCHES, LEADER)?;
     // Once the replica rejoins the ISR, the leader redirects the consumer to it again.
     cluster.start_node(NEAR)?;
-    cluster.wait_in_sync(TOPIC, LIMIT)?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
     produce(&cluster, LEADER)?;
     read(&consumer, &mut next, 4 * BATCHES, NEAR)?;
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }

@@ -22,8 +22,8 @@ fn batches_after_a_rejected_one_are_out_of_order() -> anyhow::Result<()> {
         batch
     };
     let send = |conn: &mut Conn, sequence: i32| {
-        let answer = conn.produce(&ProducePart { topic: TOPIC, partition: 0, batch: &batch(sequence) }, -1)?;
-        anyhow::Ok((answer.error, answer.base_offset))
+        let response = conn.produce(&ProducePart { topic: TOPIC, partition: 0, batch: &batch(sequence) }, -1)?;
+        anyhow::Ok((response.error, response.base_offset))
     };
     // Rejected because the broker does not know the topic yet.
     assert_eq!(send(&mut conn, 0)?, (UNKNOWN_TOPIC_OR_PARTITION, -1));

@@ -6,7 +6,7 @@ use millrace_tests::cluster::BreakableDisk;
 use millrace_tests::harness::{Broker, Dir, Peer, Spec};
 use millrace_tests::raw::{Batch, Conn, ProducePart};
 
-use super::{LIMIT, TOPIC};
+use super::{TIMEOUT, TOPIC};
 
 const DISK_MIB: u64 = 256;
 
@@ -53,13 +53,13 @@ fn a_broker_exits_with_an_error_when_its_last_disk_fails() -> anyhow::Result<()>
     assert_eq!(conn.produce(&part, -1)?.error, 0);
     disk.fail()?;
     // The broker detects the failure on the next write. It may return an error or no response.
-    let answer = conn.produce(&part, -1);
-    assert!(answer.as_ref().map_or(true, |answer| answer.error != 0), "{answer:?}");
-    let status = broker.wait_exit(LIMIT)?;
+    let response = conn.produce(&part, -1);
+    assert!(response.as_ref().map_or(true, |response| response.error != 0), "{response:?}");
+    let status = broker.wait_exit(TIMEOUT)?;
     assert_eq!(status.code(), Some(1), "{status}");
     let log = broker.log_text();
     let last = log.lines().last().unwrap_or_default();
-    let said = ["millrace-broker: data directories: ", "no directory left"].iter().all(|part| last.contains(part));
-    assert!(said, "{log}");
+    let reported = ["millrace-broker: data directories: ", "no directory left"].iter().all(|part| last.contains(part));
+    assert!(reported, "{log}");
     Ok(())
 }

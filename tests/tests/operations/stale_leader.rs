@@ -8,9 +8,9 @@ use kafka_protocol::messages::{BrokerId, FetchRequest, OffsetForLeaderEpochReque
 use kafka_protocol::protocol::StrBytes;
 use millrace_tests::cluster::{Cluster, PartitionView, Plan, Plane};
 use millrace_tests::harness::Peer;
-use millrace_tests::raw::{Conn, ProducePart, ready_batch};
+use millrace_tests::raw::{Conn, ProducePart, sample_batch};
 
-use super::{LIMIT, TOPIC};
+use super::{TIMEOUT, TOPIC};
 
 const PARTITIONS: i32 = 6;
 const RECORDS: usize = 10;
@@ -31,47 +31,47 @@ fn fetch(conn: &mut Conn, partition: i32, offset: i64, version: i16) -> anyhow::
 
 /// The error code for a consumer whose last fetched record has leader epoch `epoch`.
 fn fetch_after(conn: &mut Conn, (partition, offset): (i32, i64), epoch: i32, version: i16) -> anyhow::Result<i16> {
-    let asked = FetchPartition::default()
+    let part = FetchPartition::default()
         .with_partition(partition)
         .with_fetch_offset(offset)
         .with_last_fetched_epoch(epoch)
         .with_partition_max_bytes(1 << 20);
     let topic =
-        FetchTopic::default().with_topic(TopicName(StrBytes::from_static_str(TOPIC))).with_partitions(vec![asked]);
+        FetchTopic::default().with_topic(TopicName(StrBytes::from_static_str(TOPIC))).with_partitions(vec![part]);
     let request = FetchRequest::default().with_max_wait_ms(100).with_min_bytes(1).with_topics(vec![topic]);
-    let answer = conn.request(version, &request)?;
-    let found = answer.responses.first().and_then(|topic| topic.partitions.first()).context("no partition")?;
+    let response = conn.request(version, &request)?;
+    let found = response.responses.first().and_then(|topic| topic.partitions.first()).context("no partition")?;
     anyhow::ensure!(found.diverging_epoch.epoch == -1, "unexpected diverging epoch");
     Ok(found.error_code)
 }
 
 /// The error code and end offset from OffsetForLeaderEpoch.
 fn epoch_end(conn: &mut Conn, partition: i32, epoch: i32) -> anyhow::Result<(i16, i64)> {
-    let asked = OffsetForLeaderPartition::default()
+    let part = OffsetForLeaderPartition::default()
         .with_partition(partition)
         .with_current_leader_epoch(-1)
         .with_leader_epoch(epoch);
     let topic = OffsetForLeaderTopic::default()
         .with_topic(TopicName(StrBytes::from_static_str(TOPIC)))
-        .with_partitions(vec![asked]);
+        .with_partitions(vec![part]);
     let request = OffsetForLeaderEpochRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic]);
-    let answer = conn.request(4, &request)?;
-    let found = answer.topics.first().and_then(|topic| topic.partitions.first()).context("no partition")?;
+    let response = conn.request(4, &request)?;
+    let found = response.topics.first().and_then(|topic| topic.partitions.first()).context("no partition")?;
     Ok((found.error_code, found.end_offset))
 }
 
 /// Waits until broker `via` reports a leader other than `not`.
-fn view(cluster: &mut Cluster, asked: i32, (topic, partition): (&str, i32), not: i32) -> anyhow::Result<PartitionView> {
-    cluster.wait("a leader", LIMIT, |cluster| {
-        let views = cluster.connect(asked).and_then(|mut conn| conn.partitions(topic)).unwrap_or_default();
+fn view(cluster: &mut Cluster, via: i32, (topic, partition): (&str, i32), not: i32) -> anyhow::Result<PartitionView> {
+    cluster.wait("a leader", TIMEOUT, |cluster| {
+        let views = cluster.connect(via).and_then(|mut conn| conn.partitions(topic)).unwrap_or_default();
         Ok(views.into_iter().find(|v| v.index == partition && v.leader >= 0 && v.leader != not))
     })
 }
 
 /// Produces a batch to the leader and returns the log end offset.
 fn produce(cluster: &mut Cluster, leader: i32, partition: i32) -> anyhow::Result<i64> {
-    let batch = ready_batch(RECORDS * 100, 100);
-    cluster.wait("an acknowledged batch", LIMIT, |cluster| {
+    let batch = sample_batch(RECORDS * 100, 100);
+    cluster.wait("an acknowledged batch", TIMEOUT, |cluster| {
         let part = ProducePart { topic: TOPIC, partition, batch: &batch };
         let done = cluster.connect(leader).and_then(|mut conn| conn.produce(&part, -1));
         Ok(done.ok().filter(|done| done.error == NONE).map(|done| done.base_offset + RECORDS as i64))
@@ -81,15 +81,15 @@ fn produce(cluster: &mut Cluster, leader: i32, partition: i32) -> anyhow::Result
 /// A leader that is sure of its leadership does report an offset beyond its end as out of range.
 fn beyond_the_end(cluster: &mut Cluster, view: &PartitionView, end: i64) -> anyhow::Result<()> {
     let (partition, epoch) = (view.index, view.leader_epoch);
-    cluster.wait("OFFSET_OUT_OF_RANGE from a confirmed leader", LIMIT, |cluster| {
+    cluster.wait("OFFSET_OUT_OF_RANGE from a confirmed leader", TIMEOUT, |cluster| {
         let mut conn = cluster.connect(view.leader)?;
-        let answers = (fetch(&mut conn, partition, end + 1, ANYWHERE)?, epoch_end(&mut conn, partition, epoch + 1)?);
-        Ok((answers == (OFFSET_OUT_OF_RANGE, (NONE, -1))).then_some(()))
+        let responses = (fetch(&mut conn, partition, end + 1, ANYWHERE)?, epoch_end(&mut conn, partition, epoch + 1)?);
+        Ok((responses == (OFFSET_OUT_OF_RANGE, (NONE, -1))).then_some(()))
     })
 }
 
 /// Partitions `node` from the other nodes in both directions, and returns those. Clients still reach all nodes.
-fn separate(cluster: &mut Cluster, node: i32, plane: Plane) -> anyhow::Result<Vec<i32>> {
+fn partition_node(cluster: &mut Cluster, node: i32, plane: Plane) -> anyhow::Result<Vec<i32>> {
     let others: Vec<i32> = cluster.ids().into_iter().filter(|id| *id != node).collect();
     for other in &others {
         cluster.cut(node, *other, plane)?;
@@ -98,14 +98,14 @@ fn separate(cluster: &mut Cluster, node: i32, plane: Plane) -> anyhow::Result<Ve
     Ok(others)
 }
 
-fn depose(cluster: &mut Cluster, controller: bool) -> anyhow::Result<()> {
+fn replace_leader(cluster: &mut Cluster, controller: bool) -> anyhow::Result<()> {
     let active = cluster.active_controller()?;
     let views = cluster.leaders(TOPIC)?;
     let old = views.into_iter().find(|v| (v.leader == active) == controller).context("no such leader")?;
     let (partition, leader) = (old.index, old.leader);
     let end = produce(cluster, leader, partition)?;
     beyond_the_end(cluster, &old, end)?;
-    let others = separate(cluster, leader, Plane::All)?;
+    let others = partition_node(cluster, leader, Plane::All)?;
     let new = view(cluster, others[0], (TOPIC, partition), leader)?;
     let newer = produce(cluster, new.leader, partition)?;
     let mut conn = cluster.connect(leader)?;
@@ -122,12 +122,12 @@ fn depose(cluster: &mut Cluster, controller: bool) -> anyhow::Result<()> {
     );
     cluster.heal()?;
     // The old leader learns of its successor, then replicates the records.
-    cluster.wait("the records at the old leader", LIMIT, |cluster| {
+    cluster.wait("the records at the old leader", TIMEOUT, |cluster| {
         let error = fetch(&mut cluster.connect(leader)?, partition, newer, ANYWHERE)?;
         assert!([NONE, NOT_LEADER_OR_FOLLOWER].contains(&error), "error {error}");
         Ok((error == NONE).then_some(()))
     })?;
-    cluster.wait_in_sync(TOPIC, LIMIT)?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
     let now = view(cluster, others[0], (TOPIC, partition), -1)?;
     assert_eq!(fetch(&mut cluster.connect(now.leader)?, partition, newer, LEADERS_ONLY)?, NONE);
     Ok(())
@@ -138,15 +138,15 @@ fn a_stale_leader_does_not_reset_consumer_offsets() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3).namespaces())?;
     cluster.create_topic(TOPIC, PARTITIONS, 3, &[])?;
     // First with a stale active controller in the same process, then without.
-    depose(&mut cluster, true)?;
-    depose(&mut cluster, false)?;
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    replace_leader(&mut cluster, true)?;
+    replace_leader(&mut cluster, false)?;
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }
 
 /// Commits an offset at `coordinator`, with retries.
 fn commit(cluster: &mut Cluster, coordinator: i32, offset: i64) -> anyhow::Result<()> {
-    cluster.wait("an acknowledged commit", LIMIT, |cluster| {
+    cluster.wait("an acknowledged commit", TIMEOUT, |cluster| {
         let done = cluster.connect(coordinator).and_then(|mut conn| conn.commit(GROUP, TOPIC, offset));
         Ok(matches!(done, Ok(NONE)).then_some(()))
     })
@@ -154,12 +154,12 @@ fn commit(cluster: &mut Cluster, coordinator: i32, offset: i64) -> anyhow::Resul
 
 /// The coordinator moves while the old one is unreachable. A consumer then queries the old one before it learns of the
 /// move.
-fn overtake(cluster: &mut Cluster, offset: i64, away: Away) -> anyhow::Result<()> {
+fn move_coordinator(cluster: &mut Cluster, offset: i64, outage: Outage) -> anyhow::Result<()> {
     let old = cluster.leader(OFFSETS, 0)?;
     commit(cluster, old, offset)?;
-    let others = match away {
-        Away::CutOff(plane) => separate(cluster, old, plane)?,
-        Away::Paused => {
+    let others = match outage {
+        Outage::Partitioned(plane) => partition_node(cluster, old, plane)?,
+        Outage::Paused => {
             cluster.pause(old)?;
             cluster.ids().into_iter().filter(|id| *id != old).collect()
         }
@@ -168,22 +168,25 @@ fn overtake(cluster: &mut Cluster, offset: i64, away: Away) -> anyhow::Result<()
     commit(cluster, new, offset + 1)?;
     // A paused process reads the request when it resumes.
     let mut conn = cluster.connect(old)?;
-    let asking = std::thread::spawn(move || conn.committed(GROUP, TOPIC, 0));
-    if away == Away::Paused {
+    let request = std::thread::spawn(move || conn.committed(GROUP, TOPIC, 0));
+    if outage == Outage::Paused {
         cluster.resume(old)?;
     }
-    let answer = asking.join().unwrap()?;
-    assert!([(NOT_COORDINATOR, -1), (NONE, offset + 1)].contains(&answer), "{away:?}: {answer:?}, {offset} is stale");
+    let response = request.join().unwrap()?;
+    assert!(
+        [(NOT_COORDINATOR, -1), (NONE, offset + 1)].contains(&response),
+        "{outage:?}: {response:?}, {offset} is stale"
+    );
     cluster.heal()?;
     // Until it catches up, it reports itself as the leader and appears healthy.
     view(cluster, old, (OFFSETS, 0), old)?;
-    cluster.wait_whole(LIMIT)?;
-    cluster.wait_in_sync(OFFSETS, LIMIT)
+    cluster.wait_formed(TIMEOUT)?;
+    cluster.wait_in_sync(OFFSETS, TIMEOUT)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Away {
-    CutOff(Plane),
+enum Outage {
+    Partitioned(Plane),
     Paused,
 }
 
@@ -192,11 +195,11 @@ fn a_stale_coordinator_returns_no_outdated_offset() -> anyhow::Result<()> {
     let plan = Plan::combined(Peer::Millrace, 3).set("offsets.topic.num.partitions", "1");
     let mut cluster = Cluster::start(&plan.namespaces())?;
     cluster.create_topic(TOPIC, 1, 3, &[])?;
-    cluster.wait("a coordinator", LIMIT, |cluster| Ok(cluster.ask(|conn| conn.coordinator(GROUP)).ok()))?;
-    cluster.wait_in_sync(OFFSETS, LIMIT)?;
-    overtake(&mut cluster, 10, Away::Paused)?;
-    overtake(&mut cluster, 20, Away::CutOff(Plane::Controllers))?;
-    overtake(&mut cluster, 30, Away::CutOff(Plane::All))?;
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    cluster.wait("a coordinator", TIMEOUT, |cluster| Ok(cluster.on_any_broker(|conn| conn.coordinator(GROUP)).ok()))?;
+    cluster.wait_in_sync(OFFSETS, TIMEOUT)?;
+    move_coordinator(&mut cluster, 10, Outage::Paused)?;
+    move_coordinator(&mut cluster, 20, Outage::Partitioned(Plane::Controllers))?;
+    move_coordinator(&mut cluster, 30, Outage::Partitioned(Plane::All))?;
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }

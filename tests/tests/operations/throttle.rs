@@ -8,9 +8,9 @@ use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsRe
 use kafka_protocol::protocol::StrBytes;
 use millrace_tests::cluster::{Cluster, NewTopic, Plan};
 use millrace_tests::harness::Peer;
-use millrace_tests::raw::{ProducePart, ready_batch};
+use millrace_tests::raw::{ProducePart, sample_batch};
 
-use super::{LIMIT, TOPIC};
+use super::{TIMEOUT, TOPIC};
 
 const TOPIC_RESOURCE: i8 = 2;
 const BROKER_RESOURCE: i8 = 4;
@@ -41,8 +41,8 @@ fn alter(cluster: &Cluster, (resource_type, name): (i8, &str), configs: &[(&str,
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
     // A broker's configs must be sent to that broker.
     let to = if resource_type == BROKER_RESOURCE { name.parse()? } else { SOURCE };
-    let answer = cluster.connect(to)?.request(1, &request)?;
-    anyhow::ensure!(answer.responses.iter().all(|r| r.error_code == 0), "{answer:?}");
+    let response = cluster.connect(to)?.request(1, &request)?;
+    anyhow::ensure!(response.responses.iter().all(|r| r.error_code == 0), "{response:?}");
     Ok(())
 }
 
@@ -50,9 +50,9 @@ fn alter(cluster: &Cluster, (resource_type, name): (i8, &str), configs: &[(&str,
 fn copy(cluster: &mut Cluster) -> anyhow::Result<Duration> {
     let begin = Instant::now();
     for replicas in [&[SOURCE, TARGET][..], &[SOURCE]] {
-        let error = cluster.ask(|conn| conn.reassign(TOPIC, 0, Some(replicas)))?;
+        let error = cluster.on_any_broker(|conn| conn.reassign(TOPIC, 0, Some(replicas)))?;
         anyhow::ensure!(error == 0, "reassign to {replicas:?}: error {error}");
-        cluster.wait("the end of the reassignment", LIMIT, |cluster| {
+        cluster.wait("the end of the reassignment", TIMEOUT, |cluster| {
             let view = cluster.leaders(TOPIC)?.swap_remove(0);
             Ok((view.replicas == replicas && view.isr.len() == replicas.len()).then_some(()))
         })?;
@@ -66,7 +66,7 @@ fn start(batches: u64) -> anyhow::Result<(Cluster, u64)> {
     let assignment = vec![vec![SOURCE]];
     let configs = vec![("min.insync.replicas", "1")];
     cluster.create(&NewTopic { name: TOPIC, partitions: 1, replicas: 1, assignment, configs })?;
-    let batch = ready_batch(BATCH, 1 << 10);
+    let batch = sample_batch(BATCH, 1 << 10);
     for _ in 0..batches {
         let part = ProducePart { topic: TOPIC, partition: 0, batch: &batch };
         anyhow::ensure!(cluster.connect(SOURCE)?.produce(&part, -1)?.error == 0);
@@ -114,6 +114,6 @@ fn a_throttled_replica_moves_at_the_rate() -> anyhow::Result<()> {
         alter(&cluster, (TOPIC_RESOURCE, TOPIC), &[(list_key, None)])?;
         alter(&cluster, (BROKER_RESOURCE, &broker.to_string()), &[(rate_key, None)])?;
     }
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }

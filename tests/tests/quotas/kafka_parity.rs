@@ -5,7 +5,7 @@ use std::time::Duration;
 use kafka_protocol::messages::MetadataRequest;
 use millrace_tests::harness::{Peer, proc};
 
-use super::{BATCH_BYTES, GREEDY, LIMIT, QUOTA_EXCEEDED, assert_throttled, connect, create, read, set, start, write};
+use super::{BATCH_BYTES, GREEDY, QUOTA_EXCEEDED, TIMEOUT, assert_throttled, connect, create, read, set, start, write};
 
 fn exceed_quotas(peer: Peer) -> anyhow::Result<()> {
     const BYTES_PER_SECOND: f64 = 50.0;
@@ -19,7 +19,7 @@ fn exceed_quotas(peer: Peer) -> anyhow::Result<()> {
     set(&broker, "--entity-type clients --entity-name greedy", &quotas)?;
     // Kafka applies a quota after it has responded. Until then, this client's batches go to the log unthrottled.
     let mut muted = connect(&broker, GREEDY)?;
-    let throttle_ms = proc::wait_for("the quota", LIMIT, || Ok(Some(write(&mut muted)?).filter(|ms| *ms > 0)))?;
+    let throttle_ms = proc::wait_for("the quota", TIMEOUT, || Ok(Some(write(&mut muted)?).filter(|ms| *ms > 0)))?;
     assert_throttled("produce", throttle_ms, BATCH_BYTES as f64, BYTES_PER_SECOND);
 
     // Only the throttled connection is muted.
@@ -31,7 +31,7 @@ fn exceed_quotas(peer: Peer) -> anyhow::Result<()> {
     // Kafka withholds the response that exceeds the quota, and Millrace the next one. `read` checks that it is empty.
     let mut consumer = connect(&broker, GREEDY)?;
     let throttle_ms =
-        proc::wait_for("a throttled fetch", LIMIT, || Ok(Some(read(&mut consumer)?.1).filter(|ms| *ms > 0)))?;
+        proc::wait_for("a throttled fetch", TIMEOUT, || Ok(Some(read(&mut consumer)?.1).filter(|ms| *ms > 0)))?;
     assert_throttled("fetch", throttle_ms, BATCH_BYTES as f64, BYTES_PER_SECOND);
 
     // The request that exhausts the quota succeeds, and the next one is rejected (KIP-599).

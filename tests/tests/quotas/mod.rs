@@ -16,10 +16,10 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use millrace_tests::harness::{Broker, Peer, Spec, kafka_tool, proc};
-use millrace_tests::raw::{Conn, ready_batch};
+use millrace_tests::raw::{Conn, sample_batch};
 
 const TOPIC: &str = "t";
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const BATCH_BYTES: usize = 512 << 10;
 const GREEDY: &str = "greedy";
 const QUOTA_EXCEEDED: i16 = 89;
@@ -56,7 +56,7 @@ fn name(name: &str) -> TopicName {
 
 /// Produces one batch and returns the throttle time in ms.
 fn write(conn: &mut Conn) -> anyhow::Result<i32> {
-    let part = PartitionProduceData::default().with_records(Some(ready_batch(BATCH_BYTES, 1 << 10).into()));
+    let part = PartitionProduceData::default().with_records(Some(sample_batch(BATCH_BYTES, 1 << 10).into()));
     let topic = TopicProduceData::default().with_name(name(TOPIC)).with_partition_data(vec![part]);
     let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(30_000).with_topic_data(vec![topic]);
     let response = conn.request(9, &request)?;
@@ -153,7 +153,7 @@ fn request_time_and_new_connections_have_quotas() -> anyhow::Result<()> {
     set(&broker, "--entity-type ips --entity-name 127.0.0.3", "connection_creation_rate=2")?;
 
     let (mut busy, request) = (connect(&broker, "busy")?, MetadataRequest::default().with_topics(None));
-    let (sent, throttle_ms) = proc::wait_for("a throttled request", LIMIT, || {
+    let (sent, throttle_ms) = proc::wait_for("a throttled request", TIMEOUT, || {
         let sent = Instant::now();
         let throttle_ms = busy.request(9, &request)?.throttle_time_ms;
         Ok((throttle_ms > 20).then_some((sent, throttle_ms)))

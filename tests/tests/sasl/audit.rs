@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use millrace_tests::harness::{Broker, free_port, metrics, proc, require};
-use millrace_tests::raw::{AclRule, Conn, FetchPart, ProducePart, ready_batch};
+use millrace_tests::raw::{AclRule, Conn, FetchPart, ProducePart, sample_batch};
 
 use crate::sasl::broker::spec;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const DENIED: i16 = 29;
 
 fn rule(principal: &'static str, operation: i8, permission: i8) -> AclRule {
@@ -31,10 +31,10 @@ fn denials_are_logged_and_counted() -> anyhow::Result<()> {
     }
     // Allow Read for all users, and deny it for paul.
     admin.create_acls(&[rule("User:*", 3, 3), rule("User:paul", 3, 2)])?;
-    proc::wait_for("the ACLs", LIMIT, || Ok((admin.count_acls()? == 2).then_some(())))?;
+    proc::wait_for("the ACLs", TIMEOUT, || Ok((admin.count_acls()? == 2).then_some(())))?;
 
     let mut paul = Conn::open(port)?.log_in("paul", "p=a,ul")?;
-    let batch = ready_batch(100, 100);
+    let batch = sample_batch(100, 100);
     for topic in ["bills", "orders"] {
         assert_eq!(paul.produce(&ProducePart { topic, partition: 0, batch: &batch }, -1)?.error, DENIED);
     }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use millrace_tests::harness::{Broker, Peer, Spec, free_port, kafka_tool, proc, require};
 use millrace_tests::raw::Conn;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 pub const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 pub const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
 
@@ -110,7 +110,7 @@ fn users_are_created_authenticated_and_deleted() -> anyhow::Result<()> {
     let broker = Broker::start(&spec)?;
     assert!(kcat(port, good[0], &["-L"]).0);
     users(&broker, &["--alter", "--entity-name", "alice", "--delete-config", "SCRAM-SHA-256"])?;
-    proc::wait_for("the deleted credential to be rejected", LIMIT, || {
+    proc::wait_for("the deleted credential to be rejected", TIMEOUT, || {
         Ok((!kcat(port, good[0], &["-L"]).0).then_some(()))
     })?;
     assert!(kcat(port, good[1], &["-L"]).0);
@@ -144,7 +144,7 @@ fn password_changes_and_reauthentication_do_not_disturb_producers() -> anyhow::R
             Ok((end > 500).then_some(()))
         })?;
         add("alice", "SCRAM-SHA-512=[password=new]")?;
-        proc::wait_for("the new password", LIMIT, || {
+        proc::wait_for("the new password", TIMEOUT, || {
             Ok(kcat(port, ("SCRAM-SHA-512", "alice", "new"), &["-L"]).0.then_some(()))
         })?;
         assert!(!kcat(port, ("SCRAM-SHA-512", "alice", "old"), &["-L"]).0);
@@ -174,7 +174,7 @@ fn acls_apply_to_the_authenticated_user() -> anyhow::Result<()> {
     kafka_tool(&[], "org.apache.kafka.tools.AclCommand", &[&["--bootstrap-server", &address], &rule[..]].concat())?;
     let send =
         |name| kcat(port, ("SCRAM-SHA-512", name, "same"), &["-P", "-t", "orders", "-X", "message.timeout.ms=5000"]);
-    proc::wait_for("the ACL", LIMIT, || Ok(send("alice").0.then_some(())))?;
+    proc::wait_for("the ACL", TIMEOUT, || Ok(send("alice").0.then_some(())))?;
     let (sent, text) = send("bob");
     assert!(!sent && text.contains("authorization failed"), "{text}");
     broker.stop().map(|_| ())

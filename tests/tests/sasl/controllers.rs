@@ -10,13 +10,13 @@ use crate::sasl::broker::{PLAIN, SCRAM};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-const STRANGER: i32 = 4;
+const OUTSIDER: i32 = 4;
 
 /// Starts all nodes except [`OUTSIDER`].
 fn start_members(plan: &Plan) -> Result<Cluster> {
-    let mut cluster = plan.lay_out()?;
-    cluster.ids().into_iter().filter(|id| *id != STRANGER).try_for_each(|id| cluster.spawn(id))?;
-    cluster.wait_whole(TIMEOUT)?;
+    let mut cluster = plan.prepare()?;
+    cluster.ids().into_iter().filter(|id| *id != OUTSIDER).try_for_each(|id| cluster.spawn(id))?;
+    cluster.wait_formed(TIMEOUT)?;
     Ok(cluster)
 }
 
@@ -27,14 +27,14 @@ fn set(cluster: &mut Cluster, id: i32, key: &str, value: &str) -> Result<()> {
 
 /// Starts the outsider, and expects that a controller logs `reason` and does not register it.
 fn expect_refusal(cluster: &mut Cluster, reason: &str) -> Result<()> {
-    cluster.spawn(STRANGER)?;
+    cluster.spawn(OUTSIDER)?;
     cluster.wait(reason, TIMEOUT, |cluster| {
         cluster.reap()?;
         let is_refusal = |line: &str| line.contains("refused") && line.contains(reason);
         Ok((1..=3).any(|id| cluster.log_text(id).lines().any(is_refusal)).then_some(()))
     })?;
-    assert!(!cluster.connect(1)?.brokers()?.contains(&STRANGER));
-    cluster.pid(STRANGER).map_or(Ok(()), |_| cluster.kill9(STRANGER))
+    assert!(!cluster.connect(1)?.brokers()?.contains(&OUTSIDER));
+    cluster.pid(OUTSIDER).map_or(Ok(()), |_| cluster.kill9(OUTSIDER))
 }
 
 fn nodes_authenticate(mechanism: &str, module: &str) -> Result<()> {
@@ -45,7 +45,7 @@ fn nodes_authenticate(mechanism: &str, module: &str) -> Result<()> {
     };
     let protocols = |controller: &str| format!("PLAINTEXT:PLAINTEXT,CONTROLLER:{controller}");
     let plan = Plan::combined(Peer::Millrace, 3)
-        .broker(STRANGER)
+        .broker(OUTSIDER)
         .set("listener.security.protocol.map", &protocols("SASL_PLAINTEXT"))
         .set("sasl.mechanism.controller.protocol", mechanism)
         .set("listener.name.controller.sasl.enabled.mechanisms", mechanism)
@@ -65,17 +65,17 @@ fn nodes_authenticate(mechanism: &str, module: &str) -> Result<()> {
     cluster.start_node(active)?;
     cluster.create_topic("after", 1, 3, &[])?;
 
-    set(&mut cluster, STRANGER, &key, &login("node", "guess"))?;
+    set(&mut cluster, OUTSIDER, &key, &login("node", "guess"))?;
     expect_refusal(&mut cluster, "uthentication failed")?;
     if module == PLAIN {
-        set(&mut cluster, STRANGER, &key, &login("ann", "ann"))?;
+        set(&mut cluster, OUTSIDER, &key, &login("ann", "ann"))?;
         expect_refusal(&mut cluster, "User:ann may not do ClusterAction")?;
     }
-    set(&mut cluster, STRANGER, "listener.security.protocol.map", &protocols("PLAINTEXT"))?;
+    set(&mut cluster, OUTSIDER, "listener.security.protocol.map", &protocols("PLAINTEXT"))?;
     expect_refusal(&mut cluster, "same protocol")?;
-    set(&mut cluster, STRANGER, "listener.security.protocol.map", &protocols("SASL_PLAINTEXT"))?;
-    set(&mut cluster, STRANGER, &key, &login("node", "between-us"))?;
-    cluster.start_node(STRANGER)?;
+    set(&mut cluster, OUTSIDER, "listener.security.protocol.map", &protocols("SASL_PLAINTEXT"))?;
+    set(&mut cluster, OUTSIDER, &key, &login("node", "between-us"))?;
+    cluster.start_node(OUTSIDER)?;
     assert!(!cluster.log_texts().contains("between-us"));
     Ok(())
 }
@@ -93,18 +93,18 @@ fn nodes_authenticate_with_scram() -> Result<()> {
 /// The outsider shares the nodes' address, so only its id distinguishes it.
 #[test]
 fn an_unknown_anonymous_node_is_refused_while_registered_nodes_keep_working() -> Result<()> {
-    let plan = Plan::combined(Peer::Millrace, 3).broker(STRANGER).broker(5);
+    let plan = Plan::combined(Peer::Millrace, 3).broker(OUTSIDER).broker(5);
     let mut cluster = start_members(&plan)?;
     for id in [1, 2, 3, 5] {
         set(&mut cluster, id, "authorizer.class.name", AUTHORIZER)?;
         set(&mut cluster, id, "super.users", "User:admin")?;
         cluster.restart(id)?;
     }
-    cluster.wait_whole(TIMEOUT)?;
+    cluster.wait_formed(TIMEOUT)?;
     assert!(cluster.log_texts().contains("accepted only because a known node has this address"));
-    cluster.spawn(STRANGER)?;
+    cluster.spawn(OUTSIDER)?;
     cluster
-        .wait("a refusal", TIMEOUT, |cluster| Ok(cluster.log_text(STRANGER).contains("ClusterAction").then_some(())))?;
+        .wait("a refusal", TIMEOUT, |cluster| Ok(cluster.log_text(OUTSIDER).contains("ClusterAction").then_some(())))?;
     assert_eq!(cluster.connect(1)?.brokers()?.len(), 4);
     Ok(())
 }

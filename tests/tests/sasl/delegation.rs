@@ -17,7 +17,7 @@ use ring::{digest, hmac, pbkdf2};
 use crate::sasl::broker::{SCRAM, java_config, spec, users};
 use crate::sasl::requests::metadata;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const SECRET: &str = "the-secret-of-all-brokers";
 const DAY_MS: i64 = 24 * 3600 * 1000;
 
@@ -35,8 +35,8 @@ fn with_tokens() -> anyhow::Result<(Spec, u16)> {
 /// A connection authenticated with a password.
 fn paul(port: u16) -> anyhow::Result<Conn> {
     let mut conn = Conn::open(port)?;
-    conn.shake_hands(1, "PLAIN")?;
-    anyhow::ensure!(conn.send_token(b"\0paul\0p=a,ul")?.error_code == 0);
+    conn.sasl_handshake(1, "PLAIN")?;
+    anyhow::ensure!(conn.sasl_authenticate(b"\0paul\0p=a,ul")?.error_code == 0);
     Ok(conn)
 }
 
@@ -52,8 +52,8 @@ fn create(conn: &mut Conn, owner: Option<&str>, life_ms: i64) -> anyhow::Result<
 fn renew(conn: &mut Conn, proof: &[u8], period_ms: i64) -> anyhow::Result<(i16, i64)> {
     let request =
         RenewDelegationTokenRequest::default().with_hmac(proof.to_vec().into()).with_renew_period_ms(period_ms);
-    let answer = conn.request(2, &request)?;
-    Ok((answer.error_code, answer.expiry_timestamp_ms))
+    let response = conn.request(2, &request)?;
+    Ok((response.error_code, response.expiry_timestamp_ms))
 }
 
 fn expire(conn: &mut Conn, proof: &[u8], period_ms: i64) -> anyhow::Result<i16> {
@@ -62,18 +62,18 @@ fn expire(conn: &mut Conn, proof: &[u8], period_ms: i64) -> anyhow::Result<i16> 
 }
 
 fn describe(conn: &mut Conn) -> anyhow::Result<(i16, Vec<String>)> {
-    let answer = conn.request(3, &DescribeDelegationTokenRequest::default().with_owners(None))?;
-    Ok((answer.error_code, answer.tokens.iter().map(|token| token.token_id.to_string()).collect()))
+    let response = conn.request(3, &DescribeDelegationTokenRequest::default().with_owners(None))?;
+    Ok((response.error_code, response.tokens.iter().map(|token| token.token_id.to_string()).collect()))
 }
 
 /// Authenticates with a delegation token, as Kafka's client does.
-fn bearer(port: u16, id: &str, proof: &[u8]) -> anyhow::Result<Conn> {
+fn connect_with_token(port: u16, id: &str, proof: &[u8]) -> anyhow::Result<Conn> {
     let mut conn = Conn::open(port)?;
-    conn.shake_hands(1, "SCRAM-SHA-512")?;
+    conn.sasl_handshake(1, "SCRAM-SHA-512")?;
     let first = format!("n={id},r=client,tokenauth=true");
-    let answer = conn.send_token(format!("n,,{first}").as_bytes())?;
-    anyhow::ensure!(answer.error_code == 0, "{:?}", answer.error_message);
-    let challenge = String::from_utf8(answer.auth_bytes.to_vec())?;
+    let response = conn.sasl_authenticate(format!("n,,{first}").as_bytes())?;
+    anyhow::ensure!(response.error_code == 0, "{:?}", response.error_message);
+    let challenge = String::from_utf8(response.auth_bytes.to_vec())?;
     let part = |name| challenge.split(',').find_map(|part| part.strip_prefix(name)).unwrap_or_default();
     let mut salted = [0; 64];
     let (salt, rounds) = (STANDARD.decode(part("s="))?, part("i=").parse()?);
@@ -84,14 +84,14 @@ fn bearer(port: u16, id: &str, proof: &[u8]) -> anyhow::Result<Conn> {
     let last = format!("c=biws,r={}", part("r="));
     let signature = sign(stored_key.as_ref(), format!("{first},{challenge},{last}").as_bytes());
     let shown: Vec<u8> = client_key.as_ref().iter().zip(signature.as_ref()).map(|(a, b)| a ^ b).collect();
-    let answer = conn.send_token(format!("{last},p={}", STANDARD.encode(shown)).as_bytes())?;
-    anyhow::ensure!(answer.error_code == 0, "{:?}", answer.error_message);
+    let response = conn.sasl_authenticate(format!("{last},p={}", STANDARD.encode(shown)).as_bytes())?;
+    anyhow::ensure!(response.error_code == 0, "{:?}", response.error_message);
     Ok(conn)
 }
 
 /// Whether the token authenticates and a request succeeds.
-fn opens(port: u16, id: &str, proof: &[u8]) -> bool {
-    bearer(port, id, proof).is_ok_and(|mut conn| metadata(&mut conn))
+fn authenticates(port: u16, id: &str, proof: &[u8]) -> bool {
+    connect_with_token(port, id, proof).is_ok_and(|mut conn| metadata(&mut conn))
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn a_token_belongs_to_its_owner_and_cannot_manage_tokens() -> anyhow::Result<()>
     let expected = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA512, SECRET.as_bytes()), token.token_id.as_bytes());
     assert_eq!(&token.hmac[..], expected.as_ref());
 
-    let mut conn = bearer(port, &token.token_id, &token.hmac)?;
+    let mut conn = connect_with_token(port, &token.token_id, &token.hmac)?;
     assert!(metadata(&mut conn));
     assert_eq!(create(&mut conn, None, -1)?.error_code, NOT_ALLOWED);
     assert_eq!(renew(&mut conn, &token.hmac, -1)?.0, NOT_ALLOWED);
@@ -124,8 +124,8 @@ fn a_token_belongs_to_its_owner_and_cannot_manage_tokens() -> anyhow::Result<()>
         (other.error_code, &*other.principal_name, &*other.token_requester_principal_name),
         (0, "alice", "paul")
     );
-    assert!(opens(port, &other.token_id, &other.hmac));
-    assert!(!opens(port, &other.token_id, &token.hmac));
+    assert!(authenticates(port, &other.token_id, &other.hmac));
+    assert!(!authenticates(port, &other.token_id, &token.hmac));
     assert_eq!(renew(&mut paul, &other.hmac, -1)?.0, NOT_THE_OWNER);
     let (error, seen) = describe(&mut paul)?;
     assert!(error == 0 && seen.len() == 2 && seen.contains(&token.token_id.to_string()), "{seen:?}");
@@ -136,9 +136,11 @@ fn a_token_belongs_to_its_owner_and_cannot_manage_tokens() -> anyhow::Result<()>
     broker.stop()?;
     let broker = Broker::start(&spec)?;
     let mut paul = self::paul(port)?;
-    assert!(opens(port, &token.token_id, &token.hmac));
+    assert!(authenticates(port, &token.token_id, &token.hmac));
     assert_eq!(expire(&mut paul, &token.hmac, -1)?, 0);
-    proc::wait_for("the token to expire", LIMIT, || Ok((!opens(port, &token.token_id, &token.hmac)).then_some(())))?;
+    proc::wait_for("the token to expire", TIMEOUT, || {
+        Ok((!authenticates(port, &token.token_id, &token.hmac)).then_some(()))
+    })?;
     assert_eq!(renew(&mut paul, &token.hmac, -1)?.0, NOT_FOUND);
     if spec.peer == Peer::Millrace {
         let log = broker.log_text();
@@ -157,13 +159,13 @@ fn a_session_ends_with_its_token_which_is_then_removed() -> anyhow::Result<()> {
     let begun = Instant::now();
     let token = create(&mut paul, None, LIFE_MS)?;
     assert_eq!(token.max_timestamp_ms, token.issue_timestamp_ms + LIFE_MS);
-    let mut conn = bearer(port, &token.token_id, &token.hmac)?;
+    let mut conn = connect_with_token(port, &token.token_id, &token.hmac)?;
     assert!(metadata(&mut conn));
-    proc::wait_for("the session to expire", LIMIT, || Ok((!metadata(&mut conn)).then_some(())))?;
+    proc::wait_for("the session to expire", TIMEOUT, || Ok((!metadata(&mut conn)).then_some(())))?;
     assert!(begun.elapsed() >= Duration::from_millis(LIFE_MS as u64), "{:?}", begun.elapsed());
-    assert!(!opens(port, &token.token_id, &token.hmac));
+    assert!(!authenticates(port, &token.token_id, &token.hmac));
     assert!(metadata(&mut paul), "a password session must stay open");
-    proc::wait_for("the token's removal", LIMIT, || Ok(describe(&mut paul)?.1.is_empty().then_some(())))?;
+    proc::wait_for("the token's removal", TIMEOUT, || Ok(describe(&mut paul)?.1.is_empty().then_some(())))?;
     broker.stop().map(|_| ())
 }
 

@@ -11,20 +11,20 @@ use crate::sasl::jwks_server::{Reply, Server, Signer, keys};
 use crate::sasl::oauthbearer::{MODULE, PREFIX, oauth_spec};
 use crate::sasl::requests::metadata;
 
-const LIMIT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 const HANDLER: &str = "OAuthBearerValidatorCallbackHandler";
 const REFRESH: &str = "sasl.oauthbearer.jwks.endpoint.refresh.ms";
 
 /// Whether the token authenticates.
-fn logs_in(port: u16, token: &str) -> anyhow::Result<bool> {
+fn authenticates(port: u16, token: &str) -> anyhow::Result<bool> {
     let mut conn = Conn::open(port)?;
-    anyhow::ensure!(conn.shake_hands(1, "OAUTHBEARER")?.0 == 0);
-    let answer = conn.send_token(format!("n,,\u{1}auth=Bearer {token}\u{1}\u{1}").as_bytes())?;
-    Ok(answer.error_code == 0 && answer.auth_bytes.is_empty() && metadata(&mut conn))
+    anyhow::ensure!(conn.sasl_handshake(1, "OAUTHBEARER")?.0 == 0);
+    let response = conn.sasl_authenticate(format!("n,,\u{1}auth=Bearer {token}\u{1}\u{1}").as_bytes())?;
+    Ok(response.error_code == 0 && response.auth_bytes.is_empty() && metadata(&mut conn))
 }
 
 /// A broker that fetches keys from `url`.
-fn asking(url: &str, more: &[(&str, &str)]) -> anyhow::Result<(Spec, u16)> {
+fn jwks_spec(url: &str, more: &[(&str, &str)]) -> anyhow::Result<(Spec, u16)> {
     let (spec, port) = oauth_spec(HANDLER, &[&[("sasl.oauthbearer.jwks.endpoint.url", url)], more].concat())?;
     // Kafka also needs the URL in an allow list.
     let allow = format!("JAVA_TOOL_OPTIONS=-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}");
@@ -40,26 +40,26 @@ fn keys_rotate_while_clients_authenticate() -> anyhow::Result<()> {
     let trust = format!("ssl.truststore.type=\"PEM\" ssl.truststore.location=\"{}\"", authority.file);
     let jaas = (&*format!("{PREFIX}.sasl.jaas.config"), &*format!("{MODULE} required {trust};"));
     // With this refresh interval, only an unknown key id triggers a fetch.
-    let (spec, port) = asking(&format!("https://localhost:{}/keys", server.port), &[(REFRESH, "3600000"), jaas])?;
+    let (spec, port) = jwks_spec(&format!("https://localhost:{}/keys", server.port), &[(REFRESH, "3600000"), jaas])?;
     let broker = Broker::start(&spec)?;
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let steady = scope.spawn(|| {
             let (token, mut times) = (old.token(), 0);
             while times <= 10 || !done.load(Ordering::Relaxed) {
-                assert!(logs_in(port, &token)?, "attempt {times}");
+                assert!(authenticates(port, &token)?, "attempt {times}");
                 times += 1;
             }
             anyhow::Ok(())
         });
         let changed = (|| {
-            assert!(!logs_in(port, &new.token())?, "an unpublished key was accepted");
-            assert!(!logs_in(port, &new.token_as("old"))?, "a wrong key with a known id was accepted");
+            assert!(!authenticates(port, &new.token())?, "an unpublished key was accepted");
+            assert!(!authenticates(port, &new.token_as("old"))?, "a wrong key with a known id was accepted");
             server.set(Reply::Keys(keys(&[&old, &new])));
             // The broker has just looked this id up. Another unknown id triggers a fetch, which returns both keys.
             let other = new.token_as("other");
-            proc::wait_for("the new key", LIMIT, || {
-                Ok((logs_in(port, &other)? || logs_in(port, &new.token())?).then_some(()))
+            proc::wait_for("the new key", TIMEOUT, || {
+                Ok((authenticates(port, &other)? || authenticates(port, &new.token())?).then_some(()))
             })
         })();
         done.store(true, Ordering::Relaxed);
@@ -68,12 +68,12 @@ fn keys_rotate_while_clients_authenticate() -> anyhow::Result<()> {
         anyhow::Ok(())
     })?;
     // Unauthenticated clients can send any number of key ids, so fetches must be rate limited.
-    let (before, begin) = (server.asked(), Instant::now());
+    let (before, begin) = (server.connections(), Instant::now());
     for n in 0..200 {
-        assert!(!logs_in(port, &new.token_as(&n.to_string()))?);
+        assert!(!authenticates(port, &new.token_as(&n.to_string()))?);
     }
-    let (asked, seconds) = (server.asked() - before, begin.elapsed().as_secs() as usize);
-    assert!(spec.peer == Peer::Kafka || asked <= seconds + 2, "{asked} times in {seconds} s");
+    let (connections, seconds) = (server.connections() - before, begin.elapsed().as_secs() as usize);
+    assert!(spec.peer == Peer::Kafka || connections <= seconds + 2, "{connections} times in {seconds} s");
     broker.stop().map(|_| ())
 }
 
@@ -83,24 +83,24 @@ fn cached_keys_stay_in_use_while_the_server_fails() -> anyhow::Result<()> {
     let server = Server::start(free_port()?, None, Reply::Keys(keys(&[&old])))?;
     let (address, backoff) = (server.port, "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms");
     let short = [(REFRESH, "1000"), (backoff, "200"), ("sasl.login.read.timeout.ms", "500")];
-    let (spec, port) = asking(&format!("http://127.0.0.1:{address}/keys"), &short)?;
+    let (spec, port) = jwks_spec(&format!("http://127.0.0.1:{address}/keys"), &short)?;
     let broker = Broker::start(&spec.expect_log("the former ones stay"))?;
-    let told = |what: &str| {
-        proc::wait_for(what, LIMIT, || Ok(broker.log_text().contains(what).then_some(())))?;
-        assert!(logs_in(port, &old.token())?, "{what}");
+    let expect_logged = |what: &str| {
+        proc::wait_for(what, TIMEOUT, || Ok(broker.log_text().contains(what).then_some(())))?;
+        assert!(authenticates(port, &old.token())?, "{what}");
         anyhow::Ok(())
     };
     server.set(Reply::Endless);
-    told("longer than 524288 bytes")?;
+    expect_logged("longer than 524288 bytes")?;
     server.set(Reply::Silence);
-    told("no whole answer within 500ms")?;
+    expect_logged("no whole answer within 500ms")?;
     server.set(Reply::Keys("{\"keys\":[]}".to_owned()));
-    told("no RSA key")?;
+    expect_logged("no RSA key")?;
     drop(server);
-    told("Connection refused")?;
+    expect_logged("Connection refused")?;
     let server = Server::start(address, None, Reply::Moved(keys(&[&new])))?;
-    proc::wait_for("the new key", LIMIT, || Ok(logs_in(port, &new.token())?.then_some(())))?;
-    assert!(!logs_in(port, &old.token())?, "a revoked key was accepted");
+    proc::wait_for("the new key", TIMEOUT, || Ok(authenticates(port, &new.token())?.then_some(())))?;
+    assert!(!authenticates(port, &old.token())?, "a revoked key was accepted");
     drop(server);
     broker.stop().map(|_| ())
 }
@@ -112,11 +112,11 @@ fn the_broker_does_not_start_without_keys() -> anyhow::Result<()> {
     let server =
         Server::start(free_port()?, Some(&authority.issue("issuer")), Reply::Keys(keys(&[&Signer::new("a")])))?;
     let nobody = format!("http://127.0.0.1:{}/keys", free_port()?);
-    let stranger = format!("https://localhost:{}/keys", server.port);
-    for (url, why) in [(nobody, "Connection refused"), (stranger, "ssl.truststore.location")] {
-        let (spec, _) = asking(&url, &[])?;
+    let untrusted = format!("https://localhost:{}/keys", server.port);
+    for (url, why) in [(nobody, "Connection refused"), (untrusted, "ssl.truststore.location")] {
+        let (spec, _) = jwks_spec(&url, &[])?;
         let mut broker = Broker::spawn(&spec)?;
-        assert!(!broker.wait_exit(LIMIT * 3)?.success());
+        assert!(!broker.wait_exit(TIMEOUT * 3)?.success());
         let log = broker.log_text();
         assert!(spec.peer == Peer::Kafka || (log.contains(&url) && log.contains(why)), "{log}");
     }

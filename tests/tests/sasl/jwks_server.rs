@@ -31,8 +31,8 @@ pub enum Reply {
 pub struct Server {
     pub port: u16,
     reply: Arc<Mutex<Reply>>,
-    asked: Arc<AtomicUsize>,
-    over: Arc<AtomicBool>,
+    connections: Arc<AtomicUsize>,
+    stopped: Arc<AtomicBool>,
     accepting: Option<JoinHandle<()>>,
 }
 
@@ -41,20 +41,20 @@ impl Server {
     pub fn start(port: u16, certificate: Option<&str>, reply: Reply) -> anyhow::Result<Server> {
         let tls = certificate.map(tls).transpose()?;
         let listener = TcpListener::bind(("127.0.0.1", port))?;
-        let (reply, asked, over) = (Arc::new(Mutex::new(reply)), Arc::default(), Arc::default());
-        let mut server = Server { port, reply, asked, over, accepting: None };
-        let (reply, asked, over) = (server.reply.clone(), server.asked.clone(), server.over.clone());
+        let (reply, connections, stopped) = (Arc::new(Mutex::new(reply)), Arc::default(), Arc::default());
+        let mut server = Server { port, reply, connections, stopped, accepting: None };
+        let (reply, connections, stopped) = (server.reply.clone(), server.connections.clone(), server.stopped.clone());
         server.accepting = Some(std::thread::spawn(move || {
             while let Ok((stream, _)) = listener.accept() {
-                if over.load(Ordering::Relaxed) {
+                if stopped.load(Ordering::Relaxed) {
                     return;
                 }
-                asked.fetch_add(1, Ordering::Relaxed);
+                connections.fetch_add(1, Ordering::Relaxed);
                 let (reply, tls) = (reply.clone(), tls.clone());
                 // The thread ends when the client disconnects.
                 std::thread::spawn(move || match tls {
-                    None => answer(stream, &reply),
-                    Some(tls) => answer(StreamOwned::new(ServerConnection::new(tls)?, stream), &reply),
+                    None => respond(stream, &reply),
+                    Some(tls) => respond(StreamOwned::new(ServerConnection::new(tls)?, stream), &reply),
                 });
             }
         }));
@@ -66,14 +66,14 @@ impl Server {
     }
 
     /// The number of accepted connections.
-    pub fn asked(&self) -> usize {
-        self.asked.load(Ordering::Relaxed)
+    pub fn connections(&self) -> usize {
+        self.connections.load(Ordering::Relaxed)
     }
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
-        self.over.store(true, Ordering::Relaxed);
+        self.stopped.store(true, Ordering::Relaxed);
         let _ = TcpStream::connect(("127.0.0.1", self.port));
         let _ = self.accepting.take().map(JoinHandle::join);
     }
@@ -86,7 +86,7 @@ fn tls(file: &str) -> anyhow::Result<Arc<ServerConfig>> {
     Ok(Arc::new(ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key)?))
 }
 
-fn answer(stream: impl Read + Write, reply: &Mutex<Reply>) -> anyhow::Result<()> {
+fn respond(stream: impl Read + Write, reply: &Mutex<Reply>) -> anyhow::Result<()> {
     let mut stream = BufReader::new(stream);
     let (mut request, mut line) = (String::new(), String::new());
     while stream.read_line(&mut line)? > 2 {

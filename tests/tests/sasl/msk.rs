@@ -15,7 +15,7 @@ use millrace_tests::raw::Conn;
 
 use crate::sasl::broker::spec;
 
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
 /// The Java settings from Amazon's documentation, without TLS.
 const CLIENT: &str = "security.protocol=SASL_PLAINTEXT
@@ -160,11 +160,11 @@ fn unmodified_msk_clients_authenticate() -> anyhow::Result<()> {
     assert!(sent.contains("\"acked\":3000") && begin.elapsed() > Duration::from_secs(5), "{sent}");
     assert_eq!(cluster.failures()?, 0);
 
-    for stranger in [(ALICE.0, "wrong"), ("AKIANOBODY", ALICE.1)] {
+    for invalid in [(ALICE.0, "wrong"), ("AKIANOBODY", ALICE.1)] {
         let before = cluster.failures()?;
-        assert!(cluster.java(stranger, TOPICS, &["--list"]).is_err());
+        assert!(cluster.java(invalid, TOPICS, &["--list"]).is_err());
         assert!(cluster.failures()? > before, "it failed for another reason");
-        let refused = cluster.writes(stranger, "orders")?.unwrap_err();
+        let refused = cluster.writes(invalid, "orders")?.unwrap_err();
         assert!(refused.contains("invalid credentials with SASL mechanism AWS_MSK_IAM"), "{refused}");
     }
     let log = cluster.broker.log_text();
@@ -179,9 +179,9 @@ fn forged_and_expired_signatures_are_rejected() -> anyhow::Result<()> {
     let token = cluster.go(ALICE, &["token", &host])?.unwrap();
     // Clients that connect twice within a second send the same request.
     for _ in 0..2 {
-        let answer = cluster.authenticate(&token)?;
-        let text = String::from_utf8_lossy(&answer.auth_bytes).into_owned();
-        assert!(answer.error_code == 0 && text.contains("\"version\":\"2020_10_22\""), "{answer:?}");
+        let response = cluster.authenticate(&token)?;
+        let text = String::from_utf8_lossy(&response.auth_bytes).into_owned();
+        assert!(response.error_code == 0 && text.contains("\"version\":\"2020_10_22\""), "{response:?}");
         assert!(text.contains("\"request-id\""), "{text}");
     }
     let forged = [
@@ -192,14 +192,14 @@ fn forged_and_expired_signatures_are_rejected() -> anyhow::Result<()> {
     ];
     for forged in &forged {
         assert_ne!(*forged, token);
-        let answer = cluster.authenticate(forged)?;
-        let told = answer.error_message.unwrap_or_default();
-        assert!(answer.error_code == 58 && told.contains("due to invalid credentials"), "{forged}: {told:?}");
+        let response = cluster.authenticate(forged)?;
+        let message = response.error_message.unwrap_or_default();
+        assert!(response.error_code == 58 && message.contains("due to invalid credentials"), "{forged}: {message:?}");
     }
-    let answer = cluster.authenticate(EXPIRED)?;
+    let response = cluster.authenticate(EXPIRED)?;
     assert!(
-        answer.error_code == 58 && answer.error_message.clone().unwrap_or_default().contains("expired"),
-        "{answer:?}"
+        response.error_code == 58 && response.error_message.clone().unwrap_or_default().contains("expired"),
+        "{response:?}"
     );
     assert_eq!(cluster.failures()?, forged.len() as u64 + 1);
     cluster.broker.stop().map(|_| ())
@@ -218,7 +218,7 @@ fn policies_are_enforced_and_keys_rotate_at_runtime() -> anyhow::Result<()> {
 
     let new = (BOB.0, "another secret");
     write_keys(&cluster.keys, &[(new, "bob", Some(BOBS_POLICY))])?;
-    proc::wait_for("the new keys", LIMIT, || Ok(cluster.writes(new, "bobs")?.ok()))?;
+    proc::wait_for("the new keys", TIMEOUT, || Ok(cluster.writes(new, "bobs")?.ok()))?;
     assert!(cluster.writes(BOB, "bobs")?.is_err() && cluster.writes(ALICE, "orders")?.is_err());
     cluster.broker.stop().map(|_| ())
 }
@@ -229,7 +229,7 @@ fn removing_the_key_that_has_the_policy_grants_nothing() -> anyhow::Result<()> {
     let cluster = start(&[])?;
     let second = ("AKIABOB2", "second");
     write_keys(&cluster.keys, &[(second, "bob", None)])?;
-    let mut conn = proc::wait_for("the second key", LIMIT, || cluster.connect(second))?;
+    let mut conn = proc::wait_for("the second key", TIMEOUT, || cluster.connect(second))?;
     assert_eq!(conn.create_topic("orders", 1, &[])?, TOPIC_AUTHORIZATION_FAILED);
     cluster.broker.stop().map(drop)
 }
@@ -244,11 +244,11 @@ fn a_connection_closes_when_its_key_or_connect_permission_is_revoked() -> anyhow
         let id = format!("AKIACAROL{round}");
         let carol = ((id.as_str(), "secret"), "carol", Some(BOBS_POLICY));
         write_keys(&cluster.keys, &[(BOB, "bob", Some(BOBS_POLICY)), carol])?;
-        let mut unaffected = proc::wait_for("the new file", LIMIT, || cluster.connect(carol.0))?;
+        let mut unaffected = proc::wait_for("the new file", TIMEOUT, || cluster.connect(carol.0))?;
         let mut revoked = cluster.connect(BOB)?.unwrap();
         revoked.broker_count()?;
         write_keys(&cluster.keys, &[(key, "bob", Some(policy)), carol])?;
-        proc::wait_for("the revocation", LIMIT, || Ok(cluster.connect(BOB)?.is_none().then_some(())))?;
+        proc::wait_for("the revocation", TIMEOUT, || Ok(cluster.connect(BOB)?.is_none().then_some(())))?;
         assert!(revoked.broker_count().is_err(), "round {round}: the connection is still served");
         unaffected.broker_count()?;
     }

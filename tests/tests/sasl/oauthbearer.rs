@@ -90,7 +90,7 @@ fn a_signed_token_is_accepted_and_a_forged_one_is_not() -> anyhow::Result<()> {
     let (signed, signature) = TOKEN.rsplit_once('.').unwrap();
     let forged = format!("{signed}.{}", signature.chars().rev().collect::<String>());
     assert!(list(&forged).is_err());
-    let told = millrace()?;
-    assert!(told.contains("invalid_token") && told.contains("Get another token"), "{told}");
+    let message = millrace()?;
+    assert!(message.contains("invalid_token") && message.contains("Get another token"), "{message}");
     broker.stop().map(|_| ())
 }

@@ -30,40 +30,40 @@ fn requests_in_the_wrong_sasl_state_are_rejected() -> anyhow::Result<()> {
     let mut conn = open()?;
     assert!(conn.request(3, &versions()).is_ok() && !metadata(&mut conn), "before the handshake");
     let mut conn = open()?;
-    assert!(conn.send_token(b"\0paul\0p=a,ul").is_err(), "without a handshake");
+    assert!(conn.sasl_authenticate(b"\0paul\0p=a,ul").is_err(), "without a handshake");
 
     let mut conn = open()?;
-    assert_eq!(conn.shake_hands(1, "GSSAPI")?, (UNSUPPORTED_MECHANISM, 3));
+    assert_eq!(conn.sasl_handshake(1, "GSSAPI")?, (UNSUPPORTED_MECHANISM, 3));
     assert!(conn.closes_after(0));
 
     let mut conn = open()?;
-    assert_eq!(conn.shake_hands(1, "PLAIN")?, (0, 3));
+    assert_eq!(conn.sasl_handshake(1, "PLAIN")?, (0, 3));
     let topic = MetadataRequestTopic::default().with_name(Some(TopicName(StrBytes::from_static_str("t"))));
-    let answer = conn.request(12, &MetadataRequest::default().with_topics(Some(vec![topic])))?;
-    assert!(answer.brokers.is_empty(), "during the exchange");
-    assert_eq!(answer.topics[0].error_code, ILLEGAL_STATE);
+    let response = conn.request(12, &MetadataRequest::default().with_topics(Some(vec![topic])))?;
+    assert!(response.brokers.is_empty(), "during the exchange");
+    assert_eq!(response.topics[0].error_code, ILLEGAL_STATE);
     assert!(conn.closes_after(0));
 
     let mut conn = open()?;
-    conn.shake_hands(1, "PLAIN")?;
+    conn.sasl_handshake(1, "PLAIN")?;
     let begin = Instant::now();
-    let answer = conn.send_token(b"\0paul\0wrong")?;
+    let response = conn.sasl_authenticate(b"\0paul\0wrong")?;
     assert!(begin.elapsed() >= DELAY, "the failure was not delayed: {:?}", begin.elapsed());
-    let told = answer.error_message.unwrap_or_default();
-    assert_eq!((answer.error_code, &*told), (FAILED, "Authentication failed: Invalid username or password"));
+    let message = response.error_message.unwrap_or_default();
+    assert_eq!((response.error_code, &*message), (FAILED, "Authentication failed: Invalid username or password"));
     assert!(conn.closes_after(0));
 
     let mut conn = open()?;
-    conn.shake_hands(1, "PLAIN")?;
-    assert_eq!(conn.send_token(b"\0paul\0p=a,ul")?.error_code, 0);
+    conn.sasl_handshake(1, "PLAIN")?;
+    assert_eq!(conn.sasl_authenticate(b"\0paul\0p=a,ul")?.error_code, 0);
     assert!(metadata(&mut conn));
-    assert_eq!(conn.shake_hands(1, "PLAIN")?, (ILLEGAL_STATE, 0));
-    assert_eq!(conn.send_token(b"")?.error_code, ILLEGAL_STATE);
+    assert_eq!(conn.sasl_handshake(1, "PLAIN")?, (ILLEGAL_STATE, 0));
+    assert_eq!(conn.sasl_authenticate(b"")?.error_code, ILLEGAL_STATE);
     assert!(metadata(&mut conn), "the session must remain usable");
 
     // A plaintext listener rejects SASL handshakes.
     let mut conn = Conn::open(spec.port)?;
-    assert_eq!(conn.shake_hands(1, "PLAIN")?, (ILLEGAL_STATE, 0));
+    assert_eq!(conn.sasl_handshake(1, "PLAIN")?, (ILLEGAL_STATE, 0));
     broker.stop().map(|_| ())
 }
 
@@ -79,15 +79,15 @@ fn raw_tokens_work_and_oversized_frames_are_rejected() -> anyhow::Result<()> {
     let sized = |token: &[u8]| [&(token.len() as i32).to_be_bytes()[..], token].concat();
 
     let mut conn = Conn::open(port)?;
-    assert_eq!(conn.shake_hands(0, "PLAIN")?, (0, 3));
+    assert_eq!(conn.sasl_handshake(0, "PLAIN")?, (0, 3));
     conn.stream().write_all(&sized(b"\0paul\0p=a,ul"))?;
-    let mut answer = [1; 4];
-    conn.stream().read_exact(&mut answer)?;
-    assert_eq!(answer, [0; 4], "an empty token");
+    let mut response = [1; 4];
+    conn.stream().read_exact(&mut response)?;
+    assert_eq!(response, [0; 4], "an empty token");
     assert!(metadata(&mut conn));
 
     let mut conn = Conn::open(port)?;
-    conn.shake_hands(0, "PLAIN")?;
+    conn.sasl_handshake(0, "PLAIN")?;
     conn.stream().write_all(&sized(b"\0paul\0wrong"))?;
     assert!(conn.closes_after(0));
 

@@ -20,11 +20,11 @@ fn settings(conn: &mut Conn, node: &str) -> anyhow::Result<String> {
         .with_resource_type(BROKER)
         .with_resource_name(StrBytes::from_string(node.to_owned()))
         .with_configuration_keys(None);
-    let ask = DescribeConfigsRequest::default()
+    let request = DescribeConfigsRequest::default()
         .with_resources(vec![broker])
         .with_include_synonyms(true)
         .with_include_documentation(true);
-    Ok(format!("{:?}", conn.request(4, &ask)?))
+    Ok(format!("{:?}", conn.request(4, &request)?))
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn secrets_are_never_disclosed() -> anyhow::Result<()> {
         .set("delegation.token.secret.key", "hush-tokens")
         .set("ssl.keystore.password", "hush-store")
         .set("listener.name.sasl_plaintext.ssl.key.password", "hush-key")
-        .first_user("SCRAM-SHA-512=[name=alice,password=hush-alice]");
+        .initial_user("SCRAM-SHA-512=[name=alice,password=hush-alice]");
     spec.env.push(("KAFKA_LOG4J_ROOT_LOGLEVEL".to_owned(), "TRACE".to_owned()));
     // At this level, openraft also warns about normal election steps.
     spec.expected_log.push("openraft::".to_owned());
@@ -55,17 +55,17 @@ fn secrets_are_never_disclosed() -> anyhow::Result<()> {
     Conn::open(port)?.log_in_by("SCRAM-SHA-512", "alice", "hush-alice")?;
     assert!(Conn::open(port)?.log_in("paul", "hush-guess").is_err());
     assert!(Conn::open(port)?.log_in_by("SCRAM-SHA-512", "alice", "hush-guess").is_err());
-    let answered = settings(&mut Conn::open(broker.port())?, spec.setting("node.id").unwrap_or("1"))?;
+    let described = settings(&mut Conn::open(broker.port())?, spec.setting("node.id").unwrap_or("1"))?;
 
     for (what, text, part) in [
         ("printed settings", printed, "delegation.token.secret.key=[hidden]"),
-        ("DescribeConfigs", answered, "delegation.token.secret.key"),
+        ("DescribeConfigs", described, "delegation.token.secret.key"),
         ("metrics", metrics(http)?, "millrace_failed_authentications_total 2"),
         ("log", broker.log_text(), "TRACE"),
     ] {
         assert!(text.contains(part), "{what}: {text}");
-        let told: Vec<_> = text.lines().filter(|line| line.contains(HUSH)).collect();
-        assert!(told.is_empty(), "{what}: {told:#?}");
+        let leaks: Vec<_> = text.lines().filter(|line| line.contains(HUSH)).collect();
+        assert!(leaks.is_empty(), "{what}: {leaks:#?}");
     }
     broker.stop().map(|_| ())
 }

@@ -9,9 +9,9 @@ use millrace_tests::harness::{kafka_tool, require};
 #[derive(Clone, Copy)]
 pub struct Client<'a> {
     pub port: u16,
-    pub trusts: &'a str,
+    pub ca_file: &'a str,
     /// File with certificate and key.
-    pub shows: Option<&'a str>,
+    pub certificate: Option<&'a str>,
     /// The SASL mechanism, user and password.
     pub user: Option<(&'a str, &'a str, &'a str)>,
 }
@@ -28,8 +28,8 @@ impl Client<'_> {
                 .args(["-X", "security.protocol=sasl_ssl", "-X", &format!("sasl.mechanism={mechanism}")])
                 .args(["-X", &format!("sasl.username={name}"), "-X", &format!("sasl.password={password}")]),
         };
-        command.args(["-X", &format!("ssl.ca.location={}", self.trusts), "-m", "20"]);
-        if let Some(file) = self.shows {
+        command.args(["-X", &format!("ssl.ca.location={}", self.ca_file), "-m", "20"]);
+        if let Some(file) = self.certificate {
             command.args([
                 "-X",
                 &format!("ssl.certificate.location={file}"),
@@ -82,7 +82,7 @@ impl Client<'_> {
         let mut settings = vec![
             format!("bootstrap.servers=localhost:{}", self.port),
             "ssl.truststore.type=PEM".to_owned(),
-            format!("ssl.truststore.location={}", self.trusts),
+            format!("ssl.truststore.location={}", self.ca_file),
         ];
         match self.user {
             None => settings.push("security.protocol=SSL".to_owned()),
@@ -95,7 +95,7 @@ impl Client<'_> {
                 ]);
             }
         }
-        if let Some(file) = self.shows {
+        if let Some(file) = self.certificate {
             settings.extend(["ssl.keystore.type=PEM".to_owned(), format!("ssl.keystore.location={file}")]);
         }
         settings

@@ -14,15 +14,15 @@ use millrace_tests::certs::Authority;
 use millrace_tests::cluster::Plan;
 use millrace_tests::harness::{Broker, Peer, Spec, free_port, kafka_tool, metrics, proc, require};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The values of `ssl.client.auth`, which also serve as listener names.
-const ASKING: [&str; 3] = ["none", "requested", "required"];
+const CLIENT_AUTH: [&str; 3] = ["none", "requested", "required"];
 
 /// A broker with one listener per [`CLIENT_AUTH`] value. Returns their ports and the trusted CA.
 fn secured() -> (Spec, [u16; 3], Authority) {
     let spec = Spec::new(Peer::from_env()).unwrap();
     let authority = Authority::new(&spec.dir.path().join("certs"), "authority");
-    let ports = ASKING.map(|_| free_port().unwrap());
+    let ports = CLIENT_AUTH.map(|_| free_port().unwrap());
     let mut listeners = format!("PLAINTEXT://{}", spec.addr());
     let mut map = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT".to_owned();
     if spec.peer == Peer::Kafka {
@@ -33,7 +33,7 @@ fn secured() -> (Spec, [u16; 3], Authority) {
         .set("ssl.keystore.location", &authority.issue("broker"))
         .set("ssl.truststore.type", "PEM")
         .set("ssl.truststore.location", &authority.file);
-    for (name, port) in ASKING.iter().zip(ports) {
+    for (name, port) in CLIENT_AUTH.iter().zip(ports) {
         listeners += &format!(",{name}://localhost:{port}");
         map += &format!(",{name}:SSL");
         spec = spec.set(&format!("listener.name.{name}.ssl.client.auth"), name);
@@ -50,31 +50,32 @@ fn client_certificates_determine_the_principal() {
         .set("ssl.principal.mapping.rules", "RULE:^CN=([^,]+),O=tests$/$1/L,DEFAULT")
         .set("super.users", "User:duke;User:elder");
     let broker = Broker::start(&spec).unwrap();
-    let stranger = Authority::new(&spec.dir.path().join("other"), "stranger");
+    let untrusted = Authority::new(&spec.dir.path().join("other"), "stranger");
     let (duke, other) = (authority.issue("Duke"), authority.issue("other"));
     let (old, expired, foreign) =
-        (authority.issue_old("elder"), authority.issue_expired("late"), stranger.issue("Duke"));
-    let client = |port, shows| Client { port, trusts: &authority.file, shows, user: None };
+        (authority.issue_v1("elder"), authority.issue_expired("late"), untrusted.issue("Duke"));
+    let client = |port, certificate| Client { port, ca_file: &authority.file, certificate, user: None };
 
-    for (port, shows) in [(requested, &duke), (required, &duke), (required, &old)] {
-        client(port, Some(shows)).write("t", "hello").unwrap();
+    for (port, certificate) in [(requested, &duke), (required, &duke), (required, &old)] {
+        client(port, Some(certificate)).write("t", "hello").unwrap();
     }
     assert_eq!(client(required, Some(&duke)).read("t"), "hello\nhello\nhello\n");
     client(required, Some(&duke)).write_with_java("t", 1000).unwrap();
 
     // Authenticated without permission, or anonymous.
-    for (port, shows) in [(required, Some(&other)), (requested, None), (none, Some(&duke)), (none, None)] {
-        let why = client(port, shows.map(String::as_str)).write("t", "no").unwrap_err();
+    for (port, certificate) in [(required, Some(&other)), (requested, None), (none, Some(&duke)), (none, None)] {
+        let why = client(port, certificate.map(String::as_str)).write("t", "no").unwrap_err();
         assert!(why.contains("authorization") || why.contains("authorized"), "{why}");
     }
     // The handshake fails.
-    for (port, shows) in
+    for (port, certificate) in
         [(required, None), (required, Some(&foreign)), (requested, Some(&foreign)), (required, Some(&expired))]
     {
-        let why = client(port, shows.map(String::as_str)).write("t", "no").unwrap_err();
+        let why = client(port, certificate.map(String::as_str)).write("t", "no").unwrap_err();
         assert!(!why.contains("authoriz"), "{why}");
     }
-    let deceived = Client { port: none, trusts: &stranger.file, shows: None, user: None }.write("t", "no").unwrap_err();
+    let deceived =
+        Client { port: none, ca_file: &untrusted.file, certificate: None, user: None }.write("t", "no").unwrap_err();
     assert!(deceived.contains("certificate verify failed") || deceived.contains("verif"), "{deceived}");
     broker.stop().unwrap();
 }
@@ -83,7 +84,7 @@ fn client_certificates_determine_the_principal() {
 fn a_listener_prefix_applies_in_any_case() {
     let (spec, [none, ..], authority) = secured();
     let broker = Broker::start(&spec.set("listener.name.NONE.ssl.client.auth", "required")).unwrap();
-    let client = |shows| Client { port: none, trusts: &authority.file, shows, user: None };
+    let client = |certificate| Client { port: none, ca_file: &authority.file, certificate, user: None };
     let duke = authority.issue("duke");
     client(Some(&duke)).write("t", "hello").unwrap();
     client(None).write("t", "no").unwrap_err();
@@ -95,7 +96,8 @@ fn a_client_certificate_must_be_for_signatures() {
     let (spec, [.., required], authority) = secured();
     let broker = Broker::start(&spec).unwrap();
     let (duke, encrypting) = (authority.issue("duke"), authority.issue_for_encryption("encrypting"));
-    let client = |shows| Client { port: required, trusts: &authority.file, shows: Some(shows), user: None };
+    let client =
+        |certificate| Client { port: required, ca_file: &authority.file, certificate: Some(certificate), user: None };
     client(&duke).write("t", "hello").unwrap();
     client(&encrypting).write("t", "no").unwrap_err();
     broker.stop().unwrap();
@@ -105,19 +107,19 @@ fn a_client_certificate_must_be_for_signatures() {
 fn protocol_mismatches_are_logged() {
     let (spec, [none, ..], _) = secured();
     let broker = Broker::start(&spec).unwrap();
-    let say = |port: u16, bytes: &[u8]| {
+    let send = |port: u16, bytes: &[u8]| {
         let mut stream = TcpStream::connect(("localhost", port)).unwrap();
         stream.write_all(bytes).unwrap();
-        stream.set_read_timeout(Some(LIMIT)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         // The broker closes or resets the connection without a response.
         assert_eq!(stream.read(&mut [0; 100]).unwrap_or(0), 0);
     };
-    say(none, &[0, 0, 0, 20, 0, 18, 0, 3]);
-    say(none, b"GET / HTTP/1.1\r\n\r\n");
-    say(spec.port, &[22, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3]);
+    send(none, &[0, 0, 0, 20, 0, 18, 0, 3]);
+    send(none, b"GET / HTTP/1.1\r\n\r\n");
+    send(spec.port, &[22, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3]);
     for part in ["without TLS on a listener with TLS", "neither TLS nor Kafka", "TLS on a listener without it"] {
         let seen = || Ok(broker.log_text().contains(part).then_some(()));
-        proc::wait_for(part, LIMIT, seen).unwrap();
+        proc::wait_for(part, TIMEOUT, seen).unwrap();
     }
     broker.stop().unwrap();
 }
@@ -129,8 +131,8 @@ fn the_advertised_host_is_the_one_that_the_client_requested() {
     require::millrace(spec.peer);
     let bound = spec.setting("listeners").unwrap().replace("none://localhost", "none://127.0.0.1");
     let broker = Broker::start(&spec.set("listeners", &bound)).unwrap();
-    let told = Client { port: none, trusts: &authority.file, shows: None, user: None }.brokers();
-    assert!(told.contains(&format!("broker 0 at localhost:{none}")), "{told}");
+    let metadata = Client { port: none, ca_file: &authority.file, certificate: None, user: None }.brokers();
+    assert!(metadata.contains(&format!("broker 0 at localhost:{none}")), "{metadata}");
     broker.stop().unwrap();
 }
 
@@ -146,9 +148,9 @@ fn stalled_handshakes_do_not_block_other_clients() {
         stream
     };
     let idlers: Vec<TcpStream> = (0..IDLERS).map(idler).collect();
-    Client { port: none, trusts: &authority.file, shows: None, user: None }.write("t", "hello").unwrap();
+    Client { port: none, ca_file: &authority.file, certificate: None, user: None }.write("t", "hello").unwrap();
     for mut idler in idlers {
-        idler.set_read_timeout(Some(LIMIT)).unwrap();
+        idler.set_read_timeout(Some(TIMEOUT)).unwrap();
         // An alert may precede the close.
         while idler.read(&mut [0; 100]).is_ok_and(|read| read > 0) {}
     }
@@ -176,24 +178,24 @@ fn certificates_are_reloaded_under_load() {
     let http = free_port().unwrap();
     let spec = spec.set("http.listeners", &format!("127.0.0.1:{http}")).expect_log("former ones stay in use");
     let broker = Broker::start(&spec).unwrap();
-    let client = Client { port: none, trusts: &authority.file, shows: None, user: None };
+    let client = Client { port: none, ca_file: &authority.file, certificate: None, user: None };
     let (done, begin) = (AtomicBool::new(false), Instant::now());
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| {
             let mut writes = 0;
-            while writes <= 10 || (!done.load(Ordering::Relaxed) && begin.elapsed() < LIMIT * 3) {
+            while writes <= 10 || (!done.load(Ordering::Relaxed) && begin.elapsed() < TIMEOUT * 3) {
                 client.write("t", "hello").unwrap();
                 writes += 1;
             }
         });
         let until =
-            |seconds| proc::wait_for("the new certificate", LIMIT, || Ok((expiry(http)? == seconds).then_some(())));
+            |seconds| proc::wait_for("the new certificate", TIMEOUT, || Ok((expiry(http)? == seconds).then_some(())));
         authority.issue_until("broker", Duration::from_secs(LATER));
         until(LATER).unwrap();
         // An invalid file is ignored, and a later valid one is loaded.
         std::fs::write(spec.setting("ssl.keystore.location").unwrap(), "nonsense").unwrap();
-        let said = || Ok(broker.log_text().contains("former ones stay in use").then_some(()));
-        proc::wait_for("the warning", LIMIT, said).unwrap();
+        let logged = || Ok(broker.log_text().contains("former ones stay in use").then_some(()));
+        proc::wait_for("the warning", TIMEOUT, logged).unwrap();
         assert_eq!(expiry(http).unwrap(), LATER);
         authority.issue_until("broker", Duration::from_secs(LATER + 1));
         until(LATER + 1).unwrap();
@@ -230,7 +232,7 @@ fn brokers_replicate_over_sasl_ssl() {
 
 /// Three brokers and their clients use `protocol` while one broker is killed.
 fn followers_use(protocol: &str, plan: Plan) {
-    let mut cluster = plan.lay_out().unwrap();
+    let mut cluster = plan.prepare().unwrap();
     let dir = cluster.spec(1).dir.path().parent().unwrap().join("certs");
     let authority = Authority::new(&dir, "authority");
     let mut ports = Vec::new();
@@ -254,24 +256,24 @@ fn followers_use(protocol: &str, plan: Plan) {
             .set("ssl.truststore.location", &authority.file);
         cluster.spawn(id).unwrap();
     }
-    cluster.wait_whole(LIMIT * 3).unwrap();
+    cluster.wait_formed(TIMEOUT * 3).unwrap();
     cluster.create_topic("t", 3, 3, &[]).unwrap();
-    cluster.wait_in_sync("t", LIMIT * 3).unwrap();
+    cluster.wait_in_sync("t", TIMEOUT * 3).unwrap();
     let duke = authority.issue("duke");
     let user = (protocol == "SASL_SSL").then_some(("PLAIN", "alice", "wonder"));
-    let client = Client { port: ports[0], trusts: &authority.file, shows: Some(&duke), user };
+    let client = Client { port: ports[0], ca_file: &authority.file, certificate: Some(&duke), user };
     client.write_with_java("t", 20_000).unwrap();
     if user.is_some() {
         client.write("t", "hello").unwrap();
-        for stranger in [None, Some(("PLAIN", "alice", "looking-glass"))] {
-            assert!(Client { user: stranger, ..client }.write("t", "no").is_err());
+        for untrusted in [None, Some(("PLAIN", "alice", "looking-glass"))] {
+            assert!(Client { user: untrusted, ..client }.write("t", "no").is_err());
         }
     }
     let leader = cluster.leader("t", 0).unwrap();
     cluster.kill9(leader).unwrap();
-    let well = ports[usize::from(leader == 1)];
-    Client { port: well, ..client }.write_with_java("t", 1000).unwrap();
+    let healthy = ports[usize::from(leader == 1)];
+    Client { port: healthy, ..client }.write_with_java("t", 1000).unwrap();
     cluster.start_node(leader).unwrap();
-    cluster.wait_in_sync("t", LIMIT * 3).unwrap();
-    assert_eq!(cluster.alarms(), Vec::<String>::new());
+    cluster.wait_in_sync("t", TIMEOUT * 3).unwrap();
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
 }

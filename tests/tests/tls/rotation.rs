@@ -10,11 +10,11 @@ use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredent
 use kafka_protocol::protocol::StrBytes;
 use millrace_tests::certs::Authority;
 use millrace_tests::harness::{Broker, Peer, Spec, free_port, proc};
-use millrace_tests::raw::calls::{FETCH_VERSION, fetch_answer, fetch_body};
-use millrace_tests::raw::{AclRule, Conn, FetchPart, ProducePart, key, ready_batch};
+use millrace_tests::raw::calls::{FETCH_VERSION, fetch_body, fetch_response};
+use millrace_tests::raw::{AclRule, Conn, FetchPart, ProducePart, key, sample_batch};
 
 use crate::tls::clients::Client;
-use crate::tls::{LIMIT, expiry};
+use crate::tls::{TIMEOUT, expiry};
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const DENIED: i16 = 29;
@@ -64,7 +64,7 @@ impl Drop for End<'_> {
 
 /// Produces and fetches on one connection until `done`. Any error fails the test.
 fn work(mut conn: Conn, done: &AtomicBool) {
-    let (mut rounds, batch) = (0, ready_batch(10, 100));
+    let (mut rounds, batch) = (0, sample_batch(10, 100));
     while rounds <= 100 || !done.load(Ordering::Relaxed) {
         let written = conn.produce(&ProducePart { topic: "steady", partition: 0, batch: &batch }, -1).unwrap();
         let part = FetchPart { topic: "steady", partition: 0, offset: written.base_offset, max_bytes: 1 << 20 };
@@ -85,8 +85,9 @@ fn change_password(admin: &mut Conn) {
         .with_iterations(4096)
         .with_salt(b"salt".as_slice().into())
         .with_salted_password(salted.into());
-    let answer = admin.request(0, &AlterUserScramCredentialsRequest::default().with_upsertions(vec![change])).unwrap();
-    assert_eq!(answer.results[0].error_code, 0);
+    let response =
+        admin.request(0, &AlterUserScramCredentialsRequest::default().with_upsertions(vec![change])).unwrap();
+    assert_eq!(response.results[0].error_code, 0);
 }
 
 /// Feeds the client one line at a time until `done`, then all remaining lines.
@@ -107,7 +108,7 @@ fn write_lines(mut client: Child, done: &AtomicBool) -> Output {
 }
 
 /// Bob has two open connections. One fetches repeatedly, and the other has a pending fetch.
-fn take_right_from_bob(admin: &mut Conn, inside: u16) {
+fn revoke_bobs_acl(admin: &mut Conn, inside: u16) {
     let bob = || Conn::open(inside).unwrap().log_in("bob", "builder").unwrap();
     let part = FetchPart { topic: "still", partition: 0, offset: 0, max_bytes: 1 << 20 };
     let (mut reading, mut waiting) = (bob(), bob());
@@ -117,11 +118,11 @@ fn take_right_from_bob(admin: &mut Conn, inside: u16) {
     assert_eq!(reading.fetch(&part, 100).unwrap().error, 0);
     admin.delete_acls(Some("User:bob")).unwrap();
     // A request that starts after the broker has applied the deletion is denied, also on an open connection.
-    proc::wait_for("the deletion of the ACL", LIMIT, || Ok((admin.count_acls()? == 1).then_some(()))).unwrap();
+    proc::wait_for("the deletion of the ACL", TIMEOUT, || Ok((admin.count_acls()? == 1).then_some(()))).unwrap();
     assert_eq!(reading.fetch(&part, 0).unwrap().error, DENIED);
-    admin.produce(&ProducePart { topic: "still", partition: 0, batch: &ready_batch(1, 100) }, -1).unwrap();
-    let (_, answer) = waiting.receive().unwrap();
-    let (error, _, records) = fetch_answer(&answer).unwrap();
+    admin.produce(&ProducePart { topic: "still", partition: 0, batch: &sample_batch(1, 100) }, -1).unwrap();
+    let (_, response) = waiting.receive().unwrap();
+    let (error, _, records) = fetch_response(&response).unwrap();
     assert_eq!((error, records.len()), (DENIED, 0), "a pending fetch returned records after the ACL was deleted");
 }
 
@@ -136,11 +137,11 @@ fn certificates_passwords_and_acls_change_under_load() {
     }
     // All for alice, Read for bob.
     admin.create_acls(&[rule("User:alice", 2), rule("User:bob", 3)]).unwrap();
-    proc::wait_for("the ACLs", LIMIT, || Ok((admin.count_acls()? == 2).then_some(()))).unwrap();
+    proc::wait_for("the ACLs", TIMEOUT, || Ok((admin.count_acls()? == 2).then_some(()))).unwrap();
     let alice = |password| Client {
         port: secure,
-        trusts: &authority.file,
-        shows: None,
+        ca_file: &authority.file,
+        certificate: None,
         user: Some(("SCRAM-SHA-512", "alice", password)),
     };
     let done = AtomicBool::new(false);
@@ -149,11 +150,11 @@ fn certificates_passwords_and_acls_change_under_load() {
         let writer = scope.spawn(|| write_lines(alice("old").writer("load"), &done));
         let reader = scope.spawn(|| alice("old").read_first("load", RECORDS));
         let worker = scope.spawn(|| work(Conn::open(inside).unwrap().log_in("paul", "same").unwrap(), &done));
-        proc::wait_for("records", LIMIT, || Ok((admin.list_offset("load", 0, -1)?.1 > 100).then_some(()))).unwrap();
+        proc::wait_for("records", TIMEOUT, || Ok((admin.list_offset("load", 0, -1)?.1 > 100).then_some(()))).unwrap();
 
         authority.issue_until("broker", Duration::from_secs(LATER));
-        proc::wait_for("the certificate", LIMIT, || Ok((expiry(http)? == LATER).then_some(()))).unwrap();
-        take_right_from_bob(&mut admin, inside);
+        proc::wait_for("the certificate", TIMEOUT, || Ok((expiry(http)? == LATER).then_some(()))).unwrap();
+        revoke_bobs_acl(&mut admin, inside);
         change_password(&mut admin);
         alice("new").write("steady", "hello").unwrap();
         assert!(alice("old").write("steady", "no").unwrap_err().to_lowercase().contains("authentication"));
