@@ -1,7 +1,6 @@
-//! Access rules as facts: who may do what with which resource (`org.apache.kafka.common.acl`, `…common.resource`). All
-//! numbers are Kafka's.
+//! ACL types (`org.apache.kafka.common.acl`, `org.apache.kafka.common.resource`). All numeric codes are Kafka's.
 
-/// An enum whose variants have numbers on the wire.
+/// Defines an enum whose variants have wire codes.
 macro_rules! numbered {
     ($(#[$doc:meta])* $name:ident { $($(#[$of:meta])* $variant:ident = $code:literal,)* }) => {
         $(#[$doc])*
@@ -12,17 +11,17 @@ macro_rules! numbered {
         }
 
         impl $name {
-            /// All of them.
+            /// Every variant.
             pub const ALL: &'static [$name] = &[$($name::$variant),*];
 
-            /// Its name in Kafka's documentation, such as `AlterConfigs`.
+            /// The name in Kafka's documentation, such as `AlterConfigs`.
             pub fn name(self) -> &'static str {
                 match self {
                     $($name::$variant => stringify!($variant),)*
                 }
             }
 
-            /// The one with this number, if there is one.
+            /// Returns `None` for an unknown wire code.
             pub fn from_code(code: i8) -> Option<$name> {
                 match code {
                     $($code => Some($name::$variant),)*
@@ -30,7 +29,7 @@ macro_rules! numbered {
                 }
             }
 
-            /// Its number.
+            /// The wire code.
             pub fn code(self) -> i8 {
                 self as i8
             }
@@ -39,7 +38,7 @@ macro_rules! numbered {
 }
 
 numbered! {
-    /// What a rule protects (`ResourceType`).
+    /// The type of resource that an ACL protects (`ResourceType`).
     ResourceKind {
         /// A topic by name.
         Topic = 2,
@@ -57,9 +56,9 @@ numbered! {
 }
 
 numbered! {
-    /// What a client wants to do with a resource (`AclOperation`).
+    /// An operation on a resource (`AclOperation`).
     Operation {
-        /// Stands for all others in a rule.
+        /// In an ACL, matches every operation.
         All = 2,
         /// Fetch records, join a group.
         Read = 3,
@@ -71,7 +70,7 @@ numbered! {
         Delete = 6,
         /// Change a resource.
         Alter = 7,
-        /// Learn that a resource exists and what it looks like.
+        /// See that a resource exists and read its metadata.
         Describe = 8,
         /// Act as a broker of the cluster.
         ClusterAction = 9,
@@ -81,9 +80,9 @@ numbered! {
         AlterConfigs = 11,
         /// Produce idempotently.
         IdempotentWrite = 12,
-        /// Create tokens for others.
+        /// Create delegation tokens for other users.
         CreateTokens = 13,
-        /// See the tokens of others.
+        /// Describe the delegation tokens of other users.
         DescribeTokens = 14,
         /// Two-phase commit.
         TwoPhaseCommit = 15,
@@ -91,34 +90,34 @@ numbered! {
 }
 
 numbered! {
-    /// How a rule's name is meant (`PatternType`).
+    /// How an ACL's resource name is matched (`PatternType`).
     Pattern {
-        /// The resource of this name; `*` means every one.
+        /// Matches exactly this name; `*` matches every name.
         Literal = 3,
-        /// Every resource whose name begins so.
+        /// Matches every name with this prefix.
         Prefixed = 4,
     }
 }
 
 numbered! {
-    /// Whether a rule allows or denies (`AclPermissionType`).
+    /// Whether an ACL allows or denies (`AclPermissionType`).
     Permission {
-        /// Stands over every rule that allows.
+        /// Takes precedence over `Allow`.
         Deny = 2,
-        /// Allows what no rule denies.
+        /// Applies unless another ACL denies the operation.
         Allow = 3,
     }
 }
 
-/// The name under which the cluster resource is known.
+/// The name of the cluster resource.
 pub const CLUSTER_NAME: &str = "kafka-cluster";
-/// As a literal name or a host: every one.
+/// Matches every literal resource name, or every host.
 pub const WILDCARD: &str = "*";
-/// The principal of rules that are for everybody.
+/// Matches every principal.
 pub const EVERYBODY: &str = "User:*";
 
 impl ResourceKind {
-    /// Operations that make sense for this kind (`AclEntry.supportedOperations`).
+    /// The operations that apply to this resource type (`AclEntry.supportedOperations`).
     pub fn operations(self) -> &'static [Operation] {
         use Operation::*;
         match self {
@@ -132,7 +131,7 @@ impl ResourceKind {
     }
 }
 
-/// One access rule (`AclBinding`). It is what it says: two that say the same are one.
+/// An ACL (`AclBinding`). It has no id: two ACLs with equal fields are the same ACL.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Acl {
     pub kind: ResourceKind,
@@ -140,22 +139,22 @@ pub struct Acl {
     pub name: String,
     /// `User:alice`, or [`EVERYBODY`].
     pub principal: String,
-    /// An address, a network as `10.0.0.0/8` (KIP-1276), or [`WILDCARD`].
+    /// An IP address, a CIDR range such as `10.0.0.0/8` (KIP-1276), or [`WILDCARD`].
     pub host: String,
     pub operation: Operation,
     pub permission: Permission,
 }
 
-/// Which patterns a filter means.
+/// The pattern types that a filter selects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PatternFilter {
     Any,
-    /// Every rule that applies to the resource of the filter's name.
+    /// Every ACL that applies to the resource that the filter names.
     Match,
     Only(Pattern),
 }
 
-/// Chooses rules (`AclBindingFilter`); `None` means any.
+/// Selects ACLs (`AclBindingFilter`). `None` matches any value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AclFilter {
     pub kind: Option<ResourceKind>,
@@ -168,7 +167,6 @@ pub struct AclFilter {
 }
 
 impl AclFilter {
-    /// Whether the rule is one of those that are meant.
     pub fn matches(&self, acl: &Acl) -> bool {
         self.kind.is_none_or(|kind| kind == acl.kind)
             && self.operation.is_none_or(|operation| operation == acl.operation)
@@ -219,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn names_match_as_kafkas_filters_do() {
+    fn name_matching_follows_kafka() {
         let (exact, all, prefix) =
             (acl(Pattern::Literal, "orders"), acl(Pattern::Literal, "*"), acl(Pattern::Prefixed, "ord"));
         let matching = |pattern, name| [&exact, &all, &prefix].map(|acl| filter(pattern, name).matches(acl));
@@ -232,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn every_part_of_a_filter_counts() {
+    fn every_filter_field_is_checked() {
         let rule = acl(Pattern::Literal, "orders");
         let any = filter(PatternFilter::Any, None);
         assert!(any.matches(&rule));

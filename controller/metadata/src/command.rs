@@ -1,4 +1,4 @@
-//! Wishes: what brokers and administrators ask the controller to decide, and what it answers.
+//! Commands that brokers and administrators send to the controller, and its replies.
 
 use std::collections::BTreeMap;
 
@@ -16,18 +16,18 @@ use crate::scram::ScramCredential;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewTopic {
     pub name: String,
-    /// −1: the controller's default, or as many as `assignments` has.
+    /// −1 selects the controller's default, or the number that `assignments` implies.
     pub partitions: i32,
-    /// −1: the controller's default, or as many as `assignments` has.
+    /// −1 selects the controller's default, or the number that `assignments` implies.
     pub replication_factor: i16,
-    /// Manual assignment: partition index and its replicas. Empty: the controller chooses.
+    /// Manual assignment: partition index and replicas. If empty, the controller places the replicas.
     pub assignments: Vec<(i32, Vec<NodeId>)>,
-    /// A key without a value means the default.
+    /// A key without a value stands for the default.
     pub configs: Vec<(String, Option<String>)>,
 }
 
 impl NewTopic {
-    /// A topic with everything else left to the controller.
+    /// A topic with automatic placement and default configs.
     pub fn new(name: impl Into<String>, partitions: i32, replication_factor: i16) -> NewTopic {
         let (assignments, configs) = (Vec::new(), Vec::new());
         NewTopic { name: name.into(), partitions, replication_factor, assignments, configs }
@@ -41,7 +41,7 @@ pub struct CreatedTopic {
     pub id: TopicId,
     pub partitions: i32,
     pub replication_factor: i16,
-    /// What the request set, sorted by key.
+    /// The configs that the request set, sorted by key.
     pub configs: Vec<(String, String)>,
 }
 
@@ -57,13 +57,13 @@ pub struct DeletedTopic {
     pub id: TopicId,
 }
 
-/// A topic that shall have more partitions.
+/// One topic of a CreatePartitions request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MorePartitions {
     pub name: String,
-    /// How many it shall have in the end.
+    /// The new total number of partitions.
     pub count: i32,
-    /// Replicas of each new partition; `None`: the controller chooses.
+    /// The replicas of each new partition. If `None`, the controller places them.
     pub assignments: Option<Vec<Vec<NodeId>>>,
 }
 
@@ -71,7 +71,7 @@ pub struct MorePartitions {
 pub enum ConfigOpKind {
     Set,
     Delete,
-    /// Adds to, or takes from, a list.
+    /// Adds items to a list value; `Subtract` removes them.
     Append,
     Subtract,
 }
@@ -83,12 +83,12 @@ pub struct ConfigOp {
     pub value: Option<String>,
 }
 
-/// Changes of one resource's configuration, done together or not at all.
+/// Config changes of one resource, applied atomically.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigChange {
     pub resource: ConfigResource,
     pub ops: Vec<ConfigOp>,
-    /// Keys that no operation names go back to their default (the old AlterConfigs request).
+    /// Resets the keys that `ops` omits to their defaults (the non-incremental AlterConfigs request).
     pub replace: bool,
 }
 
@@ -96,7 +96,7 @@ pub struct ConfigChange {
 pub struct Reassignment {
     pub topic: String,
     pub partition: i32,
-    /// `None` cancels the reassignment under way.
+    /// `None` cancels the reassignment in progress.
     pub replicas: Option<Vec<NodeId>>,
 }
 
@@ -114,19 +114,19 @@ pub struct FeatureChange {
     pub kind: FeatureChangeKind,
 }
 
-/// A leader's wish to change the in-sync set of one of its partitions.
+/// A leader's request to change the ISR of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IsrChange {
     pub topic: TopicId,
     pub partition: i32,
     pub leader_epoch: i32,
     pub partition_epoch: i32,
-    /// The new set: nodes and the epochs the leader knows them by; −1 if it does not.
+    /// The new ISR: each broker with the broker epoch that the leader knows, or −1 if it knows none.
     pub isr: Vec<(NodeId, i64)>,
     pub recovering: bool,
 }
 
-/// A partition as the answer of an in-sync set change shows it.
+/// The partition state in an AlterPartition response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IsrState {
     pub leader: NodeId,
@@ -136,14 +136,14 @@ pub struct IsrState {
     pub partition_epoch: i32,
 }
 
-/// Takes a SCRAM credential away. The mechanism is the number that the client sent, which may mean nothing.
+/// Deletes a SCRAM credential. `mechanism` is the client's unvalidated wire code.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScramDeletion {
     pub name: String,
     pub mechanism: i8,
 }
 
-/// Gives a user a SCRAM credential. The mechanism is the number that the client sent, which may mean nothing.
+/// Creates or replaces a SCRAM credential. `mechanism` is the client's unvalidated wire code.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScramUpsertion {
     pub name: String,
@@ -151,7 +151,7 @@ pub struct ScramUpsertion {
     pub credential: ScramCredential,
 }
 
-/// A wish.
+/// A request to the active controller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
     CreateTopics {
@@ -169,7 +169,7 @@ pub enum Command {
         changes: Vec<ConfigChange>,
         validate_only: bool,
     },
-    /// `partitions: None`: every partition that has a use for it.
+    /// `partitions: None` selects every partition that needs an election.
     ElectLeaders {
         unclean: bool,
         partitions: Option<Vec<(String, Vec<i32>)>>,
@@ -189,15 +189,15 @@ pub enum Command {
     RegisterBroker {
         cluster_id: String,
         registration: BrokerRegistration,
-        /// The broker was never stopped cleanly before this start, or lost its disks: what it held in sync it may have
-        /// lost (KIP-966).
+        /// The broker did not shut down cleanly or lost its disks, so its replicas may lack committed records
+        /// (KIP-966).
         unclean: bool,
     },
     BrokerHeartbeat(Heartbeat),
     UnregisterBroker {
         broker: NodeId,
     },
-    /// The controller's own: the broker was not heard of for too long.
+    /// Issued by the controller itself when a broker's session expires.
     FenceBroker {
         broker: NodeId,
         broker_epoch: i64,
@@ -242,19 +242,19 @@ pub enum Command {
 pub struct Heartbeat {
     pub broker: NodeId,
     pub broker_epoch: i64,
-    /// How far the broker's image is.
+    /// The Raft index of the broker's metadata image.
     pub applied: u64,
     pub want_fence: bool,
     pub want_shutdown: bool,
     pub offline_dirs: Vec<DirId>,
-    /// Directories whose disks are full: they serve reads and take no writes.
+    /// Log directories on full disks. They serve reads and reject writes.
     pub full_dirs: Vec<DirId>,
-    /// The `min.insync.replicas` that topics without one have at this broker. `None`: its software does not say it.
+    /// The broker's default `min.insync.replicas`. `None` if its version does not report it.
     pub min_insync_replicas: Option<i32>,
 }
 
 impl Heartbeat {
-    /// From a broker that is well and wants nothing.
+    /// The heartbeat of a healthy broker that requests no state change.
     pub fn new(broker: NodeId, broker_epoch: i64, applied: u64) -> Heartbeat {
         Heartbeat {
             broker,
@@ -269,33 +269,32 @@ impl Heartbeat {
     }
 }
 
-/// Where replicas of the sending broker are.
+/// The replicas that the sending broker stores in one log directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DirAssignment {
     pub dir: DirId,
     pub partitions: Vec<(TopicId, i32)>,
 }
 
-/// One topic, named for the answer, or why not.
+/// The result for one topic. The error carries the topic name for the response.
 pub type TopicResult<T> = Result<T, (String, ApiError)>;
 /// Topic and partition index.
 pub type PartitionKey = (String, i32);
 
-/// What became of each partition.
+/// One result per partition.
 pub type PerPartition<T> = Vec<((TopicId, i32), Result<T, ApiError>)>;
 
-/// The answer to the command of the same name; lists are in the order of the command's.
+/// The reply to the [`Command`] of the same name. Lists keep the order of the command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reply {
     CreateTopics(Vec<TopicResult<CreatedTopic>>),
     DeleteTopics(Vec<Result<DeletedTopic, (TopicRef, ApiError)>>),
     CreatePartitions(Vec<TopicResult<String>>),
     AlterConfigs(Vec<(ConfigResource, Result<(), ApiError>)>),
-    /// Sorted by topic and partition. Without a list of partitions in the command, those that needed no election are
-    /// left out.
+    /// Sorted by topic and partition. If the command listed no partitions, omits those that needed no election.
     ElectLeaders(BTreeMap<PartitionKey, Result<(), ApiError>>),
     AlterPartitionReassignments(Vec<(PartitionKey, Result<(), ApiError>)>),
-    /// `Err` if nothing was changed, with the first reason.
+    /// `Err` holds the first failure and means that nothing changed.
     UpdateFeatures(Result<(), ApiError>),
     AllocateProducerIds(Result<ProducerIdBlock, ApiError>),
     RegisterBroker(Result<Registered, ApiError>),
@@ -306,16 +305,16 @@ pub enum Reply {
     AssignReplicasToDirs(Result<PerPartition<()>, ApiError>),
     RegisterController(Result<(), ApiError>),
     CreateAcls(Vec<Result<(), ApiError>>),
-    /// What each filter removed.
+    /// The ACLs that each filter deleted.
     DeleteAcls(Vec<Result<Vec<Acl>, ApiError>>),
-    /// One entry for each user that the command names, sorted.
+    /// One entry per user in the command, sorted.
     AlterScram(Vec<(String, Result<(), ApiError>)>),
     AlterClientQuotas(Vec<Result<(), ApiError>>),
-    /// The token as it is now; one that was removed as it ended.
+    /// The token's new state, or its final state if it was removed.
     DelegationToken(Result<DelegationToken, ApiError>),
-    /// The number of the revision that is new; 0 where none is.
+    /// The number of the new revision, or 0 if the command created none.
     Configuration(Result<i32, ApiError>),
-    /// The id of the operation; 0 where none was needed.
+    /// The operation id, or 0 if no operation was needed.
     Operation(Result<i64, ApiError>),
 }
 
@@ -338,6 +337,6 @@ pub struct HeartbeatState {
 }
 
 impl Command {
-    /// Changes nothing. Its reply arrives once the local image has everything that was committed before it.
+    /// A no-op. Its reply arrives once the local image includes everything committed before it.
     pub const BARRIER: Command = Command::CreateTopics { topics: Vec::new(), validate_only: true };
 }

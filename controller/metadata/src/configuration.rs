@@ -1,5 +1,5 @@
-//! Configurations: broker settings for a whole cluster, under a name, in numbered revisions that never change. One of them
-//! is in force at most; what puts it there is an operation (`operation.rs`).
+//! Named configurations: cluster-wide broker settings in numbered, immutable revisions. At most one revision is applied
+//! at a time, and an [operation](crate::operation) rolls it out.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,11 +11,11 @@ use crate::features::{CONFIGURATIONS, MILLRACE_VERSION};
 use crate::ids::NodeId;
 use crate::image::{ConfigMap, Image};
 
-/// Names one revision; written `orders:3`.
+/// Identifies a revision. Displayed as `orders:3`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RevisionId {
     pub configuration: String,
-    /// From 1 on.
+    /// Starts at 1.
     pub number: i32,
 }
 
@@ -25,50 +25,50 @@ impl fmt::Display for RevisionId {
     }
 }
 
-/// The id as text; `no configuration` where there is none.
+/// Formats an optional id; `None` is `no configuration`.
 pub fn shown(id: Option<&RevisionId>) -> String {
     id.map_or_else(|| "no configuration".to_owned(), RevisionId::to_string)
 }
 
-/// What a revision says.
+/// The content of a revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Revision {
-    /// In ms since 1970.
+    /// In ms since the Unix epoch.
     pub created_ms: i64,
     pub description: String,
-    /// In the format of `server.properties`, as it was given.
+    /// The submitted text, in `server.properties` format.
     pub properties: String,
 }
 
-/// A revision with its id, as a fact.
+/// The metadata record that adds a revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewRevision {
     pub id: RevisionId,
     pub revision: Revision,
 }
 
-/// The revision in force.
+/// The currently applied revision.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Applied {
     pub now: Option<RevisionId>,
-    /// The one before, to go back to.
+    /// The previous revision, which a rollback restores.
     pub before: Option<RevisionId>,
-    /// What was set for all brokers where the values of the revision stand now; `None` where nothing was.
+    /// The cluster-wide values that this revision overwrote; `None` for a key that was unset.
     pub covered: BTreeMap<String, Option<String>>,
 }
 
-/// What a broker says of the revision that it shall run.
+/// A broker's report on its target revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RevisionReport {
     pub broker: NodeId,
-    /// Of the incarnation that says it.
+    /// The epoch of the reporting incarnation.
     pub broker_epoch: i64,
     pub runs: Option<RevisionId>,
-    /// What it did not take, and why; `None` in it is no configuration.
+    /// The revision that the broker rejected (`None` for no configuration), and why.
     pub refused: Option<(Option<RevisionId>, String)>,
 }
 
-/// Everything about configurations.
+/// All named configurations, the applied revision and the brokers' reports.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Configurations {
     named: BTreeMap<String, BTreeMap<i32, Arc<Revision>>>,
@@ -77,7 +77,7 @@ pub struct Configurations {
 }
 
 impl Configurations {
-    /// All configurations with their revisions, sorted; none is without a revision.
+    /// All configurations, sorted. Each has at least one revision.
     pub fn iter(&self) -> impl Iterator<Item = (&String, &BTreeMap<i32, Arc<Revision>>)> {
         self.named.iter()
     }
@@ -90,7 +90,6 @@ impl Configurations {
         self.named.is_empty()
     }
 
-    /// The revisions of a configuration.
     pub fn revisions(&self, name: &str) -> Option<&BTreeMap<i32, Arc<Revision>>> {
         self.named.get(name)
     }
@@ -103,12 +102,12 @@ impl Configurations {
         &self.applied
     }
 
-    /// What the broker last said.
+    /// The broker's latest report.
     pub fn report(&self, broker: NodeId) -> Option<&Arc<RevisionReport>> {
         self.reports.get(&broker)
     }
 
-    /// What each broker last said, sorted.
+    /// The latest report of each broker, sorted by broker id.
     pub fn reports(&self) -> impl Iterator<Item = &Arc<RevisionReport>> {
         self.reports.values()
     }
@@ -134,15 +133,15 @@ impl Configurations {
         self.reports.remove(&broker);
     }
 
-    /// Settings of a revision that brokers take while they run; none of a revision that is not there.
+    /// The dynamic settings of a revision. Empty if the revision does not exist.
     fn live(&self, id: Option<&RevisionId>) -> ConfigMap {
         let revision = id.and_then(|id| self.revision(id));
         revision.map(|r| revision::parts(&r.properties).live).unwrap_or_default()
     }
 
-    /// What shall be set for all brokers when this revision takes the place of the one in force, and what its values
-    /// cover then. `now` is what is set. Values that somebody changed since the revision in force was applied are not
-    /// its own any more, and stay.
+    /// Returns the cluster-wide dynamic config after revision `to` replaces the applied one, and the values that `to`
+    /// overwrites. `now` is the current config. Values that a user changed after the applied revision set them no
+    /// longer belong to it, and are not restored.
     pub fn cluster_values(
         &self,
         now: &ConfigMap,
@@ -168,7 +167,7 @@ impl Configurations {
 }
 
 impl Image {
-    /// The revision that the broker shall run: the one in force, or another one while an operation changes it.
+    /// The broker's target revision: the applied one, unless an operation is rolling out another.
     pub fn revision_for(&self, broker: NodeId) -> Option<&RevisionId> {
         match self.operations().open().and_then(|operation| operation.gives(broker)) {
             Some(to) => to.as_ref(),
@@ -191,16 +190,16 @@ pub fn supported(image: &Image) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorCode::UnsupportedVersion, why))
 }
 
-/// What somebody wants of a configuration.
+/// A request that concerns a named configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConfigurationCommand {
-    /// A new configuration with its first revision.
+    /// Creates a configuration with its first revision.
     Create { name: String, description: String, properties: String },
-    /// The next revision.
+    /// Adds the next revision.
     Revise { name: String, description: String, properties: String },
-    /// Takes the configuration away with all revisions.
+    /// Deletes the configuration and all its revisions.
     Delete { name: String },
-    /// A broker's own.
+    /// Sent by brokers.
     Report(RevisionReport),
 }
 
@@ -226,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_revision_covers_comes_back_with_it() {
+    fn overwritten_values_are_restored() {
         let mut all = with(&["log.retention.ms=5\nmessage.max.bytes=9", "message.max.bytes=8"]);
         let first = map(&[("log.retention.ms", "7")]);
         let (second, covered) = all.cluster_values(&first, Some(&id(1)));
@@ -239,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn what_somebody_changed_since_is_not_the_revisions_any_more() {
+    fn values_changed_after_the_rollout_are_kept() {
         let mut all = with(&["log.retention.ms=5"]);
         let (_, covered) = all.cluster_values(&map(&[]), Some(&id(1)));
         all.apply(&Applied { now: Some(id(1)), before: None, covered });

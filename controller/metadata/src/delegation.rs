@@ -1,5 +1,5 @@
-//! Delegation tokens as facts (KIP-48, KIP-900, `DelegationTokenRecord`): who may log in as whom until when. What proves a
-//! token is computed from its id and the brokers' secret key, and is kept nowhere.
+//! Delegation tokens (KIP-48, KIP-900, `DelegationTokenRecord`). A token's HMAC is computed from its id and the
+//! brokers' secret key, and is never stored.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,47 +9,47 @@ use crate::features::{DELEGATION_TOKENS, MILLRACE_VERSION};
 use crate::ids::TokenId;
 use crate::image::Image;
 
-/// A token. Principals are written `User:alice`, times are in ms since 1970.
+/// Principals have the form `User:alice`. Times are in ms since the Unix epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DelegationToken {
     pub id: TokenId,
-    /// Who its bearer is.
+    /// The principal that the token authenticates as.
     pub owner: String,
-    /// Who asked for it.
+    /// The principal that requested the token.
     pub requester: String,
-    /// Who may renew it, besides the owner.
+    /// Principals other than the owner that may renew the token.
     pub renewers: Vec<String>,
     pub issued_ms: i64,
-    /// Up to when it can be renewed.
+    /// Renewals cannot extend the token beyond this time.
     pub max_ms: i64,
     pub expires_ms: i64,
 }
 
-/// All tokens of a cluster, those that expired since they were last looked through too.
+/// All tokens of a cluster, including expired ones that have not been removed yet.
 pub type DelegationTokens = BTreeMap<TokenId, Arc<DelegationToken>>;
 
 impl DelegationToken {
-    /// Whether nobody can log in with it any more.
     pub fn is_expired(&self, now_ms: i64) -> bool {
         self.max_ms < now_ms || self.expires_ms < now_ms
     }
 
-    /// Whether the principal may renew it and let it expire (`DelegationTokenControlManager.allowedToRenew`): not who
-    /// asked for it on behalf of another.
+    /// Whether the principal may renew or expire the token (`DelegationTokenControlManager.allowedToRenew`). Having
+    /// requested it on behalf of another user is not enough.
     pub fn is_kept_by(&self, principal: &str) -> bool {
         self.owner == principal || self.renewers.iter().any(|renewer| renewer == principal)
     }
 
-    /// Whether the token is the principal's in some way (`TokenInformation.ownerOrRenewer`).
+    /// Whether the principal is the token's owner, requester or one of its renewers
+    /// (`TokenInformation.ownerOrRenewer`).
     pub fn concerns(&self, principal: &str) -> bool {
         self.requester == principal || self.is_kept_by(principal)
     }
 }
 
-/// What somebody wants of a token.
+/// A request to create, renew or expire a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TokenCommand {
-    /// Who wants it.
+    /// The authenticated principal.
     pub requester: String,
     pub wish: TokenWish,
 }
@@ -57,11 +57,11 @@ pub struct TokenCommand {
 /// See [`TokenCommand`]. Periods are in ms.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TokenWish {
-    /// `max_lifetime_ms` of 0 or less: as long as the cluster allows.
+    /// A `max_lifetime_ms` of 0 or less selects the cluster's maximum.
     Create { owner: String, renewers: Vec<String>, max_lifetime_ms: i64 },
-    /// A period of 0 or less: the cluster's.
+    /// A period of 0 or less selects the cluster's default.
     Renew { id: TokenId, period_ms: i64 },
-    /// A period below 0 removes the token.
+    /// A negative period removes the token.
     Expire { id: TokenId, period_ms: i64 },
 }
 

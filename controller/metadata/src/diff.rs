@@ -1,5 +1,4 @@
-//! What differs between two images, found by comparing pointers: unchanged topics are shared, so the cost is one
-//! step per topic and not per partition.
+//! Compares two images by pointer. Unchanged topics are shared, so the cost is one step per topic, not per partition.
 
 use std::sync::Arc;
 
@@ -10,7 +9,7 @@ use crate::image::{Image, TopicImage};
 #[derive(Debug, Default)]
 pub struct TopicsDiff {
     pub created: Vec<Arc<TopicImage>>,
-    /// Same id, other partitions: as it was and as it is.
+    /// Topics whose partitions changed: the old and the new version.
     pub changed: Vec<(Arc<TopicImage>, Arc<TopicImage>)>,
     pub removed: Vec<TopicId>,
 }

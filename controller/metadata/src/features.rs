@@ -1,82 +1,80 @@
-//! Features: named, numbered behaviours that a cluster switches on as a whole once every node knows them (KIP-584).
+//! Feature versioning (KIP-584): a cluster finalizes a feature level once every node supports it.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::record::{FeatureRange, Nodes, Record};
 
-/// A feature that this software knows.
+/// A feature that this version supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Feature {
     pub name: &'static str,
-    /// Levels that this software can run at; level 0 means that the feature is off.
+    /// The range of supported levels. Level 0 disables the feature.
     pub min: i16,
     pub max: i16,
-    /// Level of a new cluster.
+    /// The level of a new cluster.
     pub default: i16,
 }
 
-/// Kafka's feature of this name says which records and requests a cluster uses; clients and tools expect it.
+/// Kafka's feature for the records and requests that a cluster uses. Clients and tools expect it.
 pub const METADATA_VERSION: &str = "metadata.version";
 /// Eligible leader replicas (KIP-966).
 pub const ELIGIBLE_LEADER_REPLICAS: &str = "eligible.leader.replicas.version";
 
-/// Records and calls of Millrace's own, beyond what a level of Kafka's `metadata.version` stands for: Kafka's numbers
-/// keep their meaning, and its tools their names for them.
+/// Gates Millrace's own records and RPCs. It is separate from `metadata.version` so that Kafka's levels keep their
+/// meaning and their names in Kafka's tools.
 pub const MILLRACE_VERSION: &str = "millrace.version";
-/// Level of [`MILLRACE_VERSION`] from which controllers are registered.
+/// The [`MILLRACE_VERSION`] level that adds controller registration.
 pub const CONTROLLERS_REGISTERED: i16 = 1;
-/// Level of [`MILLRACE_VERSION`] from which there are access rules.
+/// The [`MILLRACE_VERSION`] level that adds ACLs.
 pub const ACCESS_RULES: i16 = 2;
-/// Level of [`MILLRACE_VERSION`] from which there are users with passwords, and client quotas.
+/// The [`MILLRACE_VERSION`] level that adds SCRAM users and client quotas.
 pub const USERS_AND_QUOTAS: i16 = 3;
-/// Level of [`MILLRACE_VERSION`] from which there are delegation tokens.
+/// The [`MILLRACE_VERSION`] level that adds delegation tokens.
 pub const DELEGATION_TOKENS: i16 = 4;
-/// Level of [`MILLRACE_VERSION`] from which there are configurations and operations.
+/// The [`MILLRACE_VERSION`] level that adds named configurations and operations.
 pub const CONFIGURATIONS: i16 = 5;
 
-/// Every feature, sorted by name. Kafka 4.3 calls metadata level 30 4.3-IV0, and level 7 3.3-IV3, the oldest one
-/// that a Kafka 4 cluster can run at.
+/// Every feature, sorted by name. Metadata level 30 is Kafka's 4.3-IV0. Level 7 is 3.3-IV3, the oldest that a Kafka 4
+/// cluster supports.
 pub const TABLE: &[Feature] = &[
     Feature { name: ELIGIBLE_LEADER_REPLICAS, min: 0, max: 1, default: 1 },
     Feature { name: METADATA_VERSION, min: 7, max: 30, default: 30 },
     Feature { name: MILLRACE_VERSION, min: 0, max: CONFIGURATIONS, default: CONFIGURATIONS },
 ];
 
-/// What a controller knows that does not say it: the software before controllers said so.
+/// The features assumed for a controller whose version is too old to report them.
 pub const UNSAID: &[Feature] = &[
     Feature { name: ELIGIBLE_LEADER_REPLICAS, min: 0, max: 1, default: 1 },
     Feature { name: METADATA_VERSION, min: 7, max: 30, default: 30 },
 ];
 
-/// The feature of this name.
 pub fn find<'a>(table: &'a [Feature], name: &str) -> Option<&'a Feature> {
     table.iter().find(|f| f.name == name)
 }
 
-/// The levels of these features, as a node tells others.
+/// The supported ranges in the form that a node advertises.
 pub fn ranges(table: &[Feature]) -> Vec<FeatureRange> {
     table.iter().map(|f| FeatureRange { name: f.name.to_owned(), min: f.min, max: f.max }).collect()
 }
 
-/// A level that a cluster runs at.
+/// A finalized level that this version does not know.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TooNew {
     pub name: String,
     pub level: i16,
-    /// The highest level that this software knows; 0 if it does not know the feature.
+    /// The highest level that this version knows, or 0 if it does not know the feature.
     pub known: i16,
 }
 
-/// The first of these levels that software with this table does not know: its records cannot be trusted to be
-/// understood here.
+/// Returns the first level that exceeds `table`. A node with that table may misread the level's records.
 pub fn too_new<'a>(table: &[Feature], levels: impl IntoIterator<Item = (&'a String, &'a i16)>) -> Option<TooNew> {
     let known = |name: &str| find(table, name).map_or(0, |f| f.max);
     let beyond = levels.into_iter().find(|(name, level)| **level > known(name));
     beyond.map(|(name, level)| TooNew { name: name.clone(), level: *level, known: known(name) })
 }
 
-/// Why a node cannot take part: the cluster runs the feature at a level that it does not support.
+/// A finalized level that a node does not support, which prevents it from joining.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unsupported {
     pub name: String,
@@ -92,12 +90,12 @@ impl fmt::Display for Unsupported {
     }
 }
 
-/// The levels of the feature that a node supports which told this; 0 alone if it does not know the feature.
+/// The range that a node advertised for a feature, or `(0, 0)` if it does not know the feature.
 pub fn range_of(ranges: &[FeatureRange], name: &str) -> (i16, i16) {
     ranges.iter().find(|f| f.name == name).map_or((0, 0), |f| (f.min, f.max))
 }
 
-/// The first of the cluster's levels that a node with these ranges does not support.
+/// Returns the first finalized level outside a node's ranges.
 pub fn unsupported(levels: &BTreeMap<String, i16>, ranges: &[FeatureRange]) -> Option<Unsupported> {
     levels.iter().find_map(|(name, level)| {
         let (min, max) = range_of(ranges, name);
@@ -106,8 +104,8 @@ pub fn unsupported(levels: &BTreeMap<String, i16>, ranges: &[FeatureRange]) -> O
     })
 }
 
-/// Feature and level that a cluster must have before this record may be written. A kind of record, or a field of one,
-/// that is added gets its row here: older software would not understand it, or drop it.
+/// The feature level that must be finalized before this record is written. Every new record type or field needs an arm
+/// here, because an older version would reject the type or drop the field.
 pub fn needed(record: &Record) -> Option<(&'static str, i16)> {
     let some = |nodes: &Option<Nodes>| nodes.as_ref().is_some_and(|nodes| !nodes.is_empty());
     match record {
@@ -146,8 +144,8 @@ pub fn needed(record: &Record) -> Option<(&'static str, i16)> {
     }
 }
 
-/// Feature and level that a cluster with these levels would have to have for these records, which follow on each
-/// other: a level that one of them sets counts for those behind it.
+/// Returns the first feature level that a sequence of records requires and the cluster lacks. A level that one record
+/// sets applies to the records after it.
 pub fn too_early<'a>(
     levels: &BTreeMap<String, i16>,
     records: impl IntoIterator<Item = &'a Record>,
@@ -173,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn levels_of_newer_software_are_found() {
+    fn levels_of_newer_versions_are_detected() {
         let own: BTreeMap<String, i16> = TABLE.iter().map(|f| (f.name.to_owned(), f.max)).collect();
         assert_eq!(too_new(TABLE, &own), None);
         let newer = too_new(TABLE, &levels(&[(METADATA_VERSION, 31)]));
@@ -183,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_support_a_level_is_found() {
+    fn unsupported_levels_are_detected() {
         let running = levels(&[(METADATA_VERSION, 30), (MILLRACE_VERSION, 1)]);
         assert_eq!(unsupported(&running, &ranges(TABLE)), None);
         let found = unsupported(&running, &ranges(UNSAID)).unwrap();
@@ -193,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_comes_only_after_its_level() {
+    fn records_require_their_feature_level() {
         let me = ControllerRegistration { id: 1, dir: DirId([1; 16]), features: vec![] };
         let new = Record::RegisterController(Box::new(me));
         let raise = |level| Record::FeatureLevel { name: MILLRACE_VERSION.to_owned(), level };

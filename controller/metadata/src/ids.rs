@@ -1,15 +1,15 @@
-//! Identifiers of the cluster's things.
+//! Identifiers of nodes, topics, log directories, broker incarnations and delegation tokens.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// Kafka's `broker.id` / `node.id`; −1 stands for "none" where a leader may be missing.
+/// Kafka's `broker.id` or `node.id`.
 pub type NodeId = i32;
 
-/// No node: the leader of a partition that has none.
+/// The leader id of a partition without a leader.
 pub const NO_NODE: NodeId = -1;
 
-/// A text that is not an id.
+/// A string that does not parse as an id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("an id has 22 characters of the URL-safe base64 alphabet, not {0:?}")]
 pub struct BadId(pub String);
@@ -21,16 +21,16 @@ macro_rules! id {
         pub struct $name(pub [u8; 16]);
 
         impl $name {
-            /// All zero: stands for "none" on the wire.
+            /// Means "no id" on the wire.
             pub const ZERO: $name = $name([0; 16]);
 
             pub fn is_zero(&self) -> bool {
                 *self == Self::ZERO
             }
 
-            /// A version 4 UUID made of the given random bytes. The version bits keep it clear of the ids that
-            /// Kafka reserves (upper half zero); the top bit is cleared so that the text never starts with `-`,
-            /// which command-line tools would take for an option.
+            /// Builds a version 4 UUID from random bytes. The version bits avoid Kafka's reserved ids, whose upper half
+            /// is zero. The top bit is cleared so that the text never starts with `-`, which command-line tools would
+            /// parse as an option.
             pub fn from_random(mut bytes: [u8; 16]) -> $name {
                 bytes[0] &= 0x7f;
                 bytes[6] = (bytes[6] & 0x0f) | 0x40;
@@ -67,7 +67,7 @@ macro_rules! id {
 }
 
 id! {
-    /// A topic's incarnation (KIP-516): a topic that is deleted and created again gets a new one.
+    /// A topic id (KIP-516). A topic that is deleted and recreated gets a new one.
     TopicId
 }
 id! {
@@ -75,7 +75,7 @@ id! {
     DirId
 }
 id! {
-    /// One run of a broker process: a new one after each start.
+    /// Identifies one run of a broker process.
     IncarnationId
 }
 id! {
@@ -84,14 +84,14 @@ id! {
 }
 
 impl DirId {
-    /// The replica's directory is not chosen yet (KIP-858).
+    /// The replica is not assigned to a directory yet (KIP-858).
     pub const UNASSIGNED: DirId = DirId::ZERO;
-    /// The replica's directory is gone (KIP-858).
+    /// The replica's directory is lost (KIP-858).
     pub const LOST: DirId = DirId([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 }
 
 const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-/// Characters of 16 bytes in base64 without padding.
+/// The length of 16 bytes in unpadded base64.
 const TEXT_LEN: usize = 22;
 
 fn encode(bytes: &[u8; 16]) -> String {
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn known_text() {
-        // What Kafka's Uuid.toString prints for these halves.
+        // The output of Kafka's `Uuid.toString` for these values.
         assert_eq!(TopicId::ZERO.to_string(), "AAAAAAAAAAAAAAAAAAAAAA");
         assert_eq!(DirId::LOST.to_string(), "AAAAAAAAAAAAAAAAAAAAAQ");
         let all = TopicId([0xff; 16]);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_other_text() {
+    fn rejects_malformed_text() {
         for text in ["", "AAAA", "AAAAAAAAAAAAAAAAAAAAAB", "AAAAAAAAAAAAAAAAAAAAA=", "AAAAAAAAAAAAAAAAAAAAAAA"] {
             assert!(text.parse::<TopicId>().is_err(), "{text}");
         }

@@ -1,5 +1,5 @@
-//! The image: everything the records say, as of one Raft index. Immutable for its readers and cheap to clone; a clone
-//! shares all that does not change.
+//! The metadata image: the result of applying all records up to one Raft index. It is immutable for readers and cheap
+//! to clone, because clones share everything that does not change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -24,25 +24,25 @@ use crate::scram::ScramUsers;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerImage {
     pub id: NodeId,
-    /// Grows with every incarnation of any broker.
+    /// Increases with every new incarnation of any broker.
     pub epoch: i64,
     pub incarnation: IncarnationId,
     pub endpoints: Vec<Endpoint>,
     pub rack: Option<String>,
-    /// Fenced brokers lead nothing and are in no in-sync set.
+    /// A fenced broker leads no partition and is in no ISR.
     pub fenced: bool,
     pub in_controlled_shutdown: bool,
-    /// Directories that are online.
+    /// The log directories that are online.
     pub dirs: Vec<DirId>,
     pub features: Vec<FeatureRange>,
-    /// Raft index of its registration: the broker knows itself registered once it has applied that much.
+    /// The Raft index of the registration. The broker has caught up once it has applied this index.
     pub registered_at: u64,
-    /// Raft index at which its controlled shutdown began and its partitions were handed over; 0 if it did not.
+    /// The Raft index at which controlled shutdown began and moved its leaderships away, or 0.
     pub shutdown_at: u64,
 }
 
 impl BrokerImage {
-    /// May lead partitions and be in sync.
+    /// Whether the broker may lead partitions and join an ISR.
     pub fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
     }
@@ -55,19 +55,19 @@ impl BrokerImage {
 /// A partition's replicas and their roles.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionImage {
-    /// The first one is the preferred leader.
+    /// The first replica is the preferred leader.
     pub replicas: Nodes,
     /// Parallel to `replicas`.
     pub dirs: Dirs,
     pub isr: Nodes,
-    /// Out of sync, but known to hold everything committed (KIP-966).
+    /// Eligible leader replicas: outside the ISR, but known to have all committed records (KIP-966).
     pub elr: Nodes,
-    /// Whom to turn to when ISR and ELR are both lost.
+    /// The election candidate if both ISR and ELR are empty.
     pub last_known_elr: Nodes,
-    /// Replicas that a reassignment adds, and takes away.
+    /// The replicas that a reassignment adds and removes.
     pub adding: Nodes,
     pub removing: Nodes,
-    /// −1 if there is none.
+    /// −1 if the partition has no leader.
     pub leader: NodeId,
     pub leader_epoch: i32,
     pub partition_epoch: i32,
@@ -77,7 +77,7 @@ pub struct PartitionImage {
 }
 
 impl PartitionImage {
-    /// A new partition whose replicas are all in sync, led by the first one.
+    /// A new partition with all replicas in the ISR and the first as leader.
     pub fn new(replicas: &[NodeId], dirs: &[DirId]) -> PartitionImage {
         PartitionImage {
             replicas: Nodes::from_slice(replicas),
@@ -96,13 +96,14 @@ impl PartitionImage {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
-    /// The directory of the replica on this node.
+    /// The log directory of the replica on `node`.
     pub fn dir_of(&self, node: NodeId) -> Option<DirId> {
         let at = self.replicas.iter().position(|r| *r == node)?;
         self.dirs.get(at).copied()
     }
 
-    /// No later leader epoch began with an unclean election, so every leader has what was committed from this one on.
+    /// The latest leader epoch that may have begun with an unclean election. Every later leader has all records
+    /// committed since.
     pub fn unclean_epoch(&self) -> i32 {
         self.leader_epoch.wrapping_sub(self.clean_epochs.into())
     }
@@ -112,7 +113,7 @@ impl PartitionImage {
         self.isr.iter().chain(&self.elr).any(|replica| *replica != node)
     }
 
-    /// The partition after this change; see [`PartitionDelta`] for the epochs.
+    /// Applies a change. [`PartitionDelta`] describes its effect on the epochs.
     pub fn change(&mut self, delta: &PartitionDelta) {
         let set = |field: &mut Nodes, value: &Option<Nodes>| {
             if let Some(value) = value {
@@ -140,7 +141,7 @@ impl PartitionImage {
     }
 }
 
-/// A topic with its partitions; a partition's index is its place.
+/// A topic and its partitions, ordered by partition index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicImage {
     pub name: Arc<str>,
@@ -154,10 +155,8 @@ impl TopicImage {
     }
 }
 
-/// Key to value, sorted.
 pub type ConfigMap = BTreeMap<String, String>;
 
-/// Access rules, sorted.
 pub type AclSet = BTreeSet<Arc<Acl>>;
 
 /// The cluster as of one Raft index. All iteration is sorted.
@@ -168,12 +167,12 @@ pub struct Image {
     pub term: u64,
     /// Empty until the first record.
     pub cluster_id: Arc<str>,
-    /// Finalised feature levels.
+    /// Finalized feature levels.
     pub features: BTreeMap<String, i16>,
-    /// Raft index at which a feature last changed: what clients know as the finalised features' epoch.
+    /// The Raft index of the last feature change. Clients see it as the finalized features epoch.
     pub features_index: u64,
     pub next_producer_id: i64,
-    /// The largest epoch that any broker ever had.
+    /// The highest broker epoch ever assigned.
     pub last_broker_epoch: i64,
     brokers: BTreeMap<NodeId, Arc<BrokerImage>>,
     controllers: BTreeMap<NodeId, Arc<ControllerRegistration>>,
@@ -192,7 +191,7 @@ pub struct Image {
 }
 
 impl Image {
-    /// Nothing yet, as of this index and term: what a snapshot's records are applied to.
+    /// An empty image at this index and term, ready for a snapshot's records.
     pub fn at(index: u64, term: u64) -> Image {
         Image { index, term, ..Image::default() }
     }
@@ -253,27 +252,26 @@ impl Image {
         self.brokers.values()
     }
 
-    /// Brokers that are not fenced, sorted by id.
+    /// Unfenced brokers, sorted by id.
     pub fn live_brokers(&self) -> impl Iterator<Item = &Arc<BrokerImage>> {
         self.brokers.values().filter(|b| !b.fenced)
     }
 
-    /// What the controller with this id told when it registered.
     pub fn controller(&self, id: NodeId) -> Option<&Arc<ControllerRegistration>> {
         self.controllers.get(&id)
     }
 
-    /// All controllers that registered, sorted by id.
+    /// All registered controllers, sorted by id.
     pub fn controllers(&self) -> impl Iterator<Item = &Arc<ControllerRegistration>> {
         self.controllers.values()
     }
 
-    /// The level that the feature is finalised at; 0 if it is off.
+    /// The finalized level of the feature, or 0 if it is disabled.
     pub fn level(&self, feature: &str) -> i16 {
         self.features.get(feature).copied().unwrap_or(0)
     }
 
-    /// What was set for the resource; nothing of its defaults.
+    /// The resource's overrides, without defaults.
     pub fn config(&self, resource: &ConfigResource) -> Option<&Arc<ConfigMap>> {
         self.configs.get(resource)
     }
@@ -292,47 +290,46 @@ impl Image {
         self.config(&ConfigResource::new(ResourceKind::Broker, ""))
     }
 
-    /// Resources that have a configuration, sorted.
+    /// All resources with overrides, sorted.
     pub fn configs(&self) -> impl Iterator<Item = (&ConfigResource, &Arc<ConfigMap>)> {
         self.configs.iter()
     }
 
-    /// The access rules. Images between which none was added or removed share one set.
+    /// Images share one set until an ACL is added or removed.
     pub fn acls(&self) -> &Arc<AclSet> {
         &self.acls
     }
 
-    /// SCRAM users.
     pub fn scram(&self) -> &ScramUsers {
         &self.scram
     }
 
-    /// What clients may use. Images between which no quota changed share one map.
+    /// Images share one map until a client quota changes.
     pub fn quotas(&self) -> &Arc<Quotas> {
         &self.quotas
     }
 
-    /// Delegation tokens. Images between which none changed share one map.
+    /// Images share one map until a token changes.
     pub fn delegation_tokens(&self) -> &Arc<DelegationTokens> {
         &self.tokens
     }
 
-    /// Configurations. Images between which none changed share them.
+    /// Images share this value until a named configuration changes.
     pub fn configurations(&self) -> &Arc<Configurations> {
         &self.configurations
     }
 
-    /// Operations. Images between which none changed share them.
+    /// Images share this value until an operation changes.
     pub fn operations(&self) -> &Arc<Operations> {
         &self.operations
     }
 
-    /// Where no new replicas come, sorted.
+    /// The brokers and log directories that receive no new replicas, sorted.
     pub fn drained(&self) -> &BTreeSet<Holder> {
         &self.drained
     }
 
-    /// Takes one fact in. Total: a record that refers to something unknown changes nothing.
+    /// Applies one record. This cannot fail: a record that refers to an unknown entity changes nothing.
     pub fn apply(&mut self, record: &Record) {
         match record {
             Record::ClusterId { id } => self.cluster_id = Arc::from(id.as_str()),

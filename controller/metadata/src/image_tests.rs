@@ -1,4 +1,4 @@
-//! The image takes facts in, shares what does not change, and forgets nothing.
+//! Tests of record application, structural sharing and image diffs.
 
 use std::sync::Arc;
 
@@ -21,9 +21,9 @@ fn config(topic: &str, value: Option<&str>) -> Record {
 
 #[test]
 fn a_partition_and_its_records_are_small() {
-    // Three replicas lie within the value itself; their directories beyond the first take 16 bytes each.
+    // Up to three replicas are stored inline. Each directory after the first takes 16 bytes.
     assert!(size_of::<PartitionImage>() <= 136, "{}", size_of::<PartitionImage>());
-    // A restart of a broker changes each of its partitions twice, and those records stay in memory for followers.
+    // A broker restart changes each of its partitions twice, and those records stay in memory for followers.
     assert!(size_of::<PartitionDelta>() <= 128, "{}", size_of::<PartitionDelta>());
     assert!(size_of::<Record>() <= 48, "{}", size_of::<Record>());
 }
@@ -47,7 +47,7 @@ fn topics_by_name_and_by_id() {
 }
 
 #[test]
-fn changes_count_epochs() {
+fn changes_bump_epochs() {
     let mut image = Image::default();
     topic(&mut image, "a", 1, 1);
     let mut change = |delta| {
@@ -62,7 +62,7 @@ fn changes_count_epochs() {
 }
 
 #[test]
-fn facts_about_nothing_change_nothing() {
+fn records_for_unknown_entities_are_ignored() {
     let mut image = Image::at(3, 1);
     topic(&mut image, "a", 1, 1);
     let gone = TopicId([9; 16]);
@@ -89,7 +89,7 @@ fn facts_about_nothing_change_nothing() {
 }
 
 #[test]
-fn a_change_for_another_epoch_of_a_broker_is_ignored() {
+fn broker_change_with_another_epoch_is_ignored() {
     let mut image = Image::at(8, 1);
     let registration = Box::new(BrokerRegistration {
         id: 1,
@@ -123,7 +123,7 @@ fn a_change_for_another_epoch_of_a_broker_is_ignored() {
 }
 
 #[test]
-fn clones_share_what_does_not_change() {
+fn clones_share_unchanged_topics() {
     let mut image = Image::default();
     topic(&mut image, "a", 1, 1);
     topic(&mut image, "b", 2, 1);
@@ -163,7 +163,7 @@ fn take(image: &mut Image, step: &Step) {
 
 proptest! {
     #[test]
-    fn a_diff_names_every_topic_that_differs(
+    fn diff_lists_every_changed_topic(
         first in prop::collection::vec(step(), 0..20),
         second in prop::collection::vec(step(), 0..20),
     ) {

@@ -1,4 +1,4 @@
-//! The words and the agreed facts of a cluster. See `README.md`.
+//! Cluster metadata: ids, error codes, settings, metadata records and the image. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod acl;

@@ -1,58 +1,58 @@
-//! Named bounds of the cluster's metadata. Where Kafka has the same bound, its value is used.
+//! Limits on cluster metadata. A limit that Kafka also has uses Kafka's value.
 
 /// Characters of a topic name (`clients/…/common/internals/Topic.java`).
 pub const TOPIC_NAME_MAX: usize = 249;
 /// Partitions that one request may create (`ReplicationControlManager.MAX_PARTITIONS_PER_BATCH`).
 pub const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
-/// Records of one decision, and so of one Raft entry (`QuorumController.MAX_RECORDS_PER_USER_OP`). Creating the
-/// partitions above makes some records more.
+/// Records per decision, and therefore per Raft entry (`QuorumController.MAX_RECORDS_PER_USER_OP`). It exceeds
+/// [`PARTITIONS_PER_REQUEST_MAX`] because creating partitions also writes other records.
 pub const RECORDS_PER_DECISION_MAX: usize = 12_000;
-/// Access rules that one request may create or delete.
+/// ACLs that one request may create or delete.
 pub const ACLS_PER_REQUEST_MAX: usize = 10_000;
-/// Access rules of a cluster. Every broker holds them all.
+/// ACLs per cluster. Every broker keeps all of them in memory.
 pub const ACLS_MAX: usize = 200_000;
 /// SCRAM credentials that one request may set or delete.
 pub const SCRAM_PER_REQUEST_MAX: usize = 10_000;
-/// SCRAM users of a cluster. Every broker holds them all.
+/// SCRAM users per cluster. Every broker keeps all of them in memory.
 pub const SCRAM_USERS_MAX: usize = 100_000;
-/// Bytes of the name of a SCRAM user, and of the salt of a credential: whoever logs in sends the one and gets the other.
+/// Bytes of a SCRAM user name or salt. An authenticating client sends the name and receives the salt.
 pub const SCRAM_TEXT_MAX: usize = 1024;
-/// Entities of a cluster that have client quotas. Every broker holds them all.
+/// Entities with client quotas per cluster. Every broker keeps all of them in memory.
 pub const QUOTAS_MAX: usize = 100_000;
-/// Delegation tokens of a cluster. Every broker holds them all.
+/// Delegation tokens per cluster. Every broker keeps all of them in memory.
 pub const DELEGATION_TOKENS_MAX: usize = 100_000;
-/// Delegation tokens that one principal may have asked for: nobody needs a right to have some, and one user must not
-/// take them from the others.
+/// Delegation tokens per requester. Creating a token needs no ACL, so one user could otherwise exhaust the cluster's
+/// limit.
 pub const DELEGATION_TOKENS_PER_REQUESTER_MAX: usize = 10_000;
-/// Bytes of all principals that a delegation token names.
+/// Total bytes of the principals in one delegation token.
 pub const DELEGATION_TOKEN_TEXT_MAX: usize = 4096;
-/// Configurations of a cluster (Amazon MSK: 100 for an account).
+/// Named configurations per cluster (Amazon MSK allows 100 per account).
 pub const CONFIGURATIONS_MAX: usize = 100;
-/// Revisions of one configuration (Amazon MSK's number).
+/// Revisions per configuration, as in Amazon MSK.
 pub const REVISIONS_MAX: usize = 50;
 /// Bytes of the properties of one revision.
 pub const REVISION_BYTES_MAX: usize = 16 * 1024;
-/// Bytes of all revisions of a cluster. Every broker holds them all.
+/// Total bytes of all revisions. Every broker keeps all of them in memory.
 pub const REVISIONS_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// Bytes of the description of a revision, and of a reason that a broker gives.
+/// Bytes of a revision's description, and of a broker's reason for rejecting a revision.
 pub const DESCRIPTION_BYTES_MAX: usize = 1024;
-/// Partitions that one operation rebalances. With a limit for copying, each may need two settings of its topic in one decision.
+/// Partitions per rebalance operation. With a throttle, each may need two topic config records in one decision.
 pub const REBALANCED_MAX: usize = 5000;
-/// Operations that may wait or run.
+/// Operations that are queued or running.
 pub const OPERATIONS_OPEN_MAX: usize = 10;
-/// Operations of which the cluster knows; the oldest of those that are over go first.
+/// Operations kept in the history. The oldest finished ones are removed first.
 pub const OPERATIONS_KEPT: usize = 100;
-/// Groups of a cluster that have settings of their own. Every broker holds them all.
+/// Groups with config overrides per cluster. Every broker keeps all of them in memory.
 pub const GROUP_CONFIGS_MAX: usize = 100_000;
 /// Characters of a configuration value.
 pub const CONFIG_VALUE_MAX: usize = 32_767;
-/// Producer ids that a broker gets at once (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
+/// Producer ids per allocation (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
 pub const PRODUCER_ID_BLOCK: i64 = 1000;
-/// Replicas of one partition: replica counts are 16 bit numbers on the wire.
+/// Replicas per partition. The replication factor has 16 bits on the wire.
 pub const REPLICATION_FACTOR_MAX: i16 = i16::MAX;
 /// Log directories of one broker.
 pub const DIRS_PER_BROKER_MAX: usize = 1024;
-/// Elections that one periodic sweep does (`ReplicationControlManager.MAX_ELECTIONS_PER_IMBALANCE`).
+/// Elections per periodic sweep (`ReplicationControlManager.MAX_ELECTIONS_PER_IMBALANCE`).
 pub const ELECTIONS_PER_SWEEP_MAX: usize = 1000;
 /// Deleted topics whose ids the metadata keeps, so that a broker that was offline deletes their logs.
 pub const DELETED_TOPICS_KEPT: usize = 20_000;

@@ -1,4 +1,4 @@
-//! Names of topics: what is allowed, which ones are the cluster's own.
+//! Topic name validation and the names of internal topics.
 
 use crate::error::{ApiError, ErrorCode};
 use crate::limits::TOPIC_NAME_MAX;
@@ -15,10 +15,10 @@ pub fn is_internal(name: &str) -> bool {
     matches!(name, CONSUMER_OFFSETS | TRANSACTION_STATE | SHARE_GROUP_STATE)
 }
 
-/// Checks a topic's name as Kafka does (`clients/…/common/internals/Topic.java`).
+/// Validates a topic name as Kafka does (`clients/…/common/internals/Topic.java`).
 ///
 /// # Errors
-/// `INVALID_TOPIC_EXCEPTION` with the rule that is broken.
+/// `INVALID_TOPIC_EXCEPTION`, with the violated rule.
 pub fn validate_topic_name(name: &str) -> Result<(), ApiError> {
     let bad = |what: String| Err(ApiError::new(ErrorCode::InvalidTopicException, what));
     if name.is_empty() {

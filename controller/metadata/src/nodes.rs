@@ -1,16 +1,16 @@
-//! A short list of nodes in sixteen bytes. Every partition has six of them, and most have at most three nodes in them.
+//! A list of node ids in 16 bytes. Every partition has six such lists, most with at most three entries.
 
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 
 use crate::ids::NodeId;
 
-/// Nodes in an order that means something. On the heap only from the fourth node on.
+/// An ordered list of node ids. Allocates only for more than three.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Nodes(Repr);
 
-/// One form for each list, so that equal lists are equal. The discriminant stands beside the nodes, and leaves room for
-/// that of an `Option`.
+/// Each list has exactly one representation, so the derived equality is correct. The discriminant is stored next to the
+/// ids and leaves a niche for `Option`.
 #[derive(Clone, Default, PartialEq, Eq)]
 enum Repr {
     #[default]
@@ -22,7 +22,7 @@ enum Repr {
     Many(Box<Spilled>),
 }
 
-/// A pointer to this is half as long as one to a slice.
+/// Boxing this gives a thin pointer, half the size of a boxed slice.
 #[derive(Clone, PartialEq, Eq)]
 struct Spilled(Vec<NodeId>);
 
@@ -166,7 +166,7 @@ mod tests {
             nodes.sort_unstable();
             list.sort_unstable();
             prop_assert_eq!(&nodes[..], &list[..]);
-            // However it came about, it is equal to every other list with these nodes.
+            // Equality does not depend on how the list was built.
             prop_assert_eq!(&nodes, &Nodes::from(list));
             nodes.clear();
             prop_assert_eq!(nodes, Nodes::new());

@@ -1,4 +1,4 @@
-//! Operations: changes of the cluster that take long, step by step, and are worked on by whichever controller is active.
+//! Operations: long-running cluster changes that the active controller performs step by step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -8,7 +8,7 @@ use crate::configuration::{RevisionId, shown};
 use crate::ids::{DirId, NodeId};
 use crate::image::{Image, PartitionImage};
 
-/// What holds replicas: a broker, or one of its data directories.
+/// A broker, or one of its log directories.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Holder {
     pub broker: NodeId,
@@ -17,7 +17,7 @@ pub struct Holder {
 }
 
 impl Holder {
-    /// Whether it has a replica of the partition, or may have: a broker first chooses a directory and then tells it.
+    /// Whether a replica of the partition is here, or may be: a broker chooses a directory before it reports it.
     pub fn holds(&self, partition: &PartitionImage) -> bool {
         match (partition.dir_of(self.broker), self.dir) {
             (None, _) => false,
@@ -27,7 +27,7 @@ impl Holder {
     }
 }
 
-/// The replicas that a partition gets; the first one is to lead.
+/// The target replicas of a partition. The first is the preferred leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Placement {
     pub topic: String,
@@ -36,14 +36,14 @@ pub struct Placement {
 }
 
 impl Placement {
-    /// Whether the partition is where it should be; one that was deleted is.
+    /// Whether the partition has its target replicas. True for a deleted partition.
     pub fn is_reached(&self, image: &Image) -> bool {
         let topic = image.topic(&self.topic);
         let partition = topic.as_ref().and_then(|topic| topic.partition(self.partition));
         partition.is_none_or(|p| !p.is_reassigning() && p.replicas[..] == self.replicas[..])
     }
 
-    /// Whether the partition is on its way there, and not to other replicas.
+    /// Whether the partition is being reassigned to exactly these replicas.
     pub fn is_under_way(&self, image: &Image) -> bool {
         let topic = image.topic(&self.topic);
         let partition = topic.as_ref().and_then(|topic| topic.partition(self.partition));
@@ -52,25 +52,24 @@ impl Placement {
     }
 }
 
-/// How a plan for partitions is carried out.
+/// Concurrency and bandwidth limits of a rebalance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pace {
-    /// Partitions that are copied at the same time, from 1 on.
+    /// Partitions that move concurrently, at least 1.
     pub at_once: i32,
-    /// Bytes per second that each broker copies at most, and as many that it takes; 0 for no limit (KIP-73).
+    /// The inbound and the outbound replication throttle of each broker; 0 for no limit (KIP-73).
     pub bytes_per_second: i64,
 }
 
-/// What an operation does.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OperationKind {
-    /// Every broker runs this revision, or none, one broker after the other.
+    /// Rolls this revision, or no configuration, out to one broker at a time.
     Apply { to: Option<RevisionId> },
-    /// Every replica leaves, some partitions at a time, and no new one comes. `path`: where a directory is on its broker.
-    /// `held`: topics that the limit holds back now.
+    /// Moves all replicas away in batches and blocks new ones. `path` is the directory's path on its broker. `held`
+    /// lists the topics that are currently throttled.
     Drain { holder: Holder, path: String, bytes_per_second: i64, held: Vec<String> },
-    /// So many partitions get the replicas that a plan names. `left`: those that have not got them; it is brought up to
-    /// date when the operation ends.
+    /// Reassigns `partitions` partitions according to a plan. `left` holds the unfinished placements and is updated
+    /// when the operation ends.
     Rebalance { partitions: i32, left: Arc<[Placement]>, pace: Pace },
 }
 
@@ -83,7 +82,7 @@ impl OperationKind {
         }
     }
 
-    /// Whether it is worked for the same end.
+    /// Whether both operations have the same goal.
     pub fn does_same(&self, other: &OperationKind) -> bool {
         match (self, other) {
             (OperationKind::Drain { holder, .. }, OperationKind::Drain { holder: same, .. }) => holder == same,
@@ -91,8 +90,8 @@ impl OperationKind {
         }
     }
 
-    /// Whom it does without: an operation that gives replicas of a lost broker to others is what mends the cluster. What has
-    /// arrived already needs nobody.
+    /// The brokers whose health this operation ignores, because moving replicas off a lost broker is what repairs the
+    /// cluster. Completed placements need no broker.
     pub fn does_without(&self, image: &Image) -> Without {
         match self {
             OperationKind::Drain { holder: Holder { broker, dir: None }, .. } => Without::One(*broker),
@@ -104,7 +103,7 @@ impl OperationKind {
         }
     }
 
-    /// The revision, the broker or how many partitions it is about, if there is something.
+    /// The revision, broker or partition count that the operation targets, if any.
     pub fn target(&self) -> Option<String> {
         match self {
             OperationKind::Apply { to } => to.as_ref().map(RevisionId::to_string),
@@ -144,15 +143,14 @@ impl Without {
     }
 }
 
-/// Where an operation is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OperationState {
-    /// It waits for the one before it, or for a cluster that is well.
+    /// Waiting for the previous operation or for a healthy cluster.
     Planned,
     Running,
-    /// What was done is undone because somebody wants that.
+    /// Rolling back at a user's request.
     Cancelling,
-    /// What was done is undone because it could not go on.
+    /// Rolling back after a failure.
     Failing,
     Done,
     Cancelled,
@@ -170,7 +168,7 @@ impl OperationState {
         OperationState::Failed,
     ];
 
-    /// Whether there is nothing left to do.
+    /// Whether this is a terminal state.
     pub fn is_over(self) -> bool {
         matches!(self, OperationState::Done | OperationState::Cancelled | OperationState::Failed)
     }
@@ -188,7 +186,7 @@ impl OperationState {
     }
 }
 
-/// Where one broker is in an operation that goes from broker to broker.
+/// The state of one broker in a rolling operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StepState {
     Waiting,
@@ -217,26 +215,26 @@ impl StepState {
 pub struct Step {
     pub broker: NodeId,
     pub state: StepState,
-    /// Since when it is in this state, in ms since 1970.
+    /// When the step entered this state, in ms since the Unix epoch.
     pub since_ms: i64,
 }
 
-/// One operation. Times are in ms since 1970, and 0 for what has not happened.
+/// Times are in ms since the Unix epoch, or 0 if the event has not happened.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Operation {
-    /// From 1 on, in the order in which they were asked for and are done.
+    /// Starts at 1 and increases in the order of submission, which is the order of execution.
     pub id: i64,
     pub kind: OperationKind,
     pub state: OperationState,
-    /// No further step begins.
+    /// A paused operation starts no new step.
     pub paused: bool,
-    /// In the order in which they are planned; empty for a kind that does not go from broker to broker.
+    /// In planned order. Empty unless this is a rolling operation.
     pub steps: Vec<Step>,
-    /// Replicas that a drain found when it began; 0 for other kinds.
+    /// The number of replicas at the start of a drain; 0 for other kinds.
     pub replicas: i32,
-    /// Why it failed; empty otherwise.
+    /// Why the operation failed, or empty.
     pub reason: String,
-    /// Who asked for it, as `User:alice`.
+    /// The requesting principal, such as `User:alice`.
     pub requester: String,
     pub created_ms: i64,
     pub begun_ms: i64,
@@ -244,14 +242,14 @@ pub struct Operation {
 }
 
 impl Operation {
-    /// The revision that this operation gives to the broker for now, where it gives one.
+    /// The revision that this operation currently assigns to the broker, if any.
     pub fn gives(&self, broker: NodeId) -> Option<&Option<RevisionId>> {
         let OperationKind::Apply { to } = &self.kind else { return None };
         let step = self.steps.iter().find(|step| step.broker == broker)?;
         matches!(step.state, StepState::Changing | StepState::Changed).then_some(to)
     }
 
-    /// How far it is, 0 to 100.
+    /// Progress, from 0 to 100.
     pub fn percent(&self, image: &Image) -> i8 {
         let (done, all) = match &self.kind {
             _ if self.state == OperationState::Done => (1, 1),
@@ -275,13 +273,12 @@ impl Operation {
     }
 }
 
-/// The operations of a cluster by id: those that are open, and the latest of those that are over.
+/// The unfinished and the most recently finished operations, by id.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Operations(BTreeMap<i64, Arc<Operation>>);
 
 impl Operations {
-    /// The one that is worked on: the first that is not over. All others wait for it, but for what makes up for a lost
-    /// broker.
+    /// The first unfinished operation. All others wait for it, except one that replaces a lost broker.
     pub fn open(&self) -> Option<&Arc<Operation>> {
         self.0.values().find(|operation| !operation.state.is_over())
     }
@@ -290,7 +287,7 @@ impl Operations {
         self.0.get(&id)
     }
 
-    /// By ascending id.
+    /// In ascending id order.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Arc<Operation>> {
         self.0.values()
     }
@@ -303,7 +300,7 @@ impl Operations {
         self.0.is_empty()
     }
 
-    /// The latest one is never removed, so that no id comes twice.
+    /// The latest operation is never removed, so ids are never reused.
     pub fn next_id(&self) -> i64 {
         self.0.last_key_value().map_or(1, |(id, _)| id.saturating_add(1))
     }
@@ -317,13 +314,13 @@ impl Operations {
     }
 }
 
-/// What somebody wants of operations.
+/// A request to start or control an operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OperationCommand {
-    /// Who wants it, as `User:alice`.
+    /// The requesting principal, such as `User:alice`.
     pub requester: String,
     pub wish: OperationWish,
-    /// A new operation is only planned, and begins when somebody resumes it.
+    /// Creates the operation paused; it starts when it is resumed.
     pub paused: bool,
 }
 
@@ -331,15 +328,15 @@ pub struct OperationCommand {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OperationWish {
     Apply(RevisionId),
-    /// Applies the revision that was in force before.
+    /// Applies the previous revision.
     RollBack,
-    /// `path`: where a directory is on its broker. `bytes_per_second`: as in [`Pace`].
+    /// `path` is the directory's path on its broker. See [`Pace`] for `bytes_per_second`.
     Drain {
         holder: Holder,
         path: String,
         bytes_per_second: i64,
     },
-    /// New replicas may come again.
+    /// Allows new replicas again.
     Undrain(Holder),
     Rebalance {
         plan: Vec<Placement>,

@@ -1,19 +1,18 @@
-//! Client quotas as facts: who may use how much (KIP-13, 124, 546, 599, 612). Entities, keys and checks are those of
-//! `ClientQuotaControlManager`.
+//! Client quotas (KIP-13, 124, 546, 599, 612). Entities, keys and validation follow `ClientQuotaControlManager`.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// The name of a user, client or address; `None` stands for all those that have no quota of their own.
+/// A user name, client id or IP address. `None` is the default entity, which covers those without their own quota.
 pub type Who = Option<String>;
 
-/// Kafka's names for the kinds of entities.
+/// Kafka's entity type names.
 pub const USER: &str = "user";
 pub const CLIENT_ID: &str = "client-id";
 pub const IP: &str = "ip";
 
-/// Whom a quota is for.
+/// The entity that a quota applies to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum QuotaEntity {
     User(Who),
@@ -23,20 +22,20 @@ pub enum QuotaEntity {
 }
 
 impl QuotaEntity {
-    /// The entity of these kinds and names; of a kind that is given twice the last name counts.
+    /// Builds an entity from types and names. For a repeated type, the last name wins.
     ///
     /// # Errors
-    /// Why there is no such entity.
+    /// The reason why the parts are not a valid entity.
     pub fn from_parts(parts: impl IntoIterator<Item = (String, Who)>) -> Result<QuotaEntity, String> {
         let parts: BTreeMap<String, Who> = parts.into_iter().collect();
         for (kind, name) in &parts {
             if ![USER, CLIENT_ID, IP].contains(&&**kind) {
                 return Err(format!(
-                    "There are no quotas for {kind:?}; there are some for {USER}, {CLIENT_ID} and {IP}."
+                    "Unknown quota entity type {kind:?}; the valid types are {USER}, {CLIENT_ID} and {IP}."
                 ));
             }
             if name.as_ref().is_some_and(String::is_empty) {
-                return Err(format!("The {kind} has an empty name; none at all stands for the default."));
+                return Err(format!("The {kind} has an empty name; omit the name to select the default."));
             }
         }
         let part = |kind: &str| parts.get(kind).cloned();
@@ -46,16 +45,16 @@ impl QuotaEntity {
             (None, Some(client), None) => Ok(QuotaEntity::Client(client)),
             (None, None, Some(ip)) => match &ip {
                 Some(text) if text.parse::<IpAddr>().is_err() => {
-                    Err(format!("{text} is not an IP address; names of hosts are not looked up."))
+                    Err(format!("{text} is not an IP address; host names are not resolved."))
                 }
                 _ => Ok(QuotaEntity::Ip(ip)),
             },
-            (None, None, None) => Err("The quota is for nobody: the entity is empty.".to_owned()),
-            (_, _, Some(_)) => Err("An address cannot be combined with a user or a client id.".to_owned()),
+            (None, None, None) => Err("The quota entity is empty.".to_owned()),
+            (_, _, Some(_)) => Err("An IP address cannot be combined with a user or a client id.".to_owned()),
         }
     }
 
-    /// Kinds and names.
+    /// The entity types and names.
     pub fn parts(&self) -> Vec<(&'static str, &Who)> {
         match self {
             QuotaEntity::User(user) => vec![(USER, user)],
@@ -66,18 +65,18 @@ impl QuotaEntity {
     }
 }
 
-/// What is limited (`QuotaConfig`).
+/// The quota type (`QuotaConfig`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum QuotaKey {
-    /// Bytes of Produce requests a second.
+    /// Bytes of Produce requests per second.
     ProducerByteRate,
-    /// Bytes of fetched records a second.
+    /// Bytes of fetched records per second.
     ConsumerByteRate,
-    /// Time of handlers, in percent of one thread.
+    /// Request handler time, in percent of one thread.
     RequestPercentage,
-    /// Partitions created and deleted a second.
+    /// Partitions created or deleted per second.
     ControllerMutationRate,
-    /// New connections a second, of one address.
+    /// New connections per second from one IP address.
     ConnectionCreationRate,
 }
 
@@ -101,10 +100,10 @@ impl QuotaKey {
         }
     }
 
-    /// The key of this name that the entity can have.
+    /// Looks up a quota key by name.
     ///
     /// # Errors
-    /// That there is none.
+    /// The entity type has no such quota.
     pub fn of(entity: &QuotaEntity, name: &str) -> Result<QuotaKey, String> {
         let of_ip = matches!(entity, QuotaEntity::Ip(_));
         let possible = || QuotaKey::ALL.into_iter().filter(|key| (*key == QuotaKey::ConnectionCreationRate) == of_ip);
@@ -115,12 +114,12 @@ impl QuotaKey {
         })
     }
 
-    /// The value, if the quota can have it.
+    /// Validates a value for this key.
     ///
     /// # Errors
-    /// Why it cannot.
+    /// The reason why the value is invalid.
     pub fn value(self, value: f64) -> Result<QuotaValue, String> {
-        /// How far a whole number may be from one.
+        /// Tolerance of the whole-number check.
         const FRACTION: f64 = 1e-6;
         let name = self.name();
         let (whole, most) = match self {
@@ -128,7 +127,7 @@ impl QuotaKey {
             QuotaKey::ConnectionCreationRate => (true, f64::from(i32::MAX)),
             QuotaKey::RequestPercentage | QuotaKey::ControllerMutationRate => (false, f64::INFINITY),
         };
-        // Not a number is not greater either.
+        // NaN fails every comparison and needs its own check.
         if value.is_nan() || value <= 0.0 {
             return Err(format!("{name}={value}: must be greater than 0; remove the quota to have no limit."));
         }
@@ -142,7 +141,7 @@ impl QuotaKey {
     }
 }
 
-/// A limit, greater than 0; what it counts is said at [`QuotaKey`].
+/// A positive limit. [`QuotaKey`] gives the unit.
 #[derive(Debug, Clone, Copy)]
 pub struct QuotaValue(f64);
 
@@ -177,7 +176,7 @@ impl QuotaLimits {
         self.0.iter().all(Option::is_none)
     }
 
-    /// What is set.
+    /// The limits that are set.
     pub fn iter(&self) -> impl Iterator<Item = (QuotaKey, QuotaValue)> {
         let limits = *self;
         QuotaKey::ALL.into_iter().filter_map(move |key| Some((key, limits.get(key)?)))
@@ -187,7 +186,7 @@ impl QuotaLimits {
 /// Entities that have quotas, sorted.
 pub type Quotas = BTreeMap<Arc<QuotaEntity>, QuotaLimits>;
 
-/// One limit of an entity that is set, or removed.
+/// The metadata record that sets or removes one limit of an entity.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientQuota {
     pub entity: QuotaEntity,
@@ -195,7 +194,7 @@ pub struct ClientQuota {
     pub value: Option<QuotaValue>,
 }
 
-/// Changes of one entity's limits, done together; `None` removes one.
+/// Atomic changes to one entity's limits. `None` removes a limit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuotaChange {
     pub entity: QuotaEntity,
@@ -211,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn entities_are_kafkas_and_come_back() {
+    fn entities_are_validated_and_round_trip() {
         let good: [&[(&str, Option<&str>)]; 5] = [
             &[("user", Some("alice"))],
             &[("client-id", None)],
@@ -238,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_positive_and_whole_where_they_count_something_whole() {
+    fn values_are_positive_and_counts_are_whole() {
         let user = QuotaEntity::User(None);
         for key in QuotaKey::ALL {
             let of_ip = key == QuotaKey::ConnectionCreationRate;

@@ -1,4 +1,5 @@
-//! Facts: what the controllers agree on, one after the other. A record is decided once and applied everywhere.
+//! Metadata records: the entries of the Raft log. The active controller decides a record once, and every node applies
+//! it.
 
 use std::fmt;
 
@@ -17,7 +18,7 @@ use crate::scram::{Decoy, ScramMechanism, ScramUser};
 /// The directories of a partition's replicas, parallel to its replicas.
 pub type Dirs = SmallVec<[DirId; 1]>;
 
-/// What kind of thing a configuration belongs to. The numbers are Kafka's.
+/// The type of a config resource, with Kafka's wire codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(i8)]
 pub enum ResourceKind {
@@ -57,7 +58,7 @@ impl fmt::Display for ResourceKind {
     }
 }
 
-/// One configurable thing. The broker with the empty name stands for all brokers of the cluster.
+/// A configurable resource. The broker resource with an empty name holds the cluster-wide defaults.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConfigResource {
     pub kind: ResourceKind,
@@ -74,17 +75,17 @@ impl ConfigResource {
     }
 }
 
-/// Where a broker can be reached on one of its listeners.
+/// The advertised address of one broker listener.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Endpoint {
     pub listener: String,
     pub host: String,
     pub port: u16,
-    /// Kafka's number: 0 PLAINTEXT, 1 SSL, 2 SASL_PLAINTEXT, 3 SASL_SSL.
+    /// Kafka's wire code: 0 PLAINTEXT, 1 SSL, 2 SASL_PLAINTEXT, 3 SASL_SSL.
     pub security_protocol: i16,
 }
 
-/// Levels of a feature that a broker can run at.
+/// The levels of a feature that a node supports.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FeatureRange {
     pub name: String,
@@ -92,7 +93,7 @@ pub struct FeatureRange {
     pub max: i16,
 }
 
-/// What a broker says of itself when it registers.
+/// The data that a broker registers with.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerRegistration {
     pub id: NodeId,
@@ -103,17 +104,17 @@ pub struct BrokerRegistration {
     pub features: Vec<FeatureRange>,
 }
 
-/// What a controller says of itself when it registers (KIP-919).
+/// The data that a controller registers with (KIP-919).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ControllerRegistration {
     pub id: NodeId,
-    /// Its metadata directory: with another one it is somebody else.
+    /// The metadata directory. A controller with a different directory id is a different node.
     pub dir: DirId,
     pub features: Vec<FeatureRange>,
 }
 
-/// A change of one partition. `None` leaves a field as it is. Every change adds one to the partition epoch; one that
-/// names a leader, even the present one, adds one to the leader epoch (`PartitionRegistration.merge`).
+/// A change to one partition; `None` leaves a field unchanged. Every change bumps the partition epoch. One that sets a
+/// leader, even the current one, also bumps the leader epoch (`PartitionRegistration.merge`).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionDelta {
     pub replicas: Option<Nodes>,
@@ -124,7 +125,7 @@ pub struct PartitionDelta {
     pub adding: Option<Nodes>,
     pub removing: Option<Nodes>,
     pub leader: Option<NodeId>,
-    /// The leader was elected uncleanly and has not yet taken stock of its log.
+    /// The leader was elected uncleanly and has not recovered yet.
     pub recovering: Option<bool>,
 }
 
@@ -134,7 +135,7 @@ impl PartitionDelta {
     }
 }
 
-/// Sets a configuration value, or removes it.
+/// Sets or removes a config value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigChange {
     pub resource: ConfigResource,
@@ -142,23 +143,23 @@ pub struct ConfigChange {
     pub value: Option<String>,
 }
 
-/// One agreed fact. Thousands of them stay in memory for those who follow, nearly all of them partitions and their
-/// changes: what is large and rare is boxed.
+/// A metadata record. Thousands stay in memory for followers, nearly all of them partitions and partition changes, so
+/// large and rare variants are boxed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Record {
-    /// The cluster's identity; the first record of every cluster.
+    /// The first record of every cluster.
     ClusterId {
         id: String,
     },
-    /// A broker's new incarnation, or the same one with other facts.
+    /// Registers a new incarnation of a broker, or amends the current registration.
     RegisterBroker {
         registration: Box<BrokerRegistration>,
         epoch: i64,
         fenced: bool,
         in_controlled_shutdown: bool,
-        /// Raft index of the entry that registered it; 0 means the entry that carries this record.
+        /// The Raft index of the registration; 0 means the entry that contains this record.
         index: u64,
-        /// Raft index at which its controlled shutdown began; 0 if it did not.
+        /// The Raft index at which controlled shutdown began, or 0.
         shutdown_at: u64,
     },
     BrokerChange {
@@ -176,7 +177,7 @@ pub enum Record {
         name: String,
         id: TopicId,
     },
-    /// A new partition of a topic, whole. Indexes come in order, without gaps.
+    /// The full state of a new partition. Indexes must be consecutive.
     Partition {
         topic: TopicId,
         index: i32,
@@ -187,62 +188,60 @@ pub enum Record {
         index: i32,
         delta: Box<PartitionDelta>,
     },
-    /// Takes the topic with its partitions and configuration away.
+    /// Deletes the topic with its partitions and configs.
     RemoveTopic {
         id: TopicId,
     },
     Config(Box<ConfigChange>),
-    /// Finalises a feature at a level; level 0 removes it.
+    /// Finalizes a feature level. Level 0 removes the feature.
     FeatureLevel {
         name: String,
         level: i16,
     },
-    /// Producer ids below `next` are given away.
+    /// Producer ids below `next` are allocated.
     ProducerIds {
         broker: NodeId,
         broker_epoch: i64,
         next: i64,
     },
-    /// What a snapshot must say besides its facts: broker epochs up to `last_broker_epoch` were used, and must not
-    /// return after their broker was unregistered; a feature last changed at Raft index `features_index`.
+    /// Snapshot state that no other record implies. Broker epochs up to `last_broker_epoch` must not be reused, even
+    /// after their broker is unregistered. `features_index` is the Raft index of the last feature change.
     Counters {
         last_broker_epoch: i64,
         features_index: u64,
     },
-    /// A controller, or what it supports by now.
+    /// Registers a controller or updates its supported features.
     RegisterController(Box<ControllerRegistration>),
-    /// An access rule.
     Acl(Box<Acl>),
     RemoveAcl(Box<Acl>),
-    /// A user's credential, new or in place of the former one.
+    /// Creates or replaces a user's credential.
     ScramUser(Box<ScramUser>),
     RemoveScramUser {
         name: String,
         mechanism: ScramMechanism,
     },
     ScramDecoy(Box<Decoy>),
-    /// A limit of what a client may use.
     ClientQuota(Box<ClientQuota>),
-    /// A delegation token, new or with another expiry.
+    /// Creates a delegation token or changes its expiry.
     DelegationToken(Box<DelegationToken>),
     RemoveDelegationToken {
         id: TokenId,
     },
-    /// A revision of a configuration; the first one makes the configuration.
+    /// Adds a revision. The first revision creates the configuration.
     Revision(Box<NewRevision>),
     RemoveConfiguration {
         name: String,
     },
-    /// Which revision is in force.
+    /// Sets the applied revision.
     AppliedRevision(Box<Applied>),
-    /// Which revision a broker runs.
+    /// The revision that a broker runs.
     RevisionReport(Box<RevisionReport>),
-    /// A new operation, or what became of it.
+    /// Creates or updates an operation.
     Operation(Box<Operation>),
     RemoveOperation {
         id: i64,
     },
-    /// No new replica comes while there is another place for it.
+    /// A drained broker or directory gets a new replica only if there is no alternative.
     Drained {
         holder: Holder,
         drained: bool,

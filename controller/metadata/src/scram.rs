@@ -1,4 +1,4 @@
-//! SCRAM users as facts (KIP-554, `UserScramCredentialRecord`): what a password leaves behind, never the password.
+//! SCRAM credentials (KIP-554, `UserScramCredentialRecord`). Only derived keys are stored, never passwords.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,41 +6,37 @@ use std::sync::Arc;
 
 use rpds::RedBlackTreeMapSync;
 
-/// Fewest iterations of a credential (`ScramMechanism.minIterations`).
+/// `ScramMechanism.minIterations`.
 pub const MIN_ITERATIONS: i32 = 4096;
-/// Most iterations of a credential (`ScramControlManager.MAX_ITERATIONS`).
+/// `ScramControlManager.MAX_ITERATIONS`.
 pub const MAX_ITERATIONS: i32 = 16_384;
 
-/// A mechanism of the SCRAM family (`ScramMechanism`). The numbers are Kafka's.
+/// A SCRAM mechanism, with Kafka's wire codes (`ScramMechanism`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(i8)]
 pub enum ScramMechanism {
-    /// With SHA-256.
     Sha256 = 1,
-    /// With SHA-512.
     Sha512 = 2,
 }
 
 impl ScramMechanism {
-    /// Both.
     pub const ALL: [ScramMechanism; 2] = [ScramMechanism::Sha256, ScramMechanism::Sha512];
 
-    /// The one with this number, if there is one.
+    /// Returns `None` for an unknown wire code.
     pub fn from_code(code: i8) -> Option<ScramMechanism> {
         Self::ALL.into_iter().find(|mechanism| mechanism.code() == code)
     }
 
-    /// The one of this name, if there is one.
+    /// Returns `None` for an unknown SASL mechanism name.
     pub fn from_name(name: &str) -> Option<ScramMechanism> {
         Self::ALL.into_iter().find(|mechanism| mechanism.name() == name)
     }
 
-    /// Its number.
     pub fn code(self) -> i8 {
         self as i8
     }
 
-    /// Its name in SASL.
+    /// The SASL mechanism name.
     pub fn name(self) -> &'static str {
         match self {
             ScramMechanism::Sha256 => "SCRAM-SHA-256",
@@ -49,11 +45,11 @@ impl ScramMechanism {
     }
 }
 
-/// What the broker keeps of a password (RFC 5802, section 3). It proves a password and does not reveal it, yet whoever
-/// has it can guess offline: it is shown nowhere.
+/// The stored form of a password (RFC 5802, section 3). It does not reveal the password but allows offline guessing, so
+/// it is never displayed.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ScramCredential {
-    /// Told to everybody who claims to be the user.
+    /// Sent to any client that claims to be this user.
     pub salt: Box<[u8]>,
     pub stored_key: Box<[u8]>,
     pub server_key: Box<[u8]>,
@@ -74,11 +70,10 @@ pub struct ScramUser {
     pub credential: ScramCredential,
 }
 
-/// Credentials of one user.
 pub type CredentialsOfUser = BTreeMap<ScramMechanism, Arc<ScramCredential>>;
 
-/// A random number from which answers to unknown users are made, so that they look like those to known ones on every
-/// broker and after every restart.
+/// A random seed for the challenges sent to unknown users. It makes them look like those for known users, on every
+/// broker and across restarts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Decoy(pub [u8; 32]);
 
@@ -88,21 +83,20 @@ impl fmt::Debug for Decoy {
     }
 }
 
-/// All SCRAM users of a cluster. A clone shares what does not change.
+/// All SCRAM users of a cluster. Clones share unchanged entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ScramUsers {
     users: RedBlackTreeMapSync<String, Arc<CredentialsOfUser>>,
-    /// There as soon as there was a first user.
+    /// Created with the first user.
     pub decoy: Option<Decoy>,
 }
 
 impl ScramUsers {
-    /// What the user has, sorted by mechanism.
+    /// The user's credentials, sorted by mechanism.
     pub fn of(&self, name: &str) -> Option<&Arc<CredentialsOfUser>> {
         self.users.get(name)
     }
 
-    /// The user's credential for the mechanism.
     pub fn credential(&self, name: &str, mechanism: ScramMechanism) -> Option<&Arc<ScramCredential>> {
         self.users.get(name)?.get(&mechanism)
     }
@@ -112,24 +106,22 @@ impl ScramUsers {
         self.users.iter()
     }
 
-    /// How many there are.
     pub fn len(&self) -> usize {
         self.users.size()
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.users.is_empty()
     }
 
-    /// The user has this credential from now on.
+    /// Creates or replaces a credential.
     pub fn set(&mut self, user: &ScramUser) {
         let mut all = self.users.get(&user.name).map_or_else(CredentialsOfUser::new, |all| (**all).clone());
         all.insert(user.mechanism, Arc::new(user.credential.clone()));
         self.users.insert_mut(user.name.clone(), Arc::new(all));
     }
 
-    /// The user has none for this mechanism any more.
+    /// Removes a credential, and the user if it was the last one.
     pub fn remove(&mut self, name: &str, mechanism: ScramMechanism) {
         let Some(mut all) = self.users.get(name).map(|all| (**all).clone()) else { return };
         all.remove(&mechanism);
@@ -152,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_user_is_gone_with_the_last_credential() {
+    fn removing_the_last_credential_removes_the_user() {
         let mut users = ScramUsers::default();
         ScramMechanism::ALL.iter().for_each(|mechanism| users.set(&user("alice", *mechanism)));
         assert_eq!((users.len(), users.of("alice").unwrap().len()), (1, 2));
@@ -166,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_shown_of_a_credential() {
+    fn debug_output_hides_the_credential() {
         let shown = format!("{:?}", user("alice", ScramMechanism::Sha512));
         assert!(shown.contains("alice") && !shown.contains('['), "{shown}");
     }

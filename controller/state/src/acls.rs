@@ -9,7 +9,7 @@ use millrace_metadata::{ApiError, ErrorCode, Record};
 
 use crate::Draft;
 
-/// Adds each rule that is valid; one that is there already stays as it is.
+/// Adds each valid ACL. Adding an existing ACL is a no-op.
 pub(crate) fn create(draft: &mut Draft, acls: &[Acl]) -> Vec<Result<(), ApiError>> {
     if acls.len() > ACLS_PER_REQUEST_MAX {
         return vec![Err(too_many()); acls.len()];
@@ -18,14 +18,14 @@ pub(crate) fn create(draft: &mut Draft, acls: &[Acl]) -> Vec<Result<(), ApiError
 }
 
 fn too_many() -> ApiError {
-    let why = format!("A request creates or deletes at most {ACLS_PER_REQUEST_MAX} rules; send several.");
+    let why = format!("One request can create or delete at most {ACLS_PER_REQUEST_MAX} ACLs; split it.");
     ApiError::new(ErrorCode::PolicyViolation, why)
 }
 
 fn add(draft: &mut Draft, acl: &Acl) -> Result<(), ApiError> {
     let invalid = |why: String| Err(ApiError::new(ErrorCode::InvalidRequest, why));
     if acl.name.is_empty() {
-        return invalid("The rule has no resource name.".to_owned());
+        return invalid("The ACL has no resource name.".to_owned());
     }
     if acl.kind == ResourceKind::Cluster && acl.name != CLUSTER_NAME {
         return invalid(format!("The only name of a CLUSTER resource is {CLUSTER_NAME}."));
@@ -42,14 +42,14 @@ fn add(draft: &mut Draft, acl: &Acl) -> Result<(), ApiError> {
         return Err(ApiError::new(ErrorCode::UnsupportedVersion, why));
     }
     if draft.image().acls().len() >= ACLS_MAX {
-        let why = format!("The cluster has {ACLS_MAX} access rules, which is the most; prefixed names need fewer.");
+        let why = format!("The cluster has reached the limit of {ACLS_MAX} ACLs; use prefixed patterns to need fewer.");
         return Err(ApiError::new(ErrorCode::PolicyViolation, why));
     }
     draft.push(Record::Acl(Box::new(acl.clone())));
     Ok(())
 }
 
-/// Removes what each filter matches and answers with it. A rule that two filters match is removed, and told, once.
+/// Deletes and returns the ACLs that each filter matches. An ACL that two filters match is reported once.
 pub(crate) fn delete(draft: &mut Draft, filters: &[AclFilter]) -> Vec<Result<Vec<Acl>, ApiError>> {
     let mut removed = 0;
     let each = |filter: &AclFilter| {

@@ -1,4 +1,5 @@
-//! Brokers come, live and go (`ClusterControlManager`, `BrokerHeartbeatManager`).
+//! Broker registration, heartbeats, fencing and controlled shutdown (`ClusterControlManager`,
+//! `BrokerHeartbeatManager`).
 
 use std::collections::BTreeSet;
 
@@ -13,8 +14,8 @@ use crate::features::{elr_enabled, supports};
 use crate::operations;
 use crate::{Cx, Defaults, Draft};
 
-/// Registers a broker's new incarnation, fenced until its first heartbeat that has caught up, or amends the
-/// registration of the same one.
+/// Registers a new incarnation or amends the current one. A new incarnation stays fenced until a heartbeat shows that
+/// it has caught up.
 pub(crate) fn register(
     draft: &mut Draft,
     cluster_id: &str,
@@ -63,7 +64,7 @@ pub(crate) fn register(
     Ok(Registered { epoch })
 }
 
-/// Epochs are Raft indexes where possible, as in Kafka, and grow in any case.
+/// Uses the Raft index as the epoch, as Kafka does, unless that would not increase the epoch.
 fn next_epoch(image: &Image) -> i64 {
     let index = i64::try_from(image.index + 1).unwrap_or(i64::MAX);
     index.max(image.last_broker_epoch + 1)
@@ -88,7 +89,8 @@ fn check_dirs(image: &Image, registration: &BrokerRegistration) -> Result<(), Ap
     }
 }
 
-/// Takes a broker that no longer leads or follows out of its roles. `unclean`: what it held in sync may be lost.
+/// Removes a broker from all ISRs and leaderships. If `unclean`, it may have lost committed records and also leaves the
+/// ELRs.
 fn leave(draft: &mut Draft, id: NodeId, unclean: bool, defaults: &Defaults) {
     if unclean {
         sweep(draft, defaults, |p| p.isr.contains(&id) || p.elr.contains(&id), |c| c.unclean_shutdown(id));
@@ -97,18 +99,18 @@ fn leave(draft: &mut Draft, id: NodeId, unclean: bool, defaults: &Defaults) {
     }
 }
 
-/// What became of the directories that a broker had before.
+/// How a broker's log directories changed since its previous registration.
 #[derive(Debug, Clone, Copy)]
 struct Lost {
-    /// One that was online is gone: what was not yet known to be elsewhere may have been there.
+    /// An online directory is missing. Replicas with an unassigned directory may have been in it.
     vanished: bool,
-    /// It has one that it did not have: replicas of the lost one start again there. Until the broker says where, their
-    /// directory is open, so that a copy made there meanwhile is not taken for one in the lost directory.
+    /// The broker has a new directory, where the replicas of the lost one restart. Their directory stays unassigned
+    /// until the broker reports it, so that a fresh copy is not mistaken for one in the lost directory.
     replaced: bool,
 }
 
-/// What a broker kept in a directory that it comes back without is lost, however cleanly it was stopped: a replica that
-/// starts again in another directory starts with nothing.
+/// Marks the replicas in missing directories as lost, even after a clean shutdown: a replica that restarts in another
+/// directory is empty.
 fn forget_lost(draft: &mut Draft, id: NodeId, how: Lost, defaults: &Defaults) {
     let Some(broker) = draft.image().broker(id).cloned() else {
         return;
@@ -145,7 +147,7 @@ fn start_shutdown(draft: &mut Draft, broker: &BrokerImage, defaults: &Defaults) 
     leave(draft, broker.id, false, defaults);
 }
 
-/// The controller heard nothing of the broker for too long.
+/// Fences a broker whose session expired.
 pub(crate) fn fence_command(draft: &mut Draft, id: NodeId, epoch: i64, cx: &Cx<'_>) -> Result<(), ApiError> {
     let broker = draft.broker_at(id, epoch)?.clone();
     if !broker.fenced && !fence_with_suspects(draft, id, cx) {
@@ -168,7 +170,6 @@ fn fence_with_suspects(draft: &mut Draft, id: NodeId, cx: &Cx<'_>) -> bool {
     true
 }
 
-/// Takes the broker's registration away.
 pub(crate) fn unregister(draft: &mut Draft, id: NodeId, defaults: &Defaults) -> Result<(), ApiError> {
     let Some(broker) = draft.image().broker(id).cloned() else {
         let text = format!("Broker {id} is not registered.");
@@ -189,7 +190,7 @@ enum State {
     ShutdownNow,
 }
 
-/// A broker is alive and says what it wants (`BrokerHeartbeatManager.calculateNextBrokerState`).
+/// Handles a heartbeat (`BrokerHeartbeatManager.calculateNextBrokerState`).
 pub(crate) fn heartbeat(draft: &mut Draft, beat: &Heartbeat, cx: &mut Cx<'_>) -> Result<HeartbeatState, ApiError> {
     let broker = draft.broker_at(beat.broker, beat.broker_epoch)?.clone();
     settle_min_isr(draft, beat, cx.defaults);
@@ -228,8 +229,8 @@ fn next_state(image: &Image, current: State, beat: &Heartbeat, (caught_up, cx): 
         State::Unfenced => State::Unfenced,
         State::ControlledShutdown if leads() => State::ControlledShutdown,
         State::ControlledShutdown | State::ShutdownNow => {
-            // The others must have seen that this broker leads nothing any more, or they would still send clients
-            // and fetches to it.
+            // The other brokers must have applied the leader changes, or they would still direct clients and fetches to
+            // this one.
             let others = image.brokers().filter(|b| b.is_active() && b.id != beat.broker).map(|b| b.id);
             let left_at = image.broker(beat.broker).map_or(0, |b| b.shutdown_at);
             if cx.sessions.lowest_applied(others) >= left_at { State::ShutdownNow } else { State::ControlledShutdown }
@@ -237,7 +238,7 @@ fn next_state(image: &Image, current: State, beat: &Heartbeat, (caught_up, cx): 
     }
 }
 
-/// A failed directory takes only its own replicas out.
+/// A failed directory takes only its own replicas offline.
 fn dirs_offline(draft: &mut Draft, beat: &Heartbeat, defaults: &Defaults) {
     let Some(broker) = draft.image().broker(beat.broker).cloned() else {
         return;
@@ -257,8 +258,8 @@ fn dirs_offline(draft: &mut Draft, beat: &Heartbeat, defaults: &Defaults) {
     leave_dirs(draft, broker.id, &lost, defaults);
 }
 
-/// Replicas on a full disk leave their roles to those that have room. Nobody records it: a broker says it with every
-/// heartbeat.
+/// Replicas on a full disk yield leadership and ISR membership to replicas with free space. No record stores which
+/// disks are full; every heartbeat reports it.
 fn dirs_full(draft: &mut Draft, beat: &Heartbeat, defaults: &Defaults) {
     let Some(broker) = draft.image().broker(beat.broker).cloned() else {
         return;
@@ -272,7 +273,7 @@ fn dirs_full(draft: &mut Draft, beat: &Heartbeat, defaults: &Defaults) {
     }
 }
 
-/// Takes the broker's replicas in these directories out of their roles.
+/// Removes the broker's replicas in these directories from their ISRs and leaderships.
 fn leave_dirs(draft: &mut Draft, id: NodeId, dirs: &[DirId], defaults: &Defaults) {
     if !dirs.is_empty() {
         let there = |dir: Option<DirId>| dir.is_some_and(|d| dirs.contains(&d));

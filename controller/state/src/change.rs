@@ -1,5 +1,5 @@
-//! How a partition changes when its replicas come and go: completion of reassignments, ELR, election, epochs
-//! (`PartitionChangeBuilder`, KIP-966).
+//! Builds partition change records: reassignment completion, ELR, leader election and epochs (`PartitionChangeBuilder`,
+//! KIP-966).
 
 use millrace_metadata::operation::Holder;
 use millrace_metadata::record::{Dirs, Nodes, PartitionDelta};
@@ -12,15 +12,15 @@ use crate::placement::default_dir;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Election {
-    /// The first replica if it can, else as `Online`.
+    /// Elects the first replica if it is eligible; otherwise like `Online`.
     Preferred,
-    /// The present leader if it can, else the first replica that holds everything committed.
+    /// Keeps the current leader if it is eligible, or elects the first replica that has all committed records.
     Online,
-    /// As `Online`, else any active replica, with the loss that this means.
+    /// Like `Online`, but falls back to any active replica, which can lose records.
     Unclean,
 }
 
-/// A change under construction: what the partition shall be, from which the rest follows.
+/// The target state of a partition. [`Change::build`] derives the leader, ELR and epochs from it.
 pub(crate) struct Change<'a> {
     draft: &'a Draft,
     image: &'a Image,
@@ -37,9 +37,9 @@ pub(crate) struct Change<'a> {
     elr: Nodes,
     recovering: bool,
     dirs: Vec<(NodeId, DirId)>,
-    /// A replica that may have lost what it held in sync.
+    /// A replica that may have lost committed records.
     unclean_shutdown: Option<NodeId>,
-    /// A replica whose disk is gone.
+    /// A replica whose disk is lost.
     lost: Option<NodeId>,
 }
 
@@ -88,8 +88,8 @@ impl<'a> Change<'a> {
         self
     }
 
-    /// The node's disk is full where its replica is. What comes next it can neither take as leader nor keep pace with,
-    /// so that nobody shall wait for it. It stays where no other replica in sync has room.
+    /// Removes a replica on a full disk from the ISR, so that no write waits for it: it can neither lead nor keep up.
+    /// It stays if no other ISR member has free space.
     pub fn full(self, node: NodeId) -> Self {
         let has_room = |r: &NodeId| *r != node && self.acceptable(*r) && !self.is_full(*r);
         if self.isr.iter().any(has_room) { self.without(node) } else { self }
@@ -101,8 +101,8 @@ impl<'a> Change<'a> {
         self.without(node)
     }
 
-    /// What the replica held is gone with its directory: nobody may wait for it, or turn to it as the last leader
-    /// while another replica still has something.
+    /// The replica's data was lost with its directory. It must not be waited for, or elected as last known leader while
+    /// another replica still has data.
     pub fn lost(mut self, node: NodeId) -> Self {
         self.lost = Some(node).filter(|_| self.replicas.len() > 1);
         self.unclean_shutdown(node)
@@ -123,19 +123,19 @@ impl<'a> Change<'a> {
         self
     }
 
-    /// The record, or `None` if nothing changes.
+    /// Returns `None` if nothing changes.
     pub fn build(mut self) -> Option<Record> {
         let mut delta = PartitionDelta::default();
         self.complete_reassignment();
         self.fill_elr();
         self.elect(&mut delta);
-        // A leader that keeps leading learns by a new epoch that replicas left the assignment.
+        // A leader epoch bump tells an unchanged leader that replicas left the assignment.
         let removed = !self.partition.replicas.iter().all(|r| self.replicas.contains(r));
         if delta.leader.is_none() && removed {
             delta.leader = Some(self.partition.leader);
         }
-        // An unclean leader starts a history of its own: nobody else is eligible any more. And one that came from the
-        // eligible ones may be enough in sync by itself, when the minimum was lowered while there was no leader.
+        // An unclean leader starts a new history, so no other replica stays eligible. A leader elected from the ELR may
+        // satisfy min ISR alone, if the minimum was lowered while the partition was offline.
         if delta.isr.is_some() || !self.elr_enabled || self.isr.len() >= self.min_isr {
             self.elr.clear();
         }
@@ -171,8 +171,8 @@ impl<'a> Change<'a> {
         self.removing.clear();
     }
 
-    /// Who leaves the in-sync set when that falls below the minimum still holds everything committed, because the
-    /// high watermark stands still from then on.
+    /// A replica that leaves the ISR as it drops below min ISR keeps all committed records, because the high watermark
+    /// stops advancing.
     fn fill_elr(&mut self) {
         if !self.elr_enabled {
             return;
@@ -191,7 +191,7 @@ impl<'a> Change<'a> {
         self.elr = elr;
     }
 
-    /// The node could lead if the choice of who holds everything were not a question.
+    /// Whether the broker is active and the replica's directory is online. Ignores ISR and ELR membership.
     pub fn acceptable(&self, node: NodeId) -> bool {
         let Some(broker) = self.image.broker(node).filter(|b| b.is_active()) else {
             return false;
@@ -214,8 +214,8 @@ impl<'a> Change<'a> {
         holds_all && self.acceptable(node)
     }
 
-    /// Who is first in line of those that can lead: the preferred one if it is asked for, then the leader, then the
-    /// others in their order.
+    /// The first eligible candidate: the preferred replica if requested, then the current leader, then the assignment
+    /// order.
     fn heir(&self, fits: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         let preferred = self.replicas.first().filter(|_| self.election == Election::Preferred);
         let line = preferred.into_iter().chain([&self.partition.leader]).chain(&self.replicas);
@@ -224,8 +224,7 @@ impl<'a> Change<'a> {
 
     fn choose(&self) -> Elected {
         let clean = |node| Elected { node, unclean: false };
-        // Reads would be served from a full disk, too, but no writes. And clients would soon have to leave a broker that is
-        // drained.
+        // Avoid full disks, which reject writes, and drained brokers, which clients would soon have to leave.
         let drained = |node| self.image.drained().contains(&Holder { broker: node, dir: None });
         let willing = |node| !self.is_full(node) && !drained(node);
         if let Some(node) =
@@ -233,7 +232,7 @@ impl<'a> Change<'a> {
         {
             return clean(node);
         }
-        // With nobody left who is known to hold everything, the leader of the last in-sync set holds the most.
+        // No replica is known to have all committed records. The leader of the last ISR has the most.
         if let [last] = self.partition.last_known_elr[..]
             && self.elr_enabled
             && self.isr.is_empty()

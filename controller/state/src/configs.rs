@@ -16,7 +16,7 @@ const UNCLEAN: &str = "unclean.leader.election.enable";
 
 type Values = BTreeMap<String, String>;
 
-/// Changes each resource as a whole or not at all. A resource that is named twice is answered once, with an error.
+/// Alters each resource atomically. A resource that is listed twice gets one result, an error.
 pub(crate) fn alter(
     draft: &mut Draft,
     changes: &[ConfigChange],
@@ -38,7 +38,7 @@ pub(crate) fn alter(
     results
 }
 
-/// `groups`: how many have settings, once that was counted.
+/// `groups` caches the number of groups with overrides.
 fn one(
     draft: &mut Draft,
     change: &ConfigChange,
@@ -63,17 +63,17 @@ fn one(
     validate(resource, &after, touched.iter(), defaults)?;
     exists(draft.image(), resource)?;
     if resource.kind == ResourceKind::Group && before.is_empty() && !after.is_empty() {
-        // They may come before their group: nothing else bounds their number.
+        // Group configs may precede their group, so nothing else bounds their number.
         let of_groups = || draft.image().configs().filter(|(known, _)| known.kind == ResourceKind::Group).count();
         let known = groups.get_or_insert_with(of_groups);
         if *known >= GROUP_CONFIGS_MAX {
-            let why = format!("{GROUP_CONFIGS_MAX} groups have settings already, which is the most.");
+            let why = format!("The limit of {GROUP_CONFIGS_MAX} groups with settings is reached.");
             return Err(ApiError::new(ErrorCode::PolicyViolation, why));
         }
         *known += 1;
     }
     for (key, value) in &after {
-        // A broker reloads what its setting points to, such as a key store, even if the setting is the same.
+        // A broker reloads the file that a setting points to, such as a key store, even if the value is unchanged.
         let reload = resource.kind == ResourceKind::Broker && touched.contains(key);
         if before.get(key) != Some(value) || reload {
             draft.push(Record::config(resource.clone(), key, Some(value.clone())));
@@ -86,19 +86,19 @@ fn one(
     Ok(())
 }
 
-/// Gives the cluster a `min.insync.replicas` of its own if it has none: the larger one of what this broker and the
-/// controller go by, so that nobody's writes are on fewer replicas than before.
+/// Sets the cluster-wide `min.insync.replicas` if it is unset. It takes the larger of this broker's and the
+/// controller's value, so that no write gets fewer replicas than before.
 ///
-/// It must be one number for the controller and all leaders. A leader with a smaller one would commit without replicas
-/// that the controller still takes for complete and may elect. So it is a fact from the first heartbeat on, before there
-/// can be a topic, and no node's file counts any more (Kafka: `maybeGenerateElrSafetyRecords`, with the number of the
-/// controller alone).
+/// The controller and all leaders must use the same value. A leader with a lower one would commit without replicas that
+/// the controller still considers complete and may elect. The first heartbeat therefore records it, before any topic
+/// can exist, and the nodes' static values no longer apply. Kafka's `maybeGenerateElrSafetyRecords` uses the
+/// controller's value alone.
 pub(crate) fn settle_min_isr(draft: &mut Draft, beat: &Heartbeat, defaults: &Defaults) {
     let known = draft.image().cluster_config().is_some_and(|values| values.contains_key(MIN_ISR));
     let Some(said) = beat.min_insync_replicas.filter(|_| !known) else {
         return;
     };
-    // Earlier software let single brokers have one.
+    // Earlier versions allowed per-broker values.
     let own =
         draft.image().configs().filter(|(r, values)| r.kind == ResourceKind::Broker && values.contains_key(MIN_ISR));
     let own: Vec<ConfigResource> = own.map(|(resource, _)| resource.clone()).collect();
@@ -107,7 +107,7 @@ pub(crate) fn settle_min_isr(draft: &mut Draft, beat: &Heartbeat, defaults: &Def
     own.into_iter().for_each(|resource| draft.push(Record::config(resource, MIN_ISR, None)));
 }
 
-/// Refuses what would make it two numbers again.
+/// Rejects changes that would let `min.insync.replicas` differ between brokers.
 fn keeps_min_isr(resource: &ConfigResource, before: &Values, after: &Values) -> Result<(), ApiError> {
     let (was, is) = (before.get(MIN_ISR), after.get(MIN_ISR));
     let why = match (resource.kind, resource.name.is_empty()) {
@@ -122,9 +122,9 @@ fn keeps_min_isr(resource: &ConfigResource, before: &Values, after: &Values) -> 
     Err(ApiError::new(ErrorCode::InvalidConfig, why))
 }
 
-/// What a new value means for partitions, in the same step: with a lower minimum the high watermark moves on without
-/// those who were eligible below the old one, so that they are not eligible any more (Kafka:
-/// `handleMinIsrConfigUpdate`); and where unclean elections are allowed now, they are held.
+/// Updates the affected partitions in the same decision. A lower min ISR lets the high watermark advance without the
+/// ELR members, so they lose eligibility (Kafka's `handleMinIsrConfigUpdate`). Newly allowed unclean elections run
+/// immediately.
 fn take_effect(draft: &mut Draft, resource: &ConfigResource, (before, after): (&Values, &Values), defaults: &Defaults) {
     let concerned = |name: &str| match resource.kind {
         ResourceKind::Topic => name == resource.name,
@@ -173,7 +173,7 @@ fn new_value(
     }
 }
 
-/// The default of a setting that is a list; `None` if it is not one.
+/// The default of a list setting, or `None` if the setting is not a list.
 fn list_default(resource: &ConfigResource, key: &str, defaults: &Defaults) -> Option<String> {
     let def = definition(resource.kind, key).filter(|def| def.kind == Kind::List)?;
     if key == "cleanup.policy" && resource.kind == ResourceKind::Topic {
@@ -184,7 +184,7 @@ fn list_default(resource: &ConfigResource, key: &str, defaults: &Defaults) -> Op
     Some(def.default.unwrap_or("").to_owned())
 }
 
-/// Checks a resource's name and its values as they will be; `altered` names those that the request touches.
+/// Validates a resource's name and resulting values. `altered` lists the keys that the request changes.
 pub(crate) fn validate<'a>(
     resource: &ConfigResource,
     values: &Values,
@@ -217,7 +217,7 @@ fn validate_value(resource: &ConfigResource, key: &str, value: &str) -> Result<(
     match resource.kind {
         ResourceKind::Topic => config::validate_topic(&resource.name, key, value),
         ResourceKind::Group => config::validate_group(key, value),
-        // What a broker setting may be depends on the broker's own file: it checks before it asks.
+        // Valid broker values depend on the broker's static config, so the broker validates them before forwarding.
         ResourceKind::Broker | ResourceKind::BrokerLogger | ResourceKind::ClientMetrics => Ok(()),
     }
 }
@@ -234,7 +234,7 @@ fn validate_name(resource: &ConfigResource) -> Result<(), ApiError> {
         },
         ResourceKind::Group if resource.name.is_empty() => bad("There are no default group resources.".to_owned()),
         ResourceKind::Group => Ok(()),
-        // Logger levels live in the broker's memory; client metrics are not served.
+        // Logger levels live in the broker's memory, and client metrics are not supported.
         ResourceKind::BrokerLogger | ResourceKind::ClientMetrics => {
             bad(format!("The controller keeps no configuration of {} resources.", resource.kind))
         }

@@ -1,4 +1,4 @@
-//! Configurations and their revisions: made, revised, deleted; and what brokers say of the one that they run.
+//! Creates, revises and deletes named configurations, and records which revision each broker runs.
 
 use millrace_metadata::config::revision;
 use millrace_metadata::configuration::{
@@ -19,10 +19,10 @@ pub(crate) fn decide(draft: &mut Draft, command: &ConfigurationCommand, cx: &Cx<
             check_name(name)?;
             let known = draft.image().configurations();
             if known.revisions(name).is_some() {
-                return Err(refused(format!("There is a configuration '{name}' already; revise it.")));
+                return Err(refused(format!("Configuration '{name}' already exists; revise it.")));
             }
             if known.len() >= CONFIGURATIONS_MAX {
-                return Err(full(format!("There are {CONFIGURATIONS_MAX} configurations, which is the most.")));
+                return Err(full(format!("The limit of {CONFIGURATIONS_MAX} configurations is reached.")));
             }
             let id = RevisionId { configuration: name.clone(), number: 1 };
             add(draft, id, (description, properties), cx.wall_ms)
@@ -30,7 +30,9 @@ pub(crate) fn decide(draft: &mut Draft, command: &ConfigurationCommand, cx: &Cx<
         ConfigurationCommand::Revise { name, description, properties } => {
             let revisions = draft.image().configurations().revisions(name).ok_or_else(|| missing(name))?;
             if revisions.len() >= REVISIONS_MAX {
-                let why = format!("'{name}' has {REVISIONS_MAX} revisions, which is the most; create another one.");
+                let why = format!(
+                    "'{name}' has reached the limit of {REVISIONS_MAX} revisions; create another configuration."
+                );
                 return Err(full(why));
             }
             let number = revisions.last_key_value().map_or(1, |(last, _)| last.saturating_add(1));
@@ -54,12 +56,12 @@ fn missing(name: &str) -> ApiError {
     ApiError::new(ErrorCode::ResourceNotFound, format!("There is no configuration '{name}'."))
 }
 
-/// The characters of topic names, so that `name:number` means one revision everywhere.
+/// Allows only the characters of topic names, so that `name:number` is unambiguous.
 fn check_name(name: &str) -> Result<(), ApiError> {
     let known = |c: u8| c.is_ascii_alphanumeric() || matches!(c, b'.' | b'_' | b'-');
     if name.is_empty() || name.len() > TOPIC_NAME_MAX || !name.bytes().all(known) {
         return Err(refused(format!(
-            "'{name}' names no configuration: a name has 1 to {TOPIC_NAME_MAX} ASCII letters, digits, '.', '_' and '-'."
+            "'{name}' is not a valid configuration name: use 1 to {TOPIC_NAME_MAX} ASCII letters, digits, '.', '_' and '-'."
         )));
     }
     Ok(())
@@ -73,13 +75,13 @@ fn add(
 ) -> Result<i32, ApiError> {
     revision::check(properties)?;
     if description.len() > DESCRIPTION_BYTES_MAX {
-        return Err(refused(format!("A description has at most {DESCRIPTION_BYTES_MAX} bytes.")));
+        return Err(refused(format!("A description is limited to {DESCRIPTION_BYTES_MAX} bytes.")));
     }
     let all = draft.image().configurations().iter().flat_map(|(_, revisions)| revisions.values());
     let bytes: usize = all.map(|revision| revision.properties.len()).sum();
     if bytes + properties.len() > REVISIONS_BYTES_MAX {
         return Err(full(format!(
-            "All revisions together have at most {REVISIONS_BYTES_MAX} bytes; delete a configuration."
+            "All revisions together are limited to {REVISIONS_BYTES_MAX} bytes; delete a configuration."
         )));
     }
     let number = id.number;
@@ -101,7 +103,7 @@ fn delete(draft: &mut Draft, name: &str) -> Result<(), ApiError> {
 fn in_use(image: &Image, name: &str) -> Option<String> {
     let of_it = |id: &Option<RevisionId>| id.as_ref().is_some_and(|id| id.configuration == name);
     if of_it(&image.configurations().applied().now) {
-        return Some("one of its revisions is in force".to_owned());
+        return Some("one of its revisions is applied".to_owned());
     }
     let waits = image.operations().iter().filter(|operation| !operation.state.is_over());
     let mut applies = waits.filter(|o| matches!(&o.kind, OperationKind::Apply { to } if of_it(to)));

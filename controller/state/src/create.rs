@@ -13,7 +13,7 @@ use millrace_metadata::{
 use crate::placement::{Loads, new_partition};
 use crate::{Cx, Defaults, Draft, configs};
 
-/// Creates what can be created. A topic that is named twice is answered once, with an error.
+/// Creates each valid topic. A topic that is listed twice gets one result, an error.
 pub(crate) fn topics(draft: &mut Draft, wanted: &[NewTopic], cx: &mut Cx<'_>) -> Vec<TopicResult<CreatedTopic>> {
     let defaults = in_force(draft.image(), cx.defaults);
     let cx = &mut Cx { defaults: &defaults, rng: &mut *cx.rng, ..*cx };
@@ -44,8 +44,8 @@ pub(crate) fn topics(draft: &mut Draft, wanted: &[NewTopic], cx: &mut Cx<'_>) ->
     results
 }
 
-/// The controller's own numbers, or those of the configuration in force: a controller that is no broker does not restart
-/// for it.
+/// The controller's defaults, overridden by the applied configuration. A dedicated controller does not restart when a
+/// configuration is applied.
 fn in_force(image: &Image, own: &Defaults) -> Defaults {
     let all = image.configurations();
     let revision = all.applied().now.as_ref().and_then(|id| all.revision(id));
@@ -68,7 +68,7 @@ fn partitions(wanted: &[NewTopic], default: i32) -> usize {
     wanted.iter().map(count).fold(0, usize::saturating_add)
 }
 
-/// Existing topics that a new name could collide with.
+/// The existing topics that a new name could collide with, by collision key.
 fn collision_keys(image: &Image) -> BTreeMap<String, String> {
     let colliding = image.topics().filter(|t| names::has_collision_chars(&t.name));
     colliding.map(|t| (names::collision_key(&t.name), t.name.to_string())).collect()
@@ -171,7 +171,7 @@ fn manual(image: &Image, topic: &NewTopic) -> Result<Vec<PartitionImage>, ApiErr
     Ok(parts.into_values().collect())
 }
 
-/// Checks a list of replicas that an administrator chose (`validateManualPartitionAssignment`).
+/// Validates a manual replica assignment (`validateManualPartitionAssignment`).
 pub(crate) fn validate_assignment(image: &Image, replicas: &[NodeId], factor: Option<usize>) -> Result<(), ApiError> {
     let bad = |text: String| Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, text));
     if replicas.is_empty() {
@@ -189,7 +189,7 @@ pub(crate) fn validate_assignment(image: &Image, replicas: &[NodeId], factor: Op
     }
     match factor {
         Some(factor) if factor != replicas.len() => bad(format!(
-            "The manual assignment gives a partition {} replica(s), but another one {factor}.",
+            "The manual assignment gives one partition {} replica(s) and another {factor}.",
             replicas.len()
         )),
         _ => Ok(()),
@@ -215,7 +215,7 @@ fn automatic(
     place((image, &[]), loads, (count, factor), cx.rng)
 }
 
-/// Places `count` new partitions with `factor` replicas each, beside those that the topic has already.
+/// Places `count` new partitions with `factor` replicas each, taking the topic's existing partitions into account.
 pub(crate) fn place(
     (image, existing): (&Image, &[PartitionImage]),
     loads: &mut Loads,
@@ -226,7 +226,7 @@ pub(crate) fn place(
         let text = format!("Unable to replicate the partition {factor} time(s): {why}");
         ApiError::new(ErrorCode::InvalidReplicationFactor, text)
     };
-    // Only the whole is kept: a refused topic must not leave its share in the counts.
+    // Work on a copy, so that a rejected topic does not affect the counts.
     let mut after = loads.clone();
     after.begin_topic(existing);
     let mut parts = Vec::with_capacity(usize::try_from(count).unwrap_or(0));

@@ -7,7 +7,7 @@ use millrace_metadata::{ApiError, ErrorCode, Record};
 
 use crate::Draft;
 
-/// Deletes what can be deleted. A topic that is named twice, in whatever way, is answered once, with an error
+/// Deletes each valid topic. A topic that is listed twice, by name or id, gets one result, an error
 /// (`ControllerApis.deleteTopics`).
 pub(crate) fn topics(draft: &mut Draft, wanted: &[TopicRef]) -> Vec<Result<DeletedTopic, (TopicRef, ApiError)>> {
     let mut seen = BTreeSet::new();
@@ -17,7 +17,7 @@ pub(crate) fn topics(draft: &mut Draft, wanted: &[TopicRef]) -> Vec<Result<Delet
         TopicRef::Id(id) => draft.image().topic_by_id(id).cloned(),
     };
     for topic in wanted {
-        // A topic that does not exist stands for itself.
+        // An unknown topic is keyed by its reference.
         let key = resolve(draft, topic).map_or_else(|| topic.clone(), |t| TopicRef::Id(t.id));
         if !seen.insert(key.clone()) {
             twice.insert(key);

@@ -1,4 +1,4 @@
-//! AssignReplicasToDirs (KIP-858): a broker tells in which of its directories its replicas are.
+//! AssignReplicasToDirs (KIP-858): a broker reports the log directory of each replica.
 
 use millrace_metadata::command::DirAssignment;
 use millrace_metadata::{ApiError, DirId, ErrorCode, NodeId, TopicId};

@@ -1,4 +1,4 @@
-//! An image under decision: every record is applied as soon as it is made, so that the next step sees its effect.
+//! The working image of a decision. Each record is applied as soon as it is generated, so that the next step sees it.
 
 use std::collections::BTreeSet;
 
@@ -6,12 +6,12 @@ use millrace_metadata::{ApiError, BrokerImage, DirId, ErrorCode, Image, NodeId, 
 
 use crate::{Defaults, Sessions};
 
-/// Records that are decided and not yet agreed, and the image as it will be with them.
+/// Uncommitted records and the image that results from them.
 #[derive(Debug, Clone)]
 pub struct Draft {
     image: Image,
     records: Vec<Record>,
-    /// Directories whose disks are full, as far as their brokers have said so.
+    /// The log directories that brokers have reported as full.
     full: BTreeSet<DirId>,
 }
 
@@ -20,7 +20,7 @@ impl Draft {
         Draft { image, records: Vec::new(), full: BTreeSet::new() }
     }
 
-    /// With what brokers said of their disks: full ones are led from only where there is no other.
+    /// Adds the full directories from `sessions`. A replica on one leads only if no other replica can.
     pub fn hearing(self, sessions: &Sessions) -> Draft {
         Draft { full: sessions.full_dirs().collect(), ..self }
     }
@@ -29,7 +29,7 @@ impl Draft {
         self.full.contains(dir)
     }
 
-    /// The broker says anew which of its directories are full.
+    /// Replaces the broker's set of full directories.
     pub(crate) fn hear_full(&mut self, broker: &BrokerImage, full: &[DirId]) {
         self.full.retain(|dir| !broker.dirs.contains(dir));
         self.full.extend(full.iter().filter(|dir| broker.dirs.contains(dir)));
@@ -60,7 +60,7 @@ impl Draft {
         self.records.push(record);
     }
 
-    /// Runs a decision; if it is only a trial, its records are dropped again.
+    /// Runs a decision, and discards its records if `validate_only` is set.
     pub(crate) fn maybe<T>(&mut self, trial: bool, decide: impl FnOnce(&mut Draft) -> T) -> T {
         if !trial {
             return decide(self);
@@ -68,7 +68,7 @@ impl Draft {
         decide(&mut Draft { full: self.full.clone(), ..Draft::new(self.image.clone()) })
     }
 
-    /// The broker, if this is its present epoch.
+    /// Returns the broker if `epoch` is its current epoch.
     pub(crate) fn broker_at(&self, id: NodeId, epoch: i64) -> Result<&BrokerImage, ApiError> {
         match self.image.broker(id) {
             None => Err(ApiError::new(ErrorCode::StaleBrokerEpoch, format!("Broker {id} is not registered."))),
@@ -81,26 +81,26 @@ impl Draft {
     }
 }
 
-/// The value of a topic setting whose broker setting has the same name: the topic's, else the cluster's.
+/// The topic's override of a setting, or else the cluster-wide value with the same key.
 fn dynamic<'a>(image: &'a Image, topic: &str, key: &str) -> Option<&'a str> {
     let own = image.topic_config(topic).and_then(|c| c.get(key));
     own.or_else(|| image.cluster_config().and_then(|c| c.get(key))).map(String::as_str)
 }
 
-/// Replicas of the partition that must be in sync, at most as many as it has (`getTopicEffectiveMinIsr`, which looks at
-/// the topic's first partition; leaders look at their own, and here both agree).
+/// The partition's effective min ISR, capped at its replica count. Kafka's `getTopicEffectiveMinIsr` uses the topic's
+/// first partition while leaders use their own; here the controller and leaders agree.
 pub(crate) fn min_isr(image: &Image, (topic, partition): (&TopicImage, &PartitionImage), defaults: &Defaults) -> usize {
     min_isr_of(image, topic, defaults).min(partition.replicas.len())
 }
 
-/// The same for partitions that have as many replicas or more.
+/// The topic's `min.insync.replicas`, not capped at the replica count.
 pub fn min_isr_of(image: &Image, topic: &TopicImage, defaults: &Defaults) -> usize {
     let set = dynamic(image, &topic.name, "min.insync.replicas").and_then(|v| v.trim().parse::<i32>().ok());
     let wanted = set.unwrap_or(defaults.topic.0.min_insync_replicas);
     usize::try_from(wanted).unwrap_or(1)
 }
 
-/// Whether a replica that may lack committed records may lead rather than none.
+/// Whether the topic allows unclean leader election.
 pub(crate) fn unclean_allowed(image: &Image, topic: &TopicImage, defaults: &Defaults) -> bool {
     let set = dynamic(image, &topic.name, "unclean.leader.election.enable");
     set.and_then(millrace_metadata::config::parse_bool).unwrap_or(defaults.topic.0.unclean_leader_election_enable)

@@ -1,4 +1,4 @@
-//! Elections: asked for by ElectLeaders, and those that follow from brokers that come and go.
+//! Leader elections: requested by ElectLeaders, triggered by broker changes, or periodic.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::change::{Change, Election};
 use crate::draft::unclean_allowed;
 use crate::{Defaults, Draft};
 
-/// Elects leaders for the named partitions, or for all that have a use for it (`electLeaders`).
+/// Elects leaders for the listed partitions, or for all that need an election (`electLeaders`).
 pub(crate) fn leaders(
     draft: &mut Draft,
     unclean: bool,
@@ -57,7 +57,7 @@ fn one(draft: &mut Draft, (name, index): &PartitionKey, unclean: bool, defaults:
     }
 }
 
-/// Changes every partition that `concerns` picks in the way that `change` says, with the elections that follow.
+/// Applies `change`, and any resulting election, to every partition that `concerns` selects.
 pub(crate) fn sweep(
     draft: &mut Draft,
     defaults: &Defaults,
@@ -71,8 +71,8 @@ pub(crate) fn sweep(
     records.into_iter().for_each(|r| draft.push(r));
 }
 
-/// Holds the elections that are due, and renews eligibility, in partitions that `concerns` picks of topics that
-/// `named` picks.
+/// Runs pending elections and refreshes the ELR of the partitions that `concerns` selects in the topics that `named`
+/// selects.
 pub(crate) fn sweep_topics(
     draft: &mut Draft,
     defaults: &Defaults,
@@ -103,8 +103,8 @@ fn collect(
     records
 }
 
-/// Gives the leadership back to preferred leaders that are in sync, at most a sweep's worth
-/// (`auto.leader.rebalance.enable`).
+/// Moves leadership back to in-sync preferred replicas (`auto.leader.rebalance.enable`), for at most
+/// `ELECTIONS_PER_SWEEP_MAX` partitions.
 pub fn balance_leaders(draft: &mut Draft, defaults: &Defaults) {
     let records = collect(draft.image(), ELECTIONS_PER_SWEEP_MAX, |topic, index, partition| {
         if partition.replicas.first() == Some(&partition.leader) {
@@ -115,7 +115,7 @@ pub fn balance_leaders(draft: &mut Draft, defaults: &Defaults) {
     records.into_iter().for_each(|r| draft.push(r));
 }
 
-/// Elects whoever is there for leaderless partitions of topics that allow it, at most a sweep's worth.
+/// Runs unclean elections for leaderless partitions that allow them, at most `ELECTIONS_PER_SWEEP_MAX`.
 pub fn elect_unclean(draft: &mut Draft, defaults: &Defaults) {
     let records = collect(draft.image(), ELECTIONS_PER_SWEEP_MAX, |topic, index, partition| {
         if partition.has_leader() || !unclean_allowed(draft.image(), topic, defaults) {

@@ -1,4 +1,4 @@
-//! Finalised features (`FeatureControlManager`) and the first records of a cluster.
+//! Finalized features (`FeatureControlManager`), controller registration and the bootstrap records.
 
 use millrace_metadata::command::{FeatureChange, FeatureChangeKind};
 use millrace_metadata::features::{self, Feature};
@@ -8,18 +8,18 @@ use millrace_metadata::{ApiError, DirId, ErrorCode, Image, NodeId, Record};
 use crate::elect::sweep_topics;
 use crate::{Cx, Draft};
 
-/// A controller of the quorum, when a level is about to change.
+/// A quorum member, as consulted for a feature update.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
     pub id: NodeId,
     pub dir: DirId,
     pub votes: bool,
-    /// What it just said that it supports. `None` if it did not answer: then its registration counts.
+    /// The ranges that it just reported. If it did not respond, this is `None` and its registration applies.
     pub said: Option<Vec<FeatureRange>>,
 }
 
-/// The records that a new cluster starts with: each feature at its default, and the controller that founds it, if
-/// there is a record for that.
+/// The first records of a new cluster: the default feature levels and, if they allow it, the registration of the
+/// bootstrapping controller.
 pub fn bootstrap(cluster_id: &str, table: &[Feature], founder: Option<ControllerRegistration>) -> Vec<Record> {
     let mut records = vec![Record::ClusterId { id: cluster_id.to_owned() }];
     let on = table.iter().filter(|f| f.default > 0);
@@ -31,12 +31,12 @@ pub fn bootstrap(cluster_id: &str, table: &[Feature], founder: Option<Controller
     records
 }
 
-/// Whether eligible leader replicas are on (KIP-966).
+/// Whether eligible leader replicas are enabled (KIP-966).
 pub(crate) fn elr_enabled(image: &Image) -> bool {
     image.level(features::ELIGIBLE_LEADER_REPLICAS) >= 1
 }
 
-/// Changes all features or none.
+/// Updates the features atomically.
 pub(crate) fn update(draft: &mut Draft, changes: &[FeatureChange], cx: &Cx<'_>) -> Result<(), ApiError> {
     for change in changes {
         check(draft.image(), change, cx).map_err(|why| {
@@ -56,7 +56,7 @@ pub(crate) fn update(draft: &mut Draft, changes: &[FeatureChange], cx: &Cx<'_>) 
 fn check(image: &Image, change: &FeatureChange, cx: &Cx<'_>) -> Result<(), String> {
     let level = change.level;
     if level < 0 {
-        return Err("A feature level is not below 0.".to_owned());
+        return Err("A feature level cannot be negative.".to_owned());
     }
     let Some(feature) = features::find(cx.defaults.features, &change.name) else {
         return Err("The controllers do not know this feature.".to_owned());
@@ -67,26 +67,26 @@ fn check(image: &Image, change: &FeatureChange, cx: &Cx<'_>) -> Result<(), Strin
     let current = image.level(&change.name);
     check_nodes(image, change, (current, cx.quorum))?;
     if level < current && change.kind == FeatureChangeKind::Upgrade {
-        return Err("A lower level needs the upgrade type for a safe or an unsafe downgrade.".to_owned());
+        return Err("Lowering a level requires a safe or an unsafe downgrade.".to_owned());
     }
     if level > current && change.kind != FeatureChangeKind::Upgrade {
-        return Err("A downgrade does not lead to a higher level.".to_owned());
+        return Err("A downgrade cannot raise the level.".to_owned());
     }
     if level < current && [features::METADATA_VERSION, features::MILLRACE_VERSION].contains(&&*change.name) {
-        // Records of the higher level may be in use already, and older software cannot read them.
-        return Err("This version cannot be lowered: what was recorded at the higher level would be lost.".to_owned());
+        // Records of the higher level may already exist, and older versions cannot read them.
+        return Err("This version cannot be lowered: metadata written at the higher level would be lost.".to_owned());
     }
     if level == 0
         && change.name == features::ELIGIBLE_LEADER_REPLICAS
         && let Some(topic) = image.topics().find(|t| t.partitions.iter().any(|p| p.isr.is_empty()))
     {
-        // Without eligible replicas nothing would tell any more who may lead it.
-        return Err(format!("A partition of {} has no replica in sync; start its brokers first.", topic.name));
+        // Without the ELR, nothing would identify the replicas that may lead it.
+        return Err(format!("A partition of {} has an empty ISR; start its brokers first.", topic.name));
     }
     Ok(())
 }
 
-/// Every broker that is registered, fenced ones too, and every controller of the quorum must support the level
+/// Every registered broker, fenced or not, and every quorum member must support the level
 /// (`FeatureControlManager.reasonNotSupported`).
 fn check_nodes(image: &Image, change: &FeatureChange, (current, quorum): (i16, &[Member])) -> Result<(), String> {
     let level = change.level;
@@ -104,12 +104,12 @@ fn check_nodes(image: &Image, change: &FeatureChange, (current, quorum): (i16, &
         let registered = image.controller(member.id).filter(|c| c.dir == member.dir).map(|c| &c.features);
         match member.said.as_ref().or(registered) {
             Some(ranges) => fits("Controller", member.id, ranges)?,
-            // Whoever has no vote yet is asked before it gets one.
+            // A non-voter is checked before its promotion.
             None if !member.votes || level <= current => {}
             None => {
                 let id = member.id;
                 return Err(format!(
-                    "Controller {id} cannot be asked what it supports; start it, or remove it from the quorum."
+                    "Controller {id} did not report its supported features; start it, or remove it from the quorum."
                 ));
             }
         }
@@ -117,11 +117,11 @@ fn check_nodes(image: &Image, change: &FeatureChange, (current, quorum): (i16, &
     Ok(())
 }
 
-/// Registers a controller (KIP-919, `ClusterControlManager.registerController`). Nothing is recorded as long as the
-/// cluster has no record for it.
+/// Registers a controller (KIP-919, `ClusterControlManager.registerController`). Writes nothing until the feature level
+/// allows the record.
 ///
 /// # Errors
-/// `UNSUPPORTED_VERSION` if it does not support what the cluster runs at.
+/// `UNSUPPORTED_VERSION` if the controller does not support a finalized level.
 pub(crate) fn register(draft: &mut Draft, registration: &ControllerRegistration) -> Result<(), ApiError> {
     supports(draft.image(), &registration.features)?;
     let is_known = draft.image().controller(registration.id).is_some_and(|known| **known == *registration);
@@ -131,7 +131,7 @@ pub(crate) fn register(draft: &mut Draft, registration: &ControllerRegistration)
     Ok(())
 }
 
-/// Whether a node with these ranges may take part.
+/// Checks that a node with these ranges supports every finalized level.
 pub(crate) fn supports(image: &Image, ranges: &[FeatureRange]) -> Result<(), ApiError> {
     match features::unsupported(&image.features, ranges) {
         Some(why) => Err(ApiError::new(ErrorCode::UnsupportedVersion, why.to_string())),

@@ -29,7 +29,7 @@ pub(crate) fn topics(draft: &mut Draft, wanted: &[MorePartitions], cx: &mut Cx<'
     results
 }
 
-/// `room`: how many partitions the request may still create.
+/// `remaining` is the number of partitions that the request may still create.
 fn one(
     draft: &mut Draft,
     wanted: &MorePartitions,
@@ -43,11 +43,11 @@ fn one(
         return invalid(format!("Topic already has {have} partition(s)."));
     }
     if wanted.count < have {
-        return invalid(format!("Topic has {have} partition(s); {} would not be more.", wanted.count));
+        return invalid(format!("Topic has {have} partition(s); {} would not be an increase.", wanted.count));
     }
     if wanted.name == CONSUMER_OFFSETS {
         let why =
-            "A group's partition follows from the partition count, so more partitions would hide committed offsets.";
+            "A group's partition depends on the partition count, so more partitions would hide committed offsets.";
         return invalid(format!("{CONSUMER_OFFSETS} keeps its {have} partition(s). {why}"));
     }
     let more = wanted.count - have;

@@ -1,4 +1,4 @@
-//! AlterPartition: a leader changes the in-sync set of its partition (`ReplicationControlManager.alterPartition`).
+//! AlterPartition: a leader shrinks or expands the ISR (`ReplicationControlManager.alterPartition`).
 
 use millrace_metadata::command::{IsrChange, IsrState};
 use millrace_metadata::record::{Nodes, PartitionDelta};
@@ -25,7 +25,7 @@ fn one(draft: &mut Draft, broker: NodeId, change: &IsrChange, defaults: &Default
     let topic = draft.image().topic_by_id(&change.topic).ok_or(ErrorCode::UnknownTopicId)?.clone();
     let partition = topic.partition(change.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     check(draft.image(), broker, partition, change)?;
-    // Whose disk is full could not keep what comes next: it joins when there is room.
+    // A replica on a full disk cannot store further records. It joins once there is free space.
     let has_room = |node: &NodeId| !partition.dir_of(*node).is_some_and(|dir| draft.is_full(&dir));
     let stays = |node: &NodeId| partition.isr.contains(node) || has_room(node);
     let isr: Nodes = change.isr.iter().map(|(node, _)| *node).filter(stays).collect();
@@ -33,7 +33,7 @@ fn one(draft: &mut Draft, broker: NodeId, change: &IsrChange, defaults: &Default
         && isr.iter().all(|node| partition.isr.contains(node))
         && isr.len() == partition.isr.len()
     {
-        // Nothing of it can be. To confirm what stands would have the leader propose it again at once.
+        // The whole expansion was filtered out. Confirming the current ISR would make the leader retry immediately.
         return Err(ErrorCode::IneligibleReplica.into());
     }
     let built = Change::new(draft, (&topic, change.partition), defaults)
@@ -42,7 +42,7 @@ fn one(draft: &mut Draft, broker: NodeId, change: &IsrChange, defaults: &Default
     let now = draft.image().topic_by_id(&change.topic).and_then(|t| t.partition(change.partition));
     let now = now.ok_or(ErrorCode::UnknownTopicOrPartition)?;
     if now.leader != broker {
-        // The change completed a reassignment that took the sender out: it is done, and the sender must look again.
+        // The change completed a reassignment that removed the sender, which must refresh its metadata.
         return Err(ErrorCode::NewLeaderElected.into());
     }
     Ok(IsrState {
@@ -54,18 +54,18 @@ fn one(draft: &mut Draft, broker: NodeId, change: &IsrChange, defaults: &Default
     })
 }
 
-/// A leader that proposes the set that stands takes back what it proposed before: a new partition epoch makes that void,
-/// however late it arrives.
+/// A leader withdraws earlier proposals by proposing the current ISR. The new partition epoch invalidates them, however
+/// late they arrive.
 fn confirmed(change: &IsrChange, partition: &PartitionImage) -> Record {
     let delta = PartitionDelta { isr: Some(partition.isr.clone()), ..PartitionDelta::default() };
     Record::PartitionChange { topic: change.topic, index: change.partition, delta: Box::new(delta) }
 }
 
-/// The order of the checks is Kafka's (`validateAlterPartitionData`).
+/// Validates in Kafka's order (`validateAlterPartitionData`).
 fn check(image: &Image, broker: NodeId, partition: &PartitionImage, change: &IsrChange) -> Result<(), ApiError> {
     let refuse = |code: ErrorCode| Err(ApiError::from(code));
     if change.leader_epoch > partition.leader_epoch || change.partition_epoch > partition.partition_epoch {
-        // The sender knows more than this controller, which then is likely not the active one any more.
+        // The sender has newer metadata, so this is probably no longer the active controller.
         return refuse(ErrorCode::NotController);
     }
     if change.leader_epoch < partition.leader_epoch {
@@ -87,7 +87,7 @@ fn check(image: &Image, broker: NodeId, partition: &PartitionImage, change: &Isr
     if change.recovering && (nodes.len() > 1 || !partition.recovering) {
         return refuse(ErrorCode::InvalidRequest);
     }
-    // A replica whose directory has failed may have been up to date before: its leader cannot know.
+    // A replica in a failed directory may have caught up earlier, and its leader cannot know of the failure.
     let works = |b: &BrokerImage| partition.dir_of(b.id).is_some_and(|d| d == DirId::UNASSIGNED || b.dirs.contains(&d));
     let eligible = |(node, epoch): &(NodeId, i64)| {
         image.broker(*node).is_some_and(|b| b.is_active() && works(b) && (*epoch == -1 || *epoch == b.epoch))

@@ -1,4 +1,4 @@
-//! Deciding: what a command does to the cluster, as records. Pure: see `README.md`.
+//! The controller's state machine: turns a command into metadata records and a reply, without I/O. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod acls;
@@ -42,7 +42,7 @@ pub use tokens::remove_expired as remove_expired_tokens;
 
 const DAY_MS: i64 = 24 * 3600 * 1000;
 
-/// Settings of the controller that decisions depend on.
+/// The controller settings that decisions depend on.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Defaults {
     /// `num.partitions`.
@@ -55,7 +55,7 @@ pub struct Defaults {
     pub token_lifetime_ms: i64,
     /// `delegation.token.expiry.time.ms`.
     pub token_renewal_ms: i64,
-    /// What this software supports.
+    /// The features that this version supports.
     pub features: &'static [Feature],
 }
 
@@ -72,31 +72,31 @@ impl Default for Defaults {
     }
 }
 
-/// What a decision may look at besides the image.
+/// The inputs of a decision other than the image.
 pub struct Cx<'a> {
-    /// The node that decides.
+    /// The id of the active controller.
     pub me: NodeId,
-    /// Of a steady clock: what sessions are measured with.
+    /// Monotonic time, for broker sessions.
     pub now_ms: i64,
-    /// The time of day, in ms since 1970.
+    /// Wall-clock time in ms since the Unix epoch.
     pub wall_ms: i64,
     pub rng: &'a mut dyn RngCore,
     pub defaults: &'a Defaults,
     pub sessions: &'a Sessions,
-    /// The controllers, for those commands that ask what they support.
+    /// The quorum members, for commands that check feature support.
     pub quorum: &'a [Member],
 }
 
-/// Decides one command: the facts that follow from it, and the answer once they are agreed.
+/// Decides one command. Returns its records and the reply to send once they are committed.
 ///
-/// A command that is refused makes no records; a list of things to do makes the records of those that are accepted.
+/// A rejected command generates no records. A batch generates the records of its accepted items.
 pub fn decide(image: &Image, command: &Command, cx: &mut Cx<'_>) -> (Vec<Record>, Reply) {
     let mut draft = Draft::new(image.clone()).hearing(cx.sessions);
     let reply = decide_into(&mut draft, command, cx);
     (draft.into_records(), reply)
 }
 
-/// As [`decide`], on top of decisions that are not agreed yet: they become facts together or not at all.
+/// Like [`decide`], on top of uncommitted decisions. All records of the draft commit atomically.
 pub fn decide_into(draft: &mut Draft, command: &Command, cx: &mut Cx<'_>) -> Reply {
     match command {
         Command::CreateTopics { topics, validate_only } => {

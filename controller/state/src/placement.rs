@@ -1,7 +1,6 @@
-//! Which brokers get the replicas of new partitions: replicas of one partition over racks, then leaders and replicas of
-//! one topic evenly over brokers, then those of all topics. Kafka (`StripedReplicaPlacer`) reaches the first two by
-//! dealing brokers out in turn; here they are counted, so that topics of one partition are spread as well, and a broker
-//! that is new does not get every partition of the next topic.
+//! Replica placement. It spreads a partition's replicas over racks first, then balances the topic's leaders and
+//! replicas over brokers, then those of all topics. Kafka's `StripedReplicaPlacer` achieves the first two by round
+//! robin. Counting also spreads single-partition topics, without giving a new broker every partition of the next topic.
 
 use std::collections::BTreeMap;
 
@@ -13,12 +12,12 @@ use rand::RngCore;
 struct Load {
     id: NodeId,
     active: bool,
-    /// Takes a replica only where there is no other broker for it.
+    /// Gets a replica only if no other broker can.
     drained: bool,
-    /// Index of the rack; brokers without one share a rack of their own kind, as in Kafka.
+    /// The rack's index. Brokers without a rack share one, as in Kafka.
     rack: usize,
     all: Held,
-    /// Of the topic that is being placed.
+    /// Counts for the topic being placed.
     topic: Held,
 }
 
@@ -28,7 +27,7 @@ struct Held {
     replicas: u32,
 }
 
-/// What every broker holds already.
+/// The leader and replica counts of every broker.
 #[derive(Debug, Clone)]
 pub(crate) struct Loads {
     brokers: Vec<Load>,
@@ -51,14 +50,14 @@ impl Loads {
             topic: Held::default(),
         };
         let mut loads = Loads { brokers: image.brokers().map(|b| load(b)).collect(), racks: racks.len() };
-        // One broker has no choice to make.
+        // With one broker there is no choice, so skip the counting.
         if loads.brokers.len() > 1 {
             image.topics_by_id().flat_map(|t| &t.partitions).for_each(|p| loads.count(p, |load| &mut load.all));
         }
         loads
     }
 
-    /// Another topic is placed, which has these partitions already.
+    /// Starts placing a topic that already has these partitions.
     pub fn begin_topic(&mut self, partitions: &[PartitionImage]) {
         self.brokers.iter_mut().for_each(|b| b.topic = Held::default());
         partitions.iter().for_each(|p| self.count(p, |load| &mut load.topic));
@@ -75,7 +74,7 @@ impl Loads {
         }
     }
 
-    /// Replicas of one new partition, the preferred leader first, counted as placed. The error says why not.
+    /// Chooses and counts the replicas of one new partition, preferred leader first.
     pub fn place(&mut self, factor: i16, rng: &mut dyn RngCore) -> Result<Vec<NodeId>, String> {
         let wanted = usize::try_from(factor).unwrap_or(0);
         if wanted > self.brokers.len() {
@@ -92,7 +91,7 @@ impl Loads {
             let best = (0..self.brokers.len())
                 .map(|i| (start + i) % self.brokers.len())
                 .filter(|i| !chosen.contains(i))
-                // A drained broker is the last resort, before it a fenced one, which never leads while another one is active.
+                // Avoid drained brokers most, then fenced ones. A fenced broker never leads while another is active.
                 .min_by_key(|i| {
                     let b = &self.brokers[*i];
                     let leaders = |held: Held| if leading { held.leaders } else { 0 };
@@ -112,13 +111,13 @@ impl Loads {
         Ok(chosen.into_iter().map(|i| self.brokers[i].id).collect())
     }
 
-    /// These brokers get no replica that leaves another one.
+    /// Excludes these brokers as replacement targets.
     pub fn leave_out(&mut self, which: impl Fn(NodeId) -> bool) {
         self.brokers.iter_mut().for_each(|b| b.drained |= which(b.id));
     }
 
-    /// The replicas once another broker has taken the place of one that shall leave, counted as moved; `None` if no other
-    /// broker is there for it.
+    /// Replaces `leaving` with another broker and counts the move. Returns the new replicas, or `None` if no broker is
+    /// available.
     pub fn replace(
         &mut self,
         partition: &PartitionImage,
@@ -143,7 +142,8 @@ impl Loads {
         let heir = self.brokers[best].id;
         let mut replicas: Vec<NodeId> =
             partition.replicas.iter().map(|r| if *r == leaving { heir } else { *r }).collect();
-        // Clients know who leads by now: that one goes on, unless it would lead clearly more than the other.
+        // Clients already know the current leader. Keep it unless it would lead clearly more partitions than the
+        // replacement.
         let mut leader = best;
         if leads
             && let Some(place) = replicas.iter().position(|replica| *replica == partition.leader)
@@ -159,7 +159,7 @@ impl Loads {
     }
 }
 
-/// Where a new replica goes: the broker's directory if it has only one, else the broker decides (KIP-858).
+/// The directory of a new replica: the broker's only one, or unassigned so that the broker chooses (KIP-858).
 pub(crate) fn default_dir(image: &Image, broker: NodeId) -> DirId {
     match image.broker(broker).map(|b| &b.dirs[..]) {
         Some([only]) => *only,
@@ -167,7 +167,7 @@ pub(crate) fn default_dir(image: &Image, broker: NodeId) -> DirId {
     }
 }
 
-/// A new partition on these brokers: in sync are those that are active. `None` if none is.
+/// A new partition whose ISR is the active brokers among `replicas`. `None` if none is active.
 pub(crate) fn new_partition(image: &Image, replicas: &[NodeId]) -> Option<PartitionImage> {
     let dirs: Vec<DirId> = replicas.iter().map(|r| default_dir(image, *r)).collect();
     let mut partition = PartitionImage::new(replicas, &dirs);

@@ -1,4 +1,4 @@
-//! Blocks of producer ids (`ProducerIdControlManager`).
+//! Allocates blocks of producer ids (`ProducerIdControlManager`).
 
 use millrace_metadata::command::ProducerIdBlock;
 use millrace_metadata::limits::PRODUCER_ID_BLOCK;
@@ -11,7 +11,7 @@ pub(crate) fn allocate(draft: &mut Draft, broker: NodeId, broker_epoch: i64) -> 
     let first = draft.image().next_producer_id;
     let next = first
         .checked_add(PRODUCER_ID_BLOCK)
-        .ok_or_else(|| ApiError::new(ErrorCode::UnknownServerError, "All producer ids are used up."))?;
+        .ok_or_else(|| ApiError::new(ErrorCode::UnknownServerError, "The producer id space is exhausted."))?;
     draft.push(Record::ProducerIds { broker, broker_epoch, next });
     Ok(ProducerIdBlock { first, len: PRODUCER_ID_BLOCK })
 }

@@ -1,5 +1,5 @@
-//! AlterClientQuotas (`ClientQuotaControlManager`). What a quota can be is checked where it is made
-//! (`millrace_metadata::quota`).
+//! AlterClientQuotas (`ClientQuotaControlManager`). [`millrace_metadata::quota`] validates entities and values on
+//! construction.
 
 use millrace_metadata::features::{MILLRACE_VERSION, USERS_AND_QUOTAS};
 use millrace_metadata::limits::{QUOTAS_MAX, RECORDS_PER_DECISION_MAX};
@@ -8,11 +8,11 @@ use millrace_metadata::{ApiError, ErrorCode, Record};
 
 use crate::Draft;
 
-/// Changes the limits of each entity; those that are so already stay as they are.
+/// Updates each entity's limits. Unchanged limits generate no record.
 pub(crate) fn alter(draft: &mut Draft, changes: &[QuotaChange]) -> Vec<Result<(), ApiError>> {
     let limits: usize = changes.iter().map(|change| change.limits.len()).sum();
     if limits > RECORDS_PER_DECISION_MAX {
-        let why = format!("A request changes at most {RECORDS_PER_DECISION_MAX} quotas; send several.");
+        let why = format!("One request can change at most {RECORDS_PER_DECISION_MAX} quotas; split it.");
         return vec![Err(ApiError::new(ErrorCode::PolicyViolation, why)); changes.len()];
     }
     changes.iter().map(|change| change_one(draft, change)).collect()
@@ -32,7 +32,7 @@ fn change_one(draft: &mut Draft, change: &QuotaChange) -> Result<(), ApiError> {
         return Err(ApiError::new(ErrorCode::UnsupportedVersion, why));
     }
     if known.is_none() && draft.image().quotas().len() >= QUOTAS_MAX {
-        let why = format!("{QUOTAS_MAX} entities have quotas, which is the most; use defaults.");
+        let why = format!("The limit of {QUOTAS_MAX} entities with quotas is reached; use default quotas.");
         return Err(ApiError::new(ErrorCode::PolicyViolation, why));
     }
     for (key, value) in news {

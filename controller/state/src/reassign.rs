@@ -41,7 +41,7 @@ fn nodes(list: impl Iterator<Item = NodeId>) -> Nodes {
     list.collect()
 }
 
-/// The new replicas join first; the old ones leave when all new ones are in sync, at once if they are already.
+/// Adds the new replicas first. The old ones are removed once all new ones are in sync, which may be immediately.
 fn change(
     draft: &mut Draft,
     wanted: &Reassignment,
@@ -54,12 +54,13 @@ fn change(
     let partition = topic.partition(wanted.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let factor = partition.replicas.iter().filter(|r| !partition.removing.contains(r)).count();
     if !allow_rf_change && target.len() != factor {
-        let text = format!("The replication factor is {factor}, and the request does not allow to change it.");
+        let text = format!("The replication factor is {factor}, and the request does not allow changing it.");
         return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, text));
     }
-    // A second reassignment replaces the first. Who was on its way in and is not wanted any more leaves at once, unless
-    // it is in sync: then it stays until those that are wanted are in sync, and counts as added and removed, so that a
-    // cancellation still leads back to where the first one began (Kafka keeps it as if it had always been a replica).
+    // A second reassignment replaces the first. An adding replica that is no longer wanted is dropped immediately,
+    // unless it is in sync. In that case it stays until the target replicas are in sync and counts as both adding and
+    // removing, so that a cancellation still restores the original assignment. Kafka instead treats it as an original
+    // replica.
     let original = |r: &NodeId| !partition.adding.contains(r);
     let leaving = |r: &NodeId| !target.contains(r) && (original(r) || partition.isr.contains(r));
     let mut removing = nodes(partition.replicas.iter().copied().filter(leaving));
@@ -86,9 +87,9 @@ fn cancel(draft: &mut Draft, wanted: &Reassignment, defaults: &Defaults) -> Resu
     let change = Change::new(draft, (&topic, wanted.partition), defaults);
     let eligible = |c: &Change<'_>| partition.elr.iter().any(|r| stays(r) && c.acceptable(*r));
     if isr.is_empty() && !change.as_ref().is_some_and(eligible) {
-        // Only replicas that were on their way in hold everything (`PartitionReassignmentRevert`).
+        // Only adding replicas have all committed records (`PartitionReassignmentRevert`).
         if !unclean_allowed(draft.image(), &topic, defaults) {
-            let text = "Going back would need an unclean leader election, which the topic does not allow.";
+            let text = "Cancelling would need an unclean leader election, which the topic does not allow.";
             return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, text));
         }
         if !elr_enabled(draft.image()) {

@@ -14,13 +14,13 @@ use crate::Draft;
 
 type Results = BTreeMap<String, Result<(), ApiError>>;
 
-/// The records that make the users of a new cluster.
+/// The records that create the initial SCRAM users of a new cluster.
 pub fn first_users(users: &[ScramUser], decoy: [u8; 32]) -> Vec<Record> {
     let decoy = (!users.is_empty()).then(|| Record::ScramDecoy(Box::new(Decoy(decoy))));
     decoy.into_iter().chain(users.iter().map(|user| Record::ScramUser(Box::new(user.clone())))).collect()
 }
 
-/// Does what is asked for each user that is named once, in whatever list; the others keep what they have.
+/// Applies the change of each user that appears once across both lists. Other users stay unchanged.
 pub(crate) fn alter(
     draft: &mut Draft,
     deletions: &[ScramDeletion],
@@ -51,7 +51,7 @@ pub(crate) fn alter(
     results.into_iter().collect()
 }
 
-/// Why nothing of the request can be done.
+/// An error that rejects the whole request.
 fn refusal(draft: &Draft, changes: usize, upsertions: &[ScramUpsertion]) -> Option<ApiError> {
     if draft.image().level(MILLRACE_VERSION) < USERS_AND_QUOTAS {
         let why = format!(
@@ -60,7 +60,7 @@ fn refusal(draft: &Draft, changes: usize, upsertions: &[ScramUpsertion]) -> Opti
         return Some(ApiError::new(ErrorCode::UnsupportedVersion, why));
     }
     if changes > SCRAM_PER_REQUEST_MAX {
-        let why = format!("A request changes at most {SCRAM_PER_REQUEST_MAX} credentials; send several.");
+        let why = format!("One request can change at most {SCRAM_PER_REQUEST_MAX} credentials; split it.");
         return Some(ApiError::new(ErrorCode::PolicyViolation, why));
     }
     let users = draft.image().scram();
@@ -72,7 +72,7 @@ fn refusal(draft: &Draft, changes: usize, upsertions: &[ScramUpsertion]) -> Opti
     None
 }
 
-/// The first error of a user stays; a second good change of one makes both of them an error.
+/// Keeps a user's first error. A second change for a user makes both changes an error.
 fn note(results: &mut Results, name: &str, check: impl FnOnce() -> Result<(), ApiError>) {
     match results.entry(name.to_owned()) {
         Entry::Vacant(entry) => {

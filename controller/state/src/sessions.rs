@@ -1,12 +1,12 @@
-//! When brokers were last heard of. Known to the active controller only, and rebuilt by a new one.
+//! Broker sessions. Only the active controller tracks them, and a new one rebuilds them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use millrace_metadata::{DirId, NodeId};
 
-/// A broker that was silent before has at least this share of a session to say to a new active controller that it
-/// lives: one third, in which two heartbeats are due.
+/// After a controller failover, a silent broker has at least a third of the session timeout to reconnect. Two
+/// heartbeats are due in that time.
 const SHOW_UP_SHARE: i64 = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,15 +17,14 @@ pub struct Session {
     pub applied: u64,
 }
 
-/// Sessions of all brokers.
 #[derive(Debug, Clone, Default)]
 pub struct Sessions {
     brokers: BTreeMap<NodeId, Session>,
-    /// Brokers that were alive under the controller before this one, and were not heard of since.
+    /// Brokers that were alive under the previous controller and have not sent a heartbeat since.
     presumed: BTreeMap<NodeId, Session>,
     /// Brokers that have probably crashed. They are fenced together with the next broker that has.
     suspects: BTreeSet<NodeId>,
-    /// Directories that are full, by the last word of their brokers; only of those that have one.
+    /// The full directories that each broker last reported. Brokers without any have no entry.
     full: BTreeMap<NodeId, Vec<DirId>>,
     timeout_ms: i64,
 }
@@ -50,7 +49,7 @@ impl Sessions {
         self.suspects.contains(&broker)
     }
 
-    /// The broker said which of its directories are full.
+    /// Records the full directories that the broker reported.
     pub fn heard_full(&mut self, broker: NodeId, dirs: &[DirId]) {
         if dirs.is_empty() {
             self.full.remove(&broker);
@@ -59,14 +58,13 @@ impl Sessions {
         }
     }
 
-    /// All directories that are full.
     pub fn full_dirs(&self) -> impl Iterator<Item = DirId> + '_ {
         self.full.values().flatten().copied()
     }
 
-    /// The broker should be alive. It gets a whole session to show up, but a successor need not wait for that. If
-    /// nothing was heard of its process for a while, that counts, as long as enough is left to say that it lives.
-    /// Silence of more than a session says nothing: a controller that itself was away heard nobody.
+    /// Assumes that a broker is alive after a controller failover. It gets a session in which to reconnect, but a new
+    /// incarnation need not wait for that session to expire. Earlier `silence` shortens the session, down to a minimum.
+    /// Silence longer than the session timeout is ignored, because this controller may itself have been unreachable.
     pub fn presume(&mut self, broker: NodeId, broker_epoch: i64, now_ms: i64, silence: Duration) {
         let most = self.timeout_ms - self.timeout_ms / SHOW_UP_SHARE;
         let silent_ms = i64::try_from(silence.as_millis()).unwrap_or(i64::MAX);
@@ -78,14 +76,14 @@ impl Sessions {
         self.brokers.get(&broker).or_else(|| self.presumed.get(&broker))
     }
 
-    /// The broker's process is known to be gone.
+    /// Ends the session of a broker whose process is known to be dead.
     pub fn lost(&mut self, broker: NodeId) {
         self.brokers.remove(&broker);
         self.presumed.remove(&broker);
         self.full.remove(&broker);
     }
 
-    /// Nothing is known of anybody: another controller heard them.
+    /// Drops all sessions, because another controller now receives the heartbeats.
     pub fn clear(&mut self) {
         self.brokers.clear();
         self.presumed.clear();
@@ -93,30 +91,30 @@ impl Sessions {
         self.full.clear();
     }
 
-    /// The controller itself heard nothing for this long: nobody's silence counts.
+    /// Extends every session by `ms`, the time during which the controller itself was stalled.
     pub fn forgive(&mut self, ms: i64) {
         self.brokers.values_mut().chain(self.presumed.values_mut()).for_each(|s| s.last_heard_ms += ms);
     }
 
-    /// The broker was heard of within the session timeout.
+    /// Whether the broker sent a heartbeat within the session timeout.
     pub fn is_live(&self, broker: NodeId, now_ms: i64) -> bool {
         self.brokers.get(&broker).is_some_and(|s| now_ms - s.last_heard_ms < self.timeout_ms)
     }
 
-    /// Brokers whose sessions ran out, the longest silent one first. They are fenced one at a time, so that each
-    /// decision sees the effect of the one before.
+    /// The broker whose session expired first, with its epoch. Brokers are fenced one at a time, so that each decision
+    /// sees the previous one.
     pub fn expired(&self, now_ms: i64) -> Option<(NodeId, i64)> {
         let stale =
             self.brokers.iter().chain(&self.presumed).filter(|(_, s)| now_ms - s.last_heard_ms >= self.timeout_ms);
         stale.min_by_key(|(_, s)| s.last_heard_ms).map(|(id, s)| (*id, s.broker_epoch))
     }
 
-    /// When the next session runs out.
+    /// When the next session expires.
     pub fn next_expiry_ms(&self) -> Option<i64> {
         self.brokers.values().chain(self.presumed.values()).map(|s| s.last_heard_ms + self.timeout_ms).min()
     }
 
-    /// How far the slowest of these brokers is; `u64::MAX` without any.
+    /// The lowest applied index among these brokers, or `u64::MAX` if there are none.
     pub fn lowest_applied(&self, brokers: impl Iterator<Item = NodeId>) -> u64 {
         brokers.map(|b| self.brokers.get(&b).map_or(0, |s| s.applied)).min().unwrap_or(u64::MAX)
     }
@@ -128,7 +126,7 @@ mod tests {
 
     const TIMEOUT_MS: i64 = 3000;
 
-    /// When a broker is given up of which nothing was heard for so long before the controller became active at 10 s.
+    /// When the session expires if the broker was silent for `silent_ms` before the controller became active at 10 s.
     fn given_up(silent_ms: u64) -> i64 {
         let mut sessions = Sessions::new(TIMEOUT_MS);
         sessions.presume(1, 7, 10_000, Duration::from_millis(silent_ms));
@@ -138,9 +136,9 @@ mod tests {
     }
 
     #[test]
-    fn silence_before_an_election_counts_and_leaves_time_to_show_up() {
+    fn silence_before_a_failover_shortens_the_session() {
         assert_eq!(given_up(0), 13_000);
-        // The lease and the longest election timeout: the session is over when it would have been without an election.
+        // After the lease plus the longest election timeout, the session ends when it would have without a failover.
         assert_eq!(given_up(1_600), 11_400);
         assert_eq!(given_up(2_000), 11_000);
         assert_eq!(given_up(2_999), 11_000);
@@ -148,10 +146,10 @@ mod tests {
     }
 
     #[test]
-    fn who_shows_up_has_a_whole_session_again() {
+    fn a_heartbeat_restores_the_full_session() {
         let mut sessions = Sessions::new(TIMEOUT_MS);
         sessions.presume(1, 7, 10_000, Duration::from_secs(2));
-        assert!(!sessions.is_live(1, 10_000), "a successor need not wait");
+        assert!(!sessions.is_live(1, 10_000), "a new incarnation need not wait");
         sessions.heard(1, Session { broker_epoch: 7, last_heard_ms: 10_900, applied: 0 });
         assert_eq!(sessions.expired(13_899), None);
         assert_eq!(sessions.expired(13_900), Some((1, 7)));

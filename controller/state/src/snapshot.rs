@@ -1,4 +1,4 @@
-//! An image as the records that make it.
+//! Converts an image to snapshot records.
 
 use millrace_metadata::configuration::{Applied, NewRevision, RevisionId};
 use millrace_metadata::quota::ClientQuota;
@@ -6,13 +6,13 @@ use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::scram::ScramUser;
 use millrace_metadata::{Image, Record};
 
-/// Records that make this image when they are applied to an empty one with the same index and term. Lazy, so that a
-/// large image need not be held twice.
+/// The records that rebuild this image when applied to an empty one with the same index and term. The iterator is lazy,
+/// so a large image is not held twice.
 pub fn records(image: &Image) -> impl Iterator<Item = Record> + '_ {
     let cluster = (!image.cluster_id.is_empty()).then(|| Record::ClusterId { id: image.cluster_id.to_string() });
     let features = image.features.iter();
     let features = features.map(|(name, level)| Record::FeatureLevel { name: name.clone(), level: *level });
-    // After the features, whose records set the index anew.
+    // Must follow the feature records, which overwrite `features_index`.
     let counters =
         Record::Counters { last_broker_epoch: image.last_broker_epoch, features_index: image.features_index };
     let ids = Record::ProducerIds { broker: -1, broker_epoch: -1, next: image.next_producer_id };

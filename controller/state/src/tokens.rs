@@ -1,5 +1,5 @@
-//! CreateDelegationToken, RenewDelegationToken and ExpireDelegationToken (`DelegationTokenControlManager`). Brokers know
-//! the secret and who may ask at all; here is decided what becomes of the token.
+//! CreateDelegationToken, RenewDelegationToken and ExpireDelegationToken (`DelegationTokenControlManager`). Brokers
+//! hold the secret key and authorize the request; the controller manages the token's lifecycle.
 
 use std::sync::Arc;
 
@@ -43,7 +43,7 @@ pub(crate) fn decide(draft: &mut Draft, command: &TokenCommand, cx: &mut Cx<'_>)
     }
 }
 
-/// What is wished for, as far as it is allowed; 0 or less wishes nothing.
+/// Caps the requested period. A request of 0 or less selects the maximum.
 fn at_most(allowed_ms: i64, wished_ms: i64) -> i64 {
     if wished_ms > 0 { allowed_ms.min(wished_ms) } else { allowed_ms }
 }
@@ -56,7 +56,8 @@ fn create(
 ) -> Result<DelegationToken, ApiError> {
     let bytes = requester.len() + owner.len() + renewers.iter().map(String::len).sum::<usize>();
     if bytes > DELEGATION_TOKEN_TEXT_MAX {
-        let why = format!("The names of a delegation token have at most {DELEGATION_TOKEN_TEXT_MAX} bytes together.");
+        let why =
+            format!("The principals of a delegation token are limited to {DELEGATION_TOKEN_TEXT_MAX} bytes in total.");
         return Err(ApiError::new(ErrorCode::PolicyViolation, why));
     }
     check_number(draft, &requester)?;
@@ -75,12 +76,12 @@ fn check_number(draft: &Draft, requester: &str) -> Result<(), ApiError> {
     let tokens = draft.image().delegation_tokens();
     let full = |why: String| Err(ApiError::new(ErrorCode::PolicyViolation, why));
     if tokens.len() >= DELEGATION_TOKENS_MAX {
-        return full(format!("The cluster has {DELEGATION_TOKENS_MAX} delegation tokens, which is the most."));
+        return full(format!("The cluster has reached the limit of {DELEGATION_TOKENS_MAX} delegation tokens."));
     }
     let own = tokens.values().filter(|token| token.requester == requester).count();
     if own >= DELEGATION_TOKENS_PER_REQUESTER_MAX {
         return full(format!(
-            "{requester} asked for {DELEGATION_TOKENS_PER_REQUESTER_MAX} delegation tokens, which is the most; let some expire."
+            "{requester} has reached the limit of {DELEGATION_TOKENS_PER_REQUESTER_MAX} delegation tokens; expire some."
         ));
     }
     Ok(())
@@ -103,8 +104,7 @@ fn extend(draft: &mut Draft, token: &DelegationToken, now_ms: i64, period_ms: i6
     token
 }
 
-/// Removes tokens that expired (`sweepExpiredDelegationTokens`), as many as one entry may have records. `wall_ms` is the
-/// time of day.
+/// Removes the tokens that are expired at `wall_ms`, as many as fit in one Raft entry (`sweepExpiredDelegationTokens`).
 pub fn remove_expired(draft: &mut Draft, wall_ms: i64) {
     let tokens = Arc::clone(draft.image().delegation_tokens());
     let expired = tokens.values().filter(|token| token.is_expired(wall_ms)).take(RECORDS_PER_DECISION_MAX);

@@ -1,4 +1,4 @@
-//! Requests and answers between the parts of the simulated cluster.
+//! Requests and responses between the simulated nodes and clients.
 
 use bytes::BytesMut;
 use millrace_metadata::command::IsrChange;
@@ -8,24 +8,23 @@ use millrace_replica::{ReplicaFetch, ReplicaFetched};
 use crate::groups::Ask;
 use crate::net::Addr;
 
-/// A partition of one incarnation of a topic.
+/// Topic id and partition index.
 pub type Tp = (TopicId, i32);
 
-/// A fetch session, and how many answers it has given.
+/// A fetch session and the number of responses that it has sent.
 pub type SessionId = (CallId, u32);
 
-/// Number of a call.
 pub type CallId = u64;
 
 #[derive(Debug, Clone)]
 pub enum Request {
     Command(Box<Command>),
-    /// A follower fetches; the broker epoch that it says it has.
+    /// A follower's fetch, with the broker epoch that it claims.
     Fetch {
         fetch: ReplicaFetch,
         broker_epoch: i64,
         fetcher: usize,
-        /// Without one, all partitions are named, and a new session begins.
+        /// `None` is a full fetch, which starts a new session.
         session: Option<SessionId>,
     },
     Produce {
@@ -36,10 +35,10 @@ pub enum Request {
     Consume {
         tp: Tp,
         offset: i64,
-        /// Any replica will do (KIP-392).
+        /// Allows fetching from a follower (KIP-392).
         anywhere: bool,
     },
-    /// Everything before the offset may go.
+    /// DeleteRecords up to the offset.
     Trim {
         tp: Tp,
         offset: i64,
@@ -54,16 +53,16 @@ pub enum Response {
         fetched: ReplicaFetched,
         session: SessionId,
     },
-    /// The leader does not know the fetch session, or not at this point.
+    /// The fetch session is unknown, or its epoch does not match.
     NoSession,
-    /// Offset of the batch's first record.
+    /// The batch's base offset.
     Produced(Result<i64, Refusal>),
     Trimmed,
-    /// Offset, epoch and value of each record, and the leader's high watermark.
+    /// The offset, epoch and value of each record.
     Consumed(Result<Vec<(i64, Rec)>, Refusal>),
-    /// The offset that was committed, or that the group has.
+    /// The offset that was committed or fetched.
     Group {
-        /// Committed offsets may be gone, after the loss of all disks that held them.
+        /// Committed offsets may be lost, because every disk that held them was.
         lost: bool,
         result: Result<i64, Refusal>,
     },
@@ -71,27 +70,27 @@ pub enum Response {
     NotController,
 }
 
-/// What a client is told.
+/// An error returned to a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refusal {
-    /// Nothing was done: look for the leader, or wait, and try again.
+    /// Nothing happened. Refresh the leader or back off, then retry.
     Retry,
-    /// It may have been done.
+    /// The outcome is unknown.
     Unknown,
-    /// The producer's sequence does not fit what the log knows of it.
+    /// The sequence number conflicts with the log's producer state.
     Sequence,
-    /// The log begins here.
+    /// Carries the log start offset.
     OutOfRange(i64),
 }
 
-/// A stored record, as far as the simulation looks.
+/// The fields of a stored record that the simulation checks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rec {
     pub epoch: i32,
     pub value: u64,
 }
 
-/// Who called, and what the answer is for.
+/// Selects the handler of the response.
 #[derive(Debug)]
 pub enum Purpose {
     Register,
@@ -103,9 +102,9 @@ pub enum Purpose {
         leader: NodeId,
         fetcher: usize,
     },
-    /// Nothing follows from the answer.
+    /// The response is ignored.
     Tell,
-    /// A client's; the client knows what for.
+    /// A client's call; the client tracks its purpose.
     Client,
 }
 
@@ -113,7 +112,7 @@ pub enum Purpose {
 pub struct Call {
     pub from: Addr,
     pub to: Addr,
-    /// Of the calling process, if it is a broker: another one does not know of the call.
+    /// The calling broker's boot count. A restarted process does not receive the response.
     pub boot: u32,
     pub purpose: Purpose,
 }

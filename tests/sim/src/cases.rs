@@ -1,9 +1,9 @@
-//! What once went wrong, as plans of their own: seeds mean something else whenever the plans change.
+//! Regression cases as explicit fault plans, because a seed's meaning changes with the plan generator.
 
 use crate::plan::{Fault, Peer, Plan, Planned, TopicPlan};
 use crate::run::run_plan;
 
-/// Chances that each case gets.
+/// Seeds per case.
 const SEEDS: u64 = 40;
 
 fn holds(min_isr: i32, faults: &[(u64, Fault)]) {
@@ -17,7 +17,7 @@ fn holds(min_isr: i32, faults: &[(u64, Fault)]) {
     }
 }
 
-/// A follower whose sync failed asked on from behind what it had not got, and its leader took that for an
+/// A follower whose sync failed must not fetch from beyond its durable offset, which the leader would count as an
 /// acknowledgement.
 #[test]
 fn a_failed_sync_acknowledges_nothing() {
@@ -25,10 +25,10 @@ fn a_failed_sync_acknowledges_nothing() {
     holds(2, &[(1_000, fail(1)), (2_500, fail(2)), (4_000, fail(3))]);
 }
 
-/// A leader that had not yet heard of a higher minimum took its smaller in-sync set for enough, and committed without a
-/// replica that was still eligible.
+/// A leader that has not yet seen a higher min ISR must not commit with a smaller ISR while the missing replica is
+/// still in the ELR.
 #[test]
-fn a_higher_minimum_counts_with_the_set_that_follows_it() {
+fn higher_min_isr_applies_with_the_next_isr() {
     let cut = |node| Fault::Cut { node, peer: Peer::All, outgoing: true, incoming: true, ms: 1_200 };
     let lag = |node| Fault::Lag { node, extra_ms: 800, ms: 5_000 };
     let faults = [
@@ -43,9 +43,9 @@ fn a_higher_minimum_counts_with_the_set_that_follows_it() {
     holds(1, &faults);
 }
 
-/// Replicas that were eligible below a minimum stayed so when it was lowered, although the leader went on without them.
+/// Lowering min ISR must clear the ELR, because the leader then commits without its members.
 #[test]
-fn a_lower_minimum_ends_eligibility() {
+fn lower_min_isr_ends_eligibility() {
     let faults = [
         (600, Fault::Crash { node: 2, keep: 0, down_ms: 3_500 }),
         (700, Fault::Crash { node: 3, keep: 0, down_ms: 3_500 }),
@@ -56,8 +56,8 @@ fn a_lower_minimum_ends_eligibility() {
     holds(2, &faults);
 }
 
-/// A broker whose disk was replaced is not eligible for what the old one held, and a second start does not take away
-/// what it has fetched since.
+/// A broker with a replaced disk is not eligible for the old disk's data, and a second restart keeps what it has
+/// fetched since.
 #[test]
 fn a_lost_disk_is_not_eligible() {
     let faults = [

@@ -1,4 +1,4 @@
-//! The truth as it can be known from outside of all nodes at once, and what contradicts it.
+//! The checker: observes all nodes at once and reports invariant violations.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::clients::is_idempotent;
 use crate::node::Node;
 use crate::rules::{self, Election};
 
-/// A rule that was broken.
+/// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
     pub rule: &'static str,
@@ -29,29 +29,29 @@ impl Violation {
 
 type Checked = Result<(), Violation>;
 
-/// A replica's log as it was seen last.
+/// A replica's log as last observed.
 #[derive(Debug, Default)]
 struct Shadow {
     boot: u32,
     recs: Vec<Rec>,
-    /// What lies before it was deleted; `recs` has what was committed there.
+    /// Records below this offset were deleted; `recs` holds the committed records in their place.
     log_start: usize,
     durable: usize,
     high_watermark: usize,
     leader_epoch: i32,
-    /// So many of the committed records are known to be in `recs`.
+    /// The number of committed records verified to be in `recs`.
     matched: usize,
 }
 
-/// What is known of a partition.
+/// The global history of a partition.
 #[derive(Debug, Default)]
 pub struct Truth {
-    /// Records below the highest high watermark that any leader ever had.
+    /// The records below the highest high watermark of any leader so far.
     pub committed: Vec<Rec>,
-    /// By epoch and offset, whatever any replica held.
+    /// Every record that any replica has held, by leader epoch and offset.
     written: BTreeMap<(i32, usize), u64>,
     leaders: BTreeMap<i32, NodeId>,
-    /// An unclean election happened: records may be lost.
+    /// Records may be lost, for example after an unclean election.
     pub lenient: bool,
 }
 
@@ -59,10 +59,10 @@ pub struct Truth {
 pub struct Checker {
     replicas: BTreeMap<(NodeId, Tp), Shadow>,
     pub truths: BTreeMap<Tp, Truth>,
-    /// Brokers whose disk was lost and replaced by this one, until they say so.
+    /// Brokers whose disk was replaced by this directory, until they report it.
     wiped: BTreeMap<NodeId, DirId>,
     disks_lost: bool,
-    /// The newest agreed image.
+    /// The latest committed image.
     image: Arc<Image>,
     pub acknowledged: u64,
     pub read: u64,
@@ -70,7 +70,7 @@ pub struct Checker {
 }
 
 impl Checker {
-    /// An image that a node made by itself equals the agreed one.
+    /// Checks that a broker's own image equals the controller's.
     pub fn same_image(&self, id: NodeId, own: &Image, agreed: Option<&Arc<Image>>) -> Checked {
         match agreed {
             Some(agreed) if **agreed == *own => Ok(()),
@@ -78,7 +78,7 @@ impl Checker {
         }
     }
 
-    /// The controllers agreed on the next image.
+    /// Checks the transition to the next committed image.
     pub fn agreed(&mut self, was: &Arc<Image>, is: &Arc<Image>) -> Checked {
         self.image = is.clone();
         self.wiped.retain(|id, dir| !is.broker(*id).is_some_and(|b| b.dirs.contains(dir)));
@@ -103,7 +103,7 @@ impl Checker {
         Ok(())
     }
 
-    /// Whoever may become leader without loss holds everything committed, durably.
+    /// Checks that every ISR and ELR member has all committed records on disk.
     fn eligible(&mut self, tp: Tp, partition: &PartitionImage) -> Checked {
         let truth = self.truths.entry(tp).or_default();
         if truth.lenient {
@@ -117,7 +117,7 @@ impl Checker {
                     "{tp:?}: {committed} are committed, {member} holds {} durably; {partition:?}",
                     shadow.durable
                 );
-                return Err(Violation::new("in-sync and eligible replicas hold what is committed", text));
+                return Err(Violation::new("ISR and ELR members have all committed records", text));
             }
             if let Some(at) = (shadow.matched..committed).find(|at| shadow.recs[*at] != truth.committed[*at]) {
                 let text = format!(
@@ -131,7 +131,7 @@ impl Checker {
         Ok(())
     }
 
-    /// Looks at all replicas of a broker after something happened there.
+    /// Checks all replicas of a broker after an event there.
     pub fn look(&mut self, node: &Node) -> Checked {
         let Some(process) = &node.process else {
             return Ok(());
@@ -158,17 +158,20 @@ impl Checker {
         let bounds = partition.log().bounds();
         let (end, durable) = (bounds.end as usize, bounds.durable_end as usize);
         if shadow.boot != node.boot {
-            // A log that was begun anew at its leader's start holds nothing before that.
+            // A log that restarted at its leader's log start offset has nothing below it.
             let held = shadow.durable > shadow.log_start;
             if end < shadow.durable && held && !truth.lenient {
-                return at("what was durable survives", format!("{} were durable, {end} are left", shadow.durable));
+                return at(
+                    "durable records survive a restart",
+                    format!("{} were durable, {end} are left", shadow.durable),
+                );
             }
             let kept = std::mem::take(&mut shadow.recs);
             *shadow = Shadow { boot: node.boot, leader_epoch: -1, ..Shadow::default() };
             read_on(partition, shadow, end, truth).or_else(|text| at("logs can be read", text))?;
             let start = bounds.log_start as usize;
             if shadow.recs.iter().zip(&kept).skip(start).any(|(now, then)| now != then) {
-                return at("what was durable survives", "records differ after the start".to_owned());
+                return at("durable records survive a restart", "records differ after the start".to_owned());
             }
         }
         if end < shadow.recs.len() {
@@ -213,7 +216,7 @@ impl Checker {
             return Ok(());
         }
         if leads && high_watermark > shadow.durable {
-            return at("what is committed is durable", format!("{high_watermark} > {}", shadow.durable));
+            return at("committed records are durable", format!("{high_watermark} > {}", shadow.durable));
         }
         if leads && high_watermark > truth.committed.len() {
             let from = truth.committed.len();
@@ -231,7 +234,7 @@ impl Checker {
         Ok(())
     }
 
-    /// A process is about to die: what was not durable counts for nothing.
+    /// Discards the non-durable records of a process that is about to die.
     pub fn died(&mut self, node: &Node) {
         for ((id, _), shadow) in &mut self.replicas {
             if *id == node.id {
@@ -241,7 +244,7 @@ impl Checker {
         }
     }
 
-    /// A broker lost its disk and gets an empty one.
+    /// Records that a broker's disk was replaced with an empty one.
     pub fn wiped(&mut self, id: NodeId, dir: DirId) {
         self.wiped.insert(id, dir);
         self.disks_lost = true;
@@ -252,7 +255,7 @@ impl Checker {
         !self.wiped.is_empty()
     }
 
-    /// What no other broker is known to hold may be lost with the disk of `id`.
+    /// Allows the loss of records that no broker but `id` is known to have.
     pub fn excuse_lost_records(&mut self, id: NodeId) {
         for topic in self.image.topics_by_id() {
             for (index, p) in (0..).zip(&topic.partitions) {
@@ -264,7 +267,7 @@ impl Checker {
         }
     }
 
-    /// A producer was told that its records are committed.
+    /// Checks a produce acknowledgement.
     pub fn acknowledged(&mut self, tp: Tp, base: i64, values: &[u64]) -> Checked {
         self.acknowledged += values.len() as u64;
         let truth = self.truths.entry(tp).or_default();
@@ -275,13 +278,13 @@ impl Checker {
             let found = truth.committed.get(offset);
             if found.is_none_or(|r| r.value != *value) {
                 let text = format!("{tp:?}: {value:x} at {offset} was acknowledged, committed is {found:?}");
-                return Err(Violation::new("what is acknowledged is committed", text));
+                return Err(Violation::new("acknowledged records are committed", text));
             }
         }
         Ok(())
     }
 
-    /// A consumer was given records.
+    /// Checks the records that a consumer received.
     pub fn consumed(&mut self, tp: Tp, records: &[(i64, Rec)]) -> Checked {
         self.read += records.len() as u64;
         let truth = self.truths.entry(tp).or_default();
@@ -292,7 +295,7 @@ impl Checker {
             let found = truth.committed.get(*offset as usize);
             if found != Some(rec) {
                 let text = format!("{tp:?}: read {rec:?} at {offset}, committed is {found:?}");
-                return Err(Violation::new("what is read never changes", text));
+                return Err(Violation::new("consumed records never change", text));
             }
         }
         Ok(())
@@ -302,7 +305,7 @@ impl Checker {
         self.truths.get(tp).is_some_and(|t| t.lenient)
     }
 
-    /// At the end, when nothing goes wrong any more: all replicas are in sync and equal, and nothing is there twice.
+    /// The final check, after all faults have ended: all replicas are in sync and equal, without duplicates.
     pub fn whole(&self, nodes: &[Node]) -> Checked {
         for topic in self.image.topics_by_id() {
             for (index, partition) in topic.partitions.iter().enumerate() {
@@ -315,10 +318,10 @@ impl Checker {
     }
 
     fn settled(&self, nodes: &[Node], tp: Tp, partition: &PartitionImage) -> Checked {
-        let fail = |text: String| Err(Violation::new("everything becomes whole again", format!("{tp:?}: {text}")));
+        let fail = |text: String| Err(Violation::new("the cluster recovers", format!("{tp:?}: {text}")));
         let lost = partition.isr.is_empty() && partition.elr.is_empty();
         if lost && (self.is_lenient(&tp) || self.disks_lost) {
-            // Nobody is left who may lead unless somebody asks for it.
+            // No eligible replica is left, so only a manual unclean election could help.
             return Ok(());
         }
         let all_in_sync = partition.replicas.iter().all(|r| partition.isr.contains(r));
@@ -345,7 +348,7 @@ impl Checker {
         Ok(())
     }
 
-    /// An idempotent producer's records are there once and in order.
+    /// Checks that an idempotent producer's records appear once and in order.
     fn sequences(&self, tp: &Tp) -> Checked {
         let Some(truth) = self.truths.get(tp).filter(|t| !t.lenient) else {
             return Ok(());
@@ -354,18 +357,18 @@ impl Checker {
         for (offset, rec) in truth.committed.iter().enumerate().filter(|(_, r)| is_idempotent(r.value)) {
             let before = last.insert(rec.value >> 32, rec.value);
             if before.is_some_and(|b| b >= rec.value) {
-                let text = format!("{tp:?}: {:x} at {offset} follows on {before:x?}", rec.value);
-                return Err(Violation::new("an idempotent producer's records are there once and in order", text));
+                let text = format!("{tp:?}: {:x} at {offset} follows {before:x?}", rec.value);
+                return Err(Violation::new("idempotent records appear once and in order", text));
             }
         }
         Ok(())
     }
 }
 
-/// Takes in what was appended since.
+/// Reads newly appended records into the shadow log.
 fn read_on(partition: &Partition, shadow: &mut Shadow, end: usize, truth: &mut Truth) -> Result<(), String> {
     let log_start = partition.log().bounds().log_start as usize;
-    // What was deleted on purpose counts as what it was; a replica that was behind that begins anew there.
+    // Deleted records count as their committed values. A replica that was behind the log start restarts there.
     for at in shadow.log_start..log_start {
         let gone = truth.committed.get(at).copied().unwrap_or(Rec { epoch: -1, value: 0 });
         match shadow.recs.get_mut(at) {
@@ -384,10 +387,10 @@ fn read_on(partition: &Partition, shadow: &mut Shadow, end: usize, truth: &mut T
                     continue;
                 }
                 if offset as usize != shadow.recs.len() {
-                    return Err(format!("offset {offset} follows on {}", shadow.recs.len()));
+                    return Err(format!("offset {offset} follows {}", shadow.recs.len()));
                 }
                 if shadow.recs.last().is_some_and(|r| r.epoch > rec.epoch) {
-                    return Err(format!("epoch {} at {offset} follows on a larger one", rec.epoch));
+                    return Err(format!("epoch {} at {offset} follows a larger one", rec.epoch));
                 }
                 let known = *truth.written.entry((rec.epoch, offset as usize)).or_insert(rec.value);
                 if known != rec.value && !truth.lenient {
@@ -403,7 +406,7 @@ fn read_on(partition: &Partition, shadow: &mut Shadow, end: usize, truth: &mut T
     Ok(())
 }
 
-/// Offset and content of each record of a batch.
+/// The offset and content of each record in a batch.
 pub fn records(batch: &[u8]) -> Result<Vec<(i64, Rec)>, String> {
     let view = BatchView::new(batch).ok_or("not a batch")?;
     let mut out = Vec::new();
@@ -418,7 +421,7 @@ pub fn records(batch: &[u8]) -> Result<Vec<(i64, Rec)>, String> {
     Ok(out)
 }
 
-/// Stands for a record that is not a client's of the simulation (FNV-1a; the top bit is clear).
+/// Hashes a record that no simulated client produced (FNV-1a, with the top bit cleared).
 fn fingerprint(key: Option<&[u8]>, value: Option<&[u8]>) -> u64 {
     let bytes = key.unwrap_or(b"-").iter().chain([&0]).chain(value.unwrap_or(b"-"));
     bytes.fold(0xcbf2_9ce4_8422_2325u64, |h, b| (h ^ u64::from(*b)).wrapping_mul(0x0100_0000_01b3)) & (u64::MAX >> 1)

@@ -1,4 +1,5 @@
-//! Producers and consumers: they see the metadata of some broker, which may be old, and try again as clients do.
+//! Producers, consumers and group clients. They use a random broker's possibly stale metadata and retry like real
+//! clients.
 
 use bytes::BytesMut;
 use millrace_groups::{TOPIC, java_string_hash};
@@ -18,12 +19,12 @@ const BACKOFF_US: u64 = 60_000;
 /// Marks the values of idempotent producers.
 const IDEMPOTENT: u64 = 1 << 63;
 
-/// Whether an idempotent producer made this value.
+/// Whether an idempotent producer wrote this value.
 pub fn is_idempotent(value: u64) -> bool {
     value & IDEMPOTENT != 0
 }
 
-/// Works on one partition of a topic, which it knows by name.
+/// A client of one partition. It knows the topic by name.
 pub struct Client {
     pub topic: String,
     pub partition: i32,
@@ -38,13 +39,13 @@ pub enum Work {
     Group(Committer),
 }
 
-/// Commits growing offsets for a group, and looks at them. A commit whose fate is unknown may still arrive at any time,
-/// so that the group gets no more of them, and the next one is used.
+/// Commits increasing offsets for a group and fetches them. A commit with an unknown outcome may still arrive at any
+/// time, so the client then switches to a new group.
 pub struct Committer {
     number: usize,
     group: usize,
     asked: Ask,
-    /// What was known when the fetch under way began.
+    /// The lower bound that was known when the pending offset fetch began.
     floor: i64,
 }
 
@@ -57,17 +58,16 @@ impl Committer {
 #[derive(Default)]
 pub struct Producer {
     idempotent: bool,
-    /// −1 or 1; nothing is said of what one replica has.
+    /// −1 or 1. Acknowledgements with `acks=1` are not checked.
     acks: i16,
-    /// Number of the producer, and how many records it made.
+    /// The producer's number, and how many records it has generated.
     number: u64,
     made: u64,
     id: i64,
-    /// Raised when a batch is given up or its sequence does not fit any more, so that what is still on its way is refused
-    /// (KIP-360); and the next sequence.
+    /// Bumped when a batch is abandoned or its sequence is rejected, which fences batches still in flight (KIP-360).
     epoch: i16,
     sequence: i32,
-    /// What is under way, and the topic's incarnation that it was first sent to.
+    /// The in-flight values, and the topic id that they were first sent to.
     sending: Vec<u64>,
     first_sent_to: Option<Tp>,
 }
@@ -118,13 +118,13 @@ impl Producer {
         fields.batch(&payload)
     }
 
-    /// The batch is done with, as far as its producer is concerned.
+    /// Completes the in-flight batch.
     fn done(&mut self) {
         self.sequence += self.sending.len() as i32;
         self.sending.clear();
     }
 
-    /// What became of the batch is not known, and it is not sent again.
+    /// Abandons a batch whose outcome is unknown.
     fn give_up(&mut self) {
         self.sending.clear();
         self.sequence = 0;
@@ -155,7 +155,7 @@ impl World {
         }
     }
 
-    /// Asks some broker who leads the partition.
+    /// Looks up the partition's leader on a random broker.
     fn find_leader(&mut self, client: usize) {
         let id = self.rng.random_range(0..self.nodes.len());
         let Client { topic, partition, .. } = &self.clients[client];
@@ -181,7 +181,7 @@ impl World {
         };
         let records = self.rng.random_range(1..=3);
         let now_ms = self.now_ms();
-        // Some consumers read from whoever is near, and now and then an administrator deletes old records.
+        // Some consumers fetch from any replica, and an administrator occasionally deletes old records.
         let (anywhere, trim) = (self.rng.random_bool(0.2), self.rng.random_bool(0.01));
         let leader = if anywhere { self.rng.random_range(1..=self.plan.brokers) } else { leader };
         let request = match &mut self.clients[client].work {
@@ -227,7 +227,7 @@ impl World {
         Ok(())
     }
 
-    /// After an answer other than success: look for the leader again.
+    /// Drops the cached leader after a failure, and returns the backoff.
     fn again(&mut self, at: usize) -> u64 {
         self.clients[at].leader = None;
         BACKOFF_US
@@ -242,7 +242,7 @@ impl World {
         self.again(at)
     }
 
-    /// A group client decides what to ask next, and thereby which partition of the offsets topic to turn to.
+    /// Chooses a group client's next request, which determines its partition of the offsets topic.
     fn choose_group(&mut self, client: usize) -> Option<()> {
         let partitions = self.plan.topics.last().map_or(1, |t| t.partitions);
         let Work::Group(committer) = &mut self.clients[client].work else {
@@ -290,7 +290,7 @@ impl World {
                 let text = format!("producer {} at sequence {}: {tp:?}", producer.number, producer.sequence);
                 producer.give_up();
                 if !self.check.is_lenient(&tp) {
-                    return Err(Violation::new("an idempotent producer's sequence always fits", text));
+                    return Err(Violation::new("an idempotent producer's sequence is always accepted", text));
                 }
                 Ok(self.again(at))
             }
@@ -321,8 +321,7 @@ impl World {
                 Ok(pause)
             }
             Err(Refusal::OutOfRange(log_start)) => {
-                // Records were deleted, the topic is another one of the same name, or it lost its end in an unclean
-                // election.
+                // Records were deleted, the topic was recreated, or an unclean election truncated the log.
                 *position = log_start;
                 Ok(self.again(at))
             }

@@ -1,6 +1,6 @@
-//! The controllers as one linear log: `decide` on the newest image, and every decision agreed at once. What Raft adds,
-//! namely that there is one such log, is proven elsewhere; here controllers change, forget their sessions, and lose
-//! requests and answers.
+//! The controller quorum as one linear log: `decide` runs on the latest image and every decision commits immediately.
+//! Raft's guarantee of a single log is tested elsewhere. Here controllers fail over, lose their sessions, and drop
+//! requests and responses.
 
 use std::sync::Arc;
 
@@ -11,26 +11,26 @@ use millrace_state::{Cx, Defaults, Draft, Session, Sessions, bootstrap, decide_i
 use rand::rngs::StdRng;
 
 pub const CLUSTER: &str = "sim";
-/// A broker that was not heard of for so long is fenced.
+/// The broker session timeout.
 pub const SESSION_MS: i64 = 1_500;
 
-/// Index of the entry that the cluster starts with.
+/// The index of the bootstrap entry.
 const FIRST: u64 = 1;
 
-/// One agreed entry and the image with it.
+/// A committed entry and the resulting image.
 pub struct Entry {
     pub records: Vec<Record>,
     pub image: Arc<Image>,
 }
 
 pub struct Controller {
-    /// The first one has index `FIRST`, and there are no gaps.
+    /// Consecutive entries, starting at index `FIRST`.
     entries: Vec<Entry>,
     sessions: Sessions,
     pub defaults: Defaults,
     rng: StdRng,
     term: u64,
-    /// Until then there is no active controller, µs.
+    /// There is no active controller until this time, in µs.
     pub down_until: u64,
 }
 
@@ -51,7 +51,7 @@ impl Controller {
         controller
     }
 
-    /// The newest image.
+    /// The latest image.
     pub fn image(&self) -> &Arc<Image> {
         &self.entries[self.entries.len() - 1].image
     }
@@ -60,26 +60,26 @@ impl Controller {
         self.image().index
     }
 
-    /// The entry at this index, if it is agreed.
+    /// The entry at this index, if it is committed.
     pub fn entry(&self, index: u64) -> Option<&Entry> {
         self.entries.get(usize::try_from(index.checked_sub(FIRST)?).ok()?)
     }
 
-    /// Another controller becomes active: it knows what is agreed and gives every broker a full session.
+    /// Fails over to a new active controller, which has all committed entries and gives every broker a full session.
     pub fn elected(&mut self, now_ms: i64) {
         self.term += 1;
         self.sessions = Sessions::new(SESSION_MS);
         let brokers: Vec<(NodeId, i64)> = self.image().brokers().map(|b| (b.id, b.epoch)).collect();
         for (id, broker_epoch) in brokers {
             self.sessions.heard(id, Session { broker_epoch, last_heard_ms: now_ms, applied: 0 });
-            // Every other controller has just started, and suspects all brokers.
+            // In every second term the controller has just started and suspects all brokers.
             if self.term.is_multiple_of(2) {
                 self.sessions.suspect(id);
             }
         }
     }
 
-    /// Decides and agrees on it.
+    /// Decides a command and commits its records.
     pub fn submit(&mut self, command: &Command, now_ms: i64) -> Reply {
         let mut draft = Draft::new((**self.image()).clone());
         let Controller { rng, defaults, sessions, .. } = self;
@@ -103,19 +103,23 @@ impl Controller {
         reply
     }
 
-    /// What the controller decides by itself, such as sweeps.
+    /// Runs one of the controller's periodic tasks.
     pub fn decide_own(&mut self, decide: impl FnOnce(&mut Draft, &Defaults)) {
         let mut draft = Draft::new((**self.image()).clone());
         decide(&mut draft, &self.defaults);
         self.agree(draft.into_records());
     }
 
-    /// Makes records facts.
+    /// Commits the records as one entry.
     pub fn agree(&mut self, records: Vec<Record>) {
         if records.is_empty() {
             return;
         }
-        assert_eq!(too_early(&self.image().features, &records), None, "a record before its level: {records:?}");
+        assert_eq!(
+            too_early(&self.image().features, &records),
+            None,
+            "a record precedes its feature level: {records:?}"
+        );
         let mut image = (**self.image()).clone();
         image.index += 1;
         image.term = self.term;
@@ -123,7 +127,7 @@ impl Controller {
         self.entries.push(Entry { records, image: Arc::new(image) });
     }
 
-    /// Fences the broker that was silent for longest, if it was for too long.
+    /// Fences the broker whose session expired first, if any.
     pub fn fence_expired(&mut self, now_ms: i64) {
         if let Some((broker, broker_epoch)) = self.sessions.expired(now_ms) {
             self.submit(&Command::FenceBroker { broker, broker_epoch }, now_ms);
@@ -131,7 +135,7 @@ impl Controller {
         }
     }
 
-    /// The broker's process is gone, as its broken stream says.
+    /// Fences a broker whose metadata stream broke.
     pub fn suspect(&mut self, broker: NodeId, broker_epoch: i64, now_ms: i64) {
         if self.image().broker(broker).is_some_and(|b| b.epoch == broker_epoch) {
             self.submit(&Command::FenceBroker { broker, broker_epoch }, now_ms);

@@ -1,4 +1,4 @@
-//! Things go wrong, and right again.
+//! Injects faults and recovers from them.
 
 use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind, NewTopic, Reassignment, TopicRef};
 use millrace_metadata::{Command, ConfigResource, NodeId};
@@ -10,12 +10,12 @@ use crate::net::Addr;
 use crate::plan::{Fault, Peer, TopicPlan};
 use crate::world::{Event, World};
 
-/// The end of something that went wrong.
+/// The event that ends a fault.
 #[derive(Debug)]
 pub enum Undo {
     Start(NodeId),
     StartDamaged(NodeId),
-    /// The controlled shutdown of this process took too long: it ends all the same.
+    /// This process's controlled shutdown timed out, so it exits anyway.
     Stopped {
         node: NodeId,
         boot: u32,
@@ -31,7 +31,7 @@ pub enum Undo {
 }
 
 impl World {
-    /// All that is planned begins at its time.
+    /// Schedules every planned fault.
     pub fn plan_faults(&mut self) {
         for (i, planned) in self.plan.faults.clone().iter().enumerate() {
             self.after(planned.at_ms * 1000, Event::Begin(i));
@@ -87,7 +87,7 @@ impl World {
             Fault::FailDisk { node, down_ms } => {
                 if let Some(process) = &self.node(node).process {
                     process.store.fail_next_sync();
-                    // The only directory is lost: the process ends as soon as it notices.
+                    // The process exits as soon as it notices that its only directory failed.
                     self.after(50_000, Event::End(Undo::Crash(node)));
                     self.after(down_ms * 1000 + 50_000, Event::End(Undo::Start(node)));
                 }
@@ -178,7 +178,7 @@ impl World {
         Ok(())
     }
 
-    /// An administrator's wish; the controller is asked directly.
+    /// Sends an admin command directly to the controller.
     fn administer(&mut self, wish: Fault) -> Result<(), Violation> {
         let name = |topic: usize| self.plan.topics[topic].name.clone();
         let commands = match wish {
@@ -195,7 +195,7 @@ impl World {
                 let delete = Command::DeleteTopics { topics: vec![TopicRef::Name(name(topic))] };
                 vec![delete, create(&self.plan.topics[topic])]
             }
-            other => unreachable!("{other:?} is not an administrator's wish"),
+            other => unreachable!("{other:?} is not an admin command"),
         };
         for command in commands {
             self.ask_controller(command)?;
@@ -221,7 +221,7 @@ impl World {
         Ok(())
     }
 
-    /// Ends everything that is still wrong.
+    /// Ends all remaining faults.
     pub fn calm(&mut self) -> Result<(), Violation> {
         let now = self.now;
         self.trace.note(now, format_args!("calm"));

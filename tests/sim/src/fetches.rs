@@ -1,4 +1,4 @@
-//! Followers fetch, leaders answer, with fetch sessions (KIP-227): what was not named again is as it was.
+//! Replica fetches with fetch sessions (KIP-227): a partition that a request omits keeps its previous position.
 
 use std::collections::BTreeMap;
 
@@ -16,11 +16,11 @@ use crate::node::{Parked, Phase, Process};
 use crate::replication::spec;
 use crate::world::World;
 
-/// A fetch waits so long for more, and its caller a bit longer for the answer.
+/// The maximum wait of a fetch. The caller's timeout is longer.
 const FETCH_WAIT_US: u64 = 300_000;
 const FETCH_TIMEOUT_US: u64 = 1_000_000;
 
-/// What a leader remembers of a follower's fetches.
+/// A follower's fetch session, on the leader.
 #[derive(Debug, Default)]
 pub struct Session {
     id: CallId,
@@ -31,7 +31,7 @@ pub struct Session {
 #[derive(Debug)]
 struct Asked {
     place: ReplicaFetchPartition,
-    /// High watermark and log start as they were last told.
+    /// The high watermark and log start offset in the last response.
     told: (i64, i64),
 }
 
@@ -48,7 +48,7 @@ impl Session {
 }
 
 impl World {
-    /// A follower's fetch arrives.
+    /// Handles a follower's fetch request.
     pub fn begin_fetch(
         &mut self,
         id: NodeId,
@@ -57,14 +57,14 @@ impl World {
         (fetcher, known): (usize, Option<SessionId>),
     ) {
         let Some(Addr::Node(follower)) = self.calls.get(&call).map(|c| c.from) else {
-            // Whoever asked has given up.
+            // The caller has timed out.
             return;
         };
         let until = self.now + FETCH_WAIT_US;
         let Some(process) = &mut self.node(id).process else {
             return;
         };
-        // What the follower asked before is given up with this request.
+        // This request supersedes the fetcher's previous one.
         process.parked.retain(|p| (p.follower, p.fetcher) != (follower, fetcher));
         match known {
             None => {
@@ -83,7 +83,7 @@ impl World {
         self.serve_fetch(id, Parked { call, follower, broker_epoch, fetcher, until });
     }
 
-    /// Answers a follower, or lets its fetch wait.
+    /// Responds to a follower or parks its fetch.
     fn serve_fetch(&mut self, id: NodeId, parked: Parked) {
         let (now_ms, late) = (self.now_ms(), self.now >= parked.until);
         if !self.calls.contains_key(&parked.call) {
@@ -130,7 +130,7 @@ impl World {
         }
     }
 
-    /// Every fetcher that has nothing under way and may ask, asks.
+    /// Sends a request for every idle fetcher that is not backing off.
     pub fn fetch(&mut self, id: NodeId) {
         let (now_ms, incremental) = (self.now_ms(), self.plan.sessions);
         let Some(process) = &self.node(id).process else {
@@ -178,7 +178,7 @@ impl World {
             && self.trace.is_wanted()
         {
             let parts: Vec<_> = fetched.partitions.iter().map(told).collect();
-            self.trace.note(self.now, format_args!("broker {id} is told by {}: {parts:?}", key.0));
+            self.trace.note(self.now, format_args!("broker {id} fetched from {}: {parts:?}", key.0));
         }
         let Some(process) = &mut self.node(id).process else {
             return Ok(());
@@ -205,7 +205,7 @@ impl World {
     }
 }
 
-/// What an answer says, without the records themselves.
+/// Summarizes a partition response for the trace.
 fn told(p: &ReplicaFetchedPartition) -> (millrace_metadata::TopicId, i32, ErrorCode, i64, usize, bool) {
     (p.topic_id, p.index, p.error, p.high_watermark, p.records.len(), p.diverging.is_some())
 }

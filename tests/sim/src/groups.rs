@@ -1,5 +1,5 @@
-//! The group coordinator on replicated partitions of `__consumer_offsets`: it moves with them, and committed offsets
-//! never go back.
+//! The group coordinator on replicated partitions of `__consumer_offsets`. It follows their leadership, and committed
+//! offsets never regress.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,13 +23,13 @@ use crate::check::Violation;
 use crate::mutation::Mutation;
 use crate::world::World;
 
-/// The simulation gives up by its own clock.
+/// Disables real timeouts; the simulation applies its own.
 const FOREVER: Duration = Duration::from_secs(86_400);
 /// Small, so that loading takes several reads.
 const READ_BYTES: usize = 400;
-/// Turns that the coordinators' tasks get after each event.
+/// Scheduler turns that the coordinator's tasks get after each event.
 const TURNS: usize = 12;
-/// What is committed for, by every group.
+/// The topic that every group commits offsets for.
 const WORK: &str = "work";
 
 /// `__consumer_offsets` on a simulated broker.
@@ -38,14 +38,14 @@ struct Offsets {
     now_ms: Arc<AtomicI64>,
 }
 
-/// An offset that was committed or looked up.
+/// The pending result of an offset commit or fetch.
 type Answer = BoxFuture<'static, Result<i64, Refusal>>;
 
 /// A coordinator with its clock.
 pub struct Groups {
     pub coordinator: GroupCoordinator,
     now_ms: Arc<AtomicI64>,
-    /// Whose calls wait for which partition.
+    /// Pending calls, with their partition of the offsets topic.
     waits: Vec<(CallId, i32, Answer)>,
 }
 
@@ -67,7 +67,7 @@ impl Groups {
         Groups { coordinator, now_ms, waits: Vec::new() }
     }
 
-    /// Coordinates what the replicas lead, as the broker does after each image.
+    /// Loads and unloads partitions to match replica leadership, as the broker does after each image.
     pub fn follow(&self, manager: &ReplicaManager, partitions: i32) {
         self.coordinator.set_partitions(partitions);
         let leads = |index: i32| {
@@ -143,13 +143,13 @@ impl OffsetsLog for Offsets {
         Ok(Bounds { start_offset, end_offset, bytes: p.size_bytes() })
     }
 
-    /// The partition never grows so large here.
+    /// Simulated partitions never grow large enough to need this.
     fn delete_before(&self, _partition: i32, _offset: i64) -> BoxFuture<'static, Result<(), LogError>> {
         ready(Ok(())).boxed()
     }
 }
 
-/// The batches of a run.
+/// Splits concatenated batches.
 fn split(mut run: Bytes) -> Vec<Bytes> {
     let mut batches = Vec::new();
     while let Some(view) = BatchView::new(&run) {
@@ -175,19 +175,19 @@ fn unread(error: &ReadError) -> LogError {
     }
 }
 
-/// What is asked of a coordinator: to commit an offset of the group, or to tell it.
+/// An offset commit, or an offset fetch if `commit` is `None`.
 #[derive(Debug, Clone)]
 pub struct Ask {
     pub group: String,
     pub commit: Option<i64>,
 }
 
-/// What clients know of the groups' offsets.
+/// The bounds that clients know for each group's committed offset.
 #[derive(Debug, Default)]
 pub struct Known {
-    /// The largest offset that was acknowledged or seen.
+    /// The highest offset acknowledged or fetched.
     floor: BTreeMap<String, i64>,
-    /// The largest one that was ever sent.
+    /// The highest offset sent in a commit.
     sent: BTreeMap<String, i64>,
     pub commits: u64,
 }
@@ -199,7 +199,7 @@ impl Known {
         *sent
     }
 
-    /// What a fetch that begins now must show at least.
+    /// The lowest offset that a fetch starting now may return.
     pub fn floor(&self, group: &str) -> i64 {
         self.floor.get(group).copied().unwrap_or(0)
     }
@@ -210,12 +210,12 @@ impl Known {
         *floor = (*floor).max(offset);
     }
 
-    /// A fetch that began when `floor` was known has shown `offset`.
+    /// Checks the `offset` returned by a fetch that began with the lower bound `floor`.
     pub fn shown(&mut self, group: &str, floor: i64, offset: i64) -> Result<(), Violation> {
         let sent = self.sent.get(group).copied().unwrap_or(0);
         if offset < floor || offset > sent {
-            let text = format!("{group}: {offset} is shown, {floor} was committed, {sent} was sent");
-            return Err(Violation::new("committed offsets of groups never go back", text));
+            let text = format!("{group}: fetched {offset}, but {floor} was committed and {sent} was sent");
+            return Err(Violation::new("committed group offsets never regress", text));
         }
         let known = self.floor.entry(group.to_owned()).or_default();
         *known = (*known).max(offset);
@@ -243,7 +243,7 @@ impl World {
             }
             None => {
                 let topic = FetchTopic { name: WORK.to_owned(), id: TopicId::ZERO, partitions: vec![0] };
-                // One that was deposed and does not know it has to find out.
+                // A deposed coordinator that is unaware of it must verify its leadership.
                 let sure = blind || image.partition(TOPIC, partition).is_some_and(|p| p.leader == id);
                 let fetch = groups.coordinator.fetch(&Fetch { group_id: ask.group, topics: Some(vec![topic]) }, sure);
                 async move {
@@ -258,7 +258,7 @@ impl World {
         self.touch(id);
     }
 
-    /// Lets the coordinators' tasks run, and answers those who waited for them.
+    /// Runs the coordinator's tasks and responds to the calls that completed.
     pub fn pump_groups(&mut self, id: NodeId) {
         let (now_ms, until) = (self.now_ms(), Duration::from_micros(self.now));
         let Some(process) = &mut self.nodes[id as usize - 1].process else {

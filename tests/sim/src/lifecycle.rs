@@ -1,4 +1,4 @@
-//! Brokers start, register, beat, follow the metadata, stop and die; the controller decides and tells them.
+//! Broker lifecycle (start, registration, heartbeats, metadata replication, shutdown, crash) and its controller side.
 
 use std::sync::Arc;
 
@@ -19,12 +19,12 @@ use crate::world::{Event, Tick, World};
 
 const BEAT_US: u64 = 300_000;
 const CALL_TIMEOUT_US: u64 = 1_000_000;
-/// A broken stream makes the controller wait so long for the broker to come back before it fences it.
+/// How long the controller waits after a broker's stream breaks before it fences the broker.
 const GRACE_US: u64 = 200_000;
 const DECIDER_US: u64 = 100_000;
 const WATCH_US: u64 = 250_000;
 const FETCH_BACKOFF_MS: i64 = 200;
-/// Controlled shutdown ends with or without the controller's blessing.
+/// The controlled shutdown timeout.
 const STOP_US: u64 = 2_000_000;
 
 impl World {
@@ -48,7 +48,7 @@ impl World {
         self.touch(id);
     }
 
-    /// The process dies. Of what its store had queued, `keep` writes reach the disk.
+    /// Kills the process. `keep` of its store's queued writes reach the disk.
     pub fn crash_node(&mut self, id: NodeId, keep: usize) -> Result<(), Violation> {
         if self.node(id).process.is_none() {
             return Ok(());
@@ -88,7 +88,7 @@ impl World {
         self.publish(before)
     }
 
-    /// The process hands its leaderships over, and then ends in order.
+    /// Starts a controlled shutdown.
     pub fn stop_node(&mut self, id: NodeId) {
         let now = self.now;
         let Some(process) = &mut self.node(id).process else {
@@ -96,12 +96,12 @@ impl World {
         };
         process.stopping = true;
         let boot = self.node(id).boot;
-        self.trace.note(now, format_args!("broker {id} is asked to stop"));
+        self.trace.note(now, format_args!("broker {id} starts a controlled shutdown"));
         self.tick(id, 10, Tick::Beat);
         self.after(STOP_US, Event::End(crate::faults::Undo::Stopped { node: id, boot }));
     }
 
-    /// Everything is made durable, and the process ends.
+    /// Syncs everything and ends the process.
     pub fn close_node(&mut self, id: NodeId) -> Result<(), Violation> {
         if self.node(id).process.is_none() {
             return Ok(());
@@ -109,7 +109,7 @@ impl World {
         let now = self.now;
         self.trace.note(now, format_args!("broker {id} ends"));
         if let Some(process) = &mut self.node(id).process {
-            // A directory that failed cannot be closed in order; the next start finds out.
+            // A failed directory cannot be closed cleanly. The next start detects that.
             if process.manager.close().is_err() {
                 return self.crash_node(id, 0);
             }
@@ -159,7 +159,7 @@ impl World {
         }
     }
 
-    /// An answer that a broker waited for, or none.
+    /// Handles the response to a broker's call; `None` means that the call failed.
     pub fn broker_returned(&mut self, id: NodeId, call: Call, response: Option<Response>) -> Result<(), Violation> {
         match call.purpose {
             Purpose::Register => self.registered(id, response),
@@ -195,13 +195,13 @@ impl World {
             Some(Response::Reply(Reply::BrokerHeartbeat(Ok(state)))) if process.stopping && state.should_shutdown => {
                 self.close_node(id)
             }
-            // Unregistered: it registers again.
+            // The broker was unregistered and registers again.
             Some(Response::Reply(Reply::BrokerHeartbeat(Err(error)))) if error.code == ErrorCode::StaleBrokerEpoch => {
                 process.phase = Phase::Registering;
                 self.tick(id, 10_000, Tick::Register);
                 Ok(())
             }
-            // While it stops it asks again and again.
+            // Heartbeats are more frequent during a controlled shutdown.
             Some(Response::Reply(Reply::BrokerHeartbeat(Ok(_)))) if process.stopping => {
                 self.tick(id, 20_000, Tick::Beat);
                 Ok(())
@@ -215,7 +215,7 @@ impl World {
         }
     }
 
-    /// Tells the controller where replicas are that it believes elsewhere.
+    /// Reports the replicas whose directory differs from the metadata (AssignReplicasToDirs).
     pub fn assign_dirs(&mut self, id: NodeId) {
         let dir = self.node(id).dir_id();
         let Some(process) = &self.node(id).process else {
@@ -265,8 +265,8 @@ impl World {
         if process.image.index >= index {
             return Ok(());
         }
-        // A broker that is far behind gets a snapshot; one that is in step applies entry by entry, and shows its
-        // replicas each of them or only the last.
+        // A broker that is far behind gets a snapshot. Others apply entry by entry, and pass either every image or only
+        // the last to their replicas.
         let mut image = (*process.image).clone();
         let each = self.rng.random_bool(0.5);
         let mut steps: Vec<Arc<Image>> = Vec::new();
@@ -303,13 +303,13 @@ impl World {
         Ok(())
     }
 
-    /// A request reaches the controller.
+    /// Handles a request at the controller.
     pub fn decide(&mut self, call: CallId, request: Request) -> Result<(), Violation> {
         let Request::Command(command) = request else {
             return Ok(());
         };
         if self.controller.down_until > self.now {
-            // Whoever asked finds out that this is not the active controller, or hears nothing.
+            // The caller gets NOT_CONTROLLER or no response.
             if self.rng.random_bool(0.5) {
                 self.answer(call, Response::NotController);
             }
@@ -348,7 +348,7 @@ impl World {
         self.publish(before)
     }
 
-    /// Checks what was agreed since `before` and sends it to the brokers.
+    /// Checks the entries committed after `before` and sends them to the brokers.
     pub fn publish(&mut self, before: u64) -> Result<(), Violation> {
         let index = self.controller.index();
         if index == before {

@@ -1,9 +1,9 @@
-//! The checks are checked: every mistake is found, and soon.
+//! Mutation test of the checker: it must detect every injected bug within a bounded number of seeds.
 
 use crate::mutation::ALL;
 use crate::run::run;
 
-/// A mistake that this many seeds do not show is not found.
+/// A mutation that survives this many seeds counts as undetected.
 const SEEDS: u64 = 2_000;
 
 #[test]
@@ -16,5 +16,5 @@ fn mistakes_are_found() {
             None => missed.push(mutation),
         }
     }
-    assert!(missed.is_empty(), "not found in {SEEDS} seeds: {missed:?}");
+    assert!(missed.is_empty(), "not detected in {SEEDS} seeds: {missed:?}");
 }

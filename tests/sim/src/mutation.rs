@@ -1,4 +1,4 @@
-//! Mistakes that the checks must find: each is made in the simulation's own layer, around correct code.
+//! Bugs that the checker must detect. Each is injected in the simulation layer, around unmodified product code.
 
 use millrace_metadata::record::{Nodes, PartitionDelta};
 use millrace_metadata::{Command, Image, Record};
@@ -7,25 +7,25 @@ use rand::rngs::StdRng;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mutation {
-    /// A follower says that it has what is only in its memory.
+    /// A follower acknowledges records that it has not synced.
     CountsUnsynced,
-    /// A follower cuts its log to its high watermark when the leader changes.
+    /// A follower truncates to its high watermark when the leader changes.
     TruncatesToWatermark,
-    /// Followers do not say what epoch they are at, so that logs that differ are not found out.
+    /// Followers omit their last fetched epoch, so divergence goes undetected.
     NoEpochs,
-    /// The controller takes in-sync sets of leaders that are not leaders any more.
+    /// The controller accepts ISR changes from deposed leaders.
     StaleLeaders,
-    /// Anybody is elected when nobody leads.
+    /// The controller elects any active replica for a leaderless partition.
     ElectsAnybody,
-    /// A leader acknowledges what it has itself.
+    /// A leader acknowledges before replication.
     AcknowledgesEarly,
-    /// A broker misses a record.
+    /// A broker skips a metadata record.
     DropsRecord,
-    /// A crash takes the whole disk, and nobody says so.
+    /// A crash silently wipes the disk.
     LosesDisk,
-    /// Eligible replicas are forgotten, and the first replica is put in sync.
+    /// The controller clears the ELR and adds lagging replicas to the ISR.
     ForgetsEligible,
-    /// A coordinator shows committed offsets without a look at whether it still is one.
+    /// A coordinator returns committed offsets without verifying its leadership.
     TrustsItself,
 }
 
@@ -43,7 +43,7 @@ pub const ALL: [Mutation; 10] = [
 ];
 
 impl Mutation {
-    /// A command as the controller understands it.
+    /// Rewrites a command before the controller sees it.
     pub fn command(self, command: Command, image: &Image) -> Command {
         let Command::AlterPartition { mut broker, mut broker_epoch, mut changes } = command else {
             return command;
@@ -63,7 +63,7 @@ impl Mutation {
         Command::AlterPartition { broker, broker_epoch, changes }
     }
 
-    /// What a mistaken controller decides by itself.
+    /// The records that a faulty controller generates on its own.
     pub fn own(self, image: &Image, rng: &mut StdRng) -> Vec<Record> {
         let mut records = Vec::new();
         for topic in image.topics_by_id() {

@@ -1,4 +1,4 @@
-//! The network between controllers, brokers and clients: delay, one-way cuts, calls whose outcome nobody learns.
+//! The simulated network: delays, one-way partitions, and calls with an unknown outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,38 +6,38 @@ use millrace_metadata::NodeId;
 use rand::Rng;
 use rand::rngs::StdRng;
 
-/// Who talks.
+/// A network endpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Addr {
-    /// The active controller, wherever it is.
+    /// The active controller, on whichever node.
     Controller,
     Node(NodeId),
     Client(usize),
 }
 
-/// What becomes of a message.
+/// The fate of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Route {
-    /// Arrives after so many microseconds.
+    /// Arrives after this many µs.
     After(u64),
     /// Never arrives.
     Lost,
-    /// Arrives some time after the cut is healed, as retransmitted bytes do; the caller may long have given up.
+    /// Arrives after the partition heals, like a TCP retransmission. The caller may have timed out long before.
     Held,
 }
 
-/// Which ways are cut, and how slow the others are.
+/// The blocked links and the latency of the others.
 #[derive(Debug)]
 pub struct Net {
     cuts: BTreeSet<(Addr, Addr)>,
-    /// Usual delay of a message lies below this, µs.
+    /// Upper bound of the normal message delay, in µs.
     pub delay_us: u64,
-    /// Chance that a message is late by up to `late_us`.
+    /// Probability that a message is delayed by up to `late_us`.
     pub late: f64,
     pub late_us: u64,
-    /// Chance that a connection breaks under a message.
+    /// Probability that a message breaks its connection.
     pub loss: f64,
-    /// How much later than usual messages to the controllers arrive, µs.
+    /// Extra delay of messages to the controller, by sender, in µs.
     pub late_reports: BTreeMap<Addr, u64>,
 }
 

@@ -1,4 +1,4 @@
-//! A broker: what survives its process, and the process with its replicas.
+//! A simulated broker: its persistent state and its process.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,26 +18,26 @@ use crate::calls::{CallId, SessionId, Tp};
 use crate::fetches::Session;
 use crate::groups::Groups;
 
-/// The machine.
+/// The state that outlives a broker process.
 pub struct Node {
     pub id: NodeId,
     pub disk: MemoryDisk,
-    /// Counts the disks.
+    /// The number of disk replacements.
     pub disks: u8,
-    /// Counts the processes.
+    /// The number of process starts.
     pub boot: u32,
     pub process: Option<Process>,
-    /// Until then the process stands still, µs.
+    /// The process is paused until this time, in µs.
     pub paused_until: u64,
-    /// Metadata arrives so much later than usual, µs.
+    /// Extra metadata delay, in µs.
     pub lag_us: u64,
-    /// A sync takes so long, µs; 0: as usual.
+    /// The duration of a slow sync in µs, or 0 for normal speed.
     pub sync_us: u64,
-    /// It shall stay down.
+    /// Prevents a restart.
     pub held_down: bool,
 }
 
-/// How far a process is.
+/// The registration state of a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
     Registering,
@@ -54,7 +54,7 @@ pub struct Wait {
     pub done: BoxFuture<'static, Result<(), CommitError>>,
 }
 
-/// A fetch that waits for more.
+/// A fetch that waits for new records.
 pub struct Parked {
     pub call: CallId,
     pub follower: NodeId,
@@ -67,21 +67,21 @@ pub struct Process {
     pub store: MemoryStore,
     pub manager: Arc<ReplicaManager>,
     pub groups: Groups,
-    /// The metadata as this broker has it.
+    /// This broker's metadata image.
     pub image: Arc<Image>,
     pub phase: Phase,
     pub stopping: bool,
     pub sync_scheduled: bool,
     pub waits: Vec<Wait>,
     pub parked: Vec<Parked>,
-    /// AlterPartition is under way.
+    /// The AlterPartition request in flight.
     pub isr_call: Option<CallId>,
     pub isr_pause_until: u64,
     /// Fetch sessions of followers, by broker and fetcher.
     pub sessions: BTreeMap<(NodeId, usize), Session>,
-    /// Sessions of the own fetchers.
+    /// The sessions of this broker's own fetchers.
     pub own_sessions: BTreeMap<(NodeId, usize), SessionId>,
-    /// The fetch that each fetcher has under way.
+    /// Each fetcher's request in flight.
     pub fetches: BTreeMap<(NodeId, usize), CallId>,
     pub beat_call: Option<CallId>,
 }
@@ -111,7 +111,7 @@ impl Node {
     pub fn start(&mut self, settings: ReplicationSettings) {
         self.boot += 1;
         let store = MemoryStore::open_manual(&self.disk, Arc::new(LogDerive));
-        let store = store.expect("nobody else has the disk");
+        let store = store.expect("the disk is not in use");
         let dir = DirSetup {
             path: format!("/{}", self.id).into(),
             id: self.dir_id(),
@@ -153,7 +153,7 @@ impl Node {
 }
 
 impl Process {
-    /// Brings the replicas in step with this image.
+    /// Applies the image to the replicas and the group coordinator.
     pub fn apply(&mut self, image: Arc<Image>) {
         let defaults = Defaults::default();
         let config = |name: &str| {

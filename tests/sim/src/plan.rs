@@ -1,11 +1,11 @@
-//! What a seed stands for: a cluster, its topics, and what goes wrong when.
+//! Derives a plan from a seed: the cluster, its topics and a fault schedule.
 
 use millrace_groups::TOPIC;
 use millrace_metadata::NodeId;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-/// How long everything may take to be whole again afterwards, ms.
+/// The time allowed for recovery after the faults end, in ms.
 pub const CALM_MS: u64 = 20_000;
 
 #[derive(Debug, Clone)]
@@ -17,7 +17,7 @@ pub struct TopicPlan {
     pub unclean: bool,
 }
 
-/// Whom a broker does not reach, or who does not reach it.
+/// The other side of a network partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Peer {
     Controller,
@@ -28,27 +28,27 @@ pub enum Peer {
 
 #[derive(Debug, Clone)]
 pub enum Fault {
-    /// The process dies; so many queued writes have reached the disk by luck.
+    /// The process dies after `keep` queued writes have reached the disk.
     Crash {
         node: NodeId,
         keep: usize,
         down_ms: u64,
     },
-    /// The process dies, and its disk with it.
+    /// The process dies and loses its disk.
     Wipe {
         node: NodeId,
         down_ms: u64,
     },
-    /// The process dies, and finds its store damaged when it starts.
+    /// The process dies and finds its store corrupted on restart.
     Damage {
         node: NodeId,
         down_ms: u64,
     },
-    /// An administrator takes the registration away, whether the broker is there or not.
+    /// An administrator unregisters the broker, whether or not it is running.
     Unregister {
         node: NodeId,
     },
-    /// Asked to stop: hands its leaderships over first.
+    /// A controlled shutdown.
     Stop {
         node: NodeId,
         down_ms: u64,
@@ -57,7 +57,7 @@ pub enum Fault {
         node: NodeId,
         ms: u64,
     },
-    /// Nothing arrives in these directions.
+    /// A network partition in these directions.
     Cut {
         node: NodeId,
         peer: Peer,
@@ -65,13 +65,12 @@ pub enum Fault {
         incoming: bool,
         ms: u64,
     },
-    /// Metadata arrives so much later than it is agreed.
+    /// Delays metadata replication to the broker.
     Lag {
         node: NodeId,
         extra_ms: u64,
         ms: u64,
     },
-    /// No space is left.
     FullDisk {
         node: NodeId,
         ms: u64,
@@ -91,7 +90,7 @@ pub enum Fault {
         chance: f64,
         ms: u64,
     },
-    /// What the broker tells the controllers arrives so much later, and is overtaken by what it says afterwards.
+    /// Delays the broker's requests to the controller, so that later ones overtake them.
     Late {
         node: NodeId,
         by_ms: u64,
@@ -118,7 +117,7 @@ pub enum Fault {
         topic: usize,
         on: bool,
     },
-    /// Deletes the topic and makes it again with the same name.
+    /// Deletes the topic and recreates it with the same name.
     Recreate {
         topic: usize,
     },
@@ -136,20 +135,20 @@ pub struct Plan {
     pub topics: Vec<TopicPlan>,
     pub producers: usize,
     pub consumers: usize,
-    /// Groups that commit offsets; the topic for them is the last one.
+    /// Groups that commit offsets. If there are any, the last topic is the offsets topic.
     pub groups: usize,
     /// Followers use incremental fetch sessions.
     pub sessions: bool,
     /// `num.replica.fetchers`.
     pub fetchers: usize,
-    /// Usual delays of a message and of a sync lie below these, µs.
+    /// Upper bounds of the normal message delay and sync time, in µs.
     pub net_us: u64,
     pub sync_us: u64,
-    /// Usual lag of metadata, ms.
+    /// Upper bound of the normal metadata lag, in ms.
     pub lag_ms: u64,
     /// `replica.lag.time.max.ms`.
     pub replica_lag_ms: i64,
-    /// How long things go wrong and clients work, ms.
+    /// How long faults occur and clients run, in ms.
     pub storm_ms: u64,
     pub faults: Vec<Planned>,
 }
@@ -186,7 +185,7 @@ impl Plan {
         plan
     }
 
-    /// The same without some of its faults.
+    /// A copy without the faults at these indexes.
     pub fn without(&self, dropped: &[usize]) -> Plan {
         let mut plan = self.clone();
         let mut at = 0;
@@ -262,7 +261,7 @@ fn admin(plan: &Plan, rng: &mut StdRng) -> Fault {
         40..50 => Fault::CancelReassign { topic, partition },
         50..65 => Fault::ElectPreferred,
         65..85 => Fault::MinIsr { topic, value: rng.random_range(1..=3) },
-        // Nobody does this to the offsets of groups.
+        // Never enable unclean elections for the offsets topic or recreate it.
         85.. if plan.topics[topic].name == TOPIC => Fault::ElectPreferred,
         85..90 => Fault::Unclean { topic, on: rng.random_bool(0.5) },
         _ => Fault::Recreate { topic },

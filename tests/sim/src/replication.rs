@@ -1,4 +1,4 @@
-//! What a broker's replicas do: produce and fetch are served, followers fetch, in-sync sets change.
+//! The broker's data path: produce, consume, syncs and ISR changes.
 
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -17,12 +17,12 @@ use crate::node::{Phase, Wait};
 use crate::world::{Tick, World};
 
 const ISR_TIMEOUT_US: u64 = 800_000;
-/// Pause after an answer, so that what stays undecided is not proposed again at once.
+/// Backoff after an AlterPartition response, so that a rejected change is not proposed again immediately.
 const ISR_PAUSE_US: u64 = 30_000;
 const FETCHERS_US: u64 = 40_000;
-/// The simulation gives up on acknowledgements by its own clock.
+/// Disables real timeouts; the simulation applies its own.
 const FOREVER: Duration = Duration::from_secs(86_400);
-/// Changes of one broker are seen through in so many rounds.
+/// Maximum rounds for processing the consequences of an event on one broker.
 const ROUNDS_MAX: usize = 50;
 
 impl World {
@@ -32,7 +32,7 @@ impl World {
             Request::Consume { tp, offset, anywhere } => self.serve_consume(id, call, (tp, offset, anywhere)),
             Request::Fetch { fetch, broker_epoch, fetcher, session } => {
                 self.begin_fetch(id, call, (fetch, broker_epoch), (fetcher, session));
-                // The leader learnt from the request itself what its follower holds.
+                // The request told the leader its follower's log end offset.
                 self.touch(id);
             }
             Request::Trim { tp, offset } => self.serve_trim(id, call, (tp, offset)),
@@ -68,7 +68,7 @@ impl World {
                 self.touch(id);
             }
             Err(error) => {
-                // A leader that was deposed compares with what it has; the client finds the right one and tries again.
+                // A deposed leader validates against a stale log. The client finds the new leader and retries.
                 let agreed = self.controller.image().topic_by_id(&tp.0).and_then(|t| t.partition(tp.1));
                 let refusal = match agreed.is_some_and(|p| p.leader == id) {
                     true => append_refusal(&error),
@@ -97,13 +97,13 @@ impl World {
         self.answer(call, Response::Consumed(result));
     }
 
-    /// Deletes records of the front (DeleteRecords).
+    /// Handles DeleteRecords.
     fn serve_trim(&mut self, id: NodeId, call: CallId, (tp, offset): (Tp, i64)) {
         let runtime = self.runtime.clone();
         if let Some(process) = &self.node(id).process
             && let Ok(partition) = process.manager.partition_by_id(&tp.0, tp.1)
         {
-            // Refused unless it leads and all of it is committed.
+            // Fails unless this replica leads and the offset is committed.
             drop(runtime.block_on(partition.delete_records(offset)));
         }
         self.answer(call, Response::Trimmed);
@@ -111,7 +111,7 @@ impl World {
         self.touch(id);
     }
 
-    /// Something may have changed on this broker: whoever waits is served, and what follows from it is begun.
+    /// Completes pending requests and starts follow-up work after a possible state change on this broker.
     pub fn settle(&mut self, id: NodeId) -> Result<(), Violation> {
         for _ in 0..ROUNDS_MAX {
             self.check.look(&self.nodes[id as usize - 1])?;
@@ -126,7 +126,7 @@ impl World {
         self.check.look(&self.nodes[id as usize - 1])
     }
 
-    /// Answers producers whose records are committed, or not going to be.
+    /// Responds to the produce requests that have committed or failed.
     fn settle_waits(&mut self, id: NodeId) -> bool {
         let Some(process) = &mut self.node(id).process else {
             return false;
@@ -185,11 +185,11 @@ impl World {
             _ => None,
         };
         process.manager.isr_answered(changes, answers);
-        // What is still wanted is proposed with a later tick.
+        // A later tick proposes any remaining changes.
         self.touch(id);
     }
 
-    /// The mistake of a follower that counts what is only in its memory: it tells its leader so.
+    /// Implements [`Mutation::CountsUnsynced`]: the follower reports its unsynced log end offset to the leader.
     pub fn claim_unsynced(&mut self, id: NodeId, leader: NodeId) {
         let now_ms = self.now_ms();
         let own = self.nodes[id as usize - 1].process.as_ref();
@@ -207,14 +207,14 @@ impl World {
                 && leading.leader_epoch() == partition.leader_epoch()
             {
                 let reader = Reader::Replica { id, broker_epoch, log_start: 0, now_ms, subscriber: None };
-                // What it reads does not matter, only what the leader takes it for.
+                // Only the fetch offset that the leader records matters, not the data.
                 drop(leading.read_now(spec(partition.log_end_offset(), reader)));
             }
         }
         self.touch(leader);
     }
 
-    /// After each image: what a mistaken follower does with its log.
+    /// Implements [`Mutation::TruncatesToWatermark`] after each image.
     pub fn applied(&mut self, id: NodeId) {
         if self.mutation != Some(Mutation::TruncatesToWatermark) {
             return;
@@ -229,7 +229,7 @@ impl World {
         }
     }
 
-    /// What is queued in the store will be synced.
+    /// Schedules a sync of the store's queued writes.
     pub fn schedule_sync(&mut self, id: NodeId) {
         let slow = self.node(id).sync_us;
         let Some(process) = &mut self.node(id).process else {
@@ -248,7 +248,7 @@ impl World {
             process.sync_scheduled = false;
             process.store.commit();
             if fold {
-                // Fails when the directory has failed; whoever writes next finds out.
+                // Fails if the directory has failed. The next write detects that.
                 drop(process.store.ingest());
             }
         }

@@ -1,4 +1,4 @@
-//! What holds for every image, and from one image to the next.
+//! Invariants of every metadata image and of the transitions between images.
 
 use std::collections::BTreeSet;
 
@@ -7,53 +7,53 @@ use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, TopicImag
 
 use crate::check::Violation;
 
-/// Whether the topic's records may be lost by an unclean election.
+/// Whether the topic allows unclean leader election.
 pub fn unclean_allowed(image: &Image, topic: &str) -> bool {
     let set = image.topic_config(topic).and_then(|c| c.get("unclean.leader.election.enable"));
     set.and_then(|v| parse_bool(v)).unwrap_or(false)
 }
 
-/// Sets, leader and broker states of one partition fit together.
+/// Checks that a partition's replica sets, leader and broker states are consistent.
 pub fn partition(image: &Image, topic: &TopicImage, index: usize) -> Result<(), Violation> {
     let p = &topic.partitions[index];
     let fail = |rule: &'static str| Err(Violation::new(rule, format!("{}-{index}: {p:?}", topic.name)));
     let distinct = |nodes: &[NodeId]| nodes.iter().collect::<BTreeSet<_>>().len() == nodes.len();
     if !distinct(&p.replicas) || !distinct(&p.isr) || !distinct(&p.elr) {
-        return fail("a set holds nobody twice");
+        return fail("replica sets have no duplicates");
     }
     if p.replicas.is_empty() || p.dirs.len() != p.replicas.len() {
         return fail("every replica has a directory");
     }
     if !p.isr.iter().all(|r| p.replicas.contains(r)) {
-        return fail("in-sync replicas are replicas");
+        return fail("the ISR is a subset of the replicas");
     }
     if !p.elr.iter().all(|r| p.replicas.contains(r) && !p.isr.contains(r)) {
-        return fail("eligible replicas are replicas that are not in sync");
+        return fail("ELR members are replicas outside the ISR");
     }
     if !p.adding.iter().chain(&p.removing).all(|r| p.replicas.contains(r)) {
-        return fail("who is added or removed is a replica");
+        return fail("adding and removing replicas are in the assignment");
     }
     if p.leader != NO_NODE && !p.isr.contains(&p.leader) {
-        return fail("the leader is in sync");
+        return fail("the leader is in the ISR");
     }
     if p.leader != NO_NODE && !image.broker(p.leader).is_some_and(|b| b.is_active()) {
         return fail("the leader is active");
     }
     if !p.isr.iter().all(|r| image.broker(*r).is_some_and(|b| !b.fenced)) {
-        return fail("nobody fenced is in sync");
+        return fail("no fenced broker is in the ISR");
     }
-    // A broker that got a new disk leads again once it has said where the replica is.
+    // A broker with a new disk leads again once it has reported the replica's directory.
     let has_disk = |id: &NodeId| {
         let dir = p.dir_of(*id).unwrap_or(DirId::UNASSIGNED);
         image.broker(*id).is_some_and(|b| dir == DirId::UNASSIGNED || b.dirs.contains(&dir))
     };
     if p.isr.iter().any(has_disk) && p.leader == NO_NODE {
-        return fail("while somebody is in sync, somebody leads");
+        return fail("a partition with a usable ISR member has a leader");
     }
     Ok(())
 }
 
-/// Epochs only grow, and a new leader has a new one.
+/// Checks that epochs never decrease and that a new leader has a new epoch.
 pub fn epochs(was: &PartitionImage, is: &PartitionImage) -> Result<(), Violation> {
     let grown = is.leader_epoch >= was.leader_epoch && is.partition_epoch >= was.partition_epoch;
     let changed = was == is || is.partition_epoch > was.partition_epoch;
@@ -63,16 +63,15 @@ pub fn epochs(was: &PartitionImage, is: &PartitionImage) -> Result<(), Violation
     Ok(())
 }
 
-/// How a leader came to be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Election {
-    /// It holds everything committed.
+    /// The leader has all committed records.
     Clean,
-    /// It may lack committed records, and that was allowed.
+    /// The leader may lack committed records, which was allowed.
     Unclean,
 }
 
-/// Whether what is committed may be lost by this change.
+/// Classifies a partition change, and fails on an unclean election that is not allowed.
 pub fn election(
     images: (&Image, &Image),
     name: &str,

@@ -1,4 +1,4 @@
-//! One seed: the storm, the calm, and what is to be said of them.
+//! Runs one seed: the fault phase, the recovery phase, and shrinking after a failure.
 
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,23 +10,23 @@ use crate::plan::{CALM_MS, Plan};
 use crate::trace::Trace;
 use crate::world::{Event, World};
 
-/// How often the calm is looked at, µs.
+/// How often recovery is checked, in µs.
 const LOOK_US: u64 = 250_000;
-/// Replays that shrinking may cost.
+/// Maximum replays while shrinking.
 const SHRINK_RUNS_MAX: usize = 60;
 
-/// What a run did, to be summed up.
+/// The counters of a run.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Stats {
     pub events: u64,
     pub acknowledged: u64,
     pub read: u64,
     pub elections: u64,
-    /// Simulated time until everything was whole again, ms.
+    /// Simulated recovery time, in ms.
     pub calm_ms: u64,
 }
 
-/// A broken rule, with what led to it.
+/// A violated invariant and the trace that led to it.
 #[derive(Debug, Clone)]
 pub struct Failure {
     pub seed: u64,
@@ -45,15 +45,15 @@ impl fmt::Display for Failure {
     }
 }
 
-/// Runs what the seed stands for.
+/// Runs the plan derived from the seed.
 pub fn run(seed: u64, mutation: Option<Mutation>, trace: bool) -> Result<Stats, Box<Failure>> {
     run_plan(seed, Plan::of(seed), mutation, trace)
 }
 
-/// Runs a plan with the chances of a seed.
+/// Runs a plan with the seed's random numbers.
 pub fn run_plan(seed: u64, plan: Plan, mutation: Option<Mutation>, trace: bool) -> Result<Stats, Box<Failure>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-    let runtime = Rc::new(runtime.expect("a runtime without IO needs nothing"));
+    let runtime = Rc::new(runtime.expect("building a runtime without I/O cannot fail"));
     let _guard = runtime.enter();
     let mut world = World::new(seed, plan, Trace::new(trace), mutation, runtime.clone());
     let result = catch_unwind(AssertUnwindSafe(|| play(&mut world)));
@@ -96,7 +96,7 @@ fn play(world: &mut World) -> Result<(), Violation> {
     }
 }
 
-/// Leaves out what is not needed for the failure, one fault after the other; answers which faults are.
+/// Drops the faults that the failure does not need, one at a time, and returns the reduced plan.
 pub fn shrink(seed: u64, failure: &Failure, mutation: Option<Mutation>) -> (Plan, Box<Failure>) {
     let whole = Plan::of(seed);
     let mut dropped: Vec<usize> = Vec::new();

@@ -1,6 +1,7 @@
-//! Thousands of seeds, each a cluster of its own with its own bad luck.
+//! Runs many seeds, each with its own cluster and faults.
 //!
-//! `SIM_SEEDS=n` runs so many, `SIM_FROM=n` begins there, `SIM_SEED=n` runs one, and `SIM_TRACE=1` says what happened.
+//! `SIM_SEEDS=n` sets the count, `SIM_FROM=n` the first seed, `SIM_SEED=n` runs a single seed, and `SIM_TRACE=1` prints
+//! the trace.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,14 +13,14 @@ use crate::run::{Failure, Stats, run, run_plan, shrink};
 /// Seeds of `make test`. `make test-full` runs 4,000 with optimization.
 const SEEDS: u64 = 200;
 
-/// Seeds that once found something wrong.
+/// Regression seeds.
 const KEPT: &[u64] = &[67, 106, 832, 2177, 2213, 3658, 4497, 20_601, 28_179];
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|v| v.parse().unwrap_or_else(|_| panic!("{name} is not a number: {v}")))
 }
 
-/// Says what is needed to see the failure again.
+/// Describes how to reproduce the failure.
 fn report(failure: &Failure) -> String {
     let (plan, smallest) = shrink(failure.seed, failure, None);
     let again = run_plan(failure.seed, plan.clone(), None, std::env::var_os("SIM_TRACE").is_some());
@@ -95,7 +96,7 @@ fn add(sum: &mut (Stats, u64), stats: Stats) {
 }
 
 #[test]
-fn a_run_is_a_function_of_its_seed() {
+fn runs_are_deterministic() {
     for seed in 1..6 {
         let once = run(seed, None, false).map(|s| format!("{s:?}")).map_err(|f| f.to_string());
         let again = run(seed, None, true).map(|s| format!("{s:?}")).map_err(|f| f.to_string());

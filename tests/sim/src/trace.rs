@@ -1,11 +1,11 @@
-//! What happened, in words, for whoever looks into a failing seed.
+//! An event trace for debugging a failing seed.
 
 use std::fmt;
 
-/// Lines that are kept; a run that fails is cut off at the failure, so the last ones matter.
+/// Maximum number of lines kept.
 const LINES_MAX: usize = 200_000;
 
-/// Writes lines down if somebody wants them.
+/// Collects lines if tracing is enabled.
 #[derive(Debug, Default)]
 pub struct Trace {
     lines: Option<Vec<String>>,
@@ -20,7 +20,7 @@ impl Trace {
         self.lines.is_some()
     }
 
-    /// Notes what happened at `now_us`.
+    /// Records an event at `now_us`.
     pub fn note(&mut self, now_us: u64, text: fmt::Arguments<'_>) {
         if let Some(lines) = &mut self.lines
             && lines.len() < LINES_MAX

@@ -1,4 +1,4 @@
-//! The simulated cluster: one queue of events in simulated time, and whoever an event concerns.
+//! The simulated cluster: one event queue in simulated time. The submodules handle the events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -20,25 +20,25 @@ use crate::node::Node;
 use crate::plan::Plan;
 use crate::trace::Trace;
 
-/// Time of day at which every run begins, ms since 1970.
+/// The wall-clock time at which every run starts, in ms since the Unix epoch.
 const DAWN_MS: i64 = 1_700_000_000_000;
-/// Events of a run; more means that something goes round in circles.
+/// Maximum events per run. More indicates a livelock.
 const EVENTS_MAX: u64 = 400_000;
 
-/// What a broker does from time to time.
+/// A broker's timer event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tick {
     Register,
     Beat,
-    /// The store writes and syncs what is queued.
+    /// The store writes and syncs its queue.
     Sync,
     /// Metadata up to this index has arrived.
     Images(u64),
-    /// The watch stream is looked after.
+    /// Polls the metadata stream.
     Watch,
-    /// Replicas that lag are looked for.
+    /// Checks for lagging replicas.
     Replicas,
-    /// Fetchers whose back-off is over, fetches that waited long enough.
+    /// Wakes fetchers whose backoff has ended and fetches whose wait has expired.
     Fetchers,
 }
 
@@ -54,7 +54,7 @@ pub enum Event {
         call: CallId,
         response: Response,
     },
-    /// The caller gives up or learns that the connection broke.
+    /// The call timed out or its connection broke.
     Fail {
         call: CallId,
     },
@@ -74,7 +74,7 @@ pub enum Event {
 }
 
 pub struct World {
-    /// Simulated time, µs.
+    /// Simulated time, in µs.
     pub now: u64,
     pub rng: StdRng,
     pub trace: Trace,
@@ -86,11 +86,11 @@ pub struct World {
     pub check: Checker,
     pub known: Known,
     pub mutation: Option<Mutation>,
-    /// Clients make new work.
+    /// Whether clients still send requests.
     pub working: bool,
     pub calls: BTreeMap<CallId, Call>,
     pub events: u64,
-    /// For the tasks of the group coordinators; its clock follows `now`.
+    /// Runs the group coordinators' tasks. Its clock follows `now`.
     pub runtime: Rc<Runtime>,
     pub begun: tokio::time::Instant,
     queue: BTreeMap<(u64, u64), Event>,
@@ -136,7 +136,7 @@ impl World {
         &mut self.nodes[id as usize - 1]
     }
 
-    /// The event happens after so many µs.
+    /// Schedules the event after `us` µs.
     pub fn after(&mut self, us: u64, event: Event) {
         self.next += 1;
         self.queue.insert((self.now + us, self.next), event);
@@ -147,7 +147,7 @@ impl World {
         self.after(us, Event::Tick { node, boot, tick });
     }
 
-    /// Something may have changed on this broker.
+    /// Marks a broker whose state may have changed.
     pub fn touch(&mut self, node: NodeId) {
         self.touched.insert(node);
     }
@@ -159,7 +159,7 @@ impl World {
         }
     }
 
-    /// Sends a request; [`crate::world::Event::Answer`] or `Fail` comes back, once.
+    /// Sends a request. The caller handles exactly one [`Event::Response`] or [`Event::Fail`].
     pub fn call(&mut self, (from, to): (Addr, Addr), request: Request, purpose: Purpose, timeout_us: u64) -> CallId {
         self.next += 1;
         let call = self.next;
@@ -181,7 +181,7 @@ impl World {
         match self.net.route(from, to, &mut self.rng) {
             Route::After(us) => self.after(us, event),
             Route::Held => self.held.push((from, to, event)),
-            // A connection that breaks is noticed; a cut is not.
+            // The caller notices a broken connection, but not a network partition.
             Route::Lost if !self.net.is_cut(from, to) => {
                 let us = self.net.delay(&mut self.rng);
                 self.after(us, Event::Fail { call });
@@ -190,7 +190,7 @@ impl World {
         }
     }
 
-    /// What was held back on this way arrives now.
+    /// Heals a link and delivers the messages that it held back.
     pub fn heal(&mut self, from: Addr, to: Addr) {
         self.net.heal(from, to);
         let (free, held) = std::mem::take(&mut self.held).into_iter().partition(|(f, t, _)| (*f, *t) == (from, to));
@@ -201,7 +201,7 @@ impl World {
         }
     }
 
-    /// Runs until this time.
+    /// Processes events up to this time, in µs.
     pub fn run_until(&mut self, until: u64) -> Result<(), Violation> {
         while let Some(entry) = self.queue.first_entry() {
             if entry.key().0 > until {
@@ -222,7 +222,7 @@ impl World {
         Ok(())
     }
 
-    /// The broker whose process has to run for this event.
+    /// The broker whose process handles this event.
     fn runs_on(&self, event: &Event) -> Option<NodeId> {
         let node = |addr: &Addr| match addr {
             Addr::Node(id) => Some(*id),
@@ -287,7 +287,7 @@ impl World {
         }
     }
 
-    /// A call is over.
+    /// Completes a call.
     fn returned(&mut self, call: Call, response: Option<Response>) -> Result<(), Violation> {
         match call.from {
             Addr::Client(client) => self.client_returned(client, response),
@@ -301,7 +301,7 @@ impl World {
         }
     }
 
-    /// Calls to a process that died fail soon.
+    /// Fails the pending calls to a dead process.
     pub fn break_calls_to(&mut self, id: NodeId) {
         let broken: Vec<(CallId, Addr)> =
             self.calls.iter().filter(|(_, c)| c.to == Addr::Node(id)).map(|(call, c)| (*call, c.from)).collect();

@@ -1,11 +1,11 @@
-//! Parsing and checking single values, as `ConfigDef.parseType` and the validators of Kafka's definitions do.
+//! Parses and validates single values, as Kafka's `ConfigDef.parseType` and its validators do.
 
 use super::def::{Check, ConfigDef, Kind, Support};
 
-/// Longest value of a setting in characters (`ConfigurationControlManager`).
+/// Maximum length of a value in characters (`ConfigurationControlManager`).
 pub const MAX_VALUE_CHARS: usize = 32_767;
 
-/// Why a value is not acceptable; the text stands alone after "Invalid value … for configuration …: ".
+/// Why a value is invalid. The text follows "Invalid value … for configuration …: ".
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Invalid(pub String);
 
@@ -13,13 +13,13 @@ fn invalid<T>(why: impl Into<String>) -> Result<T, Invalid> {
     Err(Invalid(why.into()))
 }
 
-/// Items of a list value: separated by commas, surrounding blanks dropped; an empty value is an empty list.
+/// Splits a comma-separated value and trims the items. An empty value is an empty list.
 pub fn list_items(value: &str) -> Vec<&str> {
     let value = value.trim();
     if value.is_empty() { Vec::new() } else { value.split(',').map(str::trim).collect() }
 }
 
-/// Boolean as Kafka reads it: `true` or `false`, any case.
+/// Parses `true` or `false`, ignoring case, as Kafka does.
 pub fn parse_bool(value: &str) -> Option<bool> {
     let value = value.trim();
     if value.eq_ignore_ascii_case("true") {
@@ -31,7 +31,7 @@ pub fn parse_bool(value: &str) -> Option<bool> {
     }
 }
 
-/// Checks type and limits of `value`, not whether Millrace serves it.
+/// Validates the type and range of `value`. [`check_support`] checks whether Millrace supports it.
 pub fn check_value(def: &ConfigDef, value: &str) -> Result<(), Invalid> {
     match def.kind {
         Kind::Bool => match parse_bool(value) {
@@ -47,7 +47,7 @@ pub fn check_value(def: &ConfigDef, value: &str) -> Result<(), Invalid> {
     }
 }
 
-/// Refuses values that are legal in Kafka but that Millrace does not serve, with the reason.
+/// Rejects values that Kafka accepts but Millrace does not support.
 pub fn check_support(def: &ConfigDef, value: &str) -> Result<(), Invalid> {
     let Support::Only(allowed, why) = def.support else {
         return Ok(());

@@ -1,4 +1,4 @@
-//! The shape of one setting: name, type, default, limits, and how far it is served.
+//! The definition of one setting: name, type, default, constraints and support level.
 
 /// Value type as Kafka's DescribeConfigs reports it (`DescribeConfigsResponse.ConfigType`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -15,7 +15,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The number on the wire (KIP-569).
+    /// The wire code (KIP-569).
     pub const fn wire(self) -> i8 {
         match self {
             Kind::Bool => 1,
@@ -31,7 +31,7 @@ impl Kind {
     }
 }
 
-/// What a value must satisfy beyond its type.
+/// A constraint on a value beyond its type.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Check {
     Any,
@@ -42,13 +42,12 @@ pub enum Check {
     /// Inclusive range of a double.
     Ratio(f64, f64),
     OneOf(&'static [&'static str]),
-    /// As `OneOf`, upper and lower case alike.
+    /// Like `OneOf`, ignoring case.
     OneOfAnyCase(&'static [&'static str]),
-    /// A list without duplicates of these words; empty if the flag is true.
+    /// A list of these words without duplicates. The flag allows an empty list.
     ListOf(&'static [&'static str], bool),
-    /// A list without duplicates and without empty items; the list itself may be empty if the flag is true.
+    /// A list without duplicates or empty items. The flag allows an empty list.
     Distinct(bool),
-    /// A string that may not be empty.
     NonEmpty,
     /// `partition:broker,…` or `*`: replicas that a replication throttle covers.
     ThrottledReplicas,
@@ -56,7 +55,7 @@ pub enum Check {
     ShareOffsetReset,
 }
 
-/// Weight of a setting in documentation. Not on the wire.
+/// Importance in the documentation. Not sent on the wire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Importance {
     High,
@@ -64,48 +63,47 @@ pub enum Importance {
     Low,
 }
 
-/// Whether a broker setting can be changed while it runs (`DynamicBrokerConfig.java`). Topic and group settings are
-/// always `ClusterWide`.
+/// The dynamic update mode of a broker setting (`DynamicBrokerConfig.java`). Topic and group settings are always
+/// `ClusterWide`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Dynamic {
     ReadOnly,
-    /// Only for one named broker.
+    /// Only for a specific broker.
     PerBroker,
-    /// As the cluster's default or for one named broker.
+    /// As a cluster-wide default or for a specific broker.
     ClusterWide,
 }
 
-/// What Millrace does with a setting.
+/// How far Millrace supports a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Support {
     /// Takes effect.
     Honoured,
-    /// Accepted, stored and shown, because existing configurations carry it, but nothing here depends on it.
+    /// Accepted, stored and described because existing configurations contain it, but without effect.
     KnownUnused,
-    /// Honoured, but only for these values (for a list: these items); any other value is refused with the reason.
+    /// Honoured for these values (or list items). Any other value is rejected with the given reason.
     Only(&'static [&'static str], &'static str),
 }
 
-/// One setting.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct ConfigDef {
     pub name: &'static str,
     pub kind: Kind,
-    /// `None` is Kafka's null: no value unless one is set.
+    /// `None` is Kafka's null: the setting has no default.
     pub default: Option<&'static str>,
-    /// Kafka's default, where it is another.
+    /// Kafka's default, if it differs.
     pub kafka_default: Option<&'static str>,
     pub check: Check,
     pub importance: Importance,
     pub dynamic: Dynamic,
     pub support: Support,
-    /// Hidden from DescribeConfigs listings and documentation, yet accepted.
+    /// Accepted, but hidden from DescribeConfigs and the documentation.
     pub internal: bool,
     pub doc: &'static str,
 }
 
 impl ConfigDef {
-    /// A setting with Kafka's usual properties: medium importance, read-only, honoured.
+    /// A read-only, honoured setting of medium importance.
     pub const fn new(name: &'static str, kind: Kind, default: &'static str, check: Check, doc: &'static str) -> Self {
         ConfigDef {
             name,
@@ -121,12 +119,12 @@ impl ConfigDef {
         }
     }
 
-    /// Without a default value.
+    /// Removes the default value.
     pub const fn null(self) -> Self {
         ConfigDef { default: None, ..self }
     }
 
-    /// Names Kafka's default, from which this one departs.
+    /// Records Kafka's default where Millrace's differs.
     pub const fn instead_of(self, kafka_default: &'static str) -> Self {
         ConfigDef { kafka_default: Some(kafka_default), ..self }
     }
@@ -159,7 +157,7 @@ impl ConfigDef {
         ConfigDef { internal: true, ..self }
     }
 
-    /// Values of such settings are never shown.
+    /// Whether the value must never be displayed.
     pub const fn sensitive(&self) -> bool {
         matches!(self.kind, Kind::Password)
     }

@@ -1,5 +1,4 @@
-//! Group settings (`GroupConfig.java`). Each is stored from the start; the newer group protocols that use them are
-//! not offered yet.
+//! Group settings (`GroupConfig.java`). They are stored, but the group protocols that use them are not implemented yet.
 
 use super::def::Kind::{Bool, Int, String};
 use super::def::{Check, ConfigDef, Kind};
@@ -11,42 +10,42 @@ const fn def(name: &'static str, kind: Kind, default: &'static str, check: Check
 #[rustfmt::skip]
 pub static TABLE: &[ConfigDef] = &[
     def("consumer.assignment.interval.ms", Int, "1000", Check::AtLeast(0),
-        "Shortest time between assignments of the group."),
+        "Minimum time between assignments of the group."),
     def("consumer.heartbeat.interval.ms", Int, "5000", Check::AtLeast(1),
         "Heartbeat interval of the group's members."),
     def("consumer.session.timeout.ms", Int, "45000", Check::AtLeast(1),
         "Session timeout of the group's members."),
     def("share.assignment.interval.ms", Int, "1000", Check::AtLeast(0),
-        "Shortest time between assignments of the share group."),
+        "Minimum time between assignments of the share group."),
     def("share.auto.offset.reset", String, "latest", Check::ShareOffsetReset,
-        "Where a new share group begins: latest, earliest, or by_duration: and a duration before now."),
+        "Where a new share group starts: latest, earliest, or by_duration: followed by a duration before now."),
     def("share.delivery.count.limit", Int, "5", Check::AtLeast(2),
-        "How often a record is delivered before it is given up."),
+        "Maximum number of delivery attempts for a record."),
     def("share.heartbeat.interval.ms", Int, "5000", Check::AtLeast(1),
         "Heartbeat interval of the share group's members."),
     def("share.isolation.level", String, "read_uncommitted", Check::OneOf(&["read_committed", "read_uncommitted"]),
-        "Whether records of transactions that are not committed are delivered."),
+        "Whether records of uncommitted transactions are delivered."),
     def("share.partition.max.record.locks", Int, "2000", Check::AtLeast(100),
-        "Most records of a partition that are locked at one time."),
+        "Maximum number of record locks per partition."),
     def("share.record.lock.duration.ms", Int, "30000", Check::AtLeast(1000),
         "How long a delivered record stays locked for its consumer."),
     def("share.renew.acknowledge.enable", Bool, "true", Check::Any,
-        "Lets consumers prolong the lock of a record."),
+        "Lets consumers renew a record lock."),
     def("share.session.timeout.ms", Int, "45000", Check::AtLeast(1),
         "Session timeout of the share group's members."),
     def("streams.assignment.interval.ms", Int, "1000", Check::AtLeast(0),
-        "Shortest time between assignments of the streams group."),
+        "Minimum time between assignments of the streams group."),
     def("streams.heartbeat.interval.ms", Int, "5000", Check::AtLeast(1),
         "Heartbeat interval of the streams group's members."),
     def("streams.initial.rebalance.delay.ms", Int, "3000", Check::AtLeast(0),
-        "Wait for more members before the first assignment."),
+        "Time to wait for more members before the first assignment."),
     def("streams.num.standby.replicas", Int, "0", Check::AtLeast(0),
-        "Standby replicas of each task."),
+        "Number of standby replicas of each task."),
     def("streams.session.timeout.ms", Int, "45000", Check::AtLeast(1),
         "Session timeout of the streams group's members."),
 ];
 
-/// The broker setting that gives a group setting its default.
+/// The broker setting that provides a group setting's default.
 pub fn synonym(group_key: &str) -> Option<&'static str> {
     Some(match group_key {
         "streams.assignment.interval.ms" => "group.streams.assignment.interval.ms",
@@ -67,7 +66,7 @@ pub fn synonym(group_key: &str) -> Option<&'static str> {
     })
 }
 
-/// Broker settings that bound a group setting: smallest and largest, where there is one.
+/// The broker settings that hold a group setting's minimum and maximum, if any.
 pub fn bounds(group_key: &str) -> (Option<&'static str>, Option<&'static str>) {
     match group_key {
         "consumer.session.timeout.ms" => {

@@ -1,5 +1,5 @@
-//! Every setting of topics, brokers and groups that Kafka 4.3 knows, and those that 4.4 adds to topics: one table for each
-//! kind of resource, from which validation, DescribeConfigs, start-up checks and documentation come.
+//! Every topic, broker and group setting of Kafka 4.3, plus the topic settings of 4.4. One table per resource type
+//! drives validation, DescribeConfigs, startup checks and documentation.
 
 pub mod broker;
 pub mod check;
@@ -21,11 +21,11 @@ pub fn find(table: &'static [ConfigDef], name: &str) -> Option<&'static ConfigDe
     table.binary_search_by(|def| def.name.cmp(name)).ok().map(|i| &table[i])
 }
 
-/// The setting that somebody probably meant by a name that none has.
+/// Suggests the setting that a misspelled name probably means.
 pub fn nearest(among: impl IntoIterator<Item = &'static ConfigDef>, name: &str) -> Option<&'static ConfigDef> {
-    /// Least similarity by Jaro and Winkler.
+    /// Minimum Jaro-Winkler similarity.
     const NEAR: f64 = 0.8;
-    /// Longer names are near to nothing, and comparing them would take time.
+    /// Longer names resemble no setting and are slow to compare.
     const LONGEST_BYTES: usize = 200;
     if name.len() > LONGEST_BYTES {
         return None;
@@ -34,13 +34,13 @@ pub fn nearest(among: impl IntoIterator<Item = &'static ConfigDef>, name: &str) 
     scored.filter(|(score, _)| *score >= NEAR).max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, def)| def)
 }
 
-/// Topics of the coordinators. They are created with compaction although nobody may choose it yet: their content is
-/// small, and tools expect the setting.
+/// The coordinators' topics. They are created as compacted although users cannot select compaction yet: they are small,
+/// and tools expect the setting.
 pub fn is_internal_topic(name: &str) -> bool {
     matches!(name, "__consumer_offsets" | "__transaction_state" | "__share_group_state")
 }
 
-/// Checks one topic setting: known, of its type, within its limits, served. Errors are `InvalidConfig`.
+/// Validates the name, type, range and support of one topic setting. Fails with `InvalidConfig`.
 pub fn validate_topic(topic: &str, key: &str, value: &str) -> Result<(), ApiError> {
     let Some(def) = find(topic::TABLE, key) else {
         return Err(ApiError::new(ErrorCode::InvalidConfig, format!("Unknown topic config name: {key}")));
@@ -48,7 +48,7 @@ pub fn validate_topic(topic: &str, key: &str, value: &str) -> Result<(), ApiErro
     check(def, value, !is_internal_topic(topic)).map_err(|why| invalid(key, value, &why))
 }
 
-/// Checks one group setting. Errors are `InvalidConfig`. The broker's bounds, see [`group::bounds`], come on top.
+/// Validates one group setting, except for the broker's [`group::bounds`]. Fails with `InvalidConfig`.
 pub fn validate_group(key: &str, value: &str) -> Result<(), ApiError> {
     let Some(def) = find(group::TABLE, key) else {
         return Err(ApiError::new(ErrorCode::InvalidConfig, format!("Unknown group config name: {key}")));
@@ -56,8 +56,7 @@ pub fn validate_group(key: &str, value: &str) -> Result<(), ApiError> {
     check(def, value, true).map_err(|why| invalid(key, value, &why))
 }
 
-/// Checks a dynamic change of one broker setting, for one broker or for all. Errors are `InvalidRequest`, as Kafka
-/// has it (KAFKA-13609).
+/// Validates a per-broker or cluster-wide dynamic update. Fails with `InvalidRequest`, as Kafka does (KAFKA-13609).
 pub fn validate_broker(key: &str, value: &str, one_broker: bool) -> Result<(), ApiError> {
     if let Some(why) = broker::refuse_dynamic(key, one_broker) {
         return Err(ApiError::new(ErrorCode::InvalidRequest, why));
@@ -71,7 +70,7 @@ pub fn validate_broker(key: &str, value: &str, one_broker: bool) -> Result<(), A
     })
 }
 
-/// Checks the length, the type and the limits of a value and, if asked, whether Millrace serves it.
+/// Validates the length, type and range of a value and, if `served` is set, that Millrace supports it.
 pub fn check(def: &ConfigDef, value: &str, served: bool) -> Result<(), Invalid> {
     if value.chars().count() > MAX_VALUE_CHARS {
         return Err(Invalid(format!("longer than {MAX_VALUE_CHARS} characters")));
@@ -95,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn tables_are_sorted_and_have_no_twins() {
+    fn tables_are_sorted_without_duplicates() {
         for names in [
             topic::TABLE.iter().map(|d| d.name).collect::<Vec<_>>(),
             group::TABLE.iter().map(|d| d.name).collect(),
@@ -148,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_checked_as_kafka_does() {
+    fn validation_follows_kafka() {
         let ok = |key, value| assert_eq!(validate_topic("t", key, value), Ok(()), "{key}={value}");
         let bad = |key, value| {
             let error = validate_topic("t", key, value).unwrap_err();
@@ -201,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn topic_values_win_over_the_broker() {
+    fn topic_overrides_take_precedence() {
         let broker = BrokerDefaults::from_broker(|key| match key {
             "log.retention.minutes" => Some("2".to_owned()),
             "message.max.bytes" => Some("77".to_owned()),

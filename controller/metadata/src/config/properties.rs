@@ -1,6 +1,6 @@
-//! The format of `server.properties`: what `java.util.Properties.load` reads.
+//! The `server.properties` format, as `java.util.Properties.load` reads it.
 
-/// One assignment with the numbers of the lines that it begins and ends on, from 1.
+/// One assignment, with its first and last line number (1-based).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
     pub line: usize,
@@ -9,8 +9,8 @@ pub struct Entry {
     pub value: String,
 }
 
-/// The text of a file as editors save it: UTF-8, or what its byte order mark says. Bytes that are no UTF-8 are ISO 8859-1, as
-/// for Java.
+/// Decodes a file as UTF-8, or as its byte order mark indicates. Invalid UTF-8 bytes are read as ISO 8859-1, as in
+/// Java.
 pub fn decode(bytes: &[u8]) -> String {
     let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
         let units: Vec<u16> = rest.as_chunks().0.iter().copied().map(unit).collect();
@@ -26,7 +26,7 @@ pub fn decode(bytes: &[u8]) -> String {
     }
 }
 
-/// Reads all assignments in their order; of several with one key the last one counts. Errors name the line.
+/// Returns all assignments in file order. For a repeated key, the last one wins. Errors include the line number.
 pub fn parse(text: &str) -> Result<Vec<Entry>, String> {
     let mut entries = Vec::new();
     let mut lines = text.lines().enumerate();
@@ -50,7 +50,7 @@ pub fn parse(text: &str) -> Result<Vec<Entry>, String> {
     Ok(entries)
 }
 
-/// The text without the lines that set `key`; everything else stays as somebody wrote it. Errors are those of [`parse`].
+/// Removes the lines that set `key` and preserves all other text. Fails like [`parse`].
 pub fn without(text: &str, key: &str) -> Result<String, String> {
     let mut unwanted = parse(text)?;
     unwanted.retain(|entry| entry.key == key);
@@ -58,7 +58,7 @@ pub fn without(text: &str, key: &str) -> Result<String, String> {
     Ok((1..).zip(text.split_inclusive('\n')).filter(|(number, _)| stays(number)).map(|(_, line)| line).collect())
 }
 
-/// Adds a line of which [`parse`] makes this value again, but for blanks before it. `key` is the name of a setting.
+/// Appends a line that [`parse`] reads back as `value`, except for leading whitespace. `key` must be a setting name.
 pub fn append(text: &mut String, key: &str, value: &str) {
     if !text.is_empty() && !text.ends_with('\n') {
         text.push('\n');
@@ -74,12 +74,12 @@ fn is_blank(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\x0c')
 }
 
-/// An odd number of backslashes at the end joins the next line.
+/// An odd number of trailing backslashes continues the line.
 fn ends_with_continuation(line: &str) -> bool {
     line.bytes().rev().take_while(|b| *b == b'\\').count() % 2 == 1
 }
 
-/// The key ends at the first `=`, `:` or blank that no backslash precedes.
+/// The key ends at the first unescaped `=`, `:` or whitespace.
 fn split(line: &str) -> (&str, &str) {
     let mut escaped = false;
     for (at, c) in line.char_indices() {
@@ -122,7 +122,7 @@ fn unescape(text: &str) -> Result<String, String> {
             Some(other) => units.extend_from_slice(other.encode_utf16(&mut pair)),
         }
     }
-    String::from_utf16(&units).map_err(|_| "a \\u escape makes no character".to_owned())
+    String::from_utf16(&units).map_err(|_| "a \\u escape is not a valid character".to_owned())
 }
 
 #[cfg(test)]
@@ -153,21 +153,21 @@ mod tests {
     }
 
     #[test]
-    fn files_are_read_however_they_were_saved() {
+    fn encodings_are_detected() {
         let saved: [&[u8]; 5] =
             [b"a=\xc3\xa9", b"\xef\xbb\xbfa=\xc3\xa9", b"a=\xe9", b"\xff\xfea\0=\0\xe9\0", b"\xfe\xff\0a\0=\0\xe9"];
         assert_eq!(saved.map(decode), ["a=é"; 5]);
     }
 
     #[test]
-    fn an_assignment_goes_with_all_its_lines() {
+    fn removal_covers_continuation_lines() {
         let text = "# a=0\na=1,\\\n  b=2\r\nb=3\na=4";
         assert_eq!(without(text, "a").unwrap(), "# a=0\nb=3\n");
         assert_eq!(without(text, "b").unwrap(), "# a=0\na=1,\\\n  b=2\r\na=4");
     }
 
     #[test]
-    fn what_is_added_is_read_as_it_was_meant() {
+    fn appended_values_round_trip() {
         for before in ["a=1", "a=1\n", "a=1\\"] {
             for value in [r"RULE:^CN=(\w+)\.org$/$1/", "two\r\nlines", "end\\", ""] {
                 let mut text = before.to_owned();

@@ -1,4 +1,4 @@
-//! Which settings a revision of a configuration may have, and how they reach the brokers.
+//! Validates the settings of a configuration revision and classifies them as dynamic or static.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use super::{Dynamic, Support, broker, properties, topic};
 use crate::error::{ApiError, ErrorCode};
 use crate::limits::REVISION_BYTES_MAX;
 
-/// Settings that name something of a single node: its place in the network, its disks, its identity.
+/// Node-specific settings: addresses, disks and identity.
 const OF_ONE_NODE: &[&str] = &[
     "advertised.listeners",
     "broker.id",
@@ -25,10 +25,10 @@ const OF_ONE_NODE: &[&str] = &[
     "process.roles",
     "security.inter.broker.protocol",
 ];
-/// The same by how they begin: listeners, their certificates and log-ins, and the way to the controllers.
+/// Prefixes of node-specific settings: listeners, TLS, SASL and controller discovery.
 const PREFIXES_OF_ONE_NODE: &[&str] = &["controller.quorum.", "listener.name.", "sasl.", "ssl."];
 
-/// Settings in other units than the one that can be changed at run time, the stronger ones later.
+/// Synonyms whose unit differs from that of the dynamic setting. Later entries take precedence.
 const OTHER_UNITS: &[(&str, &str, topic::Scale)] = &[
     ("log.retention.hours", "log.retention.ms", topic::Scale::HoursToMs),
     ("log.retention.minutes", "log.retention.ms", topic::Scale::MinutesToMs),
@@ -38,18 +38,18 @@ const OTHER_UNITS: &[(&str, &str, topic::Scale)] = &[
 
 type Values = BTreeMap<String, String>;
 
-/// A revision's settings by the way they take.
+/// A revision's settings, grouped by when they take effect.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Parts {
-    /// Brokers take them while they run.
+    /// Applied dynamically.
     pub live: Values,
-    /// Brokers take them when they start.
+    /// Applied at broker startup.
     pub at_start: Values,
-    /// Known, and nothing here depends on them.
+    /// Accepted, but without effect.
     pub without_effect: Vec<String>,
 }
 
-/// The settings of properties that were checked; what cannot be read is left out.
+/// Classifies validated properties. Skips anything that does not parse.
 pub fn parts(text: &str) -> Parts {
     let given: Values = properties::parse(text).unwrap_or_default().into_iter().map(assignment).collect();
     let mut parts = Parts::default();
@@ -84,17 +84,17 @@ fn assignment(entry: properties::Entry) -> (String, String) {
     (entry.key, entry.value.trim().to_owned())
 }
 
-/// Checks the properties of a new revision: every setting is known, is not one of a single node or a secret, and has a
-/// value that is possible.
+/// Validates the properties of a new revision. Every setting must be known, have a valid value, and be neither
+/// node-specific nor secret.
 ///
 /// # Errors
-/// `INVALID_CONFIG` with the first setting that is wrong.
+/// `INVALID_CONFIG` for the first invalid setting.
 pub fn check(text: &str) -> Result<(), ApiError> {
     let invalid = |why: String| ApiError::new(ErrorCode::InvalidConfig, why);
     if text.len() > REVISION_BYTES_MAX {
-        return Err(invalid(format!("The properties have {} bytes; {REVISION_BYTES_MAX} is the most.", text.len())));
+        return Err(invalid(format!("The properties have {} bytes; the maximum is {REVISION_BYTES_MAX}.", text.len())));
     }
-    let entries = properties::parse(text).map_err(|why| invalid(format!("The properties cannot be read: {why}.")))?;
+    let entries = properties::parse(text).map_err(|why| invalid(format!("The properties cannot be parsed: {why}.")))?;
     if entries.is_empty() {
         return Err(invalid("The properties set nothing.".to_owned()));
     }
@@ -123,10 +123,12 @@ fn setting(key: &str, value: &str) -> Result<(), String> {
         };
     };
     if def.sensitive() {
-        return Err(format!("{key} is a secret, and whoever may describe the cluster can read a configuration"));
+        return Err(format!(
+            "{key} is a secret, and any principal that may describe the cluster can read a configuration"
+        ));
     }
     if broker::dynamic_only(key) {
-        return Err(format!("{key} is no lasting setting; set it with kafka-configs.sh"));
+        return Err(format!("{key} can only be set dynamically; set it with kafka-configs.sh"));
     }
     super::check(def, value, true).map_err(|why| format!("{key}={value}: {}", why.0))
 }
@@ -140,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_belongs_to_one_node_is_refused_by_name() {
+    fn node_specific_settings_are_rejected() {
         for key in ["listeners", "log.dirs", "node.id", "ssl.keystore.location", "controller.quorum.voters"] {
             let text = format!("num.partitions=3\n{key}=x");
             assert!(why(&text).contains(&format!("Line 2: {key} belongs to a single node")), "{}", why(&text));
@@ -149,18 +151,18 @@ mod tests {
     }
 
     #[test]
-    fn values_are_checked_when_they_are_given() {
+    fn values_are_validated() {
         assert_eq!(check("num.partitions=3\nzookeeper.session.timeout.ms=18000\n"), Ok(()));
         assert_eq!(why("num.partitions=0"), "Line 1: num.partitions=0: must be at least 1.");
         assert_eq!(why("num.partition=1"), "Line 1: num.partition is not a broker setting, but num.partitions is.");
         assert_eq!(why("a=1"), "Line 1: a is not a broker setting.");
         assert_eq!(why("# nothing"), "The properties set nothing.");
         assert!(why("num.partitions=1\nnum.partitions=2").contains("line 1 and again in line 2"));
-        assert!(why(&format!("# {}", "x".repeat(REVISION_BYTES_MAX))).contains("is the most"));
+        assert!(why(&format!("# {}", "x".repeat(REVISION_BYTES_MAX))).contains("the maximum is"));
     }
 
     #[test]
-    fn settings_go_the_way_that_needs_no_restart_where_there_is_one() {
+    fn settings_are_dynamic_where_possible() {
         let parts =
             parts("num.partitions=3\nlog.retention.hours=2\nlog.retention.minutes=1\nnum.io.threads=8\nzookeeper.x=1");
         let map = |pairs: &[(&str, &str)]| -> Values {

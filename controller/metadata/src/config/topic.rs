@@ -1,8 +1,8 @@
-//! Topic settings of Kafka 4.4 (`TopicConfig.java`, `LogConfig.java`), with the broker settings that give their
+//! Topic settings of Kafka 4.4 (`TopicConfig.java`, `LogConfig.java`) and the broker settings that provide their
 //! defaults (`ServerTopicConfigSynonyms.java`).
 //!
-//! What belongs to compaction or tiers alone changes nothing for a topic that has neither, here as in Kafka. It is
-//! accepted, since tools that carry topics over write it for all of them; what would switch one of the two on is refused.
+//! As in Kafka, compaction and tiering settings do not affect a topic that uses neither. They are accepted because
+//! migration tools set them on every topic. Values that would enable either feature are rejected.
 
 use super::def::{Check, ConfigDef, Kind};
 
@@ -11,7 +11,7 @@ const NO_COMPACTION: &str = "compaction is not available in this version; use de
 const NO_DEAD_LETTERS: &str = "share groups are not available in this version; leave it off";
 const LONG_MAX: &str = "9223372036854775807";
 
-/// Compression names of `compression.type`.
+/// Valid values of `compression.type`.
 pub const COMPRESSIONS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
 
 const fn def(name: &'static str, kind: Kind, default: &'static str, check: Check, doc: &'static str) -> ConfigDef {
@@ -21,21 +21,21 @@ const fn def(name: &'static str, kind: Kind, default: &'static str, check: Check
 /// Every topic setting, sorted by name.
 pub static TABLE: &[ConfigDef] = &[
     def("cleanup.policy", Kind::List, "delete", Check::ListOf(&["compact", "delete"], true),
-        "What happens to old data: delete drops it by age and size, compact keeps the latest record of each key; an empty list keeps everything.").only(&["delete"], NO_COMPACTION),
+        "Cleanup policy: delete removes data by age and size, compact keeps the latest record of each key; an empty list keeps everything.").only(&["delete"], NO_COMPACTION),
     def("compression.gzip.level", Kind::Int, "-1", Check::BetweenOr(1, 9, -1),
         "Level used when the broker compresses with gzip; -1 is the codec's own default."),
     def("compression.lz4.level", Kind::Int, "9", Check::Between(1, 17), "Level used when the broker compresses with lz4."),
     def("compression.type", Kind::String, "producer", Check::OneOf(COMPRESSIONS),
-        "Codec that batches are stored with; producer keeps what the producer chose."),
+        "Compression codec of stored batches; producer keeps the producer's codec."),
     def("compression.zstd.level", Kind::Int, "3", Check::Between(-131_072, 22), "Level used when the broker compresses with zstd."),
     def("delete.retention.ms", Kind::Long, "86400000", Check::AtLeast(0),
-        "How long delete markers stay readable in a compacted topic.").unused(),
+        "How long a compacted topic retains tombstones.").unused(),
     def("errors.deadletterqueue.group.enable", Kind::Bool, "false", Check::Any,
-        "Lets share groups write records that they gave up to this topic.").only(&["false"], NO_DEAD_LETTERS),
+        "Lets share groups use this topic as a dead-letter queue.").only(&["false"], NO_DEAD_LETTERS),
     def("file.delete.delay.ms", Kind::Long, "60000", Check::AtLeast(0),
-        "Delay before files of dropped data are removed. Storage gives space back on its own schedule.").unused(),
+        "Delay before the files of deleted data are removed. Storage reclaims space on its own schedule.").unused(),
     def("flush.messages", Kind::Long, LONG_MAX, Check::AtLeast(1),
-        "Records after which a flush is forced. Data is flushed before it is acknowledged unless flush.policy is os.").unused(),
+        "Number of records after which a flush is forced. Data is flushed before it is acknowledged unless flush.policy is os.").unused(),
     def("flush.ms", Kind::Long, LONG_MAX, Check::AtLeast(0),
         "Time after which a flush is forced. Data is flushed before it is acknowledged unless flush.policy is os.").unused(),
     def("follower.replication.throttled.replicas", Kind::List, "", Check::ThrottledReplicas,
@@ -50,21 +50,21 @@ pub static TABLE: &[ConfigDef] = &[
     def("local.retention.ms", Kind::Long, "-2", Check::AtLeast(-2),
         "Age kept on local disks when older data is tiered; -2 means retention.ms.").unused(),
     def("max.compaction.lag.ms", Kind::Long, LONG_MAX, Check::AtLeast(1),
-        "Longest time that a record of a compacted topic may stay uncompacted.").unused(),
-    def("max.message.bytes", Kind::Int, "1048588", Check::AtLeast(0), "Largest record batch in bytes, as stored, that is accepted."),
+        "Maximum time that a record of a compacted topic may stay uncompacted.").unused(),
+    def("max.message.bytes", Kind::Int, "1048588", Check::AtLeast(0), "Maximum size in bytes of a record batch, as stored."),
     def("message.timestamp.after.max.ms", Kind::Long, "3600000", Check::AtLeast(0),
-        "How far a record's timestamp may lie ahead of the broker's clock; not used with LogAppendTime."),
+        "How far a record's timestamp may be ahead of the broker's clock; not used with LogAppendTime."),
     def("message.timestamp.before.max.ms", Kind::Long, LONG_MAX, Check::AtLeast(0),
-        "How far a record's timestamp may lie behind the broker's clock; not used with LogAppendTime."),
+        "How far a record's timestamp may be behind the broker's clock; not used with LogAppendTime."),
     def("message.timestamp.type", Kind::String, "CreateTime", Check::OneOf(&["CreateTime", "LogAppendTime"]),
-        "Whose time stands in the records: the producer's, or that of the append."),
+        "Whether records carry the producer's create time or the broker's append time."),
     def("min.cleanable.dirty.ratio", Kind::Double, "0.5", Check::Ratio(0.0, 1.0),
-        "Share of uncompacted data at which a compacted topic is cleaned.").unused(),
+        "Minimum ratio of uncompacted data at which a compacted topic is cleaned.").unused(),
     def("min.compaction.lag.ms", Kind::Long, "0", Check::AtLeast(0),
-        "Shortest time that a record of a compacted topic stays uncompacted.").unused(),
+        "Minimum time that a record of a compacted topic stays uncompacted.").unused(),
     def("min.insync.replicas", Kind::Int, "1", Check::AtLeast(1),
-        "In-sync replicas, the leader among them, that a write with acks=all needs."),
-    def("preallocate", Kind::Bool, "false", Check::Any, "Reserves file space ahead. Storage manages its own files.").unused(),
+        "Minimum ISR size, including the leader, for a write with acks=all."),
+    def("preallocate", Kind::Bool, "false", Check::Any, "Preallocates segment files. Storage manages its own files.").unused(),
     def("remote.copy.lag.bytes", Kind::Long, "-1", Check::AtLeast(-1),
         "Size that newer data of a tiered topic must reach before it is copied to remote storage.").unused(),
     def("remote.copy.lag.ms", Kind::Long, "0", Check::AtLeast(-1),
@@ -78,18 +78,18 @@ pub static TABLE: &[ConfigDef] = &[
     def("retention.bytes", Kind::Long, "-1", Check::Any, "Size per partition above which the oldest data is dropped; -1 sets no limit."),
     def("retention.ms", Kind::Long, "604800000", Check::AtLeast(-1), "Age above which data is dropped; -1 sets no limit."),
     def("segment.bytes", Kind::Int, "1073741824", Check::AtLeast(1_048_576),
-        "Limit in bytes of one batch. Retention drops single batches, not segments."),
+        "Maximum size in bytes of one batch, because retention deletes individual batches instead of segments."),
     def("segment.index.bytes", Kind::Int, "10485760", Check::AtLeast(4),
         "Size of an offset index file. Storage has no such files.").unused(),
     def("segment.jitter.ms", Kind::Long, "0", Check::AtLeast(0),
-        "Random time taken off segment.ms. There are no segments: retention drops single batches.").unused(),
+        "Maximum jitter subtracted from segment.ms. Millrace has no segments: retention deletes individual batches.").unused(),
     def("segment.ms", Kind::Long, "604800000", Check::AtLeast(1),
-        "Time after which a new segment is begun. There are no segments: retention drops single batches.").unused(),
+        "Time after which a new segment is rolled. Millrace has no segments: retention deletes individual batches.").unused(),
     def("unclean.leader.election.enable", Kind::Bool, "false", Check::Any,
-        "Lets a replica that is not in sync lead when no other is left, at the price of lost records."),
+        "Lets an out-of-sync replica become leader when no other is available, which can lose records."),
 ];
 
-/// How the value of a broker setting turns into the topic setting's unit.
+/// The conversion from a broker setting's unit to the topic setting's unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scale {
     Same,
@@ -97,7 +97,7 @@ pub enum Scale {
     HoursToMs,
 }
 
-/// Broker settings that give a topic setting its default, strongest first.
+/// The broker settings that provide a topic setting's default, in order of precedence.
 pub fn synonyms(topic_key: &str) -> &'static [(&'static str, Scale)] {
     use Scale::{HoursToMs, MinutesToMs, Same};
     match topic_key {
@@ -137,7 +137,7 @@ pub fn synonyms(topic_key: &str) -> &'static [(&'static str, Scale)] {
     }
 }
 
-/// Converts a broker setting's value into the unit of the topic setting; a value that is no number stays as it is.
+/// Converts a broker setting's value to the topic setting's unit. A non-numeric value is returned unchanged.
 pub fn scale(value: &str, scale: Scale) -> String {
     let factor: i64 = match scale {
         Scale::Same => return value.to_owned(),

@@ -1,4 +1,4 @@
-//! A topic's settings as the log uses them: the topic's own values over the broker's defaults.
+//! The effective config of a topic: its overrides on top of the broker's defaults.
 
 use super::check::{list_items, parse_bool};
 use super::topic::{TABLE, scale, synonyms};
@@ -6,7 +6,7 @@ use super::topic::{TABLE, scale, synonyms};
 /// `compression.type`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CompressionType {
-    /// Keep what the producer sent.
+    /// Keeps the producer's codec.
     Producer,
     Uncompressed,
     Gzip,
@@ -36,14 +36,14 @@ pub enum TimestampType {
     LogAppendTime,
 }
 
-/// `cleanup.policy`; neither means that nothing is ever removed.
+/// `cleanup.policy`. With neither flag set, no data is ever removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CleanupPolicy {
     pub delete: bool,
     pub compact: bool,
 }
 
-/// Effective settings of one topic. Times in ms, sizes in bytes; −1 is "no limit" where Kafka has it so.
+/// The effective settings of one topic. Times are in ms and sizes in bytes. −1 means "no limit" where it does in Kafka.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TopicConfig {
     pub cleanup_policy: CleanupPolicy,
@@ -58,7 +58,7 @@ pub struct TopicConfig {
     pub max_compaction_lag_ms: i64,
     pub min_compaction_lag_ms: i64,
     pub min_cleanable_dirty_ratio: f64,
-    /// Largest accepted batch, its 12 byte prefix included.
+    /// Maximum batch size, including the 12-byte prefix.
     pub max_message_bytes: i32,
     pub message_timestamp_type: TimestampType,
     pub message_timestamp_after_max_ms: i64,
@@ -71,7 +71,7 @@ pub struct TopicConfig {
 }
 
 impl Default for TopicConfig {
-    /// Kafka's defaults for a broker without any setting.
+    /// Kafka's defaults.
     fn default() -> Self {
         TopicConfig {
             cleanup_policy: CleanupPolicy { delete: true, compact: false },
@@ -98,13 +98,13 @@ impl Default for TopicConfig {
     }
 }
 
-/// What a topic without own settings gets on this broker or in this cluster.
+/// The config of a topic without overrides.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct BrokerDefaults(pub TopicConfig);
 
 impl BrokerDefaults {
-    /// Takes the defaults from a broker's settings: `value` answers with the effective value of a broker setting that
-    /// somebody set, and `None` for one that nobody did.
+    /// Derives the defaults from broker settings. `value` returns a setting's effective value, or `None` if it is
+    /// unset.
     pub fn from_broker(value: impl Fn(&str) -> Option<String>) -> Self {
         let mut config = TopicConfig::default();
         for def in TABLE {
@@ -118,8 +118,8 @@ impl BrokerDefaults {
 }
 
 impl TopicConfig {
-    /// The topic's own values over the broker's defaults. A stored value that cannot be read counts as not set:
-    /// it was checked before it was stored.
+    /// Applies the topic's overrides to the broker's defaults. Values were validated before they were stored, so one
+    /// that does not parse counts as unset.
     pub fn resolve<K: AsRef<str>, V: AsRef<str>>(
         overrides: impl IntoIterator<Item = (K, V)>,
         broker: &BrokerDefaults,
@@ -181,7 +181,7 @@ impl TopicConfig {
     }
 }
 
-/// Rules between several settings of one topic (`LogConfig.validate`). The error is the reason of the refusal.
+/// Validates constraints between several settings of one topic (`LogConfig.validate`).
 pub fn check_together(config: &TopicConfig) -> Result<(), String> {
     if config.min_compaction_lag_ms > config.max_compaction_lag_ms {
         return Err(format!(

@@ -1,6 +1,6 @@
-//! One broker after the other runs another revision. A broker does what `Image::revision_for` says, restarts for it if it
-//! must, and reports; only then, and when the cluster is well again, it is the next one's turn. If one cannot start with
-//! the revision, it comes back with the former one, and those that were changed before go back, too.
+//! Rolls a revision out to one broker at a time. A broker adopts `Image::revision_for`, restarts if necessary, and
+//! reports. The next broker follows once that report has arrived and the cluster is healthy. A broker that cannot start
+//! with the revision returns with the previous one, and the brokers before it are rolled back.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub(super) fn advance(draft: &mut Draft, operation: &mut Operation, to: Option<&
     }
 }
 
-/// Brokers that have no step yet get one; says whether there was one.
+/// Adds a step for each broker that has none, and returns whether it added any.
 pub(super) fn plan_brokers(draft: &Draft, operation: &mut Operation, since_ms: i64) -> bool {
     let planned = operation.steps.len();
     for broker in draft.image().brokers() {
@@ -37,15 +37,15 @@ pub(super) fn plan_brokers(draft: &Draft, operation: &mut Operation, since_ms: i
     operation.steps.len() > planned
 }
 
-/// What a broker makes of the revision that it shall run.
+/// A broker's status with respect to its target revision.
 enum Answer {
-    /// It runs it, and takes part.
+    /// The broker is active and runs the revision.
     Runs,
     Refuses(String),
     NotYet,
 }
 
-/// What counts is what the present incarnation says: a broker that is about to restart has its report behind it.
+/// Only a report from the current incarnation counts; one sent before a restart is stale.
 fn answer(draft: &Draft, broker: NodeId, wanted: Option<&RevisionId>) -> Answer {
     let image = draft.image();
     let active = image.broker(broker).filter(|b| b.is_active());
@@ -81,7 +81,7 @@ fn forward(draft: &mut Draft, operation: &mut Operation, to: Option<&RevisionId>
     if operation.paused || unwell(draft.image(), &Without::Nobody, cx.defaults).is_some() {
         return;
     }
-    // The active controller comes last, so that its work changes hands once.
+    // The active controller goes last, so that the controller fails over only once.
     let waiting = operation.steps.iter_mut().filter(|step| step.state == StepState::Waiting);
     if let Some(step) = waiting.min_by_key(|step| step.broker == cx.me) {
         set(step, StepState::Changing, cx.wall_ms);
@@ -98,7 +98,7 @@ fn fail(operation: &mut Operation, why: String) {
     (operation.state, operation.reason) = (OperationState::Failing, why);
 }
 
-/// All brokers run the revision: what they took from it while running becomes the cluster's, in the same entry.
+/// Marks the revision as applied once all brokers run it. The same Raft entry makes its dynamic settings cluster-wide.
 fn put_in_force(draft: &mut Draft, to: Option<&RevisionId>, cx: &Cx<'_>) -> Result<(), ApiError> {
     let all = Arc::clone(draft.image().configurations());
     let now = draft.image().cluster_config().map(|values| (**values).clone()).unwrap_or_default();
@@ -137,7 +137,7 @@ fn back(draft: &Draft, operation: &mut Operation, cx: &Cx<'_>) {
         }
         return;
     }
-    // Where the trouble is, waiting for a cluster that is well would take for ever.
+    // Revert the broker in mid-change without a health check: it may be the reason why the cluster is unhealthy.
     let changing = operation.steps.iter().position(|step| step.state == StepState::Changing);
     let changed = || operation.steps.iter().rposition(|step| step.state == StepState::Changed);
     match changing.or_else(changed) {

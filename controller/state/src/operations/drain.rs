@@ -1,6 +1,5 @@
-//! A broker, or one of its data directories, is emptied, and nothing new comes. The replicas of a broker move to others,
-//! a few partitions at a time, as reassignments. Those of a directory are moved by their broker, which reads from the
-//! image what is drained.
+//! Drains a broker or one of its log directories, and blocks new replicas there. A broker's replicas are reassigned in
+//! batches. A directory's replicas are moved by their broker, which reads the drained set from the image.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +13,7 @@ use crate::elect::sweep;
 use crate::placement::Loads;
 use crate::{Cx, Defaults, Draft, reassign};
 
-/// Partitions that move at the same time (Amazon MSK's advice for one reassignment).
+/// Partitions that move concurrently (Amazon MSK's recommendation for one reassignment).
 const PORTION: usize = 10;
 
 pub(super) fn plan(
@@ -34,8 +33,8 @@ pub(super) fn plan(
     };
     if !elsewhere {
         return Err(refused(match holder.dir {
-            None => format!("There is no other broker that could take what broker {id} has."),
-            Some(_) => format!("Broker {id} has no other directory for what is in {path}."),
+            None => format!("There is no other broker that could take the replicas of broker {id}."),
+            Some(_) => format!("Broker {id} has no other directory for the replicas in {path}."),
         }));
     }
     if holder.dir.is_none()
@@ -47,12 +46,12 @@ pub(super) fn plan(
         return Err(refused(why));
     }
     if bytes_per_second < 0 {
-        return Err(refused(format!("{bytes_per_second} bytes per second cannot be copied.")));
+        return Err(refused(format!("The throttle cannot be negative: {bytes_per_second} bytes per second.")));
     }
     Ok(OperationKind::Drain { holder, path: path.to_owned(), bytes_per_second, held: Vec::new() })
 }
 
-/// The first partition that all other brokers hold already, and how many replicas it has.
+/// The first partition that already has a replica on every other available broker, with its replica count.
 fn stuck(image: &Image, leaving: NodeId) -> Option<(String, usize)> {
     let others = || image.brokers().filter(|b| !image.drained().contains(&Holder { broker: b.id, dir: None }));
     let is_stuck = |p: &PartitionImage| {
@@ -96,7 +95,8 @@ pub(super) fn advance(
             mark(draft, holder, true);
             match holder.dir {
                 Some(_) => limit::moves(draft, holder.broker, Some(bytes_per_second), cx.defaults),
-                // All at once: clients look for new leaders one time, and not with each partition that has moved.
+                // Move all leaderships at once, so that clients refresh their metadata once instead of after every
+                // move.
                 None => sweep(draft, cx.defaults, |p| p.leader == holder.broker, |c| c),
             }
         }
@@ -105,7 +105,7 @@ pub(super) fn advance(
     if holder.dir.is_none() {
         return move_on(draft, operation, holder.broker, cx);
     }
-    // The broker begins no further move while its directory is not marked.
+    // The broker starts no further move while its directory is unmarked.
     mark(draft, holder, !operation.paused);
     if !operation.paused && count(draft.image(), holder) == 0 {
         release(draft, &operation.kind, cx.defaults);
@@ -114,14 +114,14 @@ pub(super) fn advance(
 }
 
 fn move_on(draft: &mut Draft, operation: &mut Operation, broker: NodeId, cx: &mut Cx<'_>) {
-    // Where a broker was lost meanwhile, or has no room any more, a move never ends.
+    // A move never completes if one of its brokers is lost or its target is full.
     let image = draft.image().clone();
     let full: BTreeSet<NodeId> = image.brokers().map(|b| b.id).filter(|id| is_full(draft, *id)).collect();
     take_back(draft, cx.defaults, |_, _, p| {
         let lost = p.replicas.iter().any(|replica| image.broker(*replica).is_none());
         p.removing.contains(&broker) && (lost || p.adding.iter().any(|to| full.contains(to)))
     });
-    // What moves already is in sync nowhere else yet.
+    // Wait until the new replicas of the current batch are in sync.
     let moves = |p: &PartitionImage| p.removing.contains(&broker);
     let moving = draft.image().topics_by_id().any(|topic| topic.partitions.iter().any(moves));
     if moving
@@ -142,13 +142,13 @@ fn move_on(draft: &mut Draft, operation: &mut Operation, broker: NodeId, cx: &mu
     }
 }
 
-/// Whether none of the broker's directories takes anything.
+/// Whether all of the broker's directories are full.
 fn is_full(draft: &Draft, broker: NodeId) -> bool {
     let dirs = draft.image().broker(broker).map_or(&[][..], |broker| &broker.dirs);
     !dirs.is_empty() && dirs.iter().all(|dir| draft.is_full(dir))
 }
 
-/// The limit is for these topics from now on, and for no others any more.
+/// Throttles exactly these topics.
 fn hold(draft: &mut Draft, operation: &mut Operation, topics: BTreeSet<String>, defaults: &Defaults) {
     let OperationKind::Drain { bytes_per_second, held, .. } = &mut operation.kind else { return };
     if *bytes_per_second > 0 {
@@ -159,7 +159,7 @@ fn hold(draft: &mut Draft, operation: &mut Operation, topics: BTreeSet<String>, 
     }
 }
 
-/// Begins to move the next partitions, and names their topics; none if no partition is left.
+/// Starts the next batch of moves and returns its topics, or `None` if no partition is left.
 fn move_some(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Option<BTreeSet<String>>, String> {
     let mut loads = Loads::of(draft.image());
     loads.leave_out(|id| is_full(draft, id));
@@ -171,7 +171,7 @@ fn move_some(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Optio
                 continue;
             }
             left = true;
-            // Somebody else moves it at the moment.
+            // Another reassignment is in progress.
             if p.is_reassigning() {
                 continue;
             }
@@ -189,7 +189,7 @@ fn move_some(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Optio
     Ok(left.then(|| wanted.into_iter().map(|reassignment| reassignment.topic).collect()))
 }
 
-/// Leaves everything where it is now, and lets replicas come again.
+/// Cancels the moves in progress and allows new replicas again.
 pub(super) fn stop(draft: &mut Draft, kind: &OperationKind, defaults: &Defaults) {
     let OperationKind::Drain { holder, .. } = kind else { return };
     if holder.dir.is_none() {
@@ -203,7 +203,7 @@ pub(super) fn stop(draft: &mut Draft, kind: &OperationKind, defaults: &Defaults)
     }
 }
 
-/// What somebody else limits stays limited.
+/// Removes the throttle only if this operation set one.
 pub(super) fn release(draft: &mut Draft, kind: &OperationKind, defaults: &Defaults) {
     match kind {
         OperationKind::Drain { holder, bytes_per_second: 1.., held, .. } if holder.dir.is_none() => {
@@ -216,12 +216,12 @@ pub(super) fn release(draft: &mut Draft, kind: &OperationKind, defaults: &Defaul
     }
 }
 
-/// Lets replicas come again, where they do not do so anyway.
+/// Allows new replicas again. A no-op if the target is not drained.
 pub(super) fn undo(draft: &mut Draft, holder: Holder) -> Result<(), ApiError> {
     let of_it = |kind: &OperationKind| matches!(kind, OperationKind::Drain { holder: h, .. } if *h == holder);
     let mut all = draft.image().operations().iter();
     if let Some(operation) = all.find(|operation| !operation.state.is_over() && of_it(&operation.kind)) {
-        return Err(refused(format!("Operation {} drains it; cancel the operation.", operation.id)));
+        return Err(refused(format!("Operation {} is draining it; cancel the operation.", operation.id)));
     }
     drop(all);
     mark(draft, holder, false);

@@ -1,4 +1,4 @@
-//! Whether the cluster can bear that a broker is taken out of it, or data moved.
+//! Checks whether the cluster can tolerate a broker restart or a replica move.
 
 use millrace_metadata::operation::Without;
 use millrace_metadata::{Image, NodeId, PartitionImage, TopicImage};
@@ -6,13 +6,12 @@ use millrace_metadata::{Image, NodeId, PartitionImage, TopicImage};
 use crate::Defaults;
 use crate::draft::min_isr;
 
-/// Why no operation may take another step now; `None` if the cluster is well: every registered broker is active, and
-/// every partition has a leader and all its replicas in sync, but for those that are on their way to a broker. What
-/// those lack that the operation does `without` matters to nobody.
+/// Returns why an operation must wait, or `None` if the cluster is healthy: every registered broker is active, and
+/// every partition has a leader and all replicas in sync, except those being added. Brokers in `ignored` are exempt.
 pub fn unwell(image: &Image, without: &Without, defaults: &Defaults) -> Option<String> {
     if let Some(broker) = image.brokers().find(|broker| !broker.is_active() && !without.has(broker.id)) {
         let id = broker.id;
-        return Some(format!("broker {id} is not active; start it, or drain and remove it if it is gone for good"));
+        return Some(format!("broker {id} is not active; start it, or drain and remove it if it is permanently lost"));
     }
     let mut partitions =
         image.topics().flat_map(|topic| (0..).zip(&topic.partitions).map(move |(index, p)| (topic, index, p)));

@@ -1,5 +1,5 @@
-//! How much is copied while replicas move, in bytes per second; 0 for as much as possible. These are Kafka's settings for it
-//! (KIP-73), so that whoever looks at them sees what is held back.
+//! Replication throttles for operations, in bytes per second; 0 means unlimited. They use Kafka's settings (KIP-73), so
+//! Kafka's tools show them.
 
 use std::collections::BTreeSet;
 
@@ -8,22 +8,23 @@ use millrace_metadata::{ConfigResource, NodeId, ResourceKind};
 
 use crate::{Defaults, Draft, configs};
 
-/// Of each broker.
+/// Broker settings.
 const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
-/// Of each topic: which of its replicas the rates are for.
+/// Topic settings that select the throttled replicas.
 const REPLICAS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 const EVERY: &str = "*";
-/// Of a broker, for what it moves from directory to directory.
+/// The broker setting for moves between log directories.
 const MOVES: [&str; 1] = ["replica.alter.log.dirs.io.max.bytes.per.second"];
 
-/// Sets settings of one resource, or without a value deletes them.
+/// Sets `keys` on one resource, or deletes them if `value` is `None`.
 fn change(kind: ResourceKind, name: &str, keys: &[&str], value: Option<&str>) -> ConfigChange {
     let op = if value.is_some() { ConfigOpKind::Set } else { ConfigOpKind::Delete };
     let ops = keys.iter().map(|key| ConfigOp { key: (*key).to_owned(), op, value: value.map(str::to_owned) });
     ConfigChange { resource: ConfigResource::new(kind, name), ops: ops.collect(), replace: false }
 }
 
-/// Every broker sends and takes no more than that of these topics for replicas that are not in sync; `None` lets them go.
+/// Throttles inbound and outbound replication of these topics' out-of-sync replicas on every broker. `None` removes the
+/// throttle.
 pub(super) fn topics<'a>(
     draft: &mut Draft,
     names: impl Iterator<Item = &'a str>,
@@ -44,11 +45,11 @@ pub(super) fn topics<'a>(
     let brokers = draft.image().brokers();
     let brokers = brokers.map(|broker| change(ResourceKind::Broker, &broker.id.to_string(), &RATES, rate.as_deref()));
     let changes: Vec<ConfigChange> = topics.chain(brokers).collect();
-    // All of them exist, and take these values.
+    // Cannot fail: the resources exist and the values are valid.
     drop(configs::alter(draft, &changes, defaults));
 }
 
-/// The broker moves no more than that from directory to directory; `None` lets it go.
+/// Throttles the broker's moves between log directories. `None` removes the throttle.
 pub(super) fn moves(draft: &mut Draft, broker: NodeId, bytes_per_second: Option<i64>, defaults: &Defaults) {
     if bytes_per_second != Some(0) {
         let rate = bytes_per_second.map(|rate| rate.to_string());

@@ -1,6 +1,6 @@
-//! Operations (`metadata/src/operation.rs`). Whoever asks for one gets a plan; the active controller takes one step after
-//! the other, whenever the cluster is well. Everything that this needs to know stands in the image, so that the next
-//! active controller goes on where the last one was.
+//! Plans and advances operations ([`millrace_metadata::operation`]). The active controller takes one step at a time
+//! while the cluster is healthy. All state is in the image, so a new active controller resumes where the previous one
+//! stopped.
 
 mod apply;
 mod drain;
@@ -21,7 +21,7 @@ use millrace_metadata::{ApiError, ErrorCode, Image, NodeId, PartitionImage, Reco
 pub use self::health::unwell;
 use crate::{Cx, Defaults, Draft, reassign};
 
-/// Takes the next step of the operation that is worked on, if it can be taken now.
+/// Takes the next step of the current operation, if possible.
 pub fn advance_operation(draft: &mut Draft, cx: &mut Cx<'_>) {
     let Some(before) = operation_in_turn(draft.image()) else { return };
     let mut operation = Operation::clone(&before);
@@ -39,9 +39,9 @@ pub fn advance_operation(draft: &mut Draft, cx: &mut Cx<'_>) {
     }
 }
 
-/// The operation that goes on: the first that is not over. With a broker that was lost for good, others wait for replicas
-/// that never come back: then a rebalance goes first, which gives them to other brokers. Only what is being taken back
-/// from a broker in the middle of its change does not wait for that.
+/// The operation to advance, normally the first unfinished one. If a broker is permanently lost, other operations would
+/// wait forever for its replicas, so a rebalance that moves them goes first. Only the rollback of a broker in
+/// mid-change takes priority over that.
 pub fn operation_in_turn(image: &Image) -> Option<Arc<Operation>> {
     let first = image.operations().open()?;
     let returns = matches!(first.state, OperationState::Cancelling | OperationState::Failing);
@@ -55,13 +55,13 @@ pub fn operation_in_turn(image: &Image) -> Option<Arc<Operation>> {
     Some(Arc::clone(begun.or_else(next).unwrap_or(first)))
 }
 
-/// Whether a partition has a replica on a broker that is not registered any more.
+/// Whether a partition has a replica on an unregistered broker.
 fn lacks_broker(image: &Image) -> bool {
     let mut partitions = image.topics_by_id().flat_map(|topic| &topic.partitions);
     partitions.any(|p| p.replicas.iter().any(|replica| image.broker(*replica).is_none()))
 }
 
-/// A broker is about to be unregistered: what operations set for it alone goes with it.
+/// Removes the directory throttles that operations set on a broker that is about to be unregistered.
 pub(crate) fn part_with(draft: &mut Draft, broker: NodeId, defaults: &Defaults) {
     let operations = Arc::clone(draft.image().operations());
     for operation in operations.iter().filter(|operation| !operation.state.is_over()) {
@@ -72,7 +72,7 @@ pub(crate) fn part_with(draft: &mut Draft, broker: NodeId, defaults: &Defaults) 
     }
 }
 
-/// Somebody moves partitions by hand, or takes them back: that counts, and not what an operation planned for them.
+/// Gives manual reassignments and cancellations precedence over an operation's plan.
 pub(crate) fn overrule(
     draft: &mut Draft,
     wishes: &[Reassignment],
@@ -87,7 +87,7 @@ pub(crate) fn overrule(
         let Some(left) = rebalance::overruled(draft.image(), left, &heard) else { continue };
         let mut operation = Operation::clone(operation);
         if heard.iter().any(|wish| wish.replicas.is_none()) && left.iter().all(|at| at.is_reached(draft.image())) {
-            // The rest was taken back: there is nothing to be done any more, and the history says what was not.
+            // The remaining moves were cancelled. End the operation, and keep them in the history.
             rebalance::stop(draft, &left, *pace, cx.defaults);
             operation.state = OperationState::Cancelled;
         } else {
@@ -100,7 +100,7 @@ pub(crate) fn overrule(
 fn put(draft: &mut Draft, mut operation: Operation, now_ms: i64) {
     if operation.state.is_over() {
         (operation.ended_ms, operation.paused) = (now_ms, false);
-        // What is done is not kept for the history.
+        // The history omits completed placements.
         if let OperationKind::Rebalance { left, .. } = &mut operation.kind {
             *left = left.iter().filter(|placement| !placement.is_reached(draft.image())).cloned().collect();
         }
@@ -108,7 +108,7 @@ fn put(draft: &mut Draft, mut operation: Operation, now_ms: i64) {
     draft.push(Record::Operation(Box::new(operation)));
 }
 
-/// Partitions that `concerns` picks stay where they were before they began to move.
+/// Cancels the reassignments of the partitions that `concerns` selects.
 fn take_back(draft: &mut Draft, defaults: &Defaults, concerns: impl Fn(&str, i32, &PartitionImage) -> bool) {
     let mut moving = Vec::new();
     for topic in draft.image().topics() {
@@ -120,7 +120,7 @@ fn take_back(draft: &mut Draft, defaults: &Defaults, concerns: impl Fn(&str, i32
             replicas: None,
         }));
     }
-    // One that cannot go back any more goes on, which is no harm.
+    // A reassignment that cannot be cancelled continues, which is harmless.
     drop(reassign::partitions(draft, &moving, false, defaults));
 }
 
@@ -151,13 +151,16 @@ pub(crate) fn decide(draft: &mut Draft, command: &OperationCommand, cx: &mut Cx<
     plan(draft, kind, command, cx.wall_ms)
 }
 
-/// An operation that is not over.
+/// Looks up an unfinished operation.
 fn find(draft: &Draft, id: i64) -> Result<Arc<Operation>, ApiError> {
     let operation = draft.image().operations().get(id).ok_or_else(|| {
-        ApiError::new(ErrorCode::ResourceNotFound, format!("There is no operation {id}, or none any more."))
+        ApiError::new(
+            ErrorCode::ResourceNotFound,
+            format!("There is no operation {id}; it may have been removed from the history."),
+        )
     })?;
     match operation.state.is_over() {
-        true => Err(refused(format!("Operation {id} is over: {}.", operation.state.name()))),
+        true => Err(refused(format!("Operation {id} has ended: {}.", operation.state.name()))),
         false => Ok(Arc::clone(operation)),
     }
 }
@@ -168,7 +171,7 @@ fn to_apply(draft: &Draft, id: &RevisionId) -> Result<OperationKind, ApiError> {
         return Err(ApiError::new(ErrorCode::ResourceNotFound, format!("There is no revision {id}.")));
     }
     if image.operations().open().is_none() && image.configurations().applied().now.as_ref() == Some(id) {
-        return Err(refused(format!("{id} is in force already.")));
+        return Err(refused(format!("{id} is already applied.")));
     }
     Ok(OperationKind::Apply { to: Some(id.clone()) })
 }
@@ -176,15 +179,15 @@ fn to_apply(draft: &Draft, id: &RevisionId) -> Result<OperationKind, ApiError> {
 fn to_roll_back(draft: &Draft) -> Result<OperationKind, ApiError> {
     let image = draft.image();
     if let Some(operation) = image.operations().open() {
-        let why = format!("Operation {} is not over; cancel it, or wait for it.", operation.id);
+        let why = format!("Operation {} has not ended; cancel it, or wait for it.", operation.id);
         return Err(refused(why));
     }
     let applied = image.configurations().applied();
     if applied.now.is_none() {
-        return Err(refused("No configuration is in force.".to_owned()));
+        return Err(refused("No configuration is applied.".to_owned()));
     }
     if let Some(before) = applied.before.as_ref().filter(|id| image.configurations().revision(id).is_none()) {
-        return Err(refused(format!("{before}, which was in force before, was deleted; apply another revision.")));
+        return Err(refused(format!("The previous revision, {before}, was deleted; apply another revision.")));
     }
     Ok(OperationKind::Apply { to: applied.before.clone() })
 }
@@ -193,11 +196,11 @@ fn plan(draft: &mut Draft, kind: OperationKind, command: &OperationCommand, now_
     let operations = Arc::clone(draft.image().operations());
     let (over, open): (Vec<_>, Vec<_>) = operations.iter().partition(|operation| operation.state.is_over());
     if open.len() >= OPERATIONS_OPEN_MAX {
-        let why = format!("{OPERATIONS_OPEN_MAX} operations wait already, which is the most.");
+        let why = format!("The limit of {OPERATIONS_OPEN_MAX} unfinished operations is reached.");
         return Err(ApiError::new(ErrorCode::PolicyViolation, why));
     }
     if let Some(same) = open.iter().find(|operation| operation.kind.does_same(&kind)) {
-        return Err(refused(format!("Operation {} does that already: {}.", same.id, same.kind)));
+        return Err(refused(format!("Operation {} already does that: {}.", same.id, same.kind)));
     }
     let id = operations.next_id();
     let surplus = (operations.len() + 1).saturating_sub(OPERATIONS_KEPT);
@@ -238,7 +241,7 @@ fn cancel(draft: &mut Draft, id: i64, cx: &Cx<'_>) -> Result<(), ApiError> {
         }
         (OperationState::Cancelling | OperationState::Failing, _) => {
             let back = shown(draft.image().configurations().applied().now.as_ref());
-            return Err(refused(format!("Operation {id} is on its way back to {back} already.")));
+            return Err(refused(format!("Operation {id} is already rolling back to {back}.")));
         }
         (state, _) => state,
     };

@@ -1,5 +1,5 @@
-//! Partitions get the replicas that somebody planned for them, a few at a time, as reassignments. What is copied for it
-//! can be limited; the limit goes when the operation ends (KIP-73).
+//! Reassigns partitions according to a plan, a few at a time. An optional replication throttle (KIP-73) is removed when
+//! the operation ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(super) fn plan(image: &Image, plan: &[Placement], pace: Pace) -> Result<Oper
         return Err(ApiError::new(ErrorCode::PolicyViolation, why));
     }
     if plan.is_empty() || pace.at_once < 1 || pace.bytes_per_second < 0 {
-        let why = "A plan names partitions, moves at least one at a time, and copies no negative number of bytes.";
+        let why = "A plan needs at least one partition, at least one concurrent move and a non-negative throttle.";
         return Err(refused(why.to_owned()));
     }
     for placement in plan {
@@ -73,7 +73,7 @@ pub(super) fn advance(
     }
 }
 
-/// Why the plan cannot be carried out any more: a broker that it names is gone for good.
+/// Returns the failure reason if the plan needs a broker that is no longer registered.
 fn lost(image: &Image, plan: &[Placement]) -> Option<String> {
     plan.iter().filter(|placement| !placement.is_reached(image)).find_map(|Placement { topic, partition, replicas }| {
         let broker = replicas.iter().find(|broker| image.broker(**broker).is_none())?;
@@ -81,8 +81,7 @@ fn lost(image: &Image, plan: &[Placement]) -> Option<String> {
     })
 }
 
-/// Begins to move the next partitions; false if all are where they should be. One that is on its way to other replicas is
-/// sent to those of the plan.
+/// Starts the next moves, or returns false if the plan is complete. Overrides reassignments to other replicas.
 fn go_on(draft: &mut Draft, plan: &[Placement], pace: Pace, defaults: &Defaults) -> Result<bool, String> {
     let left: Vec<&Placement> = plan.iter().filter(|placement| !placement.is_reached(draft.image())).collect();
     let (under_way, waiting): (Vec<_>, Vec<_>) = left.into_iter().partition(|at| at.is_under_way(draft.image()));
@@ -96,23 +95,24 @@ fn go_on(draft: &mut Draft, plan: &[Placement], pace: Pace, defaults: &Defaults)
         for (_, result) in reassign::partitions(draft, &[wanted], true, defaults) {
             result.map_err(|error| format!("{topic}-{partition} cannot move: {}", error.message))?;
         }
-        // Another order of the same replicas is there at once.
+        // Reordering the same replicas completes immediately.
         room -= usize::from(placement.is_under_way(draft.image()));
     }
     Ok(plan.iter().any(|placement| !placement.is_reached(draft.image())))
 }
 
-/// The first replicas lead, where they can.
+/// Elects the preferred leaders where possible.
 fn prefer(draft: &mut Draft, plan: &[Placement], defaults: &Defaults) {
     let mut partitions: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     plan.iter().for_each(|at| partitions.entry(&at.topic).or_default().push(at.partition));
     let partitions: Vec<(String, Vec<i32>)> =
         partitions.into_iter().map(|(topic, partitions)| (topic.to_owned(), partitions)).collect();
-    // Where one cannot lead yet, leaderships go back to it later by themselves.
+    // Automatic leader rebalancing later covers the replicas that cannot lead yet.
     drop(elect::leaders(draft, false, Some(&partitions), defaults));
 }
 
-/// The plan with what somebody wants instead, if he does: partitions that he took back stay where they are.
+/// The plan amended by manual reassignments, or `None` if none affects it. A cancelled partition keeps its current
+/// replicas.
 pub(super) fn overruled(image: &Image, plan: &[Placement], wishes: &[&Reassignment]) -> Option<Arc<[Placement]>> {
     let wish = |at: &Placement| wishes.iter().find(|w| w.topic == at.topic && w.partition == at.partition);
     plan.iter().any(|at| wish(at).is_some()).then(|| {
@@ -125,14 +125,14 @@ pub(super) fn overruled(image: &Image, plan: &[Placement], wishes: &[&Reassignme
     })
 }
 
-/// What has not arrived stays where it was.
+/// Cancels the unfinished moves.
 pub(super) fn stop(draft: &mut Draft, plan: &[Placement], pace: Pace, defaults: &Defaults) {
     let ours: BTreeSet<(&str, i32)> = plan.iter().map(|at| (&*at.topic, at.partition)).collect();
     take_back(draft, defaults, |topic, partition, _| ours.contains(&(topic, partition)));
     release(draft, plan, pace, defaults);
 }
 
-/// What somebody else limits stays limited.
+/// Removes the throttle only if this operation set one.
 fn release(draft: &mut Draft, plan: &[Placement], pace: Pace, defaults: &Defaults) {
     if pace.bytes_per_second > 0 {
         limit::topics(draft, topics(plan), None, defaults);

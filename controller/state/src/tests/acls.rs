@@ -1,4 +1,4 @@
-//! Access rules come and go.
+//! Creating and deleting ACLs.
 
 use millrace_metadata::acl::{Acl, AclFilter, Operation, Pattern, PatternFilter, Permission, ResourceKind};
 use millrace_metadata::features::{ACCESS_RULES, MILLRACE_VERSION, UNSAID};
@@ -35,18 +35,18 @@ fn delete(cluster: &mut Cluster, filters: Vec<AclFilter>) -> Vec<Result<Vec<Acl>
 }
 
 #[test]
-fn rules_are_added_once_and_removed_by_filter() {
+fn acls_are_added_once_and_deleted_by_filter() {
     let mut cluster = Cluster::empty();
     assert_eq!(create(&mut cluster, vec![rule("a"), rule("b"), rule("a")]), [Ok(()), Ok(()), Ok(())]);
     assert_eq!(cluster.log.len(), 2);
-    // The second filter finds nothing of what the first one removed.
+    // The second filter does not match what the first one deleted.
     let removed = delete(&mut cluster, vec![named(Some("a")), named(None), named(Some("a"))]);
     assert_eq!(removed, [Ok(vec![rule("a")]), Ok(vec![rule("b")]), Ok(vec![])]);
     assert!(cluster.image.acls().is_empty());
 }
 
 #[test]
-fn what_makes_no_sense_is_refused_and_the_rest_is_done() {
+fn invalid_acls_are_rejected_individually() {
     let mut cluster = Cluster::empty();
     let bad = [
         rule(""),
@@ -61,7 +61,7 @@ fn what_makes_no_sense_is_refused_and_the_rest_is_done() {
 }
 
 #[test]
-fn one_request_has_a_bound() {
+fn request_size_is_limited() {
     let mut cluster = Cluster::empty();
     let many = |n: usize| (0..n).map(|i| rule(&i.to_string())).collect::<Vec<_>>();
     let results = create(&mut cluster, many(ACLS_PER_REQUEST_MAX + 1));
@@ -73,7 +73,7 @@ fn one_request_has_a_bound() {
 }
 
 #[test]
-fn a_cluster_with_older_nodes_has_no_rules_yet() {
+fn acls_require_their_feature_level() {
     let mut cluster = Cluster::founded(UNSAID);
     let refused = create(&mut cluster, vec![rule("a")]).remove(0).unwrap_err();
     assert_eq!(refused.code, ErrorCode::UnsupportedVersion);

@@ -1,4 +1,4 @@
-//! Brokers come, live and go; features and producer ids.
+//! Broker lifecycle, features and producer ids.
 
 use millrace_metadata::command::{
     FeatureChange, FeatureChangeKind, HeartbeatState, IsrState, NewTopic, ProducerIdBlock,
@@ -14,7 +14,7 @@ fn heart(reply: Reply) -> HeartbeatState {
     result.unwrap()
 }
 
-/// The leader of the topic's partition wants these replicas in sync.
+/// Proposes an ISR as the leader of the topic's partition 0.
 fn propose(cluster: &mut Cluster, topic: &str, isr: &[NodeId]) -> Result<IsrState, ApiError> {
     let (leader, change) = (cluster.partition(topic).leader, cluster.isr_change(topic, isr));
     cluster.alter_partition(leader, change)
@@ -46,7 +46,7 @@ fn the_same_incarnation_keeps_its_state_and_a_new_one_starts_fenced() {
     assert!(next > epoch);
     assert!(cluster.image.broker(1).unwrap().fenced);
     assert_eq!(cluster.partition("a").leader, -1);
-    // What the last in-sync replica holds is known, so it leads again.
+    // The last in-sync replica has all committed records, so it leads again.
     let leader_epoch = cluster.partition("a").leader_epoch;
     heart(cluster.beat(1, |_| {}));
     let partition = cluster.partition("a");
@@ -55,7 +55,7 @@ fn the_same_incarnation_keeps_its_state_and_a_new_one_starts_fenced() {
 }
 
 #[test]
-fn after_an_unclean_stop_the_last_known_leader_leads_and_recovers() {
+fn last_known_leader_recovers_after_an_unclean_shutdown() {
     let mut cluster = Cluster::of(1);
     cluster.create(NewTopic::new("a", 1, 1)).unwrap();
     cluster.register(registration(1, 2), true).unwrap();
@@ -69,7 +69,7 @@ fn after_an_unclean_stop_the_last_known_leader_leads_and_recovers() {
 }
 
 #[test]
-fn registration_refuses() {
+fn invalid_registrations_are_rejected() {
     use ErrorCode::*;
     let mut cluster = Cluster::of(1);
     let base = || registration(2, 1);
@@ -84,7 +84,7 @@ fn registration_refuses() {
     let elsewhere = Command::RegisterBroker { cluster_id: "x".into(), registration: base(), unclean: false };
     let Reply::RegisterBroker(refused) = cluster.run(&elsewhere) else { panic!() };
     assert_eq!(code(refused), Some(InconsistentClusterId));
-    // Somebody alive has the id.
+    // A live broker already has this id.
     let session = Session { broker_epoch: cluster.epoch(1), last_heard_ms: cluster.now_ms, applied: 0 };
     cluster.sessions.heard(1, session);
     assert_eq!(code(cluster.register(registration(1, 2), false)), Some(DuplicateBrokerRegistration));
@@ -93,7 +93,7 @@ fn registration_refuses() {
 }
 
 #[test]
-fn old_epochs_are_refused() {
+fn stale_broker_epochs_are_rejected() {
     let mut cluster = Cluster::of(1);
     let stale = cluster.epoch(1);
     cluster.register(registration(1, 2), false).unwrap();
@@ -108,7 +108,7 @@ fn old_epochs_are_refused() {
 }
 
 #[test]
-fn epochs_never_come_back() {
+fn broker_epochs_are_never_reused() {
     let mut cluster = Cluster::of(1);
     let epoch = cluster.epoch(1);
     cluster.run(&Command::UnregisterBroker { broker: 1 });
@@ -119,7 +119,7 @@ fn epochs_never_come_back() {
 }
 
 #[test]
-fn a_controlled_shutdown_hands_everything_over_first() {
+fn controlled_shutdown_moves_leaderships_first() {
     let mut cluster = Cluster::of(3);
     cluster.assigned("a", &[1, 2, 3]);
     let stop = |b: &mut millrace_metadata::command::Heartbeat| b.want_shutdown = true;
@@ -128,14 +128,14 @@ fn a_controlled_shutdown_hands_everything_over_first() {
     assert!(!state.should_shutdown && !state.fenced);
     let partition = cluster.partition("a");
     assert_eq!((partition.leader, &partition.isr[..]), (2, &[2, 3][..]));
-    // The others have not all seen it.
+    // Not every broker has applied the leader change yet.
     let behind = Session { broker_epoch: 0, last_heard_ms: cluster.now_ms, applied: at };
     let ahead = Session { applied: cluster.image.index, ..behind };
     cluster.sessions.heard(2, ahead);
     cluster.sessions.heard(3, behind);
     assert!(!heart(cluster.beat(1, stop)).should_shutdown);
     cluster.sessions.heard(3, ahead);
-    // What happens meanwhile keeps nobody waiting.
+    // Later metadata changes do not delay the shutdown.
     cluster.create(NewTopic::new("b", 1, 1)).unwrap();
     let state = heart(cluster.beat(1, stop));
     assert!(state.should_shutdown && state.fenced);
@@ -143,7 +143,7 @@ fn a_controlled_shutdown_hands_everything_over_first() {
 }
 
 #[test]
-fn a_failed_directory_takes_only_its_replicas() {
+fn failed_directory_affects_only_its_replicas() {
     let mut cluster = Cluster::of(2);
     let dirs = vec![DirId([21; 16]), DirId([22; 16])];
     cluster.register(BrokerRegistration { dirs: dirs.clone(), ..registration(3, 1) }, false).unwrap();
@@ -165,12 +165,12 @@ fn a_failed_directory_takes_only_its_replicas() {
     assert_eq!(cluster.image.broker(3).unwrap().dirs, [dirs[1]]);
     assert_eq!((cluster.partition("a").leader, cluster.partition("b").leader), (1, 3));
     assert!(!cluster.partition("a").isr.contains(&3));
-    // Its leader may still take it for a replica that has everything.
+    // The leader may still consider the replica caught up.
     assert_eq!(code(propose(&mut cluster, "a", &[1, 3])), Some(ErrorCode::IneligibleReplica));
 }
 
 #[test]
-fn a_full_disk_is_led_from_only_where_there_is_no_other() {
+fn replica_on_a_full_disk_leads_only_as_a_last_resort() {
     let mut cluster = Cluster::of(3);
     cluster.assigned("a", &[1, 2, 3]);
     cluster.assigned("alone", &[1]);
@@ -187,17 +187,17 @@ fn a_full_disk_is_led_from_only_where_there_is_no_other() {
     };
     full(&mut cluster, 1, dirs(1));
     assert_eq!((lead(&cluster), cluster.partition("alone").leader), ((2, vec![2, 3]), 1));
-    // It has all there is as long as nothing is written, and would keep the next write waiting.
+    // The replica is caught up while nothing is written, but it would block the next write.
     let before = cluster.log.len();
     assert_eq!(code(propose(&mut cluster, "a", &[2, 3, 1])), Some(ErrorCode::IneligibleReplica));
     assert_eq!(cluster.log.len(), before, "the leader proposes it every few seconds");
     balance(&mut cluster);
-    assert_eq!(lead(&cluster).0, 2, "the preferred leader has no room");
+    assert_eq!(lead(&cluster).0, 2, "the preferred leader's disk is full");
     full(&mut cluster, 1, vec![]);
     assert_eq!(propose(&mut cluster, "a", &[2, 3, 1]).unwrap().isr[..], [2, 3, 1]);
     balance(&mut cluster);
     assert_eq!(lead(&cluster), (1, vec![2, 3, 1]));
-    // When nobody has room, whoever leads goes on.
+    // When every disk is full, the current leader stays.
     for (id, isr) in [(2, vec![3, 1]), (3, vec![1]), (1, vec![1])] {
         full(&mut cluster, id, dirs(id));
         assert_eq!(lead(&cluster), (1, isr));
@@ -205,7 +205,7 @@ fn a_full_disk_is_led_from_only_where_there_is_no_other() {
 }
 
 #[test]
-fn eligible_replicas_are_switched_off_only_while_all_is_in_sync() {
+fn elr_cannot_be_disabled_while_an_isr_is_empty() {
     use FeatureChangeKind::SafeDowngrade;
     let elr = features::ELIGIBLE_LEADER_REPLICAS;
     let mut cluster = Cluster::of(2);
@@ -219,7 +219,7 @@ fn eligible_replicas_are_switched_off_only_while_all_is_in_sync() {
     assert_eq!(update(&mut cluster, elr, 0, SafeDowngrade), None);
     let partition = cluster.partition("a");
     assert_eq!((partition.leader, partition.elr.len()), (2, 0));
-    // As without eligible replicas: the last one in sync stays that.
+    // Without ELR, the last replica stays in the ISR.
     cluster.fence(2);
     assert_eq!((cluster.partition("a").leader, &cluster.partition("a").isr[..]), (-1, &[2][..]));
 }
@@ -235,7 +235,7 @@ fn brokers_that_crashed_together_are_all_eligible() {
 }
 
 #[test]
-fn sessions_expire_one_at_a_time_longest_first() {
+fn sessions_expire_one_at_a_time_oldest_first() {
     let mut sessions = Sessions::new(100);
     let at = |last_heard_ms| Session { broker_epoch: 1, last_heard_ms, applied: 0 };
     sessions.heard(1, at(50));
@@ -248,7 +248,7 @@ fn sessions_expire_one_at_a_time_longest_first() {
 }
 
 #[test]
-fn producer_ids_come_in_blocks() {
+fn producer_ids_are_allocated_in_blocks() {
     let mut cluster = Cluster::of(1);
     let ask = Command::AllocateProducerIds { broker: 1, broker_epoch: cluster.epoch(1) };
     for first in [0, 1000, 2000] {
@@ -266,7 +266,7 @@ fn update(cluster: &mut Cluster, name: &str, level: i16, kind: FeatureChangeKind
 }
 
 #[test]
-fn features_change_only_where_everybody_can() {
+fn feature_updates_need_support_from_every_node() {
     use FeatureChangeKind::*;
     let refused = Some(ErrorCode::InvalidUpdateVersion);
     let mut cluster = Cluster::of(1);

@@ -1,4 +1,4 @@
-//! Configurations change.
+//! Altering configs.
 
 use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind, NewTopic};
 use millrace_metadata::limits::GROUP_CONFIGS_MAX;
@@ -50,7 +50,7 @@ fn set_and_delete() {
 }
 
 #[test]
-fn replace_resets_what_is_not_named() {
+fn replace_resets_omitted_keys() {
     let mut cluster = cluster();
     cluster.set("a", "retention.ms", "7");
     cluster.set("a", "segment.bytes", "1048576");
@@ -74,7 +74,7 @@ fn lists_grow_and_shrink() {
 }
 
 #[test]
-fn one_bad_key_refuses_the_resource() {
+fn one_invalid_key_rejects_the_resource() {
     let mut cluster = cluster();
     let ops = [op("retention.ms", Set, "7"), op("segment.bytes", Set, "many")];
     assert_eq!(alter(&mut cluster, topic(), &ops, false), Some(ErrorCode::InvalidConfig));
@@ -103,7 +103,7 @@ fn resources_must_exist_and_have_a_name() {
 }
 
 #[test]
-fn the_same_value_again_is_recorded_for_brokers_only() {
+fn unchanged_values_are_recorded_only_for_brokers() {
     let mut cluster = cluster();
     let change = |resource: ConfigResource, key: &str, value: &str| Command::AlterConfigs {
         changes: vec![ConfigChange { resource, ops: vec![op(key, Set, value)], replace: false }],
@@ -118,7 +118,7 @@ fn the_same_value_again_is_recorded_for_brokers_only() {
 }
 
 #[test]
-fn a_trial_changes_nothing() {
+fn validate_only_changes_nothing() {
     let mut cluster = cluster();
     let changes = vec![ConfigChange { resource: topic(), ops: vec![op("retention.ms", Set, "7")], replace: false }];
     let (records, reply) = cluster.decide(&Command::AlterConfigs { changes, validate_only: true });
@@ -134,9 +134,9 @@ fn minimum(cluster: &Cluster) -> Option<&str> {
     cluster.image.cluster_config()?.get("min.insync.replicas").map(String::as_str)
 }
 
-/// The controller's idea of who is complete holds only if leaders count as it does, whatever a file says meanwhile.
+/// The ELR is correct only if leaders use the controller's min ISR, whatever their static config says.
 #[test]
-fn a_minimum_that_was_lowered_in_files_lets_nobody_acknowledge_alone() {
+fn lowering_static_min_isr_has_no_effect() {
     let mut cluster = Cluster::empty();
     cluster.defaults.topic.0.min_insync_replicas = 2;
     for id in 1..=2 {
@@ -146,20 +146,20 @@ fn a_minimum_that_was_lowered_in_files_lets_nobody_acknowledge_alone() {
     cluster.assigned("a", &[1, 2]);
     cluster.fence(2);
     assert_eq!(cluster.partition("a").elr[..], [2]);
-    // One node after the other starts with another file, the controller among them.
+    // The nodes, including the controller, restart one by one with a lower static value.
     cluster.defaults.topic.0.min_insync_replicas = 1;
     cluster.register(super::registration(1, 2), false).unwrap();
     cluster.beat(1, |b| b.min_insync_replicas = Some(1));
     let partition = cluster.partition("a");
     assert_eq!((partition.leader, &partition.isr[..], &partition.elr[..]), (1, &[1][..], &[2][..]));
-    assert_eq!(minimum(&cluster), Some("2"), "what the leader goes by, before its own file");
-    // The way to lower it ends the eligibility of those who will lack records.
+    assert_eq!(minimum(&cluster), Some("2"), "the cluster-wide value overrides the leader's static one");
+    // Lowering it dynamically clears the ELR, whose members will miss records.
     assert_eq!(alter(&mut cluster, brokers(""), &[op("min.insync.replicas", Set, "1")], false), None);
     assert!(cluster.partition("a").elr.is_empty());
 }
 
 #[test]
-fn the_minimum_is_the_clusters_and_the_larger_of_two_at_first() {
+fn cluster_min_isr_starts_at_the_larger_value() {
     let mut cluster = Cluster::empty();
     let records = |cluster: &mut Cluster, said| {
         let before = cluster.log.len();
@@ -170,8 +170,8 @@ fn the_minimum_is_the_clusters_and_the_larger_of_two_at_first() {
     cluster.beat(1, |_| {});
     let own = Record::config(brokers("1"), "min.insync.replicas", Some("3".into()));
     cluster.agree(vec![own]);
-    assert_eq!(records(&mut cluster, None), [], "older software, which goes by its file");
-    // A controller whose file says nothing does not lower what brokers had.
+    assert_eq!(records(&mut cluster, None), [], "older versions use their static config");
+    // The controller's default does not lower the brokers' value.
     let agreed = Record::config(brokers(""), "min.insync.replicas", Some("2".into()));
     let removed = Record::config(brokers("1"), "min.insync.replicas", None);
     assert_eq!(records(&mut cluster, Some(2)), [agreed, removed]);
@@ -188,7 +188,7 @@ fn the_minimum_is_the_clusters_and_the_larger_of_two_at_first() {
 }
 
 #[test]
-fn groups_that_need_not_exist_have_settings_up_to_a_limit() {
+fn group_configs_are_limited() {
     let mut cluster = Cluster::of(1);
     let group = |n: usize| ConfigResource::new(ResourceKind::Group, format!("g{n}"));
     let key = "consumer.session.timeout.ms";

@@ -1,4 +1,4 @@
-//! A mixed cluster: what is new is written only after the last node supports it and somebody said so.
+//! Mixed-version clusters: new records are written only after every node supports them and the level is raised.
 
 use millrace_metadata::command::{FeatureChange, FeatureChangeKind};
 use millrace_metadata::features::{CONFIGURATIONS, Feature, MILLRACE_VERSION, TABLE, UNSAID, ranges};
@@ -8,7 +8,7 @@ use millrace_metadata::{ApiError, Command, DirId, ErrorCode, Image, NodeId, Reco
 use super::{Cluster, code, registration};
 use crate::{Member, snapshot_records};
 
-/// Software that comes after this one.
+/// The features of a future version.
 const NEXT: &[Feature] = &[
     Feature { name: "eligible.leader.replicas.version", min: 0, max: 1, default: 1 },
     Feature { name: "metadata.version", min: 7, max: 30, default: 30 },
@@ -30,7 +30,7 @@ fn controller(id: NodeId, table: &[Feature]) -> ControllerRegistration {
     ControllerRegistration { id, dir: DirId([id as u8; 16]), features: ranges(table) }
 }
 
-/// The records that follow from it, and the refusal.
+/// Returns the generated records and the error code.
 fn register(cluster: &mut Cluster, registration: ControllerRegistration) -> (Vec<Record>, Option<ErrorCode>) {
     let (records, reply) = cluster.decide(&Command::RegisterController(registration));
     cluster.agree(records.clone());
@@ -51,7 +51,7 @@ fn raise(cluster: &mut Cluster, level: i16) -> Result<(), ApiError> {
 }
 
 fn refusal(done: Result<(), ApiError>) -> String {
-    let error = done.expect_err("it was done");
+    let error = done.expect_err("the update succeeded");
     assert_eq!(error.code, ErrorCode::InvalidUpdateVersion);
     error.message
 }
@@ -60,7 +60,7 @@ fn member(id: NodeId, said: Option<&[Feature]>) -> Member {
     Member { id, dir: DirId([id as u8; 16]), votes: true, said: said.map(ranges) }
 }
 
-/// Two brokers of the first software, and an active controller of this one.
+/// Two brokers of the oldest version and an active controller of this version.
 fn mixed() -> Cluster {
     let mut cluster = Cluster::founded(UNSAID);
     for id in 1..=2 {
@@ -70,26 +70,26 @@ fn mixed() -> Cluster {
 }
 
 #[test]
-fn a_level_waits_for_the_last_node_and_its_records_for_the_level() {
+fn level_needs_every_node_and_gates_its_records() {
     let mut cluster = mixed();
     assert_eq!(cluster.image.level(MILLRACE_VERSION), 0);
-    // Controllers of this software tell, and it is not recorded yet.
+    // Controllers of this version register, but nothing is recorded yet.
     assert_eq!(register(&mut cluster, controller(1, TABLE)), (vec![], None));
     assert_eq!(register(&mut cluster, controller(2, UNSAID)), (vec![], None));
     assert!(refusal(raise(&mut cluster, 1)).contains("Broker 1 supports levels 0 to 0."));
     assert_eq!(broker(&mut cluster, 1, TABLE), None);
     assert_eq!(broker(&mut cluster, 2, TABLE), None);
-    // One of them goes back, which must be possible up to here; whether it runs does not matter.
+    // Downgrading a broker is still possible, and it blocks the level even while fenced.
     assert_eq!(broker(&mut cluster, 1, UNSAID), None);
     cluster.fence(1);
     assert!(refusal(raise(&mut cluster, 1)).contains("Broker 1 supports levels 0 to 0."));
     assert_eq!(broker(&mut cluster, 1, TABLE), None);
-    // The controllers are asked.
+    // The controllers are checked too.
     cluster.quorum = vec![member(2, Some(TABLE)), member(3, Some(UNSAID))];
     assert!(refusal(raise(&mut cluster, 1)).contains("Controller 3 supports levels 0 to 0."));
     cluster.quorum[1].said = None;
-    assert!(refusal(raise(&mut cluster, 1)).contains("Controller 3 cannot be asked"));
-    // What changes nothing asks nobody, and who has no vote may be away.
+    assert!(refusal(raise(&mut cluster, 1)).contains("Controller 3 did not report"));
+    // An unchanged level needs no check, and a non-voter may be unreachable.
     assert_eq!(update(&mut cluster, 0, FeatureChangeKind::SafeDowngrade, false), Ok(()));
     cluster.quorum[1].votes = false;
     assert_eq!(update(&mut cluster, 1, FeatureChangeKind::Upgrade, true), Ok(()));
@@ -114,20 +114,20 @@ fn a_level_waits_for_the_last_node_and_its_records_for_the_level() {
 }
 
 #[test]
-fn a_registered_controller_need_not_be_there_to_be_asked() {
+fn registration_stands_in_for_an_unreachable_controller() {
     let mut cluster = Cluster::founded(TABLE);
     cluster.defaults.features = NEXT;
     assert_eq!(broker(&mut cluster, 1, NEXT), None);
     cluster.quorum = vec![member(2, None)];
-    assert!(refusal(raise(&mut cluster, CONFIGURATIONS + 1)).contains("Controller 2 cannot be asked"));
+    assert!(refusal(raise(&mut cluster, CONFIGURATIONS + 1)).contains("Controller 2 did not report"));
     register(&mut cluster, controller(2, TABLE));
     assert!(refusal(raise(&mut cluster, CONFIGURATIONS + 1)).contains("Controller 2 supports levels 0 to 5."));
     register(&mut cluster, controller(2, NEXT));
-    // With another directory it is somebody else.
+    // With a different directory id it is a different node.
     cluster.quorum[0].dir = DirId([9; 16]);
-    assert!(refusal(raise(&mut cluster, CONFIGURATIONS + 1)).contains("Controller 2 cannot be asked"));
+    assert!(refusal(raise(&mut cluster, CONFIGURATIONS + 1)).contains("Controller 2 did not report"));
     cluster.quorum[0].dir = DirId([2; 16]);
-    // What it says stands over what it said.
+    // A current report overrides the registration.
     cluster.quorum[0].said = Some(ranges(TABLE));
     assert!(refusal(raise(&mut cluster, CONFIGURATIONS + 1)).contains("Controller 2 supports levels 0 to 5."));
     cluster.quorum[0].said = None;

@@ -1,4 +1,4 @@
-//! A decision is an input and a list: images go in, records and answers come out.
+//! The test fixture and tests of `decide`: an image and a command go in, records and a reply come out.
 
 mod acls;
 mod brokers;
@@ -23,18 +23,16 @@ use rand::rngs::StdRng;
 
 use crate::{Cx, Defaults, Member, Sessions, bootstrap, decide};
 
-/// A cluster in memory: decides and applies.
+/// An in-memory cluster that decides commands and applies their records.
 pub(crate) struct Cluster {
     pub image: Image,
     pub defaults: Defaults,
     pub sessions: Sessions,
     pub now_ms: i64,
-    /// The time of day.
     pub wall_ms: i64,
     pub rng: StdRng,
-    /// The controllers.
     pub quorum: Vec<Member>,
-    /// All that was agreed since the log was last emptied.
+    /// The records committed since the log was last cleared.
     pub log: Vec<Record>,
 }
 
@@ -43,7 +41,7 @@ impl Cluster {
         Cluster::founded(TABLE)
     }
 
-    /// One that began at the default levels of this table.
+    /// A cluster bootstrapped at the default levels of `table`.
     pub fn founded(table: &[Feature]) -> Cluster {
         let mut image = Image::at(1, 1);
         bootstrap("cluster", table, None).iter().for_each(|r| image.apply(r));
@@ -100,7 +98,7 @@ impl Cluster {
         self.beat(id, |_| {});
     }
 
-    /// What the leader of the topic's partition proposes if these replicas shall be in sync.
+    /// The AlterPartition entry that proposes this ISR for the topic's partition 0.
     pub fn isr_change(&self, topic: &str, isr: &[NodeId]) -> IsrChange {
         let partition = self.partition(topic);
         IsrChange {

@@ -1,5 +1,5 @@
-//! Whatever is decided in whatever order, the image keeps its rules, no clean election loses what was committed, and a
-//! snapshot of the image is the same image.
+//! Model-based test. For any command sequence, the image keeps its invariants, no clean election loses committed
+//! records, and a snapshot reproduces the image.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,35 +24,35 @@ enum Step {
     Create(u8, i32, i16),
     Delete(u8),
     Grow(u8, i32),
-    /// Id, incarnation, whether it lost what it held in memory, and which of its two directories it has, as bits.
+    /// Broker id, incarnation, unclean shutdown, and a bit mask of its two directories.
     Register(NodeId, u8, bool, u8),
     Beat(NodeId, bool, bool),
-    /// One of its two directories fails.
+    /// One of the broker's two directories fails.
     DirFails(NodeId, u8),
-    /// The broker says that its replica is in this directory.
+    /// The broker assigns its replica to this directory.
     Assign(u8, NodeId, u8),
     Fence(NodeId),
     Unregister(NodeId),
-    /// A leader wants these members of its replicas in sync, as bits.
+    /// The leader proposes an ISR, given as a bit mask of the replicas.
     Isr(u8, u8),
     Elect(bool),
     Reassign(u8, Option<Vec<NodeId>>),
     MinIsr(u8, u8),
     AllowUnclean(u8, bool),
     Eligible(bool),
-    /// Millrace's own level.
+    /// Updates `millrace.version`.
     Level(i16),
-    /// Controller and its directory.
+    /// Registers a controller with this directory.
     Controller(NodeId, u8),
-    /// Adds an access rule, or removes it.
+    /// Creates or deletes an ACL.
     Acl(u8, bool),
     User(u8, bool),
     /// Sets a client quota, or removes it.
     Quota(u8, Option<u8>),
-    /// Somebody asks for a token that lives so long, or what expired by now is removed.
+    /// Creates a token with this lifetime; `None` removes expired tokens.
     Token(Option<i64>),
     Sweep(bool),
-    /// Configurations and operations: what is wished for.
+    /// A configuration or operation command.
     Operate(u8, NodeId),
     /// The active controller takes the next step of an operation.
     Advance,
@@ -110,11 +110,10 @@ fn with_dirs(id: NodeId, incarnation: u8, bits: u8) -> BrokerRegistration {
     BrokerRegistration { dirs, ..registration(id, incarnation) }
 }
 
-/// The cluster, and what its logs hold.
+/// The cluster and a model of its partition logs.
 struct Model {
     cluster: Cluster,
-    /// Replicas that hold everything that is committed. With `min.insync.replicas` in sync, only those in sync do: the
-    /// worst of what may be.
+    /// The replicas that have all committed records. Assumes the worst case: at or above min ISR, only ISR members do.
     holders: BTreeMap<(TopicId, usize), BTreeSet<NodeId>>,
 }
 
@@ -146,7 +145,7 @@ impl Model {
         self.commit();
     }
 
-    /// What a new incarnation of a broker does not have any more.
+    /// Models the data that a new incarnation of a broker has lost.
     fn lose(&mut self, id: NodeId, registration: BrokerRegistration, unclean: bool) {
         let image = &self.cluster.image;
         let existing = image.broker(id);
@@ -181,14 +180,17 @@ impl Model {
         assert_eq!(is.leader_epoch, was.leader_epoch + i32::from(delta.leader.is_some()));
         let holders = self.holders.entry((topic.id, *index as usize)).or_default();
         if matches!(step, Step::Isr(..)) {
-            // Whom a leader reports has caught up with it.
+            // Replicas that the leader proposes have caught up.
             holders.extend(is.isr.iter());
         }
         if is.leader == was.leader || is.leader == NO_NODE {
             return;
         }
         if !is.recovering {
-            assert!(holders.contains(&is.leader), "{step:?}: {was:?} became {is:?}, and only {holders:?} hold all");
+            assert!(
+                holders.contains(&is.leader),
+                "{step:?}: {was:?} became {is:?}, but only {holders:?} have all committed records"
+            );
             return;
         }
         if !was.recovering {
@@ -211,7 +213,7 @@ impl Model {
                 if partition.leader == NO_NODE {
                     continue;
                 }
-                // Who is in sync has caught up with the high watermark.
+                // ISR members have reached the high watermark.
                 holders.extend(partition.isr.iter());
                 if partition.isr.len() >= min_isr(image, (topic, partition), &self.cluster.defaults) {
                     *holders = partition.isr.iter().copied().collect();
@@ -248,7 +250,7 @@ impl Model {
             let min = min_isr(image, (topic, p), &self.cluster.defaults);
             assert!(p.isr.len() < min, "{p:?} needs no eligible replica at a minimum of {min}");
         }
-        // A partition without eligible replicas keeps its last in-sync one, whatever becomes of it.
+        // Without ELR, a partition keeps its last ISR member regardless of that broker's state.
         if p.leader != NO_NODE || p.isr.len() > 1 {
             for member in &p.isr {
                 let broker = image.broker(*member);
@@ -373,7 +375,7 @@ fn assign(cluster: &mut Cluster, topic: &str, broker: NodeId, dir: DirId) {
     let Some(topic) = cluster.image.topic(topic).map(|t| t.id) else {
         return;
     };
-    // What is where is said by a broker that runs, of directories that it has; a replica moves between two that work.
+    // Only an active broker assigns replicas, and only to its online directories.
     let Some(running) = cluster.image.broker(broker).filter(|b| b.is_active() && b.dirs.contains(&dir)) else {
         return;
     };
@@ -408,7 +410,7 @@ fn change_isr(cluster: &mut Cluster, topic: &str, members: u8) {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(6 * ProptestConfig::default().cases))]
     #[test]
-    fn rules_hold(steps in prop::collection::vec(step(), 1..100)) {
+    fn invariants_hold(steps in prop::collection::vec(step(), 1..100)) {
         let mut model = Model::new();
         for step in &steps {
             model.take(step);

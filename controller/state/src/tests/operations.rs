@@ -1,5 +1,5 @@
-//! Configurations are kept and applied broker by broker; brokers are drained; nothing goes on while the cluster is not
-//! well; and whatever brokers do meanwhile, an operation comes to an end in which all agree.
+//! Named configurations and their rollout. Operations wait for a healthy cluster and end with all brokers on the same
+//! revision, whatever happens meanwhile.
 
 use std::collections::BTreeMap;
 
@@ -56,7 +56,7 @@ impl Cluster {
         result
     }
 
-    /// What the active controller, node 1, does when it looks.
+    /// Advances the current operation as the active controller, node 1.
     pub(super) fn advance(&mut self) {
         let mut draft = Draft::new(self.image.clone()).hearing(&self.sessions);
         let Cluster { defaults, sessions, now_ms, wall_ms, rng, quorum, .. } = self;
@@ -69,7 +69,7 @@ impl Cluster {
         (**self.image.operations().get(id).unwrap()).clone()
     }
 
-    /// The broker says that it runs what it shall run, or that it does not start with it.
+    /// The broker reports that it runs its target revision, or that it cannot start with it.
     pub(super) fn report(&mut self, broker: NodeId, refuses: Option<&str>) {
         let Some(known) = self.image.broker(broker) else { return };
         let wanted = self.image.revision_for(broker).cloned();
@@ -80,27 +80,27 @@ impl Cluster {
         self.run(&configuration(ConfigurationCommand::Report(report)));
     }
 
-    /// The broker is gone for good.
+    /// Loses the broker permanently.
     fn lose(&mut self, broker: NodeId) {
         self.fence(broker);
         self.run(&Command::UnregisterBroker { broker });
     }
 
-    /// The broker stops and comes back as another incarnation.
+    /// Restarts the broker as a new incarnation.
     fn restart(&mut self, broker: NodeId, incarnation: u8) {
         self.fence(broker);
         self.register(registration(broker, incarnation), false).unwrap();
         self.beat(broker, |_| {});
     }
 
-    /// Brokers that are not as they were: changed, or on their way.
+    /// The brokers that are changed or changing.
     fn moved(&self, operation: i64) -> Vec<NodeId> {
         let still = |state| matches!(state, StepState::Waiting | StepState::Reverted);
         self.operation(operation).steps.iter().filter(|step| !still(step.state)).map(|step| step.broker).collect()
     }
 }
 
-/// Brokers 1 to 3 with a topic on all, and a configuration with two revisions.
+/// Brokers 1 to 3, a topic replicated on all of them, and a configuration with two revisions.
 fn configured() -> Cluster {
     let mut cluster = Cluster::of(3);
     cluster.assigned("t", &[1, 2, 3]);
@@ -113,7 +113,7 @@ fn value(cluster: &Cluster, key: &str) -> Option<String> {
     cluster.image.cluster_config().and_then(|values| values.get(key)).cloned()
 }
 
-/// Every broker does what it shall until the operation is over.
+/// Advances the operation to its end, with every broker reporting success.
 fn finish(cluster: &mut Cluster, id: i64) -> OperationState {
     for _ in 0..100 {
         let state = cluster.operation(id).state;
@@ -123,7 +123,7 @@ fn finish(cluster: &mut Cluster, id: i64) -> OperationState {
         cluster.advance();
         (1..=3).for_each(|broker| cluster.report(broker, None));
     }
-    panic!("it does not end: {:?}", cluster.operation(id));
+    panic!("the operation did not end: {:?}", cluster.operation(id));
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn revisions_are_numbered_and_bounded() {
 }
 
 #[test]
-fn an_older_cluster_has_none() {
+fn configurations_require_their_feature_level() {
     let mut cluster = Cluster::founded(UNSAID);
     let refused = cluster.configure(&create("c", "num.partitions=3")).unwrap_err();
     assert_eq!(refused.code, ErrorCode::UnsupportedVersion);
@@ -156,19 +156,19 @@ fn an_older_cluster_has_none() {
 }
 
 #[test]
-fn a_revision_goes_from_broker_to_broker_and_is_then_the_clusters() {
+fn revision_rolls_out_one_broker_at_a_time() {
     let mut cluster = configured();
     let operation = cluster.operate(OperationWish::Apply(id(1))).unwrap();
     cluster.advance();
     cluster.advance();
-    assert_eq!(cluster.moved(operation), [2], "the active controller is the last");
+    assert_eq!(cluster.moved(operation), [2], "the active controller goes last");
     assert_eq!((cluster.image.revision_for(2), cluster.image.revision_for(3)), (Some(&id(1)), None));
     cluster.restart(2, 2);
     cluster.advance();
-    assert_eq!(cluster.moved(operation), [2], "it has not said that it runs it");
+    assert_eq!(cluster.moved(operation), [2], "broker 2 has not reported");
     cluster.report(2, None);
     cluster.advance();
-    assert_eq!(cluster.moved(operation), [2], "it is not in sync again");
+    assert_eq!(cluster.moved(operation), [2], "broker 2 is not back in the ISR");
     assert!(
         unwell(&cluster.image, &Without::Nobody, &cluster.defaults).unwrap().contains("t-0 is not in sync on broker 2")
     );
@@ -179,14 +179,14 @@ fn a_revision_goes_from_broker_to_broker_and_is_then_the_clusters() {
     assert_eq!(value(&cluster, "log.retention.ms").as_deref(), Some("5"));
     assert_eq!((1..=3).filter(|b| cluster.image.revision_for(*b) == Some(&id(1))).count(), 3);
 
-    assert!(cluster.operate(OperationWish::Apply(id(1))).unwrap_err().message.contains("in force already"));
+    assert!(cluster.operate(OperationWish::Apply(id(1))).unwrap_err().message.contains("already applied"));
     let back = cluster.operate(OperationWish::RollBack).unwrap();
     assert_eq!(finish(&mut cluster, back), OperationState::Done);
     assert_eq!((value(&cluster, "log.retention.ms"), cluster.image.revision_for(1)), (None, None));
 }
 
 #[test]
-fn what_a_broker_refuses_is_taken_back_everywhere() {
+fn rejected_revision_is_rolled_back_everywhere() {
     let mut cluster = configured();
     let operation = cluster.operate(OperationWish::Apply(id(1))).unwrap();
     for _ in 0..4 {
@@ -205,7 +205,7 @@ fn what_a_broker_refuses_is_taken_back_everywhere() {
 }
 
 #[test]
-fn operations_wait_are_paused_and_cancelled() {
+fn operations_queue_pause_and_cancel() {
     let mut cluster = configured();
     cluster.fence(3);
     let first = cluster.operate(OperationWish::Apply(id(1))).unwrap();
@@ -222,16 +222,16 @@ fn operations_wait_are_paused_and_cancelled() {
         cluster.report(2, None);
         cluster.advance();
     }
-    assert_eq!(cluster.moved(first), [2], "the step that had begun ends, and no other one begins");
+    assert_eq!(cluster.moved(first), [2], "the current step ends and no other starts");
     cluster.operate(OperationWish::Resume(first)).unwrap();
     cluster.advance();
     assert_eq!(cluster.moved(first), [2, 3]);
     cluster.operate(OperationWish::Cancel(first)).unwrap();
-    assert!(cluster.operate(OperationWish::Cancel(first)).unwrap_err().message.contains("on its way back"));
+    assert!(cluster.operate(OperationWish::Cancel(first)).unwrap_err().message.contains("already rolling back"));
     assert_eq!(finish(&mut cluster, first), OperationState::Cancelled);
     assert_eq!(finish(&mut cluster, second), OperationState::Done);
     assert_eq!(cluster.image.revision_for(2), Some(&id(2)));
-    assert!(cluster.operate(OperationWish::Cancel(first)).unwrap_err().message.contains("is over: cancelled"));
+    assert!(cluster.operate(OperationWish::Cancel(first)).unwrap_err().message.contains("has ended: cancelled"));
 }
 
 #[test]
@@ -253,7 +253,7 @@ fn history_and_queue_are_bounded() {
     assert_eq!(code(cluster.operate(OperationWish::Apply(id(12)))), Some(ErrorCode::PolicyViolation));
 }
 
-/// Reassignments of the topic end: new replicas are in sync.
+/// Completes all reassignments by adding the new replicas to the ISR.
 pub(super) fn catch_up(cluster: &mut Cluster) {
     let topics: Vec<_> = cluster.image.topics().cloned().collect();
     for topic in topics {
@@ -268,7 +268,7 @@ pub(super) fn catch_up(cluster: &mut Cluster) {
                 isr: isr.iter().map(|id| (*id, cluster.epoch(*id))).collect(),
                 recovering: false,
             };
-            // The leader may be the one that leaves.
+            // The reassignment may remove the leader.
             let refused = code(cluster.alter_partition(p.leader, change));
             assert!(matches!(refused, None | Some(ErrorCode::NewLeaderElected)), "{refused:?}");
         }
@@ -276,7 +276,7 @@ pub(super) fn catch_up(cluster: &mut Cluster) {
 }
 
 #[test]
-fn a_drained_broker_is_emptied_in_portions_and_gets_nothing_new() {
+fn drain_moves_replicas_in_batches_and_blocks_new_ones() {
     let mut cluster = Cluster::of(4);
     cluster.create(NewTopic::new("t", 25, 2)).unwrap();
     let on = |cluster: &Cluster, broker| {
@@ -294,7 +294,7 @@ fn a_drained_broker_is_emptied_in_portions_and_gets_nothing_new() {
     };
     assert_eq!(moving(&cluster), 10);
     cluster.advance();
-    assert_eq!(moving(&cluster), 10, "the next ones wait for these");
+    assert_eq!(moving(&cluster), 10, "the next batch waits");
     for _ in 0..10 {
         catch_up(&mut cluster);
         cluster.advance();
@@ -308,7 +308,7 @@ fn a_drained_broker_is_emptied_in_portions_and_gets_nothing_new() {
 }
 
 #[test]
-fn a_drain_that_is_impossible_is_refused_or_fails_and_leaves_the_broker_in_use() {
+fn impossible_drain_is_rejected_or_fails() {
     let mut cluster = Cluster::of(3);
     cluster.assigned("t", &[1, 3]);
     let operation = cluster.operate(drain(3)).unwrap();
@@ -324,7 +324,7 @@ fn a_drain_that_is_impossible_is_refused_or_fails_and_leaves_the_broker_in_use()
 }
 
 #[test]
-fn a_broker_that_is_gone_is_drained_and_others_are_waited_for() {
+fn drain_ignores_its_fenced_broker_but_waits_for_others() {
     let mut cluster = Cluster::of(4);
     cluster.assigned("t", &[1, 2]);
     cluster.set("t", "min.insync.replicas", "2");
@@ -344,7 +344,7 @@ fn a_broker_that_is_gone_is_drained_and_others_are_waited_for() {
 }
 
 #[test]
-fn a_drained_broker_hands_over_what_it_leads_at_once_and_clients_look_only_one_time() {
+fn drain_moves_all_leaderships_once() {
     let mut cluster = Cluster::of(4);
     cluster.create(NewTopic::new("t", 24, 3)).unwrap();
     let leaders = |cluster: &Cluster| -> Vec<NodeId> {
@@ -367,7 +367,7 @@ fn a_drained_broker_hands_over_what_it_leads_at_once_and_clients_look_only_one_t
 }
 
 #[test]
-fn the_broker_that_takes_the_place_of_another_leads_about_as_much() {
+fn replacement_broker_gets_a_fair_share_of_leaders() {
     let mut cluster = Cluster::of(3);
     cluster.create(NewTopic::new("t", 24, 3)).unwrap();
     cluster.join(4, None);
@@ -383,7 +383,7 @@ fn the_broker_that_takes_the_place_of_another_leads_about_as_much() {
 }
 
 #[test]
-fn a_drained_broker_leads_nothing_again_unless_the_drain_is_cancelled() {
+fn drained_broker_leads_again_only_after_a_cancellation() {
     let mut cluster = Cluster::of(4);
     cluster.assigned("t", &[2, 1, 3]);
     let operation = cluster.operate(drain(2)).unwrap();
@@ -396,7 +396,7 @@ fn a_drained_broker_leads_nothing_again_unless_the_drain_is_cancelled() {
 }
 
 #[test]
-fn a_broker_without_room_gets_nothing_from_a_drained_one() {
+fn drain_avoids_full_brokers() {
     let mut cluster = Cluster::of(4);
     let names = ["a", "b", "c", "d", "e", "f"];
     names.iter().for_each(|name| cluster.assigned(name, &[1, 2]));
@@ -409,7 +409,7 @@ fn a_broker_without_room_gets_nothing_from_a_drained_one() {
     cluster.advance();
     cluster.advance();
     assert!(names.iter().all(|name| cluster.partition(name).adding[..] == [4]));
-    // Its disk is full before all is there.
+    // The target's disk fills up before the moves complete.
     full(&mut cluster, 4);
     cluster.advance();
     let failed = cluster.operation(operation);
@@ -418,7 +418,7 @@ fn a_broker_without_room_gets_nothing_from_a_drained_one() {
 }
 
 #[test]
-fn a_drain_lets_a_rebalance_go_first_that_makes_up_for_a_lost_broker() {
+fn repairing_rebalance_overtakes_a_drain() {
     let mut cluster = Cluster::of(4);
     cluster.assigned("t", &[2, 1, 3]);
     let drained = cluster.operate(drain(2)).unwrap();
@@ -443,7 +443,7 @@ fn a_drain_lets_a_rebalance_go_first_that_makes_up_for_a_lost_broker() {
 }
 
 #[test]
-fn what_was_on_its_way_to_a_lost_broker_goes_elsewhere() {
+fn drain_redirects_moves_from_a_lost_target() {
     let mut cluster = Cluster::of(3);
     cluster.assigned("t", &[1, 2]);
     let operation = cluster.operate(drain(2)).unwrap();
@@ -461,7 +461,7 @@ fn what_was_on_its_way_to_a_lost_broker_goes_elsewhere() {
 }
 
 #[test]
-fn a_configuration_lets_those_go_first_that_make_up_for_a_lost_broker() {
+fn repairing_rebalance_overtakes_a_rollout() {
     let mut cluster = configured();
     let apply = cluster.operate(OperationWish::Apply(id(1))).unwrap();
     cluster.advance();
@@ -489,7 +489,7 @@ fn a_configuration_lets_those_go_first_that_make_up_for_a_lost_broker() {
 }
 
 #[test]
-fn nothing_new_comes_to_a_drained_broker_for_the_sake_of_its_rack() {
+fn rack_awareness_does_not_select_a_drained_broker() {
     let mut cluster = Cluster::empty();
     for (id, rack) in [(1, "a"), (2, "a"), (3, "b")] {
         cluster.join(id, Some(rack));
@@ -502,32 +502,32 @@ fn nothing_new_comes_to_a_drained_broker_for_the_sake_of_its_rack() {
     cluster.create(NewTopic::new("three", 1, 3)).unwrap();
     let two = cluster.image.topic("two").unwrap().clone();
     assert!(two.partitions.iter().all(|p| !p.replicas.contains(&3)), "{two:?}");
-    assert_eq!(cluster.partition("three").replicas.last(), Some(&3), "there is no other one");
+    assert_eq!(cluster.partition("three").replicas.last(), Some(&3), "no other broker is left");
 }
 
 #[test]
-fn what_is_planned_on_hold_begins_when_somebody_says_so() {
+fn paused_operation_starts_on_resume() {
     let mut cluster = configured();
     let wish = OperationWish::Apply(id(1));
     let command = OperationCommand { requester: "User:alice".to_owned(), wish, paused: true };
     let Reply::Operation(Ok(operation)) = cluster.run(&Command::Operation { command, validate_only: false }) else {
-        panic!("it is refused")
+        panic!("the operation was rejected")
     };
     (0..3).for_each(|_| cluster.advance());
     let planned = cluster.operation(operation);
-    assert_eq!((planned.state, planned.steps.len()), (OperationState::Planned, 3), "the plan can be read before");
+    assert_eq!((planned.state, planned.steps.len()), (OperationState::Planned, 3), "the plan is visible in advance");
     cluster.operate(OperationWish::Resume(operation)).unwrap();
     assert_eq!(finish(&mut cluster, operation), OperationState::Done);
 }
 
 #[test]
-fn a_directory_is_emptied_by_its_broker_and_not_while_that_is_paused() {
+fn directory_drain_is_left_to_the_broker_and_can_be_paused() {
     let mut cluster = Cluster::of(1);
     let (old, new) = (cluster.image.broker(1).unwrap().dirs[0], DirId([9; 16]));
     cluster.assigned("t", &[1]);
     let holder = Holder { broker: 1, dir: Some(old) };
     let wish = || OperationWish::Drain { holder, path: "/a".to_owned(), bytes_per_second: 5 };
-    assert!(cluster.operate(wish()).unwrap_err().message.contains("no other directory for what is in /a"));
+    assert!(cluster.operate(wish()).unwrap_err().message.contains("no other directory for the replicas in /a"));
     cluster.register(BrokerRegistration { dirs: vec![old, new], ..registration(1, 2) }, false).unwrap();
     cluster.beat(1, |_| {});
     let operation = cluster.operate(wish()).unwrap();
@@ -536,7 +536,7 @@ fn a_directory_is_emptied_by_its_broker_and_not_while_that_is_paused() {
     assert_eq!(cluster.operation(operation).kind.to_string(), "drain /a of broker 1");
     cluster.operate(OperationWish::Pause(operation)).unwrap();
     cluster.advance();
-    assert!(cluster.image.drained().is_empty(), "the broker moves nothing more");
+    assert!(cluster.image.drained().is_empty(), "the broker starts no further move");
     cluster.operate(OperationWish::Resume(operation)).unwrap();
     cluster.advance();
     assert!(cluster.image.drained().contains(&holder));
@@ -546,13 +546,13 @@ fn a_directory_is_emptied_by_its_broker_and_not_while_that_is_paused() {
     cluster.run(&Command::AssignReplicasToDirs { broker: 1, broker_epoch: cluster.epoch(1), dirs });
     cluster.advance();
     assert_eq!(cluster.operation(operation).state, OperationState::Done);
-    assert!(cluster.image.drained().contains(&holder), "it stays so until somebody wants it back");
+    assert!(cluster.image.drained().contains(&holder), "it stays drained until it is undrained");
     cluster.operate(OperationWish::Undrain(holder)).unwrap();
     assert!(cluster.image.drained().is_empty());
 }
 
 #[test]
-fn the_limit_of_a_directory_goes_with_its_broker() {
+fn unregistering_a_broker_removes_its_directory_throttle() {
     let mut cluster = Cluster::of(2);
     let (old, new) = (cluster.image.broker(2).unwrap().dirs[0], DirId([9; 16]));
     cluster.register(BrokerRegistration { dirs: vec![old, new], ..registration(2, 2) }, false).unwrap();
@@ -568,7 +568,7 @@ fn the_limit_of_a_directory_goes_with_its_broker() {
 #[derive(Debug, Clone)]
 enum Event {
     Look,
-    /// The broker does what it shall, or cannot.
+    /// The broker adopts or rejects its target revision.
     Report(NodeId, bool),
     Restart(NodeId),
     Fence(NodeId),
@@ -624,7 +624,7 @@ fn happen(cluster: &mut Cluster, event: &Event, incarnation: &mut u8) {
     }
 }
 
-/// Brokers on their way, by operation.
+/// The brokers in mid-change, by operation.
 fn under_way(cluster: &Cluster) -> BTreeMap<i64, Vec<NodeId>> {
     let moving = |state| matches!(state, StepState::Changing | StepState::Reverting);
     let of = |o: &Operation| o.steps.iter().filter(|s| moving(s.state)).map(|s| s.broker).collect();
@@ -635,7 +635,7 @@ fn under_way(cluster: &Cluster) -> BTreeMap<i64, Vec<NodeId>> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2 * ProptestConfig::default().cases))]
     #[test]
-    fn one_broker_at_a_time_and_an_end_in_which_all_agree(events in prop::collection::vec(event(), 1..120)) {
+    fn rollouts_change_one_broker_at_a_time_and_converge(events in prop::collection::vec(event(), 1..120)) {
         let mut cluster = configured();
         let mut incarnation = 1;
         for event in &events {
@@ -644,7 +644,7 @@ proptest! {
             let after = under_way(&cluster);
             prop_assert!(after.values().map(Vec::len).sum::<usize>() <= 1, "{event:?}: {after:?}");
             if matches!(event, Event::Look) && before.is_empty() && !after.is_empty() {
-                prop_assert!(well, "{event:?}: {after:?} although the cluster was not well");
+                prop_assert!(well, "{event:?}: {after:?} although the cluster was unhealthy");
             }
         }
         let open: Vec<i64> =

@@ -1,4 +1,4 @@
-//! In-sync sets, elections, reassignments.
+//! ISR changes, elections and reassignments.
 
 use millrace_metadata::command::{IsrChange, NewTopic, Reassignment};
 use millrace_metadata::record::BrokerRegistration;
@@ -17,7 +17,7 @@ fn shrink(cluster: &mut Cluster, topic: &str, isr: &[NodeId]) {
 }
 
 #[test]
-fn the_leader_changes_the_in_sync_set() {
+fn leader_changes_the_isr() {
     let mut cluster = Cluster::of(3);
     cluster.assigned("a", &[1, 2, 3]);
     let before = cluster.partition("a").clone();
@@ -30,7 +30,7 @@ fn the_leader_changes_the_in_sync_set() {
 }
 
 #[test]
-fn a_leader_takes_back_what_it_proposed_by_proposing_what_stands() {
+fn proposing_the_current_isr_invalidates_earlier_proposals() {
     let mut cluster = Cluster::of(3);
     cluster.assigned("a", &[1, 2, 3]);
     shrink(&mut cluster, "a", &[1, 2]);
@@ -41,7 +41,7 @@ fn a_leader_takes_back_what_it_proposed_by_proposing_what_stands() {
 }
 
 #[test]
-fn a_wrong_in_sync_set_is_refused_in_kafkas_order() {
+fn invalid_isr_changes_are_rejected_in_kafkas_order() {
     use ErrorCode::*;
     let mut cluster = Cluster::of(4);
     cluster.assigned("a", &[1, 2, 3]);
@@ -70,7 +70,7 @@ fn a_wrong_in_sync_set_is_refused_in_kafkas_order() {
 }
 
 #[test]
-fn a_lost_leader_is_followed_by_the_next_in_sync_replica() {
+fn next_isr_member_replaces_a_fenced_leader() {
     let mut cluster = Cluster::of(3);
     cluster.assigned("a", &[1, 2, 3]);
     shrink(&mut cluster, "a", &[1, 3]);
@@ -81,7 +81,7 @@ fn a_lost_leader_is_followed_by_the_next_in_sync_replica() {
 }
 
 #[test]
-fn who_leaves_below_the_minimum_stays_eligible() {
+fn replica_leaving_below_min_isr_joins_the_elr() {
     let mut cluster = Cluster::of(3);
     cluster.assigned("a", &[1, 2, 3]);
     cluster.set("a", "min.insync.replicas", "2");
@@ -102,13 +102,13 @@ fn who_leaves_below_the_minimum_stays_eligible() {
     let partition = cluster.partition("a");
     assert_eq!((partition.leader, &partition.isr[..], &partition.elr[..]), (2, &[2][..], &[1][..]));
     assert!(!partition.recovering && partition.last_known_elr.is_empty());
-    // Enough in sync again: nobody else needs to be eligible.
+    // Reaching min ISR again clears the ELR.
     shrink(&mut cluster, "a", &[2, 3]);
     assert!(cluster.partition("a").elr.is_empty());
 }
 
 #[test]
-fn an_unclean_stop_ends_eligibility() {
+fn unclean_shutdown_ends_eligibility() {
     let mut cluster = Cluster::of(2);
     cluster.assigned("a", &[1, 2]);
     cluster.set("a", "min.insync.replicas", "2");
@@ -119,8 +119,8 @@ fn an_unclean_stop_ends_eligibility() {
 }
 
 #[test]
-fn a_lower_minimum_ends_eligibility() {
-    // In sync alone is enough from now on, and what is committed then is not on those who were eligible before.
+fn lower_min_isr_ends_eligibility() {
+    // The leader now commits alone, so the ELR members will miss committed records.
     let mut cluster = Cluster::of(2);
     cluster.assigned("led", &[1, 2]);
     cluster.assigned("lost", &[1, 2]);
@@ -131,7 +131,7 @@ fn a_lower_minimum_ends_eligibility() {
     assert_eq!(cluster.partition("led").elr[..], [2]);
     cluster.set("led", "min.insync.replicas", "1");
     assert!(cluster.partition("led").elr.is_empty());
-    // The same while nobody leads: it takes effect with the election.
+    // Without a leader, the change takes effect at the next election.
     cluster.fence(1);
     cluster.set("lost", "min.insync.replicas", "1");
     assert_eq!(cluster.partition("lost").elr.len(), 2);
@@ -141,7 +141,7 @@ fn a_lower_minimum_ends_eligibility() {
 }
 
 #[test]
-fn what_was_in_a_lost_directory_is_not_eligible() {
+fn replica_in_a_lost_directory_is_not_eligible() {
     let mut cluster = Cluster::of(2);
     cluster.assigned("a", &[2, 1]);
     cluster.set("a", "min.insync.replicas", "2");
@@ -153,7 +153,7 @@ fn what_was_in_a_lost_directory_is_not_eligible() {
 }
 
 #[test]
-fn a_replaced_disk_is_not_led_from_while_others_have_something() {
+fn replaced_disk_does_not_lead_while_others_have_data() {
     let mut cluster = Cluster::of(2);
     cluster.assigned("a", &[2, 1]);
     cluster.assigned("alone", &[2]);
@@ -164,9 +164,9 @@ fn a_replaced_disk_is_not_led_from_while_others_have_something() {
     cluster.beat(2, |_| {});
     assert_eq!(cluster.partition("a").leader, -1);
     assert!(cluster.partition("a").last_known_elr.is_empty());
-    // Where the log lies now is for the broker to say: a second start with the same disk loses nothing more.
+    // The directory is unassigned until the broker reports it, so a second restart on the same disk loses nothing more.
     assert_eq!(cluster.partition("a").dir_of(2), Some(DirId::UNASSIGNED));
-    // Nobody else has anything of this one.
+    // No other replica has this partition's data.
     assert_eq!(cluster.partition("alone").leader, 2);
 }
 
@@ -177,7 +177,7 @@ fn a_dead_last_known_leader_is_not_elected() {
     shrink(&mut cluster, "a", &[1]);
     cluster.register(registration(1, 2), true).unwrap();
     assert_eq!(cluster.partition("a").last_known_elr[..], [1]);
-    // Another broker comes while the last known leader is still away.
+    // Another broker returns while the last known leader is still down.
     cluster.fence(2);
     cluster.beat(2, |_| {});
     assert_eq!(cluster.partition("a").leader, -1);
@@ -198,7 +198,7 @@ fn unclean_elections_only_where_configured() {
     let partition = cluster.partition("fast");
     assert_eq!((partition.leader, &partition.isr[..], partition.recovering), (2, &[2][..], true));
     assert_eq!(cluster.partition("safe").leader, -1);
-    // A setting of the controller's file changes with a restart: the sweep finds what it concerns.
+    // A static controller setting changes on restart, and the periodic sweep picks it up.
     let mut draft = Draft::new(cluster.image.clone());
     elect_unclean(&mut draft, &cluster.defaults);
     assert!(draft.is_empty());
@@ -239,7 +239,7 @@ fn elections_on_demand() {
 }
 
 #[test]
-fn all_partitions_means_those_that_need_it() {
+fn electing_all_partitions_omits_those_that_need_no_election() {
     let mut cluster = Cluster::of(2);
     cluster.assigned("a", &[1, 2]);
     cluster.assigned("b", &[2, 1]);
@@ -283,7 +283,7 @@ fn a_reassignment_adds_waits_and_removes() {
     assert_eq!(partition.dirs.len(), 4);
     shrink(&mut cluster, "a", &[1, 2, 3]);
     assert!(cluster.partition("a").is_reassigning());
-    // The last one joins: the old ones leave, and with them the leader that reported it.
+    // The last new replica joins, which removes the old ones, including the proposing leader.
     let change = cluster.isr_change("a", &[1, 2, 3, 4]);
     assert_eq!(alter(&mut cluster, 1, change), Some(ErrorCode::NewLeaderElected));
     let partition = cluster.partition("a");
@@ -310,12 +310,12 @@ fn a_second_reassignment_replaces_the_first() {
     cluster.assigned("a", &[1, 2]);
     reassign(&mut cluster, "a", Some(&[3, 4])).unwrap();
     shrink(&mut cluster, "a", &[1, 2, 3]);
-    // 4 was not in sync yet and is forgotten; 3 was and stays until the new ones are there.
+    // Replica 4 is not in sync and is dropped. Replica 3 is, and stays until the new ones catch up.
     reassign(&mut cluster, "a", Some(&[5, 2])).unwrap();
     let partition = cluster.partition("a");
     assert_eq!(partition.replicas[..], [5, 2, 1, 3]);
     assert_eq!((&partition.adding[..], &partition.removing[..]), (&[3, 5][..], &[1, 3][..]));
-    // Back to where it began.
+    // Cancelling restores the original assignment.
     reassign(&mut cluster, "a", None).unwrap();
     let partition = cluster.partition("a");
     assert_eq!((&partition.replicas[..], &partition.isr[..]), (&[2, 1][..], &[1, 2][..]));
@@ -323,7 +323,7 @@ fn a_second_reassignment_replaces_the_first() {
 }
 
 #[test]
-fn a_cancellation_that_needs_an_unclean_election_is_refused() {
+fn cancellation_that_needs_an_unclean_election_is_rejected() {
     let mut cluster = Cluster::of(3);
     cluster.assigned("a", &[1, 2]);
     reassign(&mut cluster, "a", Some(&[3, 2])).unwrap();
@@ -357,7 +357,7 @@ fn the_replication_factor_changes_only_if_allowed() {
     let Reply::AlterPartitionReassignments(mut results) = cluster.run(&command) else { panic!() };
     assert_eq!(code(results.remove(0).1), Some(ErrorCode::InvalidReplicationFactor));
     assert_eq!(reassign(&mut cluster, "a", Some(&[1, 2])), Ok(()));
-    // During a reassignment, what counts is the factor that it leads to.
+    // During a reassignment, the target replication factor applies.
     let Reply::AlterPartitionReassignments(mut results) = cluster.run(&command) else { panic!() };
     assert_eq!(results.remove(0).1, Ok(()));
     shrink(&mut cluster, "a", &[1, 2]);

@@ -1,4 +1,4 @@
-//! Client quotas come, change and go.
+//! Altering client quotas.
 
 use millrace_metadata::features::{MILLRACE_VERSION, UNSAID, USERS_AND_QUOTAS};
 use millrace_metadata::quota::{QuotaChange, QuotaEntity, QuotaKey};
@@ -20,7 +20,7 @@ fn alter(cluster: &mut Cluster, changes: Vec<QuotaChange>, validate_only: bool) 
 }
 
 #[test]
-fn only_what_changes_is_a_record() {
+fn only_changed_limits_generate_records() {
     let mut cluster = Cluster::empty();
     let (both, one) = (change("alice", [Some(5.0), Some(0.5)]), change("alice", [Some(5.0), None]));
     assert_eq!(alter(&mut cluster, vec![both.clone()], true), [Ok(())]);
@@ -39,7 +39,7 @@ fn only_what_changes_is_a_record() {
 }
 
 #[test]
-fn a_cluster_with_older_nodes_has_no_quotas_yet() {
+fn quotas_require_their_feature_level() {
     let mut cluster = Cluster::founded(UNSAID);
     let refused = alter(&mut cluster, vec![change("alice", [Some(1.0), None])], false).remove(0).unwrap_err();
     assert_eq!(refused.code, ErrorCode::UnsupportedVersion);

@@ -1,4 +1,4 @@
-//! Partitions get the replicas of a plan, a few at a time, within a limit that does not outlive the operation.
+//! Rebalance operations: batching, throttling and cancellation.
 
 use millrace_metadata::command::{NewTopic, Reassignment, TopicRef};
 use millrace_metadata::limits::REBALANCED_MAX;
@@ -28,16 +28,16 @@ fn moving(cluster: &Cluster) -> usize {
     cluster.image.topic("t").unwrap().partitions.iter().filter(|p| p.is_reassigning()).count()
 }
 
-/// Settings that hold copies back.
+/// The number of throttle settings.
 fn limits(cluster: &Cluster) -> usize {
     let of = |kind, name: &str| cluster.image.config(&ConfigResource::new(kind, name)).map_or(0, |values| values.len());
     of(ResourceKind::Topic, "t") + (1..=4).map(|id| of(ResourceKind::Broker, &id.to_string())).sum::<usize>()
 }
 
 #[test]
-fn a_plan_is_carried_out_a_few_partitions_at_a_time() {
+fn plan_runs_in_batches() {
     let mut cluster = uneven();
-    // Four that only get another leader, and six that are copied.
+    // Four partitions only change leader, and six are copied.
     let turned = (0..4).map(|partition| placement(partition, &[2, 1]));
     let plan = turned.chain((4..10).map(|partition| placement(partition, &[3, 4]))).collect();
     let id = cluster.operate(rebalance(plan, 4)).unwrap();
@@ -45,7 +45,7 @@ fn a_plan_is_carried_out_a_few_partitions_at_a_time() {
     assert_eq!((moving(&cluster), limits(&cluster)), (4, 10));
     assert_eq!(cluster.operation(id).percent(&cluster.image), 40);
     cluster.advance();
-    assert_eq!(moving(&cluster), 4, "the next ones wait for these");
+    assert_eq!(moving(&cluster), 4, "the next batch waits");
     catch_up(&mut cluster);
     cluster.advance();
     assert_eq!(moving(&cluster), 2);
@@ -61,7 +61,7 @@ fn a_plan_is_carried_out_a_few_partitions_at_a_time() {
 }
 
 #[test]
-fn a_lost_broker_holds_back_only_plans_that_need_it() {
+fn lost_broker_blocks_only_plans_that_need_it() {
     let mut cluster = uneven();
     cluster.assigned("lost", &[2]);
     cluster.fence(2);
@@ -77,7 +77,7 @@ fn a_lost_broker_holds_back_only_plans_that_need_it() {
 }
 
 #[test]
-fn what_has_not_arrived_stays_when_it_is_cancelled() {
+fn cancellation_reverts_unfinished_moves() {
     let mut cluster = uneven();
     let id = cluster.operate(rebalance((0..10).map(|p| placement(p, &[3, 4])).collect(), 5)).unwrap();
     cluster.advance();
@@ -93,7 +93,7 @@ fn what_has_not_arrived_stays_when_it_is_cancelled() {
 }
 
 #[test]
-fn what_is_moved_or_taken_back_by_hand_is_left_alone() {
+fn manual_reassignments_override_the_plan() {
     let mut cluster = uneven();
     let id = cluster.operate(rebalance((0..4).map(|p| placement(p, &[3, 4])).collect(), 10)).unwrap();
     cluster.advance();
@@ -112,7 +112,7 @@ fn what_is_moved_or_taken_back_by_hand_is_left_alone() {
     let topic = cluster.image.topic("t").unwrap().clone();
     let replicas: Vec<Vec<NodeId>> = topic.partitions[..4].iter().map(|p| p.replicas.to_vec()).collect();
     assert_eq!(replicas, [vec![1, 2], vec![2, 3], vec![3, 4], vec![3, 4]]);
-    // Whoever takes back all of it ends the operation.
+    // Cancelling every move ends the operation.
     let id = cluster.operate(rebalance(vec![placement(5, &[3, 4])], 1)).unwrap();
     cluster.advance();
     by_hand(&mut cluster, 5, None);
@@ -122,7 +122,7 @@ fn what_is_moved_or_taken_back_by_hand_is_left_alone() {
 }
 
 #[test]
-fn a_partition_that_was_taken_back_to_a_lost_broker_holds_up_nothing() {
+fn move_reverted_to_a_lost_broker_blocks_nothing() {
     let mut cluster = uneven();
     cluster.fence(2);
     let id = cluster.operate(rebalance((0..10).map(|p| placement(p, &[1, 3])).collect(), 2)).unwrap();
@@ -140,11 +140,11 @@ fn a_partition_that_was_taken_back_to_a_lost_broker_holds_up_nothing() {
 }
 
 #[test]
-fn a_partition_on_its_way_elsewhere_goes_where_the_plan_says() {
+fn plan_overrides_an_earlier_reassignment() {
     let mut cluster = uneven();
     let partitions = vec![Reassignment { topic: "t".to_owned(), partition: 0, replicas: Some(vec![3]) }];
     cluster.run(&Command::AlterPartitionReassignments { partitions, allow_rf_change: true });
-    // It never arrives there.
+    // The earlier reassignment can never complete.
     cluster.fence(3);
     let id = cluster.operate(rebalance(vec![placement(0, &[4, 1])], 1)).unwrap();
     cluster.advance();
@@ -155,7 +155,7 @@ fn a_partition_on_its_way_elsewhere_goes_where_the_plan_says() {
 }
 
 #[test]
-fn topics_and_brokers_may_go_meanwhile() {
+fn topics_and_brokers_can_disappear_during_a_rebalance() {
     let mut cluster = uneven();
     let id = cluster.operate(rebalance(vec![placement(0, &[3, 4])], 1)).unwrap();
     let later = cluster.operate(rebalance(vec![placement(1, &[3, 4])], 1)).unwrap();
@@ -172,7 +172,7 @@ fn topics_and_brokers_may_go_meanwhile() {
 }
 
 #[test]
-fn plans_that_make_no_sense_are_refused() {
+fn invalid_plans_are_rejected() {
     let mut cluster = uneven();
     let mut refusal = |wish| code(cluster.operate(wish));
     assert_eq!(refusal(rebalance(vec![], 1)), Some(ErrorCode::InvalidRequest));

@@ -1,4 +1,4 @@
-//! SCRAM users come and go.
+//! Altering SCRAM credentials.
 
 use millrace_metadata::command::{ScramDeletion, ScramUpsertion};
 use millrace_metadata::features::{MILLRACE_VERSION, UNSAID, USERS_AND_QUOTAS};
@@ -54,7 +54,7 @@ fn each_user_is_changed_once_or_not_at_all() {
 }
 
 #[test]
-fn what_is_no_credential_is_refused() {
+fn invalid_credentials_are_rejected() {
     let mut cluster = Cluster::empty();
     let unknown = ScramUpsertion { mechanism: 3, ..user("m", 4096) };
     let salt = |salt: Vec<u8>| ScramCredential { salt: salt.into(), ..user("", 4096).credential };
@@ -81,7 +81,7 @@ fn what_is_no_credential_is_refused() {
 }
 
 #[test]
-fn a_full_cluster_still_changes_and_removes_users() {
+fn users_can_change_at_the_user_limit() {
     let mut cluster = Cluster::empty();
     for i in 0..SCRAM_USERS_MAX {
         let ScramUpsertion { name, credential, .. } = user(&i.to_string(), 4096);
@@ -95,7 +95,7 @@ fn a_full_cluster_still_changes_and_removes_users() {
 }
 
 #[test]
-fn the_decoy_is_made_once_and_kept() {
+fn decoy_is_generated_once() {
     let mut cluster = Cluster::empty();
     alter(&mut cluster, vec![], vec![user("alice", 4096)]);
     let decoy = cluster.image.scram().decoy;
@@ -109,7 +109,7 @@ fn the_decoy_is_made_once_and_kept() {
 }
 
 #[test]
-fn a_cluster_with_older_nodes_has_no_users_yet() {
+fn scram_users_require_their_feature_level() {
     let mut cluster = Cluster::founded(UNSAID);
     let command = Command::AlterScram { deletions: vec![], upsertions: vec![user("alice", 4096)] };
     let Reply::AlterScram(mut results) = cluster.run(&command) else { panic!("wrong reply") };

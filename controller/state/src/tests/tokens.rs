@@ -1,4 +1,4 @@
-//! Delegation tokens are made, renewed and expire.
+//! Creating, renewing and expiring delegation tokens.
 
 use millrace_metadata::delegation::{DelegationToken, TokenCommand, TokenWish};
 use millrace_metadata::features::UNSAID;
@@ -43,7 +43,7 @@ impl Cluster {
 }
 
 #[test]
-fn a_token_lives_as_long_as_its_cluster_allows() {
+fn token_lifetime_is_capped() {
     let mut cluster = Cluster::empty();
     let now = cluster.wall_ms;
     let token = cluster.token("User:alice", new("User:alice", -1)).unwrap();
@@ -61,7 +61,7 @@ fn a_token_lives_as_long_as_its_cluster_allows() {
     assert_eq!(cluster.renew("User:alice", token.id, i64::MAX), Ok(now + DAY_MS));
     assert_eq!(cluster.expire("User:alice", token.id, i64::MAX), Ok(token.max_ms));
     assert_eq!(cluster.expire("User:alice", token.id, 5), Ok(now + 5));
-    // The last moment counts.
+    // The token is still valid at its expiry time.
     cluster.wall_ms = now + 5;
     assert_eq!(cluster.renew("User:alice", token.id, 7 * DAY_MS), Ok(now + 5 + DAY_MS));
     cluster.wall_ms = token.max_ms;
@@ -69,7 +69,7 @@ fn a_token_lives_as_long_as_its_cluster_allows() {
 }
 
 #[test]
-fn only_owner_and_renewers_have_a_say() {
+fn only_owner_and_renewers_can_renew_or_expire() {
     let mut cluster = Cluster::empty();
     let id = cluster.token("User:broker", new("User:alice", -1)).unwrap().id;
     for stranger in ["User:broker", "User:bob", "Group:alice"] {
@@ -86,14 +86,14 @@ fn only_owner_and_renewers_have_a_say() {
 }
 
 #[test]
-fn what_expired_is_removed() {
+fn expired_tokens_are_removed() {
     let mut cluster = Cluster::empty();
     let ids = [HOUR_MS, 2 * HOUR_MS, -1].map(|life| cluster.token("User:alice", new("User:alice", life)).unwrap().id);
     assert_eq!(cluster.sweep_tokens(), 0);
     cluster.wall_ms += HOUR_MS;
     assert_eq!(cluster.sweep_tokens(), 0);
     cluster.wall_ms += 1;
-    // It is not looked for yet, and yet it is over.
+    // The token is expired even before the sweep removes it.
     assert_eq!(cluster.renew("User:alice", ids[0], -1), Err(ErrorCode::DelegationTokenExpired));
     assert_eq!(cluster.expire("User:alice", ids[0], 1), Err(ErrorCode::DelegationTokenExpired));
     assert_eq!(cluster.sweep_tokens(), 1);
@@ -103,7 +103,7 @@ fn what_expired_is_removed() {
 }
 
 #[test]
-fn nobody_takes_the_room_of_the_others() {
+fn token_size_and_count_per_requester_are_limited() {
     let mut cluster = Cluster::empty();
     let long = "n".repeat(DELEGATION_TOKEN_TEXT_MAX);
     assert_eq!(code(cluster.token("User:alice", new(&long, -1))), Some(ErrorCode::PolicyViolation));
@@ -119,7 +119,7 @@ fn nobody_takes_the_room_of_the_others() {
 }
 
 #[test]
-fn a_cluster_with_older_nodes_has_no_tokens_yet() {
+fn tokens_require_their_feature_level() {
     let mut cluster = Cluster::founded(UNSAID);
     let refused = cluster.token("User:alice", new("User:alice", -1)).unwrap_err();
     assert_eq!(refused.code, ErrorCode::UnsupportedVersion);

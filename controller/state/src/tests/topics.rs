@@ -1,4 +1,4 @@
-//! Topics come, grow and go.
+//! Creating topics and partitions, and deleting topics.
 
 use millrace_metadata::command::{DeletedTopic, MorePartitions, NewTopic, TopicRef};
 use millrace_metadata::{Command, ErrorCode, NodeId, Record, Reply, TopicId};
@@ -15,7 +15,7 @@ fn config(key: &str, value: Option<&str>) -> NewTopic {
 }
 
 #[test]
-fn create_makes_a_topic_its_configs_and_its_partitions() {
+fn create_writes_topic_config_and_partition_records() {
     let mut cluster = Cluster::of(1);
     let topic = NewTopic { configs: vec![("retention.ms".into(), Some("5".into()))], ..NewTopic::new("a", 2, 1) };
     let (records, reply) = cluster.decide(&Command::CreateTopics { topics: vec![topic], validate_only: false });
@@ -44,7 +44,7 @@ fn create_uses_the_defaults() {
 }
 
 #[test]
-fn validate_only_changes_nothing_and_says_what_would_be() {
+fn validate_only_returns_results_without_records() {
     let mut cluster = Cluster::of(1);
     let topics = vec![NewTopic::new("a", 3, 1), NewTopic::new("bad name", 1, 1)];
     let (records, reply) = cluster.decide(&Command::CreateTopics { topics, validate_only: true });
@@ -55,7 +55,7 @@ fn validate_only_changes_nothing_and_says_what_would_be() {
 }
 
 #[test]
-fn create_refuses() {
+fn invalid_topics_are_rejected() {
     use ErrorCode::*;
     use Option::None;
     let mut cluster = Cluster::of(2);
@@ -103,7 +103,7 @@ fn names_collide_within_a_request_too() {
 }
 
 #[test]
-fn a_name_given_twice_is_answered_once() {
+fn duplicate_name_gets_one_error() {
     let mut cluster = Cluster::of(1);
     let topics = vec![NewTopic::new("a", 1, 1), NewTopic::new("b", 1, 1), NewTopic::new("a", 2, 1)];
     let Reply::CreateTopics(results) = cluster.run(&Command::CreateTopics { topics, validate_only: false }) else {
@@ -115,7 +115,7 @@ fn a_name_given_twice_is_answered_once() {
 }
 
 #[test]
-fn no_live_broker_no_topic() {
+fn create_needs_an_active_broker() {
     let mut cluster = Cluster::of(1);
     cluster.fence(1);
     assert_eq!(code(cluster.create(NewTopic::new("a", 1, 1))), Some(ErrorCode::InvalidReplicationFactor));
@@ -147,7 +147,7 @@ fn a_new_broker_does_not_get_every_new_partition() {
     let count =
         |topic: &str, id| cluster.image.topic(topic).unwrap().partitions.iter().filter(|p| p.leader == id).count();
     assert!((1..=4).all(|id| count("new", id) == 3));
-    // Topics of one partition go where there is least.
+    // Single-partition topics go to the least loaded broker.
     for i in 0..10 {
         cluster.create(NewTopic::new(format!("one{i}"), 1, 1)).unwrap();
         assert_eq!(cluster.partition(&format!("one{i}")).leader, 4);
@@ -226,7 +226,7 @@ fn delete_by_name_and_by_id() {
             ErrorCode::UnknownTopicOrPartition,
             ErrorCode::UnknownTopicId,
             ErrorCode::InvalidRequest,
-            // Named and numbered in one request: neither wins.
+            // Listed by both name and id, so neither entry applies.
             ErrorCode::InvalidRequest,
         ]
     );
@@ -234,7 +234,7 @@ fn delete_by_name_and_by_id() {
 }
 
 #[test]
-fn a_deleted_topic_takes_its_configs_along_and_comes_back_as_another() {
+fn recreated_topic_has_a_new_id_and_no_configs() {
     let mut cluster = Cluster::of(1);
     let first = cluster.create(config("retention.ms", Some("5"))).unwrap();
     cluster.run(&Command::DeleteTopics { topics: vec![TopicRef::Id(first.id)] });
@@ -277,7 +277,7 @@ fn partitions_are_added() {
 }
 
 #[test]
-fn one_request_adds_no_more_than_it_may_to_all_topics_together() {
+fn partition_limit_applies_to_the_whole_request() {
     let mut cluster = Cluster::of(1);
     let names = ["a", "b", "c"];
     for name in names {

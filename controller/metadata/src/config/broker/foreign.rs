@@ -1,6 +1,6 @@
-//! Settings that existing files carry, and that nothing here knows: they are passed over.
+//! Plug-in and removed settings that existing configuration files contain. Millrace ignores them.
 
-/// Prefixes under which plug-ins and tools keep settings of their own. Kafka hands them on unread.
+/// Prefixes of plug-in and tool settings, which Kafka passes on without parsing.
 const PLUGIN_PREFIXES: &[&str] = &[
     "client.quota.callback.",
     "confluent.",
@@ -14,7 +14,7 @@ const PLUGIN_PREFIXES: &[&str] = &[
     "strimzi.",
 ];
 
-/// Settings that Kafka had once; version 4 passes over them.
+/// Settings that Kafka 4 removed and ignores.
 const RETIRED: &[&str] = &[
     "auto.include.jmx.reporter",
     "broker.id.generation.enable",
@@ -33,7 +33,7 @@ const RETIRED: &[&str] = &[
 ];
 const RETIRED_PREFIXES: &[&str] = &["password.encoder.", "zookeeper."];
 
-/// Whether a setting that is not in the tables is passed over; any other is a mistake.
+/// Whether a setting that is missing from the tables is ignored. Any other unknown setting is an error.
 pub fn is_passed_over(key: &str) -> bool {
     let starts = |prefixes: &[&str]| prefixes.iter().any(|prefix| key.starts_with(prefix));
     starts(PLUGIN_PREFIXES) || starts(RETIRED_PREFIXES) || RETIRED.contains(&key)

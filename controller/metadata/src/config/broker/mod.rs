@@ -1,4 +1,4 @@
-//! Broker settings, one table for each area.
+//! Broker settings, one table per area.
 
 pub mod controller;
 mod foreign;
@@ -21,7 +21,7 @@ const fn def(name: &'static str, kind: Kind, default: &'static str, check: Check
     ConfigDef::new(name, kind, default, check, doc)
 }
 
-/// Settings that exist only as dynamic ones: a properties file does not carry them in Kafka.
+/// Settings that Kafka accepts only dynamically, never from a properties file.
 const DYNAMIC_ONLY: &[&str] = &[
     "follower.replication.throttled.rate",
     "leader.replication.throttled.rate",
@@ -51,17 +51,17 @@ pub fn all() -> &'static [&'static ConfigDef] {
     &ALL
 }
 
-/// The definition of a broker setting; not of one with a listener prefix, see [`base_name`].
+/// Looks up a broker setting. Strip a listener prefix first with [`base_name`].
 pub fn find(name: &str) -> Option<&'static ConfigDef> {
     ALL.binary_search_by(|def| def.name.cmp(name)).ok().map(|i| ALL[i])
 }
 
-/// Whether the setting exists only as a dynamic one.
+/// Whether the setting can only be set dynamically.
 pub fn dynamic_only(name: &str) -> bool {
     DYNAMIC_ONLY.contains(&name)
 }
 
-/// Settings under a listener prefix that also carry a mechanism name before their own.
+/// Settings that take a SASL mechanism between the listener prefix and their own name.
 const MECHANISM_SETTINGS: &[&str] = &[
     "connections.max.reauth.ms",
     "sasl.jaas.config",
@@ -70,8 +70,7 @@ const MECHANISM_SETTINGS: &[&str] = &[
     "sasl.server.callback.handler.class",
 ];
 
-/// `listener.name.<listener>.<setting>`, also with a mechanism before the setting: the listener, and the setting that is
-/// overridden for it.
+/// Splits `listener.name.<listener>.[<mechanism>.]<setting>` into the listener and the overridden setting.
 pub fn of_listener(name: &str) -> Option<(&str, &str)> {
     let (listener, setting) = name.strip_prefix("listener.name.")?.split_once('.')?;
     let of_tokens = || setting.strip_prefix("oauthbearer.").filter(|setting| setting.starts_with("sasl."));
@@ -79,12 +78,12 @@ pub fn of_listener(name: &str) -> Option<(&str, &str)> {
     Some((listener, of_mechanism.unwrap_or(setting)))
 }
 
-/// The setting that one with a listener prefix overrides.
+/// The setting that a listener-prefixed name overrides.
 pub fn base_name(name: &str) -> Option<&str> {
     of_listener(name).map(|(_, setting)| setting)
 }
 
-/// Names that give the same setting, strongest first, itself among them (`DynamicBrokerConfig.brokerConfigSynonyms`).
+/// The names of a setting, including `name`, in order of precedence (`DynamicBrokerConfig.brokerConfigSynonyms`).
 pub fn synonyms(name: &str) -> Vec<&str> {
     match name {
         "log.roll.ms" | "log.roll.hours" => vec!["log.roll.ms", "log.roll.hours"],
@@ -102,17 +101,15 @@ pub fn synonyms(name: &str) -> Vec<&str> {
     }
 }
 
-/// Why a dynamic change of a setting is refused, if it is (`DynamicBrokerConfig.validateConfigs`).
+/// Returns the reason if a setting cannot be updated dynamically (`DynamicBrokerConfig.validateConfigs`).
 pub fn refuse_dynamic(name: &str, one_broker: bool) -> Option<String> {
     if let Some(setting) = base_name(name) {
         let is_changeable =
             setting.starts_with("ssl.") && find(setting).is_some_and(|d| d.dynamic == Dynamic::PerBroker);
         return match (is_changeable, one_broker) {
             (true, true) => None,
-            (true, false) => Some(format!("{name} can be changed only for a named broker")),
-            (false, _) => {
-                Some(format!("{name}: of a single listener only ssl settings can be changed while the broker runs"))
-            }
+            (true, false) => Some(format!("{name} can be changed only for a specific broker")),
+            (false, _) => Some(format!("{name}: only a listener's ssl settings can be changed while the broker runs")),
         };
     }
     let Some(def) = find(name) else {
@@ -125,7 +122,7 @@ pub fn refuse_dynamic(name: &str, one_broker: bool) -> Option<String> {
         Dynamic::PerBroker if is_security(name) => {
             Some(format!("{name} can be changed only for one listener, with its listener.name. prefix"))
         }
-        Dynamic::PerBroker if !one_broker => Some(format!("{name} can be changed only for a named broker")),
+        Dynamic::PerBroker if !one_broker => Some(format!("{name} can be changed only for a specific broker")),
         Dynamic::PerBroker | Dynamic::ClusterWide => None,
     }
 }
