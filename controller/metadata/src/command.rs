@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::acl::{Acl, AclFilter};
-use crate::configuration::ConfigurationCommand;
-use crate::delegation::{DelegationToken, TokenCommand};
+use crate::delegation_token::{DelegationToken, TokenCommand};
 use crate::error::ApiError;
 use crate::ids::{DirId, NodeId, TopicId};
+use crate::named_config::ConfigurationCommand;
 use crate::operation::OperationCommand;
 use crate::quota::QuotaChange;
 use crate::record::{BrokerRegistration, ConfigResource, ControllerRegistration, Nodes};

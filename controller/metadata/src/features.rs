@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use crate::error::{ApiError, ErrorCode};
+use crate::image::Image;
 use crate::record::{FeatureRange, Nodes, Record};
 
 /// A feature that this version supports.
@@ -158,6 +160,28 @@ pub fn too_early<'a>(
         let now = |name| changed.get(name).or_else(|| levels.get(name)).copied().unwrap_or(0);
         needed(record).filter(|(name, level)| now(*name) < *level)
     })
+}
+
+/// Checks that [`MILLRACE_VERSION`] is at least `level`. `what` names the gated feature, in the plural.
+///
+/// # Errors
+/// `UNSUPPORTED_VERSION` if the level is lower.
+pub fn require(image: &Image, level: i16, what: &str) -> Result<(), ApiError> {
+    if image.level(MILLRACE_VERSION) >= level {
+        return Ok(());
+    }
+    let why = format!("{what} need {MILLRACE_VERSION} at level {level}; raise it with kafka-features.sh.");
+    Err(ApiError::new(ErrorCode::UnsupportedVersion, why))
+}
+
+/// [`require`] for named configurations and operations.
+pub fn require_configurations(image: &Image) -> Result<(), ApiError> {
+    require(image, CONFIGURATIONS, "Configurations and operations")
+}
+
+/// [`require`] for delegation tokens.
+pub fn require_delegation_tokens(image: &Image) -> Result<(), ApiError> {
+    require(image, DELEGATION_TOKENS, "Delegation tokens")
 }
 
 #[cfg(test)]

@@ -4,8 +4,7 @@
 pub mod acl;
 pub mod command;
 pub mod config;
-pub mod configuration;
-pub mod delegation;
+pub mod delegation_token;
 pub mod diff;
 pub mod error;
 pub mod features;
@@ -14,9 +13,12 @@ pub mod image;
 #[cfg(test)]
 mod image_tests;
 pub mod limits;
+pub mod named_config;
 pub mod names;
 pub mod nodes;
 pub mod operation;
+mod operation_progress;
+pub mod partition;
 pub mod quota;
 pub mod record;
 pub mod scram;
@@ -27,3 +29,15 @@ pub use ids::{DirId, IncarnationId, NO_NODE, NodeId, TokenId, TopicId};
 pub use image::{BrokerImage, Image, PartitionImage, TopicImage};
 pub use nodes::Nodes;
 pub use record::{ConfigResource, Endpoint, Record, ResourceKind};
+
+// Former paths.
+#[doc(hidden)]
+pub mod configuration {
+    pub use crate::features::require_configurations as supported;
+    pub use crate::named_config::*;
+}
+#[doc(hidden)]
+pub mod delegation {
+    pub use crate::delegation_token::*;
+    pub use crate::features::require_delegation_tokens as supported;
+}

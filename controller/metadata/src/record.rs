@@ -3,20 +3,16 @@
 
 use std::fmt;
 
-use smallvec::SmallVec;
-
 use crate::acl::Acl;
-use crate::configuration::{Applied, NewRevision, RevisionReport};
-use crate::delegation::DelegationToken;
+use crate::delegation_token::DelegationToken;
 use crate::ids::{DirId, IncarnationId, NodeId, TokenId, TopicId};
-use crate::image::PartitionImage;
+use crate::named_config::{Applied, NewRevision, RevisionReport};
 pub use crate::nodes::Nodes;
 use crate::operation::{Holder, Operation};
+use crate::partition::PartitionImage;
+pub use crate::partition::{Dirs, PartitionDelta};
 use crate::quota::ClientQuota;
 use crate::scram::{Decoy, ScramMechanism, ScramUser};
-
-/// The directories of a partition's replicas, parallel to its replicas.
-pub type Dirs = SmallVec<[DirId; 1]>;
 
 /// The type of a config resource, with Kafka's wire codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -111,28 +107,6 @@ pub struct ControllerRegistration {
     /// The metadata directory. A controller with a different directory id is a different node.
     pub dir: DirId,
     pub features: Vec<FeatureRange>,
-}
-
-/// A change to one partition; `None` leaves a field unchanged. Every change bumps the partition epoch. One that sets a
-/// leader, even the current one, also bumps the leader epoch (`PartitionRegistration.merge`).
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct PartitionDelta {
-    pub replicas: Option<Nodes>,
-    pub dirs: Option<Box<[DirId]>>,
-    pub isr: Option<Nodes>,
-    pub elr: Option<Nodes>,
-    pub last_known_elr: Option<Nodes>,
-    pub adding: Option<Nodes>,
-    pub removing: Option<Nodes>,
-    pub leader: Option<NodeId>,
-    /// The leader was elected uncleanly and has not recovered yet.
-    pub recovering: Option<bool>,
-}
-
-impl PartitionDelta {
-    pub fn is_empty(&self) -> bool {
-        *self == PartitionDelta::default()
-    }
 }
 
 /// Sets or removes a config value.

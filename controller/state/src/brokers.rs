@@ -9,8 +9,9 @@ use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::{ApiError, BrokerImage, DirId, ErrorCode, Image, NodeId, PartitionImage, Record};
 
 use crate::configs::settle_min_isr;
-use crate::elect::sweep;
-use crate::features::{elr_enabled, supports};
+use crate::draft::elr_enabled;
+use crate::election::sweep;
+use crate::features::supports;
 use crate::operations;
 use crate::{Cx, Defaults, Draft};
 

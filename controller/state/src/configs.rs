@@ -8,7 +8,7 @@ use millrace_metadata::limits::GROUP_CONFIGS_MAX;
 use millrace_metadata::names::validate_topic_name;
 use millrace_metadata::{ApiError, ConfigResource, ErrorCode, Image, Record, ResourceKind};
 
-use crate::elect::sweep_topics;
+use crate::election::sweep_topics;
 use crate::{Defaults, Draft};
 
 const MIN_ISR: &str = "min.insync.replicas";

@@ -105,3 +105,8 @@ pub(crate) fn unclean_allowed(image: &Image, topic: &TopicImage, defaults: &Defa
     let set = dynamic(image, &topic.name, "unclean.leader.election.enable");
     set.and_then(millrace_metadata::config::parse_bool).unwrap_or(defaults.topic.0.unclean_leader_election_enable)
 }
+
+/// Whether eligible leader replicas are enabled (KIP-966).
+pub(crate) fn elr_enabled(image: &Image) -> bool {
+    image.level(millrace_metadata::features::ELIGIBLE_LEADER_REPLICAS) >= 1
+}

@@ -5,7 +5,7 @@ use millrace_metadata::features::{self, Feature};
 use millrace_metadata::record::{ControllerRegistration, FeatureRange};
 use millrace_metadata::{ApiError, DirId, ErrorCode, Image, NodeId, Record};
 
-use crate::elect::sweep_topics;
+use crate::election::sweep_topics;
 use crate::{Cx, Draft};
 
 /// A quorum member, as consulted for a feature update.
@@ -29,11 +29,6 @@ pub fn bootstrap(cluster_id: &str, table: &[Feature], founder: Option<Controller
         records.extend(founder.map(Box::new).map(Record::RegisterController));
     }
     records
-}
-
-/// Whether eligible leader replicas are enabled (KIP-966).
-pub(crate) fn elr_enabled(image: &Image) -> bool {
-    image.level(features::ELIGIBLE_LEADER_REPLICAS) >= 1
 }
 
 /// Updates the features atomically.

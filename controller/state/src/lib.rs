@@ -2,43 +2,43 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod acls;
+mod alter_partition;
 mod brokers;
-mod change;
 mod configs;
-mod configurations;
-mod create;
-mod delete;
-mod dirs;
+mod create_partitions;
+mod create_topics;
+mod delegation_tokens;
+mod delete_topics;
 mod draft;
-mod elect;
+mod election;
 mod features;
-mod grow;
-mod isr;
+mod log_dirs;
+mod named_configs;
 mod operations;
+mod partition_change;
 mod placement;
 mod producer_ids;
 mod quotas;
-mod reassign;
+mod reassignment;
 mod scram;
 mod sessions;
 mod snapshot;
 #[cfg(test)]
 mod tests;
-mod tokens;
 
 use millrace_metadata::config::BrokerDefaults;
 use millrace_metadata::features::{Feature, TABLE};
 use millrace_metadata::{Command, Image, NodeId, Record, Reply};
 use rand::RngCore;
 
+pub use delegation_tokens::remove_expired as remove_expired_tokens;
 pub use draft::{Draft, min_isr_of};
-pub use elect::{balance_leaders, elect_unclean};
+pub use election::{balance_leaders, elect_unclean};
 pub use features::{Member, bootstrap};
 pub use operations::{advance_operation, operation_in_turn, unwell};
 pub use scram::first_users;
 pub use sessions::{Session, Sessions};
 pub use snapshot::records as snapshot_records;
-pub use tokens::remove_expired as remove_expired_tokens;
 
 const DAY_MS: i64 = 24 * 3600 * 1000;
 
@@ -100,20 +100,20 @@ pub fn decide(image: &Image, command: &Command, cx: &mut Cx<'_>) -> (Vec<Record>
 pub fn decide_into(draft: &mut Draft, command: &Command, cx: &mut Cx<'_>) -> Reply {
     match command {
         Command::CreateTopics { topics, validate_only } => {
-            Reply::CreateTopics(draft.maybe(*validate_only, |draft| create::topics(draft, topics, cx)))
+            Reply::CreateTopics(draft.maybe(*validate_only, |draft| create_topics::topics(draft, topics, cx)))
         }
-        Command::DeleteTopics { topics } => Reply::DeleteTopics(delete::topics(draft, topics)),
+        Command::DeleteTopics { topics } => Reply::DeleteTopics(delete_topics::topics(draft, topics)),
         Command::CreatePartitions { topics, validate_only } => {
-            Reply::CreatePartitions(draft.maybe(*validate_only, |draft| grow::topics(draft, topics, cx)))
+            Reply::CreatePartitions(draft.maybe(*validate_only, |draft| create_partitions::topics(draft, topics, cx)))
         }
         Command::AlterConfigs { changes, validate_only } => {
             Reply::AlterConfigs(draft.maybe(*validate_only, |draft| configs::alter(draft, changes, cx.defaults)))
         }
         Command::ElectLeaders { unclean, partitions } => {
-            Reply::ElectLeaders(elect::leaders(draft, *unclean, partitions.as_deref(), cx.defaults))
+            Reply::ElectLeaders(election::leaders(draft, *unclean, partitions.as_deref(), cx.defaults))
         }
         Command::AlterPartitionReassignments { partitions, allow_rf_change } => {
-            let results = reassign::partitions(draft, partitions, *allow_rf_change, cx.defaults);
+            let results = reassignment::partitions(draft, partitions, *allow_rf_change, cx.defaults);
             operations::overrule(draft, partitions, &results, cx);
             Reply::AlterPartitionReassignments(results)
         }
@@ -134,10 +134,10 @@ pub fn decide_into(draft: &mut Draft, command: &Command, cx: &mut Cx<'_>) -> Rep
             Reply::FenceBroker(brokers::fence_command(draft, *broker, *broker_epoch, cx))
         }
         Command::AlterPartition { broker, broker_epoch, changes } => {
-            Reply::AlterPartition(isr::alter(draft, *broker, *broker_epoch, changes, cx.defaults))
+            Reply::AlterPartition(alter_partition::alter(draft, *broker, *broker_epoch, changes, cx.defaults))
         }
         Command::AssignReplicasToDirs { broker, broker_epoch, dirs } => {
-            Reply::AssignReplicasToDirs(dirs::assign(draft, *broker, *broker_epoch, dirs, cx.defaults))
+            Reply::AssignReplicasToDirs(log_dirs::assign(draft, *broker, *broker_epoch, dirs, cx.defaults))
         }
         Command::RegisterController(registration) => Reply::RegisterController(features::register(draft, registration)),
         Command::CreateAcls { acls } => Reply::CreateAcls(acls::create(draft, acls)),
@@ -148,9 +148,9 @@ pub fn decide_into(draft: &mut Draft, command: &Command, cx: &mut Cx<'_>) -> Rep
         Command::AlterClientQuotas { changes, validate_only } => {
             Reply::AlterClientQuotas(draft.maybe(*validate_only, |draft| quotas::alter(draft, changes)))
         }
-        Command::DelegationToken(command) => Reply::DelegationToken(tokens::decide(draft, command, cx)),
+        Command::DelegationToken(command) => Reply::DelegationToken(delegation_tokens::decide(draft, command, cx)),
         Command::Configuration { command, validate_only } => {
-            Reply::Configuration(draft.maybe(*validate_only, |draft| configurations::decide(draft, command, cx)))
+            Reply::Configuration(draft.maybe(*validate_only, |draft| named_configs::decide(draft, command, cx)))
         }
         Command::Operation { command, validate_only } => {
             Reply::Operation(draft.maybe(*validate_only, |draft| operations::decide(draft, command, cx)))

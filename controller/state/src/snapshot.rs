@@ -1,6 +1,6 @@
 //! Converts an image to snapshot records.
 
-use millrace_metadata::configuration::{Applied, NewRevision, RevisionId};
+use millrace_metadata::named_config::{Applied, NewRevision, RevisionId};
 use millrace_metadata::quota::ClientQuota;
 use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::scram::ScramUser;

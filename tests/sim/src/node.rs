@@ -14,9 +14,9 @@ use millrace_replica::{CommitError, ReplicaManager, ReplicaOptions, ReplicationS
 use millrace_state::Defaults;
 use millrace_store::{LogStore, MemoryDisk, MemoryStore};
 
-use crate::calls::{CallId, SessionId, Tp};
-use crate::fetches::Session;
-use crate::groups::Groups;
+use crate::coordinator::Groups;
+use crate::fetch_session::Session;
+use crate::rpc::{CallId, SessionId, Tp};
 
 /// The state that outlives a broker process.
 pub struct Node {

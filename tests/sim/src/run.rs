@@ -4,7 +4,7 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 
-use crate::check::Violation;
+use crate::invariants::Violation;
 use crate::mutation::Mutation;
 use crate::plan::{CALM_MS, Plan};
 use crate::trace::Trace;

@@ -1,22 +1,18 @@
 //! Deterministic simulation of a cluster: see `README.md`.
 #![allow(clippy::unwrap_used)]
 
-mod calls;
-mod cases;
-mod check;
-mod clients;
+mod checker;
 mod controller;
-mod faults;
-mod fetches;
-mod groups;
-mod lifecycle;
+mod coordinator;
+mod fetch_session;
+mod invariants;
 mod mistakes;
 mod mutation;
 mod net;
 mod node;
 mod plan;
-mod replication;
-mod rules;
+mod regressions;
+mod rpc;
 mod run;
 mod seeds;
 mod trace;

@@ -16,6 +16,9 @@ pub use topic_config::{BrokerDefaults, CleanupPolicy, CompressionType, Timestamp
 
 use crate::error::{ApiError, ErrorCode};
 
+/// Setting names and their values.
+pub type ConfigMap = std::collections::BTreeMap<String, String>;
+
 /// Finds a setting in a table that is sorted by name.
 pub fn find(table: &'static [ConfigDef], name: &str) -> Option<&'static ConfigDef> {
     table.binary_search_by(|def| def.name.cmp(name)).ok().map(|i| &table[i])

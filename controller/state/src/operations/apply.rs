@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind};
-use millrace_metadata::configuration::{Applied, RevisionId, shown};
+use millrace_metadata::named_config::{Applied, RevisionId, shown};
 use millrace_metadata::operation::{Operation, OperationState, Step, StepState, Without};
 use millrace_metadata::{ApiError, ConfigResource, NodeId, Record, ResourceKind};
 

@@ -7,11 +7,11 @@ use millrace_metadata::command::Reassignment;
 use millrace_metadata::operation::{Holder, Operation, OperationKind, OperationState};
 use millrace_metadata::{ApiError, ErrorCode, Image, NodeId, PartitionImage, Record};
 
-use super::{limit, refused, take_back, unwell};
-use crate::change::Election;
-use crate::elect::sweep;
+use super::{refused, take_back, throttle, unwell};
+use crate::election::sweep;
+use crate::partition_change::Election;
 use crate::placement::Loads;
-use crate::{Cx, Defaults, Draft, reassign};
+use crate::{Cx, Defaults, Draft, reassignment};
 
 /// Partitions that move concurrently (Amazon MSK's recommendation for one reassignment).
 const PORTION: usize = 10;
@@ -94,7 +94,7 @@ pub(super) fn advance(
             operation.replicas = i32::try_from(count(draft.image(), holder)).unwrap_or(i32::MAX);
             mark(draft, holder, true);
             match holder.dir {
-                Some(_) => limit::moves(draft, holder.broker, Some(bytes_per_second), cx.defaults),
+                Some(_) => throttle::moves(draft, holder.broker, Some(bytes_per_second), cx.defaults),
                 // Move all leaderships at once, so that clients refresh their metadata once instead of after every
                 // move.
                 None => sweep(draft, cx.defaults, |p| p.leader == holder.broker, |c| c),
@@ -153,8 +153,8 @@ fn hold(draft: &mut Draft, operation: &mut Operation, topics: BTreeSet<String>, 
     let OperationKind::Drain { bytes_per_second, held, .. } = &mut operation.kind else { return };
     if *bytes_per_second > 0 {
         let over = held.iter().filter(|topic| !topics.contains(*topic));
-        limit::topics(draft, over.map(String::as_str), None, defaults);
-        limit::topics(draft, topics.iter().map(String::as_str), Some(*bytes_per_second), defaults);
+        throttle::topics(draft, over.map(String::as_str), None, defaults);
+        throttle::topics(draft, topics.iter().map(String::as_str), Some(*bytes_per_second), defaults);
         *held = topics.into_iter().collect();
     }
 }
@@ -183,7 +183,7 @@ fn move_some(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Optio
             }
         }
     }
-    for ((topic, partition), result) in reassign::partitions(draft, &wanted, false, cx.defaults) {
+    for ((topic, partition), result) in reassignment::partitions(draft, &wanted, false, cx.defaults) {
         result.map_err(|error| format!("{topic}-{partition} cannot move: {}", error.message))?;
     }
     Ok(left.then(|| wanted.into_iter().map(|reassignment| reassignment.topic).collect()))
@@ -207,10 +207,10 @@ pub(super) fn stop(draft: &mut Draft, kind: &OperationKind, defaults: &Defaults)
 pub(super) fn release(draft: &mut Draft, kind: &OperationKind, defaults: &Defaults) {
     match kind {
         OperationKind::Drain { holder, bytes_per_second: 1.., held, .. } if holder.dir.is_none() => {
-            limit::topics(draft, held.iter().map(String::as_str), None, defaults);
+            throttle::topics(draft, held.iter().map(String::as_str), None, defaults);
         }
         OperationKind::Drain { holder, bytes_per_second: 1.., .. } => {
-            limit::moves(draft, holder.broker, None, defaults);
+            throttle::moves(draft, holder.broker, None, defaults);
         }
         _ => {}
     }

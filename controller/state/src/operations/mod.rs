@@ -5,21 +5,22 @@
 mod apply;
 mod drain;
 mod health;
-mod limit;
 mod rebalance;
+mod throttle;
 
 use std::sync::Arc;
 
 use millrace_metadata::command::{PartitionKey, Reassignment};
-use millrace_metadata::configuration::{RevisionId, shown, supported};
+use millrace_metadata::features::require_configurations;
 use millrace_metadata::limits::{OPERATIONS_KEPT, OPERATIONS_OPEN_MAX};
+use millrace_metadata::named_config::{RevisionId, shown};
 use millrace_metadata::operation::{
     Operation, OperationCommand, OperationKind, OperationState, OperationWish, StepState,
 };
 use millrace_metadata::{ApiError, ErrorCode, Image, NodeId, PartitionImage, Record};
 
 pub use self::health::unwell;
-use crate::{Cx, Defaults, Draft, reassign};
+use crate::{Cx, Defaults, Draft, reassignment};
 
 /// Takes the next step of the current operation, if possible.
 pub fn advance_operation(draft: &mut Draft, cx: &mut Cx<'_>) {
@@ -121,7 +122,7 @@ fn take_back(draft: &mut Draft, defaults: &Defaults, concerns: impl Fn(&str, i32
         }));
     }
     // A reassignment that cannot be cancelled continues, which is harmless.
-    drop(reassign::partitions(draft, &moving, false, defaults));
+    drop(reassignment::partitions(draft, &moving, false, defaults));
 }
 
 fn refused(why: String) -> ApiError {
@@ -129,7 +130,7 @@ fn refused(why: String) -> ApiError {
 }
 
 pub(crate) fn decide(draft: &mut Draft, command: &OperationCommand, cx: &mut Cx<'_>) -> Result<i64, ApiError> {
-    supported(draft.image())?;
+    require_configurations(draft.image())?;
     let kind = match &command.wish {
         OperationWish::Apply(id) => to_apply(draft, id)?,
         OperationWish::RollBack => to_roll_back(draft)?,

@@ -9,9 +9,9 @@ use millrace_metadata::limits::REBALANCED_MAX;
 use millrace_metadata::operation::{Operation, OperationKind, OperationState, Pace, Placement};
 use millrace_metadata::{ApiError, ErrorCode, Image};
 
-use super::{limit, refused, take_back, unwell};
-use crate::create::validate_assignment;
-use crate::{Cx, Defaults, Draft, elect, reassign};
+use super::{refused, take_back, throttle, unwell};
+use crate::create_topics::validate_assignment;
+use crate::{Cx, Defaults, Draft, election, reassignment};
 
 fn topics(plan: &[Placement]) -> impl Iterator<Item = &str> {
     plan.iter().map(|placement| &*placement.topic)
@@ -57,7 +57,7 @@ pub(super) fn advance(
     }
     if operation.state == OperationState::Planned {
         (operation.state, operation.begun_ms) = (OperationState::Running, cx.wall_ms);
-        limit::topics(draft, topics(plan), Some(pace.bytes_per_second), cx.defaults);
+        throttle::topics(draft, topics(plan), Some(pace.bytes_per_second), cx.defaults);
     }
     match go_on(draft, plan, pace, cx.defaults) {
         Ok(true) => {}
@@ -92,7 +92,7 @@ fn go_on(draft: &mut Draft, plan: &[Placement], pace: Pace, defaults: &Defaults)
         }
         let Placement { topic, partition, replicas } = placement;
         let wanted = Reassignment { topic: topic.clone(), partition: *partition, replicas: Some(replicas.clone()) };
-        for (_, result) in reassign::partitions(draft, &[wanted], true, defaults) {
+        for (_, result) in reassignment::partitions(draft, &[wanted], true, defaults) {
             result.map_err(|error| format!("{topic}-{partition} cannot move: {}", error.message))?;
         }
         // Reordering the same replicas completes immediately.
@@ -108,7 +108,7 @@ fn prefer(draft: &mut Draft, plan: &[Placement], defaults: &Defaults) {
     let partitions: Vec<(String, Vec<i32>)> =
         partitions.into_iter().map(|(topic, partitions)| (topic.to_owned(), partitions)).collect();
     // Automatic leader rebalancing later covers the replicas that cannot lead yet.
-    drop(elect::leaders(draft, false, Some(&partitions), defaults));
+    drop(election::leaders(draft, false, Some(&partitions), defaults));
 }
 
 /// The plan amended by manual reassignments, or `None` if none affects it. A cancelled partition keeps its current
@@ -135,6 +135,6 @@ pub(super) fn stop(draft: &mut Draft, plan: &[Placement], pace: Pace, defaults: 
 /// Removes the throttle only if this operation set one.
 fn release(draft: &mut Draft, plan: &[Placement], pace: Pace, defaults: &Defaults) {
     if pace.bytes_per_second > 0 {
-        limit::topics(draft, topics(plan), None, defaults);
+        throttle::topics(draft, topics(plan), None, defaults);
     }
 }

@@ -3,7 +3,8 @@
 mod acls;
 mod brokers;
 mod configs;
-mod levels;
+mod drain;
+mod features;
 mod model;
 mod operations;
 mod partitions;

@@ -13,8 +13,7 @@ use millrace_metadata::{Command, DirId, Image, NO_NODE, NodeId, PartitionImage, 
 use proptest::prelude::*;
 
 use super::{Cluster, acls, operations, quotas, registration, scram, tokens};
-use crate::draft::{min_isr, unclean_allowed};
-use crate::features::elr_enabled;
+use crate::draft::{elr_enabled, min_isr, unclean_allowed};
 use crate::{Draft, balance_leaders, elect_unclean, remove_expired_tokens, snapshot_records};
 
 const BROKERS: NodeId = 4;

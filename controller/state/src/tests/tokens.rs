@@ -1,6 +1,6 @@
 //! Creating, renewing and expiring delegation tokens.
 
-use millrace_metadata::delegation::{DelegationToken, TokenCommand, TokenWish};
+use millrace_metadata::delegation_token::{DelegationToken, TokenCommand, TokenWish};
 use millrace_metadata::features::UNSAID;
 use millrace_metadata::limits::{DELEGATION_TOKEN_TEXT_MAX, DELEGATION_TOKENS_PER_REQUESTER_MAX};
 use millrace_metadata::{ApiError, Command, ErrorCode, Record, Reply, TokenId};

@@ -1,20 +1,20 @@
 //! Broker settings, one table per area.
 
 pub mod controller;
-mod foreign;
 pub mod groups;
+mod ignored;
 pub mod log;
+pub mod metrics_quotas;
+pub mod millrace;
 pub mod network;
-pub mod other;
-pub mod own;
 pub mod replication;
 pub mod security;
-pub mod tiers;
+pub mod tiered_storage;
 pub mod transactions;
 
 use std::sync::LazyLock;
 
-pub use self::foreign::is_passed_over;
+pub use self::ignored::is_passed_over;
 use super::def::{Check, ConfigDef, Dynamic, Kind};
 
 const fn def(name: &'static str, kind: Kind, default: &'static str, check: Check, doc: &'static str) -> ConfigDef {
@@ -34,11 +34,11 @@ static ALL: LazyLock<Vec<&'static ConfigDef>> = LazyLock::new(|| {
         groups::TABLE,
         log::TABLE,
         network::TABLE,
-        other::TABLE,
-        own::TABLE,
+        metrics_quotas::TABLE,
+        millrace::TABLE,
         replication::TABLE,
         security::TABLE,
-        tiers::TABLE,
+        tiered_storage::TABLE,
         transactions::TABLE,
     ];
     let mut all: Vec<&'static ConfigDef> = tables.into_iter().flatten().collect();

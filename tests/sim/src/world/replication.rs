@@ -9,11 +9,12 @@ use millrace_metadata::{Command, NodeId, Reply};
 use millrace_replica::{Accepted, AppendCx, AppendError, CommitError, FetchSpec, Isolation, ReadError, Reader};
 use rand::Rng;
 
-use crate::calls::{CallId, Purpose, Refusal, Request, Response, Tp};
-use crate::check::{Violation, records};
+use crate::checker::records;
+use crate::invariants::Violation;
 use crate::mutation::Mutation;
 use crate::net::Addr;
 use crate::node::{Phase, Wait};
+use crate::rpc::{CallId, Purpose, Refusal, Request, Response, Tp};
 use crate::world::{Tick, World};
 
 const ISR_TIMEOUT_US: u64 = 800_000;

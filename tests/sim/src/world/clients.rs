@@ -8,21 +8,13 @@ use millrace_log::record::{Record, put_record};
 use millrace_metadata::NodeId;
 use rand::Rng;
 
-use crate::calls::{Purpose, Refusal, Request, Response, Tp};
-use crate::check::Violation;
-use crate::groups::Ask;
+use crate::invariants::Violation;
 use crate::net::Addr;
+use crate::rpc::{Ask, IDEMPOTENT, Purpose, Refusal, Request, Response, Tp};
 use crate::world::{Event, World};
 
 const TIMEOUT_US: u64 = 1_500_000;
 const BACKOFF_US: u64 = 60_000;
-/// Marks the values of idempotent producers.
-const IDEMPOTENT: u64 = 1 << 63;
-
-/// Whether an idempotent producer wrote this value.
-pub fn is_idempotent(value: u64) -> bool {
-    value & IDEMPOTENT != 0
-}
 
 /// A client of one partition. It knows the topic by name.
 pub struct Client {
@@ -302,7 +294,7 @@ impl World {
         &mut self,
         at: usize,
         tp: Tp,
-        result: Result<Vec<(i64, crate::calls::Rec)>, Refusal>,
+        result: Result<Vec<(i64, crate::rpc::Rec)>, Refusal>,
     ) -> Result<u64, Violation> {
         let pause = self.rng.random_range(20_000..200_000);
         let again = self.rng.random_bool(0.05);

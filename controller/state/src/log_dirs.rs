@@ -3,7 +3,7 @@
 use millrace_metadata::command::DirAssignment;
 use millrace_metadata::{ApiError, DirId, ErrorCode, NodeId, TopicId};
 
-use crate::change::Change;
+use crate::partition_change::Change;
 use crate::{Defaults, Draft};
 
 type Answer = ((TopicId, i32), Result<(), ApiError>);

@@ -1,19 +1,18 @@
 //! Creates, revises and deletes named configurations, and records which revision each broker runs.
 
 use millrace_metadata::config::revision;
-use millrace_metadata::configuration::{
-    ConfigurationCommand, NewRevision, Revision, RevisionId, RevisionReport, supported,
-};
+use millrace_metadata::features::require_configurations;
 use millrace_metadata::limits::{
     CONFIGURATIONS_MAX, DESCRIPTION_BYTES_MAX, REVISIONS_BYTES_MAX, REVISIONS_MAX, TOPIC_NAME_MAX,
 };
+use millrace_metadata::named_config::{ConfigurationCommand, NewRevision, Revision, RevisionId, RevisionReport};
 use millrace_metadata::operation::OperationKind;
 use millrace_metadata::{ApiError, ErrorCode, Image, Record};
 
 use crate::{Cx, Draft};
 
 pub(crate) fn decide(draft: &mut Draft, command: &ConfigurationCommand, cx: &Cx<'_>) -> Result<i32, ApiError> {
-    supported(draft.image())?;
+    require_configurations(draft.image())?;
     match command {
         ConfigurationCommand::Create { name, description, properties } => {
             check_name(name)?;

@@ -4,7 +4,7 @@ use millrace_metadata::command::{IsrChange, IsrState};
 use millrace_metadata::record::{Nodes, PartitionDelta};
 use millrace_metadata::{ApiError, BrokerImage, DirId, ErrorCode, Image, NodeId, PartitionImage, Record, TopicId};
 
-use crate::change::Change;
+use crate::partition_change::Change;
 use crate::{Defaults, Draft};
 
 type Answer = ((TopicId, i32), Result<IsrState, ApiError>);

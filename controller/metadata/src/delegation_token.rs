@@ -4,10 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::error::{ApiError, ErrorCode};
-use crate::features::{DELEGATION_TOKENS, MILLRACE_VERSION};
 use crate::ids::TokenId;
-use crate::image::Image;
 
 /// Principals have the form `User:alice`. Times are in ms since the Unix epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,18 +60,4 @@ pub enum TokenWish {
     Renew { id: TokenId, period_ms: i64 },
     /// A negative period removes the token.
     Expire { id: TokenId, period_ms: i64 },
-}
-
-/// Whether the cluster can have tokens.
-///
-/// # Errors
-/// `UNSUPPORTED_VERSION` as long as `millrace.version` is too low.
-pub fn supported(image: &Image) -> Result<(), ApiError> {
-    if image.level(MILLRACE_VERSION) >= DELEGATION_TOKENS {
-        return Ok(());
-    }
-    let why = format!(
-        "Delegation tokens need {MILLRACE_VERSION} at level {DELEGATION_TOKENS}; raise it with kafka-features.sh."
-    );
-    Err(ApiError::new(ErrorCode::UnsupportedVersion, why))
 }

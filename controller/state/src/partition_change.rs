@@ -6,8 +6,7 @@ use millrace_metadata::record::{Dirs, Nodes, PartitionDelta};
 use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, Record, TopicImage};
 
 use crate::Defaults;
-use crate::draft::{Draft, min_isr, unclean_allowed};
-use crate::features::elr_enabled;
+use crate::draft::{Draft, elr_enabled, min_isr, unclean_allowed};
 use crate::placement::default_dir;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

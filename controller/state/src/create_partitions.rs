@@ -7,7 +7,7 @@ use millrace_metadata::limits::PARTITIONS_PER_REQUEST_MAX;
 use millrace_metadata::names::CONSUMER_OFFSETS;
 use millrace_metadata::{ApiError, ErrorCode, PartitionImage, Record, TopicImage};
 
-use crate::create::{place, validate_assignment};
+use crate::create_topics::{place, validate_assignment};
 use crate::placement::{Loads, new_partition};
 use crate::{Cx, Draft};
 

@@ -5,11 +5,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use crate::config::revision;
-use crate::error::{ApiError, ErrorCode};
-use crate::features::{CONFIGURATIONS, MILLRACE_VERSION};
+use crate::config::{ConfigMap, revision};
 use crate::ids::NodeId;
-use crate::image::{ConfigMap, Image};
 
 /// Identifies a revision. Displayed as `orders:3`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -164,30 +161,6 @@ impl Configurations {
         }
         (values, covered)
     }
-}
-
-impl Image {
-    /// The broker's target revision: the applied one, unless an operation is rolling out another.
-    pub fn revision_for(&self, broker: NodeId) -> Option<&RevisionId> {
-        match self.operations().open().and_then(|operation| operation.gives(broker)) {
-            Some(to) => to.as_ref(),
-            None => self.configurations().applied().now.as_ref(),
-        }
-    }
-}
-
-/// Whether the cluster can have configurations and operations.
-///
-/// # Errors
-/// `UNSUPPORTED_VERSION` as long as `millrace.version` is too low.
-pub fn supported(image: &Image) -> Result<(), ApiError> {
-    if image.level(MILLRACE_VERSION) >= CONFIGURATIONS {
-        return Ok(());
-    }
-    let why = format!(
-        "Configurations and operations need {MILLRACE_VERSION} at level {CONFIGURATIONS}; raise it with kafka-features.sh."
-    );
-    Err(ApiError::new(ErrorCode::UnsupportedVersion, why))
 }
 
 /// A request that concerns a named configuration.

@@ -5,7 +5,18 @@ use std::collections::BTreeSet;
 use millrace_metadata::config::parse_bool;
 use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, TopicImage};
 
-use crate::check::Violation;
+/// A violated invariant.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Violation {
+    pub rule: &'static str,
+    pub text: String,
+}
+
+impl Violation {
+    pub fn new(rule: &'static str, text: String) -> Violation {
+        Violation { rule, text }
+    }
+}
 
 /// Whether the topic allows unclean leader election.
 pub fn unclean_allowed(image: &Image, topic: &str) -> bool {

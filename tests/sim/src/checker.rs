@@ -9,23 +9,9 @@ use millrace_metadata::{DirId, Image, NodeId, PartitionImage};
 use millrace_replica::Partition;
 use millrace_store::ReadSpec;
 
-use crate::calls::{Rec, Tp};
-use crate::clients::is_idempotent;
+use crate::invariants::{self, Election, Violation};
 use crate::node::Node;
-use crate::rules::{self, Election};
-
-/// A violated invariant.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Violation {
-    pub rule: &'static str,
-    pub text: String,
-}
-
-impl Violation {
-    pub fn new(rule: &'static str, text: String) -> Violation {
-        Violation { rule, text }
-    }
-}
+use crate::rpc::{Rec, Tp, is_idempotent};
 
 type Checked = Result<(), Violation>;
 
@@ -88,12 +74,12 @@ impl Checker {
                 continue;
             }
             for (index, now) in topic.partitions.iter().enumerate() {
-                rules::partition(is, topic, index)?;
+                invariants::partition(is, topic, index)?;
                 let tp = (topic.id, index as i32);
                 if let Some(then) = before.and_then(|b| b.partitions.get(index)) {
-                    rules::epochs(then, now)?;
+                    invariants::epochs(then, now)?;
                     self.elections += u64::from(then.leader != now.leader);
-                    if rules::election((was, is), &topic.name, (then, now))? == Election::Unclean {
+                    if invariants::election((was, is), &topic.name, (then, now))? == Election::Unclean {
                         self.truths.entry(tp).or_default().lenient = true;
                     }
                 }

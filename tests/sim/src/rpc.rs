@@ -5,7 +5,6 @@ use millrace_metadata::command::IsrChange;
 use millrace_metadata::{Command, NodeId, Reply, TopicId};
 use millrace_replica::{ReplicaFetch, ReplicaFetched};
 
-use crate::groups::Ask;
 use crate::net::Addr;
 
 /// Topic id and partition index.
@@ -115,4 +114,19 @@ pub struct Call {
     /// The calling broker's boot count. A restarted process does not receive the response.
     pub boot: u32,
     pub purpose: Purpose,
+}
+
+/// An offset commit, or an offset fetch if `commit` is `None`.
+#[derive(Debug, Clone)]
+pub struct Ask {
+    pub group: String,
+    pub commit: Option<i64>,
+}
+
+/// Marks the values of idempotent producers.
+pub const IDEMPOTENT: u64 = 1 << 63;
+
+/// Whether an idempotent producer wrote this value.
+pub fn is_idempotent(value: u64) -> bool {
+    value & IDEMPOTENT != 0
 }

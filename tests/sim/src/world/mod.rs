@@ -1,5 +1,12 @@
 //! The simulated cluster: one event queue in simulated time. The submodules handle the events.
 
+mod clients;
+mod faults;
+mod fetches;
+mod groups;
+mod lifecycle;
+mod replication;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
@@ -8,16 +15,17 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::runtime::Runtime;
 
-use crate::calls::{Call, CallId, Purpose, Request, Response};
-use crate::check::{Checker, Violation};
-use crate::clients::Client;
+use self::clients::Client;
+use self::faults::Undo;
+use self::groups::Known;
+use crate::checker::Checker;
 use crate::controller::Controller;
-use crate::faults::Undo;
-use crate::groups::Known;
+use crate::invariants::Violation;
 use crate::mutation::Mutation;
 use crate::net::{Addr, Net, Route};
 use crate::node::Node;
 use crate::plan::Plan;
+use crate::rpc::{Call, CallId, Purpose, Request, Response};
 use crate::trace::Trace;
 
 /// The wall-clock time at which every run starts, in ms since the Unix epoch.

@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use millrace_metadata::delegation::{DelegationToken, TokenCommand, TokenWish, supported};
+use millrace_metadata::delegation_token::{DelegationToken, TokenCommand, TokenWish};
+use millrace_metadata::features::require_delegation_tokens;
 use millrace_metadata::limits::{
     DELEGATION_TOKEN_TEXT_MAX, DELEGATION_TOKENS_MAX, DELEGATION_TOKENS_PER_REQUESTER_MAX, RECORDS_PER_DECISION_MAX,
 };
@@ -12,7 +13,7 @@ use millrace_metadata::{ApiError, ErrorCode, Record, TokenId};
 use crate::{Cx, Draft};
 
 pub(crate) fn decide(draft: &mut Draft, command: &TokenCommand, cx: &mut Cx<'_>) -> Result<DelegationToken, ApiError> {
-    supported(draft.image())?;
+    require_delegation_tokens(draft.image())?;
     let TokenCommand { requester, wish } = command;
     let now_ms = cx.wall_ms;
     match wish {

@@ -5,7 +5,7 @@ use millrace_metadata::{Command, ConfigResource, NodeId};
 
 use millrace_store::MemoryDisk;
 
-use crate::check::Violation;
+use crate::invariants::Violation;
 use crate::net::Addr;
 use crate::plan::{Fault, Peer, TopicPlan};
 use crate::world::{Event, World};

@@ -4,10 +4,9 @@ use millrace_metadata::command::{PartitionKey, Reassignment};
 use millrace_metadata::record::Nodes;
 use millrace_metadata::{ApiError, ErrorCode, NodeId, TopicImage};
 
-use crate::change::Change;
-use crate::create::validate_assignment;
-use crate::draft::unclean_allowed;
-use crate::features::elr_enabled;
+use crate::create_topics::validate_assignment;
+use crate::draft::{elr_enabled, unclean_allowed};
+use crate::partition_change::Change;
 use crate::{Defaults, Draft};
 
 pub(crate) fn partitions(

@@ -1,51 +1,23 @@
 //! Replica fetches with fetch sessions (KIP-227): a partition that a request omits keeps its previous position.
 
-use std::collections::BTreeMap;
-
 use millrace_metadata::{ErrorCode, NodeId};
 use millrace_replica::{
     FetchSpec, PartitionError, ReadError, Reader, ReplicaFetch, ReplicaFetchPartition, ReplicaFetched,
     ReplicaFetchedPartition,
 };
 
-use crate::calls::{CallId, Purpose, Request, Response, SessionId, Tp};
-use crate::check::Violation;
+use super::replication::spec;
+use crate::fetch_session::Session;
+use crate::invariants::Violation;
 use crate::mutation::Mutation;
 use crate::net::Addr;
 use crate::node::{Parked, Phase, Process};
-use crate::replication::spec;
+use crate::rpc::{CallId, Purpose, Request, Response, SessionId};
 use crate::world::World;
 
 /// The maximum wait of a fetch. The caller's timeout is longer.
 const FETCH_WAIT_US: u64 = 300_000;
 const FETCH_TIMEOUT_US: u64 = 1_000_000;
-
-/// A follower's fetch session, on the leader.
-#[derive(Debug, Default)]
-pub struct Session {
-    id: CallId,
-    answers: u32,
-    partitions: BTreeMap<Tp, Asked>,
-}
-
-#[derive(Debug)]
-struct Asked {
-    place: ReplicaFetchPartition,
-    /// The high watermark and log start offset in the last response.
-    told: (i64, i64),
-}
-
-impl Session {
-    fn take_in(&mut self, fetch: ReplicaFetch) {
-        for key in fetch.forgotten {
-            self.partitions.remove(&key);
-        }
-        for place in fetch.partitions {
-            let told = (-1, -1);
-            self.partitions.insert((place.topic_id, place.index), Asked { place, told });
-        }
-    }
-}
 
 impl World {
     /// Handles a follower's fetch request.

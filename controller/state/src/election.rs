@@ -6,8 +6,8 @@ use millrace_metadata::command::PartitionKey;
 use millrace_metadata::limits::ELECTIONS_PER_SWEEP_MAX;
 use millrace_metadata::{ApiError, ErrorCode, Image, PartitionImage, Record, TopicImage};
 
-use crate::change::{Change, Election};
 use crate::draft::unclean_allowed;
+use crate::partition_change::{Change, Election};
 use crate::{Defaults, Draft};
 
 /// Elects leaders for the listed partitions, or for all that need an election (`electLeaders`).

@@ -9,12 +9,12 @@ use millrace_state::{balance_leaders, elect_unclean, snapshot_records};
 use millrace_store::MemoryDisk;
 use rand::Rng;
 
-use crate::calls::{Call, CallId, Purpose, Request, Response};
-use crate::check::Violation;
 use crate::controller::CLUSTER;
+use crate::invariants::Violation;
 use crate::mutation::Mutation;
 use crate::net::Addr;
 use crate::node::Phase;
+use crate::rpc::{Call, CallId, Purpose, Request, Response};
 use crate::world::{Event, Tick, World};
 
 const BEAT_US: u64 = 300_000;
@@ -98,7 +98,7 @@ impl World {
         let boot = self.node(id).boot;
         self.trace.note(now, format_args!("broker {id} starts a controlled shutdown"));
         self.tick(id, 10, Tick::Beat);
-        self.after(STOP_US, Event::End(crate::faults::Undo::Stopped { node: id, boot }));
+        self.after(STOP_US, Event::End(super::faults::Undo::Stopped { node: id, boot }));
     }
 
     /// Syncs everything and ends the process.

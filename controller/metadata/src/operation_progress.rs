@@ -1,0 +1,62 @@
+//! Measures the progress of an operation against the image.
+
+use crate::image::Image;
+use crate::operation::{Holder, Operation, OperationKind, OperationState, Placement, StepState, Without};
+use crate::partition::PartitionImage;
+
+impl Placement {
+    /// Whether the partition has its target replicas. True for a deleted partition.
+    pub fn is_reached(&self, image: &Image) -> bool {
+        let topic = image.topic(&self.topic);
+        let partition = topic.as_ref().and_then(|topic| topic.partition(self.partition));
+        partition.is_none_or(|p| !p.is_reassigning() && p.replicas[..] == self.replicas[..])
+    }
+
+    /// Whether the partition is being reassigned to exactly these replicas.
+    pub fn is_under_way(&self, image: &Image) -> bool {
+        let topic = image.topic(&self.topic);
+        let partition = topic.as_ref().and_then(|topic| topic.partition(self.partition));
+        let stays = |p: &PartitionImage| p.replicas.iter().filter(|r| !p.removing.contains(r)).eq(&self.replicas);
+        partition.is_some_and(|p| p.is_reassigning() && stays(p))
+    }
+}
+
+impl OperationKind {
+    /// The brokers whose health this operation ignores, because moving replicas off a lost broker is what repairs the
+    /// cluster. Completed placements need no broker.
+    pub fn does_without(&self, image: &Image) -> Without {
+        match self {
+            OperationKind::Drain { holder: Holder { broker, dir: None }, .. } => Without::One(*broker),
+            OperationKind::Rebalance { left, .. } => {
+                let left = left.iter().filter(|placement| !placement.is_reached(image));
+                Without::AllBut(left.flat_map(|placement| placement.replicas.iter().copied()).collect())
+            }
+            OperationKind::Apply { .. } | OperationKind::Drain { .. } => Without::Nobody,
+        }
+    }
+}
+
+impl Operation {
+    /// Progress, from 0 to 100.
+    pub fn percent(&self, image: &Image) -> i8 {
+        let (done, all) = match &self.kind {
+            _ if self.state == OperationState::Done => (1, 1),
+            OperationKind::Apply { .. } => {
+                let changed = self.steps.iter().filter(|step| step.state == StepState::Changed).count();
+                (changed, self.steps.len())
+            }
+            OperationKind::Drain { holder, .. } => {
+                let left = image.topics_by_id().flat_map(|topic| &topic.partitions);
+                let left = left.filter(|partition| holder.holds(partition)).count();
+                let all = usize::try_from(self.replicas).unwrap_or(0);
+                (all.saturating_sub(left), all)
+            }
+            OperationKind::Rebalance { partitions, left, .. } => {
+                let left = left.iter().filter(|placement| !placement.is_reached(image)).count();
+                let all = usize::try_from(*partitions).unwrap_or(0);
+                (all.saturating_sub(left), all)
+            }
+        };
+        i8::try_from(100 * done / all.max(1)).unwrap_or(100)
+    }
+}

@@ -1,0 +1,120 @@
+//! The replica state of a partition, and changes to it.
+
+use smallvec::SmallVec;
+
+use crate::ids::{DirId, NO_NODE, NodeId};
+use crate::nodes::Nodes;
+
+/// The directories of a partition's replicas, parallel to its replicas.
+pub type Dirs = SmallVec<[DirId; 1]>;
+
+/// A partition's replicas and their roles.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct PartitionImage {
+    /// The first replica is the preferred leader.
+    pub replicas: Nodes,
+    /// Parallel to `replicas`.
+    pub dirs: Dirs,
+    pub isr: Nodes,
+    /// Eligible leader replicas: outside the ISR, but known to have all committed records (KIP-966).
+    pub elr: Nodes,
+    /// The election candidate if both ISR and ELR are empty.
+    pub last_known_elr: Nodes,
+    /// The replicas that a reassignment adds and removes.
+    pub adding: Nodes,
+    pub removing: Nodes,
+    /// −1 if the partition has no leader.
+    pub leader: NodeId,
+    pub leader_epoch: i32,
+    pub partition_epoch: i32,
+    pub recovering: bool,
+    /// Leader epochs since the last unclean election, saturating; see [`PartitionImage::unclean_epoch`].
+    pub clean_epochs: u16,
+}
+
+impl PartitionImage {
+    /// A new partition with all replicas in the ISR and the first as leader.
+    pub fn new(replicas: &[NodeId], dirs: &[DirId]) -> PartitionImage {
+        PartitionImage {
+            replicas: Nodes::from_slice(replicas),
+            dirs: dirs.iter().copied().collect(),
+            isr: Nodes::from_slice(replicas),
+            leader: replicas.first().copied().unwrap_or(NO_NODE),
+            ..PartitionImage::default()
+        }
+    }
+
+    pub fn has_leader(&self) -> bool {
+        self.leader != NO_NODE
+    }
+
+    pub fn is_reassigning(&self) -> bool {
+        !self.adding.is_empty() || !self.removing.is_empty()
+    }
+
+    /// The log directory of the replica on `node`.
+    pub fn dir_of(&self, node: NodeId) -> Option<DirId> {
+        let at = self.replicas.iter().position(|r| *r == node)?;
+        self.dirs.get(at).copied()
+    }
+
+    /// The latest leader epoch that may have begun with an unclean election. Every later leader has all records
+    /// committed since.
+    pub fn unclean_epoch(&self) -> i32 {
+        self.leader_epoch.wrapping_sub(self.clean_epochs.into())
+    }
+
+    /// Whether a replica other than `node` is known to have every committed record.
+    pub fn is_complete_without(&self, node: NodeId) -> bool {
+        self.isr.iter().chain(&self.elr).any(|replica| *replica != node)
+    }
+
+    /// Applies a change. [`PartitionDelta`] describes its effect on the epochs.
+    pub fn change(&mut self, delta: &PartitionDelta) {
+        let set = |field: &mut Nodes, value: &Option<Nodes>| {
+            if let Some(value) = value {
+                *field = value.clone();
+            }
+        };
+        set(&mut self.replicas, &delta.replicas);
+        set(&mut self.isr, &delta.isr);
+        set(&mut self.elr, &delta.elr);
+        set(&mut self.last_known_elr, &delta.last_known_elr);
+        set(&mut self.adding, &delta.adding);
+        set(&mut self.removing, &delta.removing);
+        if let Some(dirs) = &delta.dirs {
+            self.dirs = Dirs::from_slice(dirs);
+        }
+        if let Some(recovering) = delta.recovering {
+            self.recovering = recovering;
+        }
+        if let Some(leader) = delta.leader {
+            self.leader = leader;
+            self.leader_epoch = self.leader_epoch.wrapping_add(1);
+            self.clean_epochs = if self.recovering { 0 } else { self.clean_epochs.saturating_add(1) };
+        }
+        self.partition_epoch = self.partition_epoch.wrapping_add(1);
+    }
+}
+
+/// A change to one partition; `None` leaves a field unchanged. Every change bumps the partition epoch. One that sets a
+/// leader, even the current one, also bumps the leader epoch (`PartitionRegistration.merge`).
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct PartitionDelta {
+    pub replicas: Option<Nodes>,
+    pub dirs: Option<Box<[DirId]>>,
+    pub isr: Option<Nodes>,
+    pub elr: Option<Nodes>,
+    pub last_known_elr: Option<Nodes>,
+    pub adding: Option<Nodes>,
+    pub removing: Option<Nodes>,
+    pub leader: Option<NodeId>,
+    /// The leader was elected uncleanly and has not recovered yet.
+    pub recovering: Option<bool>,
+}
+
+impl PartitionDelta {
+    pub fn is_empty(&self) -> bool {
+        *self == PartitionDelta::default()
+    }
+}

@@ -1,0 +1,261 @@
+//! Draining brokers and log directories.
+
+use millrace_metadata::command::{DirAssignment, NewTopic};
+use millrace_metadata::operation::{Holder, OperationState, OperationWish, Pace, Placement};
+use millrace_metadata::record::BrokerRegistration;
+use millrace_metadata::{Command, DirId, ErrorCode, NodeId};
+
+use super::operations::catch_up;
+use super::{Cluster, code, registration};
+use crate::{Draft, balance_leaders};
+
+fn drain(broker: NodeId) -> OperationWish {
+    OperationWish::Drain { holder: Holder { broker, dir: None }, path: String::new(), bytes_per_second: 1_000 }
+}
+
+#[test]
+fn drain_moves_replicas_in_batches_and_blocks_new_ones() {
+    let mut cluster = Cluster::of(4);
+    cluster.create(NewTopic::new("t", 25, 2)).unwrap();
+    let on = |cluster: &Cluster, broker| {
+        let topics = cluster.image.topics().flat_map(|t| t.partitions.clone()).collect::<Vec<_>>();
+        topics.into_iter().filter(|p| p.replicas.contains(&broker)).count()
+    };
+    let held = on(&cluster, 2);
+    assert!(held > 10, "{held}");
+    let operation = cluster.operate(drain(2)).unwrap();
+    cluster.advance();
+    cluster.advance();
+    let moving = |cluster: &Cluster| {
+        let topic = cluster.image.topic("t").unwrap();
+        topic.partitions.iter().filter(|p| p.is_reassigning()).count()
+    };
+    assert_eq!(moving(&cluster), 10);
+    cluster.advance();
+    assert_eq!(moving(&cluster), 10, "the next batch waits");
+    for _ in 0..10 {
+        catch_up(&mut cluster);
+        cluster.advance();
+    }
+    assert_eq!((on(&cluster, 2), cluster.operation(operation).state), (0, OperationState::Done));
+    cluster.create(NewTopic::new("u", 9, 3)).unwrap();
+    assert_eq!(on(&cluster, 2), 0);
+    cluster.operate(OperationWish::Undrain(Holder { broker: 2, dir: None })).unwrap();
+    cluster.create(NewTopic::new("v", 9, 3)).unwrap();
+    assert!(on(&cluster, 2) > 0);
+}
+
+#[test]
+fn impossible_drain_is_rejected_or_fails() {
+    let mut cluster = Cluster::of(3);
+    cluster.assigned("t", &[1, 3]);
+    let operation = cluster.operate(drain(3)).unwrap();
+    cluster.assigned("a", &[1, 2, 3]);
+    assert!(cluster.operate(drain(1)).unwrap_err().message.contains("a-0 has 3 replica(s), and no other broker"));
+    cluster.advance();
+    cluster.advance();
+    let failed = cluster.operation(operation);
+    assert_eq!((failed.state, &*failed.reason), (OperationState::Failed, "a-0 finds no other broker with room for it"));
+    assert!(cluster.image.drained().is_empty());
+    assert_eq!(cluster.partition("t").replicas[..], [1, 3]);
+    assert_eq!(code(cluster.operate(drain(9))), Some(ErrorCode::BrokerIdNotRegistered));
+}
+
+#[test]
+fn drain_ignores_its_fenced_broker_but_waits_for_others() {
+    let mut cluster = Cluster::of(4);
+    cluster.assigned("t", &[1, 2]);
+    cluster.set("t", "min.insync.replicas", "2");
+    cluster.fence(2);
+    cluster.fence(4);
+    let operation = cluster.operate(drain(2)).unwrap();
+    cluster.advance();
+    assert_eq!(cluster.operation(operation).state, OperationState::Planned, "broker 4 may come back");
+    cluster.beat(4, |_| {});
+    cluster.advance();
+    cluster.advance();
+    assert!(cluster.partition("t").is_reassigning());
+    catch_up(&mut cluster);
+    cluster.advance();
+    assert_eq!(cluster.operation(operation).state, OperationState::Done);
+    assert!(!cluster.partition("t").replicas.contains(&2));
+}
+
+#[test]
+fn drain_moves_all_leaderships_once() {
+    let mut cluster = Cluster::of(4);
+    cluster.create(NewTopic::new("t", 24, 3)).unwrap();
+    let leaders = |cluster: &Cluster| -> Vec<NodeId> {
+        cluster.image.topic("t").unwrap().partitions.iter().map(|p| p.leader).collect()
+    };
+    let before = leaders(&cluster);
+    let operation = cluster.operate(drain(2)).unwrap();
+    cluster.advance();
+    let after = leaders(&cluster);
+    assert!(before.iter().zip(&after).all(|(before, after)| *after != 2 && (before == after || *before == 2)));
+    for _ in 0..20 {
+        cluster.advance();
+        catch_up(&mut cluster);
+        let mut draft = Draft::new(cluster.image.clone());
+        balance_leaders(&mut draft, &cluster.defaults);
+        cluster.agree(draft.into_records());
+        assert_eq!(leaders(&cluster), after);
+    }
+    assert_eq!(cluster.operation(operation).state, OperationState::Done);
+}
+
+#[test]
+fn replacement_broker_gets_a_fair_share_of_leaders() {
+    let mut cluster = Cluster::of(3);
+    cluster.create(NewTopic::new("t", 24, 3)).unwrap();
+    cluster.join(4, None);
+    let operation = cluster.operate(drain(2)).unwrap();
+    for _ in 0..10 {
+        cluster.advance();
+        catch_up(&mut cluster);
+    }
+    assert_eq!(cluster.operation(operation).state, OperationState::Done);
+    let topic = cluster.image.topic("t").unwrap();
+    let first = |broker| topic.partitions.iter().filter(|p| p.replicas.first() == Some(&broker)).count();
+    assert!([1, 3, 4].into_iter().all(|broker| (6..=10).contains(&first(broker))), "{}", first(4));
+}
+
+#[test]
+fn drained_broker_leads_again_only_after_a_cancellation() {
+    let mut cluster = Cluster::of(4);
+    cluster.assigned("t", &[2, 1, 3]);
+    let operation = cluster.operate(drain(2)).unwrap();
+    cluster.advance();
+    assert_eq!(cluster.partition("t").leader, 1);
+    cluster.fence(1);
+    assert_eq!(cluster.partition("t").leader, 3);
+    cluster.operate(OperationWish::Cancel(operation)).unwrap();
+    assert_eq!(cluster.partition("t").leader, 2);
+}
+
+#[test]
+fn drain_avoids_full_brokers() {
+    let mut cluster = Cluster::of(4);
+    let names = ["a", "b", "c", "d", "e", "f"];
+    names.iter().for_each(|name| cluster.assigned(name, &[1, 2]));
+    let full = |cluster: &mut Cluster, id: NodeId| {
+        let dirs = cluster.image.broker(id).unwrap().dirs.to_vec();
+        cluster.sessions.heard_full(id, &dirs);
+    };
+    full(&mut cluster, 3);
+    let operation = cluster.operate(drain(2)).unwrap();
+    cluster.advance();
+    cluster.advance();
+    assert!(names.iter().all(|name| cluster.partition(name).adding[..] == [4]));
+    // The target's disk fills up before the moves complete.
+    full(&mut cluster, 4);
+    cluster.advance();
+    let failed = cluster.operation(operation);
+    assert_eq!((failed.state, &*failed.reason), (OperationState::Failed, "a-0 finds no other broker with room for it"));
+    assert!(names.iter().all(|name| !cluster.partition(name).is_reassigning()));
+}
+
+#[test]
+fn repairing_rebalance_overtakes_a_drain() {
+    let mut cluster = Cluster::of(4);
+    cluster.assigned("t", &[2, 1, 3]);
+    let drained = cluster.operate(drain(2)).unwrap();
+    cluster.advance();
+    cluster.advance();
+    assert_eq!(cluster.partition("t").adding[..], [4]);
+    cluster.lose(3);
+    cluster.join(5, None);
+    cluster.advance();
+    let replicas = vec![1, 4, 5];
+    let plan = vec![Placement { topic: "t".to_owned(), partition: 0, replicas: replicas.clone() }];
+    let pace = Pace { at_once: 1, bytes_per_second: 0 };
+    let rebalance = cluster.operate(OperationWish::Rebalance { plan, pace }).unwrap();
+    for _ in 0..10 {
+        cluster.advance();
+        catch_up(&mut cluster);
+    }
+    assert_eq!(cluster.partition("t").replicas[..], replicas);
+    for operation in [rebalance, drained] {
+        assert_eq!(cluster.operation(operation).state, OperationState::Done);
+    }
+}
+
+#[test]
+fn drain_redirects_moves_from_a_lost_target() {
+    let mut cluster = Cluster::of(3);
+    cluster.assigned("t", &[1, 2]);
+    let operation = cluster.operate(drain(2)).unwrap();
+    cluster.advance();
+    cluster.advance();
+    assert_eq!(cluster.partition("t").adding[..], [3]);
+    cluster.lose(3);
+    cluster.join(4, None);
+    cluster.advance();
+    cluster.advance();
+    assert_eq!(cluster.partition("t").adding[..], [4]);
+    catch_up(&mut cluster);
+    cluster.advance();
+    assert_eq!(cluster.operation(operation).state, OperationState::Done);
+}
+
+#[test]
+fn rack_awareness_does_not_select_a_drained_broker() {
+    let mut cluster = Cluster::empty();
+    for (id, rack) in [(1, "a"), (2, "a"), (3, "b")] {
+        cluster.join(id, Some(rack));
+    }
+    let operation = cluster.operate(drain(3)).unwrap();
+    cluster.advance();
+    cluster.advance();
+    assert_eq!(cluster.operation(operation).state, OperationState::Done);
+    cluster.create(NewTopic::new("two", 4, 2)).unwrap();
+    cluster.create(NewTopic::new("three", 1, 3)).unwrap();
+    let two = cluster.image.topic("two").unwrap().clone();
+    assert!(two.partitions.iter().all(|p| !p.replicas.contains(&3)), "{two:?}");
+    assert_eq!(cluster.partition("three").replicas.last(), Some(&3), "no other broker is left");
+}
+
+#[test]
+fn directory_drain_is_left_to_the_broker_and_can_be_paused() {
+    let mut cluster = Cluster::of(1);
+    let (old, new) = (cluster.image.broker(1).unwrap().dirs[0], DirId([9; 16]));
+    cluster.assigned("t", &[1]);
+    let holder = Holder { broker: 1, dir: Some(old) };
+    let wish = || OperationWish::Drain { holder, path: "/a".to_owned(), bytes_per_second: 5 };
+    assert!(cluster.operate(wish()).unwrap_err().message.contains("no other directory for the replicas in /a"));
+    cluster.register(BrokerRegistration { dirs: vec![old, new], ..registration(1, 2) }, false).unwrap();
+    cluster.beat(1, |_| {});
+    let operation = cluster.operate(wish()).unwrap();
+    cluster.advance();
+    assert!(cluster.image.drained().contains(&holder));
+    assert_eq!(cluster.operation(operation).kind.to_string(), "drain /a of broker 1");
+    cluster.operate(OperationWish::Pause(operation)).unwrap();
+    cluster.advance();
+    assert!(cluster.image.drained().is_empty(), "the broker starts no further move");
+    cluster.operate(OperationWish::Resume(operation)).unwrap();
+    cluster.advance();
+    assert!(cluster.image.drained().contains(&holder));
+    assert_eq!((cluster.operation(operation).percent(&cluster.image), cluster.operation(operation).replicas), (0, 1));
+    let partitions = vec![(cluster.image.topic_id("t").unwrap(), 0)];
+    let dirs = vec![DirAssignment { dir: new, partitions }];
+    cluster.run(&Command::AssignReplicasToDirs { broker: 1, broker_epoch: cluster.epoch(1), dirs });
+    cluster.advance();
+    assert_eq!(cluster.operation(operation).state, OperationState::Done);
+    assert!(cluster.image.drained().contains(&holder), "it stays drained until it is undrained");
+    cluster.operate(OperationWish::Undrain(holder)).unwrap();
+    assert!(cluster.image.drained().is_empty());
+}
+
+#[test]
+fn unregistering_a_broker_removes_its_directory_throttle() {
+    let mut cluster = Cluster::of(2);
+    let (old, new) = (cluster.image.broker(2).unwrap().dirs[0], DirId([9; 16]));
+    cluster.register(BrokerRegistration { dirs: vec![old, new], ..registration(2, 2) }, false).unwrap();
+    cluster.beat(2, |_| {});
+    let holder = Holder { broker: 2, dir: Some(old) };
+    cluster.operate(OperationWish::Drain { holder, path: "/a".to_owned(), bytes_per_second: 5 }).unwrap();
+    cluster.advance();
+    assert_eq!(cluster.image.broker_config(2).unwrap().len(), 1);
+    cluster.lose(2);
+    assert!(cluster.image.broker_config(2).is_none_or(|values| values.is_empty()));
+}

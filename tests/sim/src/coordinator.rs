@@ -1,0 +1,165 @@
+//! Runs the real group coordinator on replicated partitions of `__consumer_offsets` and follows their leadership.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use futures::FutureExt;
+use futures::future::{BoxFuture, ready};
+use millrace_groups::{Bounds, GroupCoordinator, GroupSettings, LogError, Now, OffsetsLog, Parts, TOPIC};
+use millrace_log::batch::LENGTH_PREFIX;
+use millrace_log::{BatchView, Origin};
+use millrace_replica::{
+    Accepted, AppendCx, AppendError, CommitError, FetchSpec, Isolation, Partition, ReadError, Reader, ReplicaManager,
+};
+
+use crate::rpc::{CallId, Refusal};
+
+/// Disables real timeouts; the simulation applies its own.
+const FOREVER: Duration = Duration::from_secs(86_400);
+/// Small, so that loading takes several reads.
+const READ_BYTES: usize = 400;
+
+/// `__consumer_offsets` on a simulated broker.
+struct Offsets {
+    manager: Arc<ReplicaManager>,
+    now_ms: Arc<AtomicI64>,
+}
+
+/// The pending result of an offset commit or fetch.
+type Answer = BoxFuture<'static, Result<i64, Refusal>>;
+
+/// A coordinator with its clock.
+pub struct Groups {
+    pub coordinator: GroupCoordinator,
+    pub now_ms: Arc<AtomicI64>,
+    /// Pending calls, with their partition of the offsets topic.
+    pub waits: Vec<(CallId, i32, Answer)>,
+}
+
+impl Groups {
+    pub fn start(manager: Arc<ReplicaManager>) -> Groups {
+        let now_ms = Arc::new(AtomicI64::new(0));
+        let clock_ms = now_ms.clone();
+        let clock = move || {
+            let now = clock_ms.load(Ordering::Relaxed);
+            Now { wall_ms: now, steady_ms: now }
+        };
+        let coordinator = GroupCoordinator::start(Parts {
+            settings: Arc::new(GroupSettings::default()),
+            partitions: 1,
+            log: Arc::new(Offsets { manager, now_ms: now_ms.clone() }),
+            clock: Arc::new(clock),
+            uuids: Box::new(|| Box::new(|| [7; 16])),
+        });
+        Groups { coordinator, now_ms, waits: Vec::new() }
+    }
+
+    /// Loads and unloads partitions to match replica leadership, as the broker does after each image.
+    pub fn follow(&self, manager: &ReplicaManager, partitions: i32) {
+        self.coordinator.set_partitions(partitions);
+        let leads = |index: i32| {
+            let partition = manager.partition(TOPIC, index).ok()?;
+            partition.is_leader().then(|| partition.leader_epoch())
+        };
+        for (index, _) in self.coordinator.led() {
+            if leads(index).is_none() {
+                self.coordinator.resign(index);
+            }
+        }
+        for index in 0..partitions {
+            if let Some(epoch) = leads(index) {
+                self.coordinator.lead(index, epoch);
+            }
+        }
+    }
+}
+
+impl Offsets {
+    fn partition(&self, index: i32) -> Result<Arc<Partition>, LogError> {
+        self.manager.partition(TOPIC, index).map_err(|_| LogError::NotLeader)
+    }
+}
+
+impl OffsetsLog for Offsets {
+    fn append(&self, partition: i32, epoch: i32, batch: BytesMut) -> BoxFuture<'static, Result<i64, LogError>> {
+        let now_ms = self.now_ms.load(Ordering::Relaxed);
+        let (origin, api_version) = (Origin::Coordinator, i16::MAX);
+        let cx = AppendCx { acks: -1, origin, api_version, now_ms, after_gap: false };
+        let refused = |error| match error {
+            AppendError::NotLeader => LogError::NotLeader,
+            AppendError::NotEnoughReplicas { .. } => LogError::NotEnoughReplicas,
+            AppendError::Log(error) => LogError::Storage(error.to_string()),
+        };
+        let accepted = self.partition(partition).and_then(|p| p.append_at(Some(epoch), batch, cx).map_err(refused));
+        async move {
+            let Accepted { appended, ack } = accepted?;
+            ack.within(FOREVER).await.map(|()| appended.base_offset).map_err(uncommitted)
+        }
+        .boxed()
+    }
+
+    fn has_enough_in_sync(&self, partition: i32) -> bool {
+        self.partition(partition).is_ok_and(|partition| !partition.is_leader() || partition.has_enough_in_sync())
+    }
+
+    fn committed(&self, partition: i32, offset: i64) -> BoxFuture<'static, Result<(), LogError>> {
+        let committed = self.partition(partition).map(|p| p.committed(offset - 1, FOREVER));
+        async move { committed?.await.map_err(uncommitted) }.boxed()
+    }
+
+    fn read(&self, partition: i32, offset: i64) -> BoxFuture<'static, Result<Vec<Bytes>, LogError>> {
+        let spec = FetchSpec {
+            reader: Reader::Consumer,
+            offset,
+            max_bytes: READ_BYTES,
+            at_least_one: true,
+            isolation: Isolation::LogEnd,
+            current_leader_epoch: -1,
+            last_fetched_epoch: -1,
+        };
+        let read = self.partition(partition).and_then(|p| p.read_now(spec).map_err(|error| unread(&error)));
+        ready(read.map(|data| data.batches.into_iter().flat_map(split).collect())).boxed()
+    }
+
+    fn bounds(&self, partition: i32) -> Result<Bounds, LogError> {
+        let p = self.partition(partition)?;
+        if !p.is_leader() {
+            return Err(LogError::NotLeader);
+        }
+        let (start_offset, end_offset) = (p.log_start_offset(), p.log_end_offset());
+        Ok(Bounds { start_offset, end_offset, bytes: p.size_bytes() })
+    }
+
+    /// Simulated partitions never grow large enough to need this.
+    fn delete_before(&self, _partition: i32, _offset: i64) -> BoxFuture<'static, Result<(), LogError>> {
+        ready(Ok(())).boxed()
+    }
+}
+
+/// Splits concatenated batches.
+fn split(mut run: Bytes) -> Vec<Bytes> {
+    let mut batches = Vec::new();
+    while let Some(view) = BatchView::new(&run) {
+        let size = view.length_field() as usize + LENGTH_PREFIX;
+        batches.push(run.split_to(size.min(run.len())));
+    }
+    batches
+}
+
+fn uncommitted(error: CommitError) -> LogError {
+    match error {
+        CommitError::TimedOut => LogError::Unknown(error.to_string()),
+        CommitError::Storage => LogError::Storage(error.to_string()),
+        CommitError::NotLeader => LogError::NotLeader,
+    }
+}
+
+fn unread(error: &ReadError) -> LogError {
+    match error {
+        ReadError::Storage(error) => LogError::Storage(error.to_string()),
+        ReadError::OutOfRange { .. } | ReadError::OffsetNotAvailable => LogError::Unknown(error.to_string()),
+        _ => LogError::NotLeader,
+    }
+}

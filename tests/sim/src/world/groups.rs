@@ -1,0 +1,157 @@
+//! Serves offset commits and fetches, and checks that committed offsets never regress.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::FutureExt;
+use millrace_groups::TOPIC;
+use millrace_groups::types::{Commit, CommitPartition, CommitTopic, Fetch, FetchTopic};
+use millrace_metadata::{ErrorCode, NodeId, TopicId};
+
+use crate::invariants::Violation;
+use crate::mutation::Mutation;
+use crate::rpc::{Ask, CallId, Refusal, Response};
+use crate::world::World;
+
+/// Scheduler turns that the coordinator's tasks get after each event.
+const TURNS: usize = 12;
+
+/// The topic that every group commits offsets for.
+const WORK: &str = "work";
+
+/// The bounds that clients know for each group's committed offset.
+#[derive(Debug, Default)]
+pub struct Known {
+    /// The highest offset acknowledged or fetched.
+    floor: BTreeMap<String, i64>,
+    /// The highest offset sent in a commit.
+    sent: BTreeMap<String, i64>,
+    pub commits: u64,
+}
+
+impl Known {
+    pub fn send(&mut self, group: &str) -> i64 {
+        let sent = self.sent.entry(group.to_owned()).or_default();
+        *sent += 1;
+        *sent
+    }
+
+    /// The lowest offset that a fetch starting now may return.
+    pub fn floor(&self, group: &str) -> i64 {
+        self.floor.get(group).copied().unwrap_or(0)
+    }
+
+    pub fn acknowledged(&mut self, group: &str, offset: i64) {
+        self.commits += 1;
+        let floor = self.floor.entry(group.to_owned()).or_default();
+        *floor = (*floor).max(offset);
+    }
+
+    /// Checks the `offset` returned by a fetch that began with the lower bound `floor`.
+    pub fn shown(&mut self, group: &str, floor: i64, offset: i64) -> Result<(), Violation> {
+        let sent = self.sent.get(group).copied().unwrap_or(0);
+        if offset < floor || offset > sent {
+            let text = format!("{group}: fetched {offset}, but {floor} was committed and {sent} was sent");
+            return Err(Violation::new("committed group offsets never regress", text));
+        }
+        let known = self.floor.entry(group.to_owned()).or_default();
+        *known = (*known).max(offset);
+        Ok(())
+    }
+}
+
+impl World {
+    pub fn serve_groups(&mut self, id: NodeId, call: CallId, ask: Ask) {
+        let (image, blind) = (self.controller.image().clone(), self.mutation == Some(Mutation::TrustsItself));
+        let Some(groups) = self.node(id).process.as_mut().map(|p| &mut p.groups) else {
+            return;
+        };
+        let partition = groups.coordinator.partition_for(&ask.group);
+        let refusal = |_: ErrorCode| Refusal::Unknown;
+        let done = match ask.commit {
+            Some(offset) => {
+                let commit = groups.coordinator.commit(commit_of(ask.group, offset));
+                async move {
+                    let topics = commit.await.map_err(refusal)?;
+                    let codes = topics.iter().flat_map(|t| t.partitions.iter().map(|p| p.1));
+                    codes.into_iter().find(|code| *code != ErrorCode::None).map_or(Ok(offset), |c| Err(refusal(c)))
+                }
+                .boxed()
+            }
+            None => {
+                let topic = FetchTopic { name: WORK.to_owned(), id: TopicId::ZERO, partitions: vec![0] };
+                // A deposed coordinator that is unaware of it must verify its leadership.
+                let sure = blind || image.partition(TOPIC, partition).is_some_and(|p| p.leader == id);
+                let fetch = groups.coordinator.fetch(&Fetch { group_id: ask.group, topics: Some(vec![topic]) }, sure);
+                async move {
+                    let topics = fetch.await.map_err(refusal)?;
+                    let found = topics.iter().flat_map(|t| t.partitions.iter()).next();
+                    Ok(found.map_or(0, |p| p.offset.max(0)))
+                }
+                .boxed()
+            }
+        };
+        groups.waits.push((call, partition, done));
+        self.touch(id);
+    }
+
+    /// Runs the coordinator's tasks and responds to the calls that completed.
+    pub fn pump_groups(&mut self, id: NodeId) {
+        let (now_ms, until) = (self.now_ms(), Duration::from_micros(self.now));
+        let Some(process) = &mut self.nodes[id as usize - 1].process else {
+            return;
+        };
+        if process.groups.coordinator.led().is_empty() && process.groups.waits.is_empty() {
+            return;
+        }
+        process.groups.now_ms.store(now_ms, Ordering::Relaxed);
+        let begun = self.begun;
+        let led = process.groups.coordinator.led();
+        let manager = process.manager.clone();
+        let ends = || -> i64 {
+            led.iter().filter_map(|(p, _)| manager.partition(TOPIC, *p).ok()).map(|p| p.log_end_offset()).sum()
+        };
+        let before = ends();
+        let waits = &mut process.groups.waits;
+        let mut done = Vec::new();
+        self.runtime.block_on(async {
+            let behind = until.saturating_sub(begun.elapsed());
+            if !behind.is_zero() {
+                tokio::time::advance(behind).await;
+            }
+            for _ in 0..TURNS {
+                tokio::task::yield_now().await;
+            }
+            waits.retain_mut(|(call, partition, wait)| match wait.now_or_never() {
+                None => true,
+                Some(result) => {
+                    done.push((*call, *partition, result));
+                    false
+                }
+            });
+        });
+        for (call, partition, result) in done {
+            let topic = self.controller.image().topic_id(TOPIC);
+            let lost = topic.is_some_and(|topic| self.check.is_lenient(&(topic, partition)));
+            self.answer(call, Response::Group { lost, result });
+        }
+        if ends() != before {
+            self.schedule_sync(id);
+        }
+    }
+}
+
+fn commit_of(group_id: String, offset: i64) -> Commit {
+    let partition = CommitPartition { index: 0, offset, leader_epoch: -1, metadata: String::new() };
+    let topic = CommitTopic { name: WORK.to_owned(), id: TopicId::ZERO, partitions: vec![partition] };
+    Commit {
+        group_id,
+        generation: -1,
+        member_id: String::new(),
+        instance_id: None,
+        retention_ms: None,
+        missing_group: ErrorCode::IllegalGeneration,
+        topics: vec![topic],
+    }
+}
