@@ -114,7 +114,7 @@ pub const CLUSTER_NAME: &str = "kafka-cluster";
 /// Matches every literal resource name, or every host.
 pub const WILDCARD: &str = "*";
 /// Matches every principal.
-pub const EVERYBODY: &str = "User:*";
+pub const WILDCARD_PRINCIPAL: &str = "User:*";
 
 impl ResourceKind {
     /// The operations that apply to this resource type (`AclEntry.supportedOperations`).
@@ -137,7 +137,7 @@ pub struct Acl {
     pub kind: ResourceKind,
     pub pattern: Pattern,
     pub name: String,
-    /// `User:alice`, or [`EVERYBODY`].
+    /// `User:alice`, or [`WILDCARD_PRINCIPAL`].
     pub principal: String,
     /// An IP address, a CIDR range such as `10.0.0.0/8` (KIP-1276), or [`WILDCARD`].
     pub host: String,
@@ -194,6 +194,10 @@ impl AclFilter {
         }
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::WILDCARD_PRINCIPAL as EVERYBODY;
 
 #[cfg(test)]
 mod tests {

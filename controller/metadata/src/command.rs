@@ -59,7 +59,7 @@ pub struct DeletedTopic {
 
 /// One topic of a CreatePartitions request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MorePartitions {
+pub struct NewPartitions {
     pub name: String,
     /// The new total number of partitions.
     pub count: i32,
@@ -162,7 +162,7 @@ pub enum Command {
         topics: Vec<TopicRef>,
     },
     CreatePartitions {
-        topics: Vec<MorePartitions>,
+        topics: Vec<NewPartitions>,
         validate_only: bool,
     },
     AlterConfigs {
@@ -340,3 +340,7 @@ impl Command {
     /// A no-op. Its reply arrives once the local image includes everything committed before it.
     pub const BARRIER: Command = Command::CreateTopics { topics: Vec::new(), validate_only: true };
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::NewPartitions as MorePartitions;

@@ -32,14 +32,14 @@ impl DelegationToken {
 
     /// Whether the principal may renew or expire the token (`DelegationTokenControlManager.allowedToRenew`). Having
     /// requested it on behalf of another user is not enough.
-    pub fn is_kept_by(&self, principal: &str) -> bool {
+    pub fn is_renewable_by(&self, principal: &str) -> bool {
         self.owner == principal || self.renewers.iter().any(|renewer| renewer == principal)
     }
 
     /// Whether the principal is the token's owner, requester or one of its renewers
     /// (`TokenInformation.ownerOrRenewer`).
     pub fn concerns(&self, principal: &str) -> bool {
-        self.requester == principal || self.is_kept_by(principal)
+        self.requester == principal || self.is_renewable_by(principal)
     }
 }
 
@@ -48,12 +48,12 @@ impl DelegationToken {
 pub struct TokenCommand {
     /// The authenticated principal.
     pub requester: String,
-    pub wish: TokenWish,
+    pub wish: TokenAction,
 }
 
 /// See [`TokenCommand`]. Periods are in ms.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum TokenWish {
+pub enum TokenAction {
     /// A `max_lifetime_ms` of 0 or less selects the cluster's maximum.
     Create { owner: String, renewers: Vec<String>, max_lifetime_ms: i64 },
     /// A period of 0 or less selects the cluster's default.
@@ -61,3 +61,7 @@ pub enum TokenWish {
     /// A negative period removes the token.
     Expire { id: TokenId, period_ms: i64 },
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::TokenAction as TokenWish;

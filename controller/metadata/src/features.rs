@@ -29,7 +29,7 @@ pub const MILLRACE_VERSION: &str = "millrace.version";
 /// The [`MILLRACE_VERSION`] level that adds controller registration.
 pub const CONTROLLERS_REGISTERED: i16 = 1;
 /// The [`MILLRACE_VERSION`] level that adds ACLs.
-pub const ACCESS_RULES: i16 = 2;
+pub const ACL_SUPPORT: i16 = 2;
 /// The [`MILLRACE_VERSION`] level that adds SCRAM users and client quotas.
 pub const USERS_AND_QUOTAS: i16 = 3;
 /// The [`MILLRACE_VERSION`] level that adds delegation tokens.
@@ -46,7 +46,7 @@ pub const TABLE: &[Feature] = &[
 ];
 
 /// The features assumed for a controller whose version is too old to report them.
-pub const UNSAID: &[Feature] = &[
+pub const LEGACY_TABLE: &[Feature] = &[
     Feature { name: ELIGIBLE_LEADER_REPLICAS, min: 0, max: 1, default: 1 },
     Feature { name: METADATA_VERSION, min: 7, max: 30, default: 30 },
 ];
@@ -62,7 +62,7 @@ pub fn ranges(table: &[Feature]) -> Vec<FeatureRange> {
 
 /// A finalized level that this version does not know.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TooNew {
+pub struct UnknownLevel {
     pub name: String,
     pub level: i16,
     /// The highest level that this version knows, or 0 if it does not know the feature.
@@ -70,10 +70,13 @@ pub struct TooNew {
 }
 
 /// Returns the first level that exceeds `table`. A node with that table may misread the level's records.
-pub fn too_new<'a>(table: &[Feature], levels: impl IntoIterator<Item = (&'a String, &'a i16)>) -> Option<TooNew> {
+pub fn unknown_level<'a>(
+    table: &[Feature],
+    levels: impl IntoIterator<Item = (&'a String, &'a i16)>,
+) -> Option<UnknownLevel> {
     let known = |name: &str| find(table, name).map_or(0, |f| f.max);
-    let beyond = levels.into_iter().find(|(name, level)| **level > known(name));
-    beyond.map(|(name, level)| TooNew { name: name.clone(), level: *level, known: known(name) })
+    let unknown = levels.into_iter().find(|(name, level)| **level > known(name));
+    unknown.map(|(name, level)| UnknownLevel { name: name.clone(), level: *level, known: known(name) })
 }
 
 /// A finalized level that a node does not support, which prevents it from joining.
@@ -108,11 +111,11 @@ pub fn unsupported(levels: &BTreeMap<String, i16>, ranges: &[FeatureRange]) -> O
 
 /// The feature level that must be finalized before this record is written. Every new record type or field needs an arm
 /// here, because an older version would reject the type or drop the field.
-pub fn needed(record: &Record) -> Option<(&'static str, i16)> {
-    let some = |nodes: &Option<Nodes>| nodes.as_ref().is_some_and(|nodes| !nodes.is_empty());
+pub fn required_level(record: &Record) -> Option<(&'static str, i16)> {
+    let non_empty = |nodes: &Option<Nodes>| nodes.as_ref().is_some_and(|nodes| !nodes.is_empty());
     match record {
         Record::RegisterController(_) => Some((MILLRACE_VERSION, CONTROLLERS_REGISTERED)),
-        Record::Acl(_) | Record::RemoveAcl(_) => Some((MILLRACE_VERSION, ACCESS_RULES)),
+        Record::Acl(_) | Record::RemoveAcl(_) => Some((MILLRACE_VERSION, ACL_SUPPORT)),
         Record::ScramUser(_) | Record::RemoveScramUser { .. } | Record::ScramDecoy(_) => {
             Some((MILLRACE_VERSION, USERS_AND_QUOTAS))
         }
@@ -128,7 +131,7 @@ pub fn needed(record: &Record) -> Option<(&'static str, i16)> {
         | Record::RemoveOperation { .. }
         | Record::Drained { .. } => Some((MILLRACE_VERSION, CONFIGURATIONS)),
         Record::Partition { partition, .. } if !partition.elr.is_empty() => Some((ELIGIBLE_LEADER_REPLICAS, 1)),
-        Record::PartitionChange { delta, .. } if some(&delta.elr) || some(&delta.last_known_elr) => {
+        Record::PartitionChange { delta, .. } if non_empty(&delta.elr) || non_empty(&delta.last_known_elr) => {
             Some((ELIGIBLE_LEADER_REPLICAS, 1))
         }
         Record::ClusterId { .. }
@@ -148,7 +151,7 @@ pub fn needed(record: &Record) -> Option<(&'static str, i16)> {
 
 /// Returns the first feature level that a sequence of records requires and the cluster lacks. A level that one record
 /// sets applies to the records after it.
-pub fn too_early<'a>(
+pub fn missing_level<'a>(
     levels: &BTreeMap<String, i16>,
     records: impl IntoIterator<Item = &'a Record>,
 ) -> Option<(&'static str, i16)> {
@@ -158,7 +161,7 @@ pub fn too_early<'a>(
             changed.insert(name, *level);
         }
         let now = |name| changed.get(name).or_else(|| levels.get(name)).copied().unwrap_or(0);
-        needed(record).filter(|(name, level)| now(*name) < *level)
+        required_level(record).filter(|(name, level)| now(*name) < *level)
     })
 }
 
@@ -184,6 +187,13 @@ pub fn require_delegation_tokens(image: &Image) -> Result<(), ApiError> {
     require(image, DELEGATION_TOKENS, "Delegation tokens")
 }
 
+// Former names.
+#[doc(hidden)]
+pub use self::{
+    ACL_SUPPORT as ACCESS_RULES, LEGACY_TABLE as UNSAID, UnknownLevel as TooNew, missing_level as too_early,
+    required_level as needed, unknown_level as too_new,
+};
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -197,21 +207,21 @@ mod tests {
     #[test]
     fn levels_of_newer_versions_are_detected() {
         let own: BTreeMap<String, i16> = TABLE.iter().map(|f| (f.name.to_owned(), f.max)).collect();
-        assert_eq!(too_new(TABLE, &own), None);
-        let newer = too_new(TABLE, &levels(&[(METADATA_VERSION, 31)]));
-        assert_eq!(newer, Some(TooNew { name: METADATA_VERSION.to_owned(), level: 31, known: 30 }));
-        assert_eq!(too_new(TABLE, &levels(&[("new.feature", 1)])).map(|n| n.known), Some(0));
-        assert_eq!(too_new(UNSAID, &own).map(|n| n.name), Some(MILLRACE_VERSION.to_owned()));
+        assert_eq!(unknown_level(TABLE, &own), None);
+        let newer = unknown_level(TABLE, &levels(&[(METADATA_VERSION, 31)]));
+        assert_eq!(newer, Some(UnknownLevel { name: METADATA_VERSION.to_owned(), level: 31, known: 30 }));
+        assert_eq!(unknown_level(TABLE, &levels(&[("new.feature", 1)])).map(|n| n.known), Some(0));
+        assert_eq!(unknown_level(LEGACY_TABLE, &own).map(|n| n.name), Some(MILLRACE_VERSION.to_owned()));
     }
 
     #[test]
     fn unsupported_levels_are_detected() {
         let running = levels(&[(METADATA_VERSION, 30), (MILLRACE_VERSION, 1)]);
         assert_eq!(unsupported(&running, &ranges(TABLE)), None);
-        let found = unsupported(&running, &ranges(UNSAID)).unwrap();
+        let found = unsupported(&running, &ranges(LEGACY_TABLE)).unwrap();
         assert_eq!((&*found.name, found.level, found.min, found.max), (MILLRACE_VERSION, 1, 0, 0));
         assert!(found.to_string().contains("millrace.version at level 1"), "{found}");
-        assert_eq!(unsupported(&levels(&[(METADATA_VERSION, 30)]), &ranges(UNSAID)), None);
+        assert_eq!(unsupported(&levels(&[(METADATA_VERSION, 30)]), &ranges(LEGACY_TABLE)), None);
     }
 
     #[test]
@@ -220,10 +230,10 @@ mod tests {
         let new = Record::RegisterController(Box::new(me));
         let raise = |level| Record::FeatureLevel { name: MILLRACE_VERSION.to_owned(), level };
         let (before, after) = (levels(&[(METADATA_VERSION, 30)]), levels(&[(MILLRACE_VERSION, 1)]));
-        assert_eq!(too_early(&before, [&new]), Some((MILLRACE_VERSION, 1)));
-        assert_eq!(too_early(&after, [&new]), None);
-        assert_eq!(too_early(&before, [&raise(1), &new]), None);
-        assert_eq!(too_early(&before, [&new, &raise(1)]), Some((MILLRACE_VERSION, 1)));
-        assert_eq!(too_early(&after, [&raise(0), &new]), Some((MILLRACE_VERSION, 1)));
+        assert_eq!(missing_level(&before, [&new]), Some((MILLRACE_VERSION, 1)));
+        assert_eq!(missing_level(&after, [&new]), None);
+        assert_eq!(missing_level(&before, [&raise(1), &new]), None);
+        assert_eq!(missing_level(&before, [&new, &raise(1)]), Some((MILLRACE_VERSION, 1)));
+        assert_eq!(missing_level(&after, [&raise(0), &new]), Some((MILLRACE_VERSION, 1)));
     }
 }

@@ -13,7 +13,7 @@ use crate::delegation_token::DelegationTokens;
 use crate::ids::{DirId, IncarnationId, NodeId, TopicId};
 use crate::limits::DELETED_TOPICS_KEPT;
 use crate::named_config::{Configurations, RevisionId};
-use crate::operation::{Holder, Operations};
+use crate::operation::{Operations, ReplicaLocation};
 pub use crate::partition::PartitionImage;
 use crate::quota::{ClientQuota, Quotas};
 use crate::record::{
@@ -96,7 +96,7 @@ pub struct Image {
     tokens: Arc<DelegationTokens>,
     configurations: Arc<Configurations>,
     operations: Arc<Operations>,
-    drained: Arc<BTreeSet<Holder>>,
+    drained: Arc<BTreeSet<ReplicaLocation>>,
     deleted_topics: QueueSync<TopicId>,
 }
 
@@ -236,14 +236,14 @@ impl Image {
 
     /// The broker's target revision: the applied one, unless an operation is rolling out another.
     pub fn revision_for(&self, broker: NodeId) -> Option<&RevisionId> {
-        match self.operations().open().and_then(|operation| operation.gives(broker)) {
+        match self.operations().open().and_then(|operation| operation.revision_for(broker)) {
             Some(to) => to.as_ref(),
             None => self.configurations().applied().now.as_ref(),
         }
     }
 
     /// The brokers and log directories that receive no new replicas, sorted.
-    pub fn drained(&self) -> &BTreeSet<Holder> {
+    pub fn drained(&self) -> &BTreeSet<ReplicaLocation> {
         &self.drained
     }
 
@@ -274,7 +274,7 @@ impl Image {
                 if self.brokers.get(id).is_some_and(|b| b.epoch == *epoch) {
                     self.brokers.remove(id);
                     Arc::make_mut(&mut self.drained).retain(|holder| holder.broker != *id);
-                    Arc::make_mut(&mut self.configurations).forget_broker(*id);
+                    Arc::make_mut(&mut self.configurations).remove_report(*id);
                 }
             }
             Record::Topic { name, id } => self.add_topic(name, *id),
@@ -329,7 +329,7 @@ impl Image {
             Record::Revision(new) => Arc::make_mut(&mut self.configurations).add(new),
             Record::RemoveConfiguration { name } => Arc::make_mut(&mut self.configurations).remove(name),
             Record::AppliedRevision(applied) => Arc::make_mut(&mut self.configurations).apply(applied),
-            Record::RevisionReport(report) => Arc::make_mut(&mut self.configurations).take_report(report),
+            Record::RevisionReport(report) => Arc::make_mut(&mut self.configurations).set_report(report),
             Record::Operation(operation) => Arc::make_mut(&mut self.operations).set(operation),
             Record::RemoveOperation { id } => Arc::make_mut(&mut self.operations).remove(*id),
             Record::Drained { holder, drained: true } => drop(Arc::make_mut(&mut self.drained).insert(*holder)),

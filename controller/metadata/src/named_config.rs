@@ -23,7 +23,7 @@ impl fmt::Display for RevisionId {
 }
 
 /// Formats an optional id; `None` is `no configuration`.
-pub fn shown(id: Option<&RevisionId>) -> String {
+pub fn display_revision(id: Option<&RevisionId>) -> String {
     id.map_or_else(|| "no configuration".to_owned(), RevisionId::to_string)
 }
 
@@ -122,11 +122,11 @@ impl Configurations {
         self.applied = applied.clone();
     }
 
-    pub(crate) fn take_report(&mut self, report: &RevisionReport) {
+    pub(crate) fn set_report(&mut self, report: &RevisionReport) {
         self.reports.insert(report.broker, Arc::new(report.clone()));
     }
 
-    pub(crate) fn forget_broker(&mut self, broker: NodeId) {
+    pub(crate) fn remove_report(&mut self, broker: NodeId) {
         self.reports.remove(&broker);
     }
 
@@ -175,6 +175,10 @@ pub enum ConfigurationCommand {
     /// Sent by brokers.
     Report(RevisionReport),
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::display_revision as shown;
 
 #[cfg(test)]
 mod tests {

@@ -5,24 +5,24 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::ids::{DirId, NodeId};
-use crate::named_config::{RevisionId, shown};
+use crate::named_config::{RevisionId, display_revision};
 use crate::partition::PartitionImage;
 
 /// A broker, or one of its log directories.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Holder {
+pub struct ReplicaLocation {
     pub broker: NodeId,
     /// `None` for the whole broker.
     pub dir: Option<DirId>,
 }
 
-impl Holder {
+impl ReplicaLocation {
     /// Whether a replica of the partition is here, or may be: a broker chooses a directory before it reports it.
     pub fn holds(&self, partition: &PartitionImage) -> bool {
         match (partition.dir_of(self.broker), self.dir) {
             (None, _) => false,
             (Some(_), None) => true,
-            (Some(place), Some(dir)) => place == dir || place == DirId::UNASSIGNED,
+            (Some(assigned), Some(dir)) => assigned == dir || assigned == DirId::UNASSIGNED,
         }
     }
 }
@@ -37,7 +37,7 @@ pub struct Placement {
 
 /// Concurrency and bandwidth limits of a rebalance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Pace {
+pub struct RebalanceLimits {
     /// Partitions that move concurrently, at least 1.
     pub at_once: i32,
     /// The inbound and the outbound replication throttle of each broker; 0 for no limit (KIP-73).
@@ -50,10 +50,10 @@ pub enum OperationKind {
     Apply { to: Option<RevisionId> },
     /// Moves all replicas away in batches and blocks new ones. `path` is the directory's path on its broker. `held`
     /// lists the topics that are currently throttled.
-    Drain { holder: Holder, path: String, bytes_per_second: i64, held: Vec<String> },
+    Drain { holder: ReplicaLocation, path: String, bytes_per_second: i64, held: Vec<String> },
     /// Reassigns `partitions` partitions according to a plan. `left` holds the unfinished placements and is updated
     /// when the operation ends.
-    Rebalance { partitions: i32, left: Arc<[Placement]>, pace: Pace },
+    Rebalance { partitions: i32, left: Arc<[Placement]>, pace: RebalanceLimits },
 }
 
 impl OperationKind {
@@ -66,7 +66,7 @@ impl OperationKind {
     }
 
     /// Whether both operations have the same goal.
-    pub fn does_same(&self, other: &OperationKind) -> bool {
+    pub fn has_same_goal(&self, other: &OperationKind) -> bool {
         match (self, other) {
             (OperationKind::Drain { holder, .. }, OperationKind::Drain { holder: same, .. }) => holder == same,
             _ => self == other,
@@ -77,7 +77,7 @@ impl OperationKind {
     pub fn target(&self) -> Option<String> {
         match self {
             OperationKind::Apply { to } => to.as_ref().map(RevisionId::to_string),
-            OperationKind::Drain { holder: Holder { broker, dir: None }, .. } => Some(broker.to_string()),
+            OperationKind::Drain { holder: ReplicaLocation { broker, dir: None }, .. } => Some(broker.to_string()),
             OperationKind::Drain { holder, path, .. } => Some(format!("{}:{path}", holder.broker)),
             OperationKind::Rebalance { partitions, .. } => Some(partitions.to_string()),
         }
@@ -87,8 +87,10 @@ impl OperationKind {
 impl fmt::Display for OperationKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            OperationKind::Apply { to } => write!(f, "apply {}", shown(to.as_ref())),
-            OperationKind::Drain { holder: Holder { broker, dir: None }, .. } => write!(f, "drain broker {broker}"),
+            OperationKind::Apply { to } => write!(f, "apply {}", display_revision(to.as_ref())),
+            OperationKind::Drain { holder: ReplicaLocation { broker, dir: None }, .. } => {
+                write!(f, "drain broker {broker}")
+            }
             OperationKind::Drain { holder, path, .. } => write!(f, "drain {path} of broker {}", holder.broker),
             OperationKind::Rebalance { partitions, .. } => write!(f, "rebalance {partitions} partition(s)"),
         }
@@ -97,18 +99,18 @@ impl fmt::Display for OperationKind {
 
 /// Brokers that an operation does not wait for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Without {
+pub enum IgnoredBrokers {
     Nobody,
     One(NodeId),
     AllBut(BTreeSet<NodeId>),
 }
 
-impl Without {
+impl IgnoredBrokers {
     pub fn has(&self, broker: NodeId) -> bool {
         match self {
-            Without::Nobody => false,
-            Without::One(one) => *one == broker,
-            Without::AllBut(needed) => !needed.contains(&broker),
+            IgnoredBrokers::Nobody => false,
+            IgnoredBrokers::One(one) => *one == broker,
+            IgnoredBrokers::AllBut(needed) => !needed.contains(&broker),
         }
     }
 }
@@ -213,7 +215,7 @@ pub struct Operation {
 
 impl Operation {
     /// The revision that this operation currently assigns to the broker, if any.
-    pub fn gives(&self, broker: NodeId) -> Option<&Option<RevisionId>> {
+    pub fn revision_for(&self, broker: NodeId) -> Option<&Option<RevisionId>> {
         let OperationKind::Apply { to } = &self.kind else { return None };
         let step = self.steps.iter().find(|step| step.broker == broker)?;
         matches!(step.state, StepState::Changing | StepState::Changed).then_some(to)
@@ -266,30 +268,36 @@ impl Operations {
 pub struct OperationCommand {
     /// The requesting principal, such as `User:alice`.
     pub requester: String,
-    pub wish: OperationWish,
+    pub wish: OperationAction,
     /// Creates the operation paused; it starts when it is resumed.
     pub paused: bool,
 }
 
 /// See [`OperationCommand`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum OperationWish {
+pub enum OperationAction {
     Apply(RevisionId),
     /// Applies the previous revision.
     RollBack,
-    /// `path` is the directory's path on its broker. See [`Pace`] for `bytes_per_second`.
+    /// `path` is the directory's path on its broker. See [`RebalanceLimits`] for `bytes_per_second`.
     Drain {
-        holder: Holder,
+        holder: ReplicaLocation,
         path: String,
         bytes_per_second: i64,
     },
     /// Allows new replicas again.
-    Undrain(Holder),
+    Undrain(ReplicaLocation),
     Rebalance {
         plan: Vec<Placement>,
-        pace: Pace,
+        pace: RebalanceLimits,
     },
     Pause(i64),
     Resume(i64),
     Cancel(i64),
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{
+    IgnoredBrokers as Without, OperationAction as OperationWish, RebalanceLimits as Pace, ReplicaLocation as Holder,
+};

@@ -1,7 +1,9 @@
 //! Measures the progress of an operation against the image.
 
 use crate::image::Image;
-use crate::operation::{Holder, Operation, OperationKind, OperationState, Placement, StepState, Without};
+use crate::operation::{
+    IgnoredBrokers, Operation, OperationKind, OperationState, Placement, ReplicaLocation, StepState,
+};
 use crate::partition::PartitionImage;
 
 impl Placement {
@@ -13,25 +15,25 @@ impl Placement {
     }
 
     /// Whether the partition is being reassigned to exactly these replicas.
-    pub fn is_under_way(&self, image: &Image) -> bool {
+    pub fn is_in_progress(&self, image: &Image) -> bool {
         let topic = image.topic(&self.topic);
         let partition = topic.as_ref().and_then(|topic| topic.partition(self.partition));
-        let stays = |p: &PartitionImage| p.replicas.iter().filter(|r| !p.removing.contains(r)).eq(&self.replicas);
-        partition.is_some_and(|p| p.is_reassigning() && stays(p))
+        let has_target = |p: &PartitionImage| p.replicas.iter().filter(|r| !p.removing.contains(r)).eq(&self.replicas);
+        partition.is_some_and(|p| p.is_reassigning() && has_target(p))
     }
 }
 
 impl OperationKind {
     /// The brokers whose health this operation ignores, because moving replicas off a lost broker is what repairs the
     /// cluster. Completed placements need no broker.
-    pub fn does_without(&self, image: &Image) -> Without {
+    pub fn does_without(&self, image: &Image) -> IgnoredBrokers {
         match self {
-            OperationKind::Drain { holder: Holder { broker, dir: None }, .. } => Without::One(*broker),
+            OperationKind::Drain { holder: ReplicaLocation { broker, dir: None }, .. } => IgnoredBrokers::One(*broker),
             OperationKind::Rebalance { left, .. } => {
                 let left = left.iter().filter(|placement| !placement.is_reached(image));
-                Without::AllBut(left.flat_map(|placement| placement.replicas.iter().copied()).collect())
+                IgnoredBrokers::AllBut(left.flat_map(|placement| placement.replicas.iter().copied()).collect())
             }
-            OperationKind::Apply { .. } | OperationKind::Drain { .. } => Without::Nobody,
+            OperationKind::Apply { .. } | OperationKind::Drain { .. } => IgnoredBrokers::Nobody,
         }
     }
 }

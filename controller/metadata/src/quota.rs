@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 /// A user name, client id or IP address. `None` is the default entity, which covers those without their own quota.
-pub type Who = Option<String>;
+pub type EntityName = Option<String>;
 
 /// Kafka's entity type names.
 pub const USER: &str = "user";
@@ -15,10 +15,10 @@ pub const IP: &str = "ip";
 /// The entity that a quota applies to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum QuotaEntity {
-    User(Who),
-    Client(Who),
-    UserClient { user: Who, client: Who },
-    Ip(Who),
+    User(EntityName),
+    Client(EntityName),
+    UserClient { user: EntityName, client: EntityName },
+    Ip(EntityName),
 }
 
 impl QuotaEntity {
@@ -26,8 +26,8 @@ impl QuotaEntity {
     ///
     /// # Errors
     /// The reason why the parts are not a valid entity.
-    pub fn from_parts(parts: impl IntoIterator<Item = (String, Who)>) -> Result<QuotaEntity, String> {
-        let parts: BTreeMap<String, Who> = parts.into_iter().collect();
+    pub fn from_parts(parts: impl IntoIterator<Item = (String, EntityName)>) -> Result<QuotaEntity, String> {
+        let parts: BTreeMap<String, EntityName> = parts.into_iter().collect();
         for (kind, name) in &parts {
             if ![USER, CLIENT_ID, IP].contains(&&**kind) {
                 return Err(format!(
@@ -55,7 +55,7 @@ impl QuotaEntity {
     }
 
     /// The entity types and names.
-    pub fn parts(&self) -> Vec<(&'static str, &Who)> {
+    pub fn parts(&self) -> Vec<(&'static str, &EntityName)> {
         match self {
             QuotaEntity::User(user) => vec![(USER, user)],
             QuotaEntity::Client(client) => vec![(CLIENT_ID, client)],
@@ -105,8 +105,8 @@ impl QuotaKey {
     /// # Errors
     /// The entity type has no such quota.
     pub fn of(entity: &QuotaEntity, name: &str) -> Result<QuotaKey, String> {
-        let of_ip = matches!(entity, QuotaEntity::Ip(_));
-        let possible = || QuotaKey::ALL.into_iter().filter(|key| (*key == QuotaKey::ConnectionCreationRate) == of_ip);
+        let is_ip = matches!(entity, QuotaEntity::Ip(_));
+        let possible = || QuotaKey::ALL.into_iter().filter(|key| (*key == QuotaKey::ConnectionCreationRate) == is_ip);
         possible().find(|key| key.name() == name).ok_or_else(|| {
             let entity = entity.parts().iter().map(|(kind, _)| *kind).collect::<Vec<_>>().join(" and ");
             let names = possible().map(|key| key.name()).collect::<Vec<_>>().join(", ");
@@ -120,9 +120,9 @@ impl QuotaKey {
     /// The reason why the value is invalid.
     pub fn value(self, value: f64) -> Result<QuotaValue, String> {
         /// Tolerance of the whole-number check.
-        const FRACTION: f64 = 1e-6;
+        const TOLERANCE: f64 = 1e-6;
         let name = self.name();
-        let (whole, most) = match self {
+        let (whole, max) = match self {
             QuotaKey::ProducerByteRate | QuotaKey::ConsumerByteRate => (true, i64::MAX as f64),
             QuotaKey::ConnectionCreationRate => (true, f64::from(i32::MAX)),
             QuotaKey::RequestPercentage | QuotaKey::ControllerMutationRate => (false, f64::INFINITY),
@@ -131,10 +131,10 @@ impl QuotaKey {
         if value.is_nan() || value <= 0.0 {
             return Err(format!("{name}={value}: must be greater than 0; remove the quota to have no limit."));
         }
-        if value > most {
-            return Err(format!("{name}={value}: must be at most {most}."));
+        if value > max {
+            return Err(format!("{name}={value}: must be at most {max}."));
         }
-        if whole && (value - value.round()).abs() > FRACTION {
+        if whole && (value - value.round()).abs() > TOLERANCE {
             return Err(format!("{name}={value}: must be a whole number."));
         }
         Ok(QuotaValue(value))
@@ -201,6 +201,10 @@ pub struct QuotaChange {
     pub limits: Vec<(QuotaKey, Option<QuotaValue>)>,
 }
 
+// Former names.
+#[doc(hidden)]
+pub use self::EntityName as Who;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -240,9 +244,9 @@ mod tests {
     fn values_are_positive_and_counts_are_whole() {
         let user = QuotaEntity::User(None);
         for key in QuotaKey::ALL {
-            let of_ip = key == QuotaKey::ConnectionCreationRate;
-            assert_eq!(QuotaKey::of(&QuotaEntity::Ip(None), key.name()).is_ok(), of_ip);
-            assert_eq!(QuotaKey::of(&user, key.name()).is_ok(), !of_ip);
+            let is_ip = key == QuotaKey::ConnectionCreationRate;
+            assert_eq!(QuotaKey::of(&QuotaEntity::Ip(None), key.name()).is_ok(), is_ip);
+            assert_eq!(QuotaKey::of(&user, key.name()).is_ok(), !is_ip);
             assert_eq!(key.value(5.0).unwrap().get(), 5.0);
             for bad in [0.0, -1.0, f64::NAN, f64::NEG_INFINITY] {
                 assert!(key.value(bad).is_err());

@@ -8,7 +8,7 @@ use crate::delegation_token::DelegationToken;
 use crate::ids::{DirId, IncarnationId, NodeId, TokenId, TopicId};
 use crate::named_config::{Applied, NewRevision, RevisionReport};
 pub use crate::nodes::Nodes;
-use crate::operation::{Holder, Operation};
+use crate::operation::{Operation, ReplicaLocation};
 use crate::partition::PartitionImage;
 pub use crate::partition::{Dirs, PartitionDelta};
 use crate::quota::ClientQuota;
@@ -217,7 +217,7 @@ pub enum Record {
     },
     /// A drained broker or directory gets a new replica only if there is no alternative.
     Drained {
-        holder: Holder,
+        holder: ReplicaLocation,
         drained: bool,
     },
 }

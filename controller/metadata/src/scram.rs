@@ -70,7 +70,7 @@ pub struct ScramUser {
     pub credential: ScramCredential,
 }
 
-pub type CredentialsOfUser = BTreeMap<ScramMechanism, Arc<ScramCredential>>;
+pub type UserCredentials = BTreeMap<ScramMechanism, Arc<ScramCredential>>;
 
 /// A random seed for the challenges sent to unknown users. It makes them look like those for known users, on every
 /// broker and across restarts.
@@ -86,14 +86,14 @@ impl fmt::Debug for Decoy {
 /// All SCRAM users of a cluster. Clones share unchanged entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ScramUsers {
-    users: RedBlackTreeMapSync<String, Arc<CredentialsOfUser>>,
+    users: RedBlackTreeMapSync<String, Arc<UserCredentials>>,
     /// Created with the first user.
     pub decoy: Option<Decoy>,
 }
 
 impl ScramUsers {
     /// The user's credentials, sorted by mechanism.
-    pub fn of(&self, name: &str) -> Option<&Arc<CredentialsOfUser>> {
+    pub fn of(&self, name: &str) -> Option<&Arc<UserCredentials>> {
         self.users.get(name)
     }
 
@@ -102,7 +102,7 @@ impl ScramUsers {
     }
 
     /// Every user, sorted by name.
-    pub fn iter(&self) -> impl Iterator<Item = (&String, &Arc<CredentialsOfUser>)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&String, &Arc<UserCredentials>)> {
         self.users.iter()
     }
 
@@ -116,7 +116,7 @@ impl ScramUsers {
 
     /// Creates or replaces a credential.
     pub fn set(&mut self, user: &ScramUser) {
-        let mut all = self.users.get(&user.name).map_or_else(CredentialsOfUser::new, |all| (**all).clone());
+        let mut all = self.users.get(&user.name).map_or_else(UserCredentials::new, |all| (**all).clone());
         all.insert(user.mechanism, Arc::new(user.credential.clone()));
         self.users.insert_mut(user.name.clone(), Arc::new(all));
     }
@@ -132,6 +132,10 @@ impl ScramUsers {
         }
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::UserCredentials as CredentialsOfUser;
 
 #[cfg(test)]
 mod tests {

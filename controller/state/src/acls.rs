@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use millrace_metadata::acl::{Acl, AclFilter, CLUSTER_NAME, ResourceKind};
-use millrace_metadata::features::{ACCESS_RULES, MILLRACE_VERSION};
+use millrace_metadata::features::{ACL_SUPPORT, require};
 use millrace_metadata::limits::{ACLS_MAX, ACLS_PER_REQUEST_MAX};
 use millrace_metadata::{ApiError, ErrorCode, Record};
 
@@ -12,12 +12,12 @@ use crate::Draft;
 /// Adds each valid ACL. Adding an existing ACL is a no-op.
 pub(crate) fn create(draft: &mut Draft, acls: &[Acl]) -> Vec<Result<(), ApiError>> {
     if acls.len() > ACLS_PER_REQUEST_MAX {
-        return vec![Err(too_many()); acls.len()];
+        return vec![Err(too_many_acls()); acls.len()];
     }
     acls.iter().map(|acl| add(draft, acl)).collect()
 }
 
-fn too_many() -> ApiError {
+fn too_many_acls() -> ApiError {
     let why = format!("One request can create or delete at most {ACLS_PER_REQUEST_MAX} ACLs; split it.");
     ApiError::new(ErrorCode::PolicyViolation, why)
 }
@@ -36,11 +36,7 @@ fn add(draft: &mut Draft, acl: &Acl) -> Result<(), ApiError> {
     if draft.image().acls().contains(acl) {
         return Ok(());
     }
-    if draft.image().level(MILLRACE_VERSION) < ACCESS_RULES {
-        let why =
-            format!("Access rules need {MILLRACE_VERSION} at level {ACCESS_RULES}; raise it with kafka-features.sh.");
-        return Err(ApiError::new(ErrorCode::UnsupportedVersion, why));
-    }
+    require(draft.image(), ACL_SUPPORT, "ACLs")?;
     if draft.image().acls().len() >= ACLS_MAX {
         let why = format!("The cluster has reached the limit of {ACLS_MAX} ACLs; use prefixed patterns to need fewer.");
         return Err(ApiError::new(ErrorCode::PolicyViolation, why));
@@ -57,7 +53,7 @@ pub(crate) fn delete(draft: &mut Draft, filters: &[AclFilter]) -> Vec<Result<Vec
             draft.image().acls().iter().filter(|acl| filter.matches(acl)).map(Arc::clone).collect();
         removed += matching.len();
         if removed > ACLS_PER_REQUEST_MAX {
-            return Err(too_many());
+            return Err(too_many_acls());
         }
         matching.iter().for_each(|acl| draft.push(Record::RemoveAcl(Box::new((**acl).clone()))));
         Ok(matching.into_iter().map(Arc::unwrap_or_clone).collect())

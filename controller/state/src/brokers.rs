@@ -8,7 +8,7 @@ use millrace_metadata::limits::DIRS_PER_BROKER_MAX;
 use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::{ApiError, BrokerImage, DirId, ErrorCode, Image, NodeId, PartitionImage, Record};
 
-use crate::configs::settle_min_isr;
+use crate::configs::init_cluster_min_isr;
 use crate::draft::elr_enabled;
 use crate::election::sweep;
 use crate::features::supports;
@@ -55,12 +55,12 @@ pub(crate) fn register(
     let vanished: Vec<DirId> = existing.iter().flat_map(|b| &b.dirs).copied().collect();
     let vanished: Vec<DirId> = vanished.into_iter().filter(|d| !registration.dirs.contains(d)).collect();
     if same.is_none() {
-        leave(draft, id, unclean, cx.defaults);
+        remove_from_isrs(draft, id, unclean, cx.defaults);
         let known = |dir: &DirId| existing.as_ref().is_none_or(|b| b.dirs.contains(dir));
         let replaced = !registration.dirs.iter().all(known);
-        forget_lost(draft, id, Lost { vanished: !vanished.is_empty(), replaced }, cx.defaults);
+        drop_lost_replicas(draft, id, DirChanges { vanished: !vanished.is_empty(), replaced }, cx.defaults);
     } else {
-        leave_dirs(draft, id, &vanished, cx.defaults);
+        remove_dirs_from_isrs(draft, id, &vanished, cx.defaults);
     }
     Ok(Registered { epoch })
 }
@@ -92,7 +92,7 @@ fn check_dirs(image: &Image, registration: &BrokerRegistration) -> Result<(), Ap
 
 /// Removes a broker from all ISRs and leaderships. If `unclean`, it may have lost committed records and also leaves the
 /// ELRs.
-fn leave(draft: &mut Draft, id: NodeId, unclean: bool, defaults: &Defaults) {
+fn remove_from_isrs(draft: &mut Draft, id: NodeId, unclean: bool, defaults: &Defaults) {
     if unclean {
         sweep(draft, defaults, |p| p.isr.contains(&id) || p.elr.contains(&id), |c| c.unclean_shutdown(id));
     } else {
@@ -102,7 +102,7 @@ fn leave(draft: &mut Draft, id: NodeId, unclean: bool, defaults: &Defaults) {
 
 /// How a broker's log directories changed since its previous registration.
 #[derive(Debug, Clone, Copy)]
-struct Lost {
+struct DirChanges {
     /// An online directory is missing. Replicas with an unassigned directory may have been in it.
     vanished: bool,
     /// The broker has a new directory, where the replicas of the lost one restart. Their directory stays unassigned
@@ -112,16 +112,16 @@ struct Lost {
 
 /// Marks the replicas in missing directories as lost, even after a clean shutdown: a replica that restarts in another
 /// directory is empty.
-fn forget_lost(draft: &mut Draft, id: NodeId, how: Lost, defaults: &Defaults) {
+fn drop_lost_replicas(draft: &mut Draft, id: NodeId, changes: DirChanges, defaults: &Defaults) {
     let Some(broker) = draft.image().broker(id).cloned() else {
         return;
     };
     let lost = |p: &PartitionImage| match p.dir_of(id) {
-        Some(DirId::UNASSIGNED) => how.vanished,
+        Some(DirId::UNASSIGNED) => changes.vanished,
         Some(dir) => !broker.dirs.contains(&dir),
         None => false,
     };
-    sweep(draft, defaults, lost, |change| match how.replaced {
+    sweep(draft, defaults, lost, |change| match changes.replaced {
         true => change.lost(id).dir(id, DirId::UNASSIGNED),
         false => change.lost(id),
     });
@@ -133,7 +133,7 @@ fn change_broker(broker: &BrokerImage, fenced: Option<bool>, in_controlled_shutd
 
 fn fence(draft: &mut Draft, broker: &BrokerImage, defaults: &Defaults) {
     draft.push(change_broker(broker, Some(true), None));
-    leave(draft, broker.id, false, defaults);
+    remove_from_isrs(draft, broker.id, false, defaults);
 }
 
 fn unfence(draft: &mut Draft, broker: &BrokerImage, defaults: &Defaults) {
@@ -145,7 +145,7 @@ fn start_shutdown(draft: &mut Draft, broker: &BrokerImage, defaults: &Defaults) 
     if !broker.in_controlled_shutdown {
         draft.push(change_broker(broker, None, Some(true)));
     }
-    leave(draft, broker.id, false, defaults);
+    remove_from_isrs(draft, broker.id, false, defaults);
 }
 
 /// Fences a broker whose session expired.
@@ -166,8 +166,8 @@ fn fence_with_suspects(draft: &mut Draft, id: NodeId, cx: &Cx<'_>) -> bool {
         return false;
     }
     records.into_iter().for_each(|record| draft.push(record));
-    let concerned = |p: &PartitionImage| ids.iter().any(|id| p.isr.contains(id) || p.leader == *id);
-    sweep(draft, cx.defaults, concerned, |change| ids.iter().fold(change, |change, id| change.without(*id)));
+    let affected = |p: &PartitionImage| ids.iter().any(|id| p.isr.contains(id) || p.leader == *id);
+    sweep(draft, cx.defaults, affected, |change| ids.iter().fold(change, |change, id| change.without(*id)));
     true
 }
 
@@ -177,14 +177,14 @@ pub(crate) fn unregister(draft: &mut Draft, id: NodeId, defaults: &Defaults) -> 
         return Err(ApiError::new(ErrorCode::BrokerIdNotRegistered, text));
     };
     draft.push(change_broker(&broker, Some(true), None));
-    leave(draft, id, true, defaults);
-    operations::part_with(draft, id, defaults);
+    remove_from_isrs(draft, id, true, defaults);
+    operations::release_broker(draft, id, defaults);
     draft.push(Record::UnregisterBroker { id, epoch: broker.epoch });
     Ok(())
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum State {
+enum BrokerState {
     Fenced,
     Unfenced,
     ControlledShutdown,
@@ -192,59 +192,68 @@ enum State {
 }
 
 /// Handles a heartbeat (`BrokerHeartbeatManager.calculateNextBrokerState`).
-pub(crate) fn heartbeat(draft: &mut Draft, beat: &Heartbeat, cx: &mut Cx<'_>) -> Result<HeartbeatState, ApiError> {
-    let broker = draft.broker_at(beat.broker, beat.broker_epoch)?.clone();
-    settle_min_isr(draft, beat, cx.defaults);
-    let caught_up = beat.applied >= broker.registered_at;
+pub(crate) fn heartbeat(draft: &mut Draft, request: &Heartbeat, cx: &mut Cx<'_>) -> Result<HeartbeatState, ApiError> {
+    let broker = draft.broker_at(request.broker, request.broker_epoch)?.clone();
+    init_cluster_min_isr(draft, request, cx.defaults);
+    let caught_up = request.applied >= broker.registered_at;
     let current = match (broker.fenced, broker.in_controlled_shutdown) {
-        (true, _) => State::Fenced,
-        (false, true) => State::ControlledShutdown,
-        (false, false) => State::Unfenced,
+        (true, _) => BrokerState::Fenced,
+        (false, true) => BrokerState::ControlledShutdown,
+        (false, false) => BrokerState::Unfenced,
     };
-    let next = next_state(draft.image(), current, beat, (caught_up, cx));
+    let next = next_state(draft.image(), current, request, (caught_up, cx));
     if next != current {
         match next {
-            State::Fenced => fence(draft, &broker, cx.defaults),
-            State::ShutdownNow if !broker.fenced => fence(draft, &broker, cx.defaults),
-            State::ShutdownNow => {}
-            State::Unfenced => unfence(draft, &broker, cx.defaults),
-            State::ControlledShutdown => start_shutdown(draft, &broker, cx.defaults),
+            BrokerState::Fenced => fence(draft, &broker, cx.defaults),
+            BrokerState::ShutdownNow if !broker.fenced => fence(draft, &broker, cx.defaults),
+            BrokerState::ShutdownNow => {}
+            BrokerState::Unfenced => unfence(draft, &broker, cx.defaults),
+            BrokerState::ControlledShutdown => start_shutdown(draft, &broker, cx.defaults),
         }
     }
-    dirs_offline(draft, beat, cx.defaults);
-    dirs_full(draft, beat, cx.defaults);
-    let fenced = matches!(next, State::Fenced | State::ShutdownNow);
-    Ok(HeartbeatState { caught_up, fenced, should_shutdown: next == State::ShutdownNow })
+    dirs_offline(draft, request, cx.defaults);
+    dirs_full(draft, request, cx.defaults);
+    let fenced = matches!(next, BrokerState::Fenced | BrokerState::ShutdownNow);
+    Ok(HeartbeatState { caught_up, fenced, should_shutdown: next == BrokerState::ShutdownNow })
 }
 
-fn next_state(image: &Image, current: State, beat: &Heartbeat, (caught_up, cx): (bool, &Cx<'_>)) -> State {
-    let leads = || image.topics_by_id().any(|t| t.partitions.iter().any(|p| p.leader == beat.broker));
+fn next_state(
+    image: &Image,
+    current: BrokerState,
+    request: &Heartbeat,
+    (caught_up, cx): (bool, &Cx<'_>),
+) -> BrokerState {
+    let leads = || image.topics_by_id().any(|t| t.partitions.iter().any(|p| p.leader == request.broker));
     match current {
-        State::Fenced if beat.want_shutdown => State::ShutdownNow,
-        State::Fenced if !beat.want_fence && caught_up => State::Unfenced,
-        State::Fenced => State::Fenced,
-        State::Unfenced if beat.want_fence && beat.want_shutdown => State::ShutdownNow,
-        State::Unfenced if beat.want_fence => State::Fenced,
-        State::Unfenced if beat.want_shutdown && leads() => State::ControlledShutdown,
-        State::Unfenced if beat.want_shutdown => State::ShutdownNow,
-        State::Unfenced => State::Unfenced,
-        State::ControlledShutdown if leads() => State::ControlledShutdown,
-        State::ControlledShutdown | State::ShutdownNow => {
+        BrokerState::Fenced if request.want_shutdown => BrokerState::ShutdownNow,
+        BrokerState::Fenced if !request.want_fence && caught_up => BrokerState::Unfenced,
+        BrokerState::Fenced => BrokerState::Fenced,
+        BrokerState::Unfenced if request.want_fence && request.want_shutdown => BrokerState::ShutdownNow,
+        BrokerState::Unfenced if request.want_fence => BrokerState::Fenced,
+        BrokerState::Unfenced if request.want_shutdown && leads() => BrokerState::ControlledShutdown,
+        BrokerState::Unfenced if request.want_shutdown => BrokerState::ShutdownNow,
+        BrokerState::Unfenced => BrokerState::Unfenced,
+        BrokerState::ControlledShutdown if leads() => BrokerState::ControlledShutdown,
+        BrokerState::ControlledShutdown | BrokerState::ShutdownNow => {
             // The other brokers must have applied the leader changes, or they would still direct clients and fetches to
             // this one.
-            let others = image.brokers().filter(|b| b.is_active() && b.id != beat.broker).map(|b| b.id);
-            let left_at = image.broker(beat.broker).map_or(0, |b| b.shutdown_at);
-            if cx.sessions.lowest_applied(others) >= left_at { State::ShutdownNow } else { State::ControlledShutdown }
+            let others = image.brokers().filter(|b| b.is_active() && b.id != request.broker).map(|b| b.id);
+            let shutdown_at = image.broker(request.broker).map_or(0, |b| b.shutdown_at);
+            if cx.sessions.lowest_applied(others) >= shutdown_at {
+                BrokerState::ShutdownNow
+            } else {
+                BrokerState::ControlledShutdown
+            }
         }
     }
 }
 
 /// A failed directory takes only its own replicas offline.
-fn dirs_offline(draft: &mut Draft, beat: &Heartbeat, defaults: &Defaults) {
-    let Some(broker) = draft.image().broker(beat.broker).cloned() else {
+fn dirs_offline(draft: &mut Draft, request: &Heartbeat, defaults: &Defaults) {
+    let Some(broker) = draft.image().broker(request.broker).cloned() else {
         return;
     };
-    let lost: Vec<DirId> = broker.dirs.iter().copied().filter(|d| beat.offline_dirs.contains(d)).collect();
+    let lost: Vec<DirId> = broker.dirs.iter().copied().filter(|d| request.offline_dirs.contains(d)).collect();
     if lost.is_empty() {
         return;
     }
@@ -256,28 +265,28 @@ fn dirs_offline(draft: &mut Draft, beat: &Heartbeat, defaults: &Defaults) {
         in_controlled_shutdown: None,
         dirs: Some(online),
     });
-    leave_dirs(draft, broker.id, &lost, defaults);
+    remove_dirs_from_isrs(draft, broker.id, &lost, defaults);
 }
 
 /// Replicas on a full disk yield leadership and ISR membership to replicas with free space. No record stores which
 /// disks are full; every heartbeat reports it.
-fn dirs_full(draft: &mut Draft, beat: &Heartbeat, defaults: &Defaults) {
-    let Some(broker) = draft.image().broker(beat.broker).cloned() else {
+fn dirs_full(draft: &mut Draft, request: &Heartbeat, defaults: &Defaults) {
+    let Some(broker) = draft.image().broker(request.broker).cloned() else {
         return;
     };
-    draft.hear_full(&broker, &beat.full_dirs);
-    if !beat.full_dirs.is_empty() {
-        let there = |dir: Option<DirId>| dir.is_some_and(|d| beat.full_dirs.contains(&d));
-        let concerned =
-            |p: &PartitionImage| p.isr.len() > 1 && p.isr.contains(&broker.id) && there(p.dir_of(broker.id));
-        sweep(draft, defaults, concerned, |c| c.full(broker.id));
+    draft.set_full_dirs(&broker, &request.full_dirs);
+    if !request.full_dirs.is_empty() {
+        let in_dirs = |dir: Option<DirId>| dir.is_some_and(|d| request.full_dirs.contains(&d));
+        let affected =
+            |p: &PartitionImage| p.isr.len() > 1 && p.isr.contains(&broker.id) && in_dirs(p.dir_of(broker.id));
+        sweep(draft, defaults, affected, |c| c.full(broker.id));
     }
 }
 
 /// Removes the broker's replicas in these directories from their ISRs and leaderships.
-fn leave_dirs(draft: &mut Draft, id: NodeId, dirs: &[DirId], defaults: &Defaults) {
+fn remove_dirs_from_isrs(draft: &mut Draft, id: NodeId, dirs: &[DirId], defaults: &Defaults) {
     if !dirs.is_empty() {
-        let there = |dir: Option<DirId>| dir.is_some_and(|d| dirs.contains(&d));
-        sweep(draft, defaults, |p| there(p.dir_of(id)), |c| c.without(id));
+        let in_dirs = |dir: Option<DirId>| dir.is_some_and(|d| dirs.contains(&d));
+        sweep(draft, defaults, |p| in_dirs(p.dir_of(id)), |c| c.without(id));
     }
 }

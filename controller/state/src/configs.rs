@@ -22,16 +22,16 @@ pub(crate) fn alter(
     changes: &[ConfigChange],
     defaults: &Defaults,
 ) -> Vec<(ConfigResource, Result<(), ApiError>)> {
-    let mut times: BTreeMap<&ConfigResource, usize> = BTreeMap::new();
-    changes.iter().for_each(|c| *times.entry(&c.resource).or_default() += 1);
-    let mut answered = BTreeSet::new();
+    let mut occurrences: BTreeMap<&ConfigResource, usize> = BTreeMap::new();
+    changes.iter().for_each(|c| *occurrences.entry(&c.resource).or_default() += 1);
+    let mut seen = BTreeSet::new();
     let mut results = Vec::with_capacity(changes.len());
     let mut groups = None;
-    for change in changes.iter().filter(|c| answered.insert(&c.resource)) {
-        let result = if times[&change.resource] > 1 {
+    for change in changes.iter().filter(|c| seen.insert(&c.resource)) {
+        let result = if occurrences[&change.resource] > 1 {
             Err(ApiError::new(ErrorCode::InvalidRequest, "The request names this resource more than once."))
         } else {
-            one(draft, change, &mut groups, defaults)
+            alter_one(draft, change, &mut groups, defaults)
         };
         results.push((change.resource.clone(), result));
     }
@@ -39,7 +39,7 @@ pub(crate) fn alter(
 }
 
 /// `groups` caches the number of groups with overrides.
-fn one(
+fn alter_one(
     draft: &mut Draft,
     change: &ConfigChange,
     groups: &mut Option<usize>,
@@ -59,13 +59,13 @@ fn one(
             None => after.remove(&op.key),
         };
     }
-    keeps_min_isr(resource, &before, &after)?;
+    check_min_isr_scope(resource, &before, &after)?;
     validate(resource, &after, touched.iter(), defaults)?;
     exists(draft.image(), resource)?;
     if resource.kind == ResourceKind::Group && before.is_empty() && !after.is_empty() {
         // Group configs may precede their group, so nothing else bounds their number.
-        let of_groups = || draft.image().configs().filter(|(known, _)| known.kind == ResourceKind::Group).count();
-        let known = groups.get_or_insert_with(of_groups);
+        let count_groups = || draft.image().configs().filter(|(known, _)| known.kind == ResourceKind::Group).count();
+        let known = groups.get_or_insert_with(count_groups);
         if *known >= GROUP_CONFIGS_MAX {
             let why = format!("The limit of {GROUP_CONFIGS_MAX} groups with settings is reached.");
             return Err(ApiError::new(ErrorCode::PolicyViolation, why));
@@ -82,7 +82,7 @@ fn one(
     for key in before.keys().filter(|key| !after.contains_key(*key)) {
         draft.push(Record::config(resource.clone(), key, None));
     }
-    take_effect(draft, resource, (&before, &after), defaults);
+    update_partitions(draft, resource, (&before, &after), defaults);
     Ok(())
 }
 
@@ -93,22 +93,22 @@ fn one(
 /// the controller still considers complete and may elect. The first heartbeat therefore records it, before any topic
 /// can exist, and the nodes' static values no longer apply. Kafka's `maybeGenerateElrSafetyRecords` uses the
 /// controller's value alone.
-pub(crate) fn settle_min_isr(draft: &mut Draft, beat: &Heartbeat, defaults: &Defaults) {
+pub(crate) fn init_cluster_min_isr(draft: &mut Draft, beat: &Heartbeat, defaults: &Defaults) {
     let known = draft.image().cluster_config().is_some_and(|values| values.contains_key(MIN_ISR));
-    let Some(said) = beat.min_insync_replicas.filter(|_| !known) else {
+    let Some(reported) = beat.min_insync_replicas.filter(|_| !known) else {
         return;
     };
     // Earlier versions allowed per-broker values.
-    let own =
+    let per_broker =
         draft.image().configs().filter(|(r, values)| r.kind == ResourceKind::Broker && values.contains_key(MIN_ISR));
-    let own: Vec<ConfigResource> = own.map(|(resource, _)| resource.clone()).collect();
-    let value = said.max(defaults.topic.0.min_insync_replicas).to_string();
+    let per_broker: Vec<ConfigResource> = per_broker.map(|(resource, _)| resource.clone()).collect();
+    let value = reported.max(defaults.topic.0.min_insync_replicas).to_string();
     draft.push(Record::config(ConfigResource::new(ResourceKind::Broker, ""), MIN_ISR, Some(value)));
-    own.into_iter().for_each(|resource| draft.push(Record::config(resource, MIN_ISR, None)));
+    per_broker.into_iter().for_each(|resource| draft.push(Record::config(resource, MIN_ISR, None)));
 }
 
 /// Rejects changes that would let `min.insync.replicas` differ between brokers.
-fn keeps_min_isr(resource: &ConfigResource, before: &Values, after: &Values) -> Result<(), ApiError> {
+fn check_min_isr_scope(resource: &ConfigResource, before: &Values, after: &Values) -> Result<(), ApiError> {
     let (was, is) = (before.get(MIN_ISR), after.get(MIN_ISR));
     let why = match (resource.kind, resource.name.is_empty()) {
         (ResourceKind::Broker, true) if was.is_some() && is.is_none() => {
@@ -125,17 +125,22 @@ fn keeps_min_isr(resource: &ConfigResource, before: &Values, after: &Values) -> 
 /// Updates the affected partitions in the same decision. A lower min ISR lets the high watermark advance without the
 /// ELR members, so they lose eligibility (Kafka's `handleMinIsrConfigUpdate`). Newly allowed unclean elections run
 /// immediately.
-fn take_effect(draft: &mut Draft, resource: &ConfigResource, (before, after): (&Values, &Values), defaults: &Defaults) {
-    let concerned = |name: &str| match resource.kind {
+fn update_partitions(
+    draft: &mut Draft,
+    resource: &ConfigResource,
+    (before, after): (&Values, &Values),
+    defaults: &Defaults,
+) {
+    let affected = |name: &str| match resource.kind {
         ResourceKind::Topic => name == resource.name,
         ResourceKind::Broker => resource.name.is_empty(),
         ResourceKind::Group | ResourceKind::BrokerLogger | ResourceKind::ClientMetrics => false,
     };
     if before.get(MIN_ISR) != after.get(MIN_ISR) {
-        sweep_topics(draft, defaults, concerned, |p| !p.elr.is_empty());
+        sweep_topics(draft, defaults, affected, |p| !p.elr.is_empty());
     }
     if before.get(UNCLEAN) != after.get(UNCLEAN) {
-        sweep_topics(draft, defaults, concerned, |p| !p.has_leader());
+        sweep_topics(draft, defaults, affected, |p| !p.has_leader());
     }
 }
 
@@ -198,8 +203,8 @@ pub(crate) fn validate<'a>(
         }
     }
     if resource.kind == ResourceKind::Topic {
-        let together = config::check_together(&TopicConfig::resolve(values, &defaults.topic));
-        together.map_err(|why| ApiError::new(ErrorCode::InvalidConfig, why))?;
+        let consistent = config::check_consistency(&TopicConfig::resolve(values, &defaults.topic));
+        consistent.map_err(|why| ApiError::new(ErrorCode::InvalidConfig, why))?;
     }
     Ok(())
 }

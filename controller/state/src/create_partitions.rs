@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use millrace_metadata::command::{MorePartitions, TopicResult};
+use millrace_metadata::command::{NewPartitions, TopicResult};
 use millrace_metadata::limits::PARTITIONS_PER_REQUEST_MAX;
 use millrace_metadata::names::CONSUMER_OFFSETS;
 use millrace_metadata::{ApiError, ErrorCode, PartitionImage, Record, TopicImage};
@@ -11,18 +11,18 @@ use crate::create_topics::{place, validate_assignment};
 use crate::placement::{Loads, new_partition};
 use crate::{Cx, Draft};
 
-pub(crate) fn topics(draft: &mut Draft, wanted: &[MorePartitions], cx: &mut Cx<'_>) -> Vec<TopicResult<String>> {
-    let mut times: BTreeMap<&str, usize> = BTreeMap::new();
-    wanted.iter().for_each(|t| *times.entry(&t.name).or_default() += 1);
+pub(crate) fn topics(draft: &mut Draft, requested: &[NewPartitions], cx: &mut Cx<'_>) -> Vec<TopicResult<String>> {
+    let mut occurrences: BTreeMap<&str, usize> = BTreeMap::new();
+    requested.iter().for_each(|t| *occurrences.entry(&t.name).or_default() += 1);
     let mut loads = Loads::of(draft.image());
-    let mut answered = std::collections::BTreeSet::new();
-    let mut room = PARTITIONS_PER_REQUEST_MAX;
-    let mut results = Vec::with_capacity(wanted.len());
-    for topic in wanted.iter().filter(|t| answered.insert(t.name.as_str())) {
-        let result = if times[topic.name.as_str()] > 1 {
+    let mut seen_names = std::collections::BTreeSet::new();
+    let mut remaining = PARTITIONS_PER_REQUEST_MAX;
+    let mut results = Vec::with_capacity(requested.len());
+    for topic in requested.iter().filter(|t| seen_names.insert(t.name.as_str())) {
+        let result = if occurrences[topic.name.as_str()] > 1 {
             Err(ApiError::new(ErrorCode::InvalidRequest, "The request names this topic more than once."))
         } else {
-            one(draft, topic, (&mut loads, &mut room), cx)
+            expand_topic(draft, topic, (&mut loads, &mut remaining), cx)
         };
         results.push(result.map(|()| topic.name.clone()).map_err(|e| (topic.name.clone(), e)));
     }
@@ -30,47 +30,47 @@ pub(crate) fn topics(draft: &mut Draft, wanted: &[MorePartitions], cx: &mut Cx<'
 }
 
 /// `remaining` is the number of partitions that the request may still create.
-fn one(
+fn expand_topic(
     draft: &mut Draft,
-    wanted: &MorePartitions,
-    (loads, room): (&mut Loads, &mut usize),
+    requested: &NewPartitions,
+    (loads, remaining): (&mut Loads, &mut usize),
     cx: &mut Cx<'_>,
 ) -> Result<(), ApiError> {
-    let topic = draft.image().topic(&wanted.name).ok_or(ErrorCode::UnknownTopicOrPartition)?.clone();
-    let have = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
+    let topic = draft.image().topic(&requested.name).ok_or(ErrorCode::UnknownTopicOrPartition)?.clone();
+    let current = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
     let invalid = |text: String| Err(ApiError::new(ErrorCode::InvalidPartitions, text));
-    if wanted.count == have {
-        return invalid(format!("Topic already has {have} partition(s)."));
+    if requested.count == current {
+        return invalid(format!("Topic already has {current} partition(s)."));
     }
-    if wanted.count < have {
-        return invalid(format!("Topic has {have} partition(s); {} would not be an increase.", wanted.count));
+    if requested.count < current {
+        return invalid(format!("Topic has {current} partition(s); {} would not be an increase.", requested.count));
     }
-    if wanted.name == CONSUMER_OFFSETS {
+    if requested.name == CONSUMER_OFFSETS {
         let why =
             "A group's partition depends on the partition count, so more partitions would hide committed offsets.";
-        return invalid(format!("{CONSUMER_OFFSETS} keeps its {have} partition(s). {why}"));
+        return invalid(format!("{CONSUMER_OFFSETS} keeps its {current} partition(s). {why}"));
     }
-    let more = wanted.count - have;
-    if let Some(assignments) = &wanted.assignments
-        && i32::try_from(assignments.len()) != Ok(more)
+    let added = requested.count - current;
+    if let Some(assignments) = &requested.assignments
+        && i32::try_from(assignments.len()) != Ok(added)
     {
-        let text = format!("{more} partition(s) to add, but {} assignment(s).", assignments.len());
+        let text = format!("{added} partition(s) to add, but {} assignment(s).", assignments.len());
         return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, text));
     }
-    let Some(left) = room.checked_sub(more as usize) else {
+    let Some(left) = remaining.checked_sub(added as usize) else {
         let text = format!("The request creates more than {PARTITIONS_PER_REQUEST_MAX} partitions.");
         return Err(ApiError::new(ErrorCode::PolicyViolation, text));
     };
     let factor = topic.partitions.first().map_or(1, |p| p.replicas.len());
-    let parts = match &wanted.assignments {
+    let parts = match &requested.assignments {
         Some(assignments) => manual(draft, assignments, factor)?,
         None => {
             let factor = i16::try_from(factor).unwrap_or(i16::MAX);
-            place((draft.image(), &topic.partitions), loads, (more, factor), cx.rng)?
+            place((draft.image(), &topic.partitions), loads, (added, factor), cx.rng)?
         }
     };
     append(draft, &topic, parts);
-    *room = left;
+    *remaining = left;
     Ok(())
 }
 

@@ -14,22 +14,22 @@ use crate::placement::{Loads, new_partition};
 use crate::{Cx, Defaults, Draft, configs};
 
 /// Creates each valid topic. A topic that is listed twice gets one result, an error.
-pub(crate) fn topics(draft: &mut Draft, wanted: &[NewTopic], cx: &mut Cx<'_>) -> Vec<TopicResult<CreatedTopic>> {
-    let defaults = in_force(draft.image(), cx.defaults);
+pub(crate) fn topics(draft: &mut Draft, requested: &[NewTopic], cx: &mut Cx<'_>) -> Vec<TopicResult<CreatedTopic>> {
+    let defaults = effective_defaults(draft.image(), cx.defaults);
     let cx = &mut Cx { defaults: &defaults, rng: &mut *cx.rng, ..*cx };
-    let mut times: BTreeMap<&str, usize> = BTreeMap::new();
-    wanted.iter().for_each(|t| *times.entry(&t.name).or_default() += 1);
-    let too_many = partitions(wanted, cx.defaults.num_partitions) > PARTITIONS_PER_REQUEST_MAX;
-    let mut taken = if wanted.iter().any(|t| names::has_collision_chars(&t.name)) {
+    let mut occurrences: BTreeMap<&str, usize> = BTreeMap::new();
+    requested.iter().for_each(|t| *occurrences.entry(&t.name).or_default() += 1);
+    let too_many = partitions(requested, cx.defaults.num_partitions) > PARTITIONS_PER_REQUEST_MAX;
+    let mut taken = if requested.iter().any(|t| names::has_collision_chars(&t.name)) {
         collision_keys(draft.image())
     } else {
         BTreeMap::new()
     };
     let mut loads = Loads::of(draft.image());
-    let mut answered = BTreeSet::new();
-    let mut results = Vec::with_capacity(wanted.len());
-    for topic in wanted.iter().filter(|t| answered.insert(t.name.as_str())) {
-        let result = if times[topic.name.as_str()] > 1 {
+    let mut seen_names = BTreeSet::new();
+    let mut results = Vec::with_capacity(requested.len());
+    for topic in requested.iter().filter(|t| seen_names.insert(t.name.as_str())) {
+        let result = if occurrences[topic.name.as_str()] > 1 {
             Err(ApiError::new(ErrorCode::InvalidRequest, "The request names this topic more than once."))
         } else if too_many {
             Err(ApiError::new(
@@ -37,7 +37,7 @@ pub(crate) fn topics(draft: &mut Draft, wanted: &[NewTopic], cx: &mut Cx<'_>) ->
                 format!("The request creates more than {PARTITIONS_PER_REQUEST_MAX} partitions."),
             ))
         } else {
-            one(draft, topic, (&mut taken, &mut loads), cx)
+            create_one(draft, topic, (&mut taken, &mut loads), cx)
         };
         results.push(result.map_err(|e| (topic.name.clone(), e)));
     }
@@ -46,7 +46,7 @@ pub(crate) fn topics(draft: &mut Draft, wanted: &[NewTopic], cx: &mut Cx<'_>) ->
 
 /// The controller's defaults, overridden by the applied configuration. A dedicated controller does not restart when a
 /// configuration is applied.
-fn in_force(image: &Image, own: &Defaults) -> Defaults {
+fn effective_defaults(image: &Image, own: &Defaults) -> Defaults {
     let all = image.configurations();
     let revision = all.applied().now.as_ref().and_then(|id| all.revision(id));
     let values = revision.map(|r| parts(&r.properties).at_start).unwrap_or_default();
@@ -59,13 +59,13 @@ fn in_force(image: &Image, own: &Defaults) -> Defaults {
     }
 }
 
-fn partitions(wanted: &[NewTopic], default: i32) -> usize {
+fn partitions(requested: &[NewTopic], default: i32) -> usize {
     let count = |t: &NewTopic| match (t.assignments.len(), t.partitions) {
         (0, -1) => usize::try_from(default).unwrap_or(0),
         (0, n) => usize::try_from(n).unwrap_or(0),
         (n, _) => n,
     };
-    wanted.iter().map(count).fold(0, usize::saturating_add)
+    requested.iter().map(count).fold(0, usize::saturating_add)
 }
 
 /// The existing topics that a new name could collide with, by collision key.
@@ -74,7 +74,7 @@ fn collision_keys(image: &Image) -> BTreeMap<String, String> {
     colliding.map(|t| (names::collision_key(&t.name), t.name.to_string())).collect()
 }
 
-fn one(
+fn create_one(
     draft: &mut Draft,
     topic: &NewTopic,
     (taken, loads): (&mut BTreeMap<String, String>, &mut Loads),

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use millrace_metadata::delegation_token::{DelegationToken, TokenCommand, TokenWish};
+use millrace_metadata::delegation_token::{DelegationToken, TokenAction, TokenCommand};
 use millrace_metadata::features::require_delegation_tokens;
 use millrace_metadata::limits::{
     DELEGATION_TOKEN_TEXT_MAX, DELEGATION_TOKENS_MAX, DELEGATION_TOKENS_PER_REQUESTER_MAX, RECORDS_PER_DECISION_MAX,
@@ -14,24 +14,24 @@ use crate::{Cx, Draft};
 
 pub(crate) fn decide(draft: &mut Draft, command: &TokenCommand, cx: &mut Cx<'_>) -> Result<DelegationToken, ApiError> {
     require_delegation_tokens(draft.image())?;
-    let TokenCommand { requester, wish } = command;
+    let TokenCommand { requester, wish: action } = command;
     let now_ms = cx.wall_ms;
-    match wish {
-        TokenWish::Create { owner, renewers, max_lifetime_ms } => {
-            let parties = (requester.clone(), owner.clone(), renewers.clone());
-            create(draft, parties, *max_lifetime_ms, cx)
+    match action {
+        TokenAction::Create { owner, renewers, max_lifetime_ms } => {
+            let principals = (requester.clone(), owner.clone(), renewers.clone());
+            create(draft, principals, *max_lifetime_ms, cx)
         }
-        TokenWish::Renew { id, period_ms } => {
+        TokenAction::Renew { id, period_ms } => {
             let token = find(draft, *id)?;
             if token.is_expired(now_ms) {
                 return Err(ErrorCode::DelegationTokenExpired.into());
             }
-            kept_by(&token, requester)?;
-            Ok(extend(draft, &token, now_ms, at_most(cx.defaults.token_renewal_ms, *period_ms)))
+            check_renewer(&token, requester)?;
+            Ok(extend(draft, &token, now_ms, capped(cx.defaults.token_renewal_ms, *period_ms)))
         }
-        TokenWish::Expire { id, period_ms } => {
+        TokenAction::Expire { id, period_ms } => {
             let token = find(draft, *id)?;
-            kept_by(&token, requester)?;
+            check_renewer(&token, requester)?;
             if *period_ms < 0 {
                 draft.push(Record::RemoveDelegationToken { id: *id });
                 return Ok(DelegationToken { expires_ms: now_ms, ..Arc::unwrap_or_clone(token) });
@@ -45,8 +45,8 @@ pub(crate) fn decide(draft: &mut Draft, command: &TokenCommand, cx: &mut Cx<'_>)
 }
 
 /// Caps the requested period. A request of 0 or less selects the maximum.
-fn at_most(allowed_ms: i64, wished_ms: i64) -> i64 {
-    if wished_ms > 0 { allowed_ms.min(wished_ms) } else { allowed_ms }
+fn capped(allowed_ms: i64, requested_ms: i64) -> i64 {
+    if requested_ms > 0 { allowed_ms.min(requested_ms) } else { allowed_ms }
 }
 
 fn create(
@@ -61,9 +61,9 @@ fn create(
             format!("The principals of a delegation token are limited to {DELEGATION_TOKEN_TEXT_MAX} bytes in total.");
         return Err(ApiError::new(ErrorCode::PolicyViolation, why));
     }
-    check_number(draft, &requester)?;
+    check_limits(draft, &requester)?;
     let (issued_ms, defaults) = (cx.wall_ms, cx.defaults);
-    let max_ms = issued_ms.saturating_add(at_most(defaults.token_lifetime_ms, max_lifetime_ms));
+    let max_ms = issued_ms.saturating_add(capped(defaults.token_lifetime_ms, max_lifetime_ms));
     let expires_ms = max_ms.min(issued_ms.saturating_add(defaults.token_renewal_ms));
     let mut random = [0; 16];
     cx.rng.fill_bytes(&mut random);
@@ -73,15 +73,17 @@ fn create(
     Ok(token)
 }
 
-fn check_number(draft: &Draft, requester: &str) -> Result<(), ApiError> {
+fn check_limits(draft: &Draft, requester: &str) -> Result<(), ApiError> {
     let tokens = draft.image().delegation_tokens();
-    let full = |why: String| Err(ApiError::new(ErrorCode::PolicyViolation, why));
+    let limit_reached = |why: String| Err(ApiError::new(ErrorCode::PolicyViolation, why));
     if tokens.len() >= DELEGATION_TOKENS_MAX {
-        return full(format!("The cluster has reached the limit of {DELEGATION_TOKENS_MAX} delegation tokens."));
+        return limit_reached(format!(
+            "The cluster has reached the limit of {DELEGATION_TOKENS_MAX} delegation tokens."
+        ));
     }
     let own = tokens.values().filter(|token| token.requester == requester).count();
     if own >= DELEGATION_TOKENS_PER_REQUESTER_MAX {
-        return full(format!(
+        return limit_reached(format!(
             "{requester} has reached the limit of {DELEGATION_TOKENS_PER_REQUESTER_MAX} delegation tokens; expire some."
         ));
     }
@@ -92,8 +94,8 @@ fn find(draft: &Draft, id: TokenId) -> Result<Arc<DelegationToken>, ApiError> {
     draft.image().delegation_tokens().get(&id).cloned().ok_or_else(|| ErrorCode::DelegationTokenNotFound.into())
 }
 
-fn kept_by(token: &DelegationToken, requester: &str) -> Result<(), ApiError> {
-    match token.is_kept_by(requester) {
+fn check_renewer(token: &DelegationToken, requester: &str) -> Result<(), ApiError> {
+    match token.is_renewable_by(requester) {
         true => Ok(()),
         false => Err(ErrorCode::DelegationTokenOwnerMismatch.into()),
     }

@@ -30,7 +30,7 @@ impl Draft {
     }
 
     /// Replaces the broker's set of full directories.
-    pub(crate) fn hear_full(&mut self, broker: &BrokerImage, full: &[DirId]) {
+    pub(crate) fn set_full_dirs(&mut self, broker: &BrokerImage, full: &[DirId]) {
         self.full.retain(|dir| !broker.dirs.contains(dir));
         self.full.extend(full.iter().filter(|dir| broker.dirs.contains(dir)));
     }
@@ -61,8 +61,8 @@ impl Draft {
     }
 
     /// Runs a decision, and discards its records if `validate_only` is set.
-    pub(crate) fn maybe<T>(&mut self, trial: bool, decide: impl FnOnce(&mut Draft) -> T) -> T {
-        if !trial {
+    pub(crate) fn decide_or_validate<T>(&mut self, validate_only: bool, decide: impl FnOnce(&mut Draft) -> T) -> T {
+        if !validate_only {
             return decide(self);
         }
         decide(&mut Draft { full: self.full.clone(), ..Draft::new(self.image.clone()) })

@@ -7,7 +7,7 @@ use millrace_metadata::limits::ELECTIONS_PER_SWEEP_MAX;
 use millrace_metadata::{ApiError, ErrorCode, Image, PartitionImage, Record, TopicImage};
 
 use crate::draft::unclean_allowed;
-use crate::partition_change::{Change, Election};
+use crate::partition_change::{ChangeBuilder, Election};
 use crate::{Defaults, Draft};
 
 /// Elects leaders for the listed partitions, or for all that need an election (`electLeaders`).
@@ -18,7 +18,7 @@ pub(crate) fn leaders(
     defaults: &Defaults,
 ) -> BTreeMap<PartitionKey, Result<(), ApiError>> {
     let all = partitions.is_none();
-    let wanted: Vec<PartitionKey> = match partitions {
+    let requested: Vec<PartitionKey> = match partitions {
         Some(list) => list.iter().flat_map(|(t, ps)| ps.iter().map(move |p| (t.clone(), *p))).collect(),
         None => draft
             .image()
@@ -27,8 +27,8 @@ pub(crate) fn leaders(
             .collect(),
     };
     let mut results = BTreeMap::new();
-    for key in wanted {
-        let result = one(draft, &key, unclean, defaults);
+    for key in requested {
+        let result = elect_one(draft, &key, unclean, defaults);
         let needed = !matches!(&result, Err(e) if e.code == ErrorCode::ElectionNotNeeded);
         if needed || !all {
             results.insert(key, result);
@@ -37,7 +37,12 @@ pub(crate) fn leaders(
     results
 }
 
-fn one(draft: &mut Draft, (name, index): &PartitionKey, unclean: bool, defaults: &Defaults) -> Result<(), ApiError> {
+fn elect_one(
+    draft: &mut Draft,
+    (name, index): &PartitionKey,
+    unclean: bool,
+    defaults: &Defaults,
+) -> Result<(), ApiError> {
     let unknown = |what: String| ApiError::new(ErrorCode::UnknownTopicOrPartition, what);
     let topic = draft.image().topic(name).ok_or_else(|| unknown(format!("There is no topic '{name}'.")))?;
     let partition = topic.partition(*index).ok_or_else(|| unknown(format!("There is no partition {name}-{index}.")))?;
@@ -46,8 +51,8 @@ fn one(draft: &mut Draft, (name, index): &PartitionKey, unclean: bool, defaults:
         return Err(ErrorCode::ElectionNotNeeded.into());
     }
     let election = if unclean { Election::Unclean } else { Election::Preferred };
-    let change = Change::new(draft, (topic, *index), defaults).map(|c| c.election(election));
-    match change.and_then(Change::build) {
+    let change = ChangeBuilder::new(draft, (topic, *index), defaults).map(|c| c.election(election));
+    match change.and_then(ChangeBuilder::build) {
         Some(record) => {
             draft.push(record);
             Ok(())
@@ -57,31 +62,31 @@ fn one(draft: &mut Draft, (name, index): &PartitionKey, unclean: bool, defaults:
     }
 }
 
-/// Applies `change`, and any resulting election, to every partition that `concerns` selects.
+/// Applies `change`, and any resulting election, to every partition that `selects` selects.
 pub(crate) fn sweep(
     draft: &mut Draft,
     defaults: &Defaults,
-    concerns: impl Fn(&PartitionImage) -> bool,
-    change: impl for<'a> Fn(Change<'a>) -> Change<'a>,
+    selects: impl Fn(&PartitionImage) -> bool,
+    change: impl for<'a> Fn(ChangeBuilder<'a>) -> ChangeBuilder<'a>,
 ) {
     let records = collect(draft.image(), usize::MAX, |topic, index, partition| {
-        let made = concerns(partition).then(|| Change::new(draft, (topic, index), defaults)).flatten();
-        made.and_then(|c| change(c).build())
+        let builder = selects(partition).then(|| ChangeBuilder::new(draft, (topic, index), defaults)).flatten();
+        builder.and_then(|c| change(c).build())
     });
     records.into_iter().for_each(|r| draft.push(r));
 }
 
-/// Runs pending elections and refreshes the ELR of the partitions that `concerns` selects in the topics that `named`
+/// Runs pending elections and refreshes the ELR of the partitions that `selects` selects in the topics that `selects_topic`
 /// selects.
 pub(crate) fn sweep_topics(
     draft: &mut Draft,
     defaults: &Defaults,
-    named: impl Fn(&str) -> bool,
-    concerns: impl Fn(&PartitionImage) -> bool,
+    selects_topic: impl Fn(&str) -> bool,
+    selects: impl Fn(&PartitionImage) -> bool,
 ) {
     let records = collect(draft.image(), usize::MAX, |topic, index, partition| {
-        let made = named(&topic.name) && concerns(partition);
-        made.then(|| Change::new(draft, (topic, index), defaults)).flatten()?.build()
+        let builder = selects_topic(&topic.name) && selects(partition);
+        builder.then(|| ChangeBuilder::new(draft, (topic, index), defaults)).flatten()?.build()
     });
     records.into_iter().for_each(|r| draft.push(r));
 }
@@ -110,7 +115,7 @@ pub fn balance_leaders(draft: &mut Draft, defaults: &Defaults) {
         if partition.replicas.first() == Some(&partition.leader) {
             return None;
         }
-        Change::new(draft, (topic, index), defaults)?.election(Election::Preferred).build()
+        ChangeBuilder::new(draft, (topic, index), defaults)?.election(Election::Preferred).build()
     });
     records.into_iter().for_each(|r| draft.push(r));
 }
@@ -121,7 +126,7 @@ pub fn elect_unclean(draft: &mut Draft, defaults: &Defaults) {
         if partition.has_leader() || !unclean_allowed(draft.image(), topic, defaults) {
             return None;
         }
-        Change::new(draft, (topic, index), defaults)?.build()
+        ChangeBuilder::new(draft, (topic, index), defaults)?.build()
     });
     records.into_iter().for_each(|r| draft.push(r));
 }

@@ -10,7 +10,7 @@ use crate::{Cx, Draft};
 
 /// A quorum member, as consulted for a feature update.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Member {
+pub struct QuorumMember {
     pub id: NodeId,
     pub dir: DirId,
     pub votes: bool,
@@ -20,13 +20,13 @@ pub struct Member {
 
 /// The first records of a new cluster: the default feature levels and, if they allow it, the registration of the
 /// bootstrapping controller.
-pub fn bootstrap(cluster_id: &str, table: &[Feature], founder: Option<ControllerRegistration>) -> Vec<Record> {
+pub fn bootstrap(cluster_id: &str, table: &[Feature], controller: Option<ControllerRegistration>) -> Vec<Record> {
     let mut records = vec![Record::ClusterId { id: cluster_id.to_owned() }];
     let on = table.iter().filter(|f| f.default > 0);
     records.extend(on.map(|f| Record::FeatureLevel { name: f.name.to_owned(), level: f.default }));
     let own = features::find(table, features::MILLRACE_VERSION).map_or(0, |f| f.default);
     if own >= features::CONTROLLERS_REGISTERED {
-        records.extend(founder.map(Box::new).map(Record::RegisterController));
+        records.extend(controller.map(Box::new).map(Record::RegisterController));
     }
     records
 }
@@ -83,9 +83,9 @@ fn check(image: &Image, change: &FeatureChange, cx: &Cx<'_>) -> Result<(), Strin
 
 /// Every registered broker, fenced or not, and every quorum member must support the level
 /// (`FeatureControlManager.reasonNotSupported`).
-fn check_nodes(image: &Image, change: &FeatureChange, (current, quorum): (i16, &[Member])) -> Result<(), String> {
+fn check_nodes(image: &Image, change: &FeatureChange, (current, quorum): (i16, &[QuorumMember])) -> Result<(), String> {
     let level = change.level;
-    let fits = |what: &str, id: NodeId, ranges: &[FeatureRange]| {
+    let check_range = |what: &str, id: NodeId, ranges: &[FeatureRange]| {
         let (min, max) = features::range_of(ranges, &change.name);
         match level == 0 || (min..=max).contains(&level) {
             true => Ok(()),
@@ -93,12 +93,12 @@ fn check_nodes(image: &Image, change: &FeatureChange, (current, quorum): (i16, &
         }
     };
     for broker in image.brokers() {
-        fits("Broker", broker.id, &broker.features)?;
+        check_range("Broker", broker.id, &broker.features)?;
     }
     for member in quorum {
         let registered = image.controller(member.id).filter(|c| c.dir == member.dir).map(|c| &c.features);
         match member.said.as_ref().or(registered) {
-            Some(ranges) => fits("Controller", member.id, ranges)?,
+            Some(ranges) => check_range("Controller", member.id, ranges)?,
             // A non-voter is checked before its promotion.
             None if !member.votes || level <= current => {}
             None => {

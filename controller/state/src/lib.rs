@@ -34,9 +34,9 @@ use rand::RngCore;
 pub use delegation_tokens::remove_expired as remove_expired_tokens;
 pub use draft::{Draft, min_isr_of};
 pub use election::{balance_leaders, elect_unclean};
-pub use features::{Member, bootstrap};
-pub use operations::{advance_operation, operation_in_turn, unwell};
-pub use scram::first_users;
+pub use features::{QuorumMember, bootstrap};
+pub use operations::{advance_operation, current_operation, health_problem};
+pub use scram::bootstrap_users;
 pub use sessions::{Session, Sessions};
 pub use snapshot::records as snapshot_records;
 
@@ -84,7 +84,7 @@ pub struct Cx<'a> {
     pub defaults: &'a Defaults,
     pub sessions: &'a Sessions,
     /// The quorum members, for commands that check feature support.
-    pub quorum: &'a [Member],
+    pub quorum: &'a [QuorumMember],
 }
 
 /// Decides one command. Returns its records and the reply to send once they are committed.
@@ -99,27 +99,27 @@ pub fn decide(image: &Image, command: &Command, cx: &mut Cx<'_>) -> (Vec<Record>
 /// Like [`decide`], on top of uncommitted decisions. All records of the draft commit atomically.
 pub fn decide_into(draft: &mut Draft, command: &Command, cx: &mut Cx<'_>) -> Reply {
     match command {
-        Command::CreateTopics { topics, validate_only } => {
-            Reply::CreateTopics(draft.maybe(*validate_only, |draft| create_topics::topics(draft, topics, cx)))
-        }
+        Command::CreateTopics { topics, validate_only } => Reply::CreateTopics(
+            draft.decide_or_validate(*validate_only, |draft| create_topics::topics(draft, topics, cx)),
+        ),
         Command::DeleteTopics { topics } => Reply::DeleteTopics(delete_topics::topics(draft, topics)),
-        Command::CreatePartitions { topics, validate_only } => {
-            Reply::CreatePartitions(draft.maybe(*validate_only, |draft| create_partitions::topics(draft, topics, cx)))
-        }
-        Command::AlterConfigs { changes, validate_only } => {
-            Reply::AlterConfigs(draft.maybe(*validate_only, |draft| configs::alter(draft, changes, cx.defaults)))
-        }
+        Command::CreatePartitions { topics, validate_only } => Reply::CreatePartitions(
+            draft.decide_or_validate(*validate_only, |draft| create_partitions::topics(draft, topics, cx)),
+        ),
+        Command::AlterConfigs { changes, validate_only } => Reply::AlterConfigs(
+            draft.decide_or_validate(*validate_only, |draft| configs::alter(draft, changes, cx.defaults)),
+        ),
         Command::ElectLeaders { unclean, partitions } => {
             Reply::ElectLeaders(election::leaders(draft, *unclean, partitions.as_deref(), cx.defaults))
         }
         Command::AlterPartitionReassignments { partitions, allow_rf_change } => {
             let results = reassignment::partitions(draft, partitions, *allow_rf_change, cx.defaults);
-            operations::overrule(draft, partitions, &results, cx);
+            operations::apply_manual_reassignments(draft, partitions, &results, cx);
             Reply::AlterPartitionReassignments(results)
         }
-        Command::UpdateFeatures { changes, validate_only } => {
-            Reply::UpdateFeatures(draft.maybe(*validate_only, |draft| features::update(draft, changes, cx)))
-        }
+        Command::UpdateFeatures { changes, validate_only } => Reply::UpdateFeatures(
+            draft.decide_or_validate(*validate_only, |draft| features::update(draft, changes, cx)),
+        ),
         Command::AllocateProducerIds { broker, broker_epoch } => {
             Reply::AllocateProducerIds(producer_ids::allocate(draft, *broker, *broker_epoch))
         }
@@ -146,14 +146,21 @@ pub fn decide_into(draft: &mut Draft, command: &Command, cx: &mut Cx<'_>) -> Rep
             Reply::AlterScram(scram::alter(draft, deletions, upsertions, cx.rng))
         }
         Command::AlterClientQuotas { changes, validate_only } => {
-            Reply::AlterClientQuotas(draft.maybe(*validate_only, |draft| quotas::alter(draft, changes)))
+            Reply::AlterClientQuotas(draft.decide_or_validate(*validate_only, |draft| quotas::alter(draft, changes)))
         }
         Command::DelegationToken(command) => Reply::DelegationToken(delegation_tokens::decide(draft, command, cx)),
-        Command::Configuration { command, validate_only } => {
-            Reply::Configuration(draft.maybe(*validate_only, |draft| named_configs::decide(draft, command, cx)))
-        }
+        Command::Configuration { command, validate_only } => Reply::Configuration(
+            draft.decide_or_validate(*validate_only, |draft| named_configs::decide(draft, command, cx)),
+        ),
         Command::Operation { command, validate_only } => {
-            Reply::Operation(draft.maybe(*validate_only, |draft| operations::decide(draft, command, cx)))
+            Reply::Operation(draft.decide_or_validate(*validate_only, |draft| operations::decide(draft, command, cx)))
         }
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{
+    QuorumMember as Member, bootstrap_users as first_users, current_operation as operation_in_turn,
+    health_problem as unwell,
+};

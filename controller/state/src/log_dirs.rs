@@ -3,10 +3,10 @@
 use millrace_metadata::command::DirAssignment;
 use millrace_metadata::{ApiError, DirId, ErrorCode, NodeId, TopicId};
 
-use crate::partition_change::Change;
+use crate::partition_change::ChangeBuilder;
 use crate::{Defaults, Draft};
 
-type Answer = ((TopicId, i32), Result<(), ApiError>);
+type PartitionResult = ((TopicId, i32), Result<(), ApiError>);
 
 pub(crate) fn assign(
     draft: &mut Draft,
@@ -14,18 +14,18 @@ pub(crate) fn assign(
     broker_epoch: i64,
     dirs: &[DirAssignment],
     defaults: &Defaults,
-) -> Result<Vec<Answer>, ApiError> {
+) -> Result<Vec<PartitionResult>, ApiError> {
     draft.broker_at(broker, broker_epoch)?;
-    let mut answers = Vec::new();
+    let mut results = Vec::new();
     for DirAssignment { dir, partitions } in dirs {
         for key in partitions {
-            answers.push((*key, one(draft, broker, (*key, *dir), defaults)));
+            results.push((*key, assign_one(draft, broker, (*key, *dir), defaults)));
         }
     }
-    Ok(answers)
+    Ok(results)
 }
 
-fn one(
+fn assign_one(
     draft: &mut Draft,
     broker: NodeId,
     ((topic, index), dir): ((TopicId, i32), DirId),
@@ -37,9 +37,9 @@ fn one(
         return Err(ErrorCode::NotLeaderOrFollower.into());
     }
     let offline = draft.image().broker(broker).is_some_and(|b| !b.dirs.contains(&dir));
-    let change = Change::new(draft, (&topic, index), defaults).map(|c| c.dir(broker, dir));
+    let change = ChangeBuilder::new(draft, (&topic, index), defaults).map(|c| c.dir(broker, dir));
     let change = change.map(|c| if offline { c.without(broker) } else { c });
-    if let Some(record) = change.and_then(Change::build) {
+    if let Some(record) = change.and_then(ChangeBuilder::build) {
         draft.push(record);
     }
     Ok(())

@@ -18,40 +18,40 @@ pub(crate) fn decide(draft: &mut Draft, command: &ConfigurationCommand, cx: &Cx<
             check_name(name)?;
             let known = draft.image().configurations();
             if known.revisions(name).is_some() {
-                return Err(refused(format!("Configuration '{name}' already exists; revise it.")));
+                return Err(invalid_request(format!("Configuration '{name}' already exists; revise it.")));
             }
             if known.len() >= CONFIGURATIONS_MAX {
-                return Err(full(format!("The limit of {CONFIGURATIONS_MAX} configurations is reached.")));
+                return Err(limit_reached(format!("The limit of {CONFIGURATIONS_MAX} configurations is reached.")));
             }
             let id = RevisionId { configuration: name.clone(), number: 1 };
             add(draft, id, (description, properties), cx.wall_ms)
         }
         ConfigurationCommand::Revise { name, description, properties } => {
-            let revisions = draft.image().configurations().revisions(name).ok_or_else(|| missing(name))?;
+            let revisions = draft.image().configurations().revisions(name).ok_or_else(|| not_found(name))?;
             if revisions.len() >= REVISIONS_MAX {
                 let why = format!(
                     "'{name}' has reached the limit of {REVISIONS_MAX} revisions; create another configuration."
                 );
-                return Err(full(why));
+                return Err(limit_reached(why));
             }
             let number = revisions.last_key_value().map_or(1, |(last, _)| last.saturating_add(1));
             let id = RevisionId { configuration: name.clone(), number };
             add(draft, id, (description, properties), cx.wall_ms)
         }
         ConfigurationCommand::Delete { name } => delete(draft, name).map(|()| 0),
-        ConfigurationCommand::Report(report) => take_report(draft, report).map(|()| 0),
+        ConfigurationCommand::Report(report) => record_report(draft, report).map(|()| 0),
     }
 }
 
-fn refused(why: String) -> ApiError {
+fn invalid_request(why: String) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, why)
 }
 
-fn full(why: String) -> ApiError {
+fn limit_reached(why: String) -> ApiError {
     ApiError::new(ErrorCode::PolicyViolation, why)
 }
 
-fn missing(name: &str) -> ApiError {
+fn not_found(name: &str) -> ApiError {
     ApiError::new(ErrorCode::ResourceNotFound, format!("There is no configuration '{name}'."))
 }
 
@@ -59,7 +59,7 @@ fn missing(name: &str) -> ApiError {
 fn check_name(name: &str) -> Result<(), ApiError> {
     let known = |c: u8| c.is_ascii_alphanumeric() || matches!(c, b'.' | b'_' | b'-');
     if name.is_empty() || name.len() > TOPIC_NAME_MAX || !name.bytes().all(known) {
-        return Err(refused(format!(
+        return Err(invalid_request(format!(
             "'{name}' is not a valid configuration name: use 1 to {TOPIC_NAME_MAX} ASCII letters, digits, '.', '_' and '-'."
         )));
     }
@@ -74,12 +74,12 @@ fn add(
 ) -> Result<i32, ApiError> {
     revision::check(properties)?;
     if description.len() > DESCRIPTION_BYTES_MAX {
-        return Err(refused(format!("A description is limited to {DESCRIPTION_BYTES_MAX} bytes.")));
+        return Err(invalid_request(format!("A description is limited to {DESCRIPTION_BYTES_MAX} bytes.")));
     }
     let all = draft.image().configurations().iter().flat_map(|(_, revisions)| revisions.values());
     let bytes: usize = all.map(|revision| revision.properties.len()).sum();
     if bytes + properties.len() > REVISIONS_BYTES_MAX {
-        return Err(full(format!(
+        return Err(limit_reached(format!(
             "All revisions together are limited to {REVISIONS_BYTES_MAX} bytes; delete a configuration."
         )));
     }
@@ -91,25 +91,25 @@ fn add(
 
 fn delete(draft: &mut Draft, name: &str) -> Result<(), ApiError> {
     let image = draft.image();
-    image.configurations().revisions(name).ok_or_else(|| missing(name))?;
+    image.configurations().revisions(name).ok_or_else(|| not_found(name))?;
     if let Some(why) = in_use(image, name) {
-        return Err(refused(format!("'{name}' cannot be deleted: {why}.")));
+        return Err(invalid_request(format!("'{name}' cannot be deleted: {why}.")));
     }
     draft.push(Record::RemoveConfiguration { name: name.to_owned() });
     Ok(())
 }
 
 fn in_use(image: &Image, name: &str) -> Option<String> {
-    let of_it = |id: &Option<RevisionId>| id.as_ref().is_some_and(|id| id.configuration == name);
-    if of_it(&image.configurations().applied().now) {
+    let belongs = |id: &Option<RevisionId>| id.as_ref().is_some_and(|id| id.configuration == name);
+    if belongs(&image.configurations().applied().now) {
         return Some("one of its revisions is applied".to_owned());
     }
-    let waits = image.operations().iter().filter(|operation| !operation.state.is_over());
-    let mut applies = waits.filter(|o| matches!(&o.kind, OperationKind::Apply { to } if of_it(to)));
+    let unfinished = image.operations().iter().filter(|operation| !operation.state.is_over());
+    let mut applies = unfinished.filter(|o| matches!(&o.kind, OperationKind::Apply { to } if belongs(to)));
     applies.next().map(|operation| format!("operation {} applies it", operation.id))
 }
 
-fn take_report(draft: &mut Draft, report: &RevisionReport) -> Result<(), ApiError> {
+fn record_report(draft: &mut Draft, report: &RevisionReport) -> Result<(), ApiError> {
     draft.broker_at(report.broker, report.broker_epoch)?;
     let mut report = report.clone();
     if let Some((_, why)) = &mut report.refused {

@@ -1,7 +1,7 @@
 //! Builds partition change records: reassignment completion, ELR, leader election and epochs (`PartitionChangeBuilder`,
 //! KIP-966).
 
-use millrace_metadata::operation::Holder;
+use millrace_metadata::operation::ReplicaLocation;
 use millrace_metadata::record::{Dirs, Nodes, PartitionDelta};
 use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, Record, TopicImage};
 
@@ -19,8 +19,8 @@ pub(crate) enum Election {
     Unclean,
 }
 
-/// The target state of a partition. [`Change::build`] derives the leader, ELR and epochs from it.
-pub(crate) struct Change<'a> {
+/// The target state of a partition. [`ChangeBuilder::build`] derives the leader, ELR and epochs from it.
+pub(crate) struct ChangeBuilder<'a> {
     draft: &'a Draft,
     image: &'a Image,
     topic: &'a TopicImage,
@@ -47,11 +47,15 @@ struct Elected {
     unclean: bool,
 }
 
-impl<'a> Change<'a> {
-    pub fn new(draft: &'a Draft, (topic, index): (&'a TopicImage, i32), defaults: &Defaults) -> Option<Change<'a>> {
+impl<'a> ChangeBuilder<'a> {
+    pub fn new(
+        draft: &'a Draft,
+        (topic, index): (&'a TopicImage, i32),
+        defaults: &Defaults,
+    ) -> Option<ChangeBuilder<'a>> {
         let (image, partition) = (draft.image(), topic.partition(index)?);
         let election = if unclean_allowed(image, topic, defaults) { Election::Unclean } else { Election::Online };
-        Some(Change {
+        Some(ChangeBuilder {
             draft,
             image,
             topic,
@@ -90,8 +94,8 @@ impl<'a> Change<'a> {
     /// Removes a replica on a full disk from the ISR, so that no write waits for it: it can neither lead nor keep up.
     /// It stays if no other ISR member has free space.
     pub fn full(self, node: NodeId) -> Self {
-        let has_room = |r: &NodeId| *r != node && self.acceptable(*r) && !self.is_full(*r);
-        if self.isr.iter().any(has_room) { self.without(node) } else { self }
+        let has_space = |r: &NodeId| *r != node && self.acceptable(*r) && !self.is_full(*r);
+        if self.isr.iter().any(has_space) { self.without(node) } else { self }
     }
 
     pub fn unclean_shutdown(mut self, node: NodeId) -> Self {
@@ -209,25 +213,27 @@ impl<'a> Change<'a> {
     }
 
     fn can_lead(&self, node: NodeId) -> bool {
-        let holds_all = self.isr.contains(&node) || (self.isr.is_empty() && self.elr.contains(&node));
-        holds_all && self.acceptable(node)
+        let is_complete = self.isr.contains(&node) || (self.isr.is_empty() && self.elr.contains(&node));
+        is_complete && self.acceptable(node)
     }
 
     /// The first eligible candidate: the preferred replica if requested, then the current leader, then the assignment
     /// order.
-    fn heir(&self, fits: impl Fn(NodeId) -> bool) -> Option<NodeId> {
+    fn first_candidate(&self, filter: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         let preferred = self.replicas.first().filter(|_| self.election == Election::Preferred);
-        let line = preferred.into_iter().chain([&self.partition.leader]).chain(&self.replicas);
-        line.copied().find(|node| self.can_lead(*node) && fits(*node))
+        let candidates = preferred.into_iter().chain([&self.partition.leader]).chain(&self.replicas);
+        candidates.copied().find(|node| self.can_lead(*node) && filter(*node))
     }
 
     fn choose(&self) -> Elected {
         let clean = |node| Elected { node, unclean: false };
         // Avoid full disks, which reject writes, and drained brokers, which clients would soon have to leave.
-        let drained = |node| self.image.drained().contains(&Holder { broker: node, dir: None });
-        let willing = |node| !self.is_full(node) && !drained(node);
-        if let Some(node) =
-            self.heir(willing).or_else(|| self.heir(|node| !self.is_full(node))).or_else(|| self.heir(|_| true))
+        let drained = |node| self.image.drained().contains(&ReplicaLocation { broker: node, dir: None });
+        let suitable = |node| !self.is_full(node) && !drained(node);
+        if let Some(node) = self
+            .first_candidate(suitable)
+            .or_else(|| self.first_candidate(|node| !self.is_full(node)))
+            .or_else(|| self.first_candidate(|_| true))
         {
             return clean(node);
         }

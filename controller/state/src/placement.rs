@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use millrace_metadata::operation::Holder;
+use millrace_metadata::operation::ReplicaLocation;
 use millrace_metadata::{BrokerImage, DirId, Image, NodeId, PartitionImage};
 use rand::RngCore;
 
@@ -16,13 +16,13 @@ struct Load {
     drained: bool,
     /// The rack's index. Brokers without a rack share one, as in Kafka.
     rack: usize,
-    all: Held,
+    all: Counts,
     /// Counts for the topic being placed.
-    topic: Held,
+    topic: Counts,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-struct Held {
+struct Counts {
     leaders: u32,
     replicas: u32,
 }
@@ -44,10 +44,10 @@ impl Loads {
         let load = |b: &BrokerImage| Load {
             id: b.id,
             active: b.is_active(),
-            drained: image.drained().contains(&Holder { broker: b.id, dir: None }),
+            drained: image.drained().contains(&ReplicaLocation { broker: b.id, dir: None }),
             rack: racks[&b.rack.as_deref()],
-            all: Held::default(),
-            topic: Held::default(),
+            all: Counts::default(),
+            topic: Counts::default(),
         };
         let mut loads = Loads { brokers: image.brokers().map(|b| load(b)).collect(), racks: racks.len() };
         // With one broker there is no choice, so skip the counting.
@@ -59,17 +59,17 @@ impl Loads {
 
     /// Starts placing a topic that already has these partitions.
     pub fn begin_topic(&mut self, partitions: &[PartitionImage]) {
-        self.brokers.iter_mut().for_each(|b| b.topic = Held::default());
+        self.brokers.iter_mut().for_each(|b| b.topic = Counts::default());
         partitions.iter().for_each(|p| self.count(p, |load| &mut load.topic));
     }
 
-    fn count(&mut self, partition: &PartitionImage, held: impl Fn(&mut Load) -> &mut Held) {
+    fn count(&mut self, partition: &PartitionImage, counts: impl Fn(&mut Load) -> &mut Counts) {
         for (place, replica) in partition.replicas.iter().enumerate() {
             // Sorted by id.
             if let Ok(at) = self.brokers.binary_search_by_key(replica, |b| b.id) {
-                let held = held(&mut self.brokers[at]);
-                held.replicas += 1;
-                held.leaders += u32::from(place == 0);
+                let counts = counts(&mut self.brokers[at]);
+                counts.replicas += 1;
+                counts.leaders += u32::from(place == 0);
             }
         }
     }
@@ -94,16 +94,16 @@ impl Loads {
                 // Avoid drained brokers most, then fenced ones. A fenced broker never leads while another is active.
                 .min_by_key(|i| {
                     let b = &self.brokers[*i];
-                    let leaders = |held: Held| if leading { held.leaders } else { 0 };
+                    let leaders = |counts: Counts| if leading { counts.leaders } else { 0 };
                     let even = (leaders(b.topic), b.topic.replicas, leaders(b.all), b.all.replicas);
                     (leading && !b.active, b.drained, on_rack[b.rack], !b.active, even)
                 });
             if let Some(best) = best {
                 let broker = &mut self.brokers[best];
                 on_rack[broker.rack] += 1;
-                for held in [&mut broker.all, &mut broker.topic] {
-                    held.replicas += 1;
-                    held.leaders += u32::from(leading);
+                for counts in [&mut broker.all, &mut broker.topic] {
+                    counts.replicas += 1;
+                    counts.leaders += u32::from(leading);
                 }
                 chosen.push(best);
             }
@@ -112,7 +112,7 @@ impl Loads {
     }
 
     /// Excludes these brokers as replacement targets.
-    pub fn leave_out(&mut self, which: impl Fn(NodeId) -> bool) {
+    pub fn exclude(&mut self, which: impl Fn(NodeId) -> bool) {
         self.brokers.iter_mut().for_each(|b| b.drained |= which(b.id));
     }
 
@@ -139,9 +139,9 @@ impl Loads {
                 let b = &self.brokers[*i];
                 (on_rack[b.rack], if leads { b.all.leaders } else { 0 }, b.all.replicas)
             })?;
-        let heir = self.brokers[best].id;
+        let replacement = self.brokers[best].id;
         let mut replicas: Vec<NodeId> =
-            partition.replicas.iter().map(|r| if *r == leaving { heir } else { *r }).collect();
+            partition.replicas.iter().map(|r| if *r == leaving { replacement } else { *r }).collect();
         // Clients already know the current leader. Keep it unless it would lead clearly more partitions than the
         // replacement.
         let mut leader = best;

@@ -1,7 +1,7 @@
 //! AlterClientQuotas (`ClientQuotaControlManager`). [`millrace_metadata::quota`] validates entities and values on
 //! construction.
 
-use millrace_metadata::features::{MILLRACE_VERSION, USERS_AND_QUOTAS};
+use millrace_metadata::features::{USERS_AND_QUOTAS, require};
 use millrace_metadata::limits::{QUOTAS_MAX, RECORDS_PER_DECISION_MAX};
 use millrace_metadata::quota::{ClientQuota, QuotaChange};
 use millrace_metadata::{ApiError, ErrorCode, Record};
@@ -21,21 +21,16 @@ pub(crate) fn alter(draft: &mut Draft, changes: &[QuotaChange]) -> Vec<Result<()
 fn change_one(draft: &mut Draft, change: &QuotaChange) -> Result<(), ApiError> {
     let known = draft.image().quotas().get(&change.entity).copied();
     let now = known.unwrap_or_default();
-    let mut news = change.limits.iter().filter(|(key, value)| now.get(*key) != *value).peekable();
-    if news.peek().is_none() {
+    let mut changed = change.limits.iter().filter(|(key, value)| now.get(*key) != *value).peekable();
+    if changed.peek().is_none() {
         return Ok(());
     }
-    if draft.image().level(MILLRACE_VERSION) < USERS_AND_QUOTAS {
-        let why = format!(
-            "Client quotas need {MILLRACE_VERSION} at level {USERS_AND_QUOTAS}; raise it with kafka-features.sh."
-        );
-        return Err(ApiError::new(ErrorCode::UnsupportedVersion, why));
-    }
+    require(draft.image(), USERS_AND_QUOTAS, "Client quotas")?;
     if known.is_none() && draft.image().quotas().len() >= QUOTAS_MAX {
         let why = format!("The limit of {QUOTAS_MAX} entities with quotas is reached; use default quotas.");
         return Err(ApiError::new(ErrorCode::PolicyViolation, why));
     }
-    for (key, value) in news {
+    for (key, value) in changed {
         let quota = ClientQuota { entity: change.entity.clone(), key: *key, value: *value };
         draft.push(Record::ClientQuota(Box::new(quota)));
     }

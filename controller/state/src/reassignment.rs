@@ -6,32 +6,32 @@ use millrace_metadata::{ApiError, ErrorCode, NodeId, TopicImage};
 
 use crate::create_topics::validate_assignment;
 use crate::draft::{elr_enabled, unclean_allowed};
-use crate::partition_change::Change;
+use crate::partition_change::ChangeBuilder;
 use crate::{Defaults, Draft};
 
 pub(crate) fn partitions(
     draft: &mut Draft,
-    wanted: &[Reassignment],
+    request: &[Reassignment],
     allow_rf_change: bool,
     defaults: &Defaults,
 ) -> Vec<(PartitionKey, Result<(), ApiError>)> {
-    let mut results = Vec::with_capacity(wanted.len());
-    for one in wanted {
-        let result = match &one.replicas {
-            Some(replicas) => change(draft, one, replicas, allow_rf_change, defaults),
-            None => cancel(draft, one, defaults),
+    let mut results = Vec::with_capacity(request.len());
+    for requested in request {
+        let result = match &requested.replicas {
+            Some(replicas) => change(draft, requested, replicas, allow_rf_change, defaults),
+            None => cancel(draft, requested, defaults),
         };
-        results.push(((one.topic.clone(), one.partition), result));
+        results.push(((requested.topic.clone(), requested.partition), result));
     }
     results
 }
 
-fn find(draft: &Draft, wanted: &Reassignment) -> Result<std::sync::Arc<TopicImage>, ApiError> {
+fn find(draft: &Draft, request: &Reassignment) -> Result<std::sync::Arc<TopicImage>, ApiError> {
     let unknown = |what: String| ApiError::new(ErrorCode::UnknownTopicOrPartition, what);
-    let topic = draft.image().topic(&wanted.topic);
-    let topic = topic.ok_or_else(|| unknown(format!("There is no topic '{}'.", wanted.topic)))?;
-    if topic.partition(wanted.partition).is_none() {
-        return Err(unknown(format!("There is no partition {}-{}.", wanted.topic, wanted.partition)));
+    let topic = draft.image().topic(&request.topic);
+    let topic = topic.ok_or_else(|| unknown(format!("There is no topic '{}'.", request.topic)))?;
+    if topic.partition(request.partition).is_none() {
+        return Err(unknown(format!("There is no partition {}-{}.", request.topic, request.partition)));
     }
     Ok(topic.clone())
 }
@@ -43,14 +43,14 @@ fn nodes(list: impl Iterator<Item = NodeId>) -> Nodes {
 /// Adds the new replicas first. The old ones are removed once all new ones are in sync, which may be immediately.
 fn change(
     draft: &mut Draft,
-    wanted: &Reassignment,
+    request: &Reassignment,
     target: &[NodeId],
     allow_rf_change: bool,
     defaults: &Defaults,
 ) -> Result<(), ApiError> {
-    let topic = find(draft, wanted)?;
+    let topic = find(draft, request)?;
     validate_assignment(draft.image(), target, None)?;
-    let partition = topic.partition(wanted.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let partition = topic.partition(request.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let factor = partition.replicas.iter().filter(|r| !partition.removing.contains(r)).count();
     if !allow_rf_change && target.len() != factor {
         let text = format!("The replication factor is {factor}, and the request does not allow changing it.");
@@ -67,24 +67,24 @@ fn change(
     let replicas = nodes(target.iter().copied().chain(removing.iter().copied()));
     let mut adding = nodes(replicas.iter().copied().filter(|r| !partition.replicas.contains(r) || !original(r)));
     adding.sort_unstable();
-    let change = Change::new(draft, (&topic, wanted.partition), defaults);
+    let change = ChangeBuilder::new(draft, (&topic, request.partition), defaults);
     if let Some(record) = change.and_then(|c| c.assignment(replicas, adding, removing).build()) {
         draft.push(record);
     }
     Ok(())
 }
 
-fn cancel(draft: &mut Draft, wanted: &Reassignment, defaults: &Defaults) -> Result<(), ApiError> {
-    let topic = find(draft, wanted)?;
-    let partition = topic.partition(wanted.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+fn cancel(draft: &mut Draft, request: &Reassignment, defaults: &Defaults) -> Result<(), ApiError> {
+    let topic = find(draft, request)?;
+    let partition = topic.partition(request.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     if !partition.is_reassigning() {
         return Err(ErrorCode::NoReassignmentInProgress.into());
     }
     let stays = |r: &NodeId| !partition.adding.contains(r);
     let replicas = nodes(partition.replicas.iter().copied().filter(stays));
     let mut isr = nodes(partition.isr.iter().copied().filter(stays));
-    let change = Change::new(draft, (&topic, wanted.partition), defaults);
-    let eligible = |c: &Change<'_>| partition.elr.iter().any(|r| stays(r) && c.acceptable(*r));
+    let change = ChangeBuilder::new(draft, (&topic, request.partition), defaults);
+    let eligible = |c: &ChangeBuilder<'_>| partition.elr.iter().any(|r| stays(r) && c.acceptable(*r));
     if isr.is_empty() && !change.as_ref().is_some_and(eligible) {
         // Only adding replicas have all committed records (`PartitionReassignmentRevert`).
         if !unclean_allowed(draft.image(), &topic, defaults) {

@@ -4,7 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_metadata::command::{ScramDeletion, ScramUpsertion};
-use millrace_metadata::features::{MILLRACE_VERSION, USERS_AND_QUOTAS};
+use millrace_metadata::features::{USERS_AND_QUOTAS, require};
 use millrace_metadata::limits::{SCRAM_PER_REQUEST_MAX, SCRAM_TEXT_MAX, SCRAM_USERS_MAX};
 use millrace_metadata::scram::{Decoy, MAX_ITERATIONS, MIN_ITERATIONS, ScramMechanism, ScramUser};
 use millrace_metadata::{ApiError, ErrorCode, Record};
@@ -15,7 +15,7 @@ use crate::Draft;
 type Results = BTreeMap<String, Result<(), ApiError>>;
 
 /// The records that create the initial SCRAM users of a new cluster.
-pub fn first_users(users: &[ScramUser], decoy: [u8; 32]) -> Vec<Record> {
+pub fn bootstrap_users(users: &[ScramUser], decoy: [u8; 32]) -> Vec<Record> {
     let decoy = (!users.is_empty()).then(|| Record::ScramDecoy(Box::new(Decoy(decoy))));
     decoy.into_iter().chain(users.iter().map(|user| Record::ScramUser(Box::new(user.clone())))).collect()
 }
@@ -28,16 +28,16 @@ pub(crate) fn alter(
     rng: &mut dyn RngCore,
 ) -> Vec<(String, Result<(), ApiError>)> {
     let names = || deletions.iter().map(|d| &d.name).chain(upsertions.iter().map(|u| &u.name));
-    if let Some(error) = refusal(draft, deletions.len() + upsertions.len(), upsertions) {
+    if let Some(error) = request_error(draft, deletions.len() + upsertions.len(), upsertions) {
         let names: BTreeSet<&String> = names().collect();
         return names.into_iter().map(|name| (name.clone(), Err(error.clone()))).collect();
     }
     let mut results = Results::new();
     for d in deletions {
-        note(&mut results, &d.name, || check_deletion(draft, d));
+        record_result(&mut results, &d.name, || check_deletion(draft, d));
     }
     for u in upsertions {
-        note(&mut results, &u.name, || check_upsertion(u));
+        record_result(&mut results, &u.name, || check_upsertion(u));
     }
     let accepted = |name: &String| results.get(name).is_some_and(Result::is_ok);
     let mut records: Vec<Record> = deletions.iter().filter(|d| accepted(&d.name)).filter_map(removal).collect();
@@ -52,12 +52,9 @@ pub(crate) fn alter(
 }
 
 /// An error that rejects the whole request.
-fn refusal(draft: &Draft, changes: usize, upsertions: &[ScramUpsertion]) -> Option<ApiError> {
-    if draft.image().level(MILLRACE_VERSION) < USERS_AND_QUOTAS {
-        let why = format!(
-            "SCRAM users need {MILLRACE_VERSION} at level {USERS_AND_QUOTAS}; raise it with kafka-features.sh."
-        );
-        return Some(ApiError::new(ErrorCode::UnsupportedVersion, why));
+fn request_error(draft: &Draft, changes: usize, upsertions: &[ScramUpsertion]) -> Option<ApiError> {
+    if let Err(error) = require(draft.image(), USERS_AND_QUOTAS, "SCRAM users") {
+        return Some(error);
     }
     if changes > SCRAM_PER_REQUEST_MAX {
         let why = format!("One request can change at most {SCRAM_PER_REQUEST_MAX} credentials; split it.");
@@ -73,7 +70,7 @@ fn refusal(draft: &Draft, changes: usize, upsertions: &[ScramUpsertion]) -> Opti
 }
 
 /// Keeps a user's first error. A second change for a user makes both changes an error.
-fn note(results: &mut Results, name: &str, check: impl FnOnce() -> Result<(), ApiError>) {
+fn record_result(results: &mut Results, name: &str, check: impl FnOnce() -> Result<(), ApiError>) {
     match results.entry(name.to_owned()) {
         Entry::Vacant(entry) => {
             entry.insert(check());

@@ -7,7 +7,7 @@ use millrace_metadata::{DirId, NodeId};
 
 /// After a controller failover, a silent broker has at least a third of the session timeout to reconnect. Two
 /// heartbeats are due in that time.
-const SHOW_UP_SHARE: i64 = 3;
+const RECONNECT_DIVISOR: i64 = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Session {
@@ -66,9 +66,9 @@ impl Sessions {
     /// incarnation need not wait for that session to expire. Earlier `silence` shortens the session, down to a minimum.
     /// Silence longer than the session timeout is ignored, because this controller may itself have been unreachable.
     pub fn presume(&mut self, broker: NodeId, broker_epoch: i64, now_ms: i64, silence: Duration) {
-        let most = self.timeout_ms - self.timeout_ms / SHOW_UP_SHARE;
+        let max_silent_ms = self.timeout_ms - self.timeout_ms / RECONNECT_DIVISOR;
         let silent_ms = i64::try_from(silence.as_millis()).unwrap_or(i64::MAX);
-        let silent_ms = if silent_ms < self.timeout_ms { silent_ms.min(most) } else { 0 };
+        let silent_ms = if silent_ms < self.timeout_ms { silent_ms.min(max_silent_ms) } else { 0 };
         self.presumed.insert(broker, Session { broker_epoch, last_heard_ms: now_ms - silent_ms, applied: 0 });
     }
 
@@ -127,7 +127,7 @@ mod tests {
     const TIMEOUT_MS: i64 = 3000;
 
     /// When the session expires if the broker was silent for `silent_ms` before the controller became active at 10 s.
-    fn given_up(silent_ms: u64) -> i64 {
+    fn expiry_ms(silent_ms: u64) -> i64 {
         let mut sessions = Sessions::new(TIMEOUT_MS);
         sessions.presume(1, 7, 10_000, Duration::from_millis(silent_ms));
         let at = sessions.next_expiry_ms().unwrap();
@@ -137,12 +137,12 @@ mod tests {
 
     #[test]
     fn silence_before_a_failover_shortens_the_session() {
-        assert_eq!(given_up(0), 13_000);
+        assert_eq!(expiry_ms(0), 13_000);
         // After the lease plus the longest election timeout, the session ends when it would have without a failover.
-        assert_eq!(given_up(1_600), 11_400);
-        assert_eq!(given_up(2_000), 11_000);
-        assert_eq!(given_up(2_999), 11_000);
-        assert_eq!(given_up(3_000), 13_000);
+        assert_eq!(expiry_ms(1_600), 11_400);
+        assert_eq!(expiry_ms(2_000), 11_000);
+        assert_eq!(expiry_ms(2_999), 11_000);
+        assert_eq!(expiry_ms(3_000), 13_000);
     }
 
     #[test]

@@ -31,20 +31,20 @@ struct Shadow {
 
 /// The global history of a partition.
 #[derive(Debug, Default)]
-pub struct Truth {
+pub struct History {
     /// The records below the highest high watermark of any leader so far.
     pub committed: Vec<Rec>,
     /// Every record that any replica has held, by leader epoch and offset.
     written: BTreeMap<(i32, usize), u64>,
     leaders: BTreeMap<i32, NodeId>,
     /// Records may be lost, for example after an unclean election.
-    pub lenient: bool,
+    pub loss_allowed: bool,
 }
 
 #[derive(Debug, Default)]
 pub struct Checker {
     replicas: BTreeMap<(NodeId, Tp), Shadow>,
-    pub truths: BTreeMap<Tp, Truth>,
+    pub histories: BTreeMap<Tp, History>,
     /// Brokers whose disk was replaced by this directory, until they report it.
     wiped: BTreeMap<NodeId, DirId>,
     disks_lost: bool,
@@ -57,15 +57,15 @@ pub struct Checker {
 
 impl Checker {
     /// Checks that a broker's own image equals the controller's.
-    pub fn same_image(&self, id: NodeId, own: &Image, agreed: Option<&Arc<Image>>) -> Checked {
-        match agreed {
-            Some(agreed) if **agreed == *own => Ok(()),
+    pub fn same_image(&self, id: NodeId, own: &Image, expected: Option<&Arc<Image>>) -> Checked {
+        match expected {
+            Some(expected) if **expected == *own => Ok(()),
             _ => Err(Violation::new("images are equal", format!("broker {id} at {}", own.index))),
         }
     }
 
     /// Checks the transition to the next committed image.
-    pub fn agreed(&mut self, was: &Arc<Image>, is: &Arc<Image>) -> Checked {
+    pub fn on_commit(&mut self, was: &Arc<Image>, is: &Arc<Image>) -> Checked {
         self.image = is.clone();
         self.wiped.retain(|id, dir| !is.broker(*id).is_some_and(|b| b.dirs.contains(dir)));
         for topic in is.topics_by_id() {
@@ -80,7 +80,7 @@ impl Checker {
                     invariants::epochs(then, now)?;
                     self.elections += u64::from(then.leader != now.leader);
                     if invariants::election((was, is), &topic.name, (then, now))? == Election::Unclean {
-                        self.truths.entry(tp).or_default().lenient = true;
+                        self.histories.entry(tp).or_default().loss_allowed = true;
                     }
                 }
                 self.eligible(tp, now)?;
@@ -91,13 +91,13 @@ impl Checker {
 
     /// Checks that every ISR and ELR member has all committed records on disk.
     fn eligible(&mut self, tp: Tp, partition: &PartitionImage) -> Checked {
-        let truth = self.truths.entry(tp).or_default();
-        if truth.lenient {
+        let history = self.histories.entry(tp).or_default();
+        if history.loss_allowed {
             return Ok(());
         }
         for member in partition.isr.iter().chain(&partition.elr).filter(|m| !self.wiped.contains_key(m)) {
             let shadow = self.replicas.entry((*member, tp)).or_default();
-            let committed = truth.committed.len();
+            let committed = history.committed.len();
             if shadow.durable < committed {
                 let text = format!(
                     "{tp:?}: {committed} are committed, {member} holds {} durably; {partition:?}",
@@ -105,10 +105,10 @@ impl Checker {
                 );
                 return Err(Violation::new("ISR and ELR members have all committed records", text));
             }
-            if let Some(at) = (shadow.matched..committed).find(|at| shadow.recs[*at] != truth.committed[*at]) {
+            if let Some(at) = (shadow.matched..committed).find(|at| shadow.recs[*at] != history.committed[*at]) {
                 let text = format!(
                     "{tp:?} at {at}: committed {:?}, {member} holds {:?}",
-                    truth.committed[at], shadow.recs[at]
+                    history.committed[at], shadow.recs[at]
                 );
                 return Err(Violation::new("logs match below the high watermark", text));
             }
@@ -118,7 +118,7 @@ impl Checker {
     }
 
     /// Checks all replicas of a broker after an event there.
-    pub fn look(&mut self, node: &Node) -> Checked {
+    pub fn observe(&mut self, node: &Node) -> Checked {
         let Some(process) = &node.process else {
             return Ok(());
         };
@@ -131,14 +131,14 @@ impl Checker {
         };
         self.replicas.retain(|(id, tp), _| *id != node.id || hosted(tp));
         for partition in process.manager.partitions() {
-            self.look_at(node, &partition)?;
+            self.observe_replica(node, &partition)?;
         }
         Ok(())
     }
 
-    fn look_at(&mut self, node: &Node, partition: &Partition) -> Checked {
+    fn observe_replica(&mut self, node: &Node, partition: &Partition) -> Checked {
         let tp = (partition.topic_id(), partition.index());
-        let truth = self.truths.entry(tp).or_default();
+        let history = self.histories.entry(tp).or_default();
         let shadow = self.replicas.entry((node.id, tp)).or_default();
         let at = |rule, text: String| Err(Violation::new(rule, format!("{tp:?} on {}: {text}", node.id)));
         let bounds = partition.log().bounds();
@@ -146,7 +146,7 @@ impl Checker {
         if shadow.boot != node.boot {
             // A log that restarted at its leader's log start offset has nothing below it.
             let held = shadow.durable > shadow.log_start;
-            if end < shadow.durable && held && !truth.lenient {
+            if end < shadow.durable && held && !history.loss_allowed {
                 return at(
                     "durable records survive a restart",
                     format!("{} were durable, {end} are left", shadow.durable),
@@ -154,24 +154,24 @@ impl Checker {
             }
             let kept = std::mem::take(&mut shadow.recs);
             *shadow = Shadow { boot: node.boot, leader_epoch: -1, ..Shadow::default() };
-            read_on(partition, shadow, end, truth).or_else(|text| at("logs can be read", text))?;
+            read_new_records(partition, shadow, end, history).or_else(|text| at("logs can be read", text))?;
             let start = bounds.log_start as usize;
             if shadow.recs.iter().zip(&kept).skip(start).any(|(now, then)| now != then) {
                 return at("durable records survive a restart", "records differ after the start".to_owned());
             }
         }
         if end < shadow.recs.len() {
-            if end < shadow.matched.min(truth.committed.len()) && !truth.lenient {
+            if end < shadow.matched.min(history.committed.len()) && !history.loss_allowed {
                 let eligible = self.image.topic_by_id(&tp.0).and_then(|t| t.partition(tp.1));
                 if eligible.is_some_and(|p| p.isr.contains(&node.id) || p.elr.contains(&node.id)) {
-                    let text = format!("truncated to {end}, {} are committed", truth.committed.len());
+                    let text = format!("truncated to {end}, {} are committed", history.committed.len());
                     return at("nothing committed is truncated", text);
                 }
             }
             shadow.recs.truncate(end);
             shadow.matched = shadow.matched.min(end);
         }
-        read_on(partition, shadow, end, truth).or_else(|text| at("logs match by epoch", text))?;
+        read_new_records(partition, shadow, end, history).or_else(|text| at("logs match by epoch", text))?;
         shadow.durable = durable;
         self.watermark(node, partition, tp)?;
         if let Some(now) = self.image.topic_by_id(&tp.0).and_then(|t| t.partition(tp.1)).cloned() {
@@ -181,13 +181,13 @@ impl Checker {
     }
 
     fn watermark(&mut self, node: &Node, partition: &Partition, tp: Tp) -> Checked {
-        let truth = self.truths.entry(tp).or_default();
+        let history = self.histories.entry(tp).or_default();
         let shadow = self.replicas.entry((node.id, tp)).or_default();
         let at = |rule, text: String| Err(Violation::new(rule, format!("{tp:?} on {}: {text}", node.id)));
         let (leads, epoch) = (partition.is_leader(), partition.leader_epoch());
         let high_watermark = partition.high_watermark() as usize;
-        if leads && *truth.leaders.entry(epoch).or_insert(node.id) != node.id {
-            return at("one leader per epoch", format!("epoch {epoch} is led by {:?} too", truth.leaders[&epoch]));
+        if leads && *history.leaders.entry(epoch).or_insert(node.id) != node.id {
+            return at("one leader per epoch", format!("epoch {epoch} is led by {:?} too", history.leaders[&epoch]));
         }
         if leads && shadow.leader_epoch == epoch && high_watermark < shadow.high_watermark {
             let text = format!("fell from {} to {high_watermark} in epoch {epoch}", shadow.high_watermark);
@@ -198,22 +198,22 @@ impl Checker {
             let text = format!("high watermark {high_watermark}, {} records", shadow.recs.len());
             return at("the high watermark is in the log", text);
         }
-        if truth.lenient {
+        if history.loss_allowed {
             return Ok(());
         }
         if leads && high_watermark > shadow.durable {
             return at("committed records are durable", format!("{high_watermark} > {}", shadow.durable));
         }
-        if leads && high_watermark > truth.committed.len() {
-            let from = truth.committed.len();
-            truth.committed.extend_from_slice(&shadow.recs[from..high_watermark]);
+        if leads && high_watermark > history.committed.len() {
+            let from = history.committed.len();
+            history.committed.extend_from_slice(&shadow.recs[from..high_watermark]);
         }
-        if high_watermark > truth.committed.len() {
-            let text = format!("high watermark {high_watermark}, only {} are committed", truth.committed.len());
+        if high_watermark > history.committed.len() {
+            let text = format!("high watermark {high_watermark}, only {} are committed", history.committed.len());
             return at("a follower's high watermark is not ahead", text);
         }
-        if let Some(i) = (shadow.matched..high_watermark).find(|i| shadow.recs[*i] != truth.committed[*i]) {
-            let text = format!("at {i}: {:?}, committed is {:?}", shadow.recs[i], truth.committed[i]);
+        if let Some(i) = (shadow.matched..high_watermark).find(|i| shadow.recs[*i] != history.committed[*i]) {
+            let text = format!("at {i}: {:?}, committed is {:?}", shadow.recs[i], history.committed[i]);
             return at("logs match below the high watermark", text);
         }
         shadow.matched = shadow.matched.max(high_watermark);
@@ -242,12 +242,12 @@ impl Checker {
     }
 
     /// Allows the loss of records that no broker but `id` is known to have.
-    pub fn excuse_lost_records(&mut self, id: NodeId) {
+    pub fn allow_lost_records(&mut self, id: NodeId) {
         for topic in self.image.topics_by_id() {
             for (index, p) in (0..).zip(&topic.partitions) {
                 let held = p.isr.iter().chain(&p.elr).any(|m| !self.wiped.contains_key(m));
                 if !held && p.replicas.contains(&id) {
-                    self.truths.entry((topic.id, index)).or_default().lenient = true;
+                    self.histories.entry((topic.id, index)).or_default().loss_allowed = true;
                 }
             }
         }
@@ -256,12 +256,12 @@ impl Checker {
     /// Checks a produce acknowledgement.
     pub fn acknowledged(&mut self, tp: Tp, base: i64, values: &[u64]) -> Checked {
         self.acknowledged += values.len() as u64;
-        let truth = self.truths.entry(tp).or_default();
-        if truth.lenient {
+        let history = self.histories.entry(tp).or_default();
+        if history.loss_allowed {
             return Ok(());
         }
         for (offset, value) in (base as usize..).zip(values) {
-            let found = truth.committed.get(offset);
+            let found = history.committed.get(offset);
             if found.is_none_or(|r| r.value != *value) {
                 let text = format!("{tp:?}: {value:x} at {offset} was acknowledged, committed is {found:?}");
                 return Err(Violation::new("acknowledged records are committed", text));
@@ -273,12 +273,12 @@ impl Checker {
     /// Checks the records that a consumer received.
     pub fn consumed(&mut self, tp: Tp, records: &[(i64, Rec)]) -> Checked {
         self.read += records.len() as u64;
-        let truth = self.truths.entry(tp).or_default();
-        if truth.lenient {
+        let history = self.histories.entry(tp).or_default();
+        if history.loss_allowed {
             return Ok(());
         }
         for (offset, rec) in records {
-            let found = truth.committed.get(*offset as usize);
+            let found = history.committed.get(*offset as usize);
             if found != Some(rec) {
                 let text = format!("{tp:?}: read {rec:?} at {offset}, committed is {found:?}");
                 return Err(Violation::new("consumed records never change", text));
@@ -287,12 +287,12 @@ impl Checker {
         Ok(())
     }
 
-    pub fn is_lenient(&self, tp: &Tp) -> bool {
-        self.truths.get(tp).is_some_and(|t| t.lenient)
+    pub fn is_loss_allowed(&self, tp: &Tp) -> bool {
+        self.histories.get(tp).is_some_and(|t| t.loss_allowed)
     }
 
     /// The final check, after all faults have ended: all replicas are in sync and equal, without duplicates.
-    pub fn whole(&self, nodes: &[Node]) -> Checked {
+    pub fn recovered(&self, nodes: &[Node]) -> Checked {
         for topic in self.image.topics_by_id() {
             for (index, partition) in topic.partitions.iter().enumerate() {
                 let tp = (topic.id, index as i32);
@@ -306,7 +306,7 @@ impl Checker {
     fn settled(&self, nodes: &[Node], tp: Tp, partition: &PartitionImage) -> Checked {
         let fail = |text: String| Err(Violation::new("the cluster recovers", format!("{tp:?}: {text}")));
         let lost = partition.isr.is_empty() && partition.elr.is_empty();
-        if lost && (self.is_lenient(&tp) || self.disks_lost) {
+        if lost && (self.is_loss_allowed(&tp) || self.disks_lost) {
             // No eligible replica is left, so only a manual unclean election could help.
             return Ok(());
         }
@@ -336,11 +336,11 @@ impl Checker {
 
     /// Checks that an idempotent producer's records appear once and in order.
     fn sequences(&self, tp: &Tp) -> Checked {
-        let Some(truth) = self.truths.get(tp).filter(|t| !t.lenient) else {
+        let Some(history) = self.histories.get(tp).filter(|t| !t.loss_allowed) else {
             return Ok(());
         };
         let mut last: BTreeMap<u64, u64> = BTreeMap::new();
-        for (offset, rec) in truth.committed.iter().enumerate().filter(|(_, r)| is_idempotent(r.value)) {
+        for (offset, rec) in history.committed.iter().enumerate().filter(|(_, r)| is_idempotent(r.value)) {
             let before = last.insert(rec.value >> 32, rec.value);
             if before.is_some_and(|b| b >= rec.value) {
                 let text = format!("{tp:?}: {:x} at {offset} follows {before:x?}", rec.value);
@@ -352,11 +352,16 @@ impl Checker {
 }
 
 /// Reads newly appended records into the shadow log.
-fn read_on(partition: &Partition, shadow: &mut Shadow, end: usize, truth: &mut Truth) -> Result<(), String> {
+fn read_new_records(
+    partition: &Partition,
+    shadow: &mut Shadow,
+    end: usize,
+    history: &mut History,
+) -> Result<(), String> {
     let log_start = partition.log().bounds().log_start as usize;
     // Deleted records count as their committed values. A replica that was behind the log start restarts there.
     for at in shadow.log_start..log_start {
-        let gone = truth.committed.get(at).copied().unwrap_or(Rec { epoch: -1, value: 0 });
+        let gone = history.committed.get(at).copied().unwrap_or(Rec { epoch: -1, value: 0 });
         match shadow.recs.get_mut(at) {
             Some(rec) => *rec = gone,
             None => shadow.recs.push(gone),
@@ -378,8 +383,8 @@ fn read_on(partition: &Partition, shadow: &mut Shadow, end: usize, truth: &mut T
                 if shadow.recs.last().is_some_and(|r| r.epoch > rec.epoch) {
                     return Err(format!("epoch {} at {offset} follows a larger one", rec.epoch));
                 }
-                let known = *truth.written.entry((rec.epoch, offset as usize)).or_insert(rec.value);
-                if known != rec.value && !truth.lenient {
+                let known = *history.written.entry((rec.epoch, offset as usize)).or_insert(rec.value);
+                if known != rec.value && !history.loss_allowed {
                     return Err(format!("{rec:?} at {offset}, another replica has value {known:x} in that epoch"));
                 }
                 shadow.recs.push(rec);

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use millrace_metadata::command::Heartbeat;
-use millrace_metadata::features::{TABLE, too_early};
+use millrace_metadata::features::{TABLE, missing_level};
 use millrace_metadata::{Command, Image, NodeId, Record, Reply};
 use millrace_state::{Cx, Defaults, Draft, Session, Sessions, bootstrap, decide_into};
 use rand::rngs::StdRng;
@@ -99,24 +99,24 @@ impl Controller {
             }
             _ => {}
         }
-        self.agree(draft.into_records());
+        self.commit(draft.into_records());
         reply
     }
 
     /// Runs one of the controller's periodic tasks.
-    pub fn decide_own(&mut self, decide: impl FnOnce(&mut Draft, &Defaults)) {
+    pub fn run_task(&mut self, decide: impl FnOnce(&mut Draft, &Defaults)) {
         let mut draft = Draft::new((**self.image()).clone());
         decide(&mut draft, &self.defaults);
-        self.agree(draft.into_records());
+        self.commit(draft.into_records());
     }
 
     /// Commits the records as one entry.
-    pub fn agree(&mut self, records: Vec<Record>) {
+    pub fn commit(&mut self, records: Vec<Record>) {
         if records.is_empty() {
             return;
         }
         assert_eq!(
-            too_early(&self.image().features, &records),
+            missing_level(&self.image().features, &records),
             None,
             "a record precedes its feature level: {records:?}"
         );

@@ -14,7 +14,7 @@ use millrace_replica::{
     Accepted, AppendCx, AppendError, CommitError, FetchSpec, Isolation, Partition, ReadError, Reader, ReplicaManager,
 };
 
-use crate::rpc::{CallId, Refusal};
+use crate::rpc::{CallId, ClientError};
 
 /// Disables real timeouts; the simulation applies its own.
 const FOREVER: Duration = Duration::from_secs(86_400);
@@ -28,14 +28,14 @@ struct Offsets {
 }
 
 /// The pending result of an offset commit or fetch.
-type Answer = BoxFuture<'static, Result<i64, Refusal>>;
+type PendingOffset = BoxFuture<'static, Result<i64, ClientError>>;
 
 /// A coordinator with its clock.
 pub struct Groups {
     pub coordinator: GroupCoordinator,
     pub now_ms: Arc<AtomicI64>,
     /// Pending calls, with their partition of the offsets topic.
-    pub waits: Vec<(CallId, i32, Answer)>,
+    pub waits: Vec<(CallId, i32, PendingOffset)>,
 }
 
 impl Groups {
@@ -87,15 +87,16 @@ impl OffsetsLog for Offsets {
         let now_ms = self.now_ms.load(Ordering::Relaxed);
         let (origin, api_version) = (Origin::Coordinator, i16::MAX);
         let cx = AppendCx { acks: -1, origin, api_version, now_ms, after_gap: false };
-        let refused = |error| match error {
+        let append_error = |error| match error {
             AppendError::NotLeader => LogError::NotLeader,
             AppendError::NotEnoughReplicas { .. } => LogError::NotEnoughReplicas,
             AppendError::Log(error) => LogError::Storage(error.to_string()),
         };
-        let accepted = self.partition(partition).and_then(|p| p.append_at(Some(epoch), batch, cx).map_err(refused));
+        let accepted =
+            self.partition(partition).and_then(|p| p.append_at(Some(epoch), batch, cx).map_err(append_error));
         async move {
             let Accepted { appended, ack } = accepted?;
-            ack.within(FOREVER).await.map(|()| appended.base_offset).map_err(uncommitted)
+            ack.within(FOREVER).await.map(|()| appended.base_offset).map_err(commit_error)
         }
         .boxed()
     }
@@ -106,7 +107,7 @@ impl OffsetsLog for Offsets {
 
     fn committed(&self, partition: i32, offset: i64) -> BoxFuture<'static, Result<(), LogError>> {
         let committed = self.partition(partition).map(|p| p.committed(offset - 1, FOREVER));
-        async move { committed?.await.map_err(uncommitted) }.boxed()
+        async move { committed?.await.map_err(commit_error) }.boxed()
     }
 
     fn read(&self, partition: i32, offset: i64) -> BoxFuture<'static, Result<Vec<Bytes>, LogError>> {
@@ -119,7 +120,7 @@ impl OffsetsLog for Offsets {
             current_leader_epoch: -1,
             last_fetched_epoch: -1,
         };
-        let read = self.partition(partition).and_then(|p| p.read_now(spec).map_err(|error| unread(&error)));
+        let read = self.partition(partition).and_then(|p| p.read_now(spec).map_err(|error| read_error(&error)));
         ready(read.map(|data| data.batches.into_iter().flat_map(split).collect())).boxed()
     }
 
@@ -148,7 +149,7 @@ fn split(mut run: Bytes) -> Vec<Bytes> {
     batches
 }
 
-fn uncommitted(error: CommitError) -> LogError {
+fn commit_error(error: CommitError) -> LogError {
     match error {
         CommitError::TimedOut => LogError::Unknown(error.to_string()),
         CommitError::Storage => LogError::Storage(error.to_string()),
@@ -156,7 +157,7 @@ fn uncommitted(error: CommitError) -> LogError {
     }
 }
 
-fn unread(error: &ReadError) -> LogError {
+fn read_error(error: &ReadError) -> LogError {
     match error {
         ReadError::Storage(error) => LogError::Storage(error.to_string()),
         ReadError::OutOfRange { .. } | ReadError::OffsetNotAvailable => LogError::Unknown(error.to_string()),

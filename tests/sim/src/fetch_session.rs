@@ -10,25 +10,25 @@ use crate::rpc::{CallId, Tp};
 #[derive(Debug, Default)]
 pub struct Session {
     pub id: CallId,
-    pub answers: u32,
-    pub partitions: BTreeMap<Tp, Asked>,
+    pub epoch: u32,
+    pub partitions: BTreeMap<Tp, CachedPartition>,
 }
 
 #[derive(Debug)]
-pub struct Asked {
-    pub place: ReplicaFetchPartition,
+pub struct CachedPartition {
+    pub position: ReplicaFetchPartition,
     /// The high watermark and log start offset in the last response.
-    pub told: (i64, i64),
+    pub last_sent: (i64, i64),
 }
 
 impl Session {
-    pub fn take_in(&mut self, fetch: ReplicaFetch) {
+    pub fn update(&mut self, fetch: ReplicaFetch) {
         for key in fetch.forgotten {
             self.partitions.remove(&key);
         }
-        for place in fetch.partitions {
-            let told = (-1, -1);
-            self.partitions.insert((place.topic_id, place.index), Asked { place, told });
+        for position in fetch.partitions {
+            let last_sent = (-1, -1);
+            self.partitions.insert((position.topic_id, position.index), CachedPartition { position, last_sent });
         }
     }
 }

@@ -90,8 +90,8 @@ pub fn election(
 ) -> Result<Election, Violation> {
     let (was, is) = change;
     let allowed = unclean_allowed(images.0, name) || unclean_allowed(images.1, name);
-    let given_up = was.is_reassigning() && !is.is_reassigning() && !is.isr.iter().all(|r| was.isr.contains(r));
-    if allowed && given_up {
+    let reverted = was.is_reassigning() && !is.is_reassigning() && !is.isr.iter().all(|r| was.isr.contains(r));
+    if allowed && reverted {
         return Ok(Election::Unclean);
     }
     // A replica that joins and thereby completes a reassignment may lead at once.

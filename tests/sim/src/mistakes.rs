@@ -7,7 +7,7 @@ use crate::run::run;
 const SEEDS: u64 = 2_000;
 
 #[test]
-fn mistakes_are_found() {
+fn every_mutation_is_detected() {
     let mut missed = Vec::new();
     for mutation in ALL {
         let failure = (1..=SEEDS).find_map(|seed| run(seed, Some(mutation), false).err());

@@ -16,7 +16,7 @@ pub enum Mutation {
     /// The controller accepts ISR changes from deposed leaders.
     StaleLeaders,
     /// The controller elects any active replica for a leaderless partition.
-    ElectsAnybody,
+    ElectsAnyReplica,
     /// A leader acknowledges before replication.
     AcknowledgesEarly,
     /// A broker skips a metadata record.
@@ -24,9 +24,9 @@ pub enum Mutation {
     /// A crash silently wipes the disk.
     LosesDisk,
     /// The controller clears the ELR and adds lagging replicas to the ISR.
-    ForgetsEligible,
+    IgnoresElr,
     /// A coordinator returns committed offsets without verifying its leadership.
-    TrustsItself,
+    SkipsLeadershipCheck,
 }
 
 pub const ALL: [Mutation; 10] = [
@@ -34,12 +34,12 @@ pub const ALL: [Mutation; 10] = [
     Mutation::TruncatesToWatermark,
     Mutation::NoEpochs,
     Mutation::StaleLeaders,
-    Mutation::ElectsAnybody,
+    Mutation::ElectsAnyReplica,
     Mutation::AcknowledgesEarly,
     Mutation::DropsRecord,
     Mutation::LosesDisk,
-    Mutation::ForgetsEligible,
-    Mutation::TrustsItself,
+    Mutation::IgnoresElr,
+    Mutation::SkipsLeadershipCheck,
 ];
 
 impl Mutation {
@@ -70,11 +70,11 @@ impl Mutation {
             for (index, p) in (0..).zip(&topic.partitions) {
                 let active = |id: &&i32| image.broker(**id).is_some_and(|b| b.is_active());
                 let delta = match self {
-                    Mutation::ElectsAnybody if !p.has_leader() => p.replicas.iter().find(active).map(|id| {
+                    Mutation::ElectsAnyReplica if !p.has_leader() => p.replicas.iter().find(active).map(|id| {
                         let isr = Some(Nodes::from_slice(&[*id]));
                         PartitionDelta { leader: Some(*id), isr, ..PartitionDelta::default() }
                     }),
-                    Mutation::ForgetsEligible if p.has_leader() && rng.random_bool(0.02) => {
+                    Mutation::IgnoresElr if p.has_leader() && rng.random_bool(0.02) => {
                         let mut isr = p.isr.clone();
                         isr.extend(p.replicas.iter().filter(active).filter(|r| !p.isr.contains(r)).copied());
                         let isr = (isr != p.isr).then_some(isr);

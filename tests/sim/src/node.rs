@@ -83,7 +83,7 @@ pub struct Process {
     pub own_sessions: BTreeMap<(NodeId, usize), SessionId>,
     /// Each fetcher's request in flight.
     pub fetches: BTreeMap<(NodeId, usize), CallId>,
-    pub beat_call: Option<CallId>,
+    pub heartbeat_call: Option<CallId>,
 }
 
 impl Node {
@@ -134,7 +134,7 @@ impl Node {
             sessions: BTreeMap::new(),
             own_sessions: BTreeMap::new(),
             fetches: BTreeMap::new(),
-            beat_call: None,
+            heartbeat_call: None,
         });
     }
 

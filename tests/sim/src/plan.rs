@@ -6,7 +6,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 /// The time allowed for recovery after the faults end, in ms.
-pub const CALM_MS: u64 = 20_000;
+pub const RECOVERY_MS: u64 = 20_000;
 
 #[derive(Debug, Clone)]
 pub struct TopicPlan {
@@ -149,7 +149,7 @@ pub struct Plan {
     /// `replica.lag.time.max.ms`.
     pub replica_lag_ms: i64,
     /// How long faults occur and clients run, in ms.
-    pub storm_ms: u64,
+    pub faults_ms: u64,
     pub faults: Vec<Planned>,
 }
 
@@ -170,16 +170,16 @@ impl Plan {
             sync_us: *pick(&[200, 2_000, 10_000], rng),
             lag_ms: *pick(&[2, 20, 200], rng),
             replica_lag_ms: *pick(&[400, 1_000], rng),
-            storm_ms: *pick(&[6_000, 6_000, 6_000, 15_000], rng),
+            faults_ms: *pick(&[6_000, 6_000, 6_000, 15_000], rng),
             faults: Vec::new(),
         };
         if plan.groups > 0 {
             plan.topics.push(offsets_topic(rng));
         }
-        let count = rng.random_range(3..=14) * plan.storm_ms / 6_000;
+        let count = rng.random_range(3..=14) * plan.faults_ms / 6_000;
         for _ in 0..count {
             let fault = fault(&plan, rng);
-            plan.faults.push(Planned { at_ms: rng.random_range(300..plan.storm_ms), fault });
+            plan.faults.push(Planned { at_ms: rng.random_range(300..plan.faults_ms), fault });
         }
         plan.faults.sort_by_key(|f| f.at_ms);
         plan

@@ -6,11 +6,11 @@ use crate::run::run_plan;
 /// Seeds per case.
 const SEEDS: u64 = 40;
 
-fn holds(min_isr: i32, faults: &[(u64, Fault)]) {
+fn assert_invariants(min_isr: i32, faults: &[(u64, Fault)]) {
     for seed in 1..=SEEDS {
         let topic = TopicPlan { name: "t0".to_owned(), partitions: 2, factor: 3, min_isr, unclean: false };
         let faults = faults.iter().map(|(at_ms, fault)| Planned { at_ms: *at_ms, fault: fault.clone() }).collect();
-        let plan = Plan { brokers: 4, topics: vec![topic], groups: 0, storm_ms: 6_000, faults, ..Plan::of(seed) };
+        let plan = Plan { brokers: 4, topics: vec![topic], groups: 0, faults_ms: 6_000, faults, ..Plan::of(seed) };
         if let Err(failure) = run_plan(seed, plan, None, false) {
             panic!("{failure}");
         }
@@ -22,7 +22,7 @@ fn holds(min_isr: i32, faults: &[(u64, Fault)]) {
 #[test]
 fn a_failed_sync_acknowledges_nothing() {
     let fail = |node| Fault::FailDisk { node, down_ms: 500 };
-    holds(2, &[(1_000, fail(1)), (2_500, fail(2)), (4_000, fail(3))]);
+    assert_invariants(2, &[(1_000, fail(1)), (2_500, fail(2)), (4_000, fail(3))]);
 }
 
 /// A leader that has not yet seen a higher min ISR must not commit with a smaller ISR while the missing replica is
@@ -40,7 +40,7 @@ fn higher_min_isr_applies_with_the_next_isr() {
         (2_600, Fault::Crash { node: 1, keep: 0, down_ms: 900 }),
         (2_700, Fault::Crash { node: 2, keep: 0, down_ms: 2_000 }),
     ];
-    holds(1, &faults);
+    assert_invariants(1, &faults);
 }
 
 /// Lowering min ISR must clear the ELR, because the leader then commits without its members.
@@ -53,7 +53,7 @@ fn lower_min_isr_ends_eligibility() {
         (3_900, Fault::Crash { node: 1, keep: 0, down_ms: 1_500 }),
         (3_950, Fault::Crash { node: 4, keep: 0, down_ms: 1_500 }),
     ];
-    holds(2, &faults);
+    assert_invariants(2, &faults);
 }
 
 /// A broker with a replaced disk is not eligible for the old disk's data, and a second restart keeps what it has
@@ -66,5 +66,5 @@ fn a_lost_disk_is_not_eligible() {
         (3_000, Fault::Wipe { node: 2, down_ms: 300 }),
         (4_000, Fault::Crash { node: 3, keep: 0, down_ms: 800 }),
     ];
-    holds(2, &faults);
+    assert_invariants(2, &faults);
 }

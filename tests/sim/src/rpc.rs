@@ -38,11 +38,11 @@ pub enum Request {
         anywhere: bool,
     },
     /// DeleteRecords up to the offset.
-    Trim {
+    DeleteRecords {
         tp: Tp,
         offset: i64,
     },
-    Group(Ask),
+    Group(OffsetRequest),
 }
 
 #[derive(Debug)]
@@ -55,15 +55,15 @@ pub enum Response {
     /// The fetch session is unknown, or its epoch does not match.
     NoSession,
     /// The batch's base offset.
-    Produced(Result<i64, Refusal>),
-    Trimmed,
+    Produced(Result<i64, ClientError>),
+    RecordsDeleted,
     /// The offset, epoch and value of each record.
-    Consumed(Result<Vec<(i64, Rec)>, Refusal>),
+    Consumed(Result<Vec<(i64, Rec)>, ClientError>),
     /// The offset that was committed or fetched.
     Group {
         /// Committed offsets may be lost, because every disk that held them was.
         lost: bool,
-        result: Result<i64, Refusal>,
+        result: Result<i64, ClientError>,
     },
     /// There is no active controller.
     NotController,
@@ -71,7 +71,7 @@ pub enum Response {
 
 /// An error returned to a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Refusal {
+pub enum ClientError {
     /// Nothing happened. Refresh the leader or back off, then retry.
     Retry,
     /// The outcome is unknown.
@@ -93,7 +93,7 @@ pub struct Rec {
 #[derive(Debug)]
 pub enum Purpose {
     Register,
-    Beat,
+    Heartbeat,
     Isr {
         changes: Vec<IsrChange>,
     },
@@ -102,7 +102,7 @@ pub enum Purpose {
         fetcher: usize,
     },
     /// The response is ignored.
-    Tell,
+    Ignore,
     /// A client's call; the client tracks its purpose.
     Client,
 }
@@ -118,7 +118,7 @@ pub struct Call {
 
 /// An offset commit, or an offset fetch if `commit` is `None`.
 #[derive(Debug, Clone)]
-pub struct Ask {
+pub struct OffsetRequest {
     pub group: String,
     pub commit: Option<i64>,
 }

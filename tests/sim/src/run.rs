@@ -6,12 +6,12 @@ use std::rc::Rc;
 
 use crate::invariants::Violation;
 use crate::mutation::Mutation;
-use crate::plan::{CALM_MS, Plan};
+use crate::plan::{Plan, RECOVERY_MS};
 use crate::trace::Trace;
 use crate::world::{Event, World};
 
 /// How often recovery is checked, in µs.
-const LOOK_US: u64 = 250_000;
+const CHECK_INTERVAL_US: u64 = 250_000;
 /// Maximum replays while shrinking.
 const SHRINK_RUNS_MAX: usize = 60;
 
@@ -23,7 +23,7 @@ pub struct Stats {
     pub read: u64,
     pub elections: u64,
     /// Simulated recovery time, in ms.
-    pub calm_ms: u64,
+    pub recovery_ms: u64,
 }
 
 /// A violated invariant and the trace that led to it.
@@ -60,8 +60,8 @@ pub fn run_plan(seed: u64, plan: Plan, mutation: Option<Mutation>, trace: bool) 
     let violation = match result {
         Ok(Ok(())) => {
             let (events, acknowledged, read) = (world.events, world.check.acknowledged, world.check.read);
-            let calm_ms = (world.now / 1000).saturating_sub(world.plan.storm_ms);
-            return Ok(Stats { events, acknowledged, read, elections: world.check.elections, calm_ms });
+            let recovery_ms = (world.now / 1000).saturating_sub(world.plan.faults_ms);
+            return Ok(Stats { events, acknowledged, read, elections: world.check.elections, recovery_ms });
         }
         Ok(Err(violation)) => violation,
         Err(panic) => {
@@ -75,20 +75,20 @@ pub fn run_plan(seed: u64, plan: Plan, mutation: Option<Mutation>, trace: bool) 
 }
 
 fn play(world: &mut World) -> Result<(), Violation> {
-    world.after(1_000, Event::Decider);
+    world.after(1_000, Event::ControllerTick);
     (1..=world.plan.brokers).for_each(|id| world.start_node(id));
     world.run_until(200_000)?;
     world.create_topics()?;
     world.add_clients();
     world.plan_faults();
-    let storm_ms = world.plan.storm_ms;
-    world.run_until(storm_ms * 1000)?;
-    world.calm()?;
-    let end = (storm_ms + CALM_MS) * 1000;
+    let faults_ms = world.plan.faults_ms;
+    world.run_until(faults_ms * 1000)?;
+    world.end_faults()?;
+    let end = (faults_ms + RECOVERY_MS) * 1000;
     loop {
-        let until = world.now + LOOK_US;
+        let until = world.now + CHECK_INTERVAL_US;
         world.run_until(until)?;
-        match world.check.whole(&world.nodes) {
+        match world.check.recovered(&world.nodes) {
             Ok(()) => return Ok(()),
             Err(violation) if world.now >= end => return Err(violation),
             Err(_) => {}
@@ -98,17 +98,17 @@ fn play(world: &mut World) -> Result<(), Violation> {
 
 /// Drops the faults that the failure does not need, one at a time, and returns the reduced plan.
 pub fn shrink(seed: u64, failure: &Failure, mutation: Option<Mutation>) -> (Plan, Box<Failure>) {
-    let whole = Plan::of(seed);
+    let full = Plan::of(seed);
     let mut dropped: Vec<usize> = Vec::new();
     let mut best = Box::new(failure.clone());
-    for at in (0..whole.faults.len()).rev().take(SHRINK_RUNS_MAX) {
+    for at in (0..full.faults.len()).rev().take(SHRINK_RUNS_MAX) {
         let mut candidate = dropped.clone();
         candidate.push(at);
-        if let Err(found) = run_plan(seed, whole.without(&candidate), mutation, false)
+        if let Err(found) = run_plan(seed, full.without(&candidate), mutation, false)
             && found.rule == failure.rule
         {
             (dropped, best) = (candidate, found);
         }
     }
-    (whole.without(&dropped), best)
+    (full.without(&dropped), best)
 }

@@ -14,7 +14,7 @@ use crate::run::{Failure, Stats, run, run_plan, shrink};
 const SEEDS: u64 = 200;
 
 /// Regression seeds.
-const KEPT: &[u64] = &[67, 106, 832, 2177, 2213, 3658, 4497, 20_601, 28_179];
+const REGRESSION_SEEDS: &[u64] = &[67, 106, 832, 2177, 2213, 3658, 4497, 20_601, 28_179];
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|v| v.parse().unwrap_or_else(|_| panic!("{name} is not a number: {v}")))
@@ -32,8 +32,8 @@ fn report(failure: &Failure) -> String {
 }
 
 #[test]
-fn kept_seeds() {
-    for seed in KEPT {
+fn regression_seeds() {
+    for seed in REGRESSION_SEEDS {
         if let Err(failure) = run(*seed, None, false) {
             panic!("{}", report(&failure));
         }
@@ -52,7 +52,7 @@ fn seeds() {
     let (next, failed) = (AtomicU64::new(from), AtomicBool::new(false));
     let found: Mutex<Vec<Box<Failure>>> = Mutex::default();
     let sum: Mutex<(Stats, u64)> = Mutex::default();
-    let begun = Instant::now();
+    let started = Instant::now();
     let keep_going = std::env::var_os("SIM_ALL").is_some();
     std::thread::scope(|scope| {
         for _ in 0..std::thread::available_parallelism().map_or(2, usize::from) {
@@ -74,7 +74,7 @@ fn seeds() {
         }
     });
     let (stats, runs) = *sum.lock().unwrap();
-    println!("{runs} seeds in {:.1} s: {stats:?}", begun.elapsed().as_secs_f64());
+    println!("{runs} seeds in {:.1} s: {stats:?}", started.elapsed().as_secs_f64());
     let mut found = found.into_inner().unwrap();
     found.sort_by_key(|f| f.seed);
     for failure in &found {
@@ -92,7 +92,7 @@ fn add(sum: &mut (Stats, u64), stats: Stats) {
     sum.0.acknowledged += stats.acknowledged;
     sum.0.read += stats.read;
     sum.0.elections += stats.elections;
-    sum.0.calm_ms = sum.0.calm_ms.max(stats.calm_ms);
+    sum.0.recovery_ms = sum.0.recovery_ms.max(stats.recovery_ms);
 }
 
 #[test]

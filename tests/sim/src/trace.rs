@@ -12,16 +12,16 @@ pub struct Trace {
 }
 
 impl Trace {
-    pub fn new(wanted: bool) -> Trace {
-        Trace { lines: wanted.then(Vec::new) }
+    pub fn new(enabled: bool) -> Trace {
+        Trace { lines: enabled.then(Vec::new) }
     }
 
-    pub fn is_wanted(&self) -> bool {
+    pub fn is_enabled(&self) -> bool {
         self.lines.is_some()
     }
 
     /// Records an event at `now_us`.
-    pub fn note(&mut self, now_us: u64, text: fmt::Arguments<'_>) {
+    pub fn record(&mut self, now_us: u64, text: fmt::Arguments<'_>) {
         if let Some(lines) = &mut self.lines
             && lines.len() < LINES_MAX
         {

@@ -59,12 +59,12 @@ pub fn check_support(def: &ConfigDef, value: &str) -> Result<(), Invalid> {
     if ok { Ok(()) } else { invalid(why) }
 }
 
-fn check_number(def: &ConfigDef, value: &str, lowest: i64, highest: i64, what: &str) -> Result<(), Invalid> {
-    let Some(n) = value.trim().parse::<i64>().ok().filter(|n| (lowest..=highest).contains(n)) else {
+fn check_number(def: &ConfigDef, value: &str, type_min: i64, type_max: i64, what: &str) -> Result<(), Invalid> {
+    let Some(n) = value.trim().parse::<i64>().ok().filter(|n| (type_min..=type_max).contains(n)) else {
         return invalid(format!("not {what}"));
     };
     match def.check {
-        Check::AtLeast(least) if n < least => invalid(format!("must be at least {least}")),
+        Check::AtLeast(min) if n < min => invalid(format!("must be at least {min}")),
         Check::Between(lo, hi) if n < lo || n > hi => invalid(format!("must be between {lo} and {hi}")),
         Check::BetweenOr(lo, hi, or) if n != or && (n < lo || n > hi) => {
             invalid(format!("must be between {lo} and {hi}, or {or}"))

@@ -125,7 +125,7 @@ impl ConfigDef {
     }
 
     /// Records Kafka's default where Millrace's differs.
-    pub const fn instead_of(self, kafka_default: &'static str) -> Self {
+    pub const fn kafka_default(self, kafka_default: &'static str) -> Self {
         ConfigDef { kafka_default: Some(kafka_default), ..self }
     }
 

@@ -12,7 +12,7 @@ pub mod topic_config;
 
 pub use check::{Invalid, MAX_VALUE_CHARS, check_support, check_value, list_items, parse_bool};
 pub use def::{Check, ConfigDef, Dynamic, Importance, Kind, Support};
-pub use topic_config::{BrokerDefaults, CleanupPolicy, CompressionType, TimestampType, TopicConfig, check_together};
+pub use topic_config::{BrokerDefaults, CleanupPolicy, CompressionType, TimestampType, TopicConfig, check_consistency};
 
 use crate::error::{ApiError, ErrorCode};
 
@@ -25,22 +25,22 @@ pub fn find(table: &'static [ConfigDef], name: &str) -> Option<&'static ConfigDe
 }
 
 /// Suggests the setting that a misspelled name probably means.
-pub fn nearest(among: impl IntoIterator<Item = &'static ConfigDef>, name: &str) -> Option<&'static ConfigDef> {
+pub fn nearest(candidates: impl IntoIterator<Item = &'static ConfigDef>, name: &str) -> Option<&'static ConfigDef> {
     /// Minimum Jaro-Winkler similarity.
-    const NEAR: f64 = 0.8;
+    const MIN_SIMILARITY: f64 = 0.8;
     /// Longer names resemble no setting and are slow to compare.
-    const LONGEST_BYTES: usize = 200;
-    if name.len() > LONGEST_BYTES {
+    const MAX_NAME_BYTES: usize = 200;
+    if name.len() > MAX_NAME_BYTES {
         return None;
     }
-    let scored = among.into_iter().map(|def| (strsim::jaro_winkler(name, def.name), def));
-    scored.filter(|(score, _)| *score >= NEAR).max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, def)| def)
+    let scored = candidates.into_iter().map(|def| (strsim::jaro_winkler(name, def.name), def));
+    scored.filter(|(score, _)| *score >= MIN_SIMILARITY).max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, def)| def)
 }
 
 /// The coordinators' topics. They are created as compacted although users cannot select compaction yet: they are small,
 /// and tools expect the setting.
 pub fn is_internal_topic(name: &str) -> bool {
-    matches!(name, "__consumer_offsets" | "__transaction_state" | "__share_group_state")
+    crate::names::is_internal(name)
 }
 
 /// Validates the name, type, range and support of one topic setting. Fails with `InvalidConfig`.
@@ -61,7 +61,7 @@ pub fn validate_group(key: &str, value: &str) -> Result<(), ApiError> {
 
 /// Validates a per-broker or cluster-wide dynamic update. Fails with `InvalidRequest`, as Kafka does (KAFKA-13609).
 pub fn validate_broker(key: &str, value: &str, one_broker: bool) -> Result<(), ApiError> {
-    if let Some(why) = broker::refuse_dynamic(key, one_broker) {
+    if let Some(why) = broker::dynamic_update_error(key, one_broker) {
         return Err(ApiError::new(ErrorCode::InvalidRequest, why));
     }
     let Some(def) = broker::find(broker::base_name(key).unwrap_or(key)) else {
@@ -73,20 +73,24 @@ pub fn validate_broker(key: &str, value: &str, one_broker: bool) -> Result<(), A
     })
 }
 
-/// Validates the length, type and range of a value and, if `served` is set, that Millrace supports it.
-pub fn check(def: &ConfigDef, value: &str, served: bool) -> Result<(), Invalid> {
+/// Validates the length, type and range of a value and, if `require_support` is set, that Millrace supports it.
+pub fn check(def: &ConfigDef, value: &str, require_support: bool) -> Result<(), Invalid> {
     if value.chars().count() > MAX_VALUE_CHARS {
         return Err(Invalid(format!("longer than {MAX_VALUE_CHARS} characters")));
     }
     check_value(def, value)?;
-    if served { check_support(def, value) } else { Ok(()) }
+    if require_support { check_support(def, value) } else { Ok(()) }
 }
 
 fn invalid(key: &str, value: &str, why: &Invalid) -> ApiError {
-    const SHOWN: usize = 80;
-    let shown: String = value.chars().take(SHOWN).collect();
-    ApiError::new(ErrorCode::InvalidConfig, format!("Invalid value {shown} for configuration {key}: {}", why.0))
+    const MAX_ECHOED_CHARS: usize = 80;
+    let echoed: String = value.chars().take(MAX_ECHOED_CHARS).collect();
+    ApiError::new(ErrorCode::InvalidConfig, format!("Invalid value {echoed} for configuration {key}: {}", why.0))
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::check_consistency as check_together;
 
 #[cfg(test)]
 mod tests {

@@ -7,7 +7,7 @@ use crate::error::{ApiError, ErrorCode};
 use crate::limits::REVISION_BYTES_MAX;
 
 /// Node-specific settings: addresses, disks and identity.
-const OF_ONE_NODE: &[&str] = &[
+const NODE_SPECIFIC: &[&str] = &[
     "advertised.listeners",
     "broker.id",
     "broker.rack",
@@ -26,10 +26,10 @@ const OF_ONE_NODE: &[&str] = &[
     "security.inter.broker.protocol",
 ];
 /// Prefixes of node-specific settings: listeners, TLS, SASL and controller discovery.
-const PREFIXES_OF_ONE_NODE: &[&str] = &["controller.quorum.", "listener.name.", "sasl.", "ssl."];
+const NODE_SPECIFIC_PREFIXES: &[&str] = &["controller.quorum.", "listener.name.", "sasl.", "ssl."];
 
 /// Synonyms whose unit differs from that of the dynamic setting. Later entries take precedence.
-const OTHER_UNITS: &[(&str, &str, topic::Scale)] = &[
+const UNIT_SYNONYMS: &[(&str, &str, topic::Scale)] = &[
     ("log.retention.hours", "log.retention.ms", topic::Scale::HoursToMs),
     ("log.retention.minutes", "log.retention.ms", topic::Scale::MinutesToMs),
     ("log.roll.hours", "log.roll.ms", topic::Scale::HoursToMs),
@@ -53,7 +53,7 @@ pub struct Parts {
 pub fn parts(text: &str) -> Parts {
     let given: Values = properties::parse(text).unwrap_or_default().into_iter().map(assignment).collect();
     let mut parts = Parts::default();
-    for (other, key, scale) in OTHER_UNITS {
+    for (other, key, scale) in UNIT_SYNONYMS {
         if let Some(value) = given.get(*other) {
             parts.live.insert((*key).to_owned(), topic::scale(value, *scale));
         }
@@ -66,7 +66,7 @@ pub fn parts(text: &str) -> Parts {
         if def.support == Support::KnownUnused {
             parts.without_effect.push(key.clone());
         }
-        if OTHER_UNITS.iter().any(|(other, ..)| *other == key) {
+        if UNIT_SYNONYMS.iter().any(|(other, ..)| *other == key) {
             continue;
         }
         match def.dynamic {
@@ -103,18 +103,19 @@ pub fn check(text: &str) -> Result<(), ApiError> {
         if let Some(line) = lines.insert(&entry.key, entry.line) {
             return Err(invalid(format!("{} is set in line {line} and again in line {}.", entry.key, entry.line)));
         }
-        setting(&entry.key, entry.value.trim()).map_err(|why| invalid(format!("Line {}: {why}.", entry.line)))?;
+        check_setting(&entry.key, entry.value.trim()).map_err(|why| invalid(format!("Line {}: {why}.", entry.line)))?;
     }
     Ok(())
 }
 
-fn setting(key: &str, value: &str) -> Result<(), String> {
-    let of_one_node = OF_ONE_NODE.contains(&key) || PREFIXES_OF_ONE_NODE.iter().any(|prefix| key.starts_with(prefix));
-    if of_one_node {
+fn check_setting(key: &str, value: &str) -> Result<(), String> {
+    let node_specific =
+        NODE_SPECIFIC.contains(&key) || NODE_SPECIFIC_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
+    if node_specific {
         return Err(format!("{key} belongs to a single node; set it in that node's own configuration"));
     }
     let Some(def) = broker::find(key) else {
-        return match broker::is_passed_over(key) {
+        return match broker::is_ignored(key) {
             true => Ok(()),
             false => Err(match super::nearest(broker::all().iter().copied(), key) {
                 Some(def) => format!("{key} is not a broker setting, but {} is", def.name),

@@ -182,7 +182,7 @@ impl TopicConfig {
 }
 
 /// Validates constraints between several settings of one topic (`LogConfig.validate`).
-pub fn check_together(config: &TopicConfig) -> Result<(), String> {
+pub fn check_consistency(config: &TopicConfig) -> Result<(), String> {
     if config.min_compaction_lag_ms > config.max_compaction_lag_ms {
         return Err(format!(
             "min.compaction.lag.ms ({}) must not be greater than max.compaction.lag.ms ({})",
@@ -191,3 +191,7 @@ pub fn check_together(config: &TopicConfig) -> Result<(), String> {
     }
     Ok(())
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::check_consistency as check_together;

@@ -5,23 +5,25 @@
 use std::sync::Arc;
 
 use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind};
-use millrace_metadata::named_config::{Applied, RevisionId, shown};
-use millrace_metadata::operation::{Operation, OperationState, Step, StepState, Without};
+use millrace_metadata::named_config::{Applied, RevisionId, display_revision};
+use millrace_metadata::operation::{IgnoredBrokers, Operation, OperationState, Step, StepState};
 use millrace_metadata::{ApiError, ConfigResource, NodeId, Record, ResourceKind};
 
-use super::unwell;
+use super::health_problem;
 use crate::{Cx, Draft, configs};
 
 pub(super) fn advance(draft: &mut Draft, operation: &mut Operation, to: Option<&RevisionId>, cx: &Cx<'_>) {
     let image = draft.image();
     operation.steps.retain(|step| image.broker(step.broker).is_some());
     match operation.state {
-        OperationState::Planned if !operation.paused && unwell(image, &Without::Nobody, cx.defaults).is_none() => {
+        OperationState::Planned
+            if !operation.paused && health_problem(image, &IgnoredBrokers::Nobody, cx.defaults).is_none() =>
+        {
             (operation.state, operation.begun_ms) = (OperationState::Running, cx.wall_ms);
             plan_brokers(draft, operation, cx.wall_ms);
         }
-        OperationState::Running => forward(draft, operation, to, cx),
-        OperationState::Cancelling | OperationState::Failing => back(draft, operation, cx),
+        OperationState::Running => roll_forward(draft, operation, to, cx),
+        OperationState::Cancelling | OperationState::Failing => roll_back(draft, operation, cx),
         OperationState::Planned | OperationState::Done | OperationState::Cancelled | OperationState::Failed => {}
     }
 }
@@ -38,25 +40,25 @@ pub(super) fn plan_brokers(draft: &Draft, operation: &mut Operation, since_ms: i
 }
 
 /// A broker's status with respect to its target revision.
-enum Answer {
+enum RevisionStatus {
     /// The broker is active and runs the revision.
-    Runs,
-    Refuses(String),
-    NotYet,
+    Running,
+    Rejected(String),
+    Pending,
 }
 
 /// Only a report from the current incarnation counts; one sent before a restart is stale.
-fn answer(draft: &Draft, broker: NodeId, wanted: Option<&RevisionId>) -> Answer {
+fn revision_status(draft: &Draft, broker: NodeId, target: Option<&RevisionId>) -> RevisionStatus {
     let image = draft.image();
     let active = image.broker(broker).filter(|b| b.is_active());
     let report = image.configurations().report(broker);
     let Some(report) = report.filter(|report| active.is_some_and(|b| b.epoch == report.broker_epoch)) else {
-        return Answer::NotYet;
+        return RevisionStatus::Pending;
     };
     match &report.refused {
-        Some((id, why)) if id.as_ref() == wanted => Answer::Refuses(why.clone()),
-        _ if report.runs.as_ref() == wanted => Answer::Runs,
-        _ => Answer::NotYet,
+        Some((id, why)) if id.as_ref() == target => RevisionStatus::Rejected(why.clone()),
+        _ if report.runs.as_ref() == target => RevisionStatus::Running,
+        _ => RevisionStatus::Pending,
     }
 }
 
@@ -64,21 +66,23 @@ fn set(step: &mut Step, state: StepState, now_ms: i64) {
     (step.state, step.since_ms) = (state, now_ms);
 }
 
-fn forward(draft: &mut Draft, operation: &mut Operation, to: Option<&RevisionId>, cx: &Cx<'_>) {
+fn roll_forward(draft: &mut Draft, operation: &mut Operation, to: Option<&RevisionId>, cx: &Cx<'_>) {
     if let Some(step) = operation.steps.iter_mut().find(|step| step.state == StepState::Changing) {
-        match answer(draft, step.broker, to) {
-            Answer::Refuses(why) => {
-                let why = format!("broker {} does not start with {}: {why}", step.broker, shown(to));
+        match revision_status(draft, step.broker, to) {
+            RevisionStatus::Rejected(why) => {
+                let why = format!("broker {} does not start with {}: {why}", step.broker, display_revision(to));
                 fail(operation, why);
             }
-            Answer::Runs if unwell(draft.image(), &Without::Nobody, cx.defaults).is_none() => {
+            RevisionStatus::Running
+                if health_problem(draft.image(), &IgnoredBrokers::Nobody, cx.defaults).is_none() =>
+            {
                 set(step, StepState::Changed, cx.wall_ms)
             }
-            Answer::Runs | Answer::NotYet => {}
+            RevisionStatus::Running | RevisionStatus::Pending => {}
         }
         return;
     }
-    if operation.paused || unwell(draft.image(), &Without::Nobody, cx.defaults).is_some() {
+    if operation.paused || health_problem(draft.image(), &IgnoredBrokers::Nobody, cx.defaults).is_some() {
         return;
     }
     // The active controller goes last, so that the controller fails over only once.
@@ -86,7 +90,7 @@ fn forward(draft: &mut Draft, operation: &mut Operation, to: Option<&RevisionId>
     if let Some(step) = waiting.min_by_key(|step| step.broker == cx.me) {
         set(step, StepState::Changing, cx.wall_ms);
     } else if !plan_brokers(draft, operation, cx.wall_ms) {
-        match put_in_force(draft, to, cx) {
+        match mark_applied(draft, to, cx) {
             Ok(()) => operation.state = OperationState::Done,
             Err(error) => fail(operation, error.message),
         }
@@ -99,7 +103,7 @@ fn fail(operation: &mut Operation, why: String) {
 }
 
 /// Marks the revision as applied once all brokers run it. The same Raft entry makes its dynamic settings cluster-wide.
-fn put_in_force(draft: &mut Draft, to: Option<&RevisionId>, cx: &Cx<'_>) -> Result<(), ApiError> {
+fn mark_applied(draft: &mut Draft, to: Option<&RevisionId>, cx: &Cx<'_>) -> Result<(), ApiError> {
     let all = Arc::clone(draft.image().configurations());
     let now = draft.image().cluster_config().map(|values| (**values).clone()).unwrap_or_default();
     let (values, covered) = all.cluster_values(&now, to);
@@ -122,18 +126,19 @@ fn put_in_force(draft: &mut Draft, to: Option<&RevisionId>, cx: &Cx<'_>) -> Resu
     Ok(())
 }
 
-fn back(draft: &Draft, operation: &mut Operation, cx: &Cx<'_>) {
+fn roll_back(draft: &Draft, operation: &mut Operation, cx: &Cx<'_>) {
     let image = draft.image();
-    let former = image.configurations().applied().now.as_ref();
+    let previous = image.configurations().applied().now.as_ref();
     if let Some(step) = operation.steps.iter_mut().find(|step| step.state == StepState::Reverting) {
-        match answer(draft, step.broker, former) {
-            Answer::Runs => set(step, StepState::Reverted, cx.wall_ms),
-            Answer::Refuses(why) => {
+        match revision_status(draft, step.broker, previous) {
+            RevisionStatus::Running => set(step, StepState::Reverted, cx.wall_ms),
+            RevisionStatus::Rejected(why) => {
                 set(step, StepState::Reverted, cx.wall_ms);
-                let more = format!("; broker {} does not go back to {}: {why}", step.broker, shown(former));
+                let more =
+                    format!("; broker {} does not go back to {}: {why}", step.broker, display_revision(previous));
                 operation.reason.push_str(&more);
             }
-            Answer::NotYet => {}
+            RevisionStatus::Pending => {}
         }
         return;
     }
@@ -142,7 +147,8 @@ fn back(draft: &Draft, operation: &mut Operation, cx: &Cx<'_>) {
     let changed = || operation.steps.iter().rposition(|step| step.state == StepState::Changed);
     match changing.or_else(changed) {
         Some(at)
-            if changing.is_some() || (!operation.paused && unwell(image, &Without::Nobody, cx.defaults).is_none()) =>
+            if changing.is_some()
+                || (!operation.paused && health_problem(image, &IgnoredBrokers::Nobody, cx.defaults).is_none()) =>
         {
             set(&mut operation.steps[at], StepState::Reverting, cx.wall_ms);
         }

@@ -4,21 +4,21 @@
 use std::collections::BTreeSet;
 
 use millrace_metadata::command::Reassignment;
-use millrace_metadata::operation::{Holder, Operation, OperationKind, OperationState};
+use millrace_metadata::operation::{Operation, OperationKind, OperationState, ReplicaLocation};
 use millrace_metadata::{ApiError, ErrorCode, Image, NodeId, PartitionImage, Record};
 
-use super::{refused, take_back, throttle, unwell};
+use super::{cancel_reassignments, health_problem, invalid_request, throttle};
 use crate::election::sweep;
 use crate::partition_change::Election;
 use crate::placement::Loads;
 use crate::{Cx, Defaults, Draft, reassignment};
 
 /// Partitions that move concurrently (Amazon MSK's recommendation for one reassignment).
-const PORTION: usize = 10;
+const BATCH_PARTITIONS: usize = 10;
 
 pub(super) fn plan(
     image: &Image,
-    holder: Holder,
+    holder: ReplicaLocation,
     path: &str,
     bytes_per_second: i64,
 ) -> Result<OperationKind, ApiError> {
@@ -26,34 +26,34 @@ pub(super) fn plan(
     let broker = image.broker(id).ok_or_else(|| {
         ApiError::new(ErrorCode::BrokerIdNotRegistered, format!("No broker with id {id} is registered."))
     })?;
-    let free = |broker: NodeId, dir| !image.drained().contains(&Holder { broker, dir });
+    let free = |broker: NodeId, dir| !image.drained().contains(&ReplicaLocation { broker, dir });
     let elsewhere = match holder.dir {
         None => image.brokers().any(|b| b.id != id && free(b.id, None)),
         Some(own) => broker.dirs.iter().any(|dir| *dir != own && free(id, Some(*dir))),
     };
     if !elsewhere {
-        return Err(refused(match holder.dir {
+        return Err(invalid_request(match holder.dir {
             None => format!("There is no other broker that could take the replicas of broker {id}."),
             Some(_) => format!("Broker {id} has no other directory for the replicas in {path}."),
         }));
     }
     if holder.dir.is_none()
-        && let Some((partition, factor)) = stuck(image, id)
+        && let Some((partition, factor)) = unmovable_partition(image, id)
     {
         let why = format!(
             "{partition} has {factor} replica(s), and no other broker could take that of broker {id}. Add a broker first, or give the topic fewer replicas."
         );
-        return Err(refused(why));
+        return Err(invalid_request(why));
     }
     if bytes_per_second < 0 {
-        return Err(refused(format!("The throttle cannot be negative: {bytes_per_second} bytes per second.")));
+        return Err(invalid_request(format!("The throttle cannot be negative: {bytes_per_second} bytes per second.")));
     }
     Ok(OperationKind::Drain { holder, path: path.to_owned(), bytes_per_second, held: Vec::new() })
 }
 
 /// The first partition that already has a replica on every other available broker, with its replica count.
-fn stuck(image: &Image, leaving: NodeId) -> Option<(String, usize)> {
-    let others = || image.brokers().filter(|b| !image.drained().contains(&Holder { broker: b.id, dir: None }));
+fn unmovable_partition(image: &Image, leaving: NodeId) -> Option<(String, usize)> {
+    let others = || image.brokers().filter(|b| !image.drained().contains(&ReplicaLocation { broker: b.id, dir: None }));
     let is_stuck = |p: &PartitionImage| {
         p.replicas.contains(&leaving) && !p.is_reassigning() && others().all(|b| p.replicas.contains(&b.id))
     };
@@ -63,11 +63,11 @@ fn stuck(image: &Image, leaving: NodeId) -> Option<(String, usize)> {
     })
 }
 
-fn count(image: &Image, holder: Holder) -> usize {
+fn count(image: &Image, holder: ReplicaLocation) -> usize {
     image.topics_by_id().flat_map(|topic| &topic.partitions).filter(|p| holder.holds(p)).count()
 }
 
-fn mark(draft: &mut Draft, holder: Holder, drained: bool) {
+fn mark(draft: &mut Draft, holder: ReplicaLocation, drained: bool) {
     if draft.image().drained().contains(&holder) != drained {
         draft.push(Record::Drained { holder, drained });
     }
@@ -76,19 +76,19 @@ fn mark(draft: &mut Draft, holder: Holder, drained: bool) {
 pub(super) fn advance(
     draft: &mut Draft,
     operation: &mut Operation,
-    (holder, bytes_per_second): (Holder, i64),
+    (holder, bytes_per_second): (ReplicaLocation, i64),
     cx: &mut Cx<'_>,
 ) {
     if draft.image().broker(holder.broker).is_none() {
         if operation.state == OperationState::Running {
-            release(draft, &operation.kind, cx.defaults);
+            remove_throttle(draft, &operation.kind, cx.defaults);
         }
         operation.state = OperationState::Done;
         return;
     }
     if operation.state == OperationState::Planned {
         if !operation.paused
-            && unwell(draft.image(), &operation.kind.does_without(draft.image()), cx.defaults).is_none()
+            && health_problem(draft.image(), &operation.kind.does_without(draft.image()), cx.defaults).is_none()
         {
             (operation.state, operation.begun_ms) = (OperationState::Running, cx.wall_ms);
             operation.replicas = i32::try_from(count(draft.image(), holder)).unwrap_or(i32::MAX);
@@ -103,21 +103,21 @@ pub(super) fn advance(
         return;
     }
     if holder.dir.is_none() {
-        return move_on(draft, operation, holder.broker, cx);
+        return advance_broker_drain(draft, operation, holder.broker, cx);
     }
     // The broker starts no further move while its directory is unmarked.
     mark(draft, holder, !operation.paused);
     if !operation.paused && count(draft.image(), holder) == 0 {
-        release(draft, &operation.kind, cx.defaults);
+        remove_throttle(draft, &operation.kind, cx.defaults);
         operation.state = OperationState::Done;
     }
 }
 
-fn move_on(draft: &mut Draft, operation: &mut Operation, broker: NodeId, cx: &mut Cx<'_>) {
+fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: NodeId, cx: &mut Cx<'_>) {
     // A move never completes if one of its brokers is lost or its target is full.
     let image = draft.image().clone();
     let full: BTreeSet<NodeId> = image.brokers().map(|b| b.id).filter(|id| is_full(draft, *id)).collect();
-    take_back(draft, cx.defaults, |_, _, p| {
+    cancel_reassignments(draft, cx.defaults, |_, _, p| {
         let lost = p.replicas.iter().any(|replica| image.broker(*replica).is_none());
         p.removing.contains(&broker) && (lost || p.adding.iter().any(|to| full.contains(to)))
     });
@@ -126,14 +126,14 @@ fn move_on(draft: &mut Draft, operation: &mut Operation, broker: NodeId, cx: &mu
     let moving = draft.image().topics_by_id().any(|topic| topic.partitions.iter().any(moves));
     if moving
         || operation.paused
-        || unwell(draft.image(), &operation.kind.does_without(draft.image()), cx.defaults).is_some()
+        || health_problem(draft.image(), &operation.kind.does_without(draft.image()), cx.defaults).is_some()
     {
         return;
     }
-    match move_some(draft, broker, cx) {
+    match start_batch(draft, broker, cx) {
         Ok(topics) => {
             operation.state = if topics.is_some() { OperationState::Running } else { OperationState::Done };
-            hold(draft, operation, topics.unwrap_or_default(), cx.defaults);
+            throttle_topics(draft, operation, topics.unwrap_or_default(), cx.defaults);
         }
         Err(why) => {
             stop(draft, &operation.kind, cx.defaults);
@@ -149,21 +149,21 @@ fn is_full(draft: &Draft, broker: NodeId) -> bool {
 }
 
 /// Throttles exactly these topics.
-fn hold(draft: &mut Draft, operation: &mut Operation, topics: BTreeSet<String>, defaults: &Defaults) {
+fn throttle_topics(draft: &mut Draft, operation: &mut Operation, topics: BTreeSet<String>, defaults: &Defaults) {
     let OperationKind::Drain { bytes_per_second, held, .. } = &mut operation.kind else { return };
     if *bytes_per_second > 0 {
-        let over = held.iter().filter(|topic| !topics.contains(*topic));
-        throttle::topics(draft, over.map(String::as_str), None, defaults);
+        let finished = held.iter().filter(|topic| !topics.contains(*topic));
+        throttle::topics(draft, finished.map(String::as_str), None, defaults);
         throttle::topics(draft, topics.iter().map(String::as_str), Some(*bytes_per_second), defaults);
         *held = topics.into_iter().collect();
     }
 }
 
 /// Starts the next batch of moves and returns its topics, or `None` if no partition is left.
-fn move_some(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Option<BTreeSet<String>>, String> {
+fn start_batch(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Option<BTreeSet<String>>, String> {
     let mut loads = Loads::of(draft.image());
-    loads.leave_out(|id| is_full(draft, id));
-    let mut wanted = Vec::new();
+    loads.exclude(|id| is_full(draft, id));
+    let mut moves = Vec::new();
     let mut left = false;
     'topics: for topic in draft.image().topics() {
         for (partition, p) in (0..).zip(&topic.partitions) {
@@ -177,34 +177,34 @@ fn move_some(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Optio
             }
             let why = || format!("{}-{partition} finds no other broker with room for it", topic.name);
             let replicas = loads.replace(p, broker, cx.rng).ok_or_else(why)?;
-            wanted.push(Reassignment { topic: topic.name.to_string(), partition, replicas: Some(replicas) });
-            if wanted.len() >= PORTION {
+            moves.push(Reassignment { topic: topic.name.to_string(), partition, replicas: Some(replicas) });
+            if moves.len() >= BATCH_PARTITIONS {
                 break 'topics;
             }
         }
     }
-    for ((topic, partition), result) in reassignment::partitions(draft, &wanted, false, cx.defaults) {
+    for ((topic, partition), result) in reassignment::partitions(draft, &moves, false, cx.defaults) {
         result.map_err(|error| format!("{topic}-{partition} cannot move: {}", error.message))?;
     }
-    Ok(left.then(|| wanted.into_iter().map(|reassignment| reassignment.topic).collect()))
+    Ok(left.then(|| moves.into_iter().map(|reassignment| reassignment.topic).collect()))
 }
 
 /// Cancels the moves in progress and allows new replicas again.
 pub(super) fn stop(draft: &mut Draft, kind: &OperationKind, defaults: &Defaults) {
     let OperationKind::Drain { holder, .. } = kind else { return };
     if holder.dir.is_none() {
-        take_back(draft, defaults, |_, _, p| p.removing.contains(&holder.broker));
+        cancel_reassignments(draft, defaults, |_, _, p| p.removing.contains(&holder.broker));
     }
-    release(draft, kind, defaults);
+    remove_throttle(draft, kind, defaults);
     mark(draft, *holder, false);
     if holder.dir.is_none() {
-        let gave = |p: &PartitionImage| p.replicas.first() == Some(&holder.broker) && p.leader != holder.broker;
-        sweep(draft, defaults, gave, |c| c.election(Election::Preferred));
+        let yielded = |p: &PartitionImage| p.replicas.first() == Some(&holder.broker) && p.leader != holder.broker;
+        sweep(draft, defaults, yielded, |c| c.election(Election::Preferred));
     }
 }
 
 /// Removes the throttle only if this operation set one.
-pub(super) fn release(draft: &mut Draft, kind: &OperationKind, defaults: &Defaults) {
+pub(super) fn remove_throttle(draft: &mut Draft, kind: &OperationKind, defaults: &Defaults) {
     match kind {
         OperationKind::Drain { holder, bytes_per_second: 1.., held, .. } if holder.dir.is_none() => {
             throttle::topics(draft, held.iter().map(String::as_str), None, defaults);
@@ -217,11 +217,11 @@ pub(super) fn release(draft: &mut Draft, kind: &OperationKind, defaults: &Defaul
 }
 
 /// Allows new replicas again. A no-op if the target is not drained.
-pub(super) fn undo(draft: &mut Draft, holder: Holder) -> Result<(), ApiError> {
-    let of_it = |kind: &OperationKind| matches!(kind, OperationKind::Drain { holder: h, .. } if *h == holder);
+pub(super) fn undrain(draft: &mut Draft, holder: ReplicaLocation) -> Result<(), ApiError> {
+    let drains_it = |kind: &OperationKind| matches!(kind, OperationKind::Drain { holder: h, .. } if *h == holder);
     let mut all = draft.image().operations().iter();
-    if let Some(operation) = all.find(|operation| !operation.state.is_over() && of_it(&operation.kind)) {
-        return Err(refused(format!("Operation {} is draining it; cancel the operation.", operation.id)));
+    if let Some(operation) = all.find(|operation| !operation.state.is_over() && drains_it(&operation.kind)) {
+        return Err(invalid_request(format!("Operation {} is draining it; cancel the operation.", operation.id)));
     }
     drop(all);
     mark(draft, holder, false);

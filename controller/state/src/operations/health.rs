@@ -1,6 +1,6 @@
 //! Checks whether the cluster can tolerate a broker restart or a replica move.
 
-use millrace_metadata::operation::Without;
+use millrace_metadata::operation::IgnoredBrokers;
 use millrace_metadata::{Image, NodeId, PartitionImage, TopicImage};
 
 use crate::Defaults;
@@ -8,39 +8,39 @@ use crate::draft::min_isr;
 
 /// Returns why an operation must wait, or `None` if the cluster is healthy: every registered broker is active, and
 /// every partition has a leader and all replicas in sync, except those being added. Brokers in `ignored` are exempt.
-pub fn unwell(image: &Image, without: &Without, defaults: &Defaults) -> Option<String> {
-    if let Some(broker) = image.brokers().find(|broker| !broker.is_active() && !without.has(broker.id)) {
+pub fn health_problem(image: &Image, ignored: &IgnoredBrokers, defaults: &Defaults) -> Option<String> {
+    if let Some(broker) = image.brokers().find(|broker| !broker.is_active() && !ignored.has(broker.id)) {
         let id = broker.id;
         return Some(format!("broker {id} is not active; start it, or drain and remove it if it is permanently lost"));
     }
     let mut partitions =
         image.topics().flat_map(|topic| (0..).zip(&topic.partitions).map(move |(index, p)| (topic, index, p)));
     partitions.find_map(|(topic, index, partition)| {
-        partition_unwell(image, (topic, partition), without, defaults)
+        partition_problem(image, (topic, partition), ignored, defaults)
             .map(|why| format!("{}-{index} {why}", topic.name))
     })
 }
 
-fn partition_unwell(
+fn partition_problem(
     image: &Image,
     (topic, partition): (&TopicImage, &PartitionImage),
-    without: &Without,
+    ignored: &IgnoredBrokers,
     defaults: &Defaults,
 ) -> Option<String> {
-    let spared = |r: &NodeId| without.has(*r);
-    if matches!(without, Without::AllBut(_)) && partition.replicas.iter().all(spared) {
+    let is_ignored = |r: &NodeId| ignored.has(*r);
+    if matches!(ignored, IgnoredBrokers::AllBut(_)) && partition.replicas.iter().all(is_ignored) {
         return None;
     }
     if !partition.has_leader() {
         return Some("has no leader".to_owned());
     }
-    let missing = |r: &&NodeId| !partition.isr.contains(r) && !partition.adding.contains(r) && !spared(r);
+    let missing = |r: &&NodeId| !partition.isr.contains(r) && !partition.adding.contains(r) && !is_ignored(r);
     if let Some(replica) = partition.replicas.iter().find(missing) {
         return Some(format!("is not in sync on broker {replica}"));
     }
-    if partition.replicas.iter().any(spared) {
+    if partition.replicas.iter().any(is_ignored) {
         return None;
     }
-    let least = min_isr(image, (topic, partition), defaults);
-    (partition.isr.len() < least).then(|| format!("has fewer than {least} replicas in sync"))
+    let min = min_isr(image, (topic, partition), defaults);
+    (partition.isr.len() < min).then(|| format!("has fewer than {min} replicas in sync"))
 }

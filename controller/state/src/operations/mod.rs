@@ -13,18 +13,18 @@ use std::sync::Arc;
 use millrace_metadata::command::{PartitionKey, Reassignment};
 use millrace_metadata::features::require_configurations;
 use millrace_metadata::limits::{OPERATIONS_KEPT, OPERATIONS_OPEN_MAX};
-use millrace_metadata::named_config::{RevisionId, shown};
+use millrace_metadata::named_config::{RevisionId, display_revision};
 use millrace_metadata::operation::{
-    Operation, OperationCommand, OperationKind, OperationState, OperationWish, StepState,
+    Operation, OperationAction, OperationCommand, OperationKind, OperationState, StepState,
 };
 use millrace_metadata::{ApiError, ErrorCode, Image, NodeId, PartitionImage, Record};
 
-pub use self::health::unwell;
+pub use self::health::health_problem;
 use crate::{Cx, Defaults, Draft, reassignment};
 
 /// Takes the next step of the current operation, if possible.
 pub fn advance_operation(draft: &mut Draft, cx: &mut Cx<'_>) {
-    let Some(before) = operation_in_turn(draft.image()) else { return };
+    let Some(before) = current_operation(draft.image()) else { return };
     let mut operation = Operation::clone(&before);
     match before.kind.clone() {
         OperationKind::Apply { to } => apply::advance(draft, &mut operation, to.as_ref(), cx),
@@ -36,69 +36,71 @@ pub fn advance_operation(draft: &mut Draft, cx: &mut Cx<'_>) {
         }
     }
     if operation != *before {
-        put(draft, operation, cx.wall_ms);
+        save(draft, operation, cx.wall_ms);
     }
 }
 
 /// The operation to advance, normally the first unfinished one. If a broker is permanently lost, other operations would
 /// wait forever for its replicas, so a rebalance that moves them goes first. Only the rollback of a broker in
 /// mid-change takes priority over that.
-pub fn operation_in_turn(image: &Image) -> Option<Arc<Operation>> {
+pub fn current_operation(image: &Image) -> Option<Arc<Operation>> {
     let first = image.operations().open()?;
-    let returns = matches!(first.state, OperationState::Cancelling | OperationState::Failing);
-    if returns && first.steps.iter().any(|step| step.state == StepState::Changing) {
+    let rolling_back = matches!(first.state, OperationState::Cancelling | OperationState::Failing);
+    if rolling_back && first.steps.iter().any(|step| step.state == StepState::Changing) {
         return Some(Arc::clone(first));
     }
-    let mends =
+    let is_rebalance =
         |o: &&Arc<Operation>| !o.state.is_over() && !o.paused && matches!(o.kind, OperationKind::Rebalance { .. });
-    let begun = image.operations().iter().find(|o| mends(o) && o.state == OperationState::Running);
-    let next = || image.operations().iter().find(mends).filter(|_| lacks_broker(image));
-    Some(Arc::clone(begun.or_else(next).unwrap_or(first)))
+    let running = image.operations().iter().find(|o| is_rebalance(o) && o.state == OperationState::Running);
+    let next = || image.operations().iter().find(is_rebalance).filter(|_| has_orphaned_replica(image));
+    Some(Arc::clone(running.or_else(next).unwrap_or(first)))
 }
 
 /// Whether a partition has a replica on an unregistered broker.
-fn lacks_broker(image: &Image) -> bool {
+fn has_orphaned_replica(image: &Image) -> bool {
     let mut partitions = image.topics_by_id().flat_map(|topic| &topic.partitions);
     partitions.any(|p| p.replicas.iter().any(|replica| image.broker(*replica).is_none()))
 }
 
 /// Removes the directory throttles that operations set on a broker that is about to be unregistered.
-pub(crate) fn part_with(draft: &mut Draft, broker: NodeId, defaults: &Defaults) {
+pub(crate) fn release_broker(draft: &mut Draft, broker: NodeId, defaults: &Defaults) {
     let operations = Arc::clone(draft.image().operations());
     for operation in operations.iter().filter(|operation| !operation.state.is_over()) {
         if matches!(&operation.kind, OperationKind::Drain { holder, .. } if holder.broker == broker && holder.dir.is_some())
         {
-            drain::release(draft, &operation.kind, defaults);
+            drain::remove_throttle(draft, &operation.kind, defaults);
         }
     }
 }
 
 /// Gives manual reassignments and cancellations precedence over an operation's plan.
-pub(crate) fn overrule(
+pub(crate) fn apply_manual_reassignments(
     draft: &mut Draft,
-    wishes: &[Reassignment],
+    requests: &[Reassignment],
     results: &[(PartitionKey, Result<(), ApiError>)],
     cx: &Cx<'_>,
 ) {
-    let heard: Vec<&Reassignment> =
-        wishes.iter().zip(results).filter(|(_, (_, r))| r.is_ok()).map(|(w, _)| w).collect();
+    let accepted: Vec<&Reassignment> =
+        requests.iter().zip(results).filter(|(_, (_, r))| r.is_ok()).map(|(w, _)| w).collect();
     let operations = Arc::clone(draft.image().operations());
     for operation in operations.iter().filter(|operation| operation.state == OperationState::Running) {
         let OperationKind::Rebalance { partitions, left, pace } = &operation.kind else { continue };
-        let Some(left) = rebalance::overruled(draft.image(), left, &heard) else { continue };
+        let Some(left) = rebalance::amended_plan(draft.image(), left, &accepted) else { continue };
         let mut operation = Operation::clone(operation);
-        if heard.iter().any(|wish| wish.replicas.is_none()) && left.iter().all(|at| at.is_reached(draft.image())) {
+        if accepted.iter().any(|request| request.replicas.is_none())
+            && left.iter().all(|at| at.is_reached(draft.image()))
+        {
             // The remaining moves were cancelled. End the operation, and keep them in the history.
             rebalance::stop(draft, &left, *pace, cx.defaults);
             operation.state = OperationState::Cancelled;
         } else {
             operation.kind = OperationKind::Rebalance { partitions: *partitions, left, pace: *pace };
         }
-        put(draft, operation, cx.wall_ms);
+        save(draft, operation, cx.wall_ms);
     }
 }
 
-fn put(draft: &mut Draft, mut operation: Operation, now_ms: i64) {
+fn save(draft: &mut Draft, mut operation: Operation, now_ms: i64) {
     if operation.state.is_over() {
         (operation.ended_ms, operation.paused) = (now_ms, false);
         // The history omits completed placements.
@@ -109,12 +111,12 @@ fn put(draft: &mut Draft, mut operation: Operation, now_ms: i64) {
     draft.push(Record::Operation(Box::new(operation)));
 }
 
-/// Cancels the reassignments of the partitions that `concerns` selects.
-fn take_back(draft: &mut Draft, defaults: &Defaults, concerns: impl Fn(&str, i32, &PartitionImage) -> bool) {
+/// Cancels the reassignments of the partitions that `selects` selects.
+fn cancel_reassignments(draft: &mut Draft, defaults: &Defaults, selects: impl Fn(&str, i32, &PartitionImage) -> bool) {
     let mut moving = Vec::new();
     for topic in draft.image().topics() {
         let parts = (0..).zip(&topic.partitions);
-        let parts = parts.filter(|(index, p)| p.is_reassigning() && concerns(&topic.name, *index, p));
+        let parts = parts.filter(|(index, p)| p.is_reassigning() && selects(&topic.name, *index, p));
         moving.extend(parts.map(|(partition, _)| Reassignment {
             topic: topic.name.to_string(),
             partition,
@@ -125,29 +127,29 @@ fn take_back(draft: &mut Draft, defaults: &Defaults, concerns: impl Fn(&str, i32
     drop(reassignment::partitions(draft, &moving, false, defaults));
 }
 
-fn refused(why: String) -> ApiError {
+fn invalid_request(why: String) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, why)
 }
 
 pub(crate) fn decide(draft: &mut Draft, command: &OperationCommand, cx: &mut Cx<'_>) -> Result<i64, ApiError> {
     require_configurations(draft.image())?;
     let kind = match &command.wish {
-        OperationWish::Apply(id) => to_apply(draft, id)?,
-        OperationWish::RollBack => to_roll_back(draft)?,
-        OperationWish::Drain { holder, path, bytes_per_second } => {
+        OperationAction::Apply(id) => to_apply(draft, id)?,
+        OperationAction::RollBack => to_roll_back(draft)?,
+        OperationAction::Drain { holder, path, bytes_per_second } => {
             drain::plan(draft.image(), *holder, path, *bytes_per_second)?
         }
-        OperationWish::Undrain(holder) => return drain::undo(draft, *holder).map(|()| 0),
-        OperationWish::Pause(id) | OperationWish::Resume(id) => {
+        OperationAction::Undrain(holder) => return drain::undrain(draft, *holder).map(|()| 0),
+        OperationAction::Pause(id) | OperationAction::Resume(id) => {
             let operation = find(draft, *id)?;
-            let paused = matches!(command.wish, OperationWish::Pause(_));
+            let paused = matches!(command.wish, OperationAction::Pause(_));
             if operation.paused != paused {
-                put(draft, Operation { paused, ..Operation::clone(&operation) }, cx.wall_ms);
+                save(draft, Operation { paused, ..Operation::clone(&operation) }, cx.wall_ms);
             }
             return Ok(*id);
         }
-        OperationWish::Cancel(id) => return cancel(draft, *id, cx).map(|()| *id),
-        OperationWish::Rebalance { plan, pace } => rebalance::plan(draft.image(), plan, *pace)?,
+        OperationAction::Cancel(id) => return cancel(draft, *id, cx).map(|()| *id),
+        OperationAction::Rebalance { plan, pace } => rebalance::plan(draft.image(), plan, *pace)?,
     };
     plan(draft, kind, command, cx.wall_ms)
 }
@@ -161,7 +163,7 @@ fn find(draft: &Draft, id: i64) -> Result<Arc<Operation>, ApiError> {
         )
     })?;
     match operation.state.is_over() {
-        true => Err(refused(format!("Operation {id} has ended: {}.", operation.state.name()))),
+        true => Err(invalid_request(format!("Operation {id} has ended: {}.", operation.state.name()))),
         false => Ok(Arc::clone(operation)),
     }
 }
@@ -172,7 +174,7 @@ fn to_apply(draft: &Draft, id: &RevisionId) -> Result<OperationKind, ApiError> {
         return Err(ApiError::new(ErrorCode::ResourceNotFound, format!("There is no revision {id}.")));
     }
     if image.operations().open().is_none() && image.configurations().applied().now.as_ref() == Some(id) {
-        return Err(refused(format!("{id} is already applied.")));
+        return Err(invalid_request(format!("{id} is already applied.")));
     }
     Ok(OperationKind::Apply { to: Some(id.clone()) })
 }
@@ -181,14 +183,14 @@ fn to_roll_back(draft: &Draft) -> Result<OperationKind, ApiError> {
     let image = draft.image();
     if let Some(operation) = image.operations().open() {
         let why = format!("Operation {} has not ended; cancel it, or wait for it.", operation.id);
-        return Err(refused(why));
+        return Err(invalid_request(why));
     }
     let applied = image.configurations().applied();
     if applied.now.is_none() {
-        return Err(refused("No configuration is applied.".to_owned()));
+        return Err(invalid_request("No configuration is applied.".to_owned()));
     }
     if let Some(before) = applied.before.as_ref().filter(|id| image.configurations().revision(id).is_none()) {
-        return Err(refused(format!("The previous revision, {before}, was deleted; apply another revision.")));
+        return Err(invalid_request(format!("The previous revision, {before}, was deleted; apply another revision.")));
     }
     Ok(OperationKind::Apply { to: applied.before.clone() })
 }
@@ -200,8 +202,8 @@ fn plan(draft: &mut Draft, kind: OperationKind, command: &OperationCommand, now_
         let why = format!("The limit of {OPERATIONS_OPEN_MAX} unfinished operations is reached.");
         return Err(ApiError::new(ErrorCode::PolicyViolation, why));
     }
-    if let Some(same) = open.iter().find(|operation| operation.kind.does_same(&kind)) {
-        return Err(refused(format!("Operation {} already does that: {}.", same.id, same.kind)));
+    if let Some(same) = open.iter().find(|operation| operation.kind.has_same_goal(&kind)) {
+        return Err(invalid_request(format!("Operation {} already does that: {}.", same.id, same.kind)));
     }
     let id = operations.next_id();
     let surplus = (operations.len() + 1).saturating_sub(OPERATIONS_KEPT);
@@ -241,11 +243,11 @@ fn cancel(draft: &mut Draft, id: i64, cx: &Cx<'_>) -> Result<(), ApiError> {
             OperationState::Cancelled
         }
         (OperationState::Cancelling | OperationState::Failing, _) => {
-            let back = shown(draft.image().configurations().applied().now.as_ref());
-            return Err(refused(format!("Operation {id} is already rolling back to {back}.")));
+            let back = display_revision(draft.image().configurations().applied().now.as_ref());
+            return Err(invalid_request(format!("Operation {id} is already rolling back to {back}.")));
         }
         (state, _) => state,
     };
-    put(draft, operation, cx.wall_ms);
+    save(draft, operation, cx.wall_ms);
     Ok(())
 }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use millrace_metadata::command::Reassignment;
 use millrace_metadata::limits::REBALANCED_MAX;
-use millrace_metadata::operation::{Operation, OperationKind, OperationState, Pace, Placement};
+use millrace_metadata::operation::{Operation, OperationKind, OperationState, Placement, RebalanceLimits};
 use millrace_metadata::{ApiError, ErrorCode, Image};
 
-use super::{refused, take_back, throttle, unwell};
+use super::{cancel_reassignments, health_problem, invalid_request, throttle};
 use crate::create_topics::validate_assignment;
 use crate::{Cx, Defaults, Draft, election, reassignment};
 
@@ -17,14 +17,14 @@ fn topics(plan: &[Placement]) -> impl Iterator<Item = &str> {
     plan.iter().map(|placement| &*placement.topic)
 }
 
-pub(super) fn plan(image: &Image, plan: &[Placement], pace: Pace) -> Result<OperationKind, ApiError> {
+pub(super) fn plan(image: &Image, plan: &[Placement], pace: RebalanceLimits) -> Result<OperationKind, ApiError> {
     if plan.len() > REBALANCED_MAX {
         let why = format!("One operation rebalances at most {REBALANCED_MAX} partitions, not {}.", plan.len());
         return Err(ApiError::new(ErrorCode::PolicyViolation, why));
     }
     if plan.is_empty() || pace.at_once < 1 || pace.bytes_per_second < 0 {
         let why = "A plan needs at least one partition, at least one concurrent move and a non-negative throttle.";
-        return Err(refused(why.to_owned()));
+        return Err(invalid_request(why.to_owned()));
     }
     for placement in plan {
         let Placement { topic, partition, replicas } = placement;
@@ -42,28 +42,30 @@ pub(super) fn advance(
     draft: &mut Draft,
     operation: &mut Operation,
     plan: &Arc<[Placement]>,
-    pace: Pace,
+    pace: RebalanceLimits,
     cx: &mut Cx<'_>,
 ) {
-    if let Some(why) = lost(draft.image(), plan) {
+    if let Some(why) = missing_broker(draft.image(), plan) {
         if operation.state == OperationState::Running {
             stop(draft, plan, pace, cx.defaults);
         }
         (operation.state, operation.reason) = (OperationState::Failed, why);
         return;
     }
-    if operation.paused || unwell(draft.image(), &operation.kind.does_without(draft.image()), cx.defaults).is_some() {
+    if operation.paused
+        || health_problem(draft.image(), &operation.kind.does_without(draft.image()), cx.defaults).is_some()
+    {
         return;
     }
     if operation.state == OperationState::Planned {
         (operation.state, operation.begun_ms) = (OperationState::Running, cx.wall_ms);
         throttle::topics(draft, topics(plan), Some(pace.bytes_per_second), cx.defaults);
     }
-    match go_on(draft, plan, pace, cx.defaults) {
+    match start_moves(draft, plan, pace, cx.defaults) {
         Ok(true) => {}
         Ok(false) => {
-            prefer(draft, plan, cx.defaults);
-            release(draft, plan, pace, cx.defaults);
+            elect_preferred(draft, plan, cx.defaults);
+            remove_throttle(draft, plan, pace, cx.defaults);
             operation.state = OperationState::Done;
         }
         Err(why) => {
@@ -74,7 +76,7 @@ pub(super) fn advance(
 }
 
 /// Returns the failure reason if the plan needs a broker that is no longer registered.
-fn lost(image: &Image, plan: &[Placement]) -> Option<String> {
+fn missing_broker(image: &Image, plan: &[Placement]) -> Option<String> {
     plan.iter().filter(|placement| !placement.is_reached(image)).find_map(|Placement { topic, partition, replicas }| {
         let broker = replicas.iter().find(|broker| image.broker(**broker).is_none())?;
         Some(format!("{topic}-{partition} cannot move: broker {broker} is not registered any more"))
@@ -82,27 +84,33 @@ fn lost(image: &Image, plan: &[Placement]) -> Option<String> {
 }
 
 /// Starts the next moves, or returns false if the plan is complete. Overrides reassignments to other replicas.
-fn go_on(draft: &mut Draft, plan: &[Placement], pace: Pace, defaults: &Defaults) -> Result<bool, String> {
+fn start_moves(
+    draft: &mut Draft,
+    plan: &[Placement],
+    pace: RebalanceLimits,
+    defaults: &Defaults,
+) -> Result<bool, String> {
     let left: Vec<&Placement> = plan.iter().filter(|placement| !placement.is_reached(draft.image())).collect();
-    let (under_way, waiting): (Vec<_>, Vec<_>) = left.into_iter().partition(|at| at.is_under_way(draft.image()));
-    let mut room = usize::try_from(pace.at_once).unwrap_or(1).saturating_sub(under_way.len());
+    let (in_progress, waiting): (Vec<_>, Vec<_>) = left.into_iter().partition(|at| at.is_in_progress(draft.image()));
+    let mut slots = usize::try_from(pace.at_once).unwrap_or(1).saturating_sub(in_progress.len());
     for placement in &waiting {
-        if room == 0 {
+        if slots == 0 {
             return Ok(true);
         }
         let Placement { topic, partition, replicas } = placement;
-        let wanted = Reassignment { topic: topic.clone(), partition: *partition, replicas: Some(replicas.clone()) };
-        for (_, result) in reassignment::partitions(draft, &[wanted], true, defaults) {
+        let reassignment =
+            Reassignment { topic: topic.clone(), partition: *partition, replicas: Some(replicas.clone()) };
+        for (_, result) in reassignment::partitions(draft, &[reassignment], true, defaults) {
             result.map_err(|error| format!("{topic}-{partition} cannot move: {}", error.message))?;
         }
         // Reordering the same replicas completes immediately.
-        room -= usize::from(placement.is_under_way(draft.image()));
+        slots -= usize::from(placement.is_in_progress(draft.image()));
     }
     Ok(plan.iter().any(|placement| !placement.is_reached(draft.image())))
 }
 
 /// Elects the preferred leaders where possible.
-fn prefer(draft: &mut Draft, plan: &[Placement], defaults: &Defaults) {
+fn elect_preferred(draft: &mut Draft, plan: &[Placement], defaults: &Defaults) {
     let mut partitions: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     plan.iter().for_each(|at| partitions.entry(&at.topic).or_default().push(at.partition));
     let partitions: Vec<(String, Vec<i32>)> =
@@ -113,12 +121,12 @@ fn prefer(draft: &mut Draft, plan: &[Placement], defaults: &Defaults) {
 
 /// The plan amended by manual reassignments, or `None` if none affects it. A cancelled partition keeps its current
 /// replicas.
-pub(super) fn overruled(image: &Image, plan: &[Placement], wishes: &[&Reassignment]) -> Option<Arc<[Placement]>> {
-    let wish = |at: &Placement| wishes.iter().find(|w| w.topic == at.topic && w.partition == at.partition);
-    plan.iter().any(|at| wish(at).is_some()).then(|| {
+pub(super) fn amended_plan(image: &Image, plan: &[Placement], requests: &[&Reassignment]) -> Option<Arc<[Placement]>> {
+    let request = |at: &Placement| requests.iter().find(|w| w.topic == at.topic && w.partition == at.partition);
+    plan.iter().any(|at| request(at).is_some()).then(|| {
         let instead = |at: &Placement| {
             let stays = || image.topic(&at.topic)?.partition(at.partition).map(|p| p.replicas.to_vec());
-            let replicas = wish(at).map(|wish| wish.replicas.clone().or_else(stays).unwrap_or_default());
+            let replicas = request(at).map(|request| request.replicas.clone().or_else(stays).unwrap_or_default());
             Placement { replicas: replicas.unwrap_or_else(|| at.replicas.clone()), ..at.clone() }
         };
         plan.iter().map(instead).collect()
@@ -126,14 +134,14 @@ pub(super) fn overruled(image: &Image, plan: &[Placement], wishes: &[&Reassignme
 }
 
 /// Cancels the unfinished moves.
-pub(super) fn stop(draft: &mut Draft, plan: &[Placement], pace: Pace, defaults: &Defaults) {
+pub(super) fn stop(draft: &mut Draft, plan: &[Placement], pace: RebalanceLimits, defaults: &Defaults) {
     let ours: BTreeSet<(&str, i32)> = plan.iter().map(|at| (&*at.topic, at.partition)).collect();
-    take_back(draft, defaults, |topic, partition, _| ours.contains(&(topic, partition)));
-    release(draft, plan, pace, defaults);
+    cancel_reassignments(draft, defaults, |topic, partition, _| ours.contains(&(topic, partition)));
+    remove_throttle(draft, plan, pace, defaults);
 }
 
 /// Removes the throttle only if this operation set one.
-fn release(draft: &mut Draft, plan: &[Placement], pace: Pace, defaults: &Defaults) {
+fn remove_throttle(draft: &mut Draft, plan: &[Placement], pace: RebalanceLimits, defaults: &Defaults) {
     if pace.bytes_per_second > 0 {
         throttle::topics(draft, topics(plan), None, defaults);
     }

@@ -9,7 +9,7 @@ use millrace_metadata::{ApiError, Command, DirId, ErrorCode, NodeId, Reply, feat
 use super::{Cluster, code, registration};
 use crate::{Draft, Session, Sessions, balance_leaders};
 
-fn heart(reply: Reply) -> HeartbeatState {
+fn heartbeat_state(reply: Reply) -> HeartbeatState {
     let Reply::BrokerHeartbeat(result) = reply else { panic!("wrong reply") };
     result.unwrap()
 }
@@ -26,11 +26,11 @@ fn a_broker_is_fenced_until_it_has_caught_up() {
     cluster.register(registration(1, 1), false).unwrap();
     assert!(cluster.image.broker(1).unwrap().fenced);
     let registered_at = cluster.image.broker(1).unwrap().registered_at;
-    let state = heart(cluster.beat(1, |b| b.applied = registered_at - 1));
+    let state = heartbeat_state(cluster.heartbeat(1, |b| b.applied = registered_at - 1));
     assert_eq!((state.caught_up, state.fenced), (false, true));
-    let state = heart(cluster.beat(1, |b| b.want_fence = true));
+    let state = heartbeat_state(cluster.heartbeat(1, |b| b.want_fence = true));
     assert_eq!((state.caught_up, state.fenced), (true, true));
-    let state = heart(cluster.beat(1, |_| {}));
+    let state = heartbeat_state(cluster.heartbeat(1, |_| {}));
     assert_eq!((state.caught_up, state.fenced), (true, false));
     assert!(!cluster.image.broker(1).unwrap().fenced);
 }
@@ -48,7 +48,7 @@ fn the_same_incarnation_keeps_its_state_and_a_new_one_starts_fenced() {
     assert_eq!(cluster.partition("a").leader, -1);
     // The last in-sync replica has all committed records, so it leads again.
     let leader_epoch = cluster.partition("a").leader_epoch;
-    heart(cluster.beat(1, |_| {}));
+    heartbeat_state(cluster.heartbeat(1, |_| {}));
     let partition = cluster.partition("a");
     assert_eq!((partition.leader, &partition.isr[..], partition.recovering), (1, &[1][..], false));
     assert_eq!(partition.leader_epoch, leader_epoch + 1);
@@ -62,7 +62,7 @@ fn last_known_leader_recovers_after_an_unclean_shutdown() {
     let partition = cluster.partition("a");
     assert_eq!((partition.leader, partition.isr.len(), partition.elr.len()), (-1, 0, 0));
     assert_eq!(partition.last_known_elr[..], [1]);
-    heart(cluster.beat(1, |_| {}));
+    heartbeat_state(cluster.heartbeat(1, |_| {}));
     let partition = cluster.partition("a");
     assert_eq!((partition.leader, &partition.isr[..], partition.recovering), (1, &[1][..], true));
     assert!(partition.last_known_elr.is_empty());
@@ -97,7 +97,7 @@ fn stale_broker_epochs_are_rejected() {
     let mut cluster = Cluster::of(1);
     let stale = cluster.epoch(1);
     cluster.register(registration(1, 2), false).unwrap();
-    let Reply::BrokerHeartbeat(refused) = cluster.beat(1, |b| b.broker_epoch = stale) else { panic!() };
+    let Reply::BrokerHeartbeat(refused) = cluster.heartbeat(1, |b| b.broker_epoch = stale) else { panic!() };
     assert_eq!(code(refused), Some(ErrorCode::StaleBrokerEpoch));
     let Reply::AllocateProducerIds(refused) =
         cluster.run(&Command::AllocateProducerIds { broker: 1, broker_epoch: stale })
@@ -124,7 +124,7 @@ fn controlled_shutdown_moves_leaderships_first() {
     cluster.assigned("a", &[1, 2, 3]);
     let stop = |b: &mut millrace_metadata::command::Heartbeat| b.want_shutdown = true;
     let at = cluster.image.index;
-    let state = heart(cluster.beat(1, stop));
+    let state = heartbeat_state(cluster.heartbeat(1, stop));
     assert!(!state.should_shutdown && !state.fenced);
     let partition = cluster.partition("a");
     assert_eq!((partition.leader, &partition.isr[..]), (2, &[2, 3][..]));
@@ -133,11 +133,11 @@ fn controlled_shutdown_moves_leaderships_first() {
     let ahead = Session { applied: cluster.image.index, ..behind };
     cluster.sessions.heard(2, ahead);
     cluster.sessions.heard(3, behind);
-    assert!(!heart(cluster.beat(1, stop)).should_shutdown);
+    assert!(!heartbeat_state(cluster.heartbeat(1, stop)).should_shutdown);
     cluster.sessions.heard(3, ahead);
     // Later metadata changes do not delay the shutdown.
     cluster.create(NewTopic::new("b", 1, 1)).unwrap();
-    let state = heart(cluster.beat(1, stop));
+    let state = heartbeat_state(cluster.heartbeat(1, stop));
     assert!(state.should_shutdown && state.fenced);
     assert!(cluster.image.broker(1).unwrap().fenced);
 }
@@ -147,7 +147,7 @@ fn failed_directory_affects_only_its_replicas() {
     let mut cluster = Cluster::of(2);
     let dirs = vec![DirId([21; 16]), DirId([22; 16])];
     cluster.register(BrokerRegistration { dirs: dirs.clone(), ..registration(3, 1) }, false).unwrap();
-    heart(cluster.beat(3, |_| {}));
+    heartbeat_state(cluster.heartbeat(3, |_| {}));
     cluster.assigned("a", &[3, 1]);
     cluster.assigned("b", &[3, 2]);
     // With two directories the broker chooses.
@@ -161,7 +161,7 @@ fn failed_directory_affects_only_its_replicas() {
     };
     cluster.run(&command);
     assert_eq!(cluster.partition("a").dir_of(3), Some(dirs[0]));
-    heart(cluster.beat(3, |b| b.offline_dirs = vec![dirs[0]]));
+    heartbeat_state(cluster.heartbeat(3, |b| b.offline_dirs = vec![dirs[0]]));
     assert_eq!(cluster.image.broker(3).unwrap().dirs, [dirs[1]]);
     assert_eq!((cluster.partition("a").leader, cluster.partition("b").leader), (1, 3));
     assert!(!cluster.partition("a").isr.contains(&3));
@@ -179,10 +179,10 @@ fn replica_on_a_full_disk_leads_only_as_a_last_resort() {
     let balance = |cluster: &mut Cluster| {
         let mut draft = Draft::new(cluster.image.clone()).hearing(&cluster.sessions);
         balance_leaders(&mut draft, &cluster.defaults);
-        cluster.agree(draft.into_records());
+        cluster.commit_records(draft.into_records());
     };
     let full = |cluster: &mut Cluster, id, dirs: Vec<DirId>| {
-        heart(cluster.beat(id, |b| b.full_dirs = dirs.clone()));
+        heartbeat_state(cluster.heartbeat(id, |b| b.full_dirs = dirs.clone()));
         cluster.sessions.heard_full(id, &dirs);
     };
     full(&mut cluster, 1, dirs(1));
@@ -214,7 +214,7 @@ fn elr_cannot_be_disabled_while_an_isr_is_empty() {
     cluster.fence(1);
     cluster.fence(2);
     assert_eq!(update(&mut cluster, elr, 0, SafeDowngrade), Some(ErrorCode::InvalidUpdateVersion));
-    cluster.beat(2, |_| {});
+    cluster.heartbeat(2, |_| {});
     assert_eq!(cluster.partition("a").elr[..], [1]);
     assert_eq!(update(&mut cluster, elr, 0, SafeDowngrade), None);
     let partition = cluster.partition("a");

@@ -23,7 +23,7 @@ fn topic() -> ConfigResource {
     ConfigResource::topic("a")
 }
 
-fn shown(cluster: &Cluster) -> Vec<(String, String)> {
+fn overrides(cluster: &Cluster) -> Vec<(String, String)> {
     let configs = cluster.image.topic_config("a");
     configs.map(|c| c.iter().map(|(k, v)| (k.clone(), v.clone())).collect()).unwrap_or_default()
 }
@@ -43,10 +43,10 @@ fn set_and_delete() {
     let mut cluster = cluster();
     let ops = [op("retention.ms", Set, "7"), op("segment.bytes", Set, "1048576")];
     assert_eq!(alter(&mut cluster, topic(), &ops, false), None);
-    assert_eq!(shown(&cluster), [pair("retention.ms", "7"), pair("segment.bytes", "1048576")]);
+    assert_eq!(overrides(&cluster), [pair("retention.ms", "7"), pair("segment.bytes", "1048576")]);
     let ops = [op("retention.ms", Delete, ""), op("flush.ms", Delete, "")];
     assert_eq!(alter(&mut cluster, topic(), &ops, false), None);
-    assert_eq!(shown(&cluster), [pair("segment.bytes", "1048576")]);
+    assert_eq!(overrides(&cluster), [pair("segment.bytes", "1048576")]);
 }
 
 #[test]
@@ -55,9 +55,9 @@ fn replace_resets_omitted_keys() {
     cluster.set("a", "retention.ms", "7");
     cluster.set("a", "segment.bytes", "1048576");
     assert_eq!(alter(&mut cluster, topic(), &[op("retention.ms", Set, "8")], true), None);
-    assert_eq!(shown(&cluster), [pair("retention.ms", "8")]);
+    assert_eq!(overrides(&cluster), [pair("retention.ms", "8")]);
     assert_eq!(alter(&mut cluster, topic(), &[], true), None);
-    assert_eq!(shown(&cluster), []);
+    assert_eq!(overrides(&cluster), []);
 }
 
 #[test]
@@ -66,9 +66,9 @@ fn lists_grow_and_shrink() {
     let key = "leader.replication.throttled.replicas";
     assert_eq!(alter(&mut cluster, topic(), &[op(key, Append, "0:1,1:1")], false), None);
     assert_eq!(alter(&mut cluster, topic(), &[op(key, Append, "1:1,2:1")], false), None);
-    assert_eq!(shown(&cluster), [pair(key, "0:1,1:1,2:1")]);
+    assert_eq!(overrides(&cluster), [pair(key, "0:1,1:1,2:1")]);
     assert_eq!(alter(&mut cluster, topic(), &[op(key, Subtract, "1:1,9:9")], false), None);
-    assert_eq!(shown(&cluster), [pair(key, "0:1,2:1")]);
+    assert_eq!(overrides(&cluster), [pair(key, "0:1,2:1")]);
     let refused = alter(&mut cluster, topic(), &[op("retention.ms", Append, "1")], false);
     assert_eq!(refused, Some(ErrorCode::InvalidConfig));
 }
@@ -84,22 +84,22 @@ fn one_invalid_key_rejects_the_resource() {
     assert_eq!(alter(&mut cluster, topic(), &ops, false), Some(ErrorCode::InvalidRequest));
     let long = "x".repeat(32_768);
     assert_eq!(alter(&mut cluster, topic(), &[op("retention.ms", Set, &long)], false), Some(ErrorCode::InvalidConfig));
-    assert_eq!(shown(&cluster), []);
+    assert_eq!(overrides(&cluster), []);
 }
 
 #[test]
 fn resources_must_exist_and_have_a_name() {
     let mut cluster = cluster();
     let set = [op("retention.ms", Set, "7")];
-    let mut try_it = |kind, name: &str| alter(&mut cluster, ConfigResource::new(kind, name), &set, false);
-    assert_eq!(try_it(ResourceKind::Topic, "none"), Some(ErrorCode::UnknownTopicOrPartition));
-    assert_eq!(try_it(ResourceKind::Topic, ""), Some(ErrorCode::InvalidRequest));
-    assert_eq!(try_it(ResourceKind::Topic, "a b"), Some(ErrorCode::InvalidTopicException));
-    assert_eq!(try_it(ResourceKind::Broker, "x"), Some(ErrorCode::InvalidRequest));
-    assert_eq!(try_it(ResourceKind::Broker, "-1"), Some(ErrorCode::InvalidRequest));
-    assert_eq!(try_it(ResourceKind::Broker, "9"), Some(ErrorCode::BrokerIdNotRegistered));
-    assert_eq!(try_it(ResourceKind::BrokerLogger, "1"), Some(ErrorCode::InvalidRequest));
-    assert_eq!(try_it(ResourceKind::Group, ""), Some(ErrorCode::InvalidRequest));
+    let mut attempt = |kind, name: &str| alter(&mut cluster, ConfigResource::new(kind, name), &set, false);
+    assert_eq!(attempt(ResourceKind::Topic, "none"), Some(ErrorCode::UnknownTopicOrPartition));
+    assert_eq!(attempt(ResourceKind::Topic, ""), Some(ErrorCode::InvalidRequest));
+    assert_eq!(attempt(ResourceKind::Topic, "a b"), Some(ErrorCode::InvalidTopicException));
+    assert_eq!(attempt(ResourceKind::Broker, "x"), Some(ErrorCode::InvalidRequest));
+    assert_eq!(attempt(ResourceKind::Broker, "-1"), Some(ErrorCode::InvalidRequest));
+    assert_eq!(attempt(ResourceKind::Broker, "9"), Some(ErrorCode::BrokerIdNotRegistered));
+    assert_eq!(attempt(ResourceKind::BrokerLogger, "1"), Some(ErrorCode::InvalidRequest));
+    assert_eq!(attempt(ResourceKind::Group, ""), Some(ErrorCode::InvalidRequest));
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn lowering_static_min_isr_has_no_effect() {
     cluster.defaults.topic.0.min_insync_replicas = 2;
     for id in 1..=2 {
         cluster.register(super::registration(id, 1), false).unwrap();
-        cluster.beat(id, |b| b.min_insync_replicas = Some(2));
+        cluster.heartbeat(id, |b| b.min_insync_replicas = Some(2));
     }
     cluster.assigned("a", &[1, 2]);
     cluster.fence(2);
@@ -149,7 +149,7 @@ fn lowering_static_min_isr_has_no_effect() {
     // The nodes, including the controller, restart one by one with a lower static value.
     cluster.defaults.topic.0.min_insync_replicas = 1;
     cluster.register(super::registration(1, 2), false).unwrap();
-    cluster.beat(1, |b| b.min_insync_replicas = Some(1));
+    cluster.heartbeat(1, |b| b.min_insync_replicas = Some(1));
     let partition = cluster.partition("a");
     assert_eq!((partition.leader, &partition.isr[..], &partition.elr[..]), (1, &[1][..], &[2][..]));
     assert_eq!(minimum(&cluster), Some("2"), "the cluster-wide value overrides the leader's static one");
@@ -161,20 +161,20 @@ fn lowering_static_min_isr_has_no_effect() {
 #[test]
 fn cluster_min_isr_starts_at_the_larger_value() {
     let mut cluster = Cluster::empty();
-    let records = |cluster: &mut Cluster, said| {
+    let records = |cluster: &mut Cluster, reported| {
         let before = cluster.log.len();
-        cluster.beat(1, |b| b.min_insync_replicas = said);
+        cluster.heartbeat(1, |b| b.min_insync_replicas = reported);
         cluster.log[before..].to_vec()
     };
     cluster.register(super::registration(1, 1), false).unwrap();
-    cluster.beat(1, |_| {});
+    cluster.heartbeat(1, |_| {});
     let own = Record::config(brokers("1"), "min.insync.replicas", Some("3".into()));
-    cluster.agree(vec![own]);
+    cluster.commit_records(vec![own]);
     assert_eq!(records(&mut cluster, None), [], "older versions use their static config");
     // The controller's default does not lower the brokers' value.
-    let agreed = Record::config(brokers(""), "min.insync.replicas", Some("2".into()));
+    let cluster_wide = Record::config(brokers(""), "min.insync.replicas", Some("2".into()));
     let removed = Record::config(brokers("1"), "min.insync.replicas", None);
-    assert_eq!(records(&mut cluster, Some(2)), [agreed, removed]);
+    assert_eq!(records(&mut cluster, Some(2)), [cluster_wide, removed]);
     assert_eq!(records(&mut cluster, Some(3)), []);
     let mut change = |name, kind, value| {
         let ops = [op("min.insync.replicas", kind, value)];
@@ -193,7 +193,7 @@ fn group_configs_are_limited() {
     let group = |n: usize| ConfigResource::new(ResourceKind::Group, format!("g{n}"));
     let key = "consumer.session.timeout.ms";
     let known = (0..GROUP_CONFIGS_MAX).map(|n| Record::config(group(n), key, Some("45000".into())));
-    cluster.agree(known.collect());
+    cluster.commit_records(known.collect());
     let set = op(key, ConfigOpKind::Set, "50000");
     let next = alter(&mut cluster, group(GROUP_CONFIGS_MAX), std::slice::from_ref(&set), false);
     assert_eq!(next, Some(ErrorCode::PolicyViolation));

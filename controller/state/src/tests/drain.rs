@@ -1,7 +1,7 @@
 //! Draining brokers and log directories.
 
 use millrace_metadata::command::{DirAssignment, NewTopic};
-use millrace_metadata::operation::{Holder, OperationState, OperationWish, Pace, Placement};
+use millrace_metadata::operation::{OperationAction, OperationState, Placement, RebalanceLimits, ReplicaLocation};
 use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::{Command, DirId, ErrorCode, NodeId};
 
@@ -9,8 +9,12 @@ use super::operations::catch_up;
 use super::{Cluster, code, registration};
 use crate::{Draft, balance_leaders};
 
-fn drain(broker: NodeId) -> OperationWish {
-    OperationWish::Drain { holder: Holder { broker, dir: None }, path: String::new(), bytes_per_second: 1_000 }
+fn drain(broker: NodeId) -> OperationAction {
+    OperationAction::Drain {
+        holder: ReplicaLocation { broker, dir: None },
+        path: String::new(),
+        bytes_per_second: 1_000,
+    }
 }
 
 #[test]
@@ -40,7 +44,7 @@ fn drain_moves_replicas_in_batches_and_blocks_new_ones() {
     assert_eq!((on(&cluster, 2), cluster.operation(operation).state), (0, OperationState::Done));
     cluster.create(NewTopic::new("u", 9, 3)).unwrap();
     assert_eq!(on(&cluster, 2), 0);
-    cluster.operate(OperationWish::Undrain(Holder { broker: 2, dir: None })).unwrap();
+    cluster.operate(OperationAction::Undrain(ReplicaLocation { broker: 2, dir: None })).unwrap();
     cluster.create(NewTopic::new("v", 9, 3)).unwrap();
     assert!(on(&cluster, 2) > 0);
 }
@@ -71,7 +75,7 @@ fn drain_ignores_its_fenced_broker_but_waits_for_others() {
     let operation = cluster.operate(drain(2)).unwrap();
     cluster.advance();
     assert_eq!(cluster.operation(operation).state, OperationState::Planned, "broker 4 may come back");
-    cluster.beat(4, |_| {});
+    cluster.heartbeat(4, |_| {});
     cluster.advance();
     cluster.advance();
     assert!(cluster.partition("t").is_reassigning());
@@ -98,7 +102,7 @@ fn drain_moves_all_leaderships_once() {
         catch_up(&mut cluster);
         let mut draft = Draft::new(cluster.image.clone());
         balance_leaders(&mut draft, &cluster.defaults);
-        cluster.agree(draft.into_records());
+        cluster.commit_records(draft.into_records());
         assert_eq!(leaders(&cluster), after);
     }
     assert_eq!(cluster.operation(operation).state, OperationState::Done);
@@ -129,7 +133,7 @@ fn drained_broker_leads_again_only_after_a_cancellation() {
     assert_eq!(cluster.partition("t").leader, 1);
     cluster.fence(1);
     assert_eq!(cluster.partition("t").leader, 3);
-    cluster.operate(OperationWish::Cancel(operation)).unwrap();
+    cluster.operate(OperationAction::Cancel(operation)).unwrap();
     assert_eq!(cluster.partition("t").leader, 2);
 }
 
@@ -168,8 +172,8 @@ fn repairing_rebalance_overtakes_a_drain() {
     cluster.advance();
     let replicas = vec![1, 4, 5];
     let plan = vec![Placement { topic: "t".to_owned(), partition: 0, replicas: replicas.clone() }];
-    let pace = Pace { at_once: 1, bytes_per_second: 0 };
-    let rebalance = cluster.operate(OperationWish::Rebalance { plan, pace }).unwrap();
+    let pace = RebalanceLimits { at_once: 1, bytes_per_second: 0 };
+    let rebalance = cluster.operate(OperationAction::Rebalance { plan, pace }).unwrap();
     for _ in 0..10 {
         cluster.advance();
         catch_up(&mut cluster);
@@ -220,19 +224,19 @@ fn directory_drain_is_left_to_the_broker_and_can_be_paused() {
     let mut cluster = Cluster::of(1);
     let (old, new) = (cluster.image.broker(1).unwrap().dirs[0], DirId([9; 16]));
     cluster.assigned("t", &[1]);
-    let holder = Holder { broker: 1, dir: Some(old) };
-    let wish = || OperationWish::Drain { holder, path: "/a".to_owned(), bytes_per_second: 5 };
-    assert!(cluster.operate(wish()).unwrap_err().message.contains("no other directory for the replicas in /a"));
+    let holder = ReplicaLocation { broker: 1, dir: Some(old) };
+    let action = || OperationAction::Drain { holder, path: "/a".to_owned(), bytes_per_second: 5 };
+    assert!(cluster.operate(action()).unwrap_err().message.contains("no other directory for the replicas in /a"));
     cluster.register(BrokerRegistration { dirs: vec![old, new], ..registration(1, 2) }, false).unwrap();
-    cluster.beat(1, |_| {});
-    let operation = cluster.operate(wish()).unwrap();
+    cluster.heartbeat(1, |_| {});
+    let operation = cluster.operate(action()).unwrap();
     cluster.advance();
     assert!(cluster.image.drained().contains(&holder));
     assert_eq!(cluster.operation(operation).kind.to_string(), "drain /a of broker 1");
-    cluster.operate(OperationWish::Pause(operation)).unwrap();
+    cluster.operate(OperationAction::Pause(operation)).unwrap();
     cluster.advance();
     assert!(cluster.image.drained().is_empty(), "the broker starts no further move");
-    cluster.operate(OperationWish::Resume(operation)).unwrap();
+    cluster.operate(OperationAction::Resume(operation)).unwrap();
     cluster.advance();
     assert!(cluster.image.drained().contains(&holder));
     assert_eq!((cluster.operation(operation).percent(&cluster.image), cluster.operation(operation).replicas), (0, 1));
@@ -242,7 +246,7 @@ fn directory_drain_is_left_to_the_broker_and_can_be_paused() {
     cluster.advance();
     assert_eq!(cluster.operation(operation).state, OperationState::Done);
     assert!(cluster.image.drained().contains(&holder), "it stays drained until it is undrained");
-    cluster.operate(OperationWish::Undrain(holder)).unwrap();
+    cluster.operate(OperationAction::Undrain(holder)).unwrap();
     assert!(cluster.image.drained().is_empty());
 }
 
@@ -251,9 +255,9 @@ fn unregistering_a_broker_removes_its_directory_throttle() {
     let mut cluster = Cluster::of(2);
     let (old, new) = (cluster.image.broker(2).unwrap().dirs[0], DirId([9; 16]));
     cluster.register(BrokerRegistration { dirs: vec![old, new], ..registration(2, 2) }, false).unwrap();
-    cluster.beat(2, |_| {});
-    let holder = Holder { broker: 2, dir: Some(old) };
-    cluster.operate(OperationWish::Drain { holder, path: "/a".to_owned(), bytes_per_second: 5 }).unwrap();
+    cluster.heartbeat(2, |_| {});
+    let holder = ReplicaLocation { broker: 2, dir: Some(old) };
+    cluster.operate(OperationAction::Drain { holder, path: "/a".to_owned(), bytes_per_second: 5 }).unwrap();
     cluster.advance();
     assert_eq!(cluster.image.broker_config(2).unwrap().len(), 1);
     cluster.lose(2);

@@ -1,12 +1,12 @@
 //! Mixed-version clusters: new records are written only after every node supports them and the level is raised.
 
 use millrace_metadata::command::{FeatureChange, FeatureChangeKind};
-use millrace_metadata::features::{CONFIGURATIONS, Feature, MILLRACE_VERSION, TABLE, UNSAID, ranges};
+use millrace_metadata::features::{CONFIGURATIONS, Feature, LEGACY_TABLE, MILLRACE_VERSION, TABLE, ranges};
 use millrace_metadata::record::{BrokerRegistration, ControllerRegistration};
 use millrace_metadata::{ApiError, Command, DirId, ErrorCode, Image, NodeId, Record, Reply};
 
 use super::{Cluster, code, registration};
-use crate::{Member, snapshot_records};
+use crate::{QuorumMember, snapshot_records};
 
 /// The features of a future version.
 const NEXT: &[Feature] = &[
@@ -21,7 +21,7 @@ fn broker(cluster: &mut Cluster, id: NodeId, table: &[Feature]) -> Option<ErrorC
     let registration = BrokerRegistration { features: ranges(table), ..registration(id, incarnation) };
     let done = cluster.register(registration, false);
     if done.is_ok() {
-        cluster.beat(id, |_| {});
+        cluster.heartbeat(id, |_| {});
     }
     code(done)
 }
@@ -33,7 +33,7 @@ fn controller(id: NodeId, table: &[Feature]) -> ControllerRegistration {
 /// Returns the generated records and the error code.
 fn register(cluster: &mut Cluster, registration: ControllerRegistration) -> (Vec<Record>, Option<ErrorCode>) {
     let (records, reply) = cluster.decide(&Command::RegisterController(registration));
-    cluster.agree(records.clone());
+    cluster.commit_records(records.clone());
     let Reply::RegisterController(done) = reply else { panic!("wrong reply") };
     (records, code(done))
 }
@@ -50,21 +50,21 @@ fn raise(cluster: &mut Cluster, level: i16) -> Result<(), ApiError> {
     update(cluster, level, FeatureChangeKind::Upgrade, false)
 }
 
-fn refusal(done: Result<(), ApiError>) -> String {
+fn error_message(done: Result<(), ApiError>) -> String {
     let error = done.expect_err("the update succeeded");
     assert_eq!(error.code, ErrorCode::InvalidUpdateVersion);
     error.message
 }
 
-fn member(id: NodeId, said: Option<&[Feature]>) -> Member {
-    Member { id, dir: DirId([id as u8; 16]), votes: true, said: said.map(ranges) }
+fn member(id: NodeId, said: Option<&[Feature]>) -> QuorumMember {
+    QuorumMember { id, dir: DirId([id as u8; 16]), votes: true, said: said.map(ranges) }
 }
 
 /// Two brokers of the oldest version and an active controller of this version.
 fn mixed() -> Cluster {
-    let mut cluster = Cluster::founded(UNSAID);
+    let mut cluster = Cluster::bootstrapped(LEGACY_TABLE);
     for id in 1..=2 {
-        assert_eq!(broker(&mut cluster, id, UNSAID), None);
+        assert_eq!(broker(&mut cluster, id, LEGACY_TABLE), None);
     }
     cluster
 }
@@ -75,20 +75,20 @@ fn level_needs_every_node_and_gates_its_records() {
     assert_eq!(cluster.image.level(MILLRACE_VERSION), 0);
     // Controllers of this version register, but nothing is recorded yet.
     assert_eq!(register(&mut cluster, controller(1, TABLE)), (vec![], None));
-    assert_eq!(register(&mut cluster, controller(2, UNSAID)), (vec![], None));
-    assert!(refusal(raise(&mut cluster, 1)).contains("Broker 1 supports levels 0 to 0."));
+    assert_eq!(register(&mut cluster, controller(2, LEGACY_TABLE)), (vec![], None));
+    assert!(error_message(raise(&mut cluster, 1)).contains("Broker 1 supports levels 0 to 0."));
     assert_eq!(broker(&mut cluster, 1, TABLE), None);
     assert_eq!(broker(&mut cluster, 2, TABLE), None);
     // Downgrading a broker is still possible, and it blocks the level even while fenced.
-    assert_eq!(broker(&mut cluster, 1, UNSAID), None);
+    assert_eq!(broker(&mut cluster, 1, LEGACY_TABLE), None);
     cluster.fence(1);
-    assert!(refusal(raise(&mut cluster, 1)).contains("Broker 1 supports levels 0 to 0."));
+    assert!(error_message(raise(&mut cluster, 1)).contains("Broker 1 supports levels 0 to 0."));
     assert_eq!(broker(&mut cluster, 1, TABLE), None);
     // The controllers are checked too.
-    cluster.quorum = vec![member(2, Some(TABLE)), member(3, Some(UNSAID))];
-    assert!(refusal(raise(&mut cluster, 1)).contains("Controller 3 supports levels 0 to 0."));
+    cluster.quorum = vec![member(2, Some(TABLE)), member(3, Some(LEGACY_TABLE))];
+    assert!(error_message(raise(&mut cluster, 1)).contains("Controller 3 supports levels 0 to 0."));
     cluster.quorum[1].said = None;
-    assert!(refusal(raise(&mut cluster, 1)).contains("Controller 3 did not report"));
+    assert!(error_message(raise(&mut cluster, 1)).contains("Controller 3 did not report"));
     // An unchanged level needs no check, and a non-voter may be unreachable.
     assert_eq!(update(&mut cluster, 0, FeatureChangeKind::SafeDowngrade, false), Ok(()));
     cluster.quorum[1].votes = false;
@@ -101,11 +101,11 @@ fn level_needs_every_node_and_gates_its_records() {
     let own = controller(1, TABLE);
     assert_eq!(register(&mut cluster, own.clone()), (vec![Record::RegisterController(Box::new(own.clone()))], None));
     assert_eq!(register(&mut cluster, own), (vec![], None));
-    assert_eq!(register(&mut cluster, controller(4, UNSAID)), (vec![], Some(ErrorCode::UnsupportedVersion)));
-    assert_eq!(broker(&mut cluster, 2, UNSAID), Some(ErrorCode::UnsupportedVersion));
+    assert_eq!(register(&mut cluster, controller(4, LEGACY_TABLE)), (vec![], Some(ErrorCode::UnsupportedVersion)));
+    assert_eq!(broker(&mut cluster, 2, LEGACY_TABLE), Some(ErrorCode::UnsupportedVersion));
     let before = cluster.image.clone();
     for kind in [FeatureChangeKind::SafeDowngrade, FeatureChangeKind::UnsafeDowngrade] {
-        assert!(refusal(update(&mut cluster, 0, kind, false)).contains("would be lost"));
+        assert!(error_message(update(&mut cluster, 0, kind, false)).contains("would be lost"));
     }
     assert_eq!(cluster.image, before);
     let mut copy = Image::at(before.index, before.term);
@@ -115,21 +115,21 @@ fn level_needs_every_node_and_gates_its_records() {
 
 #[test]
 fn registration_stands_in_for_an_unreachable_controller() {
-    let mut cluster = Cluster::founded(TABLE);
+    let mut cluster = Cluster::bootstrapped(TABLE);
     cluster.defaults.features = NEXT;
     assert_eq!(broker(&mut cluster, 1, NEXT), None);
     cluster.quorum = vec![member(2, None)];
-    assert!(refusal(raise(&mut cluster, CONFIGURATIONS + 1)).contains("Controller 2 did not report"));
+    assert!(error_message(raise(&mut cluster, CONFIGURATIONS + 1)).contains("Controller 2 did not report"));
     register(&mut cluster, controller(2, TABLE));
-    assert!(refusal(raise(&mut cluster, CONFIGURATIONS + 1)).contains("Controller 2 supports levels 0 to 5."));
+    assert!(error_message(raise(&mut cluster, CONFIGURATIONS + 1)).contains("Controller 2 supports levels 0 to 5."));
     register(&mut cluster, controller(2, NEXT));
     // With a different directory id it is a different node.
     cluster.quorum[0].dir = DirId([9; 16]);
-    assert!(refusal(raise(&mut cluster, CONFIGURATIONS + 1)).contains("Controller 2 did not report"));
+    assert!(error_message(raise(&mut cluster, CONFIGURATIONS + 1)).contains("Controller 2 did not report"));
     cluster.quorum[0].dir = DirId([2; 16]);
     // A current report overrides the registration.
     cluster.quorum[0].said = Some(ranges(TABLE));
-    assert!(refusal(raise(&mut cluster, CONFIGURATIONS + 1)).contains("Controller 2 supports levels 0 to 5."));
+    assert!(error_message(raise(&mut cluster, CONFIGURATIONS + 1)).contains("Controller 2 supports levels 0 to 5."));
     cluster.quorum[0].said = None;
     assert_eq!(raise(&mut cluster, CONFIGURATIONS + 1), Ok(()));
 }

@@ -15,14 +15,14 @@ mod tokens;
 mod topics;
 
 use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind, Heartbeat, IsrChange, IsrState, NewTopic};
-use millrace_metadata::features::{Feature, TABLE, ranges, too_early};
+use millrace_metadata::features::{Feature, TABLE, missing_level, ranges};
 use millrace_metadata::ids::IncarnationId;
 use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::{ApiError, Command, DirId, ErrorCode, Image, NodeId, PartitionImage, Record, Reply};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use crate::{Cx, Defaults, Member, Sessions, bootstrap, decide};
+use crate::{Cx, Defaults, QuorumMember, Sessions, bootstrap, decide};
 
 /// An in-memory cluster that decides commands and applies their records.
 pub(crate) struct Cluster {
@@ -32,18 +32,18 @@ pub(crate) struct Cluster {
     pub now_ms: i64,
     pub wall_ms: i64,
     pub rng: StdRng,
-    pub quorum: Vec<Member>,
+    pub quorum: Vec<QuorumMember>,
     /// The records committed since the log was last cleared.
     pub log: Vec<Record>,
 }
 
 impl Cluster {
     pub fn empty() -> Cluster {
-        Cluster::founded(TABLE)
+        Cluster::bootstrapped(TABLE)
     }
 
     /// A cluster bootstrapped at the default levels of `table`.
-    pub fn founded(table: &[Feature]) -> Cluster {
+    pub fn bootstrapped(table: &[Feature]) -> Cluster {
         let mut image = Image::at(1, 1);
         bootstrap("cluster", table, None).iter().for_each(|r| image.apply(r));
         Cluster {
@@ -73,13 +73,13 @@ impl Cluster {
     /// Decides and applies as the next entry.
     pub fn run(&mut self, command: &Command) -> Reply {
         let (records, reply) = self.decide(command);
-        self.agree(records);
+        self.commit_records(records);
         reply
     }
 
     /// Applies the records as the next entry.
-    pub fn agree(&mut self, records: Vec<Record>) {
-        assert_eq!(too_early(&self.image.features, &records), None, "{records:?}");
+    pub fn commit_records(&mut self, records: Vec<Record>) {
+        assert_eq!(missing_level(&self.image.features, &records), None, "{records:?}");
         if !records.is_empty() {
             self.image.index += 1;
             records.iter().for_each(|r| self.image.apply(r));
@@ -96,7 +96,7 @@ impl Cluster {
     pub fn join(&mut self, id: NodeId, rack: Option<&str>) {
         let registration = BrokerRegistration { rack: rack.map(str::to_owned), ..registration(id, 1) };
         self.register(registration, false).unwrap();
-        self.beat(id, |_| {});
+        self.heartbeat(id, |_| {});
     }
 
     /// The AlterPartition entry that proposes this ISR for the topic's partition 0.
@@ -122,10 +122,10 @@ impl Cluster {
         self.image.broker(id).unwrap().epoch
     }
 
-    pub fn beat(&mut self, id: NodeId, change: impl FnOnce(&mut Heartbeat)) -> Reply {
-        let mut beat = Heartbeat::new(id, self.epoch(id), self.image.index);
-        change(&mut beat);
-        self.run(&Command::BrokerHeartbeat(beat))
+    pub fn heartbeat(&mut self, id: NodeId, change: impl FnOnce(&mut Heartbeat)) -> Reply {
+        let mut heartbeat = Heartbeat::new(id, self.epoch(id), self.image.index);
+        change(&mut heartbeat);
+        self.run(&Command::BrokerHeartbeat(heartbeat))
     }
 
     pub fn fence(&mut self, id: NodeId) {

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_metadata::command::{
-    DirAssignment, FeatureChange, FeatureChangeKind, IsrChange, MorePartitions, NewTopic, Reassignment, TopicRef,
+    DirAssignment, FeatureChange, FeatureChangeKind, IsrChange, NewPartitions, NewTopic, Reassignment, TopicRef,
 };
 use millrace_metadata::features;
-use millrace_metadata::operation::{Holder, OperationWish};
+use millrace_metadata::operation::{OperationAction, ReplicaLocation};
 use millrace_metadata::record::{BrokerRegistration, ControllerRegistration};
 use millrace_metadata::{Command, DirId, Image, NO_NODE, NodeId, PartitionImage, Record, TopicId, TopicImage};
 use proptest::prelude::*;
@@ -25,7 +25,7 @@ enum Step {
     Grow(u8, i32),
     /// Broker id, incarnation, unclean shutdown, and a bit mask of its two directories.
     Register(NodeId, u8, bool, u8),
-    Beat(NodeId, bool, bool),
+    Heartbeat(NodeId, bool, bool),
     /// One of the broker's two directories fails.
     DirFails(NodeId, u8),
     /// The broker assigns its replica to this directory.
@@ -68,7 +68,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => topic.clone().prop_map(Step::Delete),
         1 => (topic.clone(), 1..6i32).prop_map(|(t, n)| Step::Grow(t, n)),
         4 => register.prop_map(|(b, i, u, d)| Step::Register(b, i, u, d)),
-        8 => (broker.clone(), prop::bool::weighted(0.2), prop::bool::weighted(0.2)).prop_map(|(b, f, s)| Step::Beat(b, f, s)),
+        8 => (broker.clone(), prop::bool::weighted(0.2), prop::bool::weighted(0.2)).prop_map(|(b, f, s)| Step::Heartbeat(b, f, s)),
         1 => (broker.clone(), 0..2u8).prop_map(|(b, d)| Step::DirFails(b, d)),
         2 => (topic.clone(), broker.clone(), 0..2u8).prop_map(|(t, b, d)| Step::Assign(t, b, d)),
         2 => broker.clone().prop_map(Step::Fence),
@@ -118,11 +118,11 @@ struct Model {
 
 impl Model {
     fn new() -> Model {
-        let mut cluster = Cluster::founded(features::UNSAID);
+        let mut cluster = Cluster::bootstrapped(features::LEGACY_TABLE);
         for id in 1..=BROKERS {
             let rack = (id % 3 != 0).then(|| format!("rack{}", id % 2));
             cluster.register(BrokerRegistration { rack, ..with_dirs(id, 1, 3) }, false).unwrap();
-            cluster.beat(id, |_| {});
+            cluster.heartbeat(id, |_| {});
         }
         cluster.log.clear();
         Model { cluster, holders: BTreeMap::new() }
@@ -270,14 +270,14 @@ fn apply(cluster: &mut Cluster, step: &Step) {
         }
         Step::Delete(t) => drop(cluster.run(&Command::DeleteTopics { topics: vec![TopicRef::Name(name(*t))] })),
         Step::Grow(t, count) => {
-            let topics = vec![MorePartitions { name: name(*t), count: *count, assignments: None }];
+            let topics = vec![NewPartitions { name: name(*t), count: *count, assignments: None }];
             cluster.run(&Command::CreatePartitions { topics, validate_only: false });
         }
         Step::Register(id, incarnation, unclean, dirs) => {
             cluster.register(with_dirs(*id, *incarnation, *dirs), *unclean).ok();
         }
-        Step::Beat(id, fence, stop) if known(cluster, id) => {
-            cluster.beat(*id, |b| {
+        Step::Heartbeat(id, fence, stop) if known(cluster, id) => {
+            cluster.heartbeat(*id, |b| {
                 (b.want_fence, b.want_shutdown) = (*fence, *stop);
                 b.min_insync_replicas = Some(1 + id % 2);
             });
@@ -286,11 +286,12 @@ fn apply(cluster: &mut Cluster, step: &Step) {
             // A broker whose directories have all failed stops.
             let failed = dir(*id, *which);
             let last = cluster.image.broker(*id).is_some_and(|b| b.dirs == [failed]);
-            cluster
-                .beat(*id, |b| (b.offline_dirs, b.want_fence) = (if last { Vec::new() } else { vec![failed] }, last));
+            cluster.heartbeat(*id, |b| {
+                (b.offline_dirs, b.want_fence) = (if last { Vec::new() } else { vec![failed] }, last)
+            });
         }
         Step::Fence(id) if known(cluster, id) => cluster.fence(*id),
-        Step::Beat(..) | Step::DirFails(..) | Step::Fence(_) => {}
+        Step::Heartbeat(..) | Step::DirFails(..) | Step::Fence(_) => {}
         Step::Assign(t, broker, which) => assign(cluster, &name(*t), *broker, dir(*broker, *which)),
         Step::Unregister(id) => drop(cluster.run(&Command::UnregisterBroker { broker: *id })),
         Step::Isr(t, members) => change_isr(cluster, &name(*t), *members),
@@ -311,7 +312,7 @@ fn apply(cluster: &mut Cluster, step: &Step) {
             cluster.run(&Command::RegisterController(registration));
         }
         Step::Acl(n, true) => {
-            cluster.run(&Command::CreateAcls { acls: vec![acls::rule(&n.to_string())] });
+            cluster.run(&Command::CreateAcls { acls: vec![acls::acl(&n.to_string())] });
         }
         Step::Acl(n, false) => {
             cluster.run(&Command::DeleteAcls { filters: vec![acls::named(Some(&n.to_string()))] });
@@ -319,7 +320,7 @@ fn apply(cluster: &mut Cluster, step: &Step) {
         Step::User(n, add) => {
             let name = n.to_string();
             let (deletions, upsertions) =
-                if *add { (vec![], vec![scram::user(&name, 4096)]) } else { (vec![scram::gone(&name)], vec![]) };
+                if *add { (vec![], vec![scram::user(&name, 4096)]) } else { (vec![scram::deletion(&name)], vec![]) };
             cluster.run(&Command::AlterScram { deletions, upsertions });
         }
         Step::Quota(n, rate) => {
@@ -327,23 +328,25 @@ fn apply(cluster: &mut Cluster, step: &Step) {
             cluster.run(&Command::AlterClientQuotas { changes, validate_only: false });
         }
         Step::Token(Some(life_ms)) => {
-            cluster.run(&tokens::wish("User:alice", tokens::new("User:alice", *life_ms)));
+            cluster.run(&tokens::command_for("User:alice", tokens::new("User:alice", *life_ms)));
         }
         Step::Token(None) => {
             cluster.wall_ms += 4;
             let mut draft = Draft::new(cluster.image.clone());
             remove_expired_tokens(&mut draft, cluster.wall_ms);
-            cluster.agree(draft.into_records());
+            cluster.commit_records(draft.into_records());
         }
         Step::Operate(what, broker) => {
-            let (apply, holder) = (OperationWish::Apply, Holder { broker: *broker, dir: None });
+            let (apply, holder) = (OperationAction::Apply, ReplicaLocation { broker: *broker, dir: None });
             cluster.run(&match what {
                 0 => operations::create("c", "min.insync.replicas=2\nnum.partitions=2"),
                 1 => operations::revise("unclean.leader.election.enable=true"),
-                2 => operations::wish(apply(operations::id(*broker))),
-                3 => operations::wish(OperationWish::Drain { holder, path: String::new(), bytes_per_second: 0 }),
-                4 => operations::wish(OperationWish::Undrain(holder)),
-                _ => operations::wish(OperationWish::Cancel((*broker).into())),
+                2 => operations::command_for(apply(operations::id(*broker))),
+                3 => {
+                    operations::command_for(OperationAction::Drain { holder, path: String::new(), bytes_per_second: 0 })
+                }
+                4 => operations::command_for(OperationAction::Undrain(holder)),
+                _ => operations::command_for(OperationAction::Cancel((*broker).into())),
             });
         }
         Step::Advance => cluster.advance(),
@@ -352,7 +355,7 @@ fn apply(cluster: &mut Cluster, step: &Step) {
             let mut draft = Draft::new(cluster.image.clone());
             let sweep = if *unclean { elect_unclean } else { balance_leaders };
             sweep(&mut draft, &cluster.defaults);
-            cluster.agree(draft.into_records());
+            cluster.commit_records(draft.into_records());
         }
     }
 }

@@ -3,17 +3,18 @@
 
 use std::collections::BTreeMap;
 
-use millrace_metadata::features::UNSAID;
+use millrace_metadata::features::LEGACY_TABLE;
 use millrace_metadata::limits::{CONFIGURATIONS_MAX, OPERATIONS_KEPT, OPERATIONS_OPEN_MAX, REVISIONS_MAX};
 use millrace_metadata::named_config::{ConfigurationCommand, RevisionId, RevisionReport};
 use millrace_metadata::operation::{
-    Operation, OperationCommand, OperationKind, OperationState, OperationWish, Pace, Placement, StepState, Without,
+    IgnoredBrokers, Operation, OperationAction, OperationCommand, OperationKind, OperationState, Placement,
+    RebalanceLimits, StepState,
 };
 use millrace_metadata::{ApiError, Command, ErrorCode, NodeId, Reply};
 use proptest::prelude::*;
 
 use super::{Cluster, code, registration};
-use crate::{Cx, Draft, advance_operation, unwell};
+use crate::{Cx, Draft, advance_operation, health_problem};
 
 pub(super) fn id(number: i32) -> RevisionId {
     RevisionId { configuration: "c".to_owned(), number }
@@ -33,8 +34,8 @@ pub(super) fn revise(properties: &str) -> Command {
     configuration(ConfigurationCommand::Revise { name, description, properties })
 }
 
-pub(super) fn wish(wish: OperationWish) -> Command {
-    let command = OperationCommand { requester: "User:alice".to_owned(), wish, paused: false };
+pub(super) fn command_for(action: OperationAction) -> Command {
+    let command = OperationCommand { requester: "User:alice".to_owned(), wish: action, paused: false };
     Command::Operation { command, validate_only: false }
 }
 
@@ -44,8 +45,8 @@ impl Cluster {
         result
     }
 
-    pub(super) fn operate(&mut self, of: OperationWish) -> Result<i64, ApiError> {
-        let Reply::Operation(result) = self.run(&wish(of)) else { panic!("wrong reply") };
+    pub(super) fn operate(&mut self, of: OperationAction) -> Result<i64, ApiError> {
+        let Reply::Operation(result) = self.run(&command_for(of)) else { panic!("wrong reply") };
         result
     }
 
@@ -55,7 +56,7 @@ impl Cluster {
         let Cluster { defaults, sessions, now_ms, wall_ms, rng, quorum, .. } = self;
         let (now_ms, wall_ms) = (*now_ms, *wall_ms);
         advance_operation(&mut draft, &mut Cx { me: 1, now_ms, wall_ms, rng, defaults, sessions, quorum });
-        self.agree(draft.into_records());
+        self.commit_records(draft.into_records());
     }
 
     pub(super) fn operation(&self, id: i64) -> Operation {
@@ -83,7 +84,7 @@ impl Cluster {
     fn restart(&mut self, broker: NodeId, incarnation: u8) {
         self.fence(broker);
         self.register(registration(broker, incarnation), false).unwrap();
-        self.beat(broker, |_| {});
+        self.heartbeat(broker, |_| {});
     }
 
     /// The brokers that are changed or changing.
@@ -136,13 +137,13 @@ fn revisions_are_numbered_and_bounded() {
     let delete = |name: &str| configuration(ConfigurationCommand::Delete { name: name.to_owned() });
     cluster.configure(&delete("1")).unwrap();
     assert_eq!(code(cluster.configure(&delete("1"))), Some(ErrorCode::ResourceNotFound));
-    cluster.operate(OperationWish::Apply(id(1))).unwrap();
+    cluster.operate(OperationAction::Apply(id(1))).unwrap();
     assert!(cluster.configure(&delete("c")).unwrap_err().message.contains("operation 1 applies it"));
 }
 
 #[test]
 fn configurations_require_their_feature_level() {
-    let mut cluster = Cluster::founded(UNSAID);
+    let mut cluster = Cluster::bootstrapped(LEGACY_TABLE);
     let refused = cluster.configure(&create("c", "num.partitions=3")).unwrap_err();
     assert_eq!(refused.code, ErrorCode::UnsupportedVersion);
     assert!(refused.message.contains("kafka-features.sh"), "{}", refused.message);
@@ -151,7 +152,7 @@ fn configurations_require_their_feature_level() {
 #[test]
 fn revision_rolls_out_one_broker_at_a_time() {
     let mut cluster = configured();
-    let operation = cluster.operate(OperationWish::Apply(id(1))).unwrap();
+    let operation = cluster.operate(OperationAction::Apply(id(1))).unwrap();
     cluster.advance();
     cluster.advance();
     assert_eq!(cluster.moved(operation), [2], "the active controller goes last");
@@ -163,7 +164,9 @@ fn revision_rolls_out_one_broker_at_a_time() {
     cluster.advance();
     assert_eq!(cluster.moved(operation), [2], "broker 2 is not back in the ISR");
     assert!(
-        unwell(&cluster.image, &Without::Nobody, &cluster.defaults).unwrap().contains("t-0 is not in sync on broker 2")
+        health_problem(&cluster.image, &IgnoredBrokers::Nobody, &cluster.defaults)
+            .unwrap()
+            .contains("t-0 is not in sync on broker 2")
     );
     let leader = cluster.partition("t").leader;
     cluster.alter_partition(leader, cluster.isr_change("t", &[1, 2, 3])).unwrap();
@@ -172,8 +175,8 @@ fn revision_rolls_out_one_broker_at_a_time() {
     assert_eq!(value(&cluster, "log.retention.ms").as_deref(), Some("5"));
     assert_eq!((1..=3).filter(|b| cluster.image.revision_for(*b) == Some(&id(1))).count(), 3);
 
-    assert!(cluster.operate(OperationWish::Apply(id(1))).unwrap_err().message.contains("already applied"));
-    let back = cluster.operate(OperationWish::RollBack).unwrap();
+    assert!(cluster.operate(OperationAction::Apply(id(1))).unwrap_err().message.contains("already applied"));
+    let back = cluster.operate(OperationAction::RollBack).unwrap();
     assert_eq!(finish(&mut cluster, back), OperationState::Done);
     assert_eq!((value(&cluster, "log.retention.ms"), cluster.image.revision_for(1)), (None, None));
 }
@@ -181,7 +184,7 @@ fn revision_rolls_out_one_broker_at_a_time() {
 #[test]
 fn rejected_revision_is_rolled_back_everywhere() {
     let mut cluster = configured();
-    let operation = cluster.operate(OperationWish::Apply(id(1))).unwrap();
+    let operation = cluster.operate(OperationAction::Apply(id(1))).unwrap();
     for _ in 0..4 {
         cluster.advance();
         cluster.report(2, None);
@@ -201,30 +204,30 @@ fn rejected_revision_is_rolled_back_everywhere() {
 fn operations_queue_pause_and_cancel() {
     let mut cluster = configured();
     cluster.fence(3);
-    let first = cluster.operate(OperationWish::Apply(id(1))).unwrap();
-    let second = cluster.operate(OperationWish::Apply(id(2))).unwrap();
+    let first = cluster.operate(OperationAction::Apply(id(1))).unwrap();
+    let second = cluster.operate(OperationAction::Apply(id(2))).unwrap();
     cluster.advance();
     assert_eq!(cluster.operation(first).state, OperationState::Planned, "broker 3 is not active");
-    cluster.beat(3, |_| {});
+    cluster.heartbeat(3, |_| {});
     let leader = cluster.partition("t").leader;
     cluster.alter_partition(leader, cluster.isr_change("t", &[1, 2, 3])).unwrap();
     cluster.advance();
     cluster.advance();
-    cluster.operate(OperationWish::Pause(first)).unwrap();
+    cluster.operate(OperationAction::Pause(first)).unwrap();
     for _ in 0..5 {
         cluster.report(2, None);
         cluster.advance();
     }
     assert_eq!(cluster.moved(first), [2], "the current step ends and no other starts");
-    cluster.operate(OperationWish::Resume(first)).unwrap();
+    cluster.operate(OperationAction::Resume(first)).unwrap();
     cluster.advance();
     assert_eq!(cluster.moved(first), [2, 3]);
-    cluster.operate(OperationWish::Cancel(first)).unwrap();
-    assert!(cluster.operate(OperationWish::Cancel(first)).unwrap_err().message.contains("already rolling back"));
+    cluster.operate(OperationAction::Cancel(first)).unwrap();
+    assert!(cluster.operate(OperationAction::Cancel(first)).unwrap_err().message.contains("already rolling back"));
     assert_eq!(finish(&mut cluster, first), OperationState::Cancelled);
     assert_eq!(finish(&mut cluster, second), OperationState::Done);
     assert_eq!(cluster.image.revision_for(2), Some(&id(2)));
-    assert!(cluster.operate(OperationWish::Cancel(first)).unwrap_err().message.contains("has ended: cancelled"));
+    assert!(cluster.operate(OperationAction::Cancel(first)).unwrap_err().message.contains("has ended: cancelled"));
 }
 
 #[test]
@@ -232,18 +235,18 @@ fn history_and_queue_are_bounded() {
     let mut cluster = configured();
     for number in 0..OPERATIONS_KEPT + 5 {
         let wanted = id(1 + i32::try_from(number % 2).unwrap());
-        let operation = cluster.operate(OperationWish::Apply(wanted)).unwrap();
+        let operation = cluster.operate(OperationAction::Apply(wanted)).unwrap();
         assert_eq!(usize::try_from(operation).unwrap(), number + 1);
-        cluster.operate(OperationWish::Cancel(operation)).unwrap();
+        cluster.operate(OperationAction::Cancel(operation)).unwrap();
     }
     assert_eq!(cluster.image.operations().len(), OPERATIONS_KEPT);
     for _ in 3..20 {
         cluster.configure(&revise("num.partitions=3")).unwrap();
     }
     for number in 1..=OPERATIONS_OPEN_MAX {
-        cluster.operate(OperationWish::Apply(id(i32::try_from(number).unwrap()))).unwrap();
+        cluster.operate(OperationAction::Apply(id(i32::try_from(number).unwrap()))).unwrap();
     }
-    assert_eq!(code(cluster.operate(OperationWish::Apply(id(12)))), Some(ErrorCode::PolicyViolation));
+    assert_eq!(code(cluster.operate(OperationAction::Apply(id(12)))), Some(ErrorCode::PolicyViolation));
 }
 
 /// Completes all reassignments by adding the new replicas to the ISR.
@@ -271,7 +274,7 @@ pub(super) fn catch_up(cluster: &mut Cluster) {
 #[test]
 fn repairing_rebalance_overtakes_a_rollout() {
     let mut cluster = configured();
-    let apply = cluster.operate(OperationWish::Apply(id(1))).unwrap();
+    let apply = cluster.operate(OperationAction::Apply(id(1))).unwrap();
     cluster.advance();
     cluster.advance();
     assert_eq!(cluster.moved(apply).len(), 1);
@@ -281,8 +284,8 @@ fn repairing_rebalance_overtakes_a_rollout() {
     cluster.join(4, None);
     let replicas: Vec<NodeId> = (1..=4).filter(|id| *id != lost).collect();
     let plan = vec![Placement { topic: "t".to_owned(), partition: 0, replicas: replicas.clone() }];
-    let pace = Pace { at_once: 1, bytes_per_second: 0 };
-    let rebalance = cluster.operate(OperationWish::Rebalance { plan, pace }).unwrap();
+    let pace = RebalanceLimits { at_once: 1, bytes_per_second: 0 };
+    let rebalance = cluster.operate(OperationAction::Rebalance { plan, pace }).unwrap();
     cluster.advance();
     assert_eq!(cluster.operation(rebalance).state, OperationState::Running);
     for _ in 0..20 {
@@ -299,40 +302,40 @@ fn repairing_rebalance_overtakes_a_rollout() {
 #[test]
 fn paused_operation_starts_on_resume() {
     let mut cluster = configured();
-    let wish = OperationWish::Apply(id(1));
-    let command = OperationCommand { requester: "User:alice".to_owned(), wish, paused: true };
+    let action = OperationAction::Apply(id(1));
+    let command = OperationCommand { requester: "User:alice".to_owned(), wish: action, paused: true };
     let Reply::Operation(Ok(operation)) = cluster.run(&Command::Operation { command, validate_only: false }) else {
         panic!("the operation was rejected")
     };
     (0..3).for_each(|_| cluster.advance());
     let planned = cluster.operation(operation);
     assert_eq!((planned.state, planned.steps.len()), (OperationState::Planned, 3), "the plan is visible in advance");
-    cluster.operate(OperationWish::Resume(operation)).unwrap();
+    cluster.operate(OperationAction::Resume(operation)).unwrap();
     assert_eq!(finish(&mut cluster, operation), OperationState::Done);
 }
 
 #[derive(Debug, Clone)]
 enum Event {
-    Look,
+    Advance,
     /// The broker adopts or rejects its target revision.
     Report(NodeId, bool),
     Restart(NodeId),
     Fence(NodeId),
     Return(NodeId),
     InSync,
-    Wish(u8, i64),
+    Command(u8, i64),
 }
 
 fn event() -> impl Strategy<Value = Event> {
     let broker = 1..=3i32;
     prop_oneof![
-        8 => Just(Event::Look),
+        8 => Just(Event::Advance),
         6 => (broker.clone(), prop::bool::weighted(0.1)).prop_map(|(b, refuses)| Event::Report(b, refuses)),
         2 => broker.clone().prop_map(Event::Restart),
         1 => broker.clone().prop_map(Event::Fence),
         4 => broker.prop_map(Event::Return),
         4 => Just(Event::InSync),
-        2 => (0..6u8, 1..4i64).prop_map(|(kind, number)| Event::Wish(kind, number)),
+        2 => (0..6u8, 1..4i64).prop_map(|(kind, number)| Event::Command(kind, number)),
     ]
 }
 
@@ -346,32 +349,32 @@ fn in_sync(cluster: &mut Cluster) {
     }
 }
 
-fn happen(cluster: &mut Cluster, event: &Event, incarnation: &mut u8) {
+fn apply_event(cluster: &mut Cluster, event: &Event, incarnation: &mut u8) {
     match event {
-        Event::Look => cluster.advance(),
+        Event::Advance => cluster.advance(),
         Event::Report(broker, refuses) => cluster.report(*broker, refuses.then_some("no")),
         Event::Restart(broker) => {
             *incarnation = incarnation.wrapping_add(1).max(2);
             cluster.restart(*broker, *incarnation);
         }
         Event::Fence(broker) => cluster.fence(*broker),
-        Event::Return(broker) => drop(cluster.beat(*broker, |_| {})),
+        Event::Return(broker) => drop(cluster.heartbeat(*broker, |_| {})),
         Event::InSync => in_sync(cluster),
-        Event::Wish(kind, number) => {
-            let wish = match kind {
-                0 => OperationWish::RollBack,
-                1 => OperationWish::Pause(*number),
-                2 => OperationWish::Resume(*number),
-                3 => OperationWish::Cancel(*number),
-                _ => OperationWish::Apply(id(1 + i32::try_from(*number).unwrap() % 2)),
+        Event::Command(kind, number) => {
+            let action = match kind {
+                0 => OperationAction::RollBack,
+                1 => OperationAction::Pause(*number),
+                2 => OperationAction::Resume(*number),
+                3 => OperationAction::Cancel(*number),
+                _ => OperationAction::Apply(id(1 + i32::try_from(*number).unwrap() % 2)),
             };
-            cluster.operate(wish).ok();
+            cluster.operate(action).ok();
         }
     }
 }
 
 /// The brokers in mid-change, by operation.
-fn under_way(cluster: &Cluster) -> BTreeMap<i64, Vec<NodeId>> {
+fn in_progress(cluster: &Cluster) -> BTreeMap<i64, Vec<NodeId>> {
     let moving = |state| matches!(state, StepState::Changing | StepState::Reverting);
     let of = |o: &Operation| o.steps.iter().filter(|s| moving(s.state)).map(|s| s.broker).collect();
     let operations = cluster.image.operations().iter().filter(|o| matches!(o.kind, OperationKind::Apply { .. }));
@@ -385,19 +388,19 @@ proptest! {
         let mut cluster = configured();
         let mut incarnation = 1;
         for event in &events {
-            let (before, well) = (under_way(&cluster), unwell(&cluster.image, &Without::Nobody, &cluster.defaults).is_none());
-            happen(&mut cluster, event, &mut incarnation);
-            let after = under_way(&cluster);
+            let (before, healthy) = (in_progress(&cluster), health_problem(&cluster.image, &IgnoredBrokers::Nobody, &cluster.defaults).is_none());
+            apply_event(&mut cluster, event, &mut incarnation);
+            let after = in_progress(&cluster);
             prop_assert!(after.values().map(Vec::len).sum::<usize>() <= 1, "{event:?}: {after:?}");
-            if matches!(event, Event::Look) && before.is_empty() && !after.is_empty() {
-                prop_assert!(well, "{event:?}: {after:?} although the cluster was unhealthy");
+            if matches!(event, Event::Advance) && before.is_empty() && !after.is_empty() {
+                prop_assert!(healthy, "{event:?}: {after:?} although the cluster was unhealthy");
             }
         }
         let open: Vec<i64> =
             cluster.image.operations().iter().filter(|o| !o.state.is_over()).map(|o| o.id).collect();
-        (1..=3).for_each(|broker| drop(cluster.beat(broker, |_| {})));
+        (1..=3).for_each(|broker| drop(cluster.heartbeat(broker, |_| {})));
         for operation in open {
-            cluster.operate(OperationWish::Resume(operation)).unwrap();
+            cluster.operate(OperationAction::Resume(operation)).unwrap();
             in_sync(&mut cluster);
             finish(&mut cluster, operation);
         }

@@ -96,9 +96,9 @@ fn replica_leaving_below_min_isr_joins_the_elr() {
     assert_eq!(partition.elr.len(), 2);
     assert_eq!(partition.last_known_elr[..], [1]);
     // Replica 3 was never eligible.
-    cluster.beat(3, |_| {});
+    cluster.heartbeat(3, |_| {});
     assert_eq!(cluster.partition("a").leader, -1);
-    cluster.beat(2, |_| {});
+    cluster.heartbeat(2, |_| {});
     let partition = cluster.partition("a");
     assert_eq!((partition.leader, &partition.isr[..], &partition.elr[..]), (2, &[2][..], &[1][..]));
     assert!(!partition.recovering && partition.last_known_elr.is_empty());
@@ -135,7 +135,7 @@ fn lower_min_isr_ends_eligibility() {
     cluster.fence(1);
     cluster.set("lost", "min.insync.replicas", "1");
     assert_eq!(cluster.partition("lost").elr.len(), 2);
-    cluster.beat(1, |_| {});
+    cluster.heartbeat(1, |_| {});
     let partition = cluster.partition("lost");
     assert_eq!((partition.leader, &partition.isr[..], partition.elr.len()), (1, &[1][..], 0));
 }
@@ -161,7 +161,7 @@ fn replaced_disk_does_not_lead_while_others_have_data() {
     cluster.fence(2);
     let replaced = BrokerRegistration { dirs: vec![DirId([99; 16])], ..registration(2, 2) };
     cluster.register(replaced, false).unwrap();
-    cluster.beat(2, |_| {});
+    cluster.heartbeat(2, |_| {});
     assert_eq!(cluster.partition("a").leader, -1);
     assert!(cluster.partition("a").last_known_elr.is_empty());
     // The directory is unassigned until the broker reports it, so a second restart on the same disk loses nothing more.
@@ -179,9 +179,9 @@ fn a_dead_last_known_leader_is_not_elected() {
     assert_eq!(cluster.partition("a").last_known_elr[..], [1]);
     // Another broker returns while the last known leader is still down.
     cluster.fence(2);
-    cluster.beat(2, |_| {});
+    cluster.heartbeat(2, |_| {});
     assert_eq!(cluster.partition("a").leader, -1);
-    cluster.beat(1, |_| {});
+    cluster.heartbeat(1, |_| {});
     assert_eq!(cluster.partition("a").leader, 1);
 }
 
@@ -226,7 +226,7 @@ fn elections_on_demand() {
     cluster.fence(1);
     assert_eq!(cluster.partition("a").leader, 2);
     assert_eq!(elect(&mut cluster, false, "a", 0), Some(PreferredLeaderNotAvailable));
-    cluster.beat(1, |_| {});
+    cluster.heartbeat(1, |_| {});
     shrink(&mut cluster, "a", &[2, 1]);
     assert_eq!(elect(&mut cluster, false, "a", 0), None);
     assert_eq!(cluster.partition("a").leader, 1);
@@ -244,7 +244,7 @@ fn electing_all_partitions_omits_those_that_need_no_election() {
     cluster.assigned("a", &[1, 2]);
     cluster.assigned("b", &[2, 1]);
     cluster.fence(1);
-    cluster.beat(1, |_| {});
+    cluster.heartbeat(1, |_| {});
     let Reply::ElectLeaders(results) = cluster.run(&Command::ElectLeaders { unclean: false, partitions: None }) else {
         panic!()
     };
@@ -256,7 +256,7 @@ fn leadership_goes_back_to_preferred_leaders() {
     let mut cluster = Cluster::of(2);
     cluster.assigned("a", &[1, 2]);
     cluster.fence(1);
-    cluster.beat(1, |_| {});
+    cluster.heartbeat(1, |_| {});
     shrink(&mut cluster, "a", &[2, 1]);
     let mut draft = Draft::new(cluster.image.clone());
     balance_leaders(&mut draft, &cluster.defaults);

@@ -1,6 +1,6 @@
 //! Altering client quotas.
 
-use millrace_metadata::features::{MILLRACE_VERSION, UNSAID, USERS_AND_QUOTAS};
+use millrace_metadata::features::{LEGACY_TABLE, MILLRACE_VERSION, USERS_AND_QUOTAS};
 use millrace_metadata::quota::{QuotaChange, QuotaEntity, QuotaKey};
 use millrace_metadata::{ApiError, Command, ErrorCode, Reply};
 
@@ -40,7 +40,7 @@ fn only_changed_limits_generate_records() {
 
 #[test]
 fn quotas_require_their_feature_level() {
-    let mut cluster = Cluster::founded(UNSAID);
+    let mut cluster = Cluster::bootstrapped(LEGACY_TABLE);
     let refused = alter(&mut cluster, vec![change("alice", [Some(1.0), None])], false).remove(0).unwrap_err();
     assert_eq!(refused.code, ErrorCode::UnsupportedVersion);
     assert!(

@@ -2,7 +2,7 @@
 
 use millrace_metadata::command::{NewTopic, Reassignment, TopicRef};
 use millrace_metadata::limits::REBALANCED_MAX;
-use millrace_metadata::operation::{OperationState, OperationWish, Pace, Placement};
+use millrace_metadata::operation::{OperationAction, OperationState, Placement, RebalanceLimits};
 use millrace_metadata::{Command, ConfigResource, ErrorCode, NodeId, ResourceKind};
 
 use super::operations::catch_up;
@@ -12,8 +12,8 @@ fn placement(partition: i32, replicas: &[NodeId]) -> Placement {
     Placement { topic: "t".to_owned(), partition, replicas: replicas.to_vec() }
 }
 
-fn rebalance(plan: Vec<Placement>, at_once: i32) -> OperationWish {
-    OperationWish::Rebalance { plan, pace: Pace { at_once, bytes_per_second: 1_000_000 } }
+fn rebalance(plan: Vec<Placement>, at_once: i32) -> OperationAction {
+    OperationAction::Rebalance { plan, pace: RebalanceLimits { at_once, bytes_per_second: 1_000_000 } }
 }
 
 /// Brokers 1 to 4, and a topic whose ten partitions are on 1 and 2.
@@ -68,7 +68,7 @@ fn lost_broker_blocks_only_plans_that_need_it() {
     let id = cluster.operate(rebalance(vec![placement(0, &[2, 1])], 1)).unwrap();
     cluster.advance();
     assert_eq!(cluster.operation(id).state, OperationState::Planned, "broker 2 may come back");
-    cluster.operate(OperationWish::Cancel(id)).unwrap();
+    cluster.operate(OperationAction::Cancel(id)).unwrap();
     let id = cluster.operate(rebalance((0..10).map(|p| placement(p, &[1])).collect(), 1)).unwrap();
     cluster.advance();
     assert_eq!(cluster.operation(id).state, OperationState::Done);
@@ -84,7 +84,7 @@ fn cancellation_reverts_unfinished_moves() {
     catch_up(&mut cluster);
     cluster.advance();
     assert_eq!(moving(&cluster), 5);
-    cluster.operate(OperationWish::Cancel(id)).unwrap();
+    cluster.operate(OperationAction::Cancel(id)).unwrap();
     let operation = cluster.operation(id);
     assert_eq!((operation.state, operation.percent(&cluster.image)), (OperationState::Cancelled, 50));
     assert_eq!((moving(&cluster), limits(&cluster)), (0, 0));
@@ -98,13 +98,13 @@ fn manual_reassignments_override_the_plan() {
     let id = cluster.operate(rebalance((0..4).map(|p| placement(p, &[3, 4])).collect(), 10)).unwrap();
     cluster.advance();
     assert_eq!(moving(&cluster), 4);
-    let by_hand = |cluster: &mut Cluster, partition, replicas| {
+    let manually = |cluster: &mut Cluster, partition, replicas| {
         let partitions = vec![Reassignment { topic: "t".to_owned(), partition, replicas }];
         cluster.run(&Command::AlterPartitionReassignments { partitions, allow_rf_change: true });
         cluster.advance();
     };
-    by_hand(&mut cluster, 0, None);
-    by_hand(&mut cluster, 1, Some(vec![2, 3]));
+    manually(&mut cluster, 0, None);
+    manually(&mut cluster, 1, Some(vec![2, 3]));
     assert_eq!((moving(&cluster), cluster.operation(id).state), (3, OperationState::Running));
     catch_up(&mut cluster);
     cluster.advance();
@@ -115,7 +115,7 @@ fn manual_reassignments_override_the_plan() {
     // Cancelling every move ends the operation.
     let id = cluster.operate(rebalance(vec![placement(5, &[3, 4])], 1)).unwrap();
     cluster.advance();
-    by_hand(&mut cluster, 5, None);
+    manually(&mut cluster, 5, None);
     let operation = cluster.operation(id);
     assert_eq!((operation.state, operation.percent(&cluster.image)), (OperationState::Cancelled, 0));
     assert_eq!((moving(&cluster), limits(&cluster)), (0, 0));
@@ -174,11 +174,11 @@ fn topics_and_brokers_can_disappear_during_a_rebalance() {
 #[test]
 fn invalid_plans_are_rejected() {
     let mut cluster = uneven();
-    let mut refusal = |wish| code(cluster.operate(wish));
-    assert_eq!(refusal(rebalance(vec![], 1)), Some(ErrorCode::InvalidRequest));
-    assert_eq!(refusal(rebalance(vec![placement(0, &[3, 4])], 0)), Some(ErrorCode::InvalidRequest));
-    assert_eq!(refusal(rebalance(vec![placement(10, &[3, 4])], 1)), Some(ErrorCode::UnknownTopicOrPartition));
-    assert_eq!(refusal(rebalance(vec![placement(0, &[3, 9])], 1)), Some(ErrorCode::InvalidReplicaAssignment));
+    let mut error_code = |action| code(cluster.operate(action));
+    assert_eq!(error_code(rebalance(vec![], 1)), Some(ErrorCode::InvalidRequest));
+    assert_eq!(error_code(rebalance(vec![placement(0, &[3, 4])], 0)), Some(ErrorCode::InvalidRequest));
+    assert_eq!(error_code(rebalance(vec![placement(10, &[3, 4])], 1)), Some(ErrorCode::UnknownTopicOrPartition));
+    assert_eq!(error_code(rebalance(vec![placement(0, &[3, 9])], 1)), Some(ErrorCode::InvalidReplicaAssignment));
     let many = vec![placement(0, &[3, 4]); REBALANCED_MAX + 1];
-    assert_eq!(refusal(rebalance(many, 1)), Some(ErrorCode::PolicyViolation));
+    assert_eq!(error_code(rebalance(many, 1)), Some(ErrorCode::PolicyViolation));
 }

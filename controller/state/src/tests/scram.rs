@@ -1,7 +1,7 @@
 //! Altering SCRAM credentials.
 
 use millrace_metadata::command::{ScramDeletion, ScramUpsertion};
-use millrace_metadata::features::{MILLRACE_VERSION, UNSAID, USERS_AND_QUOTAS};
+use millrace_metadata::features::{LEGACY_TABLE, MILLRACE_VERSION, USERS_AND_QUOTAS};
 use millrace_metadata::limits::{SCRAM_PER_REQUEST_MAX, SCRAM_TEXT_MAX, SCRAM_USERS_MAX};
 use millrace_metadata::scram::{ScramCredential, ScramMechanism, ScramUser};
 use millrace_metadata::{Command, ErrorCode, Image, Record, Reply};
@@ -16,7 +16,7 @@ pub(super) fn user(name: &str, iterations: i32) -> ScramUpsertion {
     ScramUpsertion { name: name.to_owned(), mechanism: SHA_512, credential }
 }
 
-pub(super) fn gone(name: &str) -> ScramDeletion {
+pub(super) fn deletion(name: &str) -> ScramDeletion {
     ScramDeletion { name: name.to_owned(), mechanism: SHA_512 }
 }
 
@@ -43,7 +43,7 @@ fn each_user_is_changed_once_or_not_at_all() {
     let twice = Some(ErrorCode::DuplicateResource);
     let mixed = alter(
         &mut cluster,
-        vec![gone("alice"), gone("bob"), gone("nobody")],
+        vec![deletion("alice"), deletion("bob"), deletion("nobody")],
         vec![user("bob", 4096), user("dave", 4096), user("dave", 4096), user("nobody", 4096)],
     );
     let missing = Some(ErrorCode::ResourceNotFound);
@@ -90,7 +90,7 @@ fn users_can_change_at_the_user_limit() {
     }
     let full = Some(ErrorCode::PolicyViolation);
     assert_eq!(alter(&mut cluster, vec![], vec![user("alice", 4096)]), named(&[("alice", full)]));
-    assert_eq!(alter(&mut cluster, vec![gone("7")], vec![user("8", 8192)]), named(&[("7", None), ("8", None)]));
+    assert_eq!(alter(&mut cluster, vec![deletion("7")], vec![user("8", 8192)]), named(&[("7", None), ("8", None)]));
     assert_eq!(alter(&mut cluster, vec![], vec![user("alice", 4096)]), named(&[("alice", None)]));
 }
 
@@ -100,7 +100,7 @@ fn decoy_is_generated_once() {
     alter(&mut cluster, vec![], vec![user("alice", 4096)]);
     let decoy = cluster.image.scram().decoy;
     assert!(decoy.is_some());
-    alter(&mut cluster, vec![gone("alice")], vec![]);
+    alter(&mut cluster, vec![deletion("alice")], vec![]);
     alter(&mut cluster, vec![], vec![user("bob", 4096)]);
     assert_eq!(cluster.image.scram().decoy, decoy);
     let mut copy = Image::at(cluster.image.index, cluster.image.term);
@@ -110,7 +110,7 @@ fn decoy_is_generated_once() {
 
 #[test]
 fn scram_users_require_their_feature_level() {
-    let mut cluster = Cluster::founded(UNSAID);
+    let mut cluster = Cluster::bootstrapped(LEGACY_TABLE);
     let command = Command::AlterScram { deletions: vec![], upsertions: vec![user("alice", 4096)] };
     let Reply::AlterScram(mut results) = cluster.run(&command) else { panic!("wrong reply") };
     let refused = results.remove(0).1.unwrap_err();

@@ -1,7 +1,7 @@
 //! Creating, renewing and expiring delegation tokens.
 
-use millrace_metadata::delegation_token::{DelegationToken, TokenCommand, TokenWish};
-use millrace_metadata::features::UNSAID;
+use millrace_metadata::delegation_token::{DelegationToken, TokenAction, TokenCommand};
+use millrace_metadata::features::LEGACY_TABLE;
 use millrace_metadata::limits::{DELEGATION_TOKEN_TEXT_MAX, DELEGATION_TOKENS_PER_REQUESTER_MAX};
 use millrace_metadata::{ApiError, Command, ErrorCode, Record, Reply, TokenId};
 
@@ -11,33 +11,33 @@ use crate::{Draft, remove_expired_tokens};
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
 
-pub(super) fn wish(requester: &str, wish: TokenWish) -> Command {
-    Command::DelegationToken(TokenCommand { requester: requester.to_owned(), wish })
+pub(super) fn command_for(requester: &str, action: TokenAction) -> Command {
+    Command::DelegationToken(TokenCommand { requester: requester.to_owned(), wish: action })
 }
 
-pub(super) fn new(owner: &str, max_lifetime_ms: i64) -> TokenWish {
-    TokenWish::Create { owner: owner.to_owned(), renewers: vec!["User:yarn".to_owned()], max_lifetime_ms }
+pub(super) fn new(owner: &str, max_lifetime_ms: i64) -> TokenAction {
+    TokenAction::Create { owner: owner.to_owned(), renewers: vec!["User:yarn".to_owned()], max_lifetime_ms }
 }
 
 impl Cluster {
-    fn token(&mut self, requester: &str, wanted: TokenWish) -> Result<DelegationToken, ApiError> {
-        let Reply::DelegationToken(result) = self.run(&wish(requester, wanted)) else { panic!("wrong reply") };
+    fn token(&mut self, requester: &str, action: TokenAction) -> Result<DelegationToken, ApiError> {
+        let Reply::DelegationToken(result) = self.run(&command_for(requester, action)) else { panic!("wrong reply") };
         result
     }
 
-    fn renew(&mut self, who: &str, id: TokenId, period_ms: i64) -> Result<i64, ErrorCode> {
-        self.token(who, TokenWish::Renew { id, period_ms }).map(|t| t.expires_ms).map_err(|e| e.code)
+    fn renew(&mut self, principal: &str, id: TokenId, period_ms: i64) -> Result<i64, ErrorCode> {
+        self.token(principal, TokenAction::Renew { id, period_ms }).map(|t| t.expires_ms).map_err(|e| e.code)
     }
 
-    fn expire(&mut self, who: &str, id: TokenId, period_ms: i64) -> Result<i64, ErrorCode> {
-        self.token(who, TokenWish::Expire { id, period_ms }).map(|t| t.expires_ms).map_err(|e| e.code)
+    fn expire(&mut self, principal: &str, id: TokenId, period_ms: i64) -> Result<i64, ErrorCode> {
+        self.token(principal, TokenAction::Expire { id, period_ms }).map(|t| t.expires_ms).map_err(|e| e.code)
     }
 
     fn sweep_tokens(&mut self) -> usize {
         let mut draft = Draft::new(self.image.clone());
         remove_expired_tokens(&mut draft, self.wall_ms);
         let records = draft.into_records();
-        self.agree(records.clone());
+        self.commit_records(records.clone());
         records.len()
     }
 }
@@ -72,9 +72,9 @@ fn token_lifetime_is_capped() {
 fn only_owner_and_renewers_can_renew_or_expire() {
     let mut cluster = Cluster::empty();
     let id = cluster.token("User:broker", new("User:alice", -1)).unwrap().id;
-    for stranger in ["User:broker", "User:bob", "Group:alice"] {
-        assert_eq!(cluster.renew(stranger, id, -1), Err(ErrorCode::DelegationTokenOwnerMismatch), "{stranger}");
-        assert_eq!(cluster.expire(stranger, id, -1), Err(ErrorCode::DelegationTokenOwnerMismatch), "{stranger}");
+    for other in ["User:broker", "User:bob", "Group:alice"] {
+        assert_eq!(cluster.renew(other, id, -1), Err(ErrorCode::DelegationTokenOwnerMismatch), "{other}");
+        assert_eq!(cluster.expire(other, id, -1), Err(ErrorCode::DelegationTokenOwnerMismatch), "{other}");
     }
     let unknown = TokenId([1; 16]);
     assert_eq!(cluster.renew("User:alice", unknown, -1), Err(ErrorCode::DelegationTokenNotFound));
@@ -113,14 +113,14 @@ fn token_size_and_count_per_requester_are_limited() {
         id[..4].copy_from_slice(&n.to_be_bytes());
         Record::DelegationToken(Box::new(DelegationToken { id: TokenId(id), ..first.clone() }))
     });
-    cluster.agree(more.collect());
+    cluster.commit_records(more.collect());
     assert_eq!(code(cluster.token("User:alice", new("User:alice", -1))), Some(ErrorCode::PolicyViolation));
     assert!(cluster.token("User:bob", new("User:bob", -1)).is_ok());
 }
 
 #[test]
 fn tokens_require_their_feature_level() {
-    let mut cluster = Cluster::founded(UNSAID);
+    let mut cluster = Cluster::bootstrapped(LEGACY_TABLE);
     let refused = cluster.token("User:alice", new("User:alice", -1)).unwrap_err();
     assert_eq!(refused.code, ErrorCode::UnsupportedVersion);
     assert!(refused.message.contains("millrace.version at level 4"), "{}", refused.message);

@@ -1,6 +1,6 @@
 //! Creating topics and partitions, and deleting topics.
 
-use millrace_metadata::command::{DeletedTopic, MorePartitions, NewTopic, TopicRef};
+use millrace_metadata::command::{DeletedTopic, NewPartitions, NewTopic, TopicRef};
 use millrace_metadata::{Command, ErrorCode, NodeId, Record, Reply, TopicId};
 
 use super::{Cluster, code};
@@ -245,7 +245,7 @@ fn recreated_topic_has_a_new_id_and_no_configs() {
 }
 
 fn grow(cluster: &mut Cluster, name: &str, count: i32, assignments: Option<Vec<Vec<NodeId>>>) -> Option<ErrorCode> {
-    let topics = vec![MorePartitions { name: name.into(), count, assignments }];
+    let topics = vec![NewPartitions { name: name.into(), count, assignments }];
     let Reply::CreatePartitions(mut results) = cluster.run(&Command::CreatePartitions { topics, validate_only: false })
     else {
         panic!()
@@ -283,8 +283,8 @@ fn partition_limit_applies_to_the_whole_request() {
     for name in names {
         cluster.create(NewTopic::new(name, 1, 1)).unwrap();
     }
-    let more = |name: &&str| MorePartitions { name: (*name).to_owned(), count: 5001, assignments: None };
-    let topics: Vec<MorePartitions> = names.iter().map(more).collect();
+    let more = |name: &&str| NewPartitions { name: (*name).to_owned(), count: 5001, assignments: None };
+    let topics: Vec<NewPartitions> = names.iter().map(more).collect();
     let Reply::CreatePartitions(results) = cluster.run(&Command::CreatePartitions { topics, validate_only: false })
     else {
         panic!("wrong reply")

@@ -10,7 +10,7 @@ use rand::Rng;
 
 use crate::invariants::Violation;
 use crate::net::Addr;
-use crate::rpc::{Ask, IDEMPOTENT, Purpose, Refusal, Request, Response, Tp};
+use crate::rpc::{ClientError, IDEMPOTENT, OffsetRequest, Purpose, Request, Response, Tp};
 use crate::world::{Event, World};
 
 const TIMEOUT_US: u64 = 1_500_000;
@@ -36,7 +36,7 @@ pub enum Work {
 pub struct Committer {
     number: usize,
     group: usize,
-    asked: Ask,
+    request: OffsetRequest,
     /// The lower bound that was known when the pending offset fetch began.
     floor: i64,
 }
@@ -54,7 +54,7 @@ pub struct Producer {
     acks: i16,
     /// The producer's number, and how many records it has generated.
     number: u64,
-    made: u64,
+    generated: u64,
     id: i64,
     /// Bumped when a batch is abandoned or its sequence is rejected, which fences batches still in flight (KIP-360).
     epoch: i16,
@@ -73,8 +73,8 @@ impl Client {
     }
 
     fn committer(number: usize) -> Client {
-        let asked = Ask { group: String::new(), commit: None };
-        let work = Work::Group(Committer { number, group: 0, asked, floor: 0 });
+        let request = OffsetRequest { group: String::new(), commit: None };
+        let work = Work::Group(Committer { number, group: 0, request, floor: 0 });
         Client { topic: TOPIC.to_owned(), partition: 0, leader: None, busy: false, work }
     }
 
@@ -87,8 +87,8 @@ impl Producer {
     fn fill(&mut self, records: u64) {
         if self.sending.is_empty() {
             let mark = if self.idempotent { IDEMPOTENT } else { 0 };
-            self.sending = (0..records).map(|i| mark | self.number << 32 | (self.made + i)).collect();
-            self.made += records;
+            self.sending = (0..records).map(|i| mark | self.number << 32 | (self.generated + i)).collect();
+            self.generated += records;
             self.first_sent_to = None;
         }
     }
@@ -117,7 +117,7 @@ impl Producer {
     }
 
     /// Abandons a batch whose outcome is unknown.
-    fn give_up(&mut self) {
+    fn abandon(&mut self) {
         self.sending.clear();
         self.sequence = 0;
         self.epoch += 1;
@@ -126,18 +126,18 @@ impl Producer {
 
 impl World {
     pub fn add_clients(&mut self) {
-        let mut places: Vec<(String, i32)> = Vec::new();
+        let mut targets: Vec<(String, i32)> = Vec::new();
         for topic in self.plan.topics.iter().filter(|t| t.name != TOPIC) {
-            places.extend((0..topic.partitions).map(|p| (topic.name.clone(), p)));
+            targets.extend((0..topic.partitions).map(|p| (topic.name.clone(), p)));
         }
         for number in 0..self.plan.producers {
-            let place = places[number % places.len()].clone();
+            let target = targets[number % targets.len()].clone();
             let idempotent = self.rng.random_bool(0.6);
-            self.clients.push(Client::producer(number as u64 + 1, place, idempotent));
+            self.clients.push(Client::producer(number as u64 + 1, target, idempotent));
         }
         for _ in 0..self.plan.consumers {
-            let place = places[self.rng.random_range(0..places.len())].clone();
-            self.clients.push(Client::consumer(place));
+            let target = targets[self.rng.random_range(0..targets.len())].clone();
+            self.clients.push(Client::consumer(target));
         }
         for number in 0..self.plan.groups {
             self.clients.push(Client::committer(number));
@@ -174,36 +174,36 @@ impl World {
         let records = self.rng.random_range(1..=3);
         let now_ms = self.now_ms();
         // Some consumers fetch from any replica, and an administrator occasionally deletes old records.
-        let (anywhere, trim) = (self.rng.random_bool(0.2), self.rng.random_bool(0.01));
+        let (anywhere, delete) = (self.rng.random_bool(0.2), self.rng.random_bool(0.01));
         let leader = if anywhere { self.rng.random_range(1..=self.plan.brokers) } else { leader };
         let request = match &mut self.clients[client].work {
             Work::Produce(producer) => {
                 if producer.first_sent_to.is_some_and(|first| first != tp) {
-                    producer.give_up();
+                    producer.abandon();
                 }
                 producer.fill(records);
                 producer.first_sent_to = Some(tp);
                 let batch = producer.batch(now_ms);
                 Request::Produce { tp, acks: producer.acks, batch }
             }
-            Work::Consume { .. } if trim => {
+            Work::Consume { .. } if delete => {
                 let offset = self.rng.random_range(0..30);
-                Request::Trim { tp, offset }
+                Request::DeleteRecords { tp, offset }
             }
             Work::Consume { position } => Request::Consume { tp, offset: *position, anywhere },
             Work::Group(committer) => {
-                if committer.asked.commit.is_some() {
-                    committer.asked.commit = Some(self.known.send(&committer.asked.group));
+                if committer.request.commit.is_some() {
+                    committer.request.commit = Some(self.offsets.send(&committer.request.group));
                 }
-                committer.floor = self.known.floor(&committer.asked.group);
-                Request::Group(committer.asked.clone())
+                committer.floor = self.offsets.floor(&committer.request.group);
+                Request::Group(committer.request.clone())
             }
         };
         self.clients[client].busy = true;
         self.call((Addr::Client(client), Addr::Node(leader)), request, Purpose::Client, TIMEOUT_US);
     }
 
-    pub fn client_returned(&mut self, at: usize, response: Option<Response>) -> Result<(), Violation> {
+    pub fn on_client_response(&mut self, at: usize, response: Option<Response>) -> Result<(), Violation> {
         self.clients[at].busy = false;
         let Some((_, tp)) = self.clients[at].leader else {
             return Ok(());
@@ -211,8 +211,8 @@ impl World {
         let pause = match response {
             Some(Response::Produced(result)) => self.produced(at, tp, result)?,
             Some(Response::Consumed(result)) => self.consumed(at, tp, result)?,
-            Some(Response::Trimmed) => self.again(at),
-            Some(Response::Group { lost, result }) => self.group_answered(at, lost, result)?,
+            Some(Response::RecordsDeleted) => self.retry(at),
+            Some(Response::Group { lost, result }) => self.on_group_response(at, lost, result)?,
             _ => self.unknown(at),
         };
         self.after(pause, Event::Client(at));
@@ -220,7 +220,7 @@ impl World {
     }
 
     /// Drops the cached leader after a failure, and returns the backoff.
-    fn again(&mut self, at: usize) -> u64 {
+    fn retry(&mut self, at: usize) -> u64 {
         self.clients[at].leader = None;
         BACKOFF_US
     }
@@ -228,10 +228,10 @@ impl World {
     fn unknown(&mut self, at: usize) -> u64 {
         match &mut self.clients[at].work {
             Work::Produce(producer) if !producer.idempotent => producer.sending.clear(),
-            Work::Group(committer) if committer.asked.commit.is_some() => committer.group += 1,
+            Work::Group(committer) if committer.request.commit.is_some() => committer.group += 1,
             Work::Produce(_) | Work::Consume { .. } | Work::Group(_) => {}
         }
-        self.again(at)
+        self.retry(at)
     }
 
     /// Chooses a group client's next request, which determines its partition of the offsets topic.
@@ -244,27 +244,27 @@ impl World {
         let group = if commit { committer.group } else { self.rng.random_range(0..=committer.group) };
         let group = committer.name(group);
         let partition = (java_string_hash(&group) & i32::MAX) % partitions;
-        committer.asked = Ask { group, commit: commit.then_some(0) };
+        committer.request = OffsetRequest { group, commit: commit.then_some(0) };
         self.clients[client].partition = partition;
         Some(())
     }
 
-    fn group_answered(&mut self, at: usize, lost: bool, result: Result<i64, Refusal>) -> Result<u64, Violation> {
+    fn on_group_response(&mut self, at: usize, lost: bool, result: Result<i64, ClientError>) -> Result<u64, Violation> {
         let pause = self.rng.random_range(10_000..150_000);
         let Work::Group(committer) = &self.clients[at].work else {
             return Ok(pause);
         };
-        let group = &committer.asked.group;
-        match (result, committer.asked.commit) {
-            (Ok(_), Some(offset)) => self.known.acknowledged(group, offset),
+        let group = &committer.request.group;
+        match (result, committer.request.commit) {
+            (Ok(_), Some(offset)) => self.offsets.acknowledged(group, offset),
             (Ok(_), None) if lost => {}
-            (Ok(offset), None) => self.known.shown(group, committer.floor, offset)?,
-            (Err(_), _) => return Ok(self.again(at)),
+            (Ok(offset), None) => self.offsets.check_fetched(group, committer.floor, offset)?,
+            (Err(_), _) => return Ok(self.retry(at)),
         }
         Ok(pause)
     }
 
-    fn produced(&mut self, at: usize, tp: Tp, result: Result<i64, Refusal>) -> Result<u64, Violation> {
+    fn produced(&mut self, at: usize, tp: Tp, result: Result<i64, ClientError>) -> Result<u64, Violation> {
         let pause = self.rng.random_range(10_000..150_000);
         let Work::Produce(producer) = &mut self.clients[at].work else {
             return Ok(pause);
@@ -277,16 +277,16 @@ impl World {
                 producer.done();
                 Ok(pause)
             }
-            Err(Refusal::Unknown) => Ok(self.unknown(at)),
-            Err(Refusal::Sequence) => {
+            Err(ClientError::Unknown) => Ok(self.unknown(at)),
+            Err(ClientError::Sequence) => {
                 let text = format!("producer {} at sequence {}: {tp:?}", producer.number, producer.sequence);
-                producer.give_up();
-                if !self.check.is_lenient(&tp) {
+                producer.abandon();
+                if !self.check.is_loss_allowed(&tp) {
                     return Err(Violation::new("an idempotent producer's sequence is always accepted", text));
                 }
-                Ok(self.again(at))
+                Ok(self.retry(at))
             }
-            Err(Refusal::Retry | Refusal::OutOfRange(_)) => Ok(self.again(at)),
+            Err(ClientError::Retry | ClientError::OutOfRange(_)) => Ok(self.retry(at)),
         }
     }
 
@@ -294,10 +294,10 @@ impl World {
         &mut self,
         at: usize,
         tp: Tp,
-        result: Result<Vec<(i64, crate::rpc::Rec)>, Refusal>,
+        result: Result<Vec<(i64, crate::rpc::Rec)>, ClientError>,
     ) -> Result<u64, Violation> {
         let pause = self.rng.random_range(20_000..200_000);
-        let again = self.rng.random_bool(0.05);
+        let rewind = self.rng.random_bool(0.05);
         let Work::Consume { position } = &mut self.clients[at].work else {
             return Ok(pause);
         };
@@ -307,17 +307,17 @@ impl World {
                 if let Some((last, _)) = records.last() {
                     *position = last + 1;
                 }
-                if again {
+                if rewind {
                     *position = 0;
                 }
                 Ok(pause)
             }
-            Err(Refusal::OutOfRange(log_start)) => {
+            Err(ClientError::OutOfRange(log_start)) => {
                 // Records were deleted, the topic was recreated, or an unclean election truncated the log.
                 *position = log_start;
-                Ok(self.again(at))
+                Ok(self.retry(at))
             }
-            Err(_) => Ok(self.again(at)),
+            Err(_) => Ok(self.retry(at)),
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::world::{Event, World};
 
 /// The event that ends a fault.
 #[derive(Debug)]
-pub enum Undo {
+pub enum FaultEnd {
     Start(NodeId),
     StartDamaged(NodeId),
     /// This process's controlled shutdown timed out, so it exits anyway.
@@ -41,26 +41,26 @@ impl World {
     pub fn begin(&mut self, index: usize) -> Result<(), Violation> {
         let fault = self.plan.faults[index].fault.clone();
         let now = self.now;
-        self.trace.note(now, format_args!("fault {index}: {fault:?}"));
+        self.trace.record(now, format_args!("fault {index}: {fault:?}"));
         match fault {
             Fault::Crash { node, keep, down_ms } => {
                 self.crash_node(node, keep)?;
-                self.after(down_ms * 1000, Event::End(Undo::Start(node)));
+                self.after(down_ms * 1000, Event::End(FaultEnd::Start(node)));
             }
             Fault::Wipe { node, down_ms } => {
                 self.crash_node(node, 0)?;
                 self.replace_disk(node);
-                self.check.excuse_lost_records(node);
-                self.after(down_ms * 1000, Event::End(Undo::Start(node)));
+                self.check.allow_lost_records(node);
+                self.after(down_ms * 1000, Event::End(FaultEnd::Start(node)));
             }
             Fault::Damage { node, down_ms } => {
                 self.crash_node(node, 0)?;
-                self.after(down_ms * 1000, Event::End(Undo::StartDamaged(node)));
+                self.after(down_ms * 1000, Event::End(FaultEnd::StartDamaged(node)));
             }
-            Fault::Unregister { node } => self.ask_controller(Command::UnregisterBroker { broker: node })?,
+            Fault::Unregister { node } => self.submit_admin(Command::UnregisterBroker { broker: node })?,
             Fault::Stop { node, down_ms } => {
                 self.stop_node(node);
-                self.after(down_ms * 1000 + 2_000_000, Event::End(Undo::Start(node)));
+                self.after(down_ms * 1000 + 2_000_000, Event::End(FaultEnd::Start(node)));
             }
             Fault::Pause { node, ms } => {
                 if self.node(node).process.is_some() {
@@ -68,41 +68,41 @@ impl World {
                 }
             }
             Fault::Cut { node, peer, outgoing, incoming, ms } => {
-                let ways = self.ways(node, peer, (outgoing, incoming));
-                ways.iter().for_each(|(from, to)| self.net.cut(*from, *to));
-                self.after(ms * 1000, Event::End(Undo::Heal(ways)));
+                let links = self.links(node, peer, (outgoing, incoming));
+                links.iter().for_each(|(from, to)| self.net.cut(*from, *to));
+                self.after(ms * 1000, Event::End(FaultEnd::Heal(links)));
             }
             Fault::Lag { node, extra_ms, ms } => {
                 self.node(node).lag_us = extra_ms * 1000;
-                self.after(ms * 1000, Event::End(Undo::Lag(node)));
+                self.after(ms * 1000, Event::End(FaultEnd::Lag(node)));
             }
             Fault::FullDisk { node, ms } => {
                 self.fill_disk(node, true);
-                self.after(ms * 1000, Event::End(Undo::FreeDisk(node)));
+                self.after(ms * 1000, Event::End(FaultEnd::FreeDisk(node)));
             }
             Fault::SlowDisk { node, sync_us, ms } => {
                 self.node(node).sync_us = sync_us;
-                self.after(ms * 1000, Event::End(Undo::Disk(node)));
+                self.after(ms * 1000, Event::End(FaultEnd::Disk(node)));
             }
             Fault::FailDisk { node, down_ms } => {
                 if let Some(process) = &self.node(node).process {
                     process.store.fail_next_sync();
                     // The process exits as soon as it notices that its only directory failed.
-                    self.after(50_000, Event::End(Undo::Crash(node)));
-                    self.after(down_ms * 1000 + 50_000, Event::End(Undo::Start(node)));
+                    self.after(50_000, Event::End(FaultEnd::Crash(node)));
+                    self.after(down_ms * 1000 + 50_000, Event::End(FaultEnd::Start(node)));
                 }
             }
             Fault::Loss { chance, ms } => {
                 self.net.loss = chance;
-                self.after(ms * 1000, Event::End(Undo::Loss));
+                self.after(ms * 1000, Event::End(FaultEnd::Loss));
             }
             Fault::Late { node, by_ms, ms } => {
                 self.net.late_reports.insert(Addr::Node(node), by_ms * 1000);
-                self.after(ms * 1000, Event::End(Undo::Late(node)));
+                self.after(ms * 1000, Event::End(FaultEnd::Late(node)));
             }
             Fault::ControllerChange { down_ms } => {
                 self.controller.down_until = now + down_ms * 1000;
-                self.after(down_ms * 1000, Event::End(Undo::Controller));
+                self.after(down_ms * 1000, Event::End(FaultEnd::Controller));
             }
             admin => self.administer(admin)?,
         }
@@ -134,7 +134,7 @@ impl World {
         }
     }
 
-    fn ways(&self, node: NodeId, peer: Peer, (outgoing, incoming): (bool, bool)) -> Vec<(Addr, Addr)> {
+    fn links(&self, node: NodeId, peer: Peer, (outgoing, incoming): (bool, bool)) -> Vec<(Addr, Addr)> {
         let others: Vec<Addr> = match peer {
             Peer::Controller => vec![Addr::Controller],
             Peer::Node(other) => vec![Addr::Node(other)],
@@ -144,44 +144,44 @@ impl World {
             }
         };
         let me = Addr::Node(node);
-        let mut ways = Vec::new();
+        let mut links = Vec::new();
         for other in others.into_iter().filter(|o| *o != me) {
-            ways.extend(outgoing.then_some((me, other)));
-            ways.extend(incoming.then_some((other, me)));
+            links.extend(outgoing.then_some((me, other)));
+            links.extend(incoming.then_some((other, me)));
         }
-        ways
+        links
     }
 
-    pub fn end(&mut self, undo: Undo) -> Result<(), Violation> {
-        match undo {
-            Undo::Start(node) => self.start_node(node),
-            Undo::StartDamaged(node) => self.start_damaged(node),
-            Undo::Stopped { node, boot } => {
+    pub fn end(&mut self, fault_end: FaultEnd) -> Result<(), Violation> {
+        match fault_end {
+            FaultEnd::Start(node) => self.start_node(node),
+            FaultEnd::StartDamaged(node) => self.start_damaged(node),
+            FaultEnd::Stopped { node, boot } => {
                 let same = self.node(node).boot == boot;
                 if same && self.node(node).process.as_ref().is_some_and(|p| p.stopping) {
                     return self.close_node(node);
                 }
             }
-            Undo::Heal(ways) => ways.into_iter().for_each(|(from, to)| self.heal(from, to)),
-            Undo::Lag(node) => self.node(node).lag_us = 0,
-            Undo::Disk(node) => self.node(node).sync_us = 0,
-            Undo::FreeDisk(node) => self.fill_disk(node, false),
-            Undo::Loss => self.net.loss = 0.0,
-            Undo::Late(node) => drop(self.net.late_reports.remove(&Addr::Node(node))),
-            Undo::Controller => {
+            FaultEnd::Heal(links) => links.into_iter().for_each(|(from, to)| self.heal(from, to)),
+            FaultEnd::Lag(node) => self.node(node).lag_us = 0,
+            FaultEnd::Disk(node) => self.node(node).sync_us = 0,
+            FaultEnd::FreeDisk(node) => self.fill_disk(node, false),
+            FaultEnd::Loss => self.net.loss = 0.0,
+            FaultEnd::Late(node) => drop(self.net.late_reports.remove(&Addr::Node(node))),
+            FaultEnd::Controller => {
                 self.controller.down_until = 0;
                 let now_ms = self.now_ms();
                 self.controller.elected(now_ms);
             }
-            Undo::Crash(node) => return self.crash_node(node, 0),
+            FaultEnd::Crash(node) => return self.crash_node(node, 0),
         }
         Ok(())
     }
 
     /// Sends an admin command directly to the controller.
-    fn administer(&mut self, wish: Fault) -> Result<(), Violation> {
+    fn administer(&mut self, fault: Fault) -> Result<(), Violation> {
         let name = |topic: usize| self.plan.topics[topic].name.clone();
-        let commands = match wish {
+        let commands = match fault {
             Fault::Reassign { topic, partition, replicas } => {
                 vec![reassign(name(topic), partition, Some(replicas))]
             }
@@ -198,33 +198,33 @@ impl World {
             other => unreachable!("{other:?} is not an admin command"),
         };
         for command in commands {
-            self.ask_controller(command)?;
+            self.submit_admin(command)?;
         }
         Ok(())
     }
 
-    pub fn ask_controller(&mut self, command: Command) -> Result<(), Violation> {
+    pub fn submit_admin(&mut self, command: Command) -> Result<(), Violation> {
         if self.controller.down_until > self.now {
             return Ok(());
         }
         let (before, now_ms) = (self.controller.index(), self.now_ms());
         let reply = self.controller.submit(&command, now_ms);
         let now = self.now;
-        self.trace.note(now, format_args!("administrator: {command:?} → {reply:?}"));
+        self.trace.record(now, format_args!("administrator: {command:?} → {reply:?}"));
         self.publish(before)
     }
 
     pub fn create_topics(&mut self) -> Result<(), Violation> {
         for topic in self.plan.topics.clone() {
-            self.ask_controller(create(&topic))?;
+            self.submit_admin(create(&topic))?;
         }
         Ok(())
     }
 
     /// Ends all remaining faults.
-    pub fn calm(&mut self) -> Result<(), Violation> {
+    pub fn end_faults(&mut self) -> Result<(), Violation> {
         let now = self.now;
-        self.trace.note(now, format_args!("calm"));
+        self.trace.record(now, format_args!("all faults end"));
         self.working = false;
         let mut all: Vec<Addr> = (1..=self.plan.brokers).map(Addr::Node).collect();
         all.push(Addr::Controller);
@@ -239,7 +239,7 @@ impl World {
         self.net.late = 0.0;
         self.net.late_reports.clear();
         if self.controller.down_until > now {
-            self.end(Undo::Controller)?;
+            self.end(FaultEnd::Controller)?;
         }
         for id in 1..=self.plan.brokers {
             let node = self.node(id);

@@ -41,15 +41,15 @@ impl World {
         match known {
             None => {
                 let mut session = Session { id: call, ..Session::default() };
-                session.take_in(fetch);
+                session.update(fetch);
                 process.sessions.insert((follower, fetcher), session);
             }
             Some(known) => {
-                let found = process.sessions.get_mut(&(follower, fetcher)).filter(|s| (s.id, s.answers) == known);
+                let found = process.sessions.get_mut(&(follower, fetcher)).filter(|s| (s.id, s.epoch) == known);
                 let Some(session) = found else {
-                    return self.answer(call, Response::NoSession);
+                    return self.respond(call, Response::NoSession);
                 };
-                session.take_in(fetch);
+                session.update(fetch);
             }
         }
         self.serve_fetch(id, Parked { call, follower, broker_epoch, fetcher, until });
@@ -70,24 +70,24 @@ impl World {
         };
         let mut fetched = ReplicaFetched::default();
         let mut urgent = false;
-        for asked in session.partitions.values_mut() {
-            let answer = read(process, &asked.place, (parked.follower, parked.broker_epoch, now_ms));
-            let idle = answer.error == ErrorCode::None && answer.diverging.is_none() && answer.records.is_empty();
+        for cached in session.partitions.values_mut() {
+            let result = read(process, &cached.position, (parked.follower, parked.broker_epoch, now_ms));
+            let idle = result.error == ErrorCode::None && result.diverging.is_none() && result.records.is_empty();
             urgent |= !idle;
-            if !idle || asked.told != (answer.high_watermark, answer.log_start) {
-                fetched.partitions.push(answer);
+            if !idle || cached.last_sent != (result.high_watermark, result.log_start) {
+                fetched.partitions.push(result);
             }
         }
         if late || urgent {
-            for answer in &fetched.partitions {
-                if let Some(asked) = session.partitions.get_mut(&(answer.topic_id, answer.index)) {
-                    asked.told = (answer.high_watermark, answer.log_start);
+            for result in &fetched.partitions {
+                if let Some(cached) = session.partitions.get_mut(&(result.topic_id, result.index)) {
+                    cached.last_sent = (result.high_watermark, result.log_start);
                 }
             }
-            session.answers += 1;
-            let response = Response::Fetched { fetched, session: (session.id, session.answers) };
+            session.epoch += 1;
+            let response = Response::Fetched { fetched, session: (session.id, session.epoch) };
             process.sessions.insert(key, session);
-            return self.answer(parked.call, response);
+            return self.respond(parked.call, response);
         }
         process.sessions.insert(key, session);
         process.parked.push(parked);
@@ -111,28 +111,28 @@ impl World {
         let Phase::Registered(broker_epoch) = process.phase else {
             return;
         };
-        let mut wanted = Vec::new();
+        let mut requested = Vec::new();
         for fetcher in process.manager.fetchers().all() {
             let key = (fetcher.leader(), fetcher.id());
             let session = process.own_sessions.get(&key).copied().filter(|_| incremental);
             if !process.fetches.contains_key(&key)
                 && let Some(fetch) = fetcher.request(now_ms, session.is_none())
             {
-                wanted.push((key, fetch, session));
+                requested.push((key, fetch, session));
             }
         }
-        for (key, mut fetch, session) in wanted {
+        for (key, mut fetch, session) in requested {
             if self.mutation == Some(Mutation::NoEpochs) {
                 fetch.partitions.iter_mut().for_each(|p| p.last_fetched_epoch = -1);
             }
             let (leader, fetcher) = key;
-            if self.trace.is_wanted() {
-                let places: Vec<_> =
+            if self.trace.is_enabled() {
+                let positions: Vec<_> =
                     fetch.partitions.iter().map(|p| (p.topic_id, p.index, p.offset, p.leader_epoch)).collect();
                 let now = self.now;
-                self.trace.note(
+                self.trace.record(
                     now,
-                    format_args!("broker {id} fetches from {leader}: {places:?} forgets {:?}", fetch.forgotten),
+                    format_args!("broker {id} fetches from {leader}: {positions:?} forgets {:?}", fetch.forgotten),
                 );
             }
             let request = Request::Fetch { fetch, broker_epoch, fetcher, session };
@@ -147,10 +147,10 @@ impl World {
     pub fn fetched(&mut self, id: NodeId, key: (NodeId, usize), response: Option<Response>) -> Result<(), Violation> {
         let now_ms = self.now_ms();
         if let Some(Response::Fetched { fetched, .. }) = &response
-            && self.trace.is_wanted()
+            && self.trace.is_enabled()
         {
-            let parts: Vec<_> = fetched.partitions.iter().map(told).collect();
-            self.trace.note(self.now, format_args!("broker {id} fetched from {}: {parts:?}", key.0));
+            let parts: Vec<_> = fetched.partitions.iter().map(summary).collect();
+            self.trace.record(self.now, format_args!("broker {id} fetched from {}: {parts:?}", key.0));
         }
         let Some(process) = &mut self.node(id).process else {
             return Ok(());
@@ -178,51 +178,51 @@ impl World {
 }
 
 /// Summarizes a partition response for the trace.
-fn told(p: &ReplicaFetchedPartition) -> (millrace_metadata::TopicId, i32, ErrorCode, i64, usize, bool) {
+fn summary(p: &ReplicaFetchedPartition) -> (millrace_metadata::TopicId, i32, ErrorCode, i64, usize, bool) {
     (p.topic_id, p.index, p.error, p.high_watermark, p.records.len(), p.diverging.is_some())
 }
 
 fn read(
     process: &Process,
-    wanted: &ReplicaFetchPartition,
+    requested: &ReplicaFetchPartition,
     (id, broker_epoch, now_ms): (NodeId, i64, i64),
 ) -> ReplicaFetchedPartition {
-    let mut answer = ReplicaFetchedPartition {
-        topic_id: wanted.topic_id,
-        index: wanted.index,
+    let mut result = ReplicaFetchedPartition {
+        topic_id: requested.topic_id,
+        index: requested.index,
         error: ErrorCode::None,
         high_watermark: -1,
         log_start: -1,
         diverging: None,
         records: Default::default(),
     };
-    let partition = match process.manager.partition_by_id(&wanted.topic_id, wanted.index) {
+    let partition = match process.manager.partition_by_id(&requested.topic_id, requested.index) {
         Ok(partition) => partition,
         Err(error) => {
-            answer.error = partition_code(&error);
-            return answer;
+            result.error = partition_code(&error);
+            return result;
         }
     };
-    let reader = Reader::Replica { id, broker_epoch, log_start: wanted.log_start, now_ms, subscriber: None };
+    let reader = Reader::Replica { id, broker_epoch, log_start: requested.log_start, now_ms, subscriber: None };
     let spec = FetchSpec {
-        max_bytes: wanted.max_bytes,
-        current_leader_epoch: wanted.leader_epoch,
-        last_fetched_epoch: wanted.last_fetched_epoch,
-        ..spec(wanted.offset, reader)
+        max_bytes: requested.max_bytes,
+        current_leader_epoch: requested.leader_epoch,
+        last_fetched_epoch: requested.last_fetched_epoch,
+        ..spec(requested.offset, reader)
     };
     match partition.read_now(spec) {
         Ok(data) => {
-            answer.high_watermark = data.high_watermark;
-            answer.log_start = data.log_start_offset;
-            answer.diverging = data.diverging;
-            answer.records = data.batches.concat().into();
+            result.high_watermark = data.high_watermark;
+            result.log_start = data.log_start_offset;
+            result.diverging = data.diverging;
+            result.records = data.batches.concat().into();
         }
         Err(error) => {
-            answer.error = read_code(&error);
-            answer.log_start = partition.log_start_offset();
+            result.error = read_code(&error);
+            result.log_start = partition.log_start_offset();
         }
     }
-    answer
+    result
 }
 
 fn partition_code(error: &PartitionError) -> ErrorCode {

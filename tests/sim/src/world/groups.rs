@@ -11,7 +11,7 @@ use millrace_metadata::{ErrorCode, NodeId, TopicId};
 
 use crate::invariants::Violation;
 use crate::mutation::Mutation;
-use crate::rpc::{Ask, CallId, Refusal, Response};
+use crate::rpc::{CallId, ClientError, OffsetRequest, Response};
 use crate::world::World;
 
 /// Scheduler turns that the coordinator's tasks get after each event.
@@ -22,7 +22,7 @@ const WORK: &str = "work";
 
 /// The bounds that clients know for each group's committed offset.
 #[derive(Debug, Default)]
-pub struct Known {
+pub struct OffsetBounds {
     /// The highest offset acknowledged or fetched.
     floor: BTreeMap<String, i64>,
     /// The highest offset sent in a commit.
@@ -30,7 +30,7 @@ pub struct Known {
     pub commits: u64,
 }
 
-impl Known {
+impl OffsetBounds {
     pub fn send(&mut self, group: &str) -> i64 {
         let sent = self.sent.entry(group.to_owned()).or_default();
         *sent += 1;
@@ -49,7 +49,7 @@ impl Known {
     }
 
     /// Checks the `offset` returned by a fetch that began with the lower bound `floor`.
-    pub fn shown(&mut self, group: &str, floor: i64, offset: i64) -> Result<(), Violation> {
+    pub fn check_fetched(&mut self, group: &str, floor: i64, offset: i64) -> Result<(), Violation> {
         let sent = self.sent.get(group).copied().unwrap_or(0);
         if offset < floor || offset > sent {
             let text = format!("{group}: fetched {offset}, but {floor} was committed and {sent} was sent");
@@ -62,30 +62,32 @@ impl Known {
 }
 
 impl World {
-    pub fn serve_groups(&mut self, id: NodeId, call: CallId, ask: Ask) {
-        let (image, blind) = (self.controller.image().clone(), self.mutation == Some(Mutation::TrustsItself));
+    pub fn serve_groups(&mut self, id: NodeId, call: CallId, request: OffsetRequest) {
+        let (image, skip_check) =
+            (self.controller.image().clone(), self.mutation == Some(Mutation::SkipsLeadershipCheck));
         let Some(groups) = self.node(id).process.as_mut().map(|p| &mut p.groups) else {
             return;
         };
-        let partition = groups.coordinator.partition_for(&ask.group);
-        let refusal = |_: ErrorCode| Refusal::Unknown;
-        let done = match ask.commit {
+        let partition = groups.coordinator.partition_for(&request.group);
+        let to_error = |_: ErrorCode| ClientError::Unknown;
+        let done = match request.commit {
             Some(offset) => {
-                let commit = groups.coordinator.commit(commit_of(ask.group, offset));
+                let commit = groups.coordinator.commit(commit_of(request.group, offset));
                 async move {
-                    let topics = commit.await.map_err(refusal)?;
+                    let topics = commit.await.map_err(to_error)?;
                     let codes = topics.iter().flat_map(|t| t.partitions.iter().map(|p| p.1));
-                    codes.into_iter().find(|code| *code != ErrorCode::None).map_or(Ok(offset), |c| Err(refusal(c)))
+                    codes.into_iter().find(|code| *code != ErrorCode::None).map_or(Ok(offset), |c| Err(to_error(c)))
                 }
                 .boxed()
             }
             None => {
                 let topic = FetchTopic { name: WORK.to_owned(), id: TopicId::ZERO, partitions: vec![0] };
                 // A deposed coordinator that is unaware of it must verify its leadership.
-                let sure = blind || image.partition(TOPIC, partition).is_some_and(|p| p.leader == id);
-                let fetch = groups.coordinator.fetch(&Fetch { group_id: ask.group, topics: Some(vec![topic]) }, sure);
+                let is_leader = skip_check || image.partition(TOPIC, partition).is_some_and(|p| p.leader == id);
+                let fetch =
+                    groups.coordinator.fetch(&Fetch { group_id: request.group, topics: Some(vec![topic]) }, is_leader);
                 async move {
-                    let topics = fetch.await.map_err(refusal)?;
+                    let topics = fetch.await.map_err(to_error)?;
                     let found = topics.iter().flat_map(|t| t.partitions.iter()).next();
                     Ok(found.map_or(0, |p| p.offset.max(0)))
                 }
@@ -106,7 +108,7 @@ impl World {
             return;
         }
         process.groups.now_ms.store(now_ms, Ordering::Relaxed);
-        let begun = self.begun;
+        let started = self.started;
         let led = process.groups.coordinator.led();
         let manager = process.manager.clone();
         let ends = || -> i64 {
@@ -116,7 +118,7 @@ impl World {
         let waits = &mut process.groups.waits;
         let mut done = Vec::new();
         self.runtime.block_on(async {
-            let behind = until.saturating_sub(begun.elapsed());
+            let behind = until.saturating_sub(started.elapsed());
             if !behind.is_zero() {
                 tokio::time::advance(behind).await;
             }
@@ -133,8 +135,8 @@ impl World {
         });
         for (call, partition, result) in done {
             let topic = self.controller.image().topic_id(TOPIC);
-            let lost = topic.is_some_and(|topic| self.check.is_lenient(&(topic, partition)));
-            self.answer(call, Response::Group { lost, result });
+            let lost = topic.is_some_and(|topic| self.check.is_loss_allowed(&(topic, partition)));
+            self.respond(call, Response::Group { lost, result });
         }
         if ends() != before {
             self.schedule_sync(id);

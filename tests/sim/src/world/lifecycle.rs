@@ -17,11 +17,11 @@ use crate::node::Phase;
 use crate::rpc::{Call, CallId, Purpose, Request, Response};
 use crate::world::{Event, Tick, World};
 
-const BEAT_US: u64 = 300_000;
+const HEARTBEAT_US: u64 = 300_000;
 const CALL_TIMEOUT_US: u64 = 1_000_000;
 /// How long the controller waits after a broker's stream breaks before it fences the broker.
 const GRACE_US: u64 = 200_000;
-const DECIDER_US: u64 = 100_000;
+const CONTROLLER_TICK_US: u64 = 100_000;
 const WATCH_US: u64 = 250_000;
 const FETCH_BACKOFF_MS: i64 = 200;
 /// The controlled shutdown timeout.
@@ -40,7 +40,7 @@ impl World {
         };
         self.node(id).start(settings);
         let (now, boot) = (self.now, self.node(id).boot);
-        self.trace.note(now, format_args!("broker {id} starts, boot {boot}"));
+        self.trace.record(now, format_args!("broker {id} starts, boot {boot}"));
         self.tick(id, 100, Tick::Register);
         self.tick(id, 200, Tick::Watch);
         self.tick(id, 50_000, Tick::Fetchers);
@@ -54,7 +54,7 @@ impl World {
             return Ok(());
         }
         let now = self.now;
-        self.trace.note(now, format_args!("broker {id} dies"));
+        self.trace.record(now, format_args!("broker {id} dies"));
         self.check.died(&self.nodes[id as usize - 1]);
         if let Some(process) = self.node(id).process.take() {
             process.store.crash_keeping(keep);
@@ -63,11 +63,11 @@ impl World {
         if self.mutation == Some(Mutation::LosesDisk) {
             self.node(id).disk = MemoryDisk::new();
         }
-        self.gone(id);
+        self.on_process_exit(id);
         Ok(())
     }
 
-    fn gone(&mut self, id: NodeId) {
+    fn on_process_exit(&mut self, id: NodeId) {
         self.node(id).paused_until = 0;
         self.break_calls_to(id);
         if !self.net.is_cut(Addr::Node(id), Addr::Controller)
@@ -96,9 +96,9 @@ impl World {
         };
         process.stopping = true;
         let boot = self.node(id).boot;
-        self.trace.note(now, format_args!("broker {id} starts a controlled shutdown"));
-        self.tick(id, 10, Tick::Beat);
-        self.after(STOP_US, Event::End(super::faults::Undo::Stopped { node: id, boot }));
+        self.trace.record(now, format_args!("broker {id} starts a controlled shutdown"));
+        self.tick(id, 10, Tick::Heartbeat);
+        self.after(STOP_US, Event::End(super::faults::FaultEnd::Stopped { node: id, boot }));
     }
 
     /// Syncs everything and ends the process.
@@ -107,7 +107,7 @@ impl World {
             return Ok(());
         }
         let now = self.now;
-        self.trace.note(now, format_args!("broker {id} ends"));
+        self.trace.record(now, format_args!("broker {id} ends"));
         if let Some(process) = &mut self.node(id).process {
             // A failed directory cannot be closed cleanly. The next start detects that.
             if process.manager.close().is_err() {
@@ -118,14 +118,14 @@ impl World {
         if let Some(process) = self.node(id).process.take() {
             process.groups.coordinator.shutdown();
         }
-        self.gone(id);
+        self.on_process_exit(id);
         Ok(())
     }
 
     pub fn broker_tick(&mut self, id: NodeId, tick: Tick) -> Result<(), Violation> {
         match tick {
             Tick::Register => self.register(id),
-            Tick::Beat => self.beat(id),
+            Tick::Heartbeat => self.heartbeat(id),
             Tick::Sync => self.sync(id),
             Tick::Images(index) => return self.images(id, index),
             Tick::Watch => self.watch(id),
@@ -142,31 +142,31 @@ impl World {
         self.call((Addr::Node(id), Addr::Controller), request, Purpose::Register, CALL_TIMEOUT_US);
     }
 
-    fn beat(&mut self, id: NodeId) {
-        self.tick(id, BEAT_US, Tick::Beat);
+    fn heartbeat(&mut self, id: NodeId) {
+        self.tick(id, HEARTBEAT_US, Tick::Heartbeat);
         let Some(process) = &self.node(id).process else {
             return;
         };
-        let (Phase::Registered(broker_epoch), None) = (process.phase, process.beat_call) else {
+        let (Phase::Registered(broker_epoch), None) = (process.phase, process.heartbeat_call) else {
             return;
         };
-        let beat =
+        let heartbeat =
             Heartbeat { want_shutdown: process.stopping, ..Heartbeat::new(id, broker_epoch, process.image.index) };
-        let request = Request::Command(Box::new(Command::BrokerHeartbeat(beat)));
-        let call = self.call((Addr::Node(id), Addr::Controller), request, Purpose::Beat, CALL_TIMEOUT_US);
+        let request = Request::Command(Box::new(Command::BrokerHeartbeat(heartbeat)));
+        let call = self.call((Addr::Node(id), Addr::Controller), request, Purpose::Heartbeat, CALL_TIMEOUT_US);
         if let Some(process) = &mut self.node(id).process {
-            process.beat_call = Some(call);
+            process.heartbeat_call = Some(call);
         }
     }
 
     /// Handles the response to a broker's call; `None` means that the call failed.
-    pub fn broker_returned(&mut self, id: NodeId, call: Call, response: Option<Response>) -> Result<(), Violation> {
+    pub fn on_broker_response(&mut self, id: NodeId, call: Call, response: Option<Response>) -> Result<(), Violation> {
         match call.purpose {
             Purpose::Register => self.registered(id, response),
-            Purpose::Beat => return self.beaten(id, response),
-            Purpose::Isr { changes } => self.isr_returned(id, changes, response),
+            Purpose::Heartbeat => return self.on_heartbeat_response(id, response),
+            Purpose::Isr { changes } => self.on_alter_partition_response(id, changes, response),
             Purpose::Fetch { leader, fetcher } => return self.fetched(id, (leader, fetcher), response),
-            Purpose::Tell | Purpose::Client => {}
+            Purpose::Ignore | Purpose::Client => {}
         }
         Ok(())
     }
@@ -174,23 +174,23 @@ impl World {
     fn registered(&mut self, id: NodeId, response: Option<Response>) {
         if let Some(Response::Reply(Reply::RegisterBroker(Ok(registered)))) = response {
             let now = self.now;
-            self.trace.note(now, format_args!("broker {id} is registered with epoch {}", registered.epoch));
+            self.trace.record(now, format_args!("broker {id} is registered with epoch {}", registered.epoch));
             if let Some(process) = &mut self.node(id).process {
                 process.manager.registered(registered.epoch);
                 process.phase = Phase::Registered(registered.epoch);
             }
-            self.tick(id, 100, Tick::Beat);
+            self.tick(id, 100, Tick::Heartbeat);
             self.touch(id);
         } else {
             self.tick(id, 150_000, Tick::Register);
         }
     }
 
-    fn beaten(&mut self, id: NodeId, response: Option<Response>) -> Result<(), Violation> {
+    fn on_heartbeat_response(&mut self, id: NodeId, response: Option<Response>) -> Result<(), Violation> {
         let Some(process) = &mut self.node(id).process else {
             return Ok(());
         };
-        process.beat_call = None;
+        process.heartbeat_call = None;
         match response {
             Some(Response::Reply(Reply::BrokerHeartbeat(Ok(state)))) if process.stopping && state.should_shutdown => {
                 self.close_node(id)
@@ -203,12 +203,12 @@ impl World {
             }
             // Heartbeats are more frequent during a controlled shutdown.
             Some(Response::Reply(Reply::BrokerHeartbeat(Ok(_)))) if process.stopping => {
-                self.tick(id, 20_000, Tick::Beat);
+                self.tick(id, 20_000, Tick::Heartbeat);
                 Ok(())
             }
             Some(Response::Reply(Reply::BrokerHeartbeat(Ok(state)))) if state.fenced && state.caught_up => Ok(()),
             Some(Response::Reply(Reply::BrokerHeartbeat(Ok(state)))) if state.fenced => {
-                self.tick(id, 20_000, Tick::Beat);
+                self.tick(id, 20_000, Tick::Heartbeat);
                 Ok(())
             }
             _ => Ok(()),
@@ -236,18 +236,18 @@ impl World {
             let dirs = vec![DirAssignment { dir, partitions }];
             let command = Command::AssignReplicasToDirs { broker: id, broker_epoch, dirs };
             let request = Request::Command(Box::new(command));
-            self.call((Addr::Node(id), Addr::Controller), request, Purpose::Tell, CALL_TIMEOUT_US);
+            self.call((Addr::Node(id), Addr::Controller), request, Purpose::Ignore, CALL_TIMEOUT_US);
         }
     }
 
     fn watch(&mut self, id: NodeId) {
         self.tick(id, WATCH_US, Tick::Watch);
         let index = self.controller.index();
-        self.feed(id, index);
+        self.send_metadata(id, index);
     }
 
     /// Sends a broker the metadata up to this index.
-    fn feed(&mut self, id: NodeId, index: u64) {
+    fn send_metadata(&mut self, id: NodeId, index: u64) {
         let wants = |p: &crate::node::Process| p.phase != Phase::Registering && p.image.index < index;
         let behind = self.node(id).process.as_ref().is_some_and(wants);
         if !behind || self.net.is_cut(Addr::Controller, Addr::Node(id)) {
@@ -290,12 +290,12 @@ impl World {
             }
         }
         for step in steps {
-            let agreed = self.controller.entry(step.index).map(|e| &e.image);
-            self.check.same_image(id, &step, agreed)?;
+            let committed = self.controller.entry(step.index).map(|e| &e.image);
+            self.check.same_image(id, &step, committed)?;
             if let Some(process) = &mut self.nodes[id as usize - 1].process {
                 process.apply(step);
             }
-            self.check.look(&self.nodes[id as usize - 1])?;
+            self.check.observe(&self.nodes[id as usize - 1])?;
             self.applied(id);
         }
         self.schedule_sync(id);
@@ -311,7 +311,7 @@ impl World {
         if self.controller.down_until > self.now {
             // The caller gets NOT_CONTROLLER or no response.
             if self.rng.random_bool(0.5) {
-                self.answer(call, Response::NotController);
+                self.respond(call, Response::NotController);
             }
             return Ok(());
         }
@@ -321,29 +321,29 @@ impl World {
         };
         let (before, now_ms) = (self.controller.index(), self.now_ms());
         let reply = self.controller.submit(&command, now_ms);
-        if self.trace.is_wanted() && !matches!(command, Command::BrokerHeartbeat(_)) {
+        if self.trace.is_enabled() && !matches!(command, Command::BrokerHeartbeat(_)) {
             let now = self.now;
-            self.trace.note(now, format_args!("controller: {command:?} → {reply:?}"));
+            self.trace.record(now, format_args!("controller: {command:?} → {reply:?}"));
         }
         self.publish(before)?;
-        self.answer(call, Response::Reply(reply));
+        self.respond(call, Response::Reply(reply));
         Ok(())
     }
 
-    pub fn decider_tick(&mut self) -> Result<(), Violation> {
-        self.after(DECIDER_US, Event::Decider);
+    pub fn controller_tick(&mut self) -> Result<(), Violation> {
+        self.after(CONTROLLER_TICK_US, Event::ControllerTick);
         if self.controller.down_until > self.now {
             return Ok(());
         }
         let (before, now_ms) = (self.controller.index(), self.now_ms());
         self.controller.fence_expired(now_ms);
-        self.controller.decide_own(elect_unclean);
+        self.controller.run_task(elect_unclean);
         if self.rng.random_bool(0.05) {
-            self.controller.decide_own(balance_leaders);
+            self.controller.run_task(balance_leaders);
         }
         if let Some(mutation) = self.mutation {
             let records = mutation.own(self.controller.image(), &mut self.rng);
-            self.controller.agree(records);
+            self.controller.commit(records);
         }
         self.publish(before)
     }
@@ -356,16 +356,16 @@ impl World {
         }
         for at in before + 1..=index {
             if let (Some(was), Some(is)) = (self.controller.entry(at - 1), self.controller.entry(at)) {
-                if self.trace.is_wanted() {
+                if self.trace.is_enabled() {
                     for record in &is.records {
-                        self.trace.note(self.now, format_args!("  [{at}] {record:?}"));
+                        self.trace.record(self.now, format_args!("  [{at}] {record:?}"));
                     }
                 }
-                self.check.agreed(&was.image, &is.image)?;
+                self.check.on_commit(&was.image, &is.image)?;
             }
         }
         for id in 1..=self.plan.brokers {
-            self.feed(id, index);
+            self.send_metadata(id, index);
         }
         Ok(())
     }

@@ -16,8 +16,8 @@ use rand::{Rng, SeedableRng};
 use tokio::runtime::Runtime;
 
 use self::clients::Client;
-use self::faults::Undo;
-use self::groups::Known;
+use self::faults::FaultEnd;
+use self::groups::OffsetBounds;
 use crate::checker::Checker;
 use crate::controller::Controller;
 use crate::invariants::Violation;
@@ -29,7 +29,7 @@ use crate::rpc::{Call, CallId, Purpose, Request, Response};
 use crate::trace::Trace;
 
 /// The wall-clock time at which every run starts, in ms since the Unix epoch.
-const DAWN_MS: i64 = 1_700_000_000_000;
+const START_MS: i64 = 1_700_000_000_000;
 /// Maximum events per run. More indicates a livelock.
 const EVENTS_MAX: u64 = 400_000;
 
@@ -37,7 +37,7 @@ const EVENTS_MAX: u64 = 400_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tick {
     Register,
-    Beat,
+    Heartbeat,
     /// The store writes and syncs its queue.
     Sync,
     /// Metadata up to this index has arrived.
@@ -58,7 +58,7 @@ pub enum Event {
         boot: u32,
         request: Request,
     },
-    Answer {
+    Response {
         call: CallId,
         response: Response,
     },
@@ -72,13 +72,13 @@ pub enum Event {
         tick: Tick,
     },
     Client(usize),
-    Decider,
+    ControllerTick,
     Suspect {
         node: NodeId,
         epoch: i64,
     },
     Begin(usize),
-    End(Undo),
+    End(FaultEnd),
 }
 
 pub struct World {
@@ -92,7 +92,7 @@ pub struct World {
     pub nodes: Vec<Node>,
     pub clients: Vec<Client>,
     pub check: Checker,
-    pub known: Known,
+    pub offsets: OffsetBounds,
     pub mutation: Option<Mutation>,
     /// Whether clients still send requests.
     pub working: bool,
@@ -100,7 +100,7 @@ pub struct World {
     pub events: u64,
     /// Runs the group coordinators' tasks. Its clock follows `now`.
     pub runtime: Rc<Runtime>,
-    pub begun: tokio::time::Instant,
+    pub started: tokio::time::Instant,
     queue: BTreeMap<(u64, u64), Event>,
     held: Vec<(Addr, Addr, Event)>,
     next: u64,
@@ -110,7 +110,7 @@ pub struct World {
 impl World {
     pub fn new(seed: u64, plan: Plan, trace: Trace, mutation: Option<Mutation>, runtime: Rc<Runtime>) -> World {
         let mut rng = StdRng::seed_from_u64(seed);
-        let controller = Controller::new(StdRng::seed_from_u64(rng.random()), DAWN_MS);
+        let controller = Controller::new(StdRng::seed_from_u64(rng.random()), START_MS);
         let nodes = (1..=plan.brokers).map(Node::new).collect();
         World {
             now: 0,
@@ -121,12 +121,12 @@ impl World {
             nodes,
             clients: Vec::new(),
             check: Checker::default(),
-            known: Known::default(),
+            offsets: OffsetBounds::default(),
             mutation,
             working: true,
             calls: BTreeMap::new(),
             events: 0,
-            begun: runtime.block_on(async { tokio::time::Instant::now() }),
+            started: runtime.block_on(async { tokio::time::Instant::now() }),
             runtime,
             queue: BTreeMap::new(),
             held: Vec::new(),
@@ -137,7 +137,7 @@ impl World {
     }
 
     pub fn now_ms(&self) -> i64 {
-        DAWN_MS + i64::try_from(self.now / 1000).unwrap_or(i64::MAX)
+        START_MS + i64::try_from(self.now / 1000).unwrap_or(i64::MAX)
     }
 
     pub fn node(&mut self, id: NodeId) -> &mut Node {
@@ -178,10 +178,10 @@ impl World {
         call
     }
 
-    pub fn answer(&mut self, call: CallId, response: Response) {
+    pub fn respond(&mut self, call: CallId, response: Response) {
         if let Some(Call { from, to, .. }) = self.calls.get(&call) {
             let (from, to) = (*from, *to);
-            self.send((to, from), call, Event::Answer { call, response });
+            self.send((to, from), call, Event::Response { call, response });
         }
     }
 
@@ -238,9 +238,9 @@ impl World {
         };
         match event {
             Event::Request { to, .. } => node(to),
-            Event::Answer { call, .. } | Event::Fail { call } => self.calls.get(call).and_then(|c| node(&c.from)),
+            Event::Response { call, .. } | Event::Fail { call } => self.calls.get(call).and_then(|c| node(&c.from)),
             Event::Tick { node, .. } => Some(*node),
-            Event::Client(_) | Event::Decider | Event::Suspect { .. } | Event::Begin(_) | Event::End(_) => None,
+            Event::Client(_) | Event::ControllerTick | Event::Suspect { .. } | Event::Begin(_) | Event::End(_) => None,
         }
     }
 
@@ -255,14 +255,14 @@ impl World {
         }
         match event {
             Event::Request { call, to, boot, request } => self.request(call, (to, boot), request)?,
-            Event::Answer { call, response } => {
+            Event::Response { call, response } => {
                 if let Some(call) = self.calls.remove(&call) {
-                    self.returned(call, Some(response))?;
+                    self.complete(call, Some(response))?;
                 }
             }
             Event::Fail { call } => {
                 if let Some(call) = self.calls.remove(&call) {
-                    self.returned(call, None)?;
+                    self.complete(call, None)?;
                 }
             }
             Event::Tick { node, boot, tick } => {
@@ -272,10 +272,10 @@ impl World {
                 }
             }
             Event::Client(client) => self.client_turn(client),
-            Event::Decider => self.decider_tick()?,
+            Event::ControllerTick => self.controller_tick()?,
             Event::Suspect { node, epoch } => self.suspect(node, epoch)?,
             Event::Begin(fault) => self.begin(fault)?,
-            Event::End(undo) => self.end(undo)?,
+            Event::End(fault_end) => self.end(fault_end)?,
         }
         Ok(())
     }
@@ -296,12 +296,12 @@ impl World {
     }
 
     /// Completes a call.
-    fn returned(&mut self, call: Call, response: Option<Response>) -> Result<(), Violation> {
+    fn complete(&mut self, call: Call, response: Option<Response>) -> Result<(), Violation> {
         match call.from {
-            Addr::Client(client) => self.client_returned(client, response),
+            Addr::Client(client) => self.on_client_response(client, response),
             Addr::Node(id) => {
                 if self.node(id).boot == call.boot && self.node(id).process.is_some() {
-                    self.broker_returned(id, call, response)?;
+                    self.on_broker_response(id, call, response)?;
                 }
                 Ok(())
             }

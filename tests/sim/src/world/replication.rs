@@ -14,7 +14,7 @@ use crate::invariants::Violation;
 use crate::mutation::Mutation;
 use crate::net::Addr;
 use crate::node::{Phase, Wait};
-use crate::rpc::{CallId, Purpose, Refusal, Request, Response, Tp};
+use crate::rpc::{CallId, ClientError, Purpose, Request, Response, Tp};
 use crate::world::{Tick, World};
 
 const ISR_TIMEOUT_US: u64 = 800_000;
@@ -36,8 +36,8 @@ impl World {
                 // The request told the leader its follower's log end offset.
                 self.touch(id);
             }
-            Request::Trim { tp, offset } => self.serve_trim(id, call, (tp, offset)),
-            Request::Group(ask) => self.serve_groups(id, call, ask),
+            Request::DeleteRecords { tp, offset } => self.serve_delete_records(id, call, (tp, offset)),
+            Request::Group(offset_request) => self.serve_groups(id, call, offset_request),
             Request::Command(_) => {}
         }
         Ok(())
@@ -51,13 +51,13 @@ impl World {
         };
         let partition = match process.manager.partition_by_id(&tp.0, tp.1) {
             Ok(partition) => partition,
-            Err(_) => return self.answer(call, Response::Produced(Err(Refusal::Retry))),
+            Err(_) => return self.respond(call, Response::Produced(Err(ClientError::Retry))),
         };
         let cx = AppendCx { acks, origin: Origin::Client, api_version: 9, now_ms, after_gap: false };
         let result = partition.append_as_leader(batch, cx);
         let now = self.now;
         let appended = result.as_ref().map(|accepted| &accepted.appended);
-        self.trace.note(now, format_args!("broker {id}: produce to {tp:?}: {appended:?}"));
+        self.trace.record(now, format_args!("broker {id}: produce to {tp:?}: {appended:?}"));
         match result {
             Ok(Accepted { appended, ack }) => {
                 let (base, last) = (appended.base_offset, appended.last_offset);
@@ -70,12 +70,12 @@ impl World {
             }
             Err(error) => {
                 // A deposed leader validates against a stale log. The client finds the new leader and retries.
-                let agreed = self.controller.image().topic_by_id(&tp.0).and_then(|t| t.partition(tp.1));
-                let refusal = match agreed.is_some_and(|p| p.leader == id) {
-                    true => append_refusal(&error),
-                    false => Refusal::Retry,
+                let committed = self.controller.image().topic_by_id(&tp.0).and_then(|t| t.partition(tp.1));
+                let client_error = match committed.is_some_and(|p| p.leader == id) {
+                    true => append_error(&error),
+                    false => ClientError::Retry,
                 };
-                self.answer(call, Response::Produced(Err(refusal)));
+                self.respond(call, Response::Produced(Err(client_error)));
             }
         }
     }
@@ -86,20 +86,20 @@ impl World {
             return;
         };
         let partition = process.manager.partition_by_id(&tp.0, tp.1);
-        let result = partition.map_err(|_| Refusal::Retry).and_then(|partition| {
-            let data = partition.read_now(spec(offset, reader)).map_err(|e| read_refusal(&e))?;
+        let result = partition.map_err(|_| ClientError::Retry).and_then(|partition| {
+            let data = partition.read_now(spec(offset, reader)).map_err(|e| read_error(&e))?;
             let mut out = Vec::new();
             for batch in &data.batches {
-                let records = records(batch).map_err(|_| Refusal::Unknown)?;
+                let records = records(batch).map_err(|_| ClientError::Unknown)?;
                 out.extend(records.into_iter().filter(|(at, _)| *at >= offset));
             }
             Ok(out)
         });
-        self.answer(call, Response::Consumed(result));
+        self.respond(call, Response::Consumed(result));
     }
 
     /// Handles DeleteRecords.
-    fn serve_trim(&mut self, id: NodeId, call: CallId, (tp, offset): (Tp, i64)) {
+    fn serve_delete_records(&mut self, id: NodeId, call: CallId, (tp, offset): (Tp, i64)) {
         let runtime = self.runtime.clone();
         if let Some(process) = &self.node(id).process
             && let Ok(partition) = process.manager.partition_by_id(&tp.0, tp.1)
@@ -107,7 +107,7 @@ impl World {
             // Fails unless this replica leads and the offset is committed.
             drop(runtime.block_on(partition.delete_records(offset)));
         }
-        self.answer(call, Response::Trimmed);
+        self.respond(call, Response::RecordsDeleted);
         self.schedule_sync(id);
         self.touch(id);
     }
@@ -115,7 +115,7 @@ impl World {
     /// Completes pending requests and starts follow-up work after a possible state change on this broker.
     pub fn settle(&mut self, id: NodeId) -> Result<(), Violation> {
         for _ in 0..ROUNDS_MAX {
-            self.check.look(&self.nodes[id as usize - 1])?;
+            self.check.observe(&self.nodes[id as usize - 1])?;
             self.pump_groups(id);
             if !self.settle_waits(id) {
                 break;
@@ -124,7 +124,7 @@ impl World {
         self.settle_parked(id);
         self.propose_isr(id);
         self.fetch(id);
-        self.check.look(&self.nodes[id as usize - 1])
+        self.check.observe(&self.nodes[id as usize - 1])
     }
 
     /// Responds to the produce requests that have committed or failed.
@@ -144,11 +144,11 @@ impl World {
         let some = !done.is_empty();
         for (call, tp, base, last, result) in done {
             let now = self.now;
-            self.trace.note(now, format_args!("broker {id}: {tp:?} {base}..={last}: {result:?}"));
+            self.trace.record(now, format_args!("broker {id}: {tp:?} {base}..={last}: {result:?}"));
             let result = result.map(|()| base).map_err(|error| match error {
-                CommitError::TimedOut | CommitError::Storage | CommitError::NotLeader => Refusal::Unknown,
+                CommitError::TimedOut | CommitError::Storage | CommitError::NotLeader => ClientError::Unknown,
             });
-            self.answer(call, Response::Produced(result));
+            self.respond(call, Response::Produced(result));
         }
         some
     }
@@ -174,18 +174,18 @@ impl World {
         }
     }
 
-    pub fn isr_returned(&mut self, id: NodeId, changes: Vec<IsrChange>, response: Option<Response>) {
+    pub fn on_alter_partition_response(&mut self, id: NodeId, changes: Vec<IsrChange>, response: Option<Response>) {
         let now = self.now;
         let Some(process) = &mut self.node(id).process else {
             return;
         };
         process.isr_call = None;
         process.isr_pause_until = now + ISR_PAUSE_US;
-        let answers = match response {
-            Some(Response::Reply(Reply::AlterPartition(Ok(answers)))) => Some(answers),
+        let results = match response {
+            Some(Response::Reply(Reply::AlterPartition(Ok(results)))) => Some(results),
             _ => None,
         };
-        process.manager.isr_answered(changes, answers);
+        process.manager.isr_answered(changes, results);
         // A later tick proposes any remaining changes.
         self.touch(id);
     }
@@ -284,18 +284,18 @@ pub fn spec(offset: i64, reader: Reader<'_>) -> FetchSpec<'_> {
     }
 }
 
-fn read_refusal(error: &ReadError) -> Refusal {
+fn read_error(error: &ReadError) -> ClientError {
     match error {
-        ReadError::OutOfRange { log_start, .. } => Refusal::OutOfRange(*log_start),
-        _ => Refusal::Retry,
+        ReadError::OutOfRange { log_start, .. } => ClientError::OutOfRange(*log_start),
+        _ => ClientError::Retry,
     }
 }
 
-fn append_refusal(error: &AppendError) -> Refusal {
+fn append_error(error: &AppendError) -> ClientError {
     match error {
         AppendError::Log(LogAppendError::OutOfOrderSequence { .. } | LogAppendError::InvalidProducerEpoch { .. }) => {
-            Refusal::Sequence
+            ClientError::Sequence
         }
-        AppendError::NotLeader | AppendError::NotEnoughReplicas { .. } | AppendError::Log(_) => Refusal::Retry,
+        AppendError::NotLeader | AppendError::NotEnoughReplicas { .. } | AppendError::Log(_) => ClientError::Retry,
     }
 }

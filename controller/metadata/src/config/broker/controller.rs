@@ -27,7 +27,7 @@ pub static TABLE: &[ConfigDef] = &[
     def("controller.quorum.fetch.snapshot.max.bytes", Int, "1048576", Check::AtLeast(1),
         "Maximum size in bytes of a snapshot chunk sent between controllers.").low().unused(),
     def("controller.quorum.fetch.timeout.ms", Int, "1600", Check::Between(500, 60_000),
-        "Time without contact to the leader after which a controller starts an election.").high().instead_of("2000"),
+        "Time without contact to the leader after which a controller starts an election.").high().kafka_default("2000"),
     def("controller.quorum.request.timeout.ms", Int, "2000", Check::AtLeast(0),
         "Timeout for requests between controllers.").unused(),
     def("controller.quorum.retry.backoff.ms", Int, "20", Check::AtLeast(0),

@@ -15,7 +15,7 @@ const PLUGIN_PREFIXES: &[&str] = &[
 ];
 
 /// Settings that Kafka 4 removed and ignores.
-const RETIRED: &[&str] = &[
+const REMOVED: &[&str] = &[
     "auto.include.jmx.reporter",
     "broker.id.generation.enable",
     "control.plane.listener.name",
@@ -31,10 +31,10 @@ const RETIRED: &[&str] = &[
     "offsets.commit.required.acks",
     "reserved.broker.max.id",
 ];
-const RETIRED_PREFIXES: &[&str] = &["password.encoder.", "zookeeper."];
+const REMOVED_PREFIXES: &[&str] = &["password.encoder.", "zookeeper."];
 
 /// Whether a setting that is missing from the tables is ignored. Any other unknown setting is an error.
-pub fn is_passed_over(key: &str) -> bool {
+pub fn is_ignored(key: &str) -> bool {
     let starts = |prefixes: &[&str]| prefixes.iter().any(|prefix| key.starts_with(prefix));
-    starts(PLUGIN_PREFIXES) || starts(RETIRED_PREFIXES) || RETIRED.contains(&key)
+    starts(PLUGIN_PREFIXES) || starts(REMOVED_PREFIXES) || REMOVED.contains(&key)
 }

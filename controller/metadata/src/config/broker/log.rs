@@ -50,7 +50,7 @@ pub static TABLE: &[ConfigDef] = &[
     def("log.cleanup.policy", List, "delete", Check::ListOf(&["compact", "delete"], true),
         "Cleanup policy, delete or compact. Default for topics.").cluster_wide().only(&["delete"], NO_COMPACTION),
     def("log.dir", List, "./millrace-data", Check::Distinct(false),
-        "Data directory, used if log.dirs is not set.").high().instead_of("/tmp/kafka-logs"),
+        "Data directory, used if log.dirs is not set.").high().kafka_default("/tmp/kafka-logs"),
     def("log.dir.failure.timeout.ms", Long, "30000", Check::AtLeast(1),
         "Time after which a broker stops if it cannot report a failed directory.").low().unused(),
     def("log.dirs", List, "", Check::Distinct(false),

@@ -14,7 +14,7 @@ pub mod transactions;
 
 use std::sync::LazyLock;
 
-pub use self::ignored::is_passed_over;
+pub use self::ignored::is_ignored;
 use super::def::{Check, ConfigDef, Dynamic, Kind};
 
 const fn def(name: &'static str, kind: Kind, default: &'static str, check: Check, doc: &'static str) -> ConfigDef {
@@ -71,16 +71,16 @@ const MECHANISM_SETTINGS: &[&str] = &[
 ];
 
 /// Splits `listener.name.<listener>.[<mechanism>.]<setting>` into the listener and the overridden setting.
-pub fn of_listener(name: &str) -> Option<(&str, &str)> {
+pub fn split_listener_prefix(name: &str) -> Option<(&str, &str)> {
     let (listener, setting) = name.strip_prefix("listener.name.")?.split_once('.')?;
-    let of_tokens = || setting.strip_prefix("oauthbearer.").filter(|setting| setting.starts_with("sasl."));
-    let of_mechanism = MECHANISM_SETTINGS.iter().find(|s| setting.ends_with(**s)).copied().or_else(of_tokens);
-    Some((listener, of_mechanism.unwrap_or(setting)))
+    let oauth = || setting.strip_prefix("oauthbearer.").filter(|setting| setting.starts_with("sasl."));
+    let after_mechanism = MECHANISM_SETTINGS.iter().find(|s| setting.ends_with(**s)).copied().or_else(oauth);
+    Some((listener, after_mechanism.unwrap_or(setting)))
 }
 
 /// The setting that a listener-prefixed name overrides.
 pub fn base_name(name: &str) -> Option<&str> {
-    of_listener(name).map(|(_, setting)| setting)
+    split_listener_prefix(name).map(|(_, setting)| setting)
 }
 
 /// The names of a setting, including `name`, in order of precedence (`DynamicBrokerConfig.brokerConfigSynonyms`).
@@ -102,11 +102,11 @@ pub fn synonyms(name: &str) -> Vec<&str> {
 }
 
 /// Returns the reason if a setting cannot be updated dynamically (`DynamicBrokerConfig.validateConfigs`).
-pub fn refuse_dynamic(name: &str, one_broker: bool) -> Option<String> {
+pub fn dynamic_update_error(name: &str, per_broker: bool) -> Option<String> {
     if let Some(setting) = base_name(name) {
         let is_changeable =
             setting.starts_with("ssl.") && find(setting).is_some_and(|d| d.dynamic == Dynamic::PerBroker);
-        return match (is_changeable, one_broker) {
+        return match (is_changeable, per_broker) {
             (true, true) => None,
             (true, false) => Some(format!("{name} can be changed only for a specific broker")),
             (false, _) => Some(format!("{name}: only a listener's ssl settings can be changed while the broker runs")),
@@ -122,7 +122,7 @@ pub fn refuse_dynamic(name: &str, one_broker: bool) -> Option<String> {
         Dynamic::PerBroker if is_security(name) => {
             Some(format!("{name} can be changed only for one listener, with its listener.name. prefix"))
         }
-        Dynamic::PerBroker if !one_broker => Some(format!("{name} can be changed only for a specific broker")),
+        Dynamic::PerBroker if !per_broker => Some(format!("{name} can be changed only for a specific broker")),
         Dynamic::PerBroker | Dynamic::ClusterWide => None,
     }
 }
@@ -130,3 +130,9 @@ pub fn refuse_dynamic(name: &str, one_broker: bool) -> Option<String> {
 fn is_security(name: &str) -> bool {
     name.starts_with("ssl.") || name.starts_with("sasl.") || name == "principal.builder.class"
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{
+    dynamic_update_error as refuse_dynamic, is_ignored as is_passed_over, split_listener_prefix as of_listener,
+};

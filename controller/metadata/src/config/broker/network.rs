@@ -21,7 +21,7 @@ pub static TABLE: &[ConfigDef] = &[
     def("listener.security.protocol.map", String, "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT", Check::Any,
         "Security protocol of each listener name: NAME:PROTOCOL pairs.").low(),
     def("listeners", List, "PLAINTEXT://localhost:9092", Check::Distinct(false),
-        "Addresses to listen on, as NAME://host:port. An empty host or 0.0.0.0 binds all interfaces; port 0 selects a free port.").high().instead_of("PLAINTEXT://:9092"),
+        "Addresses to listen on, as NAME://host:port. An empty host or 0.0.0.0 binds all interfaces; port 0 selects a free port.").high().kafka_default("PLAINTEXT://:9092"),
     def("max.connection.creation.rate", Int, "2147483647", Check::AtLeast(0),
         "Maximum number of connections accepted per second, across all listeners.").cluster_wide(),
     def("max.connections", Int, "2147483647", Check::AtLeast(0),
