@@ -100,17 +100,17 @@ impl fmt::Display for OperationKind {
 /// Brokers that an operation does not wait for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum IgnoredBrokers {
-    Nobody,
+    None,
     One(NodeId),
-    AllBut(BTreeSet<NodeId>),
+    AllExcept(BTreeSet<NodeId>),
 }
 
 impl IgnoredBrokers {
     pub fn has(&self, broker: NodeId) -> bool {
         match self {
-            IgnoredBrokers::Nobody => false,
+            IgnoredBrokers::None => false,
             IgnoredBrokers::One(one) => *one == broker,
-            IgnoredBrokers::AllBut(needed) => !needed.contains(&broker),
+            IgnoredBrokers::AllExcept(needed) => !needed.contains(&broker),
         }
     }
 }

@@ -31,9 +31,9 @@ impl OperationKind {
             OperationKind::Drain { holder: ReplicaLocation { broker, dir: None }, .. } => IgnoredBrokers::One(*broker),
             OperationKind::Rebalance { left, .. } => {
                 let left = left.iter().filter(|placement| !placement.is_reached(image));
-                IgnoredBrokers::AllBut(left.flat_map(|placement| placement.replicas.iter().copied()).collect())
+                IgnoredBrokers::AllExcept(left.flat_map(|placement| placement.replicas.iter().copied()).collect())
             }
-            OperationKind::Apply { .. } | OperationKind::Drain { .. } => IgnoredBrokers::Nobody,
+            OperationKind::Apply { .. } | OperationKind::Drain { .. } => IgnoredBrokers::None,
         }
     }
 }

@@ -15,6 +15,7 @@ pub use def::{Check, ConfigDef, Dynamic, Importance, Kind, Support};
 pub use topic_config::{BrokerDefaults, CleanupPolicy, CompressionType, TimestampType, TopicConfig, check_consistency};
 
 use crate::error::{ApiError, ErrorCode};
+use crate::names::is_internal;
 
 /// Setting names and their values.
 pub type ConfigMap = std::collections::BTreeMap<String, String>;
@@ -37,18 +38,14 @@ pub fn nearest(candidates: impl IntoIterator<Item = &'static ConfigDef>, name: &
     scored.filter(|(score, _)| *score >= MIN_SIMILARITY).max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, def)| def)
 }
 
-/// The coordinators' topics. They are created as compacted although users cannot select compaction yet: they are small,
-/// and tools expect the setting.
-pub fn is_internal_topic(name: &str) -> bool {
-    crate::names::is_internal(name)
-}
-
 /// Validates the name, type, range and support of one topic setting. Fails with `InvalidConfig`.
 pub fn validate_topic(topic: &str, key: &str, value: &str) -> Result<(), ApiError> {
     let Some(def) = find(topic::TABLE, key) else {
         return Err(ApiError::new(ErrorCode::InvalidConfig, format!("Unknown topic config name: {key}")));
     };
-    check(def, value, !is_internal_topic(topic)).map_err(|why| invalid(key, value, &why))
+    // The coordinators' topics are created as compacted although users cannot select compaction yet: they are small,
+    // and tools expect the setting.
+    check(def, value, !is_internal(topic)).map_err(|why| invalid(key, value, &why))
 }
 
 /// Validates one group setting, except for the broker's [`group::bounds`]. Fails with `InvalidConfig`.
@@ -90,7 +87,7 @@ fn invalid(key: &str, value: &str, why: &Invalid) -> ApiError {
 
 // Former names.
 #[doc(hidden)]
-pub use self::check_consistency as check_together;
+pub use {self::check_consistency as check_together, crate::names::is_internal as is_internal_topic};
 
 #[cfg(test)]
 mod tests {

@@ -17,7 +17,7 @@ pub(super) fn advance(draft: &mut Draft, operation: &mut Operation, to: Option<&
     operation.steps.retain(|step| image.broker(step.broker).is_some());
     match operation.state {
         OperationState::Planned
-            if !operation.paused && health_problem(image, &IgnoredBrokers::Nobody, cx.defaults).is_none() =>
+            if !operation.paused && health_problem(image, &IgnoredBrokers::None, cx.defaults).is_none() =>
         {
             (operation.state, operation.begun_ms) = (OperationState::Running, cx.wall_ms);
             plan_brokers(draft, operation, cx.wall_ms);
@@ -73,16 +73,14 @@ fn roll_forward(draft: &mut Draft, operation: &mut Operation, to: Option<&Revisi
                 let why = format!("broker {} does not start with {}: {why}", step.broker, display_revision(to));
                 fail(operation, why);
             }
-            RevisionStatus::Running
-                if health_problem(draft.image(), &IgnoredBrokers::Nobody, cx.defaults).is_none() =>
-            {
+            RevisionStatus::Running if health_problem(draft.image(), &IgnoredBrokers::None, cx.defaults).is_none() => {
                 set(step, StepState::Changed, cx.wall_ms)
             }
             RevisionStatus::Running | RevisionStatus::Pending => {}
         }
         return;
     }
-    if operation.paused || health_problem(draft.image(), &IgnoredBrokers::Nobody, cx.defaults).is_some() {
+    if operation.paused || health_problem(draft.image(), &IgnoredBrokers::None, cx.defaults).is_some() {
         return;
     }
     // The active controller goes last, so that the controller fails over only once.
@@ -148,7 +146,7 @@ fn roll_back(draft: &Draft, operation: &mut Operation, cx: &Cx<'_>) {
     match changing.or_else(changed) {
         Some(at)
             if changing.is_some()
-                || (!operation.paused && health_problem(image, &IgnoredBrokers::Nobody, cx.defaults).is_none()) =>
+                || (!operation.paused && health_problem(image, &IgnoredBrokers::None, cx.defaults).is_none()) =>
         {
             set(&mut operation.steps[at], StepState::Reverting, cx.wall_ms);
         }

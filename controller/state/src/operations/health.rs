@@ -28,7 +28,7 @@ fn partition_problem(
     defaults: &Defaults,
 ) -> Option<String> {
     let is_ignored = |r: &NodeId| ignored.has(*r);
-    if matches!(ignored, IgnoredBrokers::AllBut(_)) && partition.replicas.iter().all(is_ignored) {
+    if matches!(ignored, IgnoredBrokers::AllExcept(_)) && partition.replicas.iter().all(is_ignored) {
         return None;
     }
     if !partition.has_leader() {

@@ -164,7 +164,7 @@ fn revision_rolls_out_one_broker_at_a_time() {
     cluster.advance();
     assert_eq!(cluster.moved(operation), [2], "broker 2 is not back in the ISR");
     assert!(
-        health_problem(&cluster.image, &IgnoredBrokers::Nobody, &cluster.defaults)
+        health_problem(&cluster.image, &IgnoredBrokers::None, &cluster.defaults)
             .unwrap()
             .contains("t-0 is not in sync on broker 2")
     );
@@ -388,7 +388,7 @@ proptest! {
         let mut cluster = configured();
         let mut incarnation = 1;
         for event in &events {
-            let (before, healthy) = (in_progress(&cluster), health_problem(&cluster.image, &IgnoredBrokers::Nobody, &cluster.defaults).is_none());
+            let (before, healthy) = (in_progress(&cluster), health_problem(&cluster.image, &IgnoredBrokers::None, &cluster.defaults).is_none());
             apply_event(&mut cluster, event, &mut incarnation);
             let after = in_progress(&cluster);
             prop_assert!(after.values().map(Vec::len).sum::<usize>() <= 1, "{event:?}: {after:?}");

@@ -134,5 +134,6 @@ fn is_security(name: &str) -> bool {
 // Former names.
 #[doc(hidden)]
 pub use self::{
-    dynamic_update_error as refuse_dynamic, is_ignored as is_passed_over, split_listener_prefix as of_listener,
+    dynamic_update_error as refuse_dynamic, is_ignored as is_passed_over, metrics_quotas as other, millrace as own,
+    split_listener_prefix as of_listener, tiered_storage as tiers,
 };
