@@ -1,5 +1,5 @@
-//! The walls of the house and the sizes of its rooms. Exceptions are listed in `tidy.exceptions`; a line there that
-//! is no longer needed fails too, so the list can only shrink.
+//! Checks the crate graph, module cycles, and file and function sizes. `tidy.exceptions` lists exceptions; an unused
+//! exception fails too, so the list only shrinks.
 #![allow(clippy::unwrap_used)]
 
 mod modules;
@@ -12,43 +12,50 @@ const MAX_FILE_LINES: usize = 620;
 const MAX_FUNCTION_LINES: usize = 90;
 const MAX_PARAMETERS: usize = 6;
 
-/// Folder, and the rooms that it may use.
-const ROOMS: [(&str, &[&str]); 14] = [
-    ("controller/metadata", &[]),
-    ("controller/state", &["metadata"]),
-    ("broker/store", &[]),
-    ("controller/rpc", &["metadata"]),
-    ("controller/node", &["metadata", "state", "store", "rpc"]),
-    ("broker/wire", &[]),
-    ("broker/log", &["metadata", "store"]),
-    ("broker/replica", &["metadata", "store", "log"]),
-    ("broker/groups", &["metadata"]),
-    ("broker/transactions", &["metadata"]),
-    ("broker/security", &["metadata"]),
-    ("broker/connect", &["metadata", "wire", "security"]),
+/// Each crate's directory and the workspace crates that it may depend on, lowest first.
+const CRATES: &[(&str, &str)] = &[
+    ("controller/metadata", ""),
+    ("controller/state", "metadata"),
+    ("controller/kv", ""),
+    ("controller/rpc", "metadata"),
+    ("controller/node", "metadata state kv rpc"),
+    ("broker/records", ""),
+    ("broker/wire", ""),
+    ("broker/store", "kv"),
+    ("broker/log", "metadata store records"),
+    ("broker/replica", "metadata store records log"),
+    ("broker/coordinator", "metadata records"),
+    ("broker/groups", "metadata records coordinator"),
+    ("broker/transactions", "metadata records coordinator"),
+    ("broker/security", "metadata"),
+    ("broker/client", "metadata records wire security"),
+    ("broker/connect", "client"),
+    ("broker/config", "metadata controller security"),
+    ("broker/net", "wire security client config"),
+    (
+        "broker/core",
+        "metadata controller records wire store log replica coordinator groups transactions security client config net",
+    ),
+    ("broker/api", "metadata state controller records wire log replica groups security config net core"),
     (
         "broker/server",
-        &[
-            "metadata",
-            "state",
-            "store",
-            "rpc",
-            "controller",
-            "wire",
-            "log",
-            "replica",
-            "groups",
-            "transactions",
-            "security",
-            "connect",
-        ],
+        "metadata state controller records wire store log replica groups transactions security config net core api",
     ),
-    ("admin-cli", &["wire", "metadata", "security", "connect"]),
+    ("admin-cli", "metadata records wire security client"),
 ];
 
-/// Rooms that get time, chance and order from outside.
-const PURE: [&str; 6] =
-    ["controller/metadata", "controller/state", "broker/log", "broker/replica", "broker/groups", "broker/transactions"];
+/// Deterministic crates: they take time and randomness as arguments, and never iterate over a hash map.
+const PURE: &[&str] = &[
+    "controller/metadata",
+    "controller/state",
+    "broker/records",
+    "broker/log",
+    "broker/replica",
+    "broker/coordinator",
+    "broker/groups",
+    "broker/transactions",
+];
+const HANDLERS: &str = "broker/api/src/handlers/";
 const CLOCKS: [&str; 7] =
     ["SystemTime::now", "Instant::now", "rand::rng(", "thread_rng", "OsRng", "getrandom", "Uuid::new_v4"];
 
@@ -73,7 +80,7 @@ fn files(dir: &Path, ends: &[&str], out: &mut Vec<PathBuf>) {
     }
 }
 
-/// Every Rust source of the repository: path from the root, and text without comments and tests.
+/// Every Rust file: its path from the root, its text, and its text without comments and tests.
 fn sources() -> Vec<(String, String, String)> {
     let root = root();
     let mut found = Vec::new();
@@ -116,8 +123,8 @@ fn code_of(name: &str, text: &str) -> String {
     out
 }
 
-/// Findings minus the listed exceptions; a listed exception that is not found is a finding.
-fn settle(rule: &str, findings: Vec<String>) {
+/// Fails on a finding that is not a listed exception, and on an exception that matches no finding.
+fn assert_only_exceptions(rule: &str, findings: Vec<String>) {
     let list = fs::read_to_string(root().join("tests/tidy.exceptions")).unwrap_or_default();
     let listed: BTreeSet<&str> = list
         .lines()
@@ -133,65 +140,67 @@ fn settle(rule: &str, findings: Vec<String>) {
 }
 
 #[test]
-fn crates_use_only_what_lies_below_them() {
+fn crates_depend_only_on_lower_crates() {
     let mut findings = Vec::new();
-    for (folder, allowed) in ROOMS {
+    for (folder, allowed) in CRATES {
         let manifest = fs::read_to_string(root().join(folder).join("Cargo.toml")).unwrap();
         let own = manifest.split("[dev-dependencies]").next().unwrap_or("");
         for line in own.lines().filter_map(|l| l.strip_prefix("millrace-")) {
             let name: String = line.chars().take_while(|c| c.is_alphanumeric() || *c == '-').collect();
-            if !allowed.contains(&name.as_str()) {
-                findings.push(format!("{folder} {name}: not in the table of rooms"));
+            if !allowed.split(' ').any(|allowed| allowed == name) {
+                findings.push(format!("{folder} {name}: CRATES does not allow this dependency"));
             }
         }
     }
-    settle("graph", findings);
+    assert_only_exceptions("graph", findings);
 }
 
 #[test]
 fn modules_have_no_import_cycles() {
     let sources = sources();
     let code: Vec<_> = sources.iter().map(|(name, _, code)| (name.as_str(), code.as_str())).collect();
-    settle("cycles", modules::cycles(&code));
+    assert_only_exceptions("cycles", modules::cycles(&code));
 }
 
 #[test]
-fn wire_structs_and_rocksdb_stay_in_their_rooms() {
+fn wire_structs_and_rocksdb_stay_in_their_crates() {
     let mut findings = Vec::new();
     for (name, _, code) in sources() {
-        let wire_room =
-            ["broker/wire/", "broker/server/src/api/", "admin-cli/", "tests/"].iter().any(|r| name.starts_with(r));
-        if !wire_room
+        let may_use_wire = ["broker/wire/", "broker/api/", "broker/client/", "admin-cli/", "tests/"]
+            .iter()
+            .any(|r| name.starts_with(r));
+        if !may_use_wire
             && (code.contains("kafka_protocol") || code.contains("millrace_wire::kp") || code.contains("kp::messages"))
         {
-            findings.push(format!("{name}: Kafka message structs outside the wire's rooms"));
+            findings.push(format!("{name}: Kafka message structs outside the handlers and the client"));
         }
-        if !name.starts_with("broker/store/") && code.contains("rocksdb::") {
-            findings.push(format!("{name}: RocksDB outside the store"));
+        if !name.starts_with("broker/store/") && !name.starts_with("controller/kv/") && code.contains("rocksdb::") {
+            findings.push(format!("{name}: RocksDB outside kv and store"));
         }
     }
-    settle("walls", findings);
+    assert_only_exceptions("boundaries", findings);
 }
 
 #[test]
-fn pure_rooms_get_time_and_chance_from_outside() {
+fn pure_crates_are_deterministic() {
     let mut findings = Vec::new();
     for (name, _, code) in sources() {
         if !PURE.iter().any(|r| name.starts_with(&format!("{r}/src/"))) {
             continue;
         }
         for clock in CLOCKS.iter().filter(|c| code.contains(**c)) {
-            findings.push(format!("{name} {clock}: time and chance come in from outside"));
+            findings.push(format!("{name} {clock}: pass time and randomness as arguments"));
         }
         for map in hash_maps(&code) {
-            for way in [".iter()", ".keys()", ".values()", ".drain()", ".into_iter()", ".values_mut()", ".iter_mut()"] {
-                if code.contains(&format!("{map}{way}")) || code.contains(&format!("in &{map} ")) {
-                    findings.push(format!("{name} {map}{way}: the order of a hash map is chance"));
+            for call in [".iter()", ".keys()", ".values()", ".drain()", ".into_iter()", ".values_mut()", ".iter_mut()"]
+            {
+                if code.contains(&format!("{map}{call}")) || code.contains(&format!("in &{map} ")) {
+                    findings.push(format!("{name} {map}{call}: the order of a hash map is not deterministic"));
                 }
             }
         }
     }
-    settle("pure", findings);
+    assert_only_exceptions("pure", findings);
 }
 
 /// Names of fields and variables that are declared as a standard hash map.
@@ -212,15 +221,13 @@ fn hash_maps(code: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn handlers_do_not_know_each_other() {
+fn no_handler_imports_another() {
     let mut findings = Vec::new();
-    let shared = ["mod", "table", "codes", "cx", "support", "common", "shared"];
-    let all: Vec<_> = sources().into_iter().filter(|(n, _, _)| n.starts_with("broker/server/src/api/")).collect();
+    let all: Vec<_> = sources().into_iter().filter(|(n, _, _)| n.starts_with(HANDLERS)).collect();
     let handlers: BTreeSet<String> = all
         .iter()
         .filter(|(_, _, code)| code.contains("pub fn handle("))
         .map(|(n, _, _)| Path::new(n).file_stem().unwrap().to_string_lossy().into_owned())
-        .filter(|n| !shared.contains(&n.as_str()))
         .collect();
     assert!(handlers.len() > 30, "only {} handlers were found", handlers.len());
     for (name, _, code) in &all {
@@ -229,35 +236,38 @@ fn handlers_do_not_know_each_other() {
             continue;
         }
         for other in handlers.iter().filter(|h| **h != own) {
-            if code.contains(&format!("super::{other}::")) || code.contains(&format!("api::{other}::")) {
+            if code.contains(&format!("super::{other}::")) || code.contains(&format!("handlers::{other}::")) {
                 findings.push(format!("{name} {other}: a handler uses another"));
             }
         }
     }
-    settle("handlers", findings);
+    assert_only_exceptions("handlers", findings);
 }
 
 #[test]
-fn handlers_reach_partitions_and_groups_only_with_a_right() {
-    const AROUND: [&str; 3] = ["replicas.partition(", "replicas.partition_by_id(", "broker.groups"];
-    let handlers = sources().into_iter().filter(|(name, _, _)| name.starts_with("broker/server/src/api/"));
-    let findings = handlers.filter(|(_, _, code)| AROUND.iter().any(|way| code.contains(way)));
-    settle("rights", findings.map(|(name, _, _)| format!("{name}: past the questions of access.rs")).collect());
+fn handlers_reach_partitions_and_groups_only_through_authorization() {
+    const BYPASSES: [&str; 3] = ["replicas.partition(", "replicas.partition_by_id(", "broker.groups"];
+    let handlers = sources().into_iter().filter(|(name, _, _)| name.starts_with(HANDLERS));
+    let findings = handlers.filter(|(_, _, code)| BYPASSES.iter().any(|call| code.contains(call)));
+    assert_only_exceptions(
+        "authorization",
+        findings.map(|(name, _, _)| format!("{name}: bypasses authorization.rs")).collect(),
+    );
 }
 
 #[test]
-fn every_decoder_that_is_served_is_fuzzed() {
+fn every_served_request_is_fuzzed() {
     let read = |path: &str| fs::read_to_string(root().join(path)).unwrap();
-    let (table, target) = (read("broker/server/src/api/table.rs"), read("tests/fuzz/fuzz_targets/request.rs"));
+    let (table, target) = (read("broker/api/src/table/mod.rs"), read("tests/fuzz/fuzz_targets/request.rs"));
     let fuzzed: BTreeSet<&str> = target.lines().map(|line| line.trim().trim_end_matches(',')).collect();
     let rows = table.lines().filter_map(|line| line.trim_start().split_once("Request => "));
     let served: Vec<String> = rows.map(|(name, _)| format!("{name}Request")).filter(|n| !n.contains(' ')).collect();
     assert!(served.len() > 30, "only {} rows were found", served.len());
     // Produce has a target of its own.
     let missing = served.iter().filter(|name| *name != "ProduceRequest" && !fuzzed.contains(name.as_str()));
-    settle(
+    assert_only_exceptions(
         "fuzz",
-        missing.map(|name| format!("{name}: is no decoder in tests/fuzz/fuzz_targets/request.rs")).collect(),
+        missing.map(|name| format!("{name}: is missing from tests/fuzz/fuzz_targets/request.rs")).collect(),
     );
 }
 
@@ -266,7 +276,7 @@ fn files_and_functions_fit() {
     let mut findings = Vec::new();
     assert!(
         sources().iter().map(|(_, _, code)| functions(code).len()).sum::<usize>() > 1_000,
-        "functions are not found"
+        "the parser found too few functions"
     );
     for (name, _, code) in sources() {
         let lines = code.trim_end().lines().count();
@@ -282,7 +292,7 @@ fn files_and_functions_fit() {
             }
         }
     }
-    settle("size", findings);
+    assert_only_exceptions("size", findings);
 }
 
 /// Functions with their length in lines and their number of parameters; relies on rustfmt's indentation.
@@ -351,13 +361,13 @@ fn parameters(head: &str) -> usize {
 }
 
 #[test]
-fn every_room_tells_its_purpose() {
-    let rooms = ROOMS.iter().map(|(r, _)| *r).chain(["tests"]);
-    let findings = rooms
+fn every_crate_has_a_readme() {
+    let crates = CRATES.iter().map(|(r, _)| *r).chain(["tests"]);
+    let findings = crates
         .filter(|r| !root().join(r).join("README.md").exists())
         .map(|r| format!("{r}: has no README.md"))
         .collect();
-    settle("readme", findings);
+    assert_only_exceptions("readme", findings);
 }
 
 /// Cargo does not discover tests beside a `tests/main.rs`, so an undeclared file would never run.
@@ -372,12 +382,12 @@ fn every_integration_test_is_declared() {
             findings.insert(format!("{package}/tests/{module}: is not declared in main.rs"));
         }
     }
-    settle("declared", findings.into_iter().collect());
+    assert_only_exceptions("declared", findings.into_iter().collect());
 }
 
 #[test]
 fn no_registry_is_named() {
-    // Put together here, so that this file does not name one.
+    // Joined at run time, so that this file passes its own check.
     let hosts: Vec<String> = [
         ["crates", "io"],
         ["static.crates", "io"],
@@ -406,11 +416,11 @@ fn no_registry_is_named() {
             findings.push(format!("{}: {host}", path.strip_prefix(root()).unwrap().display()));
         }
     }
-    settle("hosts", findings);
+    assert_only_exceptions("hosts", findings);
 }
 
 #[test]
-fn nothing_is_left_for_later() {
+fn no_source_has_a_to_do_marker() {
     let words = [["TO", "DO"].concat(), ["FIX", "ME"].concat(), ["XX", "X:"].concat()];
     let mut findings = Vec::new();
     let mut per_file: BTreeMap<String, usize> = BTreeMap::new();
@@ -420,12 +430,12 @@ fn nothing_is_left_for_later() {
             per_file.insert(name, count);
         }
     }
-    findings.extend(per_file.into_iter().map(|(name, n)| format!("{name}: {n} notes for later")));
-    settle("later", findings);
+    findings.extend(per_file.into_iter().map(|(name, n)| format!("{name}: {n} to-do markers")));
+    assert_only_exceptions("later", findings);
 }
 
 #[test]
-fn the_counter_of_parameters_counts() {
+fn parameters_are_counted_without_self() {
     assert_eq!(parameters("fn a()"), 0);
     assert_eq!(parameters("fn a(&self)"), 0);
     assert_eq!(parameters("fn a(&mut self, b: Map<A, B>, c: impl Fn(A, B) -> C,\n)"), 2);
