@@ -1,1 +1,37 @@
-//! See `README.md`.
+//! An async Kafka client: routing, pipelined connections, admin calls, a producer and a consumer. See `README.md`.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+pub mod admin;
+mod batch;
+mod bootstrap;
+mod broker;
+mod client;
+mod config;
+mod connection;
+pub mod consumer;
+mod coordinator;
+mod error;
+mod metadata;
+#[cfg(test)]
+mod mock;
+mod pipeline;
+pub mod producer;
+mod protocol;
+pub mod sasl;
+#[cfg(test)]
+mod tests;
+pub mod tls;
+pub mod transport;
+
+pub use batch::{Record, decode_records, encode_batch, estimated_size};
+pub use broker::BrokerClient;
+pub use client::Client;
+pub use config::{ClientConfig, Event, Security};
+pub use connection::Connection;
+pub use coordinator::retry_while_loading;
+pub use error::{ConnectError, Error, HandshakeError, UnreachableCause, check};
+pub use metadata::Broker;
+pub use millrace_records::Compression;
+pub use protocol::{
+    IsolationLevel, Offsets, SERVER_TIMEOUT_MS, TopicPartition, group_id, name_of, str_bytes, topic_name,
+};

@@ -1,0 +1,147 @@
+//! Describes groups and fetches their committed offsets.
+
+use std::collections::BTreeMap;
+
+use millrace_metadata::ErrorCode;
+use millrace_wire::kp::messages::consumer_group_describe_response::{Assignment, Member as ConsumerMember};
+use millrace_wire::kp::messages::describe_groups_response::DescribedGroupMember;
+use millrace_wire::kp::messages::offset_fetch_request::OffsetFetchRequestGroup;
+use millrace_wire::kp::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest, OffsetFetchRequest};
+use millrace_wire::own::{GroupRebalance, Tagged};
+
+use crate::client::Client;
+use crate::coordinator::retry_while_loading;
+use crate::error::{Error, check};
+use crate::metadata::Broker;
+use crate::protocol::{CONSUMER_PROTOCOL, LAST_OFFSET_VERSION_WITH_TOPIC_NAMES, Offsets, decode_assignment, group_id};
+
+/// First version of OffsetFetch that takes several groups (KIP-709).
+const FIRST_BATCHED_VERSION: i16 = 8;
+/// The state by which older DescribeGroups versions report a group that does not exist.
+const DEAD: &str = "Dead";
+
+/// A group of either protocol.
+#[derive(Debug)]
+pub struct Group {
+    /// Kafka's name: `Stable`, `Empty`, ….
+    pub state: String,
+    /// The client-side or server-side assignor.
+    pub assignor: String,
+    pub members: Vec<Member>,
+    /// `None` before the first rebalance, and always with Apache Kafka.
+    pub last_rebalance: Option<GroupRebalance>,
+}
+
+#[derive(Debug)]
+pub struct Member {
+    pub id: String,
+    pub instance_id: Option<String>,
+    pub client_id: String,
+    pub host: String,
+    /// By topic. Empty while the group has no assignment, and for members that are not consumers.
+    pub partitions: BTreeMap<String, Vec<i32>>,
+}
+
+impl Client {
+    /// Describes a group of either protocol.
+    ///
+    /// # Errors
+    /// `GROUP_ID_NOT_FOUND` if it does not exist.
+    pub async fn describe_group(&self, coordinator: &Broker, name: &str) -> Result<Group, Error> {
+        retry_while_loading(|| self.try_describe_group(coordinator, name)).await
+    }
+
+    async fn try_describe_group(&self, coordinator: &Broker, name: &str) -> Result<Group, Error> {
+        match self.describe_consumer_group(coordinator, name).await {
+            Err(Error::Api { code: ErrorCode::GroupIdNotFound, .. }) => {}
+            Err(error) if error.is_unsupported() => {}
+            found => return found,
+        }
+        let request = DescribeGroupsRequest::default().with_groups(vec![group_id(name)]);
+        let response = self.broker(coordinator).send(&request).await?;
+        let result = response.groups.into_iter().next().ok_or(Error::MissingEntry("group"))?;
+        let resource = format!("group {name}");
+        check(&resource, result.error_code, result.error_message.as_deref())?;
+        if &*result.group_state == DEAD {
+            check(&resource, ErrorCode::GroupIdNotFound.code(), None)?;
+        }
+        let consumers = &*result.protocol_type == CONSUMER_PROTOCOL;
+        Ok(Group {
+            state: result.group_state.to_string(),
+            assignor: result.protocol_data.to_string(),
+            last_rebalance: GroupRebalance::among(&result.unknown_tagged_fields),
+            members: result.members.into_iter().map(|member| classic_member(member, consumers)).collect(),
+        })
+    }
+
+    /// For the consumer protocol of KIP-848.
+    async fn describe_consumer_group(&self, coordinator: &Broker, name: &str) -> Result<Group, Error> {
+        let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![group_id(name)]);
+        let response = self.broker(coordinator).send(&request).await?;
+        let result = response.groups.into_iter().next().ok_or(Error::MissingEntry("group"))?;
+        check(&format!("group {name}"), result.error_code, result.error_message.as_deref())?;
+        let member = |member: ConsumerMember| Member {
+            id: member.member_id.to_string(),
+            instance_id: member.instance_id.map(|id| id.to_string()),
+            client_id: member.client_id.to_string(),
+            host: member.client_host.to_string(),
+            partitions: assigned(member.assignment),
+        };
+        Ok(Group {
+            state: result.group_state.to_string(),
+            assignor: result.assignor_name.to_string(),
+            last_rebalance: None,
+            members: result.members.into_iter().map(member).collect(),
+        })
+    }
+
+    /// All of a group's committed offsets.
+    pub async fn committed_offsets(&self, coordinator: &Broker, group: &str) -> Result<Offsets, Error> {
+        retry_while_loading(|| self.fetch_offsets(coordinator, group)).await
+    }
+
+    async fn fetch_offsets(&self, coordinator: &Broker, group: &str) -> Result<Offsets, Error> {
+        let connection = self.broker(coordinator).connection().await?;
+        let version = connection.version::<OffsetFetchRequest>()?.min(LAST_OFFSET_VERSION_WITH_TOPIC_NAMES);
+        let mut request = OffsetFetchRequest::default();
+        if version >= FIRST_BATCHED_VERSION {
+            request.groups = vec![OffsetFetchRequestGroup::default().with_group_id(group_id(group)).with_topics(None)];
+        } else {
+            request.group_id = group_id(group);
+            request.topics = None;
+        }
+        let response = connection.send_version(version, &request).await?;
+        let resource = format!("offsets of group {group}");
+        check(&resource, response.error_code, None)?;
+        let mut offsets = Offsets::new();
+        for topic in &response.topics {
+            for partition in &topic.partitions {
+                offsets.insert((topic.name.to_string(), partition.partition_index), partition.committed_offset);
+            }
+        }
+        for result in &response.groups {
+            check(&resource, result.error_code, None)?;
+            for topic in &result.topics {
+                for partition in &topic.partitions {
+                    offsets.insert((topic.name.to_string(), partition.partition_index), partition.committed_offset);
+                }
+            }
+        }
+        Ok(offsets)
+    }
+}
+
+fn assigned(assignment: Assignment) -> BTreeMap<String, Vec<i32>> {
+    assignment.topic_partitions.into_iter().map(|topic| (topic.topic_name.to_string(), topic.partitions)).collect()
+}
+
+fn classic_member(member: DescribedGroupMember, is_consumer: bool) -> Member {
+    let assignment = if is_consumer { decode_assignment(member.member_assignment) } else { None };
+    Member {
+        id: member.member_id.to_string(),
+        instance_id: member.group_instance_id.map(|id| id.to_string()),
+        client_id: member.client_id.to_string(),
+        host: member.client_host.to_string(),
+        partitions: assignment.unwrap_or_default(),
+    }
+}

@@ -1,0 +1,11 @@
+//! Admin calls: methods of [`crate::Client`], one file per group of APIs. Other APIs go through [`crate::Client::send`]
+//! and [`crate::Client::mutate`].
+
+pub mod acls;
+mod configs;
+pub mod groups;
+pub mod log_dirs;
+pub mod offsets;
+pub mod quotas;
+pub mod scram;
+pub mod topics;

@@ -1,0 +1,339 @@
+//! Fetches partitions from their leaders, with one request in flight per leader.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use millrace_metadata::ErrorCode;
+use millrace_records::BatchView;
+use millrace_wire::kp::messages::fetch_request::{FetchPartition, FetchTopic};
+use millrace_wire::kp::messages::fetch_response::{AbortedTransaction, PartitionData};
+use millrace_wire::kp::messages::{BrokerId, FetchRequest, FetchResponse};
+use tokio::task::JoinSet;
+
+use crate::admin::offsets::EARLIEST;
+use crate::batch::{Record, decode_filtered};
+use crate::broker::BrokerClient;
+use crate::client::Client;
+use crate::config::Event;
+use crate::error::{Error, check};
+use crate::protocol::{
+    IsolationLevel, LAST_VERSION_WITH_TOPIC_NAMES, Offsets, TopicPartition, is_retriable, topic_name,
+};
+
+const FETCH_MAX_WAIT_MS: i32 = 500;
+/// Limits of a response and of one partition in it. A single batch may exceed them.
+const FETCH_MAX_BYTES: i32 = 16 * 1024 * 1024;
+const PARTITION_MAX_BYTES: i32 = 1024 * 1024;
+/// Minimum time between metadata refreshes, because a broker may still report the previous leader.
+const REFRESH_BACKOFF: Duration = Duration::from_millis(200);
+
+/// The offsets to read from one partition.
+#[derive(Debug, Clone)]
+pub struct FetchRange {
+    pub partition: TopicPartition,
+    pub from: i64,
+    /// Exclusive. `None` follows the partition indefinitely.
+    pub to: Option<i64>,
+}
+
+/// Consecutive records of one partition.
+#[derive(Debug)]
+pub struct PartitionRecords {
+    pub partition: TopicPartition,
+    pub records: Vec<Record>,
+    /// The next fetch offset. Control batches and compaction can put it beyond the last record's successor.
+    pub next_offset: i64,
+}
+
+#[derive(Default)]
+struct Position {
+    offset: i64,
+    to: Option<i64>,
+    /// `None` until the next metadata refresh.
+    leader: Option<i32>,
+    /// Since when fetches have been failing, and the latest error.
+    failure: Option<(Instant, Error)>,
+    out_of_range: bool,
+    /// The response that last had records of this partition. Requests list the least recently served partition
+    /// first, because a response may have room for only some.
+    served: u64,
+}
+
+struct CompletedFetch {
+    leader: i32,
+    requested: Offsets,
+    result: Result<FetchResponse, Error>,
+}
+
+/// Reads offset ranges of partitions, and follows leader changes.
+pub struct PartitionReader {
+    client: Client,
+    isolation: IsolationLevel,
+    /// The unfinished partitions.
+    positions: BTreeMap<TopicPartition, Position>,
+    paused: BTreeSet<TopicPartition>,
+    /// Dedicated connections, because a leader holds a Fetch until records arrive.
+    leaders: BTreeMap<i32, BrokerClient>,
+    busy_leaders: BTreeSet<i32>,
+    in_flight: JoinSet<CompletedFetch>,
+    last_refresh: Option<Instant>,
+    responses: u64,
+}
+
+impl PartitionReader {
+    pub fn new(client: &Client, ranges: Vec<FetchRange>, isolation: IsolationLevel) -> PartitionReader {
+        let position =
+            |FetchRange { partition, from, to }| (partition, Position { offset: from, to, ..Position::default() });
+        let mut reader = PartitionReader {
+            client: client.clone(),
+            isolation,
+            positions: ranges.into_iter().map(position).collect(),
+            paused: BTreeSet::new(),
+            leaders: BTreeMap::new(),
+            busy_leaders: BTreeSet::new(),
+            in_flight: JoinSet::new(),
+            last_refresh: None,
+            responses: 0,
+        };
+        reader.remove_finished();
+        reader
+    }
+
+    /// Whether the partition has not reached the end of its range.
+    pub fn has_more(&self, partition: &TopicPartition) -> bool {
+        self.positions.contains_key(partition)
+    }
+
+    /// Replaces the set of paused partitions. At least one unfinished partition must stay unpaused.
+    pub fn set_paused(&mut self, partitions: BTreeSet<TopicPartition>) {
+        self.paused = partitions;
+    }
+
+    /// The next records of any partitions, or `None` once all ranges are read. Cancel safe.
+    ///
+    /// # Errors
+    /// A partition is not authorized, or has been failing for longer than the request timeout.
+    pub async fn poll(&mut self) -> Result<Option<Vec<PartitionRecords>>, Error> {
+        while !self.positions.is_empty() {
+            self.find_leaders().await?;
+            self.reset_out_of_range().await?;
+            self.send_fetches();
+            let Some(fetch) = self.in_flight.join_next().await else {
+                tokio::time::sleep(REFRESH_BACKOFF).await;
+                continue;
+            };
+            let fetch = fetch.map_err(|error| millrace_wire::ClientError::Io(error.into()))?;
+            let fetched = self.complete(fetch)?;
+            // Prefetch while the caller processes these records.
+            self.send_fetches();
+            if !fetched.is_empty() {
+                return Ok(Some(fetched));
+            }
+        }
+        Ok(None)
+    }
+
+    fn remove_finished(&mut self) {
+        self.positions.retain(|_, position| position.to.is_none_or(|to| position.offset < to));
+    }
+
+    /// The distinct topics of the partitions whose position passes the filter.
+    fn topics(&self, filter: fn(&Position) -> bool) -> Vec<String> {
+        let matching = self.positions.iter().filter(|(_, position)| filter(position));
+        matching.map(|((topic, _), _)| topic).collect::<BTreeSet<_>>().into_iter().cloned().collect()
+    }
+
+    async fn find_leaders(&mut self) -> Result<(), Error> {
+        while let Some(((topic, partition), position)) = self.positions.iter().find(|(_, at)| at.leader.is_none()) {
+            if let Some((since, cause)) = &position.failure
+                && since.elapsed() > self.client.config().request_timeout
+            {
+                let cause = Box::new(cause.clone());
+                return Err(Error::FetchTimeout { topic: topic.clone(), partition: *partition, cause });
+            }
+            if let Some(last) = self.last_refresh {
+                tokio::time::sleep(REFRESH_BACKOFF.saturating_sub(last.elapsed())).await;
+            }
+            self.last_refresh = Some(Instant::now());
+            self.client.topics(&self.topics(|_| true)).await?;
+            for ((topic, partition), position) in &mut self.positions {
+                let Some(leader) = self.client.leader(topic, *partition) else {
+                    position.fail(Error::NoLeader { topic: topic.clone(), partitions: vec![*partition] });
+                    continue;
+                };
+                position.leader = Some(leader.id);
+                if self.leaders.get(&leader.id).is_none_or(|known| *known.broker() != leader) {
+                    self.leaders.insert(leader.id, self.client.dedicated(&leader));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Continues at the log start offset where retention or truncation removed the fetch offset.
+    async fn reset_out_of_range(&mut self) -> Result<(), Error> {
+        let topics = self.topics(|position| position.out_of_range);
+        if topics.is_empty() {
+            return Ok(());
+        }
+        let metadata = self.client.metadata(Some(&topics)).await?;
+        let positions = &self.positions;
+        let filter = |topic: &str, index| positions.get(&(topic.to_owned(), index)).is_some_and(|at| at.out_of_range);
+        let starts = self.client.list_offsets(&metadata, filter, EARLIEST).await?;
+        for (partition, start) in starts {
+            if let Some(position) = self.positions.get_mut(&partition) {
+                (self.client.config().on_event)(Event::OffsetReset { partition, from: position.offset, to: start });
+                (position.offset, position.out_of_range) = (start, false);
+            }
+        }
+        self.remove_finished();
+        Ok(())
+    }
+
+    /// Sends a request to each leader that has none in flight.
+    fn send_fetches(&mut self) {
+        let mut by_leader: BTreeMap<i32, Vec<(TopicPartition, i64)>> = BTreeMap::new();
+        let mut fetchable: Vec<_> =
+            self.positions.iter().filter(|(key, at)| !at.out_of_range && !self.paused.contains(*key)).collect();
+        fetchable.sort_by_key(|(_, position)| position.served);
+        for (key, position) in fetchable {
+            if let Some(leader) = position.leader.filter(|leader| !self.busy_leaders.contains(leader)) {
+                by_leader.entry(leader).or_default().push((key.clone(), position.offset));
+            }
+        }
+        for (leader, offsets) in by_leader {
+            let Some(broker) = self.leaders.get(&leader).cloned() else { continue };
+            let request = fetch_request(&offsets, self.isolation);
+            self.busy_leaders.insert(leader);
+            self.in_flight.spawn(async move {
+                let result = broker.send_up_to(LAST_VERSION_WITH_TOPIC_NAMES, &request).await;
+                CompletedFetch { leader, requested: offsets.into_iter().collect(), result }
+            });
+        }
+    }
+
+    fn complete(&mut self, fetch: CompletedFetch) -> Result<Vec<PartitionRecords>, Error> {
+        self.busy_leaders.remove(&fetch.leader);
+        let response = match fetch.result {
+            Ok(response) => response,
+            Err(error @ Error::Handshake { .. }) => return Err(error),
+            Err(error) => {
+                let affected = self.positions.values_mut().filter(|position| position.leader == Some(fetch.leader));
+                affected.for_each(|position| position.fail(error.clone()));
+                return Ok(Vec::new());
+            }
+        };
+        check("records", response.error_code, None)?;
+        self.responses += 1;
+        let mut fetched = Vec::new();
+        for topic in response.responses {
+            for data in topic.partitions {
+                let key = (topic.topic.to_string(), data.partition_index);
+                let offset = fetch.requested.get(&key).copied();
+                // A position that has moved since the request makes the response stale.
+                let position = self.positions.get_mut(&key).filter(|position| Some(position.offset) == offset);
+                if let Some(position) = position
+                    && let Some(records) = position.advance(key, data, self.isolation)?
+                {
+                    position.served = self.responses;
+                    fetched.push(records);
+                }
+            }
+        }
+        self.remove_finished();
+        Ok(fetched)
+    }
+}
+
+impl Position {
+    /// Records a failure, and forces a metadata refresh.
+    fn fail(&mut self, error: Error) {
+        let since = self.failure.take().map_or_else(Instant::now, |(since, _)| since);
+        (self.leader, self.failure) = (None, Some((since, error)));
+    }
+
+    fn advance(
+        &mut self,
+        partition: TopicPartition,
+        data: PartitionData,
+        isolation: IsolationLevel,
+    ) -> Result<Option<PartitionRecords>, Error> {
+        if data.error_code != 0
+            && let Err(error) = check(&format!("partition {}-{}", partition.0, partition.1), data.error_code, None)
+        {
+            match error.code() {
+                Some(ErrorCode::OffsetOutOfRange) => self.out_of_range = true,
+                Some(code) if is_retriable(code) => self.fail(error),
+                _ => return Err(error),
+            }
+            return Ok(None);
+        }
+        self.failure = None;
+        let read_committed = isolation == IsolationLevel::ReadCommitted;
+        if read_committed && data.last_stable_offset >= 0 {
+            // A bounded range ends at an open transaction instead of waiting for it.
+            self.to = self.to.map(|to| to.min(data.last_stable_offset.max(self.offset)));
+        }
+        let from = self.offset;
+        let mut aborted = AbortedFilter::new(data.aborted_transactions.filter(|_| read_committed).unwrap_or_default());
+        let mut next_offset = from;
+        let mut records = decode_filtered(data.records.unwrap_or_default(), from, |batch| {
+            next_offset = next_offset.max(batch.view().last_offset() + 1);
+            !aborted.is_aborted(batch.view())
+        })?;
+        self.offset = next_offset;
+        if let Some(to) = self.to {
+            records.retain(|record| record.offset < to);
+        }
+        Ok((next_offset > from).then_some(PartitionRecords { partition, records, next_offset }))
+    }
+}
+
+/// Recognizes the batches of the aborted transactions that a Fetch response lists (KIP-98).
+struct AbortedFilter {
+    /// Sorted by first offset, descending.
+    upcoming: Vec<AbortedTransaction>,
+    /// Producers that are inside an aborted transaction at the current batch.
+    producers: BTreeSet<i64>,
+}
+
+impl AbortedFilter {
+    fn new(mut upcoming: Vec<AbortedTransaction>) -> AbortedFilter {
+        upcoming.sort_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
+        AbortedFilter { upcoming, producers: BTreeSet::new() }
+    }
+
+    /// Must see every batch, in order.
+    fn is_aborted(&mut self, batch: BatchView<'_>) -> bool {
+        while let Some(next) = self.upcoming.pop_if(|next| next.first_offset <= batch.last_offset()) {
+            self.producers.insert(next.producer_id.0);
+        }
+        if batch.is_control() {
+            // A commit or abort marker ends the transaction.
+            self.producers.remove(&batch.producer_id());
+        }
+        batch.is_transactional() && self.producers.contains(&batch.producer_id())
+    }
+}
+
+fn fetch_request(offsets: &[(TopicPartition, i64)], isolation: IsolationLevel) -> FetchRequest {
+    let mut topics: Vec<FetchTopic> = Vec::new();
+    for ((topic, partition), offset) in offsets {
+        let partition = FetchPartition::default()
+            .with_partition(*partition)
+            .with_fetch_offset(*offset)
+            .with_partition_max_bytes(PARTITION_MAX_BYTES);
+        match topics.iter_mut().find(|entry| entry.topic.as_str() == topic) {
+            Some(entry) => entry.partitions.push(partition),
+            None => topics.push(FetchTopic::default().with_topic(topic_name(topic)).with_partitions(vec![partition])),
+        }
+    }
+    FetchRequest::default()
+        .with_replica_id(BrokerId(-1))
+        .with_max_wait_ms(FETCH_MAX_WAIT_MS)
+        .with_min_bytes(1)
+        .with_max_bytes(FETCH_MAX_BYTES)
+        .with_isolation_level(isolation as i8)
+        .with_session_epoch(-1)
+        .with_topics(topics)
+}
