@@ -39,8 +39,8 @@ impl Verb for ApiVersions {
     const EXAMPLES: &'static [Example] = &[example("millrace api-versions")];
 
     async fn run(self, cx: &mut Cx) -> Result<Vec<Api>, Error> {
-        let versions = cx.cluster().await?.any().await?.api_versions().await?;
-        let api = |(key, (min_version, max_version))| Api {
+        let connection = cx.cluster().await?.any_broker().await?;
+        let api = |(&key, &(min_version, max_version)): (&i16, &(i16, i16))| Api {
             key,
             name: ApiKey::try_from(key)
                 .ok()
@@ -49,6 +49,6 @@ impl Verb for ApiVersions {
             min_version,
             max_version,
         };
-        Ok(versions.into_iter().map(api).collect())
+        Ok(connection.api_versions().iter().map(api).collect())
     }
 }

@@ -6,18 +6,16 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use clap::Args;
 use hdrhistogram::Histogram;
+use millrace_client::admin::topics::NewTopic;
+use millrace_client::consumer::PartitionReader;
+use millrace_client::{Broker, BrokerClient, Client, IsolationLevel, Offsets, Record, encode_batch};
 use rand::Rng;
 use serde::Serialize;
 use tokio::task::JoinSet;
 
-use crate::access::{Aside, Broker, Session};
-use crate::calls::lifecycle::{NewTopic, create, delete};
-use crate::calls::offsets::Offsets;
-use crate::calls::{now_ms, topics};
+use crate::calls::now_ms;
 use crate::frame::{Answer, Cell, Columns, Cx, DryRun, Error, Example, Page, Progress, Row, Verb, check, example};
-use crate::records::{
-    Acks, Author, Bounds, Codec, LAST_WITH_NAMES, Place, Reader, Record, View, batch, between, request,
-};
+use crate::records::{Acks, Bounds, Codec, Position, between};
 
 /// Bytes out of which values are cut; letters as in Kafka's own test, so that compression finds what it finds there.
 const POOL: usize = 1024 * 1024;
@@ -159,21 +157,21 @@ impl Verb for Bench {
 
     async fn run(self, cx: &mut Cx) -> Result<Outcome, Error> {
         let mut stop = cx.stop()?;
-        let session = cx.cluster().await?;
+        let client = cx.cluster().await?;
         if self.only.dry_run {
-            return self.plan(session).await.map(Outcome::Planned);
+            return self.plan(client).await.map(Outcome::Planned);
         }
         let topic = match &self.topic {
             Some(topic) => topic.clone(),
-            None => self.create(session, false).await?,
+            None => self.create(client, false).await?,
         };
         let measured = tokio::select! {
             () = stop.asked() => Err(Error::Interrupted),
-            measured = self.measure(session, &topic) => measured,
+            measured = self.measure(client, &topic) => measured,
         };
         if self.topic.is_none() {
-            for (_, error) in delete(session, &[topic]).await? {
-                cx.complain(&error);
+            for (_, error) in client.delete_topics(&[topic]).await? {
+                cx.complain(&error.into());
             }
         }
         measured.map(Outcome::Measured)
@@ -181,42 +179,42 @@ impl Verb for Bench {
 }
 
 impl Bench {
-    async fn plan(&self, session: &mut Session) -> Result<Plan, Error> {
+    async fn plan(&self, client: &Client) -> Result<Plan, Error> {
         let (topic, partitions) = match &self.topic {
             Some(topic) => {
-                let found = topics(session, std::slice::from_ref(topic)).await?;
+                let found = client.topics(std::slice::from_ref(topic)).await?;
                 (topic.clone(), found.topics.iter().map(|topic| topic.partitions.len()).sum())
             }
-            None => (self.create(session, true).await?, self.clients as usize),
+            None => (self.create(client, true).await?, self.clients as usize),
         };
         Ok(Plan { dry_run: true, topic, partitions, clients: self.clients, seconds: self.seconds })
     }
 
     /// Makes the topic, or only finds out whether that could be done.
-    async fn create(&self, session: &mut Session, dry_run: bool) -> Result<String, Error> {
+    async fn create(&self, client: &Client, dry_run: bool) -> Result<String, Error> {
         let wanted = NewTopic {
             name: format!("millrace-bench-{}", now_ms()),
             partitions: Some(self.clients),
             replication_factor: self.replication_factor,
             configs: Vec::new(),
         };
-        let told = create(session, &wanted, dry_run).await?;
+        let told = client.create_topic(&wanted, dry_run).await?;
         check(&format!("topic {}", wanted.name), told.error_code, told.error_message.as_deref())?;
         Ok(wanted.name)
     }
 
-    async fn measure(&self, session: &mut Session, topic: &str) -> Result<Vec<Measured>, Error> {
-        let metadata = topics(session, &[topic.to_owned()]).await?;
-        let bounds = Bounds::of(session, &metadata, |_, _| true).await?;
-        let from = bounds.find(session, &metadata, Place::End).await?;
-        let written = self.write(session, topic).await?;
-        let bounds = Bounds::of(session, &metadata, |_, _| true).await?;
-        let to = bounds.find(session, &metadata, Place::End).await?;
-        Ok(vec![written, self.read(session, &from, &to).await?])
+    async fn measure(&self, client: &Client, topic: &str) -> Result<Vec<Measured>, Error> {
+        let metadata = client.topics(&[topic.to_owned()]).await?;
+        let bounds = Bounds::of(client, &metadata, |_, _| true).await?;
+        let from = bounds.find(client, &metadata, Position::End).await?;
+        let written = self.write(client, topic).await?;
+        let bounds = Bounds::of(client, &metadata, |_, _| true).await?;
+        let to = bounds.find(client, &metadata, Position::End).await?;
+        Ok(vec![written, self.read(client, &from, &to).await?])
     }
 
-    async fn write(&self, session: &mut Session, topic: &str) -> Result<Measured, Error> {
-        let metadata = topics(session, &[topic.to_owned()]).await?;
+    async fn write(&self, client: &Client, topic: &str) -> Result<Measured, Error> {
+        let metadata = client.topics(&[topic.to_owned()]).await?;
         let brokers: BTreeMap<i32, Broker> = metadata.brokers.iter().map(|b| (b.node_id.0, Broker::from(b))).collect();
         let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
         let led = partitions.filter_map(|p| Some((p.partition_index, brokers.get(&p.leader_id.0)?)));
@@ -227,9 +225,9 @@ impl Bench {
         let pool = Bytes::from(letters);
         let mut clients = Vec::new();
         for (_, (partition, broker)) in (0..self.clients).zip(led.iter().cycle()) {
-            let mut way = session.aside(broker);
-            way.ready().await?;
-            clients.push(Client {
+            let way = client.dedicated(broker);
+            way.connection().await?;
+            clients.push(Worker {
                 way,
                 topic: topic.to_owned(),
                 partition: *partition,
@@ -269,13 +267,13 @@ impl Bench {
     }
 
     /// Reads what was written, with everything that a consumer does.
-    async fn read(&self, session: &mut Session, from: &Offsets, to: &Offsets) -> Result<Measured, Error> {
+    async fn read(&self, client: &Client, from: &Offsets, to: &Offsets) -> Result<Measured, Error> {
         let begun = Instant::now();
-        let mut reader = Reader::new(between(from, to), View::Committed);
+        let mut reader = PartitionReader::new(client, between(from, to), IsolationLevel::ReadCommitted);
         let mut records = 0;
         let total = to.iter().map(|(key, to)| to - from.get(key).unwrap_or(to)).sum::<i64>();
         let mut progress = Progress::items(u64::try_from(total).unwrap_or(0), "records");
-        while let Some(portions) = reader.next(session).await? {
+        while let Some(portions) = reader.poll().await? {
             records += portions.iter().map(|portion| portion.records.len() as u64).sum::<u64>();
             progress.at(records);
         }
@@ -310,8 +308,8 @@ fn histogram() -> Result<Histogram<u64>, Error> {
 }
 
 /// Writes to one partition.
-struct Client {
-    way: Aside,
+struct Worker {
+    way: BrokerClient,
     topic: String,
     partition: i32,
     acks: Acks,
@@ -324,8 +322,8 @@ struct Client {
     rate: Option<f64>,
 }
 
-impl Client {
-    async fn write(mut self, begun: Instant, until: Instant) -> Result<Histogram<u64>, Error> {
+impl Worker {
+    async fn write(self, begun: Instant, until: Instant) -> Result<Histogram<u64>, Error> {
         let mut latencies = histogram()?;
         let mut sent: u64 = 0;
         loop {
@@ -341,16 +339,9 @@ impl Client {
             let count = (1..u64::from(self.most)).find(|more| due(sent + more).is_some_and(|at| at > now));
             let count = count.unwrap_or(u64::from(self.most));
             let records: Vec<Record> = (0..count).map(|at| self.record(sent + at)).collect();
-            let batch = batch(&records, self.codec, Author::NONE)?;
-            let request = request(&self.topic, self.acks, std::iter::once((self.partition, batch)));
-            if self.acks == Acks::None {
-                self.way.tell(LAST_WITH_NAMES, &request).await?;
-            } else {
-                let answer = self.way.ask(LAST_WITH_NAMES, &request).await?;
-                for told in answer.responses.iter().flat_map(|topic| &topic.partition_responses) {
-                    let subject = format!("partition {}-{}", self.topic, told.index);
-                    check(&subject, told.error_code, told.error_message.as_deref())?;
-                }
+            let batch = encode_batch(&records, self.codec.into(), None)?;
+            for (_, result) in self.way.produce(&self.topic, self.acks.into(), &[(self.partition, batch)]).await? {
+                result?;
             }
             let done = Instant::now();
             for number in sent..sent + count {

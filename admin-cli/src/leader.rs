@@ -1,14 +1,14 @@
 //! `millrace leader`.
 
 use clap::Args;
+use millrace_client::{Client, name_of, topic_name};
 use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::ElectLeadersResponse;
 use millrace_wire::kp::messages::elect_leaders_request::TopicPartitions;
 use serde::Serialize;
 
-use crate::access::{Session, topic_name};
 use crate::calls::elections::elect;
-use crate::calls::{name_of, topics, trial};
+use crate::calls::trial;
 use crate::frame::{Answer, Consent, Cx, DryRun, Error, Example, Page, Verb, check, example, noun};
 
 noun! {
@@ -68,11 +68,11 @@ impl Verb for Elect {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Elected, Error> {
-        let session = cx.cluster().await?;
+        let client = cx.cluster().await?;
         let dry_run = self.only.dry_run;
         let answer = match dry_run {
-            true => trial::elect(session, self.unclean, &self.topics).await?,
-            false => self.hold(session).await?,
+            true => trial::elect(client, self.unclean, &self.topics).await?,
+            false => self.hold(client).await?,
         };
         let mut elected = Elected { dry_run, partitions: Vec::new(), refused: 0 };
         for topic in &answer.replica_election_results {
@@ -97,7 +97,7 @@ impl Verb for Elect {
 }
 
 impl Elect {
-    async fn hold(&self, session: &mut Session) -> Result<ElectLeadersResponse, Error> {
+    async fn hold(&self, client: &Client) -> Result<ElectLeadersResponse, Error> {
         if self.unclean {
             let topics = self.topics.join(", ");
             self.consent
@@ -105,7 +105,7 @@ impl Elect {
         }
         let wanted = match self.topics.is_empty() {
             true => None,
-            false => Some(topics(session, &self.topics).await?.topics),
+            false => Some(client.topics(&self.topics).await?.topics),
         };
         let wanted = wanted.map(|topics| {
             let partitions = topics.iter().map(|topic| {
@@ -114,6 +114,6 @@ impl Elect {
             });
             partitions.collect()
         });
-        elect(session, self.unclean, wanted).await
+        elect(client, self.unclean, wanted).await
     }
 }

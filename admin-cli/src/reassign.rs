@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
+use millrace_client::Client;
 use serde::Serialize;
 
-use crate::access::Session;
 use crate::calls::elections::prefer;
 use crate::calls::operations::{exist, no_operations, operations};
 use crate::calls::placement::{Moving, Placed};
@@ -101,30 +101,30 @@ async fn by_hand(cx: &mut Cx, wanted: &Placed, rate: Option<u64>) -> Result<(), 
         "The partition goes on moving, within the limit that was set: `millrace reassign status` shows it, `millrace reassign cancel {}` takes it back, and `millrace rebalance cancel` lifts the limit.",
         wanted.topic
     ));
-    let session = cx.cluster().await?;
+    let client = cx.cluster().await?;
     let topics = BTreeSet::from([wanted.topic.clone()]);
-    let limited = throttle::limited(session).await?;
+    let limited = throttle::limited(client).await?;
     let held = match rate {
-        Some(rate) => throttle::set(session, &topics, Some(rate).filter(|_| limited.is_empty())).await,
+        Some(rate) => throttle::set(client, &topics, Some(rate).filter(|_| limited.is_empty())).await,
         None => Ok(()),
     };
     let arrived = match held {
-        Ok(()) => arrive(session, wanted).await,
+        Ok(()) => arrive(client, wanted).await,
         refused => refused,
     };
     if rate.is_some() && !limited.contains(&wanted.topic) {
-        throttle::lift(session, &topics, limited.is_empty()).await?;
+        throttle::lift(client, &topics, limited.is_empty()).await?;
     }
     arrived?;
-    prefer(session, std::slice::from_ref(wanted)).await
+    prefer(client, std::slice::from_ref(wanted)).await
 }
 
 /// Moves this partition, and waits for no other.
-async fn arrive(session: &mut Session, wanted: &Placed) -> Result<(), Error> {
-    begin(session, std::slice::from_ref(wanted)).await?;
-    let mut under_way = moving(session).await?;
+async fn arrive(client: &Client, wanted: &Placed) -> Result<(), Error> {
+    begin(client, std::slice::from_ref(wanted)).await?;
+    let mut under_way = moving(client).await?;
     under_way.retain(|moving| moving.topic == wanted.topic && moving.partition == wanted.partition);
-    carry_out(session, &[], 0, &under_way).await
+    carry_out(client, &[], 0, &under_way).await
 }
 
 /// Show reassignments that are under way.
@@ -182,14 +182,14 @@ impl Verb for Cancel {
     const EXAMPLES: &'static [Example] = &[example("millrace reassign cancel orders")];
 
     async fn run(self, cx: &mut Cx) -> Result<Cancelled, Error> {
-        let session = cx.cluster().await?;
-        let mut reassignments = moving(session).await?;
+        let client = cx.cluster().await?;
+        let mut reassignments = moving(client).await?;
         reassignments.retain(|moving| self.topics.is_empty() || self.topics.contains(&moving.topic));
         if !reassignments.is_empty() && !self.only.dry_run {
-            cancel(session, &reassignments).await?;
+            cancel(client, &reassignments).await?;
         }
         let open =
-            if !self.only.dry_run && exist(session).await? { operations(session, None).await? } else { Vec::new() };
+            if !self.only.dry_run && exist(client).await? { operations(client, None).await? } else { Vec::new() };
         let open = open.into_iter().filter(|operation| operation.kind == "rebalance" && !operation.is_over());
         let operations = open.map(|operation| operation.id).collect();
         Ok(Cancelled { dry_run: self.only.dry_run, reassignments, operations })

@@ -1,24 +1,20 @@
-//! The way to a cluster: which one, its settings, and connections to its brokers.
+//! The way to a cluster: which one, and its settings.
 
-mod bootstrap;
-mod connection;
 mod contexts;
 mod server_properties;
-mod session;
 mod settings;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args};
+use millrace_client::{ClientConfig, Event};
 
 use crate::frame::Error;
-use connection::Plan;
-pub use connection::certificate_shown;
 pub use contexts::{Contexts, unknown as unknown_context};
-pub use session::{Aside, Broker, Session, topic_name};
 use settings::Settings;
 pub use settings::{Properties, absolute};
 
@@ -29,8 +25,6 @@ const TIMEOUT_MS: &str = "request.timeout.ms";
 const CLIENT_ID: &str = "millrace-cli";
 /// Longest wait for a connection and for each answer.
 const TIMEOUT: Duration = Duration::from_secs(15);
-/// As in Kafka's producer.
-const DELIVERY: Duration = Duration::from_secs(120);
 const HEADING: &str = "Cluster";
 
 /// Which cluster, and how to get in. What is typed counts before what the environment says, and both before the context
@@ -114,18 +108,31 @@ impl Access {
     ///
     /// # Errors
     /// If the settings cannot be read or make no sense.
-    pub fn plan(&self) -> Result<(String, Plan), Error> {
+    pub fn client_config(&self) -> Result<ClientConfig, Error> {
         let (properties, source) = self.properties()?;
         let settings = Settings::of(properties, &source)?;
         if !settings.unknown.is_empty() {
             eprintln!("millrace: {source}: settings without effect here: {}", settings.unknown.join(", "));
         }
-        let plan = Plan {
-            way: settings.way,
+        let defaults = ClientConfig::new(settings.bootstrap_servers.as_deref().unwrap_or(BOOTSTRAP));
+        Ok(ClientConfig {
+            security: settings.security,
             client_id: settings.client_id.unwrap_or_else(|| CLIENT_ID.to_owned()),
-            timeout: settings.timeout.unwrap_or(TIMEOUT),
-            delivery: settings.delivery.unwrap_or(DELIVERY),
-        };
-        Ok((settings.bootstrap_servers.unwrap_or_else(|| BOOTSTRAP.to_owned()), plan))
+            request_timeout: settings.timeout.unwrap_or(TIMEOUT),
+            delivery_timeout: settings.delivery.unwrap_or(defaults.delivery_timeout),
+            on_event: Arc::new(print_event),
+            ..defaults
+        })
+    }
+}
+
+fn print_event(event: Event) {
+    match event {
+        Event::ProduceDelayed { cause, delivery_timeout } => {
+            eprintln!("millrace: still trying to write, for {delivery_timeout:?} at most: {}", Error::from(cause));
+        }
+        Event::OffsetReset { partition: (topic, partition), from, to } => {
+            eprintln!("millrace: partition {topic}-{partition} has no offset {from} any more; going on at {to}");
+        }
     }
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use millrace_client::Security;
 use millrace_metadata::config::{broker, properties};
 use millrace_security::sasl::{Credentials, Mechanism, Secret, jaas};
 use millrace_security::tls::{TlsSettings, client_config};
@@ -60,13 +61,6 @@ const GENERAL: [&str; 27] = [
     "socket.connection.setup.timeout.ms",
 ];
 
-/// How a connection is made, and who one is on it.
-#[derive(Clone, Default)]
-pub struct Way {
-    pub tls: Option<Arc<ClientConfig>>,
-    pub login: Option<(Mechanism, Credentials)>,
-}
-
 /// What the file says.
 #[derive(Default)]
 pub struct Settings {
@@ -76,7 +70,7 @@ pub struct Settings {
     pub timeout: Option<Duration>,
     /// `delivery.timeout.ms`.
     pub delivery: Option<Duration>,
-    pub way: Way,
+    pub security: Security,
     /// Names that neither Kafka's client knows, sorted.
     pub unknown: Vec<String>,
 }
@@ -142,12 +136,12 @@ impl Given {
             client_id: own("client.id"),
             timeout: self.time("request.timeout.ms")?,
             delivery: self.time(DELIVERY)?,
-            way: self.way()?,
+            security: self.security()?,
             unknown: self.0.keys().filter(|key| !is_known(key)).cloned().collect(),
         })
     }
 
-    fn way(&self) -> Result<Way, String> {
+    fn security(&self) -> Result<Security, String> {
         let protocol = self.text(PROTOCOL).unwrap_or("PLAINTEXT").to_ascii_uppercase();
         let (tls, login) = match protocol.as_str() {
             "PLAINTEXT" => (false, false),
@@ -161,7 +155,7 @@ impl Given {
                 return Err(format!("{class}={value}: classes cannot be loaded; remove the setting"));
             }
         }
-        Ok(Way { tls: tls.then(|| self.tls()).transpose()?, login: login.then(|| self.login()).transpose()? })
+        Ok(Security { tls: tls.then(|| self.tls()).transpose()?, sasl: login.then(|| self.login()).transpose()? })
     }
 
     fn tls(&self) -> Result<Arc<ClientConfig>, String> {
@@ -238,9 +232,9 @@ mod tests {
              acks=all\ngroup.id=g\n"
         );
         let settings = read(&text).unwrap();
-        let (mechanism, user) = settings.way.login.clone().unwrap();
+        let (mechanism, user) = settings.security.sasl.clone().unwrap();
         assert_eq!((mechanism, user.user.as_str(), user.password.expose()), (Mechanism::Plain, "ann", "hush"));
-        assert!(settings.way.tls.is_none());
+        assert!(settings.security.tls.is_none());
         assert_eq!(
             (settings.bootstrap_servers.as_deref(), settings.client_id.as_deref()),
             (Some("a:1,b:2"), Some("app"))

@@ -1,9 +1,9 @@
 //! `millrace acl add`.
 
 use clap::Args;
+use millrace_client::admin::acls::ALL_ACLS;
 
 use super::rule::{Changed, How, Operations, Resource, Rule, principal, rules};
-use crate::calls::acls;
 use crate::frame::{Cx, DryRun, Error, Example, Verb, example};
 
 /// Allow or deny something.
@@ -35,16 +35,16 @@ impl Verb for Add {
 
     async fn run(self, cx: &mut Cx) -> Result<Changed, Error> {
         let wanted = rules(&self.principal, &self.operations, &self.resource, &self.how)?;
-        let session = cx.cluster().await?;
-        let there = acls::find(session, &acls::ALL).await?;
+        let client = cx.cluster().await?;
+        let there = client.describe_acls(&ALL_ACLS).await?;
         let mut missing = wanted;
         missing.retain(|rule| !there.contains(rule));
         let mut rules: Vec<Rule> = missing.iter().map(Rule::from).collect();
         if !self.only.dry_run && !missing.is_empty() {
-            let mut outcomes = acls::add(session, &missing).await?.into_iter();
+            let mut outcomes = client.create_acls(&missing).await?.into_iter();
             rules.retain(|_| match outcomes.next() {
                 Some(Err(error)) => {
-                    cx.complain(&error);
+                    cx.complain(&error.into());
                     false
                 }
                 Some(Ok(())) | None => true,

@@ -4,7 +4,6 @@ use clap::Args;
 use millrace_metadata::acl::{AclFilter, CLUSTER_NAME, Operation, PatternFilter, Permission, ResourceKind};
 
 use super::rule::{Rule, kind, operation, permission, principal};
-use crate::calls::acls;
 use crate::frame::{Cx, Error, Example, Verb, example};
 
 /// List access rules: all of them, or those that cover a resource.
@@ -71,7 +70,7 @@ impl Verb for List {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Vec<Rule>, Error> {
-        let rules = acls::find(cx.cluster().await?, &self.which.filter(PatternFilter::Match)).await?;
+        let rules = cx.cluster().await?.describe_acls(&self.which.filter(PatternFilter::Match)).await?;
         Ok(rules.iter().map(Rule::from).collect())
     }
 }

@@ -5,7 +5,6 @@ use millrace_metadata::acl::{Acl, Pattern, PatternFilter};
 
 use super::list::Which;
 use super::rule::{Changed, Rule, pattern};
-use crate::calls::acls;
 use crate::frame::{Consent, Cx, DryRun, Error, Example, Verb, example, listed};
 
 /// Remove access rules.
@@ -40,12 +39,12 @@ impl Verb for Remove {
                 "Name a resource, or choose with --principal, --operation, --host or --permission.",
             ));
         }
-        let session = cx.cluster().await?;
+        let client = cx.cluster().await?;
         let pattern = self.pattern.map_or(PatternFilter::Any, PatternFilter::Only);
-        let mut doomed = acls::find(session, &self.which.filter(pattern)).await?;
+        let mut doomed = client.describe_acls(&self.which.filter(pattern)).await?;
         if !self.only.dry_run && !doomed.is_empty() {
             self.consent.ask(&format!("These access rules will be gone:{}", listed(doomed.iter().map(sentence))))?;
-            doomed = acls::remove(session, &doomed).await?;
+            doomed = client.delete_acls(&doomed).await?;
         }
         let rules = doomed.iter().map(Rule::from).collect();
         Ok(Changed { dry_run: self.only.dry_run, rules, done: "removed" })

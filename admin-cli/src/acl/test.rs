@@ -4,14 +4,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use clap::Args;
+use millrace_client::Client;
+use millrace_client::admin::acls::ALL_ACLS;
 use millrace_metadata::acl::{self, Acl, AclFilter, Operation, PatternFilter};
 use millrace_metadata::{ConfigResource, ErrorCode, ResourceKind};
 use millrace_security::{Authorizer, Grounds, Policy, Principal, Subject};
 use serde::Serialize;
 
 use super::rule::{Resource, Rule, operation, principal, snake};
-use crate::access::Session;
-use crate::calls::acls;
 use crate::calls::settings::{Setting, settings};
 use crate::frame::{Answer, Cell, Cx, Error, Example, Page, Verb, example, list};
 
@@ -107,23 +107,23 @@ impl Verb for Test {
 
     async fn run(self, cx: &mut Cx) -> Result<Ruling, Error> {
         let name = self.resource.name()?;
-        let session = cx.cluster().await?;
+        let client = cx.cluster().await?;
         let covering = AclFilter {
             kind: Some(self.resource.kind),
             pattern: PatternFilter::Match,
             name: Some(name.clone()),
-            ..acls::ALL
+            ..ALL_ACLS
         };
         // Who may create in the cluster may create every topic (`KafkaApis.handleCreateTopics`).
         let by_cluster = self.operation == Operation::Create && self.resource.kind == acl::ResourceKind::Topic;
         let (mut of_cluster, mut hidden) = (Vec::new(), Vec::new());
-        let (authorizer, rules) = match acls::find(session, &covering).await {
+        let (authorizer, rules) = match client.describe_acls(&covering).await.map_err(Error::from) {
             Ok(rules) => {
                 if by_cluster {
-                    let filter = AclFilter { kind: Some(acl::ResourceKind::Cluster), ..acls::ALL };
-                    of_cluster = acls::find(session, &filter).await?;
+                    let filter = AclFilter { kind: Some(acl::ResourceKind::Cluster), ..ALL_ACLS };
+                    of_cluster = client.describe_acls(&filter).await?;
                 }
-                let (policy, untold) = policy(session).await?;
+                let (policy, untold) = policy(client).await?;
                 hidden = untold;
                 (Authorizer::acls(policy), rules)
             }
@@ -175,11 +175,11 @@ fn told(grounds: Grounds<'_>) -> (&'static str, Option<Rule>) {
 
 /// What holds where no rule does, with the names of what the brokers do not tell: Apache Kafka's tell only that these settings
 /// are set, because nobody but the authorizer knows them.
-async fn policy(session: &mut Session) -> Result<(Policy, Vec<&'static str>), Error> {
-    let id = session.brokers().await?;
+async fn policy(client: &Client) -> Result<(Policy, Vec<&'static str>), Error> {
+    let id = client.brokers().await?;
     let id = id.first().map_or_else(String::new, |broker| broker.id.to_string());
     let broker = ConfigResource::new(ResourceKind::Broker, id);
-    let told = match settings(session, &broker, &[SUPER_USERS.to_owned(), OPEN.to_owned()]).await {
+    let told = match settings(client, &broker, &[SUPER_USERS.to_owned(), OPEN.to_owned()]).await {
         Ok(told) => told,
         // Who may see rules need not see settings.
         Err(Error::Refused { .. }) => return Ok((Policy::default(), vec![SUPER_USERS, OPEN])),

@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use futures::future::join_all;
 use indicatif::BinaryBytes;
+use millrace_client::{Broker, BrokerClient};
 use millrace_wire::own::{BackupFile, BackupRequest, BackupResponse, backup_action};
 use serde::Serialize;
 
 use super::manifest::{self, Entry, FORMAT, METADATA, Manifest, broker_dir, io_error};
-use crate::access::{Aside, Broker};
 use crate::calls::brokers::{State, cluster};
 use crate::frame::{Answer, Cx, DryRun, Error, Example, Page, Progress, Verb, check, complain, example};
 
@@ -59,14 +59,15 @@ impl Verb for Create {
     async fn run(self, cx: &mut Cx) -> Result<Created, Error> {
         manifest::check_empty(&self.directory)?;
         let mut stop = cx.stop()?;
-        let session = cx.cluster().await?;
-        let cluster = cluster(session).await?;
+        let client = cx.cluster().await?;
+        let cluster = cluster(client).await?;
         if let Some(fenced) = cluster.brokers.iter().find(|broker| broker.state == State::Fenced) {
             let what = format!("broker {} is not running, so the backup would be incomplete", fenced.id);
             return Err(Error::failed(what, "Start it, or unregister it with `millrace broker remove`."));
         }
         let brokers = cluster.brokers.iter().map(|one| Broker { id: one.id, host: one.host.clone(), port: one.port });
-        let mut sources: Vec<Source> = brokers.map(|broker| Source::new(broker.id, session.aside(&broker))).collect();
+        let mut sources: Vec<Source> =
+            brokers.map(|broker| Source::new(broker.id, client.dedicated(&broker))).collect();
         let (brokers, dry_run) = (sources.iter().map(|source| source.broker).collect::<Vec<_>>(), self.only.dry_run);
         let copied = tokio::select! {
             copied = copy(&mut sources, &self.directory), if !dry_run => copied,
@@ -115,7 +116,7 @@ async fn copy(sources: &mut [Source], target: &Path) -> Result<Vec<Entry>, Error
 /// One broker's snapshot.
 struct Source {
     broker: i32,
-    connection: Aside,
+    connection: BrokerClient,
     snapshot: i64,
     /// What the broker knew to be damaged when the snapshot was taken.
     damage: Option<String>,
@@ -125,14 +126,14 @@ struct Source {
 }
 
 impl Source {
-    fn new(broker: i32, connection: Aside) -> Source {
+    fn new(broker: i32, connection: BrokerClient) -> Source {
         Source { broker, connection, snapshot: 0, damage: None, left: VecDeque::new(), open: None }
     }
 
     async fn call(&mut self, action: i8, file: &str, position: u64) -> Result<BackupResponse, Error> {
         let request =
             BackupRequest { action, snapshot: self.snapshot, file: file.to_owned(), position: position.cast_signed() };
-        let response = self.connection.ask(0, &request).await?;
+        let response = self.connection.send_up_to(0, &request).await?;
         check(&format!("backup of broker {}", self.broker), response.error_code, response.error_message.as_deref())?;
         Ok(response)
     }

@@ -1,11 +1,10 @@
 //! `millrace broker drain`.
 
 use clap::Args;
+use millrace_client::Client;
 use millrace_wire::own::{AlterOperationsRequest, operation_action};
 use serde::Serialize;
 
-use crate::access::Session;
-use crate::calls::log_dirs::log_dirs;
 use crate::calls::operations::unknown;
 use crate::calls::placement::{Moving, Placed, drain, placed, targets};
 use crate::calls::reassign::moving;
@@ -129,9 +128,9 @@ impl Verb for Drain {
         };
         let operation = match ask(cx, request, way).await {
             Err(error) if error.is_unsupported() && self.directory.is_none() && !way.leaves() => {
-                let session = cx.cluster().await?;
-                let under_way = moving(session).await?;
-                let partitions = plan(session, broker, &under_way).await?;
+                let client = cx.cluster().await?;
+                let under_way = moving(client).await?;
+                let partitions = plan(client, broker, &under_way).await?;
                 if !way.only.dry_run {
                     by_hand(cx, &partitions, How { at_once: AT_ONCE }, self.pace.rate()).await?;
                 }
@@ -149,25 +148,25 @@ impl Verb for Drain {
 }
 
 /// What the broker holds, or one of its directories.
-async fn held(session: &mut Session, broker: i32, directory: Option<&str>) -> Result<Vec<Held>, Error> {
+async fn held(client: &Client, broker: i32, directory: Option<&str>) -> Result<Vec<Held>, Error> {
     let Some(path) = directory else {
-        let metadata = session.metadata(None).await?;
-        let all = placed(&metadata, &moving(session).await?).into_iter();
+        let metadata = client.metadata(None).await?;
+        let all = placed(&metadata, &moving(client).await?).into_iter();
         let ours = all.filter(|placed| placed.replicas.contains(&broker));
         return Ok(ours.map(|placed| Held { topic: placed.topic, partition: placed.partition }).collect());
     };
-    let brokers = session.brokers().await?;
+    let brokers = client.brokers().await?;
     let Some(owner) = brokers.iter().find(|known| known.id == broker) else {
         let remedy = "`millrace broker list` shows those that work.";
         return Err(Error::failed(format!("broker {broker} cannot be asked"), remedy));
     };
-    let dirs = log_dirs(session, owner).await?;
+    let dirs = client.describe_log_dirs(owner).await?;
     let replicas = dirs.into_iter().filter(|dir| dir.path == path).flat_map(|dir| dir.replicas);
-    Ok(replicas.map(|replica| Held { topic: replica.of.0, partition: replica.of.1 }).collect())
+    Ok(replicas.map(|replica| Held { topic: replica.partition.0, partition: replica.partition.1 }).collect())
 }
 
-async fn plan(session: &mut Session, broker: i32, under_way: &[Moving]) -> Result<Vec<Placed>, Error> {
-    let metadata = session.metadata(None).await?;
+async fn plan(client: &Client, broker: i32, under_way: &[Moving]) -> Result<Vec<Placed>, Error> {
+    let metadata = client.metadata(None).await?;
     drain(&placed(&metadata, under_way), broker, &targets(&metadata)).map_err(|stuck| {
         let (topic, partition, factor) = (stuck.topic, stuck.partition, stuck.replicas.len());
         Error::failed(

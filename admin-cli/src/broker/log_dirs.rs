@@ -4,7 +4,6 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::calls::growth::Growth;
-use crate::calls::log_dirs::{Dir, log_dirs};
 use crate::frame::{Cell, Columns, Cx, Error, Example, Row, Verb, example};
 
 /// Show the data directories of brokers: how full they are, and how many replicas they hold.
@@ -32,7 +31,7 @@ pub struct LogDir {
 }
 
 impl LogDir {
-    fn new(dir: Dir, growth: Option<&Growth>) -> LogDir {
+    fn new(dir: millrace_client::admin::log_dirs::LogDir, growth: Option<&Growth>) -> LogDir {
         LogDir {
             hours_left: growth.and_then(|growth| growth.hours_left(&dir)),
             broker: dir.broker,
@@ -88,13 +87,13 @@ impl Verb for LogDirs {
             return Err(Error::failed(format!("broker {missing} cannot be asked"), remedy));
         }
         brokers.retain(|broker| self.brokers.is_empty() || self.brokers.contains(&broker.id));
-        let session = cx.cluster().await?;
-        let (metadata, working) = (session.metadata(None).await?, session.brokers().await?);
+        let client = cx.cluster().await?;
+        let (metadata, working) = (client.metadata(None).await?, client.brokers().await?);
         // Who may see directories need not see topics.
-        let growth = Growth::look(session, &metadata, &working).await.ok();
+        let growth = Growth::look(client, &metadata, &working).await.ok();
         let mut dirs = Vec::new();
         for broker in brokers {
-            match log_dirs(cx.cluster().await?, &broker).await {
+            match cx.cluster().await?.describe_log_dirs(&broker).await.map_err(Error::from) {
                 Ok(found) => dirs.extend(found.into_iter().map(|dir| LogDir::new(dir, growth.as_ref()))),
                 Err(error) => cx.complain(&error),
             }

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use clap::Args;
+use millrace_client::Client;
 use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::{BrokerId, UnregisterBrokerRequest};
 use serde::Serialize;
 
-use crate::access::Session;
 use crate::calls::brokers::describe;
 use crate::calls::trial::Grounds;
 use crate::frame::{Answer, Consent, Cx, DryRun, Error, Example, Page, Stage, Verb, check, example};
@@ -57,18 +57,18 @@ impl Verb for Remove {
         &[example("millrace broker remove 3 --yes").given(&["millrace broker drain 3", "stop 3"]).on(Stage::Cluster)];
 
     async fn run(self, cx: &mut Cx) -> Result<Removed, Error> {
-        let (id, session) = (self.broker, cx.cluster().await?);
-        let metadata = session.metadata(None).await?;
+        let (id, client) = (self.broker, cx.cluster().await?);
+        let metadata = client.metadata(None).await?;
         let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
         let held = partitions.filter(|partition| partition.replica_nodes.contains(&BrokerId(id))).count();
         let subject = format!("broker {id}");
-        if works(session, id).await? {
+        if works(client, id).await? {
             let what = format!("{subject} works, and would register again at once");
             let remedy = format!("Stop it first. `millrace broker drain {id}` gives its replicas to others.");
             return Err(Error::failed(what, remedy));
         }
         if self.only.dry_run {
-            if !Grounds::ask(session, &subject).await?.knows(id) {
+            if !Grounds::ask(client, &subject).await?.knows(id) {
                 check(&subject, ErrorCode::BrokerIdNotRegistered.code(), None)?;
             }
             return Ok(Removed { id, dry_run: true, replicas: held });
@@ -80,16 +80,16 @@ impl Verb for Remove {
             ),
         })?;
         let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(id));
-        let answer = session.change(&request).await?;
+        let answer = client.mutate(&request).await?;
         check(&subject, answer.error_code, answer.error_message.as_deref())?;
         Ok(Removed { id, dry_run: false, replicas: held })
     }
 }
 
 /// Whether the broker takes part, and goes on with it.
-async fn works(session: &mut Session, id: i32) -> Result<bool, Error> {
+async fn works(client: &Client, id: i32) -> Result<bool, Error> {
     for _ in 0..LOOKS {
-        let (cluster, _) = describe(session).await?;
+        let (cluster, _) = describe(client).await?;
         if !cluster.brokers.iter().any(|broker| broker.broker_id.0 == id && !broker.is_fenced) {
             return Ok(false);
         }

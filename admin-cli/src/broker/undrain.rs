@@ -62,8 +62,8 @@ impl Verb for Undrain {
 
     async fn run(self, cx: &mut Cx) -> Result<Undrained, Error> {
         let Undrain { broker, directory, pace, how, way } = self;
-        let session = cx.cluster().await?;
-        if !session.brokers().await?.iter().any(|known| known.id == broker) {
+        let client = cx.cluster().await?;
+        if !client.brokers().await?.iter().any(|known| known.id == broker) {
             let remedy = "`millrace broker list` shows those that do.";
             return Err(Error::failed(format!("broker {broker} does not work"), remedy));
         }
@@ -74,7 +74,7 @@ impl Verb for Undrain {
             validate_only: way.only.dry_run,
             ..Default::default()
         };
-        match alter(session, &request).await {
+        match alter(client, &request).await {
             // Where the cluster drains nothing by itself, nothing keeps replicas away.
             Err(error) if error.is_unsupported() && directory.is_none() => {}
             asked => {
@@ -85,7 +85,7 @@ impl Verb for Undrain {
             return Ok(Undrained { directory, plan: Plan::default() });
         }
         let goals = [Goal::Racks, Goal::Disk, Goal::Replicas, Goal::Leaders];
-        let mut plan = Survey::make(session, Some(broker)).await?.balanced(&goals, Some(broker), pace);
+        let mut plan = Survey::make(client, Some(broker)).await?.balanced(&goals, Some(broker), pace);
         plan.operations = carry_out(cx, &plan, how, pace, way).await?;
         Ok(Undrained { directory, plan })
     }

@@ -3,32 +3,32 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::log_dirs::{Dir, log_dirs};
-use super::offsets::Key;
+use millrace_client::admin::log_dirs::LogDir;
+use millrace_client::{Client, TopicPartition};
+
 use super::placement::Placed;
-use crate::access::Session;
 use crate::frame::Error;
 
 /// A broker that does not answer within this time leaves a gap.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Bytes of every replica, by partition and broker.
-pub struct Sizes(BTreeMap<(Key, i32), u64>);
+pub struct Sizes(BTreeMap<(TopicPartition, i32), u64>);
 
 impl Sizes {
     /// Asks the brokers that answer.
-    pub async fn look(session: &mut Session) -> Result<Sizes, Error> {
+    pub async fn look(client: &Client) -> Result<Sizes, Error> {
         let mut sizes = BTreeMap::new();
-        for broker in session.brokers().await? {
-            let told = tokio::time::timeout(PATIENCE, log_dirs(session, &broker)).await;
+        for broker in client.brokers().await? {
+            let told = tokio::time::timeout(PATIENCE, client.describe_log_dirs(&broker)).await;
             let held = told.into_iter().flatten().flatten().flat_map(|dir| dir.replicas).filter(|held| !held.is_future);
-            sizes.extend(held.map(|held| ((held.of, broker.id), u64::try_from(held.bytes).unwrap_or(0))));
+            sizes.extend(held.map(|held| ((held.partition, broker.id), u64::try_from(held.bytes).unwrap_or(0))));
         }
         Ok(Sizes(sizes))
     }
 
     /// Bytes of one replica; none if it is not told.
-    pub fn of(&self, partition: &Key, broker: i32) -> Option<u64> {
+    pub fn of(&self, partition: &TopicPartition, broker: i32) -> Option<u64> {
         self.0.get(&(partition.clone(), broker)).copied()
     }
 
@@ -48,33 +48,33 @@ impl Sizes {
 }
 
 /// Bytes in one of a broker's directories that are not in another one yet.
-pub fn left_behind(dirs: &[Dir], path: &str) -> u64 {
-    let arriving: BTreeMap<&Key, i64> = dirs
+pub fn left_behind(dirs: &[LogDir], path: &str) -> u64 {
+    let arriving: BTreeMap<&TopicPartition, i64> = dirs
         .iter()
         .flat_map(|dir| &dir.replicas)
         .filter(|held| held.is_future)
-        .map(|held| (&held.of, held.bytes))
+        .map(|held| (&held.partition, held.bytes))
         .collect();
     let leaving = dirs.iter().filter(|dir| dir.path == path).flat_map(|dir| &dir.replicas);
-    let left = leaving.map(|held| held.bytes - arriving.get(&held.of).copied().unwrap_or(0));
+    let left = leaving.map(|held| held.bytes - arriving.get(&held.partition).copied().unwrap_or(0));
     left.filter_map(|bytes| u64::try_from(bytes).ok()).sum()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::log_dirs::Held;
     use super::*;
+    use millrace_client::admin::log_dirs::ReplicaInfo;
 
     #[test]
     fn what_moves_between_directories_is_left_behind_until_it_is_there() {
-        let dir = |path: &str, replicas: &[(i32, i64, bool)]| Dir {
+        let dir = |path: &str, replicas: &[(i32, i64, bool)]| LogDir {
             broker: 1,
             path: path.to_owned(),
             error: None,
             replicas: replicas
                 .iter()
-                .map(|(partition, bytes, is_future)| Held {
-                    of: ("t".to_owned(), *partition),
+                .map(|(partition, bytes, is_future)| ReplicaInfo {
+                    partition: ("t".to_owned(), *partition),
                     bytes: *bytes,
                     is_future: *is_future,
                 })

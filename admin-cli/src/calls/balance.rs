@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::ValueEnum;
+use millrace_client::TopicPartition;
 
-use super::offsets::Key;
 use super::placement::{Placed, Racks, rack_mates};
 
 /// What is to be even.
@@ -35,7 +35,7 @@ type Load = [i64; HELD.len()];
 pub struct Scene<'a> {
     pub all: &'a [Placed],
     /// Bytes of one replica of each partition.
-    pub bytes: &'a BTreeMap<Key, u64>,
+    pub bytes: &'a BTreeMap<TopicPartition, u64>,
     pub targets: &'a Racks,
     /// The only broker that gets anything, where it is for one alone.
     pub only_to: Option<i32>,

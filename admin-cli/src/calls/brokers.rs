@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use millrace_client::Client;
 use millrace_wire::kp::messages::{DescribeClusterRequest, DescribeClusterResponse, MetadataResponse};
 use serde::Serialize;
 
 use super::operations::drained;
-use crate::access::Session;
 use crate::frame::{Cell, Columns, Error, Row, check};
 
 /// First version of DescribeCluster that tells of fenced brokers (KIP-1073).
@@ -81,13 +81,13 @@ impl Row for Registered {
 
 /// Asks for the brokers, and for what this user may do to the cluster. Whether fenced brokers are among them, too: clusters
 /// before Kafka 4.0 do not tell of those.
-pub async fn describe(session: &mut Session) -> Result<(DescribeClusterResponse, bool), Error> {
-    let version = session.any().await?.version_of::<DescribeClusterRequest>().await?;
-    let with_fenced = version >= FIRST_WITH_FENCED;
+pub async fn describe(client: &Client) -> Result<(DescribeClusterResponse, bool), Error> {
+    let connection = client.any_broker().await?;
+    let with_fenced = connection.version::<DescribeClusterRequest>()? >= FIRST_WITH_FENCED;
     let request = DescribeClusterRequest::default()
         .with_include_fenced_brokers(with_fenced)
         .with_include_cluster_authorized_operations(true);
-    let answer = session.any().await?.call(version, &request).await?;
+    let answer = connection.send(&request).await?;
     check("cluster", answer.error_code, answer.error_message.as_deref())?;
     Ok((answer, with_fenced))
 }
@@ -99,9 +99,9 @@ pub fn may_alter(cluster: &DescribeClusterResponse) -> bool {
 }
 
 /// Asks for the cluster.
-pub async fn cluster(session: &mut Session) -> Result<Cluster, Error> {
-    let (answer, _) = describe(session).await?;
-    let (metadata, drained) = (session.metadata(None).await?, drained(session).await?);
+pub async fn cluster(client: &Client) -> Result<Cluster, Error> {
+    let (answer, _) = describe(client).await?;
+    let (metadata, drained) = (client.metadata(None).await?, drained(client).await?);
     let (mut leaders, mut replicas) = (BTreeMap::<i32, usize>::new(), BTreeMap::<i32, usize>::new());
     for partition in metadata.topics.iter().flat_map(|topic| &topic.partitions) {
         *leaders.entry(partition.leader_id.0).or_default() += 1;

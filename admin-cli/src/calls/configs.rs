@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use millrace_client::{Client, str_bytes};
 use millrace_metadata::ResourceKind;
 use millrace_wire::kp::messages::describe_configs_request::DescribeConfigsResource;
 use millrace_wire::kp::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use millrace_wire::kp::messages::{DescribeConfigsRequest, DescribeConfigsResponse, IncrementalAlterConfigsRequest};
-use millrace_wire::kp::protocol::StrBytes;
+use millrace_wire::kp::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 
 use super::advice::advised;
 use super::settings::{home, may_have};
-use crate::access::Session;
 use crate::frame::{Error, check};
 
 /// Number of topics among the kinds of resources (`ConfigResource.java`).
@@ -45,17 +44,17 @@ impl Changes {
 
 /// What was set on these topics themselves, by topic.
 pub async fn of_topics<'a>(
-    session: &mut Session,
+    client: &Client,
     topics: impl Iterator<Item = &'a str>,
 ) -> Result<BTreeMap<String, Values>, Error> {
     let resources = topics.map(|topic| {
         DescribeConfigsResource::default()
             .with_resource_type(TOPIC)
-            .with_resource_name(StrBytes::from_string(topic.to_owned()))
+            .with_resource_name(str_bytes(topic))
             .with_configuration_keys(None)
     });
     let request = DescribeConfigsRequest::default().with_resources(resources.collect());
-    let answer = session.ask(&request).await?;
+    let answer = client.send(&request).await?;
     let mut settings: BTreeMap<String, Values> = BTreeMap::new();
     for result in &answer.results {
         let topic = result.resource_name.to_string();
@@ -67,20 +66,15 @@ pub async fn of_topics<'a>(
     Ok(settings)
 }
 
-/// One setting of each of these topics, wherever its value comes from.
-pub async fn in_force(session: &mut Session, topics: &[String], name: &str) -> Result<BTreeMap<String, String>, Error> {
-    Ok(by_topic(session.ask(&question(topics, name)).await?, name))
-}
-
 /// Waits until every broker has heard that a setting of the topic has this value.
 ///
 /// # Errors
 /// If one has not within the session's timeout.
-pub async fn heard(session: &mut Session, topic: &str, (name, value): &(String, String)) -> Result<(), Error> {
-    let (request, begun) = (question(&[topic.to_owned()], name), Instant::now());
-    for broker in session.brokers().await? {
-        while by_topic(session.broker(&broker).await?.negotiate(&request).await?.0, name).get(topic) != Some(value) {
-            if begun.elapsed() > session.timeout() {
+pub async fn heard(client: &Client, topic: &str, (name, value): &(String, String)) -> Result<(), Error> {
+    let begun = Instant::now();
+    for broker in client.brokers().await? {
+        while client.topic_config_at(&broker, topic, name).await?.as_ref() != Some(value) {
+            if begun.elapsed() > client.config().request_timeout {
                 let what = format!("broker {} has not heard that topic {topic} has {name}={value}", broker.id);
                 return Err(Error::failed(what, "`millrace doctor` says what it lacks."));
             }
@@ -90,59 +84,36 @@ pub async fn heard(session: &mut Session, topic: &str, (name, value): &(String, 
     Ok(())
 }
 
-fn question(topics: &[String], name: &str) -> DescribeConfigsRequest {
-    let resources = topics.iter().map(|topic| {
-        DescribeConfigsResource::default()
-            .with_resource_type(TOPIC)
-            .with_resource_name(StrBytes::from_string(topic.clone()))
-            .with_configuration_keys(Some(vec![StrBytes::from_string(name.to_owned())]))
-    });
-    DescribeConfigsRequest::default().with_resources(resources.collect())
-}
-
-fn by_topic(answer: DescribeConfigsResponse, name: &str) -> BTreeMap<String, String> {
-    let mut values = BTreeMap::new();
-    for result in answer.results {
-        let value = result.configs.iter().find(|config| config.name.as_str() == name);
-        let value = value.and_then(|config| config.value.as_ref());
-        values.extend(value.map(|value| (result.resource_name.to_string(), value.to_string())));
-    }
-    values
-}
-
 /// Changes settings of one resource, all of them or none; with `dry_run` they are only checked.
-pub async fn alter(
-    session: &mut Session,
-    (kind, name): (i8, &str),
-    changes: &Changes,
-    dry_run: bool,
-) -> Result<(), Error> {
+pub async fn alter(client: &Client, (kind, name): (i8, &str), changes: &Changes, dry_run: bool) -> Result<(), Error> {
     // Brokers take it for done.
     let is_known = |key: &&String| ResourceKind::from_code(kind).is_none_or(|kind| may_have(kind, key));
     if let Some(key) = changes.unset.iter().find(|key| !is_known(key)) {
         let remedy = "`millrace config list` shows what is set.";
         return Err(Error::failed(format!("there is no setting {key} that could be unset"), remedy));
     }
-    let text = |text: &str| StrBytes::from_string(text.to_owned());
     let set = changes.set.iter().map(|(key, value)| {
-        AlterableConfig::default().with_name(text(key)).with_config_operation(SET).with_value(Some(text(value)))
+        AlterableConfig::default()
+            .with_name(str_bytes(key))
+            .with_config_operation(SET)
+            .with_value(Some(str_bytes(value)))
     });
     let unset = changes
         .unset
         .iter()
-        .map(|key| AlterableConfig::default().with_name(text(key)).with_config_operation(DELETE).with_value(None));
+        .map(|key| AlterableConfig::default().with_name(str_bytes(key)).with_config_operation(DELETE).with_value(None));
     let resource = AlterConfigsResource::default()
         .with_resource_type(kind)
-        .with_resource_name(text(name))
+        .with_resource_name(str_bytes(name))
         .with_configs(set.chain(unset).collect());
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]).with_validate_only(dry_run);
     let home = match ResourceKind::from_code(kind) {
-        Some(kind) => home(session, kind, name).await?,
+        Some(kind) => home(client, kind, name).await?,
         None => None,
     };
     let answer = match home {
-        Some(broker) => session.change_at(&broker, &request).await?,
-        None => session.change(&request).await?,
+        Some(broker) => client.mutate_at(&broker, &request).await?,
+        None => client.mutate(&request).await?,
     };
     for result in &answer.responses {
         let of = if name.is_empty() { "the cluster" } else { name };

@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use millrace_client::Client;
+
 use super::arrivals::{Sizes, left_behind};
-use super::log_dirs::log_dirs;
 use super::now_ms;
 use super::operations::{Operation, operations};
-use crate::access::Session;
 use crate::frame::{Cx, Error, Progress};
 
 /// Between two looks at an operation.
@@ -41,26 +41,26 @@ impl Waits {
 }
 
 /// Bytes that have still to be copied, also of what has not begun to move; none where no broker tells it now.
-async fn left_bytes(session: &mut Session, operation: &Operation) -> Option<u64> {
+async fn left_bytes(client: &Client, operation: &Operation) -> Option<u64> {
     let Some((broker, path)) = operation.directory() else {
-        let (here, all) = Sizes::look(session).await.ok()?.arrived(&operation.left);
+        let (here, all) = Sizes::look(client).await.ok()?.arrived(&operation.left);
         return Some(all.saturating_sub(here));
     };
-    let brokers = session.brokers().await.ok()?;
+    let brokers = client.brokers().await.ok()?;
     let owner = brokers.iter().find(|known| known.id == broker)?;
-    let dirs = tokio::time::timeout(PATIENCE, log_dirs(session, owner)).await.ok()?.ok()?;
+    let dirs = tokio::time::timeout(PATIENCE, client.describe_log_dirs(owner)).await.ok()?.ok()?;
     Some(left_behind(&dirs, path))
 }
 
 /// The operation, and if it copies replicas, how much of that is left and when it will be over, as far as brokers tell. That
 /// takes a second.
-pub async fn forecast(session: &mut Session, mut operation: Operation) -> Operation {
+pub async fn forecast(client: &Client, mut operation: Operation) -> Operation {
     if !operation.copies() || operation.state != "running" {
         return operation;
     }
-    let (begun, before) = (Instant::now(), left_bytes(session, &operation).await);
+    let (begun, before) = (Instant::now(), left_bytes(client, &operation).await);
     tokio::time::sleep(SAMPLE).await;
-    operation.left_bytes = left_bytes(session, &operation).await;
+    operation.left_bytes = left_bytes(client, &operation).await;
     if let (Some(before), Some(left)) = (before, operation.left_bytes) {
         let took = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
         operation.expected_end_ms = time_left_ms(before, left, took).map(|ms| now_ms().saturating_add(ms));
@@ -83,13 +83,13 @@ pub async fn follow(cx: &mut Cx, id: i64) -> Result<Operation, Error> {
     cx.meanwhile(format!(
         "Operation {id} goes on: `millrace operation describe {id} --follow` waits for it again, `millrace operation cancel {id}` ends it."
     ));
-    let session = cx.cluster().await?;
+    let client = cx.cluster().await?;
     // Whoever does not answer later is replaced by one of these.
-    session.brokers().await?;
+    client.brokers().await?;
     let (mut heard, mut shown, mut most) = (Instant::now(), None, 0);
     let mut waits = Waits { since: Instant::now(), told: None };
     let end = loop {
-        match operations(session, Some(id)).await {
+        match operations(client, Some(id)).await {
             Ok(found) => {
                 heard = Instant::now();
                 let found = found.into_iter().next();
@@ -106,7 +106,7 @@ pub async fn follow(cx: &mut Cx, id: i64) -> Result<Operation, Error> {
                     progress.at(u64::try_from(operation.percent).unwrap_or_default());
                 } else if progress.is_seen() && operation.state == "running" {
                     // Where a broker does not answer now, the next look tells it.
-                    if let Some(left) = left_bytes(session, &operation).await {
+                    if let Some(left) = left_bytes(client, &operation).await {
                         // Clients go on writing.
                         most = left.max(most);
                         progress.note(format!("{} % of the partitions, ", operation.percent), most);

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use millrace_client::admin::log_dirs::{LogDir, ReplicaInfo};
+use millrace_client::admin::offsets::{EARLIEST, LATEST};
+use millrace_client::{Broker, Client, TopicPartition, name_of};
 use millrace_wire::kp::messages::MetadataResponse;
 
-use super::configs::in_force;
-use super::log_dirs::{Dir, Held};
-use super::offsets::{BEGIN, END, Key, offsets, stamped};
-use super::{name_of, now_ms};
-use crate::access::{Broker, Session};
+use super::now_ms;
 use crate::frame::Error;
 
 const HOUR_MS: i64 = 60 * 60 * 1000;
@@ -20,7 +19,7 @@ const MILLION: i128 = 1_000_000;
 
 /// How much of itself each partition gains in an hour, in parts of a million. One that retention keeps at its size is not
 /// there.
-pub struct Growth(BTreeMap<Key, i64>);
+pub struct Growth(BTreeMap<TopicPartition, i64>);
 
 /// What is known of one partition.
 struct Seen {
@@ -33,22 +32,22 @@ struct Seen {
 
 impl Growth {
     /// Asks those brokers that lead; partitions of others cannot be asked for.
-    pub async fn look(session: &mut Session, metadata: &MetadataResponse, brokers: &[Broker]) -> Result<Growth, Error> {
+    pub async fn look(client: &Client, metadata: &MetadataResponse, brokers: &[Broker]) -> Result<Growth, Error> {
         let now = now_ms();
         let led = led_by(brokers, metadata);
-        let begins = offsets(session, &led, |_, _| true, BEGIN).await?;
-        let ends = offsets(session, &led, |_, _| true, END).await?;
-        let since = stamped(session, &led, |_, _| true, now - WINDOW_MS).await?;
+        let begins = client.list_offsets(&led, |_, _| true, EARLIEST).await?;
+        let ends = client.list_offsets(&led, |_, _| true, LATEST).await?;
+        let since = client.list_offsets_with_timestamps(&led, |_, _| true, now - WINDOW_MS).await?;
         // Only where something was deleted already it matters why.
         let trimmed = |topic: &str, partition| begins.get(&(topic.to_owned(), partition)).is_some_and(|at| *at > 0);
-        let oldest = stamped(session, &led, trimmed, 0).await?;
+        let oldest = client.list_offsets_with_timestamps(&led, trimmed, 0).await?;
         let names: Vec<String> = led.topics.iter().map(|topic| name_of(topic).to_owned()).collect();
-        let keeps = in_force(session, &names, "retention.ms").await?;
-        let largest = in_force(session, &names, "retention.bytes").await?;
+        let keeps = client.topic_config(&names, "retention.ms").await?;
+        let largest = client.topic_config(&names, "retention.bytes").await?;
         let limit = |of: &BTreeMap<String, String>, topic: &str| {
             of.get(topic).and_then(|value| value.parse().ok()).filter(|limit: &i64| *limit >= 0)
         };
-        let gain = |(key, (offset, time)): (Key, (i64, i64))| {
+        let gain = |(key, (offset, time)): (TopicPartition, (i64, i64))| {
             let seen = Seen { begin: *begins.get(&key)?, end: *ends.get(&key)?, offset, took_ms: now - time };
             let age_ms = oldest.get(&key).map_or(0, |(_, time)| now - time);
             let steady = seen.begin > 0 && is_steady(age_ms, limit(&keeps, &key.0), limit(&largest, &key.0));
@@ -59,21 +58,21 @@ impl Growth {
     }
 
     /// Bytes that a replica gains in an hour.
-    pub fn of(&self, held: &Held) -> i64 {
-        let gain = i128::from(held.bytes) * i128::from(self.0.get(&held.of).copied().unwrap_or(0)) / MILLION;
+    pub fn of(&self, held: &ReplicaInfo) -> i64 {
+        let gain = i128::from(held.bytes) * i128::from(self.0.get(&held.partition).copied().unwrap_or(0)) / MILLION;
         i64::try_from(gain).unwrap_or(i64::MAX)
     }
 
     /// Hours until the disk under a directory is full; none if nothing grows there, or if the broker does not tell its size.
-    pub fn hours_left(&self, dir: &Dir) -> Option<i64> {
+    pub fn hours_left(&self, dir: &LogDir) -> Option<i64> {
         let hourly = dir.replicas.iter().fold(0i64, |sum, held| sum.saturating_add(self.of(held)));
         dir.free_bytes?.checked_div(hourly)
     }
 }
 
 #[cfg(test)]
-impl From<BTreeMap<Key, i64>> for Growth {
-    fn from(gains: BTreeMap<Key, i64>) -> Growth {
+impl From<BTreeMap<TopicPartition, i64>> for Growth {
+    fn from(gains: BTreeMap<TopicPartition, i64>) -> Growth {
         Growth(gains)
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use indicatif::HumanDuration;
+use millrace_client::Client;
 use millrace_wire::own::{
     AlterOperationsRequest, DescribeOperationsRequest, DescribeOperationsResponse, OperationDescription, OperationStep,
     PartitionPlacement, operation_action,
@@ -13,7 +14,6 @@ use serde::Serialize;
 use super::moment::second;
 use super::now_ms;
 use super::placement::Placed;
-use crate::access::Session;
 use crate::frame::{Cell, Columns, Error, Exit, Row, check};
 
 /// The kind that goes from broker to broker.
@@ -160,22 +160,22 @@ impl Row for Step {
     }
 }
 
-async fn describe(session: &mut Session, id: Option<i64>) -> Result<DescribeOperationsResponse, Error> {
-    let answer = session.ask(&DescribeOperationsRequest { id: id.unwrap_or_default() }).await?;
+async fn describe(client: &Client, id: Option<i64>) -> Result<DescribeOperationsResponse, Error> {
+    let answer = client.send(&DescribeOperationsRequest { id: id.unwrap_or_default() }).await?;
     let subject = id.map_or_else(|| "operations".to_owned(), |id| format!("operation {id}"));
     check(&subject, answer.error_code, answer.error_message.as_deref())?;
     Ok(answer)
 }
 
 /// All operations that the cluster knows, or one.
-pub async fn operations(session: &mut Session, id: Option<i64>) -> Result<Vec<Operation>, Error> {
-    let answer = describe(session, id).await.map_err(unknown)?;
+pub async fn operations(client: &Client, id: Option<i64>) -> Result<Vec<Operation>, Error> {
+    let answer = describe(client, id).await.map_err(unknown)?;
     Ok(answer.operations.into_iter().map(Operation::from).collect())
 }
 
 /// Whether the cluster has operations. Who may not see them is told so by whatever he asks for next.
-pub async fn exist(session: &mut Session) -> Result<bool, Error> {
-    match describe(session, None).await {
+pub async fn exist(client: &Client) -> Result<bool, Error> {
+    match describe(client, None).await {
         Err(error) if error.is_unsupported() => Ok(false),
         Err(error) if error.exit() != Exit::NotPermitted => Err(error),
         _ => Ok(true),
@@ -183,8 +183,8 @@ pub async fn exist(session: &mut Session) -> Result<bool, Error> {
 }
 
 /// Brokers to which no new replicas come. Those of Apache Kafka are never among them, and who may not see it is not told.
-pub async fn drained(session: &mut Session) -> Result<BTreeSet<i32>, Error> {
-    match describe(session, None).await {
+pub async fn drained(client: &Client) -> Result<BTreeSet<i32>, Error> {
+    match describe(client, None).await {
         Ok(answer) => Ok(answer.drained.into_iter().collect()),
         Err(error) if error.is_unsupported() || error.exit() == Exit::NotPermitted => Ok(BTreeSet::new()),
         Err(error) => Err(error),
@@ -192,9 +192,9 @@ pub async fn drained(session: &mut Session) -> Result<BTreeSet<i32>, Error> {
 }
 
 /// Says what helps where a broker has no configurations and operations at all.
-pub fn unknown(error: Error) -> Error {
-    match error {
-        Error::Call(_) if error.is_unsupported() => no_operations(),
+pub fn unknown(error: impl Into<Error>) -> Error {
+    match error.into() {
+        error @ Error::Call(_) if error.is_unsupported() => no_operations(),
         error => error,
     }
 }
@@ -211,16 +211,16 @@ pub fn no_operations() -> Error {
 ///
 /// # Errors
 /// One that [`Error::is_unsupported`] where the cluster has no operations.
-pub async fn alter(session: &mut Session, request: &AlterOperationsRequest) -> Result<i64, Error> {
+pub async fn alter(client: &Client, request: &AlterOperationsRequest) -> Result<i64, Error> {
     let answer = match &request.directory {
-        None => session.change(request).await?,
+        None => client.mutate(request).await?,
         // Only the broker itself knows its directories.
         Some(_) => {
-            let brokers = session.brokers().await?;
+            let brokers = client.brokers().await?;
             let owner = brokers.iter().find(|broker| i64::from(broker.id) == request.number);
             let remedy = "`millrace broker list` shows those that work.";
             let missing = || Error::failed(format!("broker {} cannot be asked", request.number), remedy);
-            session.change_at(owner.ok_or_else(missing)?, request).await?
+            client.mutate_at(owner.ok_or_else(missing)?, request).await?
         }
     };
     let subject = match request.action {

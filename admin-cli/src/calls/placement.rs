@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use millrace_client::name_of;
 use millrace_wire::kp::messages::MetadataResponse;
 use serde::Serialize;
 
-use super::name_of;
 use crate::frame::{Columns, Row};
 
 /// A partition and the brokers that hold it, the preferred leader first.

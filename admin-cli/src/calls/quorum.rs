@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use millrace_client::{Client, topic_name};
 use millrace_metadata::{DirId, ErrorCode};
 use millrace_wire::kp::messages::describe_quorum_response::{PartitionData, ReplicaState};
 use millrace_wire::kp::messages::{DescribeQuorumRequest, describe_quorum_request};
 use serde::Serialize;
 
-use crate::access::{Session, topic_name};
 use crate::frame::{Cell, Columns, Error, Row, check};
 
 /// The topic under which the controllers' log is known.
@@ -67,7 +67,7 @@ impl Row for Controller {
 
 /// The metadata quorum, voters first; none if the cluster does not tell, or not us. It is empty if no controller leads, as only
 /// that one tells of the others.
-pub async fn controllers(session: &mut Session) -> Result<Option<Vec<Controller>>, Error> {
+pub async fn controllers(client: &Client) -> Result<Option<Vec<Controller>>, Error> {
     let partition = describe_quorum_request::PartitionData::default().with_partition_index(0);
     let topic = describe_quorum_request::TopicData::default()
         .with_topic_name(topic_name(CLUSTER_METADATA))
@@ -75,7 +75,7 @@ pub async fn controllers(session: &mut Session) -> Result<Option<Vec<Controller>
     let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
     let begun = Instant::now();
     let answer = loop {
-        let answer = match session.ask(&request).await {
+        let answer = match client.send(&request).await {
             Err(error) if error.is_unsupported() => return Ok(None),
             answer => answer?,
         };

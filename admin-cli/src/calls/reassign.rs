@@ -3,32 +3,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use millrace_client::{Client, SERVER_TIMEOUT_MS, topic_name};
 use millrace_wire::kp::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use millrace_wire::kp::messages::{AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest};
 
-use super::CHANGE_MS;
 use super::arrivals::Sizes;
 use super::placement::{Moving, Placed};
-use crate::access::{Session, topic_name};
 use crate::frame::{Error, Progress, check};
 
 /// Between two looks at what still moves.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// Begins reassignments; fails with the first one that is refused, after all were asked for.
-pub async fn begin(session: &mut Session, wanted: &[Placed]) -> Result<(), Error> {
+pub async fn begin(client: &Client, wanted: &[Placed]) -> Result<(), Error> {
     let wishes = wanted.iter().map(|placed| (placed.topic.as_str(), placed.partition, Some(&placed.replicas[..])));
-    alter(session, wishes).await
+    alter(client, wishes).await
 }
 
 /// Gives partitions these replicas, `at_once` of them at a time, and waits until everything has arrived, also what was
 /// `begun` by an earlier command.
-pub async fn carry_out(
-    session: &mut Session,
-    partitions: &[Placed],
-    at_once: usize,
-    begun: &[Moving],
-) -> Result<(), Error> {
+pub async fn carry_out(client: &Client, partitions: &[Placed], at_once: usize, begun: &[Moving]) -> Result<(), Error> {
     let is_new =
         |moving: &&Moving| !partitions.iter().any(|p| p.topic == moving.topic && p.partition == moving.partition);
     let ours: Vec<Placed> = partitions.iter().cloned().chain(begun.iter().filter(is_new).map(Moving::then)).collect();
@@ -36,18 +30,18 @@ pub async fn carry_out(
     let (mut progress, mut before) = (Progress::bytes(0), None);
     let mut to_come = partitions;
     loop {
-        let under_way = moving(session).await?;
+        let under_way = moving(client).await?;
         let moves = under_way.iter().filter(|m| keys.contains(&(m.topic.as_str(), m.partition))).count();
         if moves == 0 && to_come.is_empty() {
             return Ok(());
         }
         let (next, later) = to_come.split_at(at_once.saturating_sub(moves).min(to_come.len()));
         if !next.is_empty() {
-            begin(session, next).await?;
+            begin(client, next).await?;
             to_come = later;
         }
         if progress.is_seen() {
-            let (here, all) = Sizes::look(session).await?.arrived(&ours);
+            let (here, all) = Sizes::look(client).await?.arrived(&ours);
             let before = *before.get_or_insert(here);
             let done = ours.len().saturating_sub(moves + later.len() + next.len());
             progress.note(format!("{done}/{} partitions, ", ours.len()), all.saturating_sub(before));
@@ -58,12 +52,12 @@ pub async fn carry_out(
 }
 
 /// Gives up reassignments: the replicas of before stay.
-pub async fn cancel(session: &mut Session, unwanted: &[Moving]) -> Result<(), Error> {
-    alter(session, unwanted.iter().map(|moving| (moving.topic.as_str(), moving.partition, None))).await
+pub async fn cancel(client: &Client, unwanted: &[Moving]) -> Result<(), Error> {
+    alter(client, unwanted.iter().map(|moving| (moving.topic.as_str(), moving.partition, None))).await
 }
 
 async fn alter<'a>(
-    session: &mut Session,
+    client: &Client,
     wishes: impl Iterator<Item = (&'a str, i32, Option<&'a [i32]>)>,
 ) -> Result<(), Error> {
     let mut topics: BTreeMap<&str, Vec<ReassignablePartition>> = BTreeMap::new();
@@ -76,8 +70,8 @@ async fn alter<'a>(
         .into_iter()
         .map(|(name, partitions)| ReassignableTopic::default().with_name(topic_name(name)).with_partitions(partitions));
     let request =
-        AlterPartitionReassignmentsRequest::default().with_topics(topics.collect()).with_timeout_ms(CHANGE_MS);
-    let answer = session.change(&request).await?;
+        AlterPartitionReassignmentsRequest::default().with_topics(topics.collect()).with_timeout_ms(SERVER_TIMEOUT_MS);
+    let answer = client.mutate(&request).await?;
     check("reassignments", answer.error_code, answer.error_message.as_deref())?;
     for topic in &answer.responses {
         for partition in &topic.partitions {
@@ -89,9 +83,9 @@ async fn alter<'a>(
 }
 
 /// The reassignments under way, by topic and partition.
-pub async fn moving(session: &mut Session) -> Result<Vec<Moving>, Error> {
-    let request = ListPartitionReassignmentsRequest::default().with_topics(None).with_timeout_ms(CHANGE_MS);
-    let answer = session.ask(&request).await?;
+pub async fn moving(client: &Client) -> Result<Vec<Moving>, Error> {
+    let request = ListPartitionReassignmentsRequest::default().with_topics(None).with_timeout_ms(SERVER_TIMEOUT_MS);
+    let answer = client.send(&request).await?;
     check("reassignments", answer.error_code, answer.error_message.as_deref())?;
     let ids = |brokers: &[BrokerId]| brokers.iter().map(|id| id.0).collect();
     let mut all = Vec::new();

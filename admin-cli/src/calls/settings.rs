@@ -1,15 +1,14 @@
 //! What is set on a resource, where it comes from, and what it would be otherwise.
 
+use millrace_client::{Broker, Client, str_bytes};
 use millrace_metadata::config::{ConfigDef, broker, find, group, topic};
 use millrace_metadata::{ConfigResource, ResourceKind};
 use millrace_wire::kp::messages::DescribeConfigsRequest;
 use millrace_wire::kp::messages::describe_configs_request::DescribeConfigsResource;
 use millrace_wire::kp::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsSynonym};
-use millrace_wire::kp::protocol::StrBytes;
 use millrace_wire::own::{SettingOrigin, Tagged};
 use serde::Serialize;
 
-use crate::access::{Broker, Session};
 use crate::frame::{Error, check};
 
 /// Where a value comes from (`ConfigEntry.ConfigSource`).
@@ -178,11 +177,11 @@ pub fn may_have(kind: ResourceKind, key: &str) -> bool {
 ///
 /// # Errors
 /// If it is not there.
-pub async fn home(session: &mut Session, kind: ResourceKind, name: &str) -> Result<Option<Broker>, Error> {
+pub async fn home(client: &Client, kind: ResourceKind, name: &str) -> Result<Option<Broker>, Error> {
     if !matches!(kind, ResourceKind::Broker | ResourceKind::BrokerLogger) || name.is_empty() {
         return Ok(None);
     }
-    let found = session.brokers().await?.into_iter().find(|broker| broker.id.to_string() == name);
+    let found = client.brokers().await?.into_iter().find(|broker| broker.id.to_string() == name);
     let remedy = "`millrace broker list` shows which ones there are.";
     found.map(Some).ok_or_else(|| Error::failed(format!("there is no broker {name} that works"), remedy))
 }
@@ -191,26 +190,25 @@ pub async fn home(session: &mut Session, kind: ResourceKind, name: &str) -> Resu
 ///
 /// # Errors
 /// If one of the names means nothing there.
-pub async fn settings(session: &mut Session, of: &ConfigResource, keys: &[String]) -> Result<Vec<Setting>, Error> {
-    let mut found = describe(session, of, keys).await?;
+pub async fn settings(client: &Client, of: &ConfigResource, keys: &[String]) -> Result<Vec<Setting>, Error> {
+    let mut found = describe(client, of, keys).await?;
     if of.kind == ResourceKind::Topic {
-        trace(session, &mut found).await?;
+        trace(client, &mut found).await?;
     }
     Ok(found)
 }
 
 /// Finds out what topics have from their brokers. These name it only where the strongest of its names is set: with
 /// `log.retention.hours` alone they call the value a default (`ConfigHelper.configSynonyms`).
-async fn trace(session: &mut Session, found: &mut [Setting]) -> Result<(), Error> {
+async fn trace(client: &Client, found: &mut [Setting]) -> Result<(), Error> {
     let is_told = |setting: &Setting| setting.synonyms.iter().any(|one| one.source != Source::DynamicTopicConfig);
     let untold = found.iter_mut().filter(|setting| topic::synonyms(&setting.key).len() > 1 && !is_told(setting));
     let untold: Vec<&mut Setting> = untold.collect();
     let names = untold.iter().flat_map(|setting| topic::synonyms(&setting.key));
     let names: Vec<String> = names.map(|(name, _)| (*name).to_owned()).collect();
-    let brokers = if names.is_empty() { Vec::new() } else { session.brokers().await? };
+    let brokers = if names.is_empty() { Vec::new() } else { client.brokers().await? };
     let Some(broker) = brokers.first() else { return Ok(()) };
-    let told = match describe(session, &ConfigResource::new(ResourceKind::Broker, broker.id.to_string()), &names).await
-    {
+    let told = match describe(client, &ConfigResource::new(ResourceKind::Broker, broker.id.to_string()), &names).await {
         Ok(told) => told,
         // Who may see topics need not see brokers.
         Err(Error::Refused { .. }) => return Ok(()),
@@ -220,19 +218,18 @@ async fn trace(session: &mut Session, found: &mut [Setting]) -> Result<(), Error
     Ok(())
 }
 
-async fn describe(session: &mut Session, of: &ConfigResource, keys: &[String]) -> Result<Vec<Setting>, Error> {
-    let text = |text: &str| StrBytes::from_string(text.to_owned());
+async fn describe(client: &Client, of: &ConfigResource, keys: &[String]) -> Result<Vec<Setting>, Error> {
     let resource = DescribeConfigsResource::default()
         .with_resource_type(of.kind.code())
-        .with_resource_name(text(&of.name))
-        .with_configuration_keys((!keys.is_empty()).then(|| keys.iter().map(|key| text(key)).collect()));
+        .with_resource_name(str_bytes(&of.name))
+        .with_configuration_keys((!keys.is_empty()).then(|| keys.iter().map(|key| str_bytes(key)).collect()));
     let request = DescribeConfigsRequest::default()
         .with_resources(vec![resource])
         .with_include_synonyms(true)
         .with_include_documentation(true);
-    let answer = match home(session, of.kind, &of.name).await? {
-        Some(broker) => session.broker(&broker).await?.negotiate(&request).await?.0,
-        None => session.ask(&request).await?,
+    let answer = match home(client, of.kind, &of.name).await? {
+        Some(broker) => client.broker(&broker).send(&request).await?,
+        None => client.send(&request).await?,
     };
     let mut found: Vec<Setting> = Vec::new();
     for result in &answer.results {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use millrace_client::{Client, name_of, topic_name};
 use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use millrace_wire::kp::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
@@ -10,8 +11,6 @@ use millrace_wire::kp::messages::{BrokerId, DescribeClusterResponse, ElectLeader
 
 use super::brokers::{describe, may_alter};
 use super::placement::Placed;
-use super::{name_of, topics};
-use crate::access::{Session, topic_name};
 use crate::frame::{Error, check};
 
 /// What has to be so before the cluster is changed.
@@ -26,8 +25,8 @@ impl Grounds {
     ///
     /// # Errors
     /// The one about `subject` that the change would meet if this user may not alter the cluster.
-    pub async fn ask(session: &mut Session, subject: &str) -> Result<Grounds, Error> {
-        let (cluster, is_whole) = describe(session).await?;
+    pub async fn ask(client: &Client, subject: &str) -> Result<Grounds, Error> {
+        let (cluster, is_whole) = describe(client).await?;
         if !may_alter(&cluster) {
             check(subject, ErrorCode::ClusterAuthorizationFailed.code(), None)?;
         }
@@ -44,9 +43,9 @@ impl Grounds {
 ///
 /// # Errors
 /// The one that the reassignment would meet.
-pub async fn reassign(session: &mut Session, wanted: &Placed) -> Result<(), Error> {
-    let grounds = Grounds::ask(session, "reassignments").await?;
-    let metadata = topics(session, std::slice::from_ref(&wanted.topic)).await?;
+pub async fn reassign(client: &Client, wanted: &Placed) -> Result<(), Error> {
+    let grounds = Grounds::ask(client, "reassignments").await?;
+    let metadata = client.topics(std::slice::from_ref(&wanted.topic)).await?;
     let subject = format!("partition {}-{}", wanted.topic, wanted.partition);
     let mut partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
     if !partitions.any(|partition| partition.partition_index == wanted.partition) {
@@ -68,12 +67,12 @@ pub async fn reassign(session: &mut Session, wanted: &Placed) -> Result<(), Erro
 ///
 /// # Errors
 /// The one that the request would meet; partitions have their own in the answer.
-pub async fn elect(session: &mut Session, unclean: bool, names: &[String]) -> Result<ElectLeadersResponse, Error> {
-    Grounds::ask(session, "elections").await?;
+pub async fn elect(client: &Client, unclean: bool, names: &[String]) -> Result<ElectLeadersResponse, Error> {
+    Grounds::ask(client, "elections").await?;
     let metadata = match names.is_empty() {
         // The internal ones too.
-        true => session.metadata(None).await?,
-        false => topics(session, names).await?,
+        true => client.metadata(None).await?,
+        false => client.topics(names).await?,
     };
     let result = |topic: &MetadataResponseTopic| {
         let partitions = topic.partitions.iter().map(|partition| {

@@ -1,14 +1,13 @@
 //! `millrace cluster controllers`, `add-controller` and `remove-controller`.
 
 use clap::Args;
+use millrace_client::{Client, SERVER_TIMEOUT_MS};
 use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::add_raft_voter_request::Listener;
 use millrace_wire::kp::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
 use millrace_wire::kp::protocol::StrBytes;
 use serde::Serialize;
 
-use crate::access::Session;
-use crate::calls::CHANGE_MS;
 use crate::calls::quorum::{Controller, MAJORITY, NO_LEADER, Role, controllers};
 use crate::calls::trial::Grounds;
 use crate::frame::{Answer, Consent, Cx, DryRun, Error, Example, Page, Stage, Verb, check, example};
@@ -30,8 +29,8 @@ impl Verb for Controllers {
     }
 }
 
-async fn known(session: &mut Session) -> Result<Vec<Controller>, Error> {
-    let known = controllers(session).await?;
+async fn known(client: &Client) -> Result<Vec<Controller>, Error> {
+    let known = controllers(client).await?;
     if known.as_ref().is_some_and(Vec::is_empty) {
         return Err(Error::failed(NO_LEADER, MAJORITY));
     }
@@ -78,8 +77,8 @@ impl Verb for AddController {
         &[example("millrace cluster add-controller 4 --address node4:9093").on(Stage::Observer)];
 
     async fn run(self, cx: &mut Cx) -> Result<Voter, Error> {
-        let (id, session) = (self.controller, cx.cluster().await?);
-        let mut known = known(session).await?;
+        let (id, client) = (self.controller, cx.cluster().await?);
+        let mut known = known(client).await?;
         let subject = format!("controller {id}");
         let twin = known.iter().any(|controller| controller.id == id && controller.role != Role::Observer);
         // A voter's new directory comes before the one that it had.
@@ -93,7 +92,7 @@ impl Verb for AddController {
             ));
         };
         if self.only.dry_run {
-            Grounds::ask(session, &subject).await?;
+            Grounds::ask(client, &subject).await?;
             if twin {
                 let why = "it is a voter already; `millrace cluster remove-controller` takes that vote away first";
                 check(&subject, ErrorCode::DuplicateVoter.code(), Some(why))?;
@@ -107,11 +106,11 @@ impl Verb for AddController {
             .with_port(port);
         let request = AddRaftVoterRequest::default()
             .with_cluster_id(None)
-            .with_timeout_ms(CHANGE_MS)
+            .with_timeout_ms(SERVER_TIMEOUT_MS)
             .with_voter_id(id)
             .with_voter_directory_id(found.directory)
             .with_listeners(vec![listener]);
-        let answer = session.change(&request).await?;
+        let answer = client.mutate(&request).await?;
         check(&subject, answer.error_code, answer.error_message.as_deref())?;
         Ok(Voter { id, voter: true, dry_run: false })
     }
@@ -137,8 +136,8 @@ impl Verb for RemoveController {
     const EXAMPLES: &'static [Example] = &[example("millrace cluster remove-controller 3 --yes").on(Stage::Cluster)];
 
     async fn run(self, cx: &mut Cx) -> Result<Voter, Error> {
-        let (id, session) = (self.controller, cx.cluster().await?);
-        let mut voters = known(session).await?;
+        let (id, client) = (self.controller, cx.cluster().await?);
+        let mut voters = known(client).await?;
         voters.retain(|controller| controller.role != Role::Observer);
         let is_meant = |voter: &&Controller| {
             voter.id == id && (self.directory_id.is_none() || self.directory_id == voter.directory_id)
@@ -150,7 +149,7 @@ impl Verb for RemoveController {
         };
         let (subject, left) = (format!("controller {id}"), voters.len() - 1);
         if self.only.dry_run {
-            Grounds::ask(session, &subject).await?;
+            Grounds::ask(client, &subject).await?;
             if left == 0 {
                 check(&subject, ErrorCode::InvalidRequest.code(), Some("the last voter cannot be removed"))?;
             }
@@ -162,7 +161,7 @@ impl Verb for RemoveController {
             .with_cluster_id(None)
             .with_voter_id(id)
             .with_voter_directory_id(found.directory);
-        let answer = session.change(&request).await?;
+        let answer = client.mutate(&request).await?;
         check(&subject, answer.error_code, answer.error_message.as_deref())?;
         Ok(Voter { id, voter: false, dry_run: false })
     }

@@ -44,9 +44,9 @@ impl Verb for Describe {
     const EXAMPLES: &'static [Example] = &[example("millrace cluster describe")];
 
     async fn run(self, cx: &mut Cx) -> Result<Described, Error> {
-        let session = cx.cluster().await?;
-        let cluster = cluster(session).await?;
-        let controllers = controllers(session).await?;
+        let client = cx.cluster().await?;
+        let cluster = cluster(client).await?;
+        let controllers = controllers(client).await?;
         if controllers.as_ref().is_some_and(Vec::is_empty) {
             cx.unwell();
         }

@@ -46,7 +46,7 @@ impl Verb for Features {
             .with_client_software_name(StrBytes::from_static_str("millrace"))
             .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
         // Version 3 keeps quiet about features whose lowest level is 0 (KIP-1022).
-        let (answer, _) = cx.cluster().await?.any().await?.negotiate(&request).await?;
+        let answer = cx.cluster().await?.any_broker().await?.send(&request).await?;
         check("features", answer.error_code, None)?;
         let levels: BTreeMap<String, i16> =
             answer.finalized_features.iter().map(|f| (f.name.to_string(), f.max_version_level)).collect();

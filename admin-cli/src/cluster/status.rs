@@ -1,11 +1,11 @@
 //! `millrace cluster status`.
 
 use clap::Args;
+use millrace_client::name_of;
 use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
 use serde::Serialize;
 
 use crate::calls::brokers::{State as BrokerState, cluster};
-use crate::calls::name_of;
 use crate::calls::quorum::{MAJORITY, NO_LEADER, Role, controllers};
 use crate::calls::reassign::moving;
 use crate::frame::{Answer, Cell, Cx, Error, Example, Page, Verb, example, list};
@@ -96,13 +96,13 @@ impl Verb for Status {
         &[example("millrace cluster status"), example("millrace cluster status -o json")];
 
     async fn run(self, cx: &mut Cx) -> Result<Report, Error> {
-        let session = cx.cluster().await?;
-        let cluster = cluster(session).await?;
+        let client = cx.cluster().await?;
+        let cluster = cluster(client).await?;
         let (active, missing): (Vec<_>, Vec<_>) =
             cluster.brokers.iter().partition(|broker| broker.state == BrokerState::Active);
         let partitions: Vec<_> = cluster.metadata.topics.iter().flat_map(|topic| &topic.partitions).collect();
         let offline = partitions.iter().filter(|p| p.leader_id.0 < 0).count();
-        let moving = moving(session).await.ok();
+        let moving = moving(client).await.ok();
         // New replicas that are not there yet were never in sync.
         let arrives = |topic: &str, partition: i32, broker: i32| {
             let mut known = moving.iter().flatten().filter(|m| m.topic == topic && m.partition == partition);
@@ -117,7 +117,7 @@ impl Verb for Status {
             lacking.count()
         };
         let under: usize = cluster.metadata.topics.iter().map(lacks).sum();
-        let quorum = controllers(session).await?;
+        let quorum = controllers(client).await?;
         let voters: Vec<_> = quorum.iter().flatten().filter(|controller| controller.role != Role::Observer).collect();
         let state = match (offline, under + missing.len()) {
             _ if quorum.as_ref().is_some_and(Vec::is_empty) => State::NoController,

@@ -129,9 +129,9 @@ async fn change(
     if changes.is_empty() {
         return Err(Error::usage("which setting?", "Its key follows after the name."));
     }
-    let session = cx.cluster().await?;
+    let client = cx.cluster().await?;
     let keys: Vec<String> = changes.set.iter().map(|(key, _)| key).chain(&changes.unset).cloned().collect();
-    let before = settings(session, of, &keys).await?;
+    let before = settings(client, of, &keys).await?;
     let own = Source::of(of.kind, &of.name);
     let told = |key: &String| {
         let there = before.iter().find(|setting| setting.key == *key);
@@ -147,12 +147,12 @@ async fn change(
     let told: Vec<Change> = keys.iter().map(told).collect();
     let resource = (of.kind.code(), of.name.as_str());
     // What is refused need not be asked about.
-    alter(session, resource, &changes, true).await?;
+    alter(client, resource, &changes, true).await?;
     let lost = |change: &Change| loss(&change.key, change.before.as_deref(), change.value.as_deref());
     let losses: Vec<String> = told.iter().filter_map(lost).collect();
     if !only.dry_run {
         losses.iter().try_for_each(|loss| consent.ask(loss))?;
-        alter(session, resource, &changes, false).await?;
+        alter(client, resource, &changes, false).await?;
     }
     Ok(Changed { resource: subject(of), dry_run: only.dry_run, settings: told, losses })
 }

@@ -77,8 +77,8 @@ impl Verb for Diff {
         if others.len() > usize::from(self.kind != Kind::Cluster) {
             return Err(Error::usage("too many names", "Two are compared; the cluster has none."));
         }
-        let session = cx.cluster().await?;
-        let found = settings(session, &of, &[]).await?;
+        let client = cx.cluster().await?;
+        let found = settings(client, &of, &[]).await?;
         let Some(other) = others.first() else {
             let differences = found.into_iter().filter_map(|setting| {
                 let default = setting.default(of.kind);
@@ -87,7 +87,7 @@ impl Verb for Diff {
             return Ok(Differences { resource: subject(&of), other: None, settings: differences.collect() });
         };
         let with = self.kind.resource(other);
-        let mut theirs = by_key(settings(session, &with, &[]).await?);
+        let mut theirs = by_key(settings(client, &with, &[]).await?);
         let mut ours = by_key(found);
         let keys: BTreeSet<String> = ours.keys().chain(theirs.keys()).cloned().collect();
         let differences = keys.into_iter().filter_map(|key| {

@@ -89,10 +89,10 @@ impl Verb for Explain {
 
     async fn run(self, cx: &mut Cx) -> Result<Each<Explained>, Error> {
         let (of, keys) = self.kind.split(self.words)?;
-        let session = cx.cluster().await?;
+        let client = cx.cluster().await?;
         let found = match keys.is_empty() {
-            true => settings(session, &of, &[]).await?,
-            false => chosen(session, &of, &keys).await?,
+            true => settings(client, &of, &[]).await?,
+            false => chosen(client, &of, &keys).await?,
         };
         Ok(Each(found.into_iter().map(|setting| explained(&of, setting)).collect()))
     }

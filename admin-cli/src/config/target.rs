@@ -1,9 +1,9 @@
 //! Whose settings are meant.
 
 use clap::ValueEnum;
+use millrace_client::Client;
 use millrace_metadata::{ConfigResource, ResourceKind};
 
-use crate::access::Session;
 use crate::calls::advice::meant;
 use crate::calls::settings::{Setting, settings, subject};
 use crate::frame::Error;
@@ -55,8 +55,8 @@ impl Kind {
 ///
 /// # Errors
 /// With the first key that means nothing there.
-pub async fn chosen(session: &mut Session, of: &ConfigResource, keys: &[String]) -> Result<Vec<Setting>, Error> {
-    let mut found = settings(session, of, keys).await?;
+pub async fn chosen(client: &Client, of: &ConfigResource, keys: &[String]) -> Result<Vec<Setting>, Error> {
+    let mut found = settings(client, of, keys).await?;
     let mut chosen = Vec::with_capacity(keys.len());
     for key in keys {
         let Some(at) = found.iter().position(|setting| setting.key == *key) else {

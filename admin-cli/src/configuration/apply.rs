@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use millrace_client::Client;
 use millrace_metadata::config::topic;
 use millrace_wire::own::{AlterOperationsRequest, operation_action};
 use serde::Serialize;
 
 use super::difference::{Difference, differences, settings};
 use super::{Wanted, describe, revision};
-use crate::access::Session;
 use crate::calls::operations::{Operation, unknown};
 use crate::calls::settings::loss;
 use crate::frame::{Answer, Consent, Cx, Error, Example, Page, Verb, example, list};
@@ -59,11 +59,11 @@ const NONE: &str = "no configuration";
 
 impl Applied {
     /// What the cluster would change, compared with what is in force.
-    async fn plan(session: &mut Session, to: Option<Wanted>) -> Result<Applied, Error> {
-        let told = describe(session, None).await?;
-        let old = properties(session, told.in_force.as_deref()).await?;
+    async fn plan(client: &Client, to: Option<Wanted>) -> Result<Applied, Error> {
+        let told = describe(client, None).await?;
+        let old = properties(client, told.in_force.as_deref()).await?;
         let to = to.map(|wanted| wanted.to_string());
-        let new = properties(session, to.as_deref()).await?;
+        let new = properties(client, to.as_deref()).await?;
         let brokers = told.brokers.iter().map(|broker| broker.broker).collect();
         let (changes, losses) = (differences(&old, &new), losses(&old, &new));
         Ok(Applied { from: told.in_force, to, changes, brokers, operation: None, losses })
@@ -97,10 +97,10 @@ fn losses(old: &str, new: &str) -> Vec<String> {
 }
 
 /// Of a revision, as production:3; nothing for none.
-async fn properties(session: &mut Session, id: Option<&str>) -> Result<String, Error> {
+async fn properties(client: &Client, id: Option<&str>) -> Result<String, Error> {
     let Some(id) = id else { return Ok(String::new()) };
     let wanted = id.parse::<Wanted>().map_err(|why| Error::failed(why, ""))?;
-    Ok(revision(session, &wanted).await?.properties.unwrap_or_default())
+    Ok(revision(client, &wanted).await?.properties.unwrap_or_default())
 }
 
 impl Answer for Applied {
@@ -145,11 +145,11 @@ impl Verb for Apply {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Applied, Error> {
-        let session = cx.cluster().await?;
-        let number = revision(session, &self.configuration).await?.number;
+        let client = cx.cluster().await?;
+        let number = revision(client, &self.configuration).await?.number;
         let name = self.configuration.name;
         let wanted = Wanted { name: name.clone(), number: Some(number) };
-        let plan = Applied::plan(session, Some(wanted)).await?;
+        let plan = Applied::plan(client, Some(wanted)).await?;
         let request = AlterOperationsRequest {
             action: operation_action::APPLY,
             configuration: name,
@@ -169,10 +169,10 @@ impl Verb for Rollback {
     ])];
 
     async fn run(self, cx: &mut Cx) -> Result<Applied, Error> {
-        let session = cx.cluster().await?;
-        let before = describe(session, None).await?.before;
+        let client = cx.cluster().await?;
+        let before = describe(client, None).await?.before;
         let before = before.map(|id| id.parse::<Wanted>()).transpose().map_err(|why| Error::failed(why, ""))?;
-        let plan = Applied::plan(session, before).await?;
+        let plan = Applied::plan(client, before).await?;
         let request = AlterOperationsRequest { action: operation_action::ROLL_BACK, ..Default::default() };
         plan.carry_out(cx, request, (self.way, self.consent)).await
     }

@@ -26,9 +26,9 @@ impl Verb for Diff {
     ])];
 
     async fn run(self, cx: &mut Cx) -> Result<Vec<Difference>, Error> {
-        let session = cx.cluster().await?;
-        let from = revision(session, &self.from).await?.properties.unwrap_or_default();
-        let to = revision(session, &self.to).await?.properties.unwrap_or_default();
+        let client = cx.cluster().await?;
+        let from = revision(client, &self.from).await?.properties.unwrap_or_default();
+        let to = revision(client, &self.to).await?.properties.unwrap_or_default();
         Ok(differences(&from, &to))
     }
 }

@@ -4,12 +4,12 @@ use std::io::Read;
 use std::path::PathBuf;
 
 use clap::Args;
+use millrace_client::Client;
 use millrace_metadata::config::{properties, revision as settings};
 use millrace_wire::own::{AlterConfigurationsRequest, configuration_action};
 use serde::Serialize;
 
 use super::{Wanted, difference, revision};
-use crate::access::Session;
 use crate::calls::configs::setting;
 use crate::calls::operations::unknown;
 use crate::frame::{Answer, Consent, Cx, DryRun, Error, Example, Page, Verb, check, example};
@@ -87,8 +87,8 @@ impl Answer for Made {
     }
 }
 
-async fn make(session: &mut Session, request: AlterConfigurationsRequest) -> Result<Made, Error> {
-    let answer = session.change(&request).await.map_err(unknown)?;
+async fn make(client: &Client, request: AlterConfigurationsRequest) -> Result<Made, Error> {
+    let answer = client.mutate(&request).await.map_err(unknown)?;
     check(&format!("configuration {}", request.name), answer.error_code, answer.error_message.as_deref())?;
     let parts = settings::parts(&request.properties);
     Ok(Made {
@@ -153,8 +153,8 @@ impl Verb for Revise {
             let remedy = "Change the latest revision with --config KEY=VALUE and --unset KEY, or give --file.";
             return Err(Error::usage("the new revision would say the same as the latest one", remedy));
         }
-        let session = cx.cluster().await?;
-        let latest = revision(session, &Wanted { name: self.name.clone(), number: None }).await?;
+        let client = cx.cluster().await?;
+        let latest = revision(client, &Wanted { name: self.name.clone(), number: None }).await?;
         let there = difference::settings(latest.properties.as_deref().unwrap_or_default());
         if let Some(key) = self.unset.iter().find(|key| !there.contains_key(*key)) {
             let remedy = format!("`millrace configuration describe {}` shows what it has.", self.name);
@@ -167,7 +167,7 @@ impl Verb for Revise {
             description: self.given.description,
             validate_only: self.given.only.dry_run,
         };
-        make(session, request).await
+        make(client, request).await
     }
 }
 
@@ -217,7 +217,7 @@ impl Verb for Delete {
             validate_only: dry_run,
             ..Default::default()
         };
-        let answer = cx.cluster().await?.change(&request).await.map_err(unknown)?;
+        let answer = cx.cluster().await?.mutate(&request).await.map_err(unknown)?;
         check(&format!("configuration {}", self.name), answer.error_code, answer.error_message.as_deref())?;
         Ok(Deleted { name: self.name, dry_run })
     }

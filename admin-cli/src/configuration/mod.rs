@@ -10,11 +10,11 @@ mod list;
 use std::fmt;
 use std::str::FromStr;
 
+use millrace_client::Client;
 use millrace_wire::own::{
     Configuration as Told, ConfigurationRevision, DescribeConfigurationsRequest, DescribeConfigurationsResponse,
 };
 
-use crate::access::Session;
 use crate::calls::operations::unknown;
 use crate::frame::{Error, check, noun};
 
@@ -62,17 +62,17 @@ impl fmt::Display for Wanted {
 }
 
 /// What the cluster knows of its configurations; of one with the properties.
-async fn describe(session: &mut Session, name: Option<&str>) -> Result<DescribeConfigurationsResponse, Error> {
+async fn describe(client: &Client, name: Option<&str>) -> Result<DescribeConfigurationsResponse, Error> {
     let request = DescribeConfigurationsRequest { name: name.map(str::to_owned) };
-    let answer = session.ask(&request).await.map_err(unknown)?;
+    let answer = client.send(&request).await.map_err(unknown)?;
     let subject = name.map_or_else(|| "configurations".to_owned(), |name| format!("configuration {name}"));
     check(&subject, answer.error_code, answer.error_message.as_deref())?;
     Ok(answer)
 }
 
 /// One revision, with its properties.
-async fn revision(session: &mut Session, wanted: &Wanted) -> Result<ConfigurationRevision, Error> {
-    let told = describe(session, Some(&wanted.name)).await?;
+async fn revision(client: &Client, wanted: &Wanted) -> Result<ConfigurationRevision, Error> {
+    let told = describe(client, Some(&wanted.name)).await?;
     chosen(told.configurations, wanted)
 }
 

@@ -1,6 +1,5 @@
 //! `millrace consume`.
 
-mod member;
 mod show;
 
 use std::collections::BTreeSet;
@@ -8,17 +7,13 @@ use std::pin::pin;
 use std::time::Duration;
 
 use clap::Args;
+use millrace_client::consumer::{GroupMember, PartitionReader, PartitionRecords};
+use millrace_client::{Client, IsolationLevel, Offsets, TopicPartition, name_of};
 use millrace_wire::kp::messages::MetadataResponse;
 use tokio::time::Instant;
 
-use crate::access::Session;
-use crate::calls::coordinator::coordinator;
-use crate::calls::groups::committed;
-use crate::calls::offsets::{Key, Offsets};
-use crate::calls::{name_of, topics};
 use crate::frame::{Cx, Error, Example, Progress, Silent, Stop, Verb, example, is_saved, unread};
-use crate::records::{Bounds, Place, Portion, Reader, View, between};
-use member::Member;
+use crate::records::{Bounds, Position, between};
 use show::Printer;
 pub use show::Show;
 
@@ -41,10 +36,10 @@ pub struct Consume {
     show: Show,
     /// Where to begin; with --group, where nothing is committed yet
     #[arg(long, value_name = "PLACE", default_value = "begin")]
-    from: Place,
+    from: Position,
     /// Where to end, before the record there
     #[arg(long, value_name = "PLACE", conflicts_with_all = ["follow", "group"])]
-    to: Option<Place>,
+    to: Option<Position>,
     /// Begin so many offsets before the end of each partition
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["from", "group"], value_parser = clap::value_parser!(i64).range(1..))]
     last: Option<i64>,
@@ -98,25 +93,20 @@ impl Verb for Consume {
 const FILLED: &[&str] = &["millrace topic create orders --partitions 2", "seq 20 | millrace produce orders"];
 
 impl Consume {
-    fn view(&self) -> View {
-        if self.uncommitted { View::Everything } else { View::Committed }
+    fn view(&self) -> IsolationLevel {
+        if self.uncommitted { IsolationLevel::ReadUncommitted } else { IsolationLevel::ReadCommitted }
     }
 
     /// Where partitions end for whoever does not follow.
-    async fn ends(
-        &self,
-        session: &mut Session,
-        metadata: &MetadataResponse,
-        bounds: &Bounds,
-    ) -> Result<Offsets, Error> {
+    async fn ends(&self, client: &Client, metadata: &MetadataResponse, bounds: &Bounds) -> Result<Offsets, Error> {
         match self.follow {
             true => Ok(Offsets::new()),
-            false => bounds.find(session, metadata, self.to.unwrap_or(Place::End)).await,
+            false => bounds.find(client, metadata, self.to.unwrap_or(Position::End)).await,
         }
     }
 
-    async fn read(&self, session: &mut Session, printer: &mut Printer) -> Result<(), Error> {
-        let metadata = topics(session, &self.topics).await?;
+    async fn read(&self, client: &Client, printer: &mut Printer) -> Result<(), Error> {
+        let metadata = client.topics(&self.topics).await?;
         for wanted in &self.partitions {
             for topic in &metadata.topics {
                 if !topic.partitions.iter().any(|partition| partition.partition_index == *wanted) {
@@ -126,17 +116,17 @@ impl Consume {
             }
         }
         let wanted = |_: &str, partition| self.partitions.is_empty() || self.partitions.contains(&partition);
-        let bounds = Bounds::of(session, &metadata, wanted).await?;
+        let bounds = Bounds::of(client, &metadata, wanted).await?;
         let mut from = match self.last {
             Some(count) => bounds.last(count),
-            None => bounds.find(session, &metadata, self.from).await?,
+            None => bounds.find(client, &metadata, self.from).await?,
         };
         if let Some(group) = &self.group {
-            let coordinator = coordinator(session, group).await?;
-            go_on(&mut from, &committed(session, &coordinator, group).await?);
+            let coordinator = client.coordinator(group).await?;
+            go_on(&mut from, &client.committed_offsets(&coordinator, group).await?);
         }
-        let ends = self.ends(session, &metadata, &bounds).await?;
-        let mut reader = Reader::new(between(&from, &ends), self.view());
+        let ends = self.ends(client, &metadata, &bounds).await?;
+        let mut reader = PartitionReader::new(client, between(&from, &ends), self.view());
         let all = ends.iter().map(|(key, end)| end - from.get(key).unwrap_or(end)).sum::<i64>();
         let bar = || Progress::items(u64::try_from(all).unwrap_or(0), "offsets");
         let mut progress = (!self.follow && is_saved()).then(bar);
@@ -147,7 +137,7 @@ impl Consume {
             let portions = tokio::select! {
                 () = &mut unread => None,
                 () = silence.is_too_long() => None,
-                portions = reader.next(session) => portions?,
+                portions = reader.poll() => portions?,
             };
             let Some(portions) = portions else { return Ok(()) };
             for portion in portions {
@@ -156,7 +146,7 @@ impl Consume {
                 }
                 // Whoever reads slowly is not silent.
                 silence.hear(&portion);
-                let before = from.insert(portion.of, portion.next_offset).unwrap_or(portion.next_offset);
+                let before = from.insert(portion.partition, portion.next_offset).unwrap_or(portion.next_offset);
                 passed += u64::try_from(portion.next_offset - before).unwrap_or(0);
             }
             progress.iter_mut().for_each(|progress| progress.at(passed));
@@ -175,7 +165,7 @@ impl Silence {
         Silence { limit, since: Instant::now() }
     }
 
-    fn hear(&mut self, portion: &Portion) {
+    fn hear(&mut self, portion: &PartitionRecords) {
         if !portion.records.is_empty() {
             self.since = Instant::now();
         }
@@ -217,21 +207,21 @@ enum Halt {
 }
 
 impl Shared {
-    async fn read(mut self, session: &mut Session) -> Result<(), Error> {
-        topics(session, &self.verb.topics).await?;
-        let joining = Member::join(session, &self.group, &self.verb.topics);
+    async fn read(mut self, client: &Client) -> Result<(), Error> {
+        client.topics(&self.verb.topics).await?;
+        let joining = GroupMember::join(client, &self.group, &self.verb.topics);
         let (mut member, mut partitions) = tokio::select! {
             () = self.stop.asked() => return Err(Error::Interrupted),
             joined = joining => joined?,
         };
         loop {
             let mut printed = Offsets::new();
-            let halt = self.share(session, &mut member, &partitions, &mut printed).await;
-            let committed = if printed.is_empty() { Ok(true) } else { member.commit(session, &printed).await };
+            let halt = self.share(client, &mut member, &partitions, &mut printed).await;
+            let committed = if printed.is_empty() { Ok(true) } else { member.commit(&printed).await };
             if matches!(halt, Ok(Halt::Divided)) {
                 partitions = tokio::select! {
                     () = self.stop.asked() => return Err(Error::Interrupted),
-                    joined = member.rejoin(session) => joined?,
+                    joined = member.rejoin() => joined?,
                 };
                 continue;
             }
@@ -250,18 +240,18 @@ impl Shared {
     /// Prints this member's share until something happens; `printed` is what is not committed yet.
     async fn share(
         &mut self,
-        session: &mut Session,
-        member: &mut Member,
-        partitions: &BTreeSet<Key>,
+        client: &Client,
+        member: &mut GroupMember,
+        partitions: &BTreeSet<TopicPartition>,
         printed: &mut Offsets,
     ) -> Result<Halt, Error> {
-        let metadata = topics(session, &self.verb.topics).await?;
+        let metadata = client.topics(&self.verb.topics).await?;
         let mine = |topic: &str, partition| partitions.contains(&(topic.to_owned(), partition));
-        let bounds = Bounds::of(session, &metadata, mine).await?;
-        let mut from = bounds.find(session, &metadata, self.verb.from).await?;
-        go_on(&mut from, &member.committed(session).await?);
-        let ends = self.verb.ends(session, &metadata, &bounds).await?;
-        let mut reader = Reader::new(between(&from, &ends), self.verb.view());
+        let bounds = Bounds::of(client, &metadata, mine).await?;
+        let mut from = bounds.find(client, &metadata, self.verb.from).await?;
+        go_on(&mut from, &member.committed().await?);
+        let ends = self.verb.ends(client, &metadata, &bounds).await?;
+        let mut reader = PartitionReader::new(client, between(&from, &ends), self.verb.view());
         let mut beat = tokio::time::interval(BEAT_EVERY);
         let mut silence = Silence::new(self.verb.idle);
         let mut unread = pin!(unread());
@@ -272,19 +262,19 @@ impl Shared {
                 () = &mut unread => return Ok(Halt::Done),
                 () = silence.is_too_long() => return Ok(Halt::Done),
                 _ = beat.tick() => {
-                    let stays = (printed.is_empty() || member.commit(session, printed).await?) && member.beat().await?;
+                    let stays = (printed.is_empty() || member.commit(printed).await?) && member.heartbeat().await?;
                     if !stays {
                         return Ok(Halt::Divided);
                     }
                     printed.clear();
                 }
                 // Whoever has no share waits until another member leaves.
-                portions = reader.next(session), if !(self.verb.follow && partitions.is_empty()) => {
+                portions = reader.poll(), if !(self.verb.follow && partitions.is_empty()) => {
                     let Some(portions) = portions? else { return Ok(Halt::Done) };
                     for portion in portions {
                         let end = self.printer.print(&portion)?;
                         silence.hear(&portion);
-                        printed.insert(portion.of, end.unwrap_or(portion.next_offset));
+                        printed.insert(portion.partition, end.unwrap_or(portion.next_offset));
                         if end.is_some() {
                             return Ok(Halt::Done);
                         }

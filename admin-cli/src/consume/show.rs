@@ -4,11 +4,12 @@ use std::io::Write as _;
 
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
+use millrace_client::consumer::PartitionRecords;
+use millrace_client::{Record, TopicPartition};
 
 use crate::calls::moment::time;
-use crate::calls::offsets::Key;
 use crate::frame::{self, Error, emit};
-use crate::records::{Line, Portion, Record};
+use crate::records::Line;
 
 /// What is printed of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -71,14 +72,14 @@ impl Show {
 
 impl Printer {
     /// Prints records; the offset behind the last one that was, if it is time to end.
-    pub fn print(&mut self, portion: &Portion) -> Result<Option<i64>, Error> {
+    pub fn print(&mut self, portion: &PartitionRecords) -> Result<Option<i64>, Error> {
         let mut text = Vec::new();
         let mut behind = portion.next_offset;
         for record in &portion.records {
             if self.left == 0 {
                 break;
             }
-            self.write(&mut text, &portion.of, record)?;
+            self.write(&mut text, &portion.partition, record)?;
             self.left -= 1;
             behind = record.offset + 1;
         }
@@ -89,7 +90,7 @@ impl Printer {
         Ok((self.left == 0).then_some(behind))
     }
 
-    fn write(&self, text: &mut Vec<u8>, of: &Key, record: &Record) -> Result<(), Error> {
+    fn write(&self, text: &mut Vec<u8>, of: &TopicPartition, record: &Record) -> Result<(), Error> {
         let value = record.value.as_deref().unwrap_or_default();
         match self.format {
             Format::Raw => text.extend_from_slice(value),
@@ -107,7 +108,7 @@ impl Printer {
         Ok(())
     }
 
-    fn columns(&self, text: &mut Vec<u8>, (topic, partition): &Key, record: &Record) {
+    fn columns(&self, text: &mut Vec<u8>, (topic, partition): &TopicPartition, record: &Record) {
         // Writing to memory cannot fail.
         if self.show.timestamps {
             let _ = write!(text, "{}\t", time(record.timestamp));

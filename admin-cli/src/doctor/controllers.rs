@@ -1,30 +1,31 @@
 //! Controllers that lag behind, and clocks that are wrong.
 
+use millrace_client::admin::offsets::MAX_TIMESTAMP;
+use millrace_client::{Broker, Client};
+
 use super::finding::{Finding, Severity};
-use crate::access::{Broker, Session};
 use crate::calls::brokers::Cluster;
-use crate::calls::log_dirs::clock;
-use crate::calls::offsets::{LATEST_TIME, stamped};
+use crate::calls::now_ms;
 use crate::calls::quorum::{Controller, MAJORITY, NO_LEADER, Role, controllers};
-use crate::calls::{now_ms, some};
-use crate::frame::Error;
+use crate::frame::{Error, some};
 
 /// A controller that had everything this long ago is left behind, in milliseconds.
 const BEHIND_MS: i64 = 10_000;
 /// Clocks differ by this much without harm, in milliseconds.
 const CLOCK_MS: i64 = 5_000;
 
-pub async fn check(session: &mut Session, cluster: &Cluster, working: &[Broker]) -> Result<Vec<Finding>, Error> {
+pub async fn check(client: &Client, cluster: &Cluster, working: &[Broker]) -> Result<Vec<Finding>, Error> {
     let asked = now_ms();
-    let quorum = controllers(session).await?;
+    let quorum = controllers(client).await?;
     let quorum = quorum.ok_or_else(|| Error::failed("this user may not see them, or the cluster does not tell", ""))?;
     let mut findings = judge(&quorum, (asked, now_ms()), cluster.brokers.len());
     for broker in working {
         let asked = now_ms();
-        let told = clock(session, broker).await.ok().flatten();
+        let told = client.broker_clock(broker).await.ok().flatten();
         findings.extend(told.and_then(|now| wrong_clock(&format!("broker {}", broker.id), now, (asked, now_ms()))));
     }
-    let latest = stamped(session, &cluster.metadata, |_, _| true, LATEST_TIME).await.unwrap_or_default();
+    let latest =
+        client.list_offsets_with_timestamps(&cluster.metadata, |_, _| true, MAX_TIMESTAMP).await.unwrap_or_default();
     let ahead = latest.into_iter().filter(|(_, (_, time))| *time > now_ms() + CLOCK_MS);
     let ahead = some(ahead.map(|((topic, partition), _)| format!("{topic}-{partition}")));
     if !ahead.is_empty() {

@@ -1,10 +1,11 @@
 //! Faults that brokers report, data directories that failed, and disks that are full or soon will be.
 
+use millrace_client::admin::log_dirs::LogDir;
+use millrace_client::{Broker, Client};
+
 use super::finding::{Finding, Severity};
-use crate::access::{Broker, Session};
 use crate::calls::brokers::Cluster;
 use crate::calls::growth::Growth;
-use crate::calls::log_dirs::{Dir, faults, log_dirs};
 use crate::frame::Error;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
@@ -15,16 +16,16 @@ const SOON_HOURS: i64 = 7 * 24;
 const URGENT_PERCENT: i64 = 5;
 const SOON_PERCENT: i64 = 10;
 
-pub async fn check(session: &mut Session, cluster: &Cluster, brokers: &[Broker]) -> Result<Vec<Finding>, Error> {
+pub async fn check(client: &Client, cluster: &Cluster, brokers: &[Broker]) -> Result<Vec<Finding>, Error> {
     let (mut dirs, mut findings) = (Vec::new(), Vec::new());
     for broker in brokers {
-        dirs.extend(log_dirs(session, broker).await?);
-        findings.extend(faults(session, broker).await?.into_iter().map(|fault| {
+        dirs.extend(client.describe_log_dirs(broker).await?);
+        findings.extend(client.broker_faults(broker).await?.into_iter().map(|fault| {
             let severity = if fault.is_problem { Severity::Problem } else { Severity::Warning };
             Finding::new(severity, format!("broker {}: {}", broker.id, fault.what), fault.remedy)
         }));
     }
-    let growth = match Growth::look(session, &cluster.metadata, brokers).await {
+    let growth = match Growth::look(client, &cluster.metadata, brokers).await {
         // A damaged partition cannot be searched by time.
         Err(_) if !findings.is_empty() => return Ok(findings),
         growth => growth?,
@@ -33,7 +34,7 @@ pub async fn check(session: &mut Session, cluster: &Cluster, brokers: &[Broker])
     Ok(findings)
 }
 
-fn judge(dir: &Dir, growth: &Growth) -> Option<Finding> {
+fn judge(dir: &LogDir, growth: &Growth) -> Option<Finding> {
     let place = format!("{} of broker {}", dir.path, dir.broker);
     if let Some(error) = dir.error {
         let what = format!("data directory {place} failed ({error}); its replicas are offline");
@@ -45,7 +46,7 @@ fn judge(dir: &Dir, growth: &Growth) -> Option<Finding> {
     }
     let (total, free) = (dir.total_bytes.filter(|total| *total > 0)?, dir.free_bytes?);
     let percent = free.saturating_mul(100) / total;
-    let gains: Vec<(i64, &String)> = dir.replicas.iter().map(|held| (growth.of(held), &held.of.0)).collect();
+    let gains: Vec<(i64, &String)> = dir.replicas.iter().map(|held| (growth.of(held), &held.partition.0)).collect();
     let hours = growth.hours_left(dir);
     let severity = match (percent, hours.unwrap_or(i64::MAX)) {
         (..URGENT_PERCENT, _) | (_, ..URGENT_HOURS) => Severity::Problem,
@@ -56,7 +57,7 @@ fn judge(dir: &Dir, growth: &Growth) -> Option<Finding> {
     let size = indicatif::BinaryBytes(u64::try_from(free).unwrap_or(0));
     let what = format!("{percent} % ({size}) of the disk is free under {place}{}", forecast.unwrap_or_default());
     // Where nothing grows, the largest topic is the one to look at.
-    let largest = dir.replicas.iter().max_by_key(|held| held.bytes).map(|held| &held.of.0);
+    let largest = dir.replicas.iter().max_by_key(|held| held.bytes).map(|held| &held.partition.0);
     let topic = gains.iter().max().filter(|(gain, _)| *gain > 0).map(|(_, topic)| *topic).or(largest);
     let finding = Finding::new(severity, what, "Add room, move replicas away, or keep records for a shorter time:");
     Some(match topic {
@@ -70,11 +71,18 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::calls::log_dirs::Held;
+    use millrace_client::admin::log_dirs::ReplicaInfo;
 
-    fn dir(free: i64) -> Dir {
-        let replicas = vec![Held { of: ("orders".into(), 0), bytes: 1000, is_future: false }];
-        Dir { broker: 1, path: "/d".into(), error: None, replicas, total_bytes: Some(100_000), free_bytes: Some(free) }
+    fn dir(free: i64) -> LogDir {
+        let replicas = vec![ReplicaInfo { partition: ("orders".into(), 0), bytes: 1000, is_future: false }];
+        LogDir {
+            broker: 1,
+            path: "/d".into(),
+            error: None,
+            replicas,
+            total_bytes: Some(100_000),
+            free_bytes: Some(free),
+        }
     }
 
     #[test]

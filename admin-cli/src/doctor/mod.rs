@@ -90,18 +90,18 @@ impl Verb for Doctor {
     const EXAMPLES: &'static [Example] = &[example("millrace doctor"), example("millrace doctor -o json")];
 
     async fn run(self, cx: &mut Cx) -> Result<Report, Error> {
-        let session = cx.cluster().await?;
-        let cluster = cluster(session).await?;
+        let client = cx.cluster().await?;
+        let cluster = cluster(client).await?;
         let mut report =
             Report { cluster_id: cluster.id.clone(), well: true, findings: Vec::new(), checks: Vec::new() };
-        let reached = reach::dial(session, &cluster).await;
+        let reached = reach::dial(client, &cluster).await;
         report.add("addresses and certificates", Ok(reach::findings(&reached, &cluster)));
-        report.add("partitions", replicas::check(session, &cluster).await);
+        report.add("partitions", replicas::check(client, &cluster).await);
         let working: Vec<_> =
             reached.iter().filter(|told| told.outcome.is_ok()).map(|told| told.broker.clone()).collect();
-        report.add("disks", disks::check(session, &cluster, &working).await);
-        report.add("controllers and clocks", controllers::check(session, &cluster, &working).await);
-        report.add("access rules", rights::check(session, &reached).await);
+        report.add("disks", disks::check(client, &cluster, &working).await);
+        report.add("controllers and clocks", controllers::check(client, &cluster, &working).await);
+        report.add("access rules", rights::check(client, &reached).await);
         report.findings.sort_by_key(|finding| finding.severity);
         report.well = report.findings.iter().all(|finding| finding.severity == Severity::Note);
         if !report.well {

@@ -3,16 +3,20 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use millrace_client::tls::secure;
+use millrace_client::{Broker, BrokerClient, Client};
 use millrace_metadata::ErrorCode;
+use millrace_security::tls::Glance;
 use millrace_wire::kp::messages::describe_configs_request::DescribeConfigsResource;
 use millrace_wire::kp::messages::{DescribeConfigsRequest, MetadataRequest};
 use millrace_wire::kp::protocol::StrBytes;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
+use x509_parser::certificate::X509Certificate;
+use x509_parser::prelude::FromDer;
 
 use super::finding::{Finding, Severity};
-use crate::access::{Aside, Broker, Session, certificate_shown};
 use crate::calls::brokers::{Cluster, State};
 use crate::calls::configs::{BROKER, Values};
 use crate::calls::now_ms;
@@ -52,20 +56,21 @@ struct Listener {
 }
 
 /// Connects to every broker that works, at the address that it tells clients.
-pub async fn dial(session: &Session, cluster: &Cluster) -> Vec<Reached> {
+pub async fn dial(client: &Client, cluster: &Cluster) -> Vec<Reached> {
     let mut tasks = JoinSet::new();
     for told in cluster.brokers.iter().filter(|broker| broker.state == State::Active) {
         let broker = Broker { id: told.id, host: told.host.clone(), port: told.port };
-        tasks.spawn(reach(session.aside(&broker), broker));
+        tasks.spawn(reach(client.dedicated(&broker), broker));
     }
     let mut reached = tasks.join_all().await;
     reached.sort_by_key(|told| told.broker.id);
     reached
 }
 
-async fn reach(mut way: Aside, broker: Broker) -> Reached {
-    let outcome = way.ready().await.map(|_| ());
-    let certificate_ends = way.certificate_ends();
+async fn reach(way: BrokerClient, broker: Broker) -> Reached {
+    let connection = way.connection().await;
+    let certificate_ends = connection.as_ref().ok().and_then(|connection| ends(connection.peer_certificate()?));
+    let outcome = connection.map(drop).map_err(Error::from);
     let mut reached = Reached {
         broker,
         outcome,
@@ -80,14 +85,14 @@ async fn reach(mut way: Aside, broker: Broker) -> Reached {
         return reached;
     }
     let nothing = MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
-    let metadata = way.ask(i16::MAX, &nothing).await.ok();
+    let metadata = way.send(&nothing).await.ok();
     reached.cluster_id = metadata.and_then(|metadata| metadata.cluster_id).map(|id| id.to_string());
     let resource = DescribeConfigsResource::default()
         .with_resource_type(BROKER)
         .with_resource_name(StrBytes::from_string(reached.broker.id.to_string()))
         .with_configuration_keys(None);
     let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
-    let answer = way.ask(i16::MAX, &request).await.ok();
+    let answer = way.send(&request).await.ok();
     if let Some(result) = answer.and_then(|answer| answer.results.into_iter().next()) {
         // A broker tells only its own settings.
         reached.other = result.error_code == ErrorCode::InvalidRequest.code();
@@ -143,9 +148,25 @@ async fn knock(listener: &Listener) -> Result<Option<i64>, String> {
         Err(_) => return Err(format!("no answer within {PATIENCE:?}")),
     };
     match listener.has_tls {
-        true => Ok(certificate_shown(&listener.address, stream, PATIENCE).await),
+        true => Ok(certificate_shown(&listener.address, stream).await),
         false => Ok(None),
     }
+}
+
+/// When the certificate runs out that somebody shows at `host:port`, in seconds since 1970, whoever signed it. The
+/// connection ends with the handshake.
+async fn certificate_shown(address: &str, stream: TcpStream) -> Option<i64> {
+    let (glance, tls) = Glance::new().ok()?;
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    // It may have been shown before the handshake failed for want of one of this side's.
+    drop(timeout(PATIENCE, secure(&tls, host, stream)).await);
+    glance.certificate().and_then(ends)
+}
+
+/// When a certificate runs out, in seconds since 1970.
+fn ends(certificate: &[u8]) -> Option<i64> {
+    let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
+    Some(parsed.validity().not_after.timestamp())
 }
 
 /// What is wrong with the ways to the brokers.

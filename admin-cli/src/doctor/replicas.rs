@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use millrace_client::{Client, TopicPartition, name_of};
+
 use super::finding::{Finding, Severity};
-use crate::access::Session;
 use crate::calls::brokers::{Cluster, State};
-use crate::calls::offsets::Key;
 use crate::calls::reassign::moving;
-use crate::calls::{configs, name_of, some};
-use crate::frame::{Error, list};
+use crate::frame::{Error, list, some};
 
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 
@@ -31,14 +30,14 @@ struct Brokers {
     fenced: Vec<i32>,
 }
 
-pub async fn check(session: &mut Session, cluster: &Cluster) -> Result<Vec<Finding>, Error> {
+pub async fn check(client: &Client, cluster: &Cluster) -> Result<Vec<Finding>, Error> {
     let topics: Vec<String> = cluster.metadata.topics.iter().map(|topic| name_of(topic).to_owned()).collect();
     let minimum = match topics.is_empty() {
         true => BTreeMap::new(),
-        false => configs::in_force(session, &topics, MIN_IN_SYNC).await?,
+        false => client.topic_config(&topics, MIN_IN_SYNC).await?,
     };
-    let moves: BTreeSet<Key> =
-        moving(session).await.unwrap_or_default().into_iter().map(|moving| (moving.topic, moving.partition)).collect();
+    let moves: BTreeSet<TopicPartition> =
+        moving(client).await.unwrap_or_default().into_iter().map(|moving| (moving.topic, moving.partition)).collect();
     let mut partitions = Vec::new();
     for topic in &cluster.metadata.topics {
         let name = name_of(topic);

@@ -1,12 +1,12 @@
 //! Whether anybody is left who may change access rules.
 
+use millrace_client::Client;
 use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::DescribeAclsRequest;
 use millrace_wire::kp::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 
 use super::finding::{Finding, Severity};
 use super::reach::Reached;
-use crate::access::Session;
 use crate::calls::brokers::{describe, may_alter};
 use crate::frame::{Error, check as refused};
 
@@ -21,9 +21,9 @@ const SUPER_USERS: &str = "super.users";
 const REMEDY: &str =
     "set super.users=User:admin, with your own name, in the settings of every broker, and restart them one by one.";
 
-pub async fn check(session: &mut Session, reached: &[Reached]) -> Result<Vec<Finding>, Error> {
+pub async fn check(client: &Client, reached: &[Reached]) -> Result<Vec<Finding>, Error> {
     // Whoever may change them is not locked out.
-    if may_alter(&describe(session).await?.0) {
+    if may_alter(&describe(client).await?.0) {
         return Ok(Vec::new());
     }
     let request = DescribeAclsRequest::default()
@@ -34,7 +34,7 @@ pub async fn check(session: &mut Session, reached: &[Reached]) -> Result<Vec<Fin
         .with_pattern_type_filter(ANY)
         .with_operation(ANY)
         .with_permission_type(ANY);
-    let answer = session.ask(&request).await?;
+    let answer = client.send(&request).await?;
     if answer.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
         return Ok(vec![Finding::new(
             Severity::Warning,

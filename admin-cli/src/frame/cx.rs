@@ -1,12 +1,14 @@
 //! What a verb has at hand while it runs.
 
+use millrace_client::Client;
+
 use super::{Answer, Error, Exit, Format, Interrupts, Output, Stop, Verb, complain, print};
-use crate::access::{Access, Session};
+use crate::access::Access;
 
 /// The cluster, the output, and what goes wrong on the way.
 pub struct Cx {
     access: Access,
-    session: Option<Session>,
+    client: Option<Client>,
     output: Output,
     /// What was refused while other things were done.
     complaints: Vec<Exit>,
@@ -21,7 +23,7 @@ impl Cx {
     pub fn new(access: Access, output: Output) -> Cx {
         Cx {
             access,
-            session: None,
+            client: None,
             output,
             complaints: Vec::new(),
             done: false,
@@ -35,12 +37,12 @@ impl Cx {
     ///
     /// # Errors
     /// If no broker can be reached, or lets this client in.
-    pub async fn cluster(&mut self) -> Result<&mut Session, Error> {
-        let session = match self.session.take() {
-            Some(session) => session,
-            None => Session::open(self.access.plan()?).await?,
+    pub async fn cluster(&mut self) -> Result<&Client, Error> {
+        let client = match self.client.take() {
+            Some(client) => client,
+            None => Client::connect(self.access.client_config()?).await?,
         };
-        Ok(self.session.insert(session))
+        Ok(self.client.insert(client))
     }
 
     /// How the cluster would be reached.
@@ -95,7 +97,7 @@ impl Cx {
                 Some(first) => *first,
             },
             Err(Error::Interrupted) => {
-                let in_doubt = self.session.is_some_and(|session| session.in_doubt());
+                let in_doubt = self.client.is_some_and(|client| client.has_unresolved_mutation());
                 let doubt = "A change had been sent, and may be done all the same: look before you repeat the command.";
                 let rest = self.meanwhile.or_else(|| in_doubt.then(|| doubt.to_owned()));
                 eprintln!("\nmillrace: interrupted{}", rest.map(|words| format!("\n  {words}")).unwrap_or_default());

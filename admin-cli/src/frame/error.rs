@@ -1,6 +1,7 @@
 //! What can go wrong, in words for whoever typed the command: what happened, and in a second line what helps.
 
 use std::fmt;
+use std::sync::Arc;
 
 use millrace_metadata::ErrorCode;
 use millrace_wire::ClientError;
@@ -16,9 +17,9 @@ pub enum Error {
     /// A broker is there, and this client's settings do not fit its listener.
     Unfit { server: String, why: String, remedy: String, exit: Exit },
     /// A question got no answer.
-    Call(ClientError),
+    Call(Arc<ClientError>),
     /// A change was sent, and no answer came: nobody knows whether it was done.
-    Unknown(ClientError),
+    Unknown(Arc<ClientError>),
     /// The cluster said no.
     Refused { subject: String, code: ErrorCode, message: String },
     /// The command line makes no sense here.
@@ -42,13 +43,13 @@ impl Error {
 
     /// Whether the broker does not know the API at all.
     pub fn is_unsupported(&self) -> bool {
-        matches!(self, Error::Call(ClientError::Unsupported(_)))
+        matches!(self, Error::Call(error) if matches!(**error, ClientError::Unsupported(_)))
             || matches!(self, Error::Refused { code: ErrorCode::UnsupportedVersion, .. })
     }
 
     /// Whether a question was sent, and the answer did not come in time.
     pub fn is_timeout(&self) -> bool {
-        matches!(self, Error::Call(ClientError::Timeout(_)))
+        matches!(self, Error::Call(error) if matches!(**error, ClientError::Timeout(_)))
     }
 
     /// What the exit code says.
@@ -82,7 +83,7 @@ impl Error {
                 "Is it running? Another address is given with --bootstrap-server host:port, or with a context."
             }
             Error::Unfit { remedy, .. } | Error::Usage { remedy, .. } | Error::Failed { remedy, .. } => remedy,
-            Error::Call(ClientError::Timeout(_)) => "--timeout waits longer.",
+            Error::Call(_) if self.is_timeout() => "--timeout waits longer.",
             Error::Call(_) | Error::Interrupted => "",
             Error::Unknown(_) => "It may have been done all the same: look before you repeat the command.",
             Error::Refused { code, .. } => remedy(*code),
@@ -97,12 +98,6 @@ impl fmt::Display for Error {
             "" => Ok(()),
             remedy => write!(f, "\n  {remedy}"),
         }
-    }
-}
-
-impl From<ClientError> for Error {
-    fn from(error: ClientError) -> Error {
-        Error::Call(error)
     }
 }
 
@@ -129,16 +124,7 @@ fn remedy(code: ErrorCode) -> &'static str {
 
 /// Turns an error code of an answer into an error about `subject`.
 pub fn check(subject: &str, code: i16, message: Option<&str>) -> Result<(), Error> {
-    let code = match ErrorCode::from_code(code) {
-        Some(ErrorCode::None) => return Ok(()),
-        Some(code) => code,
-        None => ErrorCode::UnknownServerError,
-    };
-    Err(Error::Refused {
-        subject: subject.to_owned(),
-        code,
-        message: message.filter(|text| !text.is_empty()).unwrap_or(code.default_message()).to_owned(),
-    })
+    Ok(millrace_client::check(subject, code, message)?)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! What all verbs have in common, so that each of them is only its arguments, its requests and its answer.
 
 mod answer;
+mod client_error;
 mod consent;
 mod cx;
 mod error;
@@ -21,6 +22,6 @@ pub use exit::Exit;
 pub use interrupt::{Interrupts, Stop};
 pub use progress::Progress;
 pub use prompt::ask_secret;
-pub use table::{Cell, Columns, Row, list, listed, visible};
+pub use table::{Cell, Columns, Row, list, listed, some, visible};
 pub(crate) use verb::noun;
 pub use verb::{Noun, Verb};

@@ -171,6 +171,15 @@ pub fn visible_lines(text: &str) -> String {
     text.split("\n  ").map(escape_controls).collect::<Vec<_>>().join("\n  ")
 }
 
+/// A few names in one line, and how many there are besides.
+pub fn some(names: impl IntoIterator<Item = String>) -> String {
+    const SHOWN: usize = 3;
+    let names: Vec<String> = names.into_iter().collect();
+    let rest = names.len().saturating_sub(SHOWN);
+    let shown = names.iter().take(SHOWN).cloned().collect::<Vec<_>>().join(", ");
+    if rest > 0 { format!("{shown} and {rest} more") } else { shown }
+}
+
 /// Numbers or words separated by commas.
 pub fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();

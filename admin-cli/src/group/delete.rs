@@ -1,12 +1,11 @@
 //! `millrace group delete`.
 
 use clap::Args;
+use millrace_client::group_id;
 use millrace_wire::kp::messages::DeleteGroupsRequest;
 use serde::Serialize;
 
 use super::READ;
-use crate::calls::coordinator::coordinator;
-use crate::calls::groups::{committed, group, group_id};
 use crate::frame::{Answer, Consent, Cx, DryRun, Each, Error, Example, Page, Verb, check, example, listed};
 
 /// Delete groups with all that they have committed.
@@ -52,13 +51,13 @@ impl Verb for Delete {
     async fn run(self, cx: &mut Cx) -> Result<Each<Deleted>, Error> {
         let mut doomed = Vec::new();
         for name in self.groups {
-            let session = cx.cluster().await?;
-            let coordinator = coordinator(session, &name).await?;
-            let members = group(session, &coordinator, &name).await?.members.len();
+            let client = cx.cluster().await?;
+            let coordinator = client.coordinator(&name).await?;
+            let members = client.describe_group(&coordinator, &name).await?.members.len();
             if members > 0 {
                 return Err(Error::failed(format!("group {name} has {members} member(s)"), "Stop them first."));
             }
-            let partitions = committed(session, &coordinator, &name).await?.len();
+            let partitions = client.committed_offsets(&coordinator, &name).await?.len();
             doomed.push((coordinator, Deleted { name, dry_run: self.only.dry_run, partitions }));
         }
         if !self.only.dry_run {
@@ -69,7 +68,7 @@ impl Verb for Delete {
         for (coordinator, one) in doomed {
             if !self.only.dry_run {
                 let request = DeleteGroupsRequest::default().with_groups_names(vec![group_id(&one.name)]);
-                let answer = cx.cluster().await?.change_at(&coordinator, &request).await?;
+                let answer = cx.cluster().await?.mutate_at(&coordinator, &request).await?;
                 let told = answer.results.first().map_or(0, |result| result.error_code);
                 if let Err(error) = check(&format!("group {}", one.name), told, None) {
                     cx.complain(&error);

@@ -1,13 +1,12 @@
 //! `millrace group describe`.
 
 use clap::Args;
+use millrace_client::Client;
+use millrace_client::admin::groups;
+use millrace_client::admin::offsets::LATEST;
 use serde::Serialize;
 
 use super::READ;
-use crate::access::Session;
-use crate::calls::coordinator::coordinator;
-use crate::calls::groups::{self, committed, group};
-use crate::calls::offsets::{END, offsets};
 use crate::frame::{Answer, Columns, Cx, Each, Error, Example, Page, Row, Verb, example};
 
 /// Show members, committed offsets and lag of groups.
@@ -111,24 +110,24 @@ impl Verb for Describe {
     const EXAMPLES: &'static [Example] = &[example("millrace group describe billing").given(READ)];
 
     async fn run(self, cx: &mut Cx) -> Result<Each<Described>, Error> {
-        let session = cx.cluster().await?;
+        let client = cx.cluster().await?;
         let mut described = Vec::new();
         for group in self.groups {
-            described.push(describe(session, group).await?);
+            described.push(describe(client, group).await?);
         }
         Ok(Each(described))
     }
 }
 
-async fn describe(session: &mut Session, name: String) -> Result<Described, Error> {
-    let coordinator = coordinator(session, &name).await?;
-    let group = group(session, &coordinator, &name).await?;
-    let committed = committed(session, &coordinator, &name).await?;
+async fn describe(client: &Client, name: String) -> Result<Described, Error> {
+    let coordinator = client.coordinator(&name).await?;
+    let group = client.describe_group(&coordinator, &name).await?;
+    let committed = client.committed_offsets(&coordinator, &name).await?;
     let mut topics: Vec<String> = committed.keys().map(|(topic, _)| topic.clone()).collect();
     topics.dedup();
-    let metadata = session.metadata(Some(&topics)).await?;
+    let metadata = client.metadata(Some(&topics)).await?;
     let has_offset = |topic: &str, partition| committed.contains_key(&(topic.to_owned(), partition));
-    let ends = offsets(session, &metadata, has_offset, END).await?;
+    let ends = client.list_offsets(&metadata, has_offset, LATEST).await?;
     let offset = |(key, committed): (&(String, i32), &i64)| {
         let end = ends.get(key).copied();
         let lag = end.map(|end| end.saturating_sub(*committed).max(0));

@@ -5,16 +5,14 @@ use std::time::Duration;
 
 use clap::Args;
 use indicatif::HumanDuration;
+use millrace_client::admin::groups::Group;
+use millrace_client::admin::offsets::{BatchTimestamps, EARLIEST, LATEST};
+use millrace_client::{Client, Offsets};
 use serde::Serialize;
 
 use super::READ;
-use crate::access::Session;
-use crate::calls::coordinator::coordinator;
-use crate::calls::groups::{Group, committed, group};
 use crate::calls::moment::second;
 use crate::calls::now_ms;
-use crate::calls::offsets::{BEGIN, END, Offsets, offsets};
-use crate::calls::stamps::{Stamps, stamps};
 use crate::frame::{Answer, Cell, Columns, Cx, Error, Example, Page, Row, Verb, example, list};
 
 /// Say what a group does, how far it is behind, and what is wrong with it.
@@ -142,11 +140,11 @@ impl Verb for Explain {
     const EXAMPLES: &'static [Example] = &[example("millrace group explain billing").given(READ)];
 
     async fn run(self, cx: &mut Cx) -> Result<Explained, Error> {
-        let session = cx.cluster().await?;
-        let coordinator = coordinator(session, &self.group).await?;
-        let group = group(session, &coordinator, &self.group).await?;
-        let committed = committed(session, &coordinator, &self.group).await?;
-        let partitions = places(session, &group, &committed).await?;
+        let client = cx.cluster().await?;
+        let coordinator = client.coordinator(&self.group).await?;
+        let group = client.describe_group(&coordinator, &self.group).await?;
+        let committed = client.committed_offsets(&coordinator, &self.group).await?;
+        let partitions = places(client, &group, &committed).await?;
         let findings = findings(&group, &partitions, coordinator.id);
         let members = group.members.iter().map(|member| Member {
             id: member.id.clone(),
@@ -167,7 +165,7 @@ impl Verb for Explain {
 }
 
 /// The partitions that the group has committed something for, or that its members read.
-async fn places(session: &mut Session, group: &Group, committed: &Offsets) -> Result<Vec<Place>, Error> {
+async fn places(client: &Client, group: &Group, committed: &Offsets) -> Result<Vec<Place>, Error> {
     let mut readers: BTreeMap<(String, i32), &str> = BTreeMap::new();
     for member in &group.members {
         let theirs = member.partitions.iter().flat_map(|(topic, all)| all.iter().map(|one| (topic.clone(), *one)));
@@ -178,20 +176,20 @@ async fn places(session: &mut Session, group: &Group, committed: &Offsets) -> Re
     keys.dedup();
     let mut topics: Vec<String> = keys.iter().map(|(topic, _)| topic.clone()).collect();
     topics.dedup();
-    let metadata = session.metadata(Some(&topics)).await?;
+    let metadata = client.metadata(Some(&topics)).await?;
     let wanted = |topic: &str, partition| keys.binary_search(&(topic.to_owned(), partition)).is_ok();
-    let begins = offsets(session, &metadata, wanted, BEGIN).await?;
-    let ends = offsets(session, &metadata, wanted, END).await?;
+    let begins = client.list_offsets(&metadata, wanted, EARLIEST).await?;
+    let ends = client.list_offsets(&metadata, wanted, LATEST).await?;
     let next = |key: &(String, i32)| Some((*committed.get(key)?).max(*begins.get(key)?));
     let behind = ends.iter().filter(|(key, end)| next(key).is_some_and(|next| next < **end));
     let behind: Offsets = behind.filter_map(|(key, _)| Some((key.clone(), next(key)?))).collect();
-    let oldest = stamps(session, &metadata, &behind).await?;
+    let oldest = client.batch_timestamps(&metadata, &behind).await?;
     let last = behind.keys().filter_map(|key| Some((key.clone(), ends.get(key)? - 1))).collect();
-    let newest = stamps(session, &metadata, &last).await?;
+    let newest = client.batch_timestamps(&metadata, &last).await?;
     let place = |key: (String, i32)| {
         let (committed, end) = (committed.get(&key).copied(), ends.get(&key).copied());
         let waits_since = oldest.get(&key).map(|stamps| stamps.first);
-        let span = |newest: &Stamps| Some((newest.latest - waits_since?).max(0));
+        let span = |newest: &BatchTimestamps| Some((newest.max - waits_since?).max(0));
         let lag = committed.zip(end).map(|(committed, end)| (end - committed).max(0));
         Place {
             client_id: readers.get(&key).map(|client| (*client).to_owned()),
@@ -276,7 +274,7 @@ fn since(ms: i64) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::calls::groups;
+    use millrace_client::admin::groups;
 
     fn member(partitions: &[i32]) -> groups::Member {
         groups::Member {

@@ -1,11 +1,11 @@
 //! `millrace group list`.
 
 use clap::Args;
+use millrace_client::retry_while_loading;
 use millrace_wire::kp::messages::ListGroupsRequest;
 use serde::Serialize;
 
-use crate::calls::coordinator::when_ready;
-use crate::frame::{Columns, Cx, Error, Example, Row, Verb, check, example};
+use crate::frame::{Columns, Cx, Error, Example, Row, Verb, example};
 
 /// List groups.
 #[derive(Debug, Args)]
@@ -44,15 +44,15 @@ impl Verb for List {
 
     /// Each broker knows the groups that it coordinates.
     async fn run(self, cx: &mut Cx) -> Result<Vec<Listed>, Error> {
-        let session = cx.cluster().await?;
+        let client = cx.cluster().await?;
         let mut groups = Vec::new();
-        for broker in session.brokers().await? {
-            let list = async || {
-                let (answer, _) = session.broker(&broker).await?.negotiate(&ListGroupsRequest::default()).await?;
-                check("groups", answer.error_code, None)?;
+        for broker in client.brokers().await? {
+            let list = || async {
+                let answer = client.broker(&broker).send(&ListGroupsRequest::default()).await?;
+                millrace_client::check("groups", answer.error_code, None)?;
                 Ok(answer)
             };
-            let answer = when_ready(list).await?;
+            let answer = retry_while_loading(list).await?;
             groups.extend(answer.groups.iter().map(|group| Listed {
                 name: group.group_id.to_string(),
                 kind: group.group_type.to_string(),

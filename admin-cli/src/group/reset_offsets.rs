@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
+use millrace_client::admin::offsets::{EARLIEST, LATEST};
+use millrace_client::{Broker, Client, Offsets, group_id, name_of, topic_name};
 use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use millrace_wire::kp::messages::{MetadataResponse, OffsetCommitRequest};
@@ -10,12 +12,7 @@ use millrace_wire::kp::protocol::StrBytes;
 use serde::Serialize;
 
 use super::READ;
-use crate::access::{Broker, Session, topic_name};
-use crate::calls::coordinator::coordinator;
-use crate::calls::groups::{committed, group, group_id};
 use crate::calls::moment::moment;
-use crate::calls::offsets::{BEGIN, END, Offsets, offsets};
-use crate::calls::{name_of, topics};
 use crate::frame::{Answer, Columns, Consent, Cx, DryRun, Error, Example, Page, Row, Verb, check, example, visible};
 
 /// Have a group go on at other offsets.
@@ -139,16 +136,16 @@ impl Verb for ResetOffsets {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Reset, Error> {
-        let session = cx.cluster().await?;
-        let coordinator = coordinator(session, &self.group).await?;
-        idle(session, &coordinator, &self.group).await?;
-        let before = committed(session, &coordinator, &self.group).await?;
-        let (metadata, keys) = partitions(session, &before, &self.topic).await?;
+        let client = cx.cluster().await?;
+        let coordinator = client.coordinator(&self.group).await?;
+        idle(client, &coordinator, &self.group).await?;
+        let before = client.committed_offsets(&coordinator, &self.group).await?;
+        let (metadata, keys) = partitions(client, &before, &self.topic).await?;
         if keys.is_empty() {
             let what = format!("group {} has committed no offset there", self.group);
             return Err(Error::failed(what, "With --topic it gets one for each partition of the topic."));
         }
-        let targets = self.to.targets(session, &metadata, &keys, &before).await?;
+        let targets = self.to.targets(client, &metadata, &keys, &before).await?;
         let moved = targets.into_iter().map(|((topic, partition), offset)| {
             let before = before.get(&(topic.clone(), partition)).copied();
             Moved { topic, partition, before, offset }
@@ -165,15 +162,15 @@ impl Verb for ResetOffsets {
                 lines.collect::<String>()
             );
             self.consent.ask(&loss)?;
-            commit(session, &coordinator, &self.group, &moved).await?;
+            commit(client, &coordinator, &self.group, &moved).await?;
         }
         Ok(Reset { name: self.group, dry_run: self.only.dry_run, partitions: moved })
     }
 }
 
 /// Members would commit their own offsets over the new ones. A group that is not there yet is idle, too.
-async fn idle(session: &mut Session, coordinator: &Broker, name: &str) -> Result<(), Error> {
-    match group(session, coordinator, name).await {
+async fn idle(client: &Client, coordinator: &Broker, name: &str) -> Result<(), Error> {
+    match client.describe_group(coordinator, name).await.map_err(Error::from) {
         Ok(group) if group.members.is_empty() => Ok(()),
         Ok(group) => {
             let what = format!("group {name} has {} member(s), who go on where they are", group.members.len());
@@ -186,7 +183,7 @@ async fn idle(session: &mut Session, coordinator: &Broker, name: &str) -> Result
 
 /// Those that were named, or those that the group has committed something for.
 async fn partitions(
-    session: &mut Session,
+    client: &Client,
     committed: &Offsets,
     chosen: &[Chosen],
 ) -> Result<(MetadataResponse, BTreeSet<(String, i32)>), Error> {
@@ -197,7 +194,7 @@ async fn partitions(
     if names.is_empty() {
         return Ok((MetadataResponse::default(), BTreeSet::new()));
     }
-    let metadata = topics(session, &names.into_iter().collect::<Vec<_>>()).await?;
+    let metadata = client.topics(&names.into_iter().collect::<Vec<_>>()).await?;
     let mut keys = BTreeSet::new();
     for topic in &metadata.topics {
         let all = topic.partitions.iter().map(|partition| (name_of(topic).to_owned(), partition.partition_index));
@@ -213,16 +210,16 @@ impl To {
     /// The new offset of each partition.
     async fn targets(
         &self,
-        session: &mut Session,
+        client: &Client,
         metadata: &MetadataResponse,
         keys: &BTreeSet<(String, i32)>,
         before: &Offsets,
     ) -> Result<BTreeMap<(String, i32), i64>, Error> {
         let wanted = |topic: &str, partition| keys.contains(&(topic.to_owned(), partition));
-        let begins = offsets(session, metadata, wanted, BEGIN).await?;
-        let ends = offsets(session, metadata, wanted, END).await?;
+        let begins = client.list_offsets(metadata, wanted, EARLIEST).await?;
+        let ends = client.list_offsets(metadata, wanted, LATEST).await?;
         let at_time = match self.to_time {
-            Some(time) => offsets(session, metadata, wanted, time).await?,
+            Some(time) => client.list_offsets(metadata, wanted, time).await?,
             None => Offsets::new(),
         };
         let mut targets = BTreeMap::new();
@@ -252,7 +249,7 @@ impl To {
 }
 
 /// Commits as nobody, which a coordinator accepts of a group without members.
-async fn commit(session: &mut Session, coordinator: &Broker, name: &str, moved: &[Moved]) -> Result<(), Error> {
+async fn commit(client: &Client, coordinator: &Broker, name: &str, moved: &[Moved]) -> Result<(), Error> {
     let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
     for one in moved {
         let partition = OffsetCommitRequestPartition::default()
@@ -265,7 +262,7 @@ async fn commit(session: &mut Session, coordinator: &Broker, name: &str, moved: 
         OffsetCommitRequestTopic::default().with_name(topic_name(topic)).with_partitions(partitions)
     });
     let request = OffsetCommitRequest::default().with_group_id(group_id(name)).with_topics(topics.collect());
-    let answer = session.change_at(coordinator, &request).await?;
+    let answer = client.mutate_at(coordinator, &request).await?;
     for topic in &answer.topics {
         for partition in &topic.partitions {
             let subject = format!("offset of {}-{}", &**topic.name, partition.partition_index);

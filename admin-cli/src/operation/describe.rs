@@ -67,9 +67,9 @@ impl Verb for Describe {
         if self.follow {
             return follow(cx, self.id).await.map(Described);
         }
-        let session = cx.cluster().await?;
-        let found = operations(session, Some(self.id)).await?.into_iter().next();
+        let client = cx.cluster().await?;
+        let found = operations(client, Some(self.id)).await?.into_iter().next();
         let found = found.ok_or_else(|| Error::failed(format!("there is no operation {}", self.id), ""))?;
-        Ok(Described(forecast(session, found).await))
+        Ok(Described(forecast(client, found).await))
     }
 }

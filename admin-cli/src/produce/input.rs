@@ -6,11 +6,12 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use clap::ValueEnum;
+use millrace_client::{Record, estimated_size};
 use tokio::sync::mpsc;
 
 use crate::calls::now_ms;
 use crate::frame::Error;
-use crate::records::{Line, Record};
+use crate::records::Line;
 
 /// Bytes of records that one heap holds, and that are written together if so many wait.
 const HEAP: usize = 256 * 1024;
@@ -125,7 +126,7 @@ struct Sink<'a> {
 
 impl Sink<'_> {
     fn push(&mut self, draft: Draft, read: usize) {
-        self.heap.size += draft.1.size();
+        self.heap.size += estimated_size(&draft.1);
         self.heap.read += read as u64;
         self.heap.drafts.push(draft);
         if self.heap.size > HEAP {

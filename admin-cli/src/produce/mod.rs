@@ -7,12 +7,14 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use clap::Args;
+use millrace_client::Record;
+use millrace_client::producer::{Producer, partition_for_key};
 use serde::Serialize;
 
 use crate::calls::configs::setting;
 use crate::calls::now_ms;
 use crate::frame::{Answer, Columns, Cx, DryRun, Error, Example, Page, Progress, Row, Verb, example};
-use crate::records::{Acks, Codec, Record, Writer, partition_of};
+use crate::records::{Acks, Codec};
 use input::{Draft, Format, Input, Shape};
 
 /// Write records to a topic, one for each line of standard input or of a file.
@@ -117,10 +119,10 @@ impl Verb for Produce {
             return Err(Error::usage("only lines of text are split into key and value", "Leave out --key-separator."));
         }
         let mut stop = cx.stop()?;
-        let session = cx.cluster().await?;
+        let client = cx.cluster().await?;
         // Whoever writes nothing needs no producer id.
         let acks = if self.only.dry_run { Acks::None } else { self.acks };
-        let mut writer = Writer::open(session, &self.topic, acks, self.compression).await?;
+        let mut producer = Producer::new(client, &self.topic, acks.into(), self.compression.into()).await?;
         let header = |(name, value): &(String, String)| (name.clone().into(), Some(value.clone().into()));
         let shape = Shape {
             format: self.format,
@@ -156,10 +158,10 @@ impl Verb for Produce {
             };
             turn += 1;
             read += heap.read;
-            let placed = place(heap.drafts, self.partition, writer.partitions(), turn);
+            let placed = place(heap.drafts, self.partition, producer.partitions(), turn);
             let offsets = match self.only.dry_run {
                 true => placed.keys().map(|partition| (*partition, -1)).collect(),
-                false => writer.write(session, &placed).await?,
+                false => producer.send(&placed).await?,
             };
             for (partition, offset) in offsets {
                 let first_offset = (offset >= 0).then_some(offset);
@@ -179,7 +181,7 @@ fn place(drafts: Vec<Draft>, wanted: Option<i32>, count: i32, turn: i64) -> BTre
     let next = i32::try_from(turn.rem_euclid(i64::from(count.max(1)))).unwrap_or(0);
     let mut placed: BTreeMap<i32, Vec<Record>> = BTreeMap::new();
     for (own, record) in drafts {
-        let of_key = || record.key.as_ref().map(|key| partition_of(key, count));
+        let of_key = || record.key.as_ref().map(|key| partition_for_key(key, count));
         let partition = wanted.or(own).or_else(of_key).unwrap_or(next);
         placed.entry(partition).or_default().push(record);
     }

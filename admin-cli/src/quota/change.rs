@@ -5,7 +5,6 @@ use millrace_metadata::quota::QuotaEntity;
 use serde::Serialize;
 
 use super::entity::{Whom, fields, words};
-use crate::calls::quotas::{alter, quotas};
 use crate::frame::{Answer, Columns, Cx, DryRun, Error, Example, Page, Row, Verb, example};
 
 /// Limit what a user, a client id or an address may use.
@@ -112,7 +111,7 @@ impl Verb for Unset {
         let entity = self.whom.required()?;
         let mut limits: Vec<(String, Option<f64>)> = self.limits.into_iter().map(|key| (key, None)).collect();
         if limits.is_empty() {
-            let there = quotas(cx.cluster().await?, Some(&entity)).await?;
+            let there = cx.cluster().await?.describe_quotas(Some(&entity)).await?;
             limits = there.into_iter().flat_map(|quota| quota.limits).map(|(key, _)| (key, None)).collect();
         }
         change(cx, entity, limits, self.only).await
@@ -125,14 +124,14 @@ async fn change(
     limits: Vec<(String, Option<f64>)>,
     only: DryRun,
 ) -> Result<Changed, Error> {
-    let session = cx.cluster().await?;
-    let there = quotas(session, Some(&entity)).await?;
+    let client = cx.cluster().await?;
+    let there = client.describe_quotas(Some(&entity)).await?;
     let before = |name: &str| {
         let mut limits = there.iter().flat_map(|quota| &quota.limits);
         limits.find(|(key, _)| key == name).map(|(_, value)| *value)
     };
     if !limits.is_empty() {
-        alter(session, &entity, &limits, only.dry_run).await?;
+        client.alter_quotas(&entity, &limits, only.dry_run).await?;
     }
     let changes = limits.into_iter().map(|(name, value)| Change { before: before(&name), name, value });
     Ok(Changed { dry_run: only.dry_run, quotas: changes.collect(), entity })

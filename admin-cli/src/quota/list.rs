@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use millrace_client::admin::quotas::Quota;
 use millrace_metadata::quota::QuotaEntity;
 use serde::Serialize;
 
 use super::entity::{Whom, fields, words};
-use crate::calls::quotas::{Quota, quotas};
 use crate::frame::{Columns, Cx, Error, Example, Row, Verb, example};
 
 /// List quotas: all of them, or those of one user, client id or address.
@@ -55,6 +55,6 @@ impl Verb for List {
 
     async fn run(self, cx: &mut Cx) -> Result<Vec<Listed>, Error> {
         let entity = self.whom.entity()?;
-        Ok(quotas(cx.cluster().await?, entity.as_ref()).await?.into_iter().map(Listed::from).collect())
+        Ok(cx.cluster().await?.describe_quotas(entity.as_ref()).await?.into_iter().map(Listed::from).collect())
     }
 }

@@ -43,8 +43,8 @@ impl Verb for Apply {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Plan, Error> {
-        let session = cx.cluster().await?;
-        let mut plan = Survey::make(session, None).await?.plan(session, &self.wish).await?;
+        let client = cx.cluster().await?;
+        let mut plan = Survey::make(client, None).await?.plan(client, &self.wish).await?;
         plan.operations = carry_out(cx, &plan, self.how, self.wish.pace, self.way).await?;
         Ok(plan)
     }
@@ -90,9 +90,9 @@ pub async fn place(cx: &mut Cx, wanted: &[Placed], how: How, rate: Option<u64>, 
 /// Gives partitions their replicas where the cluster does not do it by itself, and lets the preferred ones lead then. What an
 /// interrupted command left behind is brought to its end as well: partitions that move, and limits.
 pub async fn by_hand(cx: &mut Cx, wanted: &[Placed], how: How, rate: Option<u64>) -> Result<(), Error> {
-    let session = cx.cluster().await?;
-    let begun = reassign::moving(session).await?;
-    let mut limited = throttle::limited(session).await?;
+    let client = cx.cluster().await?;
+    let begun = reassign::moving(client).await?;
+    let mut limited = throttle::limited(client).await?;
     if wanted.is_empty() && begun.is_empty() && limited.is_empty() {
         return Ok(());
     }
@@ -100,21 +100,21 @@ pub async fn by_hand(cx: &mut Cx, wanted: &[Placed], how: How, rate: Option<u64>
         "Up to {} partitions that have begun go on moving, within the limit that was set: `millrace rebalance status` shows them, `millrace rebalance cancel` takes them back. The same command takes up the rest.",
         how.at_once
     ));
-    let session = cx.cluster().await?;
+    let client = cx.cluster().await?;
     let held = match rate {
         Some(rate) => {
             limited.extend(wanted.iter().map(|placed| placed.topic.clone()));
-            throttle::set(session, &limited, Some(rate)).await
+            throttle::set(client, &limited, Some(rate)).await
         }
         None => Ok(()),
     };
     let moved = match held {
-        Ok(()) => reassign::carry_out(session, wanted, usize::from(how.at_once), &begun).await,
+        Ok(()) => reassign::carry_out(client, wanted, usize::from(how.at_once), &begun).await,
         refused => refused,
     };
     if !limited.is_empty() {
-        throttle::lift(session, &limited, true).await?;
+        throttle::lift(client, &limited, true).await?;
     }
     moved?;
-    if wanted.is_empty() { Ok(()) } else { prefer(session, wanted).await }
+    if wanted.is_empty() { Ok(()) } else { prefer(client, wanted).await }
 }

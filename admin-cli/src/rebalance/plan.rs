@@ -4,16 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
+use millrace_client::{Client, TopicPartition};
 use serde::Serialize;
 
-use crate::access::Session;
 use crate::calls::balance::{Goal, Scene, balance};
-use crate::calls::log_dirs::log_dirs;
-use crate::calls::offsets::Key;
 use crate::calls::operations::drained;
 use crate::calls::placement::{Placed, Racks, placed, resize, targets};
 use crate::calls::reassign::moving;
-use crate::calls::topics;
 use crate::frame::{Answer, Cell, Columns, Cx, Error, Example, Page, Row, Stage, Verb, example};
 
 /// Bytes in a megabyte, as rates are told.
@@ -65,32 +62,32 @@ pub fn in_operations(rate: Option<u64>) -> i64 {
 pub struct Survey {
     all: Vec<Placed>,
     /// Bytes of one replica of each partition.
-    bytes: BTreeMap<Key, u64>,
+    bytes: BTreeMap<TopicPartition, u64>,
     targets: Racks,
 }
 
 impl Survey {
     /// Brokers that were drained are no targets, except for one that shall be filled again.
-    pub async fn make(session: &mut Session, filled: Option<i32>) -> Result<Survey, Error> {
-        let moving = moving(session).await?;
-        let metadata = session.metadata(None).await?;
+    pub async fn make(client: &Client, filled: Option<i32>) -> Result<Survey, Error> {
+        let moving = moving(client).await?;
+        let metadata = client.metadata(None).await?;
         let mut bytes = BTreeMap::new();
-        for broker in session.brokers().await? {
-            for held in log_dirs(session, &broker).await?.into_iter().flat_map(|dir| dir.replicas) {
-                let size: &mut u64 = bytes.entry(held.of).or_default();
+        for broker in client.brokers().await? {
+            for held in client.describe_log_dirs(&broker).await?.into_iter().flat_map(|dir| dir.replicas) {
+                let size: &mut u64 = bytes.entry(held.partition).or_default();
                 // One that is being made is smaller than the others.
                 *size = (*size).max(u64::try_from(held.bytes).unwrap_or(0));
             }
         }
-        let (mut targets, drained) = (targets(&metadata), drained(session).await?);
+        let (mut targets, drained) = (targets(&metadata), drained(client).await?);
         targets.retain(|id, _| filled == Some(*id) || !drained.contains(id));
         Ok(Survey { all: placed(&metadata, &moving), bytes, targets })
     }
 
     /// The plan that fulfils a wish.
-    pub async fn plan(mut self, session: &mut Session, wish: &Wish) -> Result<Plan, Error> {
+    pub async fn plan(mut self, client: &Client, wish: &Wish) -> Result<Plan, Error> {
         if !wish.topics.is_empty() {
-            topics(session, &wish.topics).await?;
+            client.topics(&wish.topics).await?;
         }
         let chosen = |placed: &Placed| wish.topics.is_empty() || wish.topics.contains(&placed.topic);
         if let Some(factor) = wish.replication_factor {
@@ -112,7 +109,8 @@ impl Survey {
     }
 
     fn told(self, moved: Vec<Placed>, pace: Pace) -> Plan {
-        let before: BTreeMap<Key, &Placed> = self.all.iter().map(|p| ((p.topic.clone(), p.partition), p)).collect();
+        let before: BTreeMap<TopicPartition, &Placed> =
+            self.all.iter().map(|p| ((p.topic.clone(), p.partition), p)).collect();
         let mut brokers: BTreeMap<i32, Broker> = self.targets.keys().map(|id| (*id, Broker::new(*id))).collect();
         let size = |placed: &Placed| self.bytes.get(&(placed.topic.clone(), placed.partition)).copied().unwrap_or(0);
         for placed in &self.all {
@@ -269,7 +267,7 @@ impl Verb for Show {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Plan, Error> {
-        let session = cx.cluster().await?;
-        Survey::make(session, None).await?.plan(session, &self.wish).await
+        let client = cx.cluster().await?;
+        Survey::make(client, None).await?.plan(client, &self.wish).await
     }
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
+use millrace_client::Client;
 use millrace_wire::own::{AlterOperationsRequest, operation_action};
 use serde::Serialize;
 
-use crate::access::Session;
 use crate::calls::arrivals::Sizes;
 use crate::calls::operations::{alter, drained, exist, operations};
 use crate::calls::placement::Moving;
@@ -49,12 +49,12 @@ impl Verb for Status {
     const EXAMPLES: &'static [Example] = &[example("millrace rebalance status")];
 
     async fn run(self, cx: &mut Cx) -> Result<Vec<Progress>, Error> {
-        let session = cx.cluster().await?;
-        let under_way = moving(session).await?;
+        let client = cx.cluster().await?;
+        let under_way = moving(client).await?;
         if under_way.is_empty() {
             return Ok(Vec::new());
         }
-        let sizes = Sizes::look(session).await?;
+        let sizes = Sizes::look(client).await?;
         let progress = |moving: Moving| {
             let key = (moving.topic.clone(), moving.partition);
             let size = |id: &i32| sizes.of(&key, *id);
@@ -104,8 +104,8 @@ impl Answer for Cancelled {
 }
 
 /// What moves for another reason than that a broker is drained.
-async fn unasked(session: &mut Session) -> Result<Vec<Moving>, Error> {
-    let (mut all, drained) = (moving(session).await?, drained(session).await?);
+async fn unasked(client: &Client) -> Result<Vec<Moving>, Error> {
+    let (mut all, drained) = (moving(client).await?, drained(client).await?);
     all.retain(|moving| !moving.removing.iter().any(|broker| drained.contains(broker)));
     Ok(all)
 }
@@ -116,11 +116,11 @@ impl Verb for Cancel {
     const EXAMPLES: &'static [Example] = &[example("millrace rebalance cancel")];
 
     async fn run(self, cx: &mut Cx) -> Result<Cancelled, Error> {
-        let session = cx.cluster().await?;
+        let client = cx.cluster().await?;
         let dry_run = self.only.dry_run;
-        let reassignments = unasked(session).await?;
-        let limited = throttle::limited(session).await?;
-        let open = if exist(session).await? { operations(session, None).await? } else { Vec::new() };
+        let reassignments = unasked(client).await?;
+        let limited = throttle::limited(client).await?;
+        let open = if exist(client).await? { operations(client, None).await? } else { Vec::new() };
         let open = open.into_iter().filter(|operation| !operation.is_over());
         let (open, others): (Vec<_>, Vec<_>) = open.partition(|operation| operation.kind == "rebalance");
         let drains = others.iter().any(|operation| operation.kind == "drain");
@@ -131,16 +131,16 @@ impl Verb for Cancel {
             // The latest one first, so that none begins because the one before it ends.
             for id in open.iter().rev() {
                 let action = operation_action::CANCEL;
-                alter(session, &AlterOperationsRequest { action, number: *id, ..Default::default() }).await?;
+                alter(client, &AlterOperationsRequest { action, number: *id, ..Default::default() }).await?;
             }
             // What somebody moves without an operation.
-            let left = unasked(session).await?;
+            let left = unasked(client).await?;
             if !left.is_empty() {
-                cancel(session, &left).await?;
+                cancel(client, &left).await?;
             }
-            let still = throttle::limited(session).await?;
+            let still = throttle::limited(client).await?;
             if !drains && !still.is_empty() {
-                throttle::lift(session, &still, true).await?;
+                throttle::lift(client, &still, true).await?;
             }
         }
         let throttled_topics = limited.into_iter().collect();

@@ -3,9 +3,8 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use millrace_client::Record;
 use serde::{Deserialize, Serialize};
-
-use super::Record;
 
 /// A record; what `consume` prints can be given to `produce`.
 #[derive(Debug, Serialize, Deserialize)]

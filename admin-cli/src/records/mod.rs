@@ -1,15 +1,9 @@
-//! Records, and how they get from and to the leaders of their partitions.
+//! Records on the command line: their JSON form, positions in partitions, and producer flags.
 
-mod batch;
 mod json;
-mod keys;
+mod options;
 mod place;
-mod reader;
-mod writer;
 
-pub use batch::{Author, Codec, Record, batch, batches};
 pub use json::Line;
-pub use keys::partition_of;
-pub use place::{Bounds, Place, between};
-pub use reader::{Portion, Reader, View, Wanted};
-pub use writer::{Acks, LAST_WITH_NAMES, Writer, request};
+pub use options::{Acks, Codec};
+pub use place::{Bounds, Position, between};

@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
+use millrace_client::admin::offsets::{EARLIEST, LATEST};
+use millrace_client::consumer::FetchRange;
+use millrace_client::{Client, Offsets, TopicPartition, name_of};
 use millrace_wire::kp::messages::MetadataResponse;
 
-use super::reader::Wanted;
-use crate::access::Session;
 use crate::calls::moment::moment;
-use crate::calls::name_of;
-use crate::calls::offsets::{BEGIN, END, Key, Offsets, offsets};
 use crate::frame::Error;
 
 /// How long leaders that are being chosen are waited for, and the time between two questions.
@@ -19,7 +18,7 @@ const APART: Duration = Duration::from_millis(100);
 
 /// Where to begin or to end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum Position {
     Begin,
     End,
     Offset(i64),
@@ -27,31 +26,31 @@ pub enum Place {
     Time(i64),
 }
 
-impl FromStr for Place {
+impl FromStr for Position {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<Place, String> {
+    fn from_str(text: &str) -> Result<Position, String> {
         match text {
-            "begin" | "beginning" | "start" | "earliest" => Ok(Place::Begin),
-            "end" | "latest" => Ok(Place::End),
+            "begin" | "beginning" | "start" | "earliest" => Ok(Position::Begin),
+            "end" | "latest" => Ok(Position::End),
             _ => match text.parse::<i64>() {
-                Ok(offset) if offset >= 0 => Ok(Place::Offset(offset)),
-                _ => moment(text).map(Place::Time).map_err(|why| format!("{why}, or begin, end or an offset")),
+                Ok(offset) if offset >= 0 => Ok(Position::Offset(offset)),
+                _ => moment(text).map(Position::Time).map_err(|why| format!("{why}, or begin, end or an offset")),
             },
         }
     }
 }
 
-impl Place {
+impl Position {
     /// The offsets of this place in partitions. Each lies between the begin and the end of its partition.
     pub fn within(self, bounds: &Bounds, at: &Offsets) -> Offsets {
         let one = |(key, (begin, end)): (&_, &(i64, i64))| {
             let offset = match self {
-                Place::Begin => *begin,
-                Place::End => *end,
-                Place::Offset(offset) => offset,
+                Position::Begin => *begin,
+                Position::End => *end,
+                Position::Offset(offset) => offset,
                 // Nothing is as late as that.
-                Place::Time(_) => at.get(key).copied().filter(|offset| *offset >= 0).unwrap_or(*end),
+                Position::Time(_) => at.get(key).copied().filter(|offset| *offset >= 0).unwrap_or(*end),
             };
             (Clone::clone(key), offset.clamp(*begin, *end))
         };
@@ -68,7 +67,7 @@ impl Bounds {
     /// # Errors
     /// Names the first partition without a leader that answers.
     pub async fn of(
-        session: &mut Session,
+        client: &Client,
         metadata: &MetadataResponse,
         wanted: impl Fn(&str, i32) -> bool,
     ) -> Result<Bounds, Error> {
@@ -77,9 +76,9 @@ impl Bounds {
         let mut newer = None;
         loop {
             let leaders = newer.as_ref().unwrap_or(metadata);
-            let begins = offsets(session, leaders, &wanted, BEGIN).await?;
-            let ends = offsets(session, leaders, &wanted, END).await?;
-            let both = |key: Key| match begins.get(&key).copied().zip(ends.get(&key).copied()) {
+            let begins = client.list_offsets(leaders, &wanted, EARLIEST).await?;
+            let ends = client.list_offsets(leaders, &wanted, LATEST).await?;
+            let both = |key: TopicPartition| match begins.get(&key).copied().zip(ends.get(&key).copied()) {
                 Some(both) => Ok((key, both)),
                 None => Err(key),
             };
@@ -94,21 +93,16 @@ impl Bounds {
                 }
                 Err(_) => tokio::time::sleep(APART).await,
             }
-            newer = Some(session.metadata(Some(&names)).await?);
+            newer = Some(client.metadata(Some(&names)).await?);
         }
     }
 
     /// The offsets of a place.
-    pub async fn find(
-        &self,
-        session: &mut Session,
-        metadata: &MetadataResponse,
-        place: Place,
-    ) -> Result<Offsets, Error> {
+    pub async fn find(&self, client: &Client, metadata: &MetadataResponse, place: Position) -> Result<Offsets, Error> {
         let wanted = |topic: &str, partition| self.0.contains_key(&(topic.to_owned(), partition));
         let at = match place {
-            Place::Time(ms) => offsets(session, metadata, wanted, ms).await?,
-            Place::Begin | Place::End | Place::Offset(_) => Offsets::new(),
+            Position::Time(ms) => client.list_offsets(metadata, wanted, ms).await?,
+            Position::Begin | Position::End | Position::Offset(_) => Offsets::new(),
         };
         Ok(place.within(self, &at))
     }
@@ -120,9 +114,13 @@ impl Bounds {
     }
 }
 
-/// What a [`super::Reader`] is asked for: from here to there.
-pub fn between(from: &Offsets, to: &Offsets) -> Vec<Wanted> {
-    let one = |(key, from): (&(String, i32), &i64)| Wanted { of: key.clone(), from: *from, to: to.get(key).copied() };
+/// What a [`millrace_client::consumer::PartitionReader`] is asked for: from here to there.
+pub fn between(from: &Offsets, to: &Offsets) -> Vec<FetchRange> {
+    let one = |(key, from): (&(String, i32), &i64)| FetchRange {
+        partition: key.clone(),
+        from: *from,
+        to: to.get(key).copied(),
+    };
     from.iter().map(one).collect()
 }
 
@@ -133,13 +131,13 @@ mod tests {
 
     #[test]
     fn places_are_read_as_they_are_said() {
-        let read = |text: &str| text.parse::<Place>();
-        assert_eq!(read("begin"), Ok(Place::Begin));
-        assert_eq!(read("42"), Ok(Place::Offset(42)));
-        assert_eq!(read("@1769846400000"), Ok(Place::Time(1_769_846_400_000)));
-        assert_eq!(read("2026-01-31T08:00:00Z"), Ok(Place::Time(1_769_846_400_000)));
+        let read = |text: &str| text.parse::<Position>();
+        assert_eq!(read("begin"), Ok(Position::Begin));
+        assert_eq!(read("42"), Ok(Position::Offset(42)));
+        assert_eq!(read("@1769846400000"), Ok(Position::Time(1_769_846_400_000)));
+        assert_eq!(read("2026-01-31T08:00:00Z"), Ok(Position::Time(1_769_846_400_000)));
         let before = now_ms();
-        assert!(matches!(read("10m"), Ok(Place::Time(at)) if (before..=now_ms()).contains(&(at + 600_000))));
+        assert!(matches!(read("10m"), Ok(Position::Time(at)) if (before..=now_ms()).contains(&(at + 600_000))));
         assert!(["-1", "soon", "5x", "m", "2026-01-31"].iter().all(|text| read(text).is_err()));
     }
 
@@ -147,11 +145,11 @@ mod tests {
     fn a_place_lies_within_its_partition() {
         let key = ("t".to_owned(), 0);
         let bounds = Bounds([(key.clone(), (5, 9))].into());
-        let at = |place: Place, found: i64| place.within(&bounds, &[(key.clone(), found)].into())[&key];
-        assert_eq!(at(Place::Offset(2), 0), 5);
-        assert_eq!(at(Place::Offset(12), 0), 9);
-        assert_eq!(at(Place::Time(1), 7), 7);
-        assert_eq!(at(Place::Time(1), -1), 9);
+        let at = |place: Position, found: i64| place.within(&bounds, &[(key.clone(), found)].into())[&key];
+        assert_eq!(at(Position::Offset(2), 0), 5);
+        assert_eq!(at(Position::Offset(12), 0), 9);
+        assert_eq!(at(Position::Time(1), 7), 7);
+        assert_eq!(at(Position::Time(1), -1), 9);
         assert_eq!(bounds.last(2)[&key], 7);
     }
 }

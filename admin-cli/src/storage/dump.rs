@@ -5,13 +5,14 @@ use std::path::PathBuf;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
+use millrace_client::consumer::PartitionRecords;
+use millrace_client::decode_records;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{GIVEN, tool};
 use crate::consume::Show;
 use crate::frame::{Cx, Error, Example, Format, Silent, Verb, complain, emit, example};
-use crate::records::{Portion, batches};
 
 /// Print the batches or records of a stopped data directory, damaged or not.
 ///
@@ -54,14 +55,11 @@ struct Line {
 }
 
 impl Line {
-    fn portion(self) -> Result<Portion, Error> {
+    fn portion(self) -> Result<PartitionRecords, Error> {
         let data =
             STANDARD.decode(self.data.unwrap_or_default()).map_err(|error| Error::failed(error.to_string(), ""))?;
-        let mut records = Vec::new();
-        for batch in batches(data.into())?.iter().filter(|batch| !batch.is_control()) {
-            records.extend(batch.records(self.log_start)?);
-        }
-        Ok(Portion { of: (self.topic, self.partition), records, next_offset: self.last_offset + 1 })
+        let records = decode_records(data.into(), self.log_start)?;
+        Ok(PartitionRecords { partition: (self.topic, self.partition), records, next_offset: self.last_offset + 1 })
     }
 
     fn place(&self) -> String {

@@ -1,15 +1,14 @@
 //! `millrace topic alter`.
 
 use clap::Args;
+use millrace_client::{Client, SERVER_TIMEOUT_MS, topic_name};
 use millrace_metadata::{ConfigResource, ResourceKind};
 use millrace_wire::kp::messages::CreatePartitionsRequest;
 use millrace_wire::kp::messages::create_partitions_request::CreatePartitionsTopic;
 use serde::Serialize;
 
-use crate::access::{Session, topic_name};
 use crate::calls::configs::{self, Changes, setting};
 use crate::calls::settings::{Setting, Source, loss, settings};
-use crate::calls::{CHANGE_MS, topics};
 use crate::frame::{Answer, Consent, Cx, DryRun, Error, Example, Page, Verb, check, example};
 
 /// Give a topic more partitions or other settings.
@@ -81,11 +80,11 @@ impl Verb for Alter {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Altered, Error> {
-        let session = cx.cluster().await?;
-        let metadata = topics(session, std::slice::from_ref(&self.topic)).await?;
+        let client = cx.cluster().await?;
+        let metadata = client.topics(std::slice::from_ref(&self.topic)).await?;
         let partitions_before = metadata.topics.first().map_or(0, |topic| topic.partitions.len());
         let changes = Changes { set: self.config.clone(), unset: self.delete_config.clone() };
-        let losses = if changes.is_empty() { Vec::new() } else { self.losses(session, &changes).await? };
+        let losses = if changes.is_empty() { Vec::new() } else { self.losses(client, &changes).await? };
         // Everything is checked before anything is done.
         for dry_run in [true, false] {
             if dry_run || !self.only.dry_run {
@@ -93,10 +92,10 @@ impl Verb for Alter {
                     losses.iter().try_for_each(|loss| self.consent.ask(loss))?;
                 }
                 if let Some(count) = self.partitions {
-                    grow(session, &self.topic, count, dry_run).await?;
+                    grow(client, &self.topic, count, dry_run).await?;
                 }
                 if !changes.is_empty() {
-                    configs::alter(session, (configs::TOPIC, &self.topic), &changes, dry_run).await?;
+                    configs::alter(client, (configs::TOPIC, &self.topic), &changes, dry_run).await?;
                 }
             }
         }
@@ -114,7 +113,7 @@ impl Verb for Alter {
 
 impl Alter {
     /// What is deleted that is kept now.
-    async fn losses(&self, session: &mut Session, changes: &Changes) -> Result<Vec<String>, Error> {
+    async fn losses(&self, client: &Client, changes: &Changes) -> Result<Vec<String>, Error> {
         let keys: Vec<String> = changes.set.iter().map(|(key, _)| key).chain(&changes.unset).cloned().collect();
         let topic = ConfigResource::new(ResourceKind::Topic, self.topic.as_str());
         let lost = |setting: &Setting| {
@@ -122,17 +121,17 @@ impl Alter {
             let next = set.or_else(|| setting.without(ResourceKind::Topic, Source::DynamicTopicConfig));
             loss(&setting.key, setting.value.as_deref(), next.as_deref())
         };
-        Ok(settings(session, &topic, &keys).await?.iter().filter_map(lost).collect())
+        Ok(settings(client, &topic, &keys).await?.iter().filter_map(lost).collect())
     }
 }
 
-async fn grow(session: &mut Session, topic: &str, count: i32, dry_run: bool) -> Result<(), Error> {
+async fn grow(client: &Client, topic: &str, count: i32, dry_run: bool) -> Result<(), Error> {
     let wanted = CreatePartitionsTopic::default().with_name(topic_name(topic)).with_count(count).with_assignments(None);
     let request = CreatePartitionsRequest::default()
         .with_topics(vec![wanted])
-        .with_timeout_ms(CHANGE_MS)
+        .with_timeout_ms(SERVER_TIMEOUT_MS)
         .with_validate_only(dry_run);
-    let answer = session.change(&request).await?;
+    let answer = client.mutate(&request).await?;
     let mut results = answer.results.iter();
     results.try_for_each(|told| check(&format!("topic {topic}"), told.error_code, told.error_message.as_deref()))
 }

@@ -5,6 +5,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use millrace_client::admin::offsets::{EARLIEST, LATEST};
+use millrace_client::admin::topics::NewTopic;
+use millrace_client::consumer::{FetchRange, PartitionReader};
+use millrace_client::producer::{Acks, Producer, partition_for_key};
+use millrace_client::{Client, IsolationLevel, Offsets, Record, TopicPartition, estimated_size};
 use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::MetadataResponse;
 use serde::Serialize;
@@ -12,12 +17,8 @@ use uuid::Uuid;
 
 use super::copy_settings::CopySettings;
 use super::offset_map::{Mark, OffsetMap};
-use crate::access::Session;
-use crate::calls::lifecycle::{NewTopic, create};
-use crate::calls::offsets::{BEGIN, END, Key, Offsets, last_stable, offsets};
-use crate::calls::topics;
 use crate::frame::{Answer, Cx, DryRun, Error, Example, Page, Progress, Verb, check, example};
-use crate::records::{Acks, Codec, Reader, Record, View, Wanted, Writer, partition_of};
+use crate::records::Codec;
 
 /// Bytes that are written together; a batch of them fits into what topics take.
 const TOGETHER: usize = 900_000;
@@ -96,13 +97,13 @@ impl Verb for Copy {
         if !self.only.dry_run {
             cx.meanwhile("The copy is not complete. The same command goes on where this one ended.");
         }
-        let session = cx.cluster().await?;
-        let source = topics(session, std::slice::from_ref(&self.topic)).await?;
-        let begins = by_partition(offsets(session, &source, |_, _| true, BEGIN).await?);
-        let ends = by_partition(last_stable(session, &source).await?);
+        let client = cx.cluster().await?;
+        let source = client.topics(std::slice::from_ref(&self.topic)).await?;
+        let begins = by_partition(client.list_offsets(&source, |_, _| true, EARLIEST).await?);
+        let ends = by_partition(client.last_stable_offsets(&source).await?);
         all_told(&source, &ends)?;
-        let settings = CopySettings::of(session, &self.topic).await?;
-        let is_new = self.create(session, &source, &settings, true).await?;
+        let settings = CopySettings::of(client, &self.topic).await?;
+        let is_new = self.create(client, &source, &settings, true).await?;
         if is_new && map.last.as_ref().is_some_and(|mark| !mark.copy.is_empty()) {
             return Err(self.another(&path));
         }
@@ -115,11 +116,11 @@ impl Verb for Copy {
         if self.only.dry_run {
             let mark = map.last.unwrap_or_default();
             if !is_new {
-                self.recognise(session, &source, &mark, &path).await?;
+                self.recognise(client, &source, &mark, &path).await?;
             }
             let (partitions, written) = match is_new {
                 true => (self.partitions_of(&source), BTreeMap::new()),
-                false => self.written(session, &mark).await?,
+                false => self.written(client, &mark).await?,
             };
             let left = self.rest(&mark, &begins, &ends).1 - written.values().sum::<i64>();
             let records = u64::try_from(left).unwrap_or(0);
@@ -133,24 +134,24 @@ impl Verb for Copy {
                 ends.clone()
             }
         };
-        self.create(session, &source, &settings, false).await?;
+        self.create(client, &source, &settings, false).await?;
         let mark = map.last.clone().unwrap_or_default();
-        let ids = Some(self.recognise(session, &source, &mark, &path).await?);
+        let ids = Some(self.recognise(client, &source, &mark, &path).await?);
         if mark.ids != ids {
             map.mark(Mark { ids, ..mark })?;
         }
         if !is_new {
-            settings.resume(session, &self.to).await?;
+            settings.resume(client, &self.to).await?;
         }
-        let mut writer = Writer::open(session, &self.to, Acks::All, self.compression).await?;
+        let mut producer = Producer::new(client, &self.to, Acks::All, self.compression.into()).await?;
         let mut records = 0;
         // What an interrupted command began is ended as it was begun: only then it is known what is copied already.
         for until in [begun, ends] {
-            let Some(mut work) = self.work(session, &mut map, &begins, until).await? else { continue };
-            records += work.carry_out(session, &mut writer, &mut map).await?;
+            let Some(mut work) = self.work(client, &mut map, &begins, until).await? else { continue };
+            records += work.carry_out(&mut producer, &mut map).await?;
         }
-        settings.complete(session, &self.to).await?;
-        let partitions = writer.partitions();
+        settings.complete(client, &self.to).await?;
+        let partitions = producer.partitions();
         Ok(Copied { topic: self.topic, to: self.to, dry_run: false, records, partitions, offset_map: path })
     }
 }
@@ -183,7 +184,7 @@ impl Copy {
     /// Makes the topic that is to be the copy, as the first one is. Returns whether it was not there before.
     async fn create(
         &self,
-        session: &mut Session,
+        client: &Client,
         source: &MetadataResponse,
         settings: &CopySettings,
         dry_run: bool,
@@ -196,7 +197,7 @@ impl Copy {
             replication_factor: replicas.and_then(|replicas| i16::try_from(replicas).ok()),
             configs: settings.at_first(),
         };
-        let told = create(session, &wanted, dry_run).await?;
+        let told = client.create_topic(&wanted, dry_run).await?;
         if told.error_code == ErrorCode::TopicAlreadyExists.code() {
             return Ok(false);
         }
@@ -216,12 +217,12 @@ impl Copy {
     /// ids of both topics.
     async fn recognise(
         &self,
-        session: &mut Session,
+        client: &Client,
         source: &MetadataResponse,
         mark: &Mark,
         path: &Path,
     ) -> Result<(Uuid, Uuid), Error> {
-        let copy = topics(session, std::slice::from_ref(&self.to)).await?;
+        let copy = client.topics(std::slice::from_ref(&self.to)).await?;
         let has = copy.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>();
         if let Some(wanted) = self.partitions.filter(|wanted| usize::try_from(*wanted) != Ok(has)) {
             let what = format!("topic {} has {has} partition(s) already, and not {wanted}", self.to);
@@ -236,30 +237,30 @@ impl Copy {
     }
 
     /// What lies between the mark and these offsets of the topic, and how many offsets that are.
-    fn rest(&self, mark: &Mark, begins: &BTreeMap<i32, i64>, until: &BTreeMap<i32, i64>) -> (Vec<Wanted>, i64) {
+    fn rest(&self, mark: &Mark, begins: &BTreeMap<i32, i64>, until: &BTreeMap<i32, i64>) -> (Vec<FetchRange>, i64) {
         let (mut wanted, mut total) = (Vec::new(), 0);
         for (partition, to) in until {
             let begin = begins.get(partition).copied().unwrap_or(0);
             let from = mark.source.get(partition).copied().unwrap_or(begin).max(begin);
-            wanted.push(Wanted { of: (self.topic.clone(), *partition), from, to: Some(*to) });
+            wanted.push(FetchRange { partition: (self.topic.clone(), *partition), from, to: Some(*to) });
             total += (to - from).max(0);
         }
         (wanted, total)
     }
 
     /// How many partitions the copy has, and how many records each of them got after the mark.
-    async fn written(&self, session: &mut Session, mark: &Mark) -> Result<(i32, BTreeMap<i32, i64>), Error> {
-        let copy = topics(session, std::slice::from_ref(&self.to)).await?;
+    async fn written(&self, client: &Client, mark: &Mark) -> Result<(i32, BTreeMap<i32, i64>), Error> {
+        let copy = client.topics(std::slice::from_ref(&self.to)).await?;
         let partitions = copy.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>();
         let since = |(to, end)| (to, end - mark.copy.get(&to).copied().unwrap_or(0));
-        let ends = by_partition(offsets(session, &copy, |_, _| true, END).await?);
+        let ends = by_partition(client.list_offsets(&copy, |_, _| true, LATEST).await?);
         Ok((i32::try_from(partitions).unwrap_or(i32::MAX), ends.into_iter().map(since).collect()))
     }
 
     /// What is still to be copied before these offsets; none if that is nothing.
     async fn work(
         &self,
-        session: &mut Session,
+        client: &Client,
         map: &mut OffsetMap,
         begins: &BTreeMap<i32, i64>,
         until: BTreeMap<i32, i64>,
@@ -273,11 +274,11 @@ impl Copy {
             mark.until = until;
             map.mark(mark.clone())?;
         }
-        let (partitions, written) = self.written(session, &mark).await?;
+        let (partitions, written) = self.written(client, &mark).await?;
         Ok(Some(Work {
             same: i32::try_from(wanted.len()) == Ok(partitions),
-            queues: wanted.iter().map(|part| (part.of.clone(), VecDeque::new())).collect(),
-            reader: Reader::new(wanted, View::Committed),
+            queues: wanted.iter().map(|part| (part.partition.clone(), VecDeque::new())).collect(),
+            reader: PartitionReader::new(client, wanted, IsolationLevel::ReadCommitted),
             progress: Progress::items(u64::try_from(total).unwrap_or(0), "records"),
             written,
             mark,
@@ -288,10 +289,10 @@ impl Copy {
 /// A copy under way. Partitions are merged by the time of their next record, which gives the same order each time: so it is
 /// known which records were copied between the last mark and an interruption.
 struct Work {
-    reader: Reader,
+    reader: PartitionReader,
     /// Whether both have as many partitions.
     same: bool,
-    queues: BTreeMap<Key, VecDeque<Record>>,
+    queues: BTreeMap<TopicPartition, VecDeque<Record>>,
     mark: Mark,
     /// Records that were copied after the mark, by partition of the copy.
     written: BTreeMap<i32, i64>,
@@ -299,27 +300,22 @@ struct Work {
 }
 
 impl Work {
-    async fn carry_out(
-        &mut self,
-        session: &mut Session,
-        writer: &mut Writer,
-        map: &mut OffsetMap,
-    ) -> Result<u64, Error> {
+    async fn carry_out(&mut self, producer: &mut Producer, map: &mut OffsetMap) -> Result<u64, Error> {
         let (mut copied, mut passed, mut marked) = (0, 0, Instant::now());
         loop {
             while self.must_read() {
                 let full = self.queues.iter().filter(|(_, queue)| queue.len() > WAITING).map(|(key, _)| key.clone());
-                self.reader.hold(full.collect::<BTreeSet<_>>());
-                let Some(portions) = self.reader.next(session).await? else { break };
+                self.reader.set_paused(full.collect::<BTreeSet<_>>());
+                let Some(portions) = self.reader.poll().await? else { break };
                 for portion in portions {
-                    self.queues.entry(portion.of).or_default().extend(portion.records);
+                    self.queues.entry(portion.partition).or_default().extend(portion.records);
                 }
             }
-            let (heap, count) = self.merge(writer.partitions());
+            let (heap, count) = self.merge(producer.partitions());
             if count == 0 {
                 break;
             }
-            writer.write(session, &heap).await?;
+            producer.send(&heap).await?;
             copied += heap.values().map(|records| records.len() as u64).sum::<u64>();
             passed += count;
             self.progress.at(passed);
@@ -334,7 +330,7 @@ impl Work {
 
     /// Whether the next record of a partition is not known yet.
     fn must_read(&self) -> bool {
-        self.queues.iter().any(|(key, queue)| queue.is_empty() && self.reader.reads(key))
+        self.queues.iter().any(|(key, queue)| queue.is_empty() && self.reader.has_more(key))
     }
 
     /// Takes the next records by their time, as long as that of every partition is known and they fit together. Returns
@@ -345,11 +341,12 @@ impl Work {
             let heads = self.queues.iter().filter_map(|(key, queue)| Some((queue.front()?.timestamp, key)));
             let Some(key) = heads.min().map(|(_, key)| key.clone()) else { break };
             let Some(queue) = self.queues.get_mut(&key) else { break };
-            let Some(record) = queue.pop_front_if(|record| size == 0 || size + record.size() <= TOGETHER) else {
+            let Some(record) = queue.pop_front_if(|record| size == 0 || size + estimated_size(record) <= TOGETHER)
+            else {
                 break;
             };
             let to = match &record.key {
-                Some(of) if !self.same => partition_of(of, partitions),
+                Some(of) if !self.same => partition_for_key(of, partitions),
                 _ => key.1 % partitions.max(1),
             };
             self.mark.source.insert(key.1, record.offset + 1);
@@ -360,7 +357,7 @@ impl Work {
                 *written -= 1;
                 continue;
             }
-            size += record.size();
+            size += estimated_size(&record);
             heap.entry(to).or_default().push(record);
         }
         (heap, count)

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::access::Session;
+use millrace_client::Client;
+
 use crate::calls::configs::{self, Changes, TOPIC};
 use crate::frame::Error;
 
@@ -20,12 +21,12 @@ pub struct CopySettings {
 
 impl CopySettings {
     /// For a copy of this topic.
-    pub async fn of(session: &mut Session, topic: &str) -> Result<CopySettings, Error> {
-        let own = configs::of_topics(session, std::iter::once(topic)).await?;
+    pub async fn of(client: &Client, topic: &str) -> Result<CopySettings, Error> {
+        let own = configs::of_topics(client, std::iter::once(topic)).await?;
         let own = own.into_values().flatten().filter_map(|(key, value)| Some((key, value?))).collect();
         let mut meanwhile = Vec::new();
         for (key, wanted) in KEEPING_TIMES {
-            if configs::in_force(session, &[topic.to_owned()], key).await?.values().any(|value| value != wanted) {
+            if client.topic_config(&[topic.to_owned()], key).await?.values().any(|value| value != wanted) {
                 meanwhile.push((key.to_owned(), wanted.to_owned()));
             }
         }
@@ -40,16 +41,16 @@ impl CopySettings {
     }
 
     /// Prepares a copy that may have been complete for more records.
-    pub async fn resume(&self, session: &mut Session, copy: &str) -> Result<(), Error> {
+    pub async fn resume(&self, client: &Client, copy: &str) -> Result<(), Error> {
         let Some(setting) = self.meanwhile.first() else { return Ok(()) };
         let changes = Changes { set: self.meanwhile.clone(), unset: Vec::new() };
-        configs::alter(session, (TOPIC, copy), &changes, false).await?;
+        configs::alter(client, (TOPIC, copy), &changes, false).await?;
         // They change together.
-        configs::heard(session, copy, setting).await
+        configs::heard(client, copy, setting).await
     }
 
     /// Makes a complete copy treat timestamps as its topic does.
-    pub async fn complete(&self, session: &mut Session, copy: &str) -> Result<(), Error> {
+    pub async fn complete(&self, client: &Client, copy: &str) -> Result<(), Error> {
         let mut changes = Changes::default();
         for (key, _) in &self.meanwhile {
             match self.own.get(key) {
@@ -57,6 +58,6 @@ impl CopySettings {
                 None => changes.unset.push(key.clone()),
             }
         }
-        if changes.is_empty() { Ok(()) } else { configs::alter(session, (TOPIC, copy), &changes, false).await }
+        if changes.is_empty() { Ok(()) } else { configs::alter(client, (TOPIC, copy), &changes, false).await }
     }
 }

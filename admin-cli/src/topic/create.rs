@@ -1,12 +1,12 @@
 //! `millrace topic create`.
 
 use clap::Args;
+use millrace_client::admin::topics::NewTopic;
 use millrace_metadata::{ErrorCode, ResourceKind, TopicId};
 use serde::Serialize;
 
 use crate::calls::advice::advised;
 use crate::calls::configs::setting;
-use crate::calls::lifecycle::{NewTopic, create};
 use crate::frame::{Answer, Cx, DryRun, Error, Example, Page, Verb, check, example};
 
 /// Create a topic.
@@ -84,7 +84,7 @@ impl Verb for Create {
             replication_factor: self.replication_factor,
             configs: self.config,
         };
-        let told = create(cx.cluster().await?, &wanted, self.only.dry_run).await?;
+        let told = cx.cluster().await?.create_topic(&wanted, self.only.dry_run).await?;
         let result = match (told.error_code, self.only.dry_run) {
             (code, _) if code == ErrorCode::TopicAlreadyExists.code() && self.if_not_exists => Outcome::Exists,
             (code, dry_run) => {

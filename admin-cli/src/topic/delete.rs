@@ -3,14 +3,12 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use millrace_client::admin::offsets::{EARLIEST, LATEST};
+use millrace_client::{Client, name_of};
 use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::MetadataResponse;
 use serde::Serialize;
 
-use crate::access::Session;
-use crate::calls::lifecycle::delete;
-use crate::calls::name_of;
-use crate::calls::offsets::{BEGIN, END, offsets};
 use crate::frame::{Answer, Consent, Cx, DryRun, Each, Error, Example, Page, Verb, check, example, listed};
 
 /// Delete topics with all their records.
@@ -96,8 +94,8 @@ impl Verb for Delete {
         });
         self.consent.ask(&format!("These topics will be gone with all their records:{}", listed(lines)))?;
         let names: Vec<String> = doomed.iter().map(|topic| topic.name.clone()).collect();
-        for (name, error) in delete(cx.cluster().await?, &names).await? {
-            cx.complain(&error);
+        for (name, error) in cx.cluster().await?.delete_topics(&names).await? {
+            cx.complain(&error.into());
             doomed.retain(|topic| topic.name != name);
         }
         Ok(Each(doomed))
@@ -105,10 +103,10 @@ impl Verb for Delete {
 }
 
 /// Offsets that topics hold, by name.
-async fn records(session: &mut Session, found: &MetadataResponse) -> Result<BTreeMap<String, i64>, Error> {
-    let begins = offsets(session, found, |_, _| true, BEGIN).await?;
+async fn records(client: &Client, found: &MetadataResponse) -> Result<BTreeMap<String, i64>, Error> {
+    let begins = client.list_offsets(found, |_, _| true, EARLIEST).await?;
     let mut records = BTreeMap::new();
-    for (key, end) in offsets(session, found, |_, _| true, END).await? {
+    for (key, end) in client.list_offsets(found, |_, _| true, LATEST).await? {
         let held = end - begins.get(&key).copied().unwrap_or(end);
         *records.entry(key.0).or_default() += held;
     }

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use millrace_client::{Client, name_of, topic_name};
 use millrace_metadata::TopicId;
 use millrace_wire::kp::messages::DescribeTopicPartitionsRequest;
 use millrace_wire::kp::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
 use millrace_wire::kp::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 use serde::Serialize;
 
-use crate::access::{Session, topic_name};
-use crate::calls::{configs, name_of, topics};
+use crate::calls::configs;
 use crate::frame::{Answer, Cell, Columns, Cx, Each, Error, Example, Page, Row, Verb, example};
 
 /// Topics whose settings are asked for at once.
@@ -116,12 +116,12 @@ impl Verb for Describe {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Each<Described>, Error> {
-        let session = cx.cluster().await?;
-        let metadata = topics(session, &self.topics).await?;
+        let client = cx.cluster().await?;
+        let metadata = client.topics(&self.topics).await?;
         let mut described = Vec::with_capacity(metadata.topics.len());
         for chunk in metadata.topics.chunks(TOPICS_PER_CALL) {
-            let mut settings = configs::of_topics(session, chunk.iter().map(name_of)).await?;
-            let eligible = eligible(session, chunk).await?;
+            let mut settings = configs::of_topics(client, chunk.iter().map(name_of)).await?;
+            let eligible = eligible(client, chunk).await?;
             described.extend(chunk.iter().map(|topic| {
                 let settings = settings.remove(name_of(topic)).unwrap_or_default();
                 described_as(topic, settings, &eligible)
@@ -135,17 +135,17 @@ impl Verb for Describe {
 type Eligible = BTreeMap<(String, i32), Vec<i32>>;
 
 /// Eligible leader replicas (KIP-966) of the partitions that have some. Empty where the cluster does not tell.
-async fn eligible(session: &mut Session, topics: &[MetadataResponseTopic]) -> Result<Eligible, Error> {
+async fn eligible(client: &Client, topics: &[MetadataResponseTopic]) -> Result<Eligible, Error> {
     let mut eligible = Eligible::new();
     let wanted = topics.iter().map(|topic| TopicRequest::default().with_name(topic_name(name_of(topic))));
     let mut request = DescribeTopicPartitionsRequest::default()
         .with_topics(wanted.collect())
         .with_response_partition_limit(PARTITIONS_PER_PAGE);
     loop {
-        let answer = match session.ask(&request).await {
+        let answer = match client.send(&request).await {
             Ok(answer) => answer,
             Err(error) if error.is_unsupported() => return Ok(eligible),
-            Err(error) => return Err(error),
+            Err(error) => return Err(error.into()),
         };
         for topic in &answer.topics {
             let name = topic.name.as_ref().map_or("", |name| name.as_str());

@@ -1,11 +1,11 @@
 //! `millrace topic list`.
 
 use clap::Args;
+use millrace_client::name_of;
 use millrace_metadata::TopicId;
 use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
 use serde::Serialize;
 
-use crate::calls::name_of;
 use crate::frame::{Cell, Columns, Cx, Error, Example, Row, Verb, example};
 
 /// List topics.

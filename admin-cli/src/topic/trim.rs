@@ -3,15 +3,13 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use millrace_client::{Broker, Client, Offsets, SERVER_TIMEOUT_MS, topic_name};
 use millrace_wire::kp::messages::DeleteRecordsRequest;
 use millrace_wire::kp::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use serde::Serialize;
 
-use crate::access::{Broker, Session, topic_name};
-use crate::calls::offsets::Offsets;
-use crate::calls::{CHANGE_MS, topics};
 use crate::frame::{Answer, Columns, Consent, Cx, DryRun, Error, Example, Page, Row, Verb, check, example};
-use crate::records::{Bounds, Place};
+use crate::records::{Bounds, Position};
 
 /// Delete the oldest records of a topic.
 ///
@@ -23,7 +21,7 @@ pub struct Trim {
     topic: String,
     /// Delete what lies before this place
     #[arg(long, value_name = "PLACE")]
-    before: Place,
+    before: Position,
     /// In these partitions only
     #[arg(long, short, value_delimiter = ',')]
     partitions: Vec<i32>,
@@ -91,10 +89,10 @@ impl Verb for Trim {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Trimmed, Error> {
-        let session = cx.cluster().await?;
-        let metadata = topics(session, std::slice::from_ref(&self.topic)).await?;
+        let client = cx.cluster().await?;
+        let metadata = client.topics(std::slice::from_ref(&self.topic)).await?;
         let wanted = |_: &str, partition| self.partitions.is_empty() || self.partitions.contains(&partition);
-        let bounds = Bounds::of(session, &metadata, wanted).await?;
+        let bounds = Bounds::of(client, &metadata, wanted).await?;
         if let Some(missing) =
             self.partitions.iter().find(|index| !bounds.0.contains_key(&(self.topic.clone(), **index)))
         {
@@ -102,7 +100,7 @@ impl Verb for Trim {
             return Err(Error::failed(what, "`millrace topic describe` shows those that there are."));
         }
         let highest = bounds.0.values().map(|(_, end)| *end).max().unwrap_or_default();
-        if let Place::Offset(offset) = self.before
+        if let Position::Offset(offset) = self.before
             && offset > highest
         {
             let what =
@@ -112,7 +110,7 @@ impl Verb for Trim {
                 format!("Use --before @{offset} for a timestamp, or --before end to delete everything."),
             ));
         }
-        let cuts = bounds.find(session, &metadata, self.before).await?;
+        let cuts = bounds.find(client, &metadata, self.before).await?;
         let part = |((_, partition), (begin, end)): (&(String, i32), &(i64, i64))| Part {
             partition: *partition,
             begin_before: *begin,
@@ -145,14 +143,14 @@ impl Verb for Trim {
 const FILLED: &[&str] = &["millrace topic create orders", "seq 20 | millrace produce orders"];
 
 /// Lets a leader delete what lies before these offsets; returns the partitions where it does not.
-async fn cut(session: &mut Session, leader: &Broker, offsets: &Offsets) -> Result<Vec<(i32, Error)>, Error> {
+async fn cut(client: &Client, leader: &Broker, offsets: &Offsets) -> Result<Vec<(i32, Error)>, Error> {
     let Some(((name, _), _)) = offsets.first_key_value() else { return Ok(Vec::new()) };
     let partitions = offsets.iter().map(|((_, index), offset)| {
         DeleteRecordsPartition::default().with_partition_index(*index).with_offset(*offset)
     });
     let topic = DeleteRecordsTopic::default().with_name(topic_name(name)).with_partitions(partitions.collect());
-    let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(CHANGE_MS);
-    let answer = session.change_at(leader, &request).await?;
+    let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(SERVER_TIMEOUT_MS);
+    let answer = client.mutate_at(leader, &request).await?;
     let told = answer.topics.iter().flat_map(|topic| &topic.partitions);
     let refused = told.filter_map(|told| {
         let subject = format!("partition {name}-{}", told.partition_index);

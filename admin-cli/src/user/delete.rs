@@ -4,7 +4,6 @@ use clap::Args;
 use serde::Serialize;
 
 use super::list::Listed;
-use crate::calls::users::{delete, users};
 use crate::frame::{Answer, Consent, Cx, DryRun, Each, Error, Example, Page, Verb, example, visible};
 
 /// Delete users who log in with SCRAM.
@@ -47,7 +46,7 @@ impl Verb for Delete {
         &[example("millrace user delete alice --yes").given(&["echo wonderland | millrace user create alice"])];
 
     async fn run(self, cx: &mut Cx) -> Result<Each<Deleted>, Error> {
-        let found = users(cx.cluster().await?, Some(&self.users)).await?;
+        let found = cx.cluster().await?.describe_scram_users(Some(&self.users)).await?;
         if let Some(missing) = self.users.iter().find(|name| !found.contains_key(*name)) {
             let remedy = "`millrace user list` shows who is there.";
             return Err(Error::failed(format!("there is no user {missing}"), remedy));
@@ -59,7 +58,8 @@ impl Verb for Delete {
         let mut deleted = Vec::new();
         for (name, credentials) in found {
             if !self.only.dry_run
-                && let Err(error) = delete(cx.cluster().await?, &name, &credentials).await
+                && let Err(error) =
+                    cx.cluster().await?.delete_scram_credentials(&name, &credentials).await.map_err(Error::from)
             {
                 cx.complain(&error);
                 continue;

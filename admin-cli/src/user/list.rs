@@ -1,10 +1,10 @@
 //! `millrace user list`.
 
 use clap::Args;
+use millrace_client::admin::scram::ScramCredentials;
 use millrace_metadata::scram::ScramMechanism;
 use serde::Serialize;
 
-use crate::calls::users::{Credentials, users};
 use crate::frame::{Columns, Cx, Error, Example, Row, Verb, example, list};
 
 /// List users who can log in with SCRAM.
@@ -26,7 +26,7 @@ pub struct Credential {
 }
 
 impl Listed {
-    pub fn new(name: String, credentials: &Credentials) -> Listed {
+    pub fn new(name: String, credentials: &ScramCredentials) -> Listed {
         let credential = |(mechanism, iterations): (&ScramMechanism, &i32)| Credential {
             mechanism: mechanism.name(),
             iterations: *iterations,
@@ -57,7 +57,7 @@ impl Verb for List {
     const EXAMPLES: &'static [Example] = &[example("millrace user list")];
 
     async fn run(self, cx: &mut Cx) -> Result<Vec<Listed>, Error> {
-        let users = users(cx.cluster().await?, None).await?;
+        let users = cx.cluster().await?.describe_scram_users(None).await?;
         Ok(users.into_iter().map(|(name, credentials)| Listed::new(name, &credentials)).collect())
     }
 }

@@ -4,12 +4,12 @@ use std::io::{self, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use millrace_client::admin::scram::ScramCredentials;
 use millrace_metadata::scram::{MAX_ITERATIONS, MIN_ITERATIONS, ScramMechanism};
 use millrace_security::sasl::Secret;
 use serde::Serialize;
 
 use super::list::Listed;
-use crate::calls::users::{Credentials, set_password, users};
 use crate::frame::{Answer, Cx, DryRun, Error, Example, Page, Verb, ask_secret, example};
 
 /// Longest password that is read from a file or a pipe, in bytes.
@@ -96,9 +96,9 @@ impl Verb for Create {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Settled, Error> {
-        let mut there = users(cx.cluster().await?, Some(std::slice::from_ref(&self.user))).await?;
+        let mut there = cx.cluster().await?.describe_scram_users(Some(std::slice::from_ref(&self.user))).await?;
         match there.remove(&self.user) {
-            None => settle(cx, self.user, self.how, Credentials::new(), (self.only, "created")).await,
+            None => settle(cx, self.user, self.how, ScramCredentials::new(), (self.only, "created")).await,
             Some(before) if self.replace => settle(cx, self.user, self.how, before, (self.only, "changed")).await,
             Some(_) => {
                 let remedy = format!("`millrace user password {}` changes the password.", self.user);
@@ -115,7 +115,7 @@ impl Verb for Password {
         .given(&["echo wonderland | millrace user create alice", "echo cheshire > secret"])];
 
     async fn run(self, cx: &mut Cx) -> Result<Settled, Error> {
-        let mut there = users(cx.cluster().await?, Some(std::slice::from_ref(&self.user))).await?;
+        let mut there = cx.cluster().await?.describe_scram_users(Some(std::slice::from_ref(&self.user))).await?;
         let Some(before) = there.remove(&self.user) else {
             let remedy = "`millrace user list` shows who is there.";
             return Err(Error::failed(format!("there is no user {}", self.user), remedy));
@@ -128,7 +128,7 @@ async fn settle(
     cx: &mut Cx,
     name: String,
     how: How,
-    before: Credentials,
+    before: ScramCredentials,
     (only, done): (DryRun, &'static str),
 ) -> Result<Settled, Error> {
     let mechanisms = match (how.mechanism.is_empty(), before.is_empty()) {
@@ -138,10 +138,10 @@ async fn settle(
     };
     let iterations =
         |one: &ScramMechanism| how.iterations.or_else(|| before.get(one).copied()).unwrap_or(MIN_ITERATIONS);
-    let credentials: Credentials = mechanisms.iter().map(|one| (*one, iterations(one))).collect();
+    let credentials: ScramCredentials = mechanisms.iter().map(|one| (*one, iterations(one))).collect();
     if !only.dry_run {
         let password = password(how.password_file.as_deref(), &name)?;
-        set_password(cx.cluster().await?, &name, &credentials, &password).await?;
+        cx.cluster().await?.set_scram_password(&name, &credentials, &password).await?;
     }
     Ok(Settled { user: Listed::new(name, &credentials), dry_run: only.dry_run, done })
 }
