@@ -5,7 +5,9 @@ use millrace_wire::kp::messages::ApiKey;
 use millrace_wire::own;
 use serde::Serialize;
 
-use crate::frame::{Columns, Cx, Error, Example, Row, Verb, example};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Columns, Row};
 
 /// Show which APIs the broker serves, and in which versions.
 #[derive(Debug, Args)]

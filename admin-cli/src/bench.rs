@@ -13,9 +13,12 @@ use rand::Rng;
 use serde::Serialize;
 use tokio::task::JoinSet;
 
-use crate::calls::now_ms;
-use crate::frame::{Answer, Cell, Columns, Cx, DryRun, Error, Example, Page, Progress, Row, Verb, check, example};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::{Error, check};
+use crate::output::{Answer, Cell, Columns, Page, Progress, Row};
 use crate::records::{Acks, Bounds, Codec, Position, between};
+use crate::terminal::DryRun;
+use crate::timestamp::now_ms;
 
 /// Bytes out of which values are cut; letters as in Kafka's own test, so that compression finds what it finds there.
 const POOL: usize = 1024 * 1024;

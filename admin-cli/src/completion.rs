@@ -3,8 +3,10 @@
 use clap::{Args, CommandFactory};
 use clap_complete::Shell;
 
-use crate::command::Cli;
-use crate::frame::{Cx, Error, Example, Silent, Verb, example, print};
+use crate::cli::Cli;
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Silent, print};
 
 /// Print a script that completes commands and options in a shell.
 #[derive(Debug, Args)]

@@ -3,9 +3,12 @@
 use clap::Args;
 use serde::Serialize;
 
-use crate::access::{Contexts, absolute, unknown_context};
-use crate::calls::configs::setting;
-use crate::frame::{Answer, Columns, Consent, Cx, DryRun, Error, Example, Page, Row, Verb, example, noun};
+use crate::admin::configs::setting;
+use crate::command::{Cx, Example, Verb, example, noun};
+use crate::connection::{Contexts, absolute, unknown_context};
+use crate::error::Error;
+use crate::output::{Answer, Columns, Page, Row};
+use crate::terminal::{Consent, DryRun};
 
 noun! {
     /// Know several clusters by name, with their settings and passwords.

@@ -7,9 +7,12 @@ use millrace_wire::kp::messages::ElectLeadersResponse;
 use millrace_wire::kp::messages::elect_leaders_request::TopicPartitions;
 use serde::Serialize;
 
-use crate::calls::elections::elect;
-use crate::calls::trial;
-use crate::frame::{Answer, Consent, Cx, DryRun, Error, Example, Page, Verb, check, example, noun};
+use crate::admin::dry_run;
+use crate::admin::elections::elect;
+use crate::command::{Cx, Example, Verb, example, noun};
+use crate::error::{Error, check};
+use crate::output::{Answer, Page};
+use crate::terminal::{Consent, DryRun};
 
 noun! {
     /// Choose who leads partitions.
@@ -71,7 +74,7 @@ impl Verb for Elect {
         let client = cx.cluster().await?;
         let dry_run = self.only.dry_run;
         let answer = match dry_run {
-            true => trial::elect(client, self.unclean, &self.topics).await?,
+            true => dry_run::elect(client, self.unclean, &self.topics).await?,
             false => self.hold(client).await?,
         };
         let mut elected = Elected { dry_run, partitions: Vec::new(), refused: 0 };

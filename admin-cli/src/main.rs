@@ -1,25 +1,27 @@
 //! `millrace`: administers a cluster that speaks Kafka's protocol.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod access;
 mod acl;
+mod admin;
 mod api_versions;
 mod backup;
 mod bench;
 mod broker;
-mod calls;
+mod cli;
 mod cluster;
 mod command;
 mod completion;
 mod config;
 mod configuration;
+mod connection;
 mod consume;
 mod context;
 mod doctor;
-mod frame;
+mod error;
 mod group;
 mod leader;
 mod operation;
+mod output;
 mod produce;
 mod quota;
 mod reassign;
@@ -28,6 +30,9 @@ mod records;
 mod reference;
 mod scripts;
 mod storage;
+mod terminal;
+mod text;
+mod timestamp;
 mod topic;
 mod user;
 
@@ -36,8 +41,10 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches};
 
-use command::Cli;
-use frame::{Error, Exit, Noun, complain};
+use cli::Cli;
+use command::Noun;
+use error::{Error, Exit};
+use output::complain;
 
 fn main() -> ExitCode {
     let typed: Vec<OsString> = std::env::args_os().collect();

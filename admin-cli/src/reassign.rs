@@ -6,14 +6,17 @@ use clap::Args;
 use millrace_client::Client;
 use serde::Serialize;
 
-use crate::calls::elections::prefer;
-use crate::calls::operations::{exist, no_operations, operations};
-use crate::calls::placement::{Moving, Placed};
-use crate::calls::reassign::{begin, cancel, carry_out, moving};
-use crate::calls::{throttle, trial};
-use crate::frame::{Answer, Cx, DryRun, Error, Example, Page, Row, Stage, Verb, example, list, noun};
+use crate::admin::elections::prefer;
+use crate::admin::operations::{exist, no_operations, operations};
+use crate::admin::placement::{Moving, Placed};
+use crate::admin::reassign::{begin, cancel, carry_out, moving};
+use crate::admin::{dry_run, throttle};
+use crate::command::{Cx, Example, Stage, Verb, example, noun};
+use crate::error::Error;
 use crate::operation::Way;
+use crate::output::{Answer, Page, Row, list};
 use crate::rebalance::{How, Pace, place};
+use crate::terminal::DryRun;
 
 noun! {
     /// Give partitions other replicas.
@@ -83,7 +86,7 @@ impl Verb for Start {
         if exist(cx.cluster().await?).await? {
             operation = place(cx, these, How { at_once: 1 }, rate, self.way).await?.pop();
         } else if dry_run {
-            trial::reassign(cx.cluster().await?, &wanted).await?;
+            dry_run::reassign(cx.cluster().await?, &wanted).await?;
         } else if self.way.paused {
             return Err(no_operations());
         } else if leaves {

@@ -7,8 +7,10 @@ use clap::{Args, CommandFactory, ValueEnum};
 use clap_complete::{Shell, generate_to};
 use serde::Serialize;
 
-use crate::command::{Cli, Command};
-use crate::frame::{Columns, Cx, Error, Example, Noun, Row, Verb, example, list};
+use crate::cli::{Cli, Command};
+use crate::command::{Cx, Example, Noun, Verb, example};
+use crate::error::Error;
+use crate::output::{Columns, Row, list};
 
 /// List every verb with its examples, and write man pages and completions.
 #[derive(Debug, Args)]

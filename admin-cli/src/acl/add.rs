@@ -3,8 +3,10 @@
 use clap::Args;
 use millrace_client::admin::acls::ALL_ACLS;
 
-use super::rule::{Changed, How, Operations, Resource, Rule, principal, rules};
-use crate::frame::{Cx, DryRun, Error, Example, Verb, example};
+use super::binding::{Changed, How, Operations, Resource, Rule, principal, rules};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::terminal::DryRun;
 
 /// Allow or deny something.
 ///

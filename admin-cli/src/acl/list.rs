@@ -3,8 +3,9 @@
 use clap::Args;
 use millrace_metadata::acl::{AclFilter, CLUSTER_NAME, Operation, PatternFilter, Permission, ResourceKind};
 
-use super::rule::{Rule, kind, operation, permission, principal};
-use crate::frame::{Cx, Error, Example, Verb, example};
+use super::binding::{Rule, kind, operation, permission, principal};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
 
 /// List access rules: all of them, or those that cover a resource.
 #[derive(Debug, Args)]

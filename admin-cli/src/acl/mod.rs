@@ -1,12 +1,12 @@
 //! `millrace acl`: who may do what.
 
 mod add;
+mod binding;
 mod list;
 mod remove;
-mod rule;
 mod test;
 
-use crate::frame::noun;
+use crate::command::noun;
 
 noun! {
     /// See, change and try out access rules.

@@ -3,9 +3,12 @@
 use clap::Args;
 use millrace_metadata::acl::{Acl, Pattern, PatternFilter};
 
+use super::binding::{Changed, Rule, pattern};
 use super::list::Which;
-use super::rule::{Changed, Rule, pattern};
-use crate::frame::{Consent, Cx, DryRun, Error, Example, Verb, example, listed};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::listed;
+use crate::terminal::{Consent, DryRun};
 
 /// Remove access rules.
 ///

@@ -11,9 +11,11 @@ use millrace_metadata::{ConfigResource, ErrorCode, ResourceKind};
 use millrace_security::{Authorizer, Grounds, Policy, Principal, Subject};
 use serde::Serialize;
 
-use super::rule::{Resource, Rule, operation, principal, snake};
-use crate::calls::settings::{Setting, settings};
-use crate::frame::{Answer, Cell, Cx, Error, Example, Page, Verb, example, list};
+use super::binding::{Resource, Rule, operation, principal, snake};
+use crate::admin::config_sources::{Setting, settings};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Cell, Page, list};
 
 const SUPER_USERS: &str = "super.users";
 const OPEN: &str = "allow.everyone.if.no.acl.found";

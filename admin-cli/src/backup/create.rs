@@ -13,8 +13,11 @@ use millrace_wire::own::{BackupFile, BackupRequest, BackupResponse, backup_actio
 use serde::Serialize;
 
 use super::manifest::{self, Entry, FORMAT, METADATA, Manifest, broker_dir, io_error};
-use crate::calls::brokers::{State, cluster};
-use crate::frame::{Answer, Cx, DryRun, Error, Example, Page, Progress, Verb, check, complain, example};
+use crate::admin::brokers::{State, cluster};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::{Error, check};
+use crate::output::{Answer, Page, Progress, complain};
+use crate::terminal::DryRun;
 
 /// Copy the records, committed offsets, topics, users, ACLs and settings of a running cluster into a directory.
 ///

@@ -13,7 +13,7 @@ use std::path::{Component, Path};
 
 use serde::{Deserialize, Serialize};
 
-use crate::frame::Error;
+use crate::error::Error;
 
 const FILE: &str = "backup.json";
 pub const FORMAT: u32 = 1;

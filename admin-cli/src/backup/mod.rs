@@ -4,7 +4,7 @@ mod create;
 mod manifest;
 mod restore;
 
-use crate::frame::noun;
+use crate::command::noun;
 
 noun! {
     /// Back up a running cluster, and restore its nodes.

@@ -10,7 +10,10 @@ use indicatif::BinaryBytes;
 use serde::Serialize;
 
 use super::manifest::{self, Entry, METADATA, Manifest, broker_dir, io_error};
-use crate::frame::{Answer, Cx, DryRun, Error, Example, Page, Progress, Verb, example, list};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Page, Progress, list};
+use crate::terminal::DryRun;
 
 /// The name under which a controller looks for the metadata.
 const RESTORED_METADATA: &str = "restored-metadata";

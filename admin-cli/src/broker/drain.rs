@@ -5,11 +5,13 @@ use millrace_client::Client;
 use millrace_wire::own::{AlterOperationsRequest, operation_action};
 use serde::Serialize;
 
-use crate::calls::operations::unknown;
-use crate::calls::placement::{Moving, Placed, drain, placed, targets};
-use crate::calls::reassign::moving;
-use crate::frame::{Answer, Columns, Cx, Error, Example, Page, Row, Stage, Verb, example};
+use crate::admin::operations::unknown;
+use crate::admin::placement::{Moving, Placed, drain, placed, targets};
+use crate::admin::reassign::moving;
+use crate::command::{Cx, Example, Stage, Verb, example};
+use crate::error::Error;
 use crate::operation::{Way, ask};
+use crate::output::{Answer, Columns, Page, Row};
 use crate::rebalance::{How, Pace, by_hand, in_operations};
 
 /// Partitions that move at a time where the cluster does not do it by itself.

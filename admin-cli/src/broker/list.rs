@@ -2,8 +2,9 @@
 
 use clap::Args;
 
-use crate::calls::brokers::{Registered, cluster};
-use crate::frame::{Cx, Error, Example, Verb, example};
+use crate::admin::brokers::{Registered, cluster};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
 
 /// List the brokers, fenced ones too, with what they lead and hold.
 #[derive(Debug, Args)]

@@ -3,8 +3,10 @@
 use clap::Args;
 use serde::Serialize;
 
-use crate::calls::growth::Growth;
-use crate::frame::{Cell, Columns, Cx, Error, Example, Row, Verb, example};
+use crate::admin::disk_growth::Growth;
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Cell, Columns, Row};
 
 /// Show the data directories of brokers: how full they are, and how many replicas they hold.
 #[derive(Debug, Args)]

@@ -8,7 +8,7 @@ mod undrain;
 
 pub use list::List;
 
-use crate::frame::noun;
+use crate::command::noun;
 
 noun! {
     /// Look at brokers, empty and remove them.

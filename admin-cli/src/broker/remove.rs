@@ -8,9 +8,12 @@ use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::{BrokerId, UnregisterBrokerRequest};
 use serde::Serialize;
 
-use crate::calls::brokers::describe;
-use crate::calls::trial::Grounds;
-use crate::frame::{Answer, Consent, Cx, DryRun, Error, Example, Page, Stage, Verb, check, example};
+use crate::admin::brokers::describe;
+use crate::admin::dry_run::Grounds;
+use crate::command::{Cx, Example, Stage, Verb, example};
+use crate::error::{Error, check};
+use crate::output::{Answer, Page};
+use crate::terminal::{Consent, DryRun};
 
 /// A broker that was stopped a moment ago is known to be so after a few of these.
 const LOOK_EVERY: Duration = Duration::from_millis(250);

@@ -4,10 +4,12 @@ use clap::Args;
 use millrace_wire::own::{AlterOperationsRequest, operation_action};
 use serde::Serialize;
 
-use crate::calls::balance::Goal;
-use crate::calls::operations::{alter, unknown};
-use crate::frame::{Answer, Cx, Error, Example, Page, Stage, Verb, example};
+use crate::admin::balance::Goal;
+use crate::admin::operations::{alter, unknown};
+use crate::command::{Cx, Example, Stage, Verb, example};
+use crate::error::Error;
 use crate::operation::Way;
+use crate::output::{Answer, Page};
 use crate::rebalance::{How, Pace, Plan, Survey, carry_out};
 
 /// Give a broker its share of replicas and leaders, after it was emptied or is new.

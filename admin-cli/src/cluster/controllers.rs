@@ -8,9 +8,12 @@ use millrace_wire::kp::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
 use millrace_wire::kp::protocol::StrBytes;
 use serde::Serialize;
 
-use crate::calls::quorum::{Controller, MAJORITY, NO_LEADER, Role, controllers};
-use crate::calls::trial::Grounds;
-use crate::frame::{Answer, Consent, Cx, DryRun, Error, Example, Page, Stage, Verb, check, example};
+use crate::admin::dry_run::Grounds;
+use crate::admin::quorum::{Controller, MAJORITY, NO_LEADER, Role, controllers};
+use crate::command::{Cx, Example, Stage, Verb, example};
+use crate::error::{Error, check};
+use crate::output::{Answer, Page};
+use crate::terminal::{Consent, DryRun};
 
 /// A controller has one listener; what it is called matters to nobody.
 const LISTENER: &str = "CONTROLLER";

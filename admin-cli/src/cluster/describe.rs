@@ -3,9 +3,11 @@
 use clap::Args;
 use serde::Serialize;
 
-use crate::calls::brokers::{Registered, cluster};
-use crate::calls::quorum::{Controller, NO_LEADER, controllers};
-use crate::frame::{Answer, Cx, Error, Example, Page, Verb, example};
+use crate::admin::brokers::{Registered, cluster};
+use crate::admin::quorum::{Controller, NO_LEADER, controllers};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Page};
 
 /// Show the cluster's id, its brokers and its controllers.
 #[derive(Debug, Args)]

@@ -7,7 +7,9 @@ use millrace_wire::kp::messages::ApiVersionsRequest;
 use millrace_wire::kp::protocol::StrBytes;
 use serde::Serialize;
 
-use crate::frame::{Columns, Cx, Error, Example, Row, Verb, check, example};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::{Error, check};
+use crate::output::{Columns, Row};
 
 /// Show which features are in use, at which level, and what the broker supports.
 #[derive(Debug, Args)]

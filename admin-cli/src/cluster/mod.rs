@@ -6,7 +6,7 @@ mod features;
 mod status;
 
 use crate::broker;
-use crate::frame::noun;
+use crate::command::noun;
 
 noun! {
     /// Look at the cluster, and change its controllers.

@@ -5,10 +5,12 @@ use millrace_client::name_of;
 use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
 use serde::Serialize;
 
-use crate::calls::brokers::{State as BrokerState, cluster};
-use crate::calls::quorum::{MAJORITY, NO_LEADER, Role, controllers};
-use crate::calls::reassign::moving;
-use crate::frame::{Answer, Cell, Cx, Error, Example, Page, Verb, example, list};
+use crate::admin::brokers::{State as BrokerState, cluster};
+use crate::admin::quorum::{MAJORITY, NO_LEADER, Role, controllers};
+use crate::admin::reassign::moving;
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Cell, Page, list};
 
 /// Say in a few lines whether the cluster is well.
 #[derive(Debug, Args)]

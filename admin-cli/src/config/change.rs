@@ -5,9 +5,12 @@ use millrace_metadata::ConfigResource;
 use serde::Serialize;
 
 use super::target::Kind;
-use crate::calls::configs::{Changes, alter, setting};
-use crate::calls::settings::{Source, loss, settings, subject};
-use crate::frame::{Answer, Columns, Consent, Cx, DryRun, Error, Example, Page, Row, Verb, example};
+use crate::admin::config_sources::{Source, loss, settings, subject};
+use crate::admin::configs::{Changes, alter, setting};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Columns, Page, Row};
+use crate::terminal::{Consent, DryRun};
 
 /// Change settings, all of them or none.
 #[derive(Debug, Args)]

@@ -6,8 +6,10 @@ use clap::Args;
 use serde::Serialize;
 
 use super::target::Kind;
-use crate::calls::settings::{Setting, settings, subject};
-use crate::frame::{Answer, Columns, Cx, Error, Example, Page, Row, Verb, example};
+use crate::admin::config_sources::{Setting, settings, subject};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Columns, Page, Row};
 
 /// Show where two topics, brokers or groups differ, or where one differs from the defaults.
 #[derive(Debug, Args)]

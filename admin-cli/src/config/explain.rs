@@ -6,8 +6,10 @@ use millrace_metadata::config::{Check, ConfigDef, Kind as Type};
 use serde::Serialize;
 
 use super::target::{Kind, chosen};
-use crate::calls::settings::{Setting, Source, Synonym, definition, settings, subject};
-use crate::frame::{Answer, Columns, Cx, Each, Error, Example, Page, Row, Verb, example};
+use crate::admin::config_sources::{Setting, Source, Synonym, definition, settings, subject};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Columns, Each, Page, Row};
 
 /// Say what settings mean: documentation, range and default, and where the value comes from.
 #[derive(Debug, Args)]

@@ -4,8 +4,10 @@ use clap::Args;
 use serde::Serialize;
 
 use super::target::{Kind, chosen};
-use crate::calls::settings::{Setting, Source, settings};
-use crate::frame::{Answer, Columns, Cx, Each, Error, Example, Page, Row, Verb, example};
+use crate::admin::config_sources::{Setting, Source, settings};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Columns, Each, Page, Row};
 
 /// List the settings that differ from the default.
 #[derive(Debug, Args)]

@@ -6,7 +6,7 @@ mod explain;
 mod list;
 mod target;
 
-use crate::frame::noun;
+use crate::command::noun;
 
 noun! {
     /// See, explain, compare and change settings of topics, brokers, the cluster, groups and loggers.

@@ -4,9 +4,9 @@ use clap::ValueEnum;
 use millrace_client::Client;
 use millrace_metadata::{ConfigResource, ResourceKind};
 
-use crate::calls::advice::meant;
-use crate::calls::settings::{Setting, settings, subject};
-use crate::frame::Error;
+use crate::admin::config_hints::meant;
+use crate::admin::config_sources::{Setting, settings, subject};
+use crate::error::Error;
 
 /// What has settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

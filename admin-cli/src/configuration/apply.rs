@@ -10,10 +10,13 @@ use serde::Serialize;
 
 use super::difference::{Difference, differences, settings};
 use super::{Wanted, describe, revision};
-use crate::calls::operations::{Operation, unknown};
-use crate::calls::settings::loss;
-use crate::frame::{Answer, Consent, Cx, Error, Example, Page, Verb, example, list};
+use crate::admin::config_sources::loss;
+use crate::admin::operations::{Operation, unknown};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
 use crate::operation::{Way, ask};
+use crate::output::{Answer, Page, list};
+use crate::terminal::Consent;
 
 /// Apply a revision to all brokers, one after the other.
 ///

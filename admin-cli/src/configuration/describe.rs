@@ -5,8 +5,10 @@ use millrace_wire::own::{BrokerRevision, ConfigurationRevision};
 use serde::Serialize;
 
 use super::{Wanted, chosen, describe};
-use crate::calls::moment::second;
-use crate::frame::{Answer, Cell, Columns, Cx, Error, Example, Page, Row, Verb, example};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Cell, Columns, Page, Row};
+use crate::timestamp::second;
 
 /// Show the settings of a revision, all revisions, and which one every broker runs.
 #[derive(Debug, Args)]

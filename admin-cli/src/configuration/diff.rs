@@ -4,7 +4,8 @@ use clap::Args;
 
 use super::difference::{Difference, differences};
 use super::{Wanted, revision};
-use crate::frame::{Cx, Error, Example, Verb, example};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
 
 /// Show the settings in which two revisions differ.
 #[derive(Debug, Args)]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use millrace_metadata::config::{properties, revision};
 use serde::Serialize;
 
-use crate::frame::{Columns, Row};
+use crate::output::{Columns, Row};
 
 /// A setting that differs.
 #[derive(Debug, PartialEq, Eq, Serialize)]

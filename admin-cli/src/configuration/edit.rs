@@ -10,9 +10,12 @@ use millrace_wire::own::{AlterConfigurationsRequest, configuration_action};
 use serde::Serialize;
 
 use super::{Wanted, difference, revision};
-use crate::calls::configs::setting;
-use crate::calls::operations::unknown;
-use crate::frame::{Answer, Consent, Cx, DryRun, Error, Example, Page, Verb, check, example};
+use crate::admin::configs::setting;
+use crate::admin::operations::unknown;
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::{Error, check};
+use crate::output::{Answer, Page};
+use crate::terminal::{Consent, DryRun};
 
 /// Where the settings of a new revision come from.
 #[derive(Debug, Args)]

@@ -4,9 +4,11 @@ use clap::Args;
 use serde::Serialize;
 
 use super::describe;
-use crate::calls::moment::second;
-use crate::calls::operations::{Operation, operations};
-use crate::frame::{Cell, Columns, Cx, Error, Example, Row, Verb, example};
+use crate::admin::operations::{Operation, operations};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Cell, Columns, Row};
+use crate::timestamp::second;
 
 /// List configurations.
 #[derive(Debug, Args)]

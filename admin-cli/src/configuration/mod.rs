@@ -15,8 +15,9 @@ use millrace_wire::own::{
     Configuration as Told, ConfigurationRevision, DescribeConfigurationsRequest, DescribeConfigurationsResponse,
 };
 
-use crate::calls::operations::unknown;
-use crate::frame::{Error, check, noun};
+use crate::admin::operations::unknown;
+use crate::command::noun;
+use crate::error::{Error, check};
 
 noun! {
     /// Keep settings of all brokers in numbered revisions, and apply one to the whole cluster.

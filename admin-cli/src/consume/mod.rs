@@ -1,6 +1,6 @@
 //! `millrace consume`.
 
-mod show;
+mod printer;
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -12,10 +12,13 @@ use millrace_client::{Client, IsolationLevel, Offsets, TopicPartition, name_of};
 use millrace_wire::kp::messages::MetadataResponse;
 use tokio::time::Instant;
 
-use crate::frame::{Cx, Error, Example, Progress, Silent, Stop, Verb, example, is_saved, unread};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Progress, Silent, is_saved, unread};
 use crate::records::{Bounds, Position, between};
-use show::Printer;
-pub use show::Show;
+use crate::terminal::Stop;
+use printer::Printer;
+pub use printer::Show;
 
 /// Between two heartbeats to the group, and two commits.
 const BEAT_EVERY: Duration = Duration::from_secs(1);

@@ -4,10 +4,11 @@ use millrace_client::admin::offsets::MAX_TIMESTAMP;
 use millrace_client::{Broker, Client};
 
 use super::finding::{Finding, Severity};
-use crate::calls::brokers::Cluster;
-use crate::calls::now_ms;
-use crate::calls::quorum::{Controller, MAJORITY, NO_LEADER, Role, controllers};
-use crate::frame::{Error, some};
+use crate::admin::brokers::Cluster;
+use crate::admin::quorum::{Controller, MAJORITY, NO_LEADER, Role, controllers};
+use crate::error::Error;
+use crate::text::some;
+use crate::timestamp::now_ms;
 
 /// A controller that had everything this long ago is left behind, in milliseconds.
 const BEHIND_MS: i64 = 10_000;

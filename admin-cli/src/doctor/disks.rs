@@ -4,9 +4,9 @@ use millrace_client::admin::log_dirs::LogDir;
 use millrace_client::{Broker, Client};
 
 use super::finding::{Finding, Severity};
-use crate::calls::brokers::Cluster;
-use crate::calls::growth::Growth;
-use crate::frame::Error;
+use crate::admin::brokers::Cluster;
+use crate::admin::disk_growth::Growth;
+use crate::error::Error;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 /// Hours until a disk is full that are urgent, and those that are worth a word.

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::frame::{Cell, Page};
+use crate::output::{Cell, Page};
 
 /// How bad it is, the worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]

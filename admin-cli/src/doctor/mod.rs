@@ -1,17 +1,19 @@
 //! `millrace doctor`.
 
+mod acls;
+mod connectivity;
 mod controllers;
 mod disks;
 mod finding;
-mod reach;
 mod replicas;
-mod rights;
 
 use clap::Args;
 use serde::Serialize;
 
-use crate::calls::brokers::cluster;
-use crate::frame::{Answer, Cell, Cx, Error, Example, Page, Verb, example};
+use crate::admin::brokers::cluster;
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Cell, Page};
 use finding::{Finding, Severity};
 
 /// Look for what is wrong with the cluster, or soon will be, and say what mends it.
@@ -94,14 +96,14 @@ impl Verb for Doctor {
         let cluster = cluster(client).await?;
         let mut report =
             Report { cluster_id: cluster.id.clone(), well: true, findings: Vec::new(), checks: Vec::new() };
-        let reached = reach::dial(client, &cluster).await;
-        report.add("addresses and certificates", Ok(reach::findings(&reached, &cluster)));
+        let reached = connectivity::dial(client, &cluster).await;
+        report.add("addresses and certificates", Ok(connectivity::findings(&reached, &cluster)));
         report.add("partitions", replicas::check(client, &cluster).await);
         let working: Vec<_> =
             reached.iter().filter(|told| told.outcome.is_ok()).map(|told| told.broker.clone()).collect();
         report.add("disks", disks::check(client, &cluster, &working).await);
         report.add("controllers and clocks", controllers::check(client, &cluster, &working).await);
-        report.add("access rules", rights::check(client, &reached).await);
+        report.add("access rules", acls::check(client, &reached).await);
         report.findings.sort_by_key(|finding| finding.severity);
         report.well = report.findings.iter().all(|finding| finding.severity == Severity::Note);
         if !report.well {

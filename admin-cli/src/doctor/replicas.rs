@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use millrace_client::{Client, TopicPartition, name_of};
 
 use super::finding::{Finding, Severity};
-use crate::calls::brokers::{Cluster, State};
-use crate::calls::reassign::moving;
-use crate::frame::{Error, list, some};
+use crate::admin::brokers::{Cluster, State};
+use crate::admin::reassign::moving;
+use crate::error::Error;
+use crate::output::list;
+use crate::text::some;
 
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 

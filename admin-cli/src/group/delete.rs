@@ -6,7 +6,10 @@ use millrace_wire::kp::messages::DeleteGroupsRequest;
 use serde::Serialize;
 
 use super::READ;
-use crate::frame::{Answer, Consent, Cx, DryRun, Each, Error, Example, Page, Verb, check, example, listed};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::{Error, check};
+use crate::output::{Answer, Each, Page, listed};
+use crate::terminal::{Consent, DryRun};
 
 /// Delete groups with all that they have committed.
 #[derive(Debug, Args)]

@@ -7,7 +7,9 @@ use millrace_client::admin::offsets::LATEST;
 use serde::Serialize;
 
 use super::READ;
-use crate::frame::{Answer, Columns, Cx, Each, Error, Example, Page, Row, Verb, example};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Columns, Each, Page, Row};
 
 /// Show members, committed offsets and lag of groups.
 #[derive(Debug, Args)]

@@ -11,9 +11,10 @@ use millrace_client::{Client, Offsets};
 use serde::Serialize;
 
 use super::READ;
-use crate::calls::moment::second;
-use crate::calls::now_ms;
-use crate::frame::{Answer, Cell, Columns, Cx, Error, Example, Page, Row, Verb, example, list};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Cell, Columns, Page, Row, list};
+use crate::timestamp::{now_ms, second};
 
 /// Say what a group does, how far it is behind, and what is wrong with it.
 #[derive(Debug, Args)]

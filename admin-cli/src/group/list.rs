@@ -5,7 +5,9 @@ use millrace_client::retry_while_loading;
 use millrace_wire::kp::messages::ListGroupsRequest;
 use serde::Serialize;
 
-use crate::frame::{Columns, Cx, Error, Example, Row, Verb, example};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Columns, Row};
 
 /// List groups.
 #[derive(Debug, Args)]

@@ -6,7 +6,7 @@ mod explain;
 mod list;
 mod reset_offsets;
 
-use crate::frame::noun;
+use crate::command::noun;
 
 noun! {
     /// See how far groups of consumers have read, have them read from elsewhere, and delete them.

@@ -12,8 +12,12 @@ use millrace_wire::kp::protocol::StrBytes;
 use serde::Serialize;
 
 use super::READ;
-use crate::calls::moment::moment;
-use crate::frame::{Answer, Columns, Consent, Cx, DryRun, Error, Example, Page, Row, Verb, check, example, visible};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::{Error, check};
+use crate::output::{Answer, Columns, Page, Row};
+use crate::terminal::{Consent, DryRun};
+use crate::text::visible;
+use crate::timestamp::moment;
 
 /// Have a group go on at other offsets.
 ///

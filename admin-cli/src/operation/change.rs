@@ -5,8 +5,11 @@ use millrace_wire::own::{AlterOperationsRequest, operation_action};
 use serde::Serialize;
 
 use super::PLANNED;
-use crate::calls::operations::{alter, unknown};
-use crate::frame::{Answer, Cx, DryRun, Error, Example, Page, Verb, example};
+use crate::admin::operations::{alter, unknown};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Page};
+use crate::terminal::DryRun;
 
 /// Which operation.
 #[derive(Debug, Args)]

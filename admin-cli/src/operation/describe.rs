@@ -4,10 +4,12 @@ use clap::Args;
 use serde::Serialize;
 
 use super::PLANNED;
-use crate::calls::follow::{follow, forecast};
-use crate::calls::moment::second;
-use crate::calls::operations::{Operation, operations};
-use crate::frame::{Answer, Cell, Cx, Error, Example, Page, Verb, example};
+use crate::admin::operation_progress::{follow, forecast};
+use crate::admin::operations::{Operation, operations};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Cell, Page};
+use crate::timestamp::second;
 
 /// What an example begins with: an operation that is under way, or was.
 const BEGUN: &[&str] =

@@ -1,15 +1,16 @@
 //! `millrace operation`.
 
-mod ask;
 mod change;
 mod describe;
+mod submit;
 
 use clap::Args;
 
-use crate::calls::operations::{Operation as Known, operations};
-use crate::frame::{Cx, Error, Example, Verb, example, noun};
+use crate::admin::operations::{Operation as Known, operations};
+use crate::command::{Cx, Example, Verb, example, noun};
+use crate::error::Error;
 
-pub use ask::{Way, ask};
+pub use submit::{Way, ask};
 
 noun! {
     /// Watch what takes long and the cluster does by itself; hold or end it.

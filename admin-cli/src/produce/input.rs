@@ -9,9 +9,9 @@ use clap::ValueEnum;
 use millrace_client::{Record, estimated_size};
 use tokio::sync::mpsc;
 
-use crate::calls::now_ms;
-use crate::frame::Error;
+use crate::error::Error;
 use crate::records::Line;
+use crate::timestamp::now_ms;
 
 /// Bytes of records that one heap holds, and that are written together if so many wait.
 const HEAP: usize = 256 * 1024;

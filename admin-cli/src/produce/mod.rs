@@ -11,10 +11,13 @@ use millrace_client::Record;
 use millrace_client::producer::{Producer, partition_for_key};
 use serde::Serialize;
 
-use crate::calls::configs::setting;
-use crate::calls::now_ms;
-use crate::frame::{Answer, Columns, Cx, DryRun, Error, Example, Page, Progress, Row, Verb, example};
+use crate::admin::configs::setting;
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Columns, Page, Progress, Row};
 use crate::records::{Acks, Codec};
+use crate::terminal::DryRun;
+use crate::timestamp::now_ms;
 use input::{Draft, Format, Input, Shape};
 
 /// Write records to a topic, one for each line of standard input or of a file.

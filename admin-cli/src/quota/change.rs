@@ -5,7 +5,10 @@ use millrace_metadata::quota::QuotaEntity;
 use serde::Serialize;
 
 use super::entity::{Whom, fields, words};
-use crate::frame::{Answer, Columns, Cx, DryRun, Error, Example, Page, Row, Verb, example};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Columns, Page, Row};
+use crate::terminal::DryRun;
 
 /// Limit what a user, a client id or an address may use.
 ///

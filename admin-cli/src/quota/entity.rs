@@ -4,7 +4,7 @@ use clap::Args;
 use millrace_metadata::quota::{CLIENT_ID, IP, QuotaEntity, USER, Who};
 use serde::{Serialize, Serializer};
 
-use crate::frame::Error;
+use crate::error::Error;
 
 /// The options are those of Kafka's tool for settings.
 #[derive(Debug, Args)]

@@ -8,7 +8,9 @@ use millrace_metadata::quota::QuotaEntity;
 use serde::Serialize;
 
 use super::entity::{Whom, fields, words};
-use crate::frame::{Columns, Cx, Error, Example, Row, Verb, example};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Columns, Row};
 
 /// List quotas: all of them, or those of one user, client id or address.
 #[derive(Debug, Args)]

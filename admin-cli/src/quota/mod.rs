@@ -4,7 +4,7 @@ mod change;
 mod entity;
 mod list;
 
-use crate::frame::noun;
+use crate::command::noun;
 
 noun! {
     /// See and change what users, client ids and addresses may use of each broker.

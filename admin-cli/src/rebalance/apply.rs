@@ -5,11 +5,12 @@ use millrace_metadata::limits::REBALANCED_MAX;
 use millrace_wire::own::{AlterOperationsRequest, PartitionPlacement, operation_action};
 
 use super::plan::{Pace, Plan, Survey, UNEVEN, Wish, in_operations};
-use crate::calls::elections::prefer;
-use crate::calls::operations::{exist, no_operations};
-use crate::calls::placement::Placed;
-use crate::calls::{reassign, throttle};
-use crate::frame::{Cx, Error, Example, Stage, Verb, example};
+use crate::admin::elections::prefer;
+use crate::admin::operations::{exist, no_operations};
+use crate::admin::placement::Placed;
+use crate::admin::{reassign, throttle};
+use crate::command::{Cx, Example, Stage, Verb, example};
+use crate::error::Error;
 use crate::operation::{Way, ask};
 
 /// Move replicas so that brokers, disks and racks hold their share.

@@ -7,7 +7,7 @@ mod status;
 pub use apply::{How, by_hand, carry_out, place};
 pub use plan::{Pace, Plan, Survey, in_operations};
 
-use crate::frame::noun;
+use crate::command::noun;
 
 noun! {
     /// Spread replicas and leaders evenly over brokers, disks and racks.

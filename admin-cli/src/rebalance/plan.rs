@@ -7,11 +7,13 @@ use clap::Args;
 use millrace_client::{Client, TopicPartition};
 use serde::Serialize;
 
-use crate::calls::balance::{Goal, Scene, balance};
-use crate::calls::operations::drained;
-use crate::calls::placement::{Placed, Racks, placed, resize, targets};
-use crate::calls::reassign::moving;
-use crate::frame::{Answer, Cell, Columns, Cx, Error, Example, Page, Row, Stage, Verb, example};
+use crate::admin::balance::{Goal, Scene, balance};
+use crate::admin::operations::drained;
+use crate::admin::placement::{Placed, Racks, placed, resize, targets};
+use crate::admin::reassign::moving;
+use crate::command::{Cx, Example, Stage, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Cell, Columns, Page, Row};
 
 /// Bytes in a megabyte, as rates are told.
 const MB: u64 = 1_000_000;

@@ -7,12 +7,15 @@ use millrace_client::Client;
 use millrace_wire::own::{AlterOperationsRequest, operation_action};
 use serde::Serialize;
 
-use crate::calls::arrivals::Sizes;
-use crate::calls::operations::{alter, drained, exist, operations};
-use crate::calls::placement::Moving;
-use crate::calls::reassign::{cancel, moving};
-use crate::calls::throttle;
-use crate::frame::{Answer, Cell, Columns, Cx, DryRun, Error, Example, Page, Row, Verb, example};
+use crate::admin::operations::{alter, drained, exist, operations};
+use crate::admin::placement::Moving;
+use crate::admin::reassign::{cancel, moving};
+use crate::admin::replica_sizes::Sizes;
+use crate::admin::throttle;
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Cell, Columns, Page, Row};
+use crate::terminal::DryRun;
 
 /// Show which partitions move now, and how far they are.
 #[derive(Debug, Args)]

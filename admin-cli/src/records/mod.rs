@@ -2,8 +2,8 @@
 
 mod json;
 mod options;
-mod place;
+mod position;
 
 pub use json::Line;
 pub use options::{Acks, Codec};
-pub use place::{Bounds, Position, between};
+pub use position::{Bounds, Position, between};

@@ -94,7 +94,7 @@ mod tests {
     use clap::CommandFactory;
 
     use super::*;
-    use crate::command::Cli;
+    use crate::cli::Cli;
 
     /// What Kafka's documentation and compose files type, and what it stands for.
     const TYPED: &[(&str, &[&str])] = &[

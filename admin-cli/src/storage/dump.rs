@@ -11,8 +11,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{GIVEN, tool};
+use crate::command::{Cx, Example, Verb, example};
 use crate::consume::Show;
-use crate::frame::{Cx, Error, Example, Format, Silent, Verb, complain, emit, example};
+use crate::error::Error;
+use crate::output::{Format, Silent, complain, emit};
 
 /// Print the batches or records of a stopped data directory, damaged or not.
 ///

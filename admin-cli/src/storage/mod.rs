@@ -5,7 +5,7 @@ mod repair;
 mod tool;
 mod verify;
 
-use crate::frame::noun;
+use crate::command::noun;
 
 /// Gives the examples a stopped directory, `data`.
 const GIVEN: &[&str] = &[

@@ -9,7 +9,10 @@ use serde_json::json;
 
 use super::verify::Report;
 use super::{GIVEN, tool};
-use crate::frame::{Answer, Consent, Cx, DryRun, Error, Example, Page, Row, Verb, example, listed};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Page, Row, listed};
+use crate::terminal::{Consent, DryRun};
 
 /// Rebuild a stopped, damaged data directory from what is still readable.
 ///

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::frame::Error;
+use crate::error::Error;
 
 const PROGRAM: &str = "millrace-broker";
 

@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{GIVEN, tool};
-use crate::frame::{Answer, Cell, Columns, Cx, Error, Example, Page, Row, Verb, example};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Cell, Columns, Page, Row};
 
 /// Read everything in a stopped data directory, and list the damaged files and lost offsets.
 ///

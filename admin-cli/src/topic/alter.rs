@@ -7,9 +7,13 @@ use millrace_wire::kp::messages::CreatePartitionsRequest;
 use millrace_wire::kp::messages::create_partitions_request::CreatePartitionsTopic;
 use serde::Serialize;
 
-use crate::calls::configs::{self, Changes, setting};
-use crate::calls::settings::{Setting, Source, loss, settings};
-use crate::frame::{Answer, Consent, Cx, DryRun, Error, Example, Page, Verb, check, example};
+use crate::admin::config_sources::{Setting, Source, loss, settings};
+use crate::admin::configs;
+use crate::admin::configs::{Changes, setting};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::{Error, check};
+use crate::output::{Answer, Page};
+use crate::terminal::{Consent, DryRun};
 
 /// Give a topic more partitions or other settings.
 ///

@@ -17,8 +17,11 @@ use uuid::Uuid;
 
 use super::copy_settings::CopySettings;
 use super::offset_map::{Mark, OffsetMap};
-use crate::frame::{Answer, Cx, DryRun, Error, Example, Page, Progress, Verb, check, example};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::{Error, check};
+use crate::output::{Answer, Page, Progress};
 use crate::records::Codec;
+use crate::terminal::DryRun;
 
 /// Bytes that are written together; a batch of them fits into what topics take.
 const TOGETHER: usize = 900_000;

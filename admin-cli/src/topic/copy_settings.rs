@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use millrace_client::Client;
 
-use crate::calls::configs::{self, Changes, TOPIC};
-use crate::frame::Error;
+use crate::admin::configs;
+use crate::admin::configs::{Changes, TOPIC};
+use crate::error::Error;
 
 /// With other values a broker gives old records the time of today, or refuses them.
 const KEEPING_TIMES: [(&str, &str); 2] =

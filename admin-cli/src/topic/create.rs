@@ -5,9 +5,12 @@ use millrace_client::admin::topics::NewTopic;
 use millrace_metadata::{ErrorCode, ResourceKind, TopicId};
 use serde::Serialize;
 
-use crate::calls::advice::advised;
-use crate::calls::configs::setting;
-use crate::frame::{Answer, Cx, DryRun, Error, Example, Page, Verb, check, example};
+use crate::admin::config_hints::advised;
+use crate::admin::configs::setting;
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::{Error, check};
+use crate::output::{Answer, Page};
+use crate::terminal::DryRun;
 
 /// Create a topic.
 #[derive(Debug, Args)]

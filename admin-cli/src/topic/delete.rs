@@ -9,7 +9,10 @@ use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::MetadataResponse;
 use serde::Serialize;
 
-use crate::frame::{Answer, Consent, Cx, DryRun, Each, Error, Example, Page, Verb, check, example, listed};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::{Error, check};
+use crate::output::{Answer, Each, Page, listed};
+use crate::terminal::{Consent, DryRun};
 
 /// Delete topics with all their records.
 #[derive(Debug, Args)]

@@ -10,8 +10,10 @@ use millrace_wire::kp::messages::describe_topic_partitions_request::{Cursor, Top
 use millrace_wire::kp::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 use serde::Serialize;
 
-use crate::calls::configs;
-use crate::frame::{Answer, Cell, Columns, Cx, Each, Error, Example, Page, Row, Verb, example};
+use crate::admin::configs;
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Cell, Columns, Each, Page, Row};
 
 /// Topics whose settings are asked for at once.
 const TOPICS_PER_CALL: usize = 200;

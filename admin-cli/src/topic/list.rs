@@ -6,7 +6,9 @@ use millrace_metadata::TopicId;
 use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
 use serde::Serialize;
 
-use crate::frame::{Cell, Columns, Cx, Error, Example, Row, Verb, example};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Cell, Columns, Row};
 
 /// List topics.
 #[derive(Debug, Args)]

@@ -10,7 +10,7 @@ mod list;
 mod offset_map;
 mod trim;
 
-use crate::frame::noun;
+use crate::command::noun;
 
 noun! {
     /// Create, list, describe, change, copy, trim and delete topics.

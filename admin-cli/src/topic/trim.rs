@@ -8,8 +8,11 @@ use millrace_wire::kp::messages::DeleteRecordsRequest;
 use millrace_wire::kp::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use serde::Serialize;
 
-use crate::frame::{Answer, Columns, Consent, Cx, DryRun, Error, Example, Page, Row, Verb, check, example};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::{Error, check};
+use crate::output::{Answer, Columns, Page, Row};
 use crate::records::{Bounds, Position};
+use crate::terminal::{Consent, DryRun};
 
 /// Delete the oldest records of a topic.
 ///

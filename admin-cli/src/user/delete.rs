@@ -4,7 +4,11 @@ use clap::Args;
 use serde::Serialize;
 
 use super::list::Listed;
-use crate::frame::{Answer, Consent, Cx, DryRun, Each, Error, Example, Page, Verb, example, visible};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Each, Page};
+use crate::terminal::{Consent, DryRun};
+use crate::text::visible;
 
 /// Delete users who log in with SCRAM.
 ///

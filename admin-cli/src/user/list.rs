@@ -5,7 +5,9 @@ use millrace_client::admin::scram::ScramCredentials;
 use millrace_metadata::scram::ScramMechanism;
 use serde::Serialize;
 
-use crate::frame::{Columns, Cx, Error, Example, Row, Verb, example, list};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Columns, Row, list};
 
 /// List users who can log in with SCRAM.
 #[derive(Debug, Args)]

@@ -4,7 +4,7 @@ mod delete;
 mod list;
 mod password;
 
-use crate::frame::noun;
+use crate::command::noun;
 
 noun! {
     /// Create and delete users who log in with SCRAM, and change their passwords.

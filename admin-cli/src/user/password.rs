@@ -10,7 +10,10 @@ use millrace_security::sasl::Secret;
 use serde::Serialize;
 
 use super::list::Listed;
-use crate::frame::{Answer, Cx, DryRun, Error, Example, Page, Verb, ask_secret, example};
+use crate::command::{Cx, Example, Verb, example};
+use crate::error::Error;
+use crate::output::{Answer, Page};
+use crate::terminal::{DryRun, ask_secret};
 
 /// Longest password that is read from a file or a pipe, in bytes.
 const MAX_PASSWORD: u64 = 1024;

@@ -1,0 +1,124 @@
+//! The brokers that are registered, whether they work or not.
+
+use std::collections::BTreeMap;
+
+use millrace_client::Client;
+use millrace_wire::kp::messages::{DescribeClusterRequest, DescribeClusterResponse, MetadataResponse};
+use serde::Serialize;
+
+use super::operations::drained;
+use crate::error::{Error, check};
+use crate::output::{Cell, Columns, Row};
+
+/// First version of DescribeCluster that tells of fenced brokers (KIP-1073).
+const FIRST_WITH_FENCED: i16 = 2;
+
+/// The bit of `AclOperation.ALTER` in a set of operations (KIP-430).
+const ALTER: i32 = 1 << 7;
+/// In place of a set: the cluster does not tell.
+const NOT_TOLD: i32 = i32::MIN;
+
+/// The cluster as its brokers see it.
+#[derive(Debug)]
+pub struct Cluster {
+    pub id: String,
+    /// The node that Kafka's clients take for the controller.
+    pub controller: i32,
+    /// By id.
+    pub brokers: Vec<Registered>,
+    /// All topics.
+    pub metadata: MetadataResponse,
+}
+
+/// A broker.
+#[derive(Debug, Clone, Serialize)]
+pub struct Registered {
+    pub id: i32,
+    pub host: String,
+    pub port: i32,
+    pub rack: Option<String>,
+    pub state: State,
+    /// No new replicas come to it, since `millrace broker drain`.
+    pub drained: bool,
+    /// Partitions that it leads, and those that it holds.
+    pub leaders: usize,
+    pub replicas: usize,
+}
+
+/// Whether it takes part.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum State {
+    Active,
+    /// Registered, and not heard of, or not ready yet.
+    Fenced,
+}
+
+impl Registered {
+    fn state(&self) -> Cell {
+        match self.state {
+            State::Fenced => Cell::bad("fenced"),
+            State::Active if self.drained && self.replicas > 0 => Cell::warning("draining"),
+            State::Active if self.drained => Cell::warning("drained"),
+            State::Active => Cell::good("active"),
+        }
+    }
+}
+
+impl Row for Registered {
+    fn columns(columns: &mut Columns<Self>) {
+        columns.number("BROKER", |broker| broker.id);
+        columns.text("ADDRESS", |broker| format!("{}:{}", broker.host, broker.port));
+        columns.text("RACK", |broker| broker.rack.clone());
+        columns.number("LEADERS", |broker| broker.leaders);
+        columns.number("REPLICAS", |broker| broker.replicas);
+        columns.text("STATE", Registered::state);
+    }
+
+    fn name(&self) -> String {
+        self.id.to_string()
+    }
+}
+
+/// Asks for the brokers, and for what this user may do to the cluster. Whether fenced brokers are among them, too: clusters
+/// before Kafka 4.0 do not tell of those.
+pub async fn describe(client: &Client) -> Result<(DescribeClusterResponse, bool), Error> {
+    let connection = client.any_broker().await?;
+    let with_fenced = connection.version::<DescribeClusterRequest>()? >= FIRST_WITH_FENCED;
+    let request = DescribeClusterRequest::default()
+        .with_include_fenced_brokers(with_fenced)
+        .with_include_cluster_authorized_operations(true);
+    let answer = connection.send(&request).await?;
+    check("cluster", answer.error_code, answer.error_message.as_deref())?;
+    Ok((answer, with_fenced))
+}
+
+/// Whether this user may change the cluster; where it does not tell, it is to be tried.
+pub fn may_alter(cluster: &DescribeClusterResponse) -> bool {
+    let allowed = cluster.cluster_authorized_operations;
+    allowed == NOT_TOLD || allowed & ALTER != 0
+}
+
+/// Asks for the cluster.
+pub async fn cluster(client: &Client) -> Result<Cluster, Error> {
+    let (answer, _) = describe(client).await?;
+    let (metadata, drained) = (client.metadata(None).await?, drained(client).await?);
+    let (mut leaders, mut replicas) = (BTreeMap::<i32, usize>::new(), BTreeMap::<i32, usize>::new());
+    for partition in metadata.topics.iter().flat_map(|topic| &topic.partitions) {
+        *leaders.entry(partition.leader_id.0).or_default() += 1;
+        partition.replica_nodes.iter().for_each(|id| *replicas.entry(id.0).or_default() += 1);
+    }
+    let brokers = answer.brokers.iter().map(|broker| Registered {
+        id: broker.broker_id.0,
+        host: broker.host.to_string(),
+        port: broker.port,
+        rack: broker.rack.as_ref().map(ToString::to_string),
+        state: if broker.is_fenced { State::Fenced } else { State::Active },
+        drained: drained.contains(&broker.broker_id.0),
+        leaders: leaders.get(&broker.broker_id.0).copied().unwrap_or(0),
+        replicas: replicas.get(&broker.broker_id.0).copied().unwrap_or(0),
+    });
+    let mut brokers: Vec<Registered> = brokers.collect();
+    brokers.sort_by_key(|broker| broker.id);
+    Ok(Cluster { id: answer.cluster_id.to_string(), controller: answer.controller_id.0, brokers, metadata })
+}

@@ -1,0 +1,339 @@
+//! What is set on a resource, where it comes from, and what it would be otherwise.
+
+use millrace_client::{Broker, Client, str_bytes};
+use millrace_metadata::config::{ConfigDef, broker, find, group, topic};
+use millrace_metadata::{ConfigResource, ResourceKind};
+use millrace_wire::kp::messages::DescribeConfigsRequest;
+use millrace_wire::kp::messages::describe_configs_request::DescribeConfigsResource;
+use millrace_wire::kp::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsSynonym};
+use millrace_wire::own::{SettingOrigin, Tagged};
+use serde::Serialize;
+
+use crate::error::{Error, check};
+
+/// Where a value comes from (`ConfigEntry.ConfigSource`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Source {
+    DynamicTopicConfig,
+    DynamicBrokerConfig,
+    DynamicDefaultBrokerConfig,
+    StaticBrokerConfig,
+    DefaultConfig,
+    DynamicBrokerLoggerConfig,
+    DynamicClientMetricsConfig,
+    DynamicGroupConfig,
+    Unknown,
+}
+
+impl Source {
+    fn from_code(code: i8) -> Source {
+        match code {
+            1 => Source::DynamicTopicConfig,
+            2 => Source::DynamicBrokerConfig,
+            3 => Source::DynamicDefaultBrokerConfig,
+            4 => Source::StaticBrokerConfig,
+            5 => Source::DefaultConfig,
+            6 => Source::DynamicBrokerLoggerConfig,
+            7 => Source::DynamicClientMetricsConfig,
+            8 => Source::DynamicGroupConfig,
+            _ => Source::Unknown,
+        }
+    }
+
+    /// For a person.
+    pub fn words(self) -> &'static str {
+        match self {
+            Source::DynamicTopicConfig => "topic",
+            Source::DynamicBrokerConfig => "broker",
+            Source::DynamicDefaultBrokerConfig => "cluster",
+            Source::StaticBrokerConfig => "server.properties",
+            Source::DefaultConfig => "default",
+            Source::DynamicBrokerLoggerConfig => "logger",
+            Source::DynamicClientMetricsConfig => "client metrics",
+            Source::DynamicGroupConfig => "group",
+            Source::Unknown => "unknown",
+        }
+    }
+
+    /// What is set on the resource itself.
+    pub fn of(kind: ResourceKind, name: &str) -> Source {
+        match kind {
+            ResourceKind::Topic => Source::DynamicTopicConfig,
+            ResourceKind::Broker if name.is_empty() => Source::DynamicDefaultBrokerConfig,
+            ResourceKind::Broker => Source::DynamicBrokerConfig,
+            ResourceKind::BrokerLogger => Source::DynamicBrokerLoggerConfig,
+            ResourceKind::ClientMetrics => Source::DynamicClientMetricsConfig,
+            ResourceKind::Group => Source::DynamicGroupConfig,
+        }
+    }
+}
+
+/// A value under one of the names that a setting has.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Synonym {
+    pub key: String,
+    /// Null if it is a secret.
+    pub value: Option<String>,
+    pub source: Source,
+    /// The file with its line, the environment variable or, as `configuration production:3`, the revision that sets it; null for what is
+    /// set at run time, and for Apache Kafka.
+    pub place: Option<String>,
+}
+
+impl Synonym {
+    /// Where it is set, for a person.
+    pub fn words(&self) -> &str {
+        self.place.as_deref().unwrap_or(self.source.words())
+    }
+}
+
+/// One setting.
+#[derive(Debug, Clone)]
+pub struct Setting {
+    pub key: String,
+    /// What counts; none if nothing does, or if it is a secret.
+    pub value: Option<String>,
+    pub source: Source,
+    pub read_only: bool,
+    pub sensitive: bool,
+    /// The strongest first; the value itself is among them.
+    pub synonyms: Vec<Synonym>,
+    pub documentation: Option<String>,
+}
+
+impl Setting {
+    /// What counts where nobody sets anything.
+    pub fn default(&self, kind: ResourceKind) -> Option<String> {
+        if self.source == Source::DefaultConfig {
+            return self.value.clone();
+        }
+        let told = self.synonyms.iter().find(|synonym| synonym.source == Source::DefaultConfig);
+        match told {
+            Some(synonym) => self.converted(kind, synonym),
+            None => definition(kind, &self.key).and_then(|def| def.default).map(str::to_owned),
+        }
+    }
+
+    /// What would count if nothing was set there.
+    pub fn without(&self, kind: ResourceKind, source: Source) -> Option<String> {
+        let next = self.synonyms.iter().find(|synonym| synonym.source != source);
+        next.map_or_else(|| self.default(kind), |synonym| self.converted(kind, synonym))
+    }
+
+    /// Adds what a topic has from a broker with these settings: the strongest that is set, and those behind it.
+    fn inherit(&mut self, of_broker: &[Setting]) {
+        let mut names = topic::synonyms(&self.key).iter();
+        let set = names.find_map(|(name, _)| of_broker.iter().find(|one| one.key == *name && !one.synonyms.is_empty()));
+        self.synonyms.extend(set.into_iter().flat_map(|one| one.synonyms.iter().cloned()));
+        if let Some(first) = self.synonyms.first() {
+            self.source = first.source;
+        }
+    }
+
+    /// A topic takes hours of its broker as milliseconds.
+    fn converted(&self, kind: ResourceKind, synonym: &Synonym) -> Option<String> {
+        let value = synonym.value.as_deref()?;
+        let names = if kind == ResourceKind::Topic { topic::synonyms(&self.key) } else { &[] };
+        let unit = names.iter().find(|(name, _)| *name == synonym.key).map_or(topic::Scale::Same, |(_, unit)| *unit);
+        Some(topic::scale(value, unit))
+    }
+}
+
+/// Settings that delete records when they become smaller, with what holds where nothing is set; a negative value is no limit.
+const RETENTION: [(&str, &str); 4] = [
+    ("retention.ms", "604800000"),
+    ("retention.bytes", "-1"),
+    ("log.retention.ms", "604800000"),
+    ("log.retention.bytes", "-1"),
+];
+
+/// What is lost if a setting changes from one value to another; `None` if nothing is.
+pub fn loss(key: &str, before: Option<&str>, now: Option<&str>) -> Option<String> {
+    let (_, default) = RETENTION.iter().find(|(name, _)| *name == key)?;
+    let (before, now) = (before.unwrap_or(default), now.unwrap_or(default));
+    let limit =
+        |value: &str| Some(value.trim().parse().ok()?).map(|value: i64| if value < 0 { i64::MAX } else { value });
+    (limit(now)? < limit(before)?)
+        .then(|| format!("{key} becomes {now}, and was {before}: older records are deleted, for good."))
+}
+
+/// What is known here of a setting; of Kafka's all that 4.3 has.
+pub fn definition(kind: ResourceKind, key: &str) -> Option<&'static ConfigDef> {
+    match kind {
+        ResourceKind::Topic => find(topic::TABLE, key),
+        ResourceKind::Group => find(group::TABLE, key),
+        ResourceKind::Broker => broker::find(broker::base_name(key).unwrap_or(key)),
+        ResourceKind::BrokerLogger | ResourceKind::ClientMetrics => None,
+    }
+}
+
+/// Whether there may be such a setting; of some kinds nobody here knows them.
+pub fn may_have(kind: ResourceKind, key: &str) -> bool {
+    matches!(kind, ResourceKind::BrokerLogger | ResourceKind::ClientMetrics) || definition(kind, key).is_some()
+}
+
+/// The broker that alone can tell and change these settings, if there is one.
+///
+/// # Errors
+/// If it is not there.
+pub async fn home(client: &Client, kind: ResourceKind, name: &str) -> Result<Option<Broker>, Error> {
+    if !matches!(kind, ResourceKind::Broker | ResourceKind::BrokerLogger) || name.is_empty() {
+        return Ok(None);
+    }
+    let found = client.brokers().await?.into_iter().find(|broker| broker.id.to_string() == name);
+    let remedy = "`millrace broker list` shows which ones there are.";
+    found.map(Some).ok_or_else(|| Error::failed(format!("there is no broker {name} that works"), remedy))
+}
+
+/// The settings of a resource that have these names, or all of them where none is given, sorted.
+///
+/// # Errors
+/// If one of the names means nothing there.
+pub async fn settings(client: &Client, of: &ConfigResource, keys: &[String]) -> Result<Vec<Setting>, Error> {
+    let mut found = describe(client, of, keys).await?;
+    if of.kind == ResourceKind::Topic {
+        trace(client, &mut found).await?;
+    }
+    Ok(found)
+}
+
+/// Finds out what topics have from their brokers. These name it only where the strongest of its names is set: with
+/// `log.retention.hours` alone they call the value a default (`ConfigHelper.configSynonyms`).
+async fn trace(client: &Client, found: &mut [Setting]) -> Result<(), Error> {
+    let is_told = |setting: &Setting| setting.synonyms.iter().any(|one| one.source != Source::DynamicTopicConfig);
+    let untold = found.iter_mut().filter(|setting| topic::synonyms(&setting.key).len() > 1 && !is_told(setting));
+    let untold: Vec<&mut Setting> = untold.collect();
+    let names = untold.iter().flat_map(|setting| topic::synonyms(&setting.key));
+    let names: Vec<String> = names.map(|(name, _)| (*name).to_owned()).collect();
+    let brokers = if names.is_empty() { Vec::new() } else { client.brokers().await? };
+    let Some(broker) = brokers.first() else { return Ok(()) };
+    let told = match describe(client, &ConfigResource::new(ResourceKind::Broker, broker.id.to_string()), &names).await {
+        Ok(told) => told,
+        // Who may see topics need not see brokers.
+        Err(Error::Refused { .. }) => return Ok(()),
+        Err(error) => return Err(error),
+    };
+    untold.into_iter().for_each(|setting| setting.inherit(&told));
+    Ok(())
+}
+
+async fn describe(client: &Client, of: &ConfigResource, keys: &[String]) -> Result<Vec<Setting>, Error> {
+    let resource = DescribeConfigsResource::default()
+        .with_resource_type(of.kind.code())
+        .with_resource_name(str_bytes(&of.name))
+        .with_configuration_keys((!keys.is_empty()).then(|| keys.iter().map(|key| str_bytes(key)).collect()));
+    let request = DescribeConfigsRequest::default()
+        .with_resources(vec![resource])
+        .with_include_synonyms(true)
+        .with_include_documentation(true);
+    let answer = match home(client, of.kind, &of.name).await? {
+        Some(broker) => client.broker(&broker).send(&request).await?,
+        None => client.send(&request).await?,
+    };
+    let mut found: Vec<Setting> = Vec::new();
+    for result in &answer.results {
+        check(&subject(of), result.error_code, result.error_message.as_deref())?;
+        found.extend(result.configs.iter().map(Setting::from));
+    }
+    found.sort_by(|a, b| a.key.cmp(&b.key));
+    Ok(found)
+}
+
+/// A resource in words.
+pub fn subject(of: &ConfigResource) -> String {
+    match of.kind {
+        ResourceKind::Topic => format!("topic {}", of.name),
+        ResourceKind::Group => format!("group {}", of.name),
+        ResourceKind::Broker if of.name.is_empty() => "cluster".to_owned(),
+        ResourceKind::Broker => format!("broker {}", of.name),
+        ResourceKind::BrokerLogger => format!("loggers of broker {}", of.name),
+        ResourceKind::ClientMetrics => format!("client metrics {}", of.name),
+    }
+}
+
+impl From<&DescribeConfigsResourceResult> for Setting {
+    fn from(told: &DescribeConfigsResourceResult) -> Setting {
+        let synonym = |synonym: &DescribeConfigsSynonym| {
+            let origin = SettingOrigin::among(&synonym.unknown_tagged_fields).unwrap_or_default();
+            Synonym {
+                key: synonym.name.to_string(),
+                value: synonym.value.as_ref().map(ToString::to_string).or(origin.value),
+                source: Source::from_code(synonym.source),
+                place: origin.place,
+            }
+        };
+        Setting {
+            key: told.name.to_string(),
+            value: told.value.as_ref().map(ToString::to_string),
+            source: Source::from_code(told.config_source),
+            read_only: told.read_only,
+            sensitive: told.is_sensitive,
+            synonyms: told.synonyms.iter().map(synonym).collect(),
+            documentation: told.documentation.as_ref().map(ToString::to_string).filter(|text| !text.is_empty()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn retention(synonyms: &[(&str, &str, Source)]) -> Setting {
+        let synonyms = synonyms.iter().map(|(key, value, source)| Synonym {
+            key: (*key).to_owned(),
+            value: Some((*value).to_owned()),
+            source: *source,
+            place: None,
+        });
+        Setting {
+            key: "retention.ms".to_owned(),
+            value: Some("5000".to_owned()),
+            source: Source::DynamicTopicConfig,
+            read_only: false,
+            sensitive: false,
+            synonyms: synonyms.collect(),
+            documentation: None,
+        }
+    }
+
+    #[test]
+    fn topics_inherit_what_is_set_under_a_weaker_name() {
+        let synonym = |key: &str, value: &str, source| Synonym {
+            key: key.to_owned(),
+            value: Some(value.to_owned()),
+            source,
+            place: None,
+        };
+        let hours = [
+            synonym("log.retention.hours", "24", Source::StaticBrokerConfig),
+            synonym("log.retention.hours", "168", Source::DefaultConfig),
+        ];
+        let of_broker = [
+            Setting { key: "log.retention.hours".to_owned(), synonyms: hours.to_vec(), ..retention(&[]) },
+            Setting { key: "log.retention.ms".to_owned(), ..retention(&[]) },
+        ];
+        let mut inherited = retention(&[]);
+        inherited.inherit(&of_broker);
+        assert_eq!((inherited.source, inherited.synonyms.as_slice()), (Source::StaticBrokerConfig, &hours[..]));
+        let own = ("retention.ms", "5000", Source::DynamicTopicConfig);
+        let mut set = retention(&[own]);
+        set.inherit(&of_broker);
+        assert_eq!((set.source, set.synonyms.len()), (Source::DynamicTopicConfig, 3));
+    }
+
+    #[test]
+    fn hours_of_the_broker_are_milliseconds_of_the_topic() {
+        let own = ("retention.ms", "5000", Source::DynamicTopicConfig);
+        let setting = retention(&[
+            own,
+            ("log.retention.hours", "24", Source::StaticBrokerConfig),
+            ("log.retention.hours", "168", Source::DefaultConfig),
+        ]);
+        assert_eq!(setting.default(ResourceKind::Topic).as_deref(), Some("604800000"));
+        let without = setting.without(ResourceKind::Topic, Source::DynamicTopicConfig);
+        assert_eq!(without.as_deref(), Some("86400000"));
+        // Kafka names no default where the broker has no setting of that kind.
+        assert_eq!(retention(&[own]).default(ResourceKind::Topic).as_deref(), Some("604800000"));
+    }
+}

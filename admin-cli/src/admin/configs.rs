@@ -1,0 +1,147 @@
+//! Settings that the cluster keeps: of topics, brokers, groups.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use millrace_client::{Client, str_bytes};
+use millrace_metadata::ResourceKind;
+use millrace_wire::kp::messages::describe_configs_request::DescribeConfigsResource;
+use millrace_wire::kp::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use millrace_wire::kp::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+
+use super::config_hints::advised;
+use super::config_sources::{home, may_have};
+use crate::error::{Error, check};
+
+/// Number of topics among the kinds of resources (`ConfigResource.java`).
+pub const TOPIC: i8 = 2;
+/// And of brokers.
+pub const BROKER: i8 = 4;
+/// Where a setting comes from when it was set on the topic itself (`DescribeConfigsResponse.java`).
+const SOURCE_TOPIC: i8 = 1;
+/// What is done to a setting (`AlterConfigOp.java`).
+const SET: i8 = 0;
+const DELETE: i8 = 1;
+/// Between two looks whether a broker has heard of a change.
+const LOOK_EVERY: Duration = Duration::from_millis(20);
+
+/// Values by name; none where the value is a secret.
+pub type Values = BTreeMap<String, Option<String>>;
+
+/// What is to change.
+#[derive(Debug, Clone, Default)]
+pub struct Changes {
+    pub set: Vec<(String, String)>,
+    /// Back to the default.
+    pub unset: Vec<String>,
+}
+
+impl Changes {
+    pub fn is_empty(&self) -> bool {
+        self.set.is_empty() && self.unset.is_empty()
+    }
+}
+
+/// What was set on these topics themselves, by topic.
+pub async fn of_topics<'a>(
+    client: &Client,
+    topics: impl Iterator<Item = &'a str>,
+) -> Result<BTreeMap<String, Values>, Error> {
+    let resources = topics.map(|topic| {
+        DescribeConfigsResource::default()
+            .with_resource_type(TOPIC)
+            .with_resource_name(str_bytes(topic))
+            .with_configuration_keys(None)
+    });
+    let request = DescribeConfigsRequest::default().with_resources(resources.collect());
+    let answer = client.send(&request).await?;
+    let mut settings: BTreeMap<String, Values> = BTreeMap::new();
+    for result in &answer.results {
+        let topic = result.resource_name.to_string();
+        check(&format!("settings of topic {topic}"), result.error_code, result.error_message.as_deref())?;
+        let own = result.configs.iter().filter(|config| config.config_source == SOURCE_TOPIC);
+        let own = own.map(|config| (config.name.to_string(), config.value.as_ref().map(ToString::to_string)));
+        settings.entry(topic).or_default().extend(own);
+    }
+    Ok(settings)
+}
+
+/// Waits until every broker has heard that a setting of the topic has this value.
+///
+/// # Errors
+/// If one has not within the session's timeout.
+pub async fn heard(client: &Client, topic: &str, (name, value): &(String, String)) -> Result<(), Error> {
+    let begun = Instant::now();
+    for broker in client.brokers().await? {
+        while client.topic_config_at(&broker, topic, name).await?.as_ref() != Some(value) {
+            if begun.elapsed() > client.config().request_timeout {
+                let what = format!("broker {} has not heard that topic {topic} has {name}={value}", broker.id);
+                return Err(Error::failed(what, "`millrace doctor` says what it lacks."));
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+    Ok(())
+}
+
+/// Changes settings of one resource, all of them or none; with `dry_run` they are only checked.
+pub async fn alter(client: &Client, (kind, name): (i8, &str), changes: &Changes, dry_run: bool) -> Result<(), Error> {
+    // Brokers take it for done.
+    let is_known = |key: &&String| ResourceKind::from_code(kind).is_none_or(|kind| may_have(kind, key));
+    if let Some(key) = changes.unset.iter().find(|key| !is_known(key)) {
+        let remedy = "`millrace config list` shows what is set.";
+        return Err(Error::failed(format!("there is no setting {key} that could be unset"), remedy));
+    }
+    let set = changes.set.iter().map(|(key, value)| {
+        AlterableConfig::default()
+            .with_name(str_bytes(key))
+            .with_config_operation(SET)
+            .with_value(Some(str_bytes(value)))
+    });
+    let unset = changes
+        .unset
+        .iter()
+        .map(|key| AlterableConfig::default().with_name(str_bytes(key)).with_config_operation(DELETE).with_value(None));
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(kind)
+        .with_resource_name(str_bytes(name))
+        .with_configs(set.chain(unset).collect());
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]).with_validate_only(dry_run);
+    let home = match ResourceKind::from_code(kind) {
+        Some(kind) => home(client, kind, name).await?,
+        None => None,
+    };
+    let answer = match home {
+        Some(broker) => client.mutate_at(&broker, &request).await?,
+        None => client.mutate(&request).await?,
+    };
+    for result in &answer.responses {
+        let of = if name.is_empty() { "the cluster" } else { name };
+        let checked = check(&format!("settings of {of}"), result.error_code, result.error_message.as_deref());
+        checked.map_err(|error| match ResourceKind::from_code(kind) {
+            Some(kind) => advised(error, kind, &changes.set),
+            None => error,
+        })?;
+    }
+    Ok(())
+}
+
+/// Reads `key=value`; the value may have further equals signs, or be empty.
+pub fn setting(text: &str) -> Result<(String, String), String> {
+    text.split_once('=')
+        .filter(|(key, _)| !key.is_empty())
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .ok_or_else(|| "expected key=value".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_are_split_at_the_first_equals_sign() {
+        assert_eq!(setting("a=b=c"), Ok(("a".to_owned(), "b=c".to_owned())));
+        assert!(setting("a").is_err());
+        assert!(setting("=b").is_err());
+    }
+}

@@ -1,0 +1,132 @@
+//! Dry runs of changes that the protocol can only make: judged by what brokers tell of the cluster, and nothing is sent that
+//! changes it. What only the controllers know, such as a disk that is full, may still stand in the way.
+
+use std::collections::BTreeSet;
+
+use millrace_client::{Client, name_of, topic_name};
+use millrace_metadata::ErrorCode;
+use millrace_wire::kp::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
+use millrace_wire::kp::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
+use millrace_wire::kp::messages::{BrokerId, DescribeClusterResponse, ElectLeadersResponse};
+
+use super::brokers::{describe, may_alter};
+use super::placement::Placed;
+use crate::error::{Error, check};
+
+/// What has to be so before the cluster is changed.
+pub struct Grounds {
+    cluster: DescribeClusterResponse,
+    /// Whether it tells of brokers that do not work.
+    is_whole: bool,
+}
+
+impl Grounds {
+    /// Asks for them.
+    ///
+    /// # Errors
+    /// The one about `subject` that the change would meet if this user may not alter the cluster.
+    pub async fn ask(client: &Client, subject: &str) -> Result<Grounds, Error> {
+        let (cluster, is_whole) = describe(client).await?;
+        if !may_alter(&cluster) {
+            check(subject, ErrorCode::ClusterAuthorizationFailed.code(), None)?;
+        }
+        Ok(Grounds { cluster, is_whole })
+    }
+
+    /// Whether the broker is registered, working or not; yes where the cluster does not tell.
+    pub fn knows(&self, broker: i32) -> bool {
+        !self.is_whole || self.cluster.brokers.iter().any(|known| known.broker_id.0 == broker)
+    }
+}
+
+/// Whether a partition could get these replicas.
+///
+/// # Errors
+/// The one that the reassignment would meet.
+pub async fn reassign(client: &Client, wanted: &Placed) -> Result<(), Error> {
+    let grounds = Grounds::ask(client, "reassignments").await?;
+    let metadata = client.topics(std::slice::from_ref(&wanted.topic)).await?;
+    let subject = format!("partition {}-{}", wanted.topic, wanted.partition);
+    let mut partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
+    if !partitions.any(|partition| partition.partition_index == wanted.partition) {
+        check(&subject, ErrorCode::UnknownTopicOrPartition.code(), Some("there is no such partition"))?;
+    }
+    let mut named = BTreeSet::new();
+    for id in &wanted.replicas {
+        let why = match (grounds.knows(*id), named.insert(id)) {
+            (true, true) => continue,
+            (false, _) => format!("broker {id} is not registered"),
+            (true, false) => format!("broker {id} is named more than once"),
+        };
+        check(&subject, ErrorCode::InvalidReplicaAssignment.code(), Some(&why))?;
+    }
+    Ok(())
+}
+
+/// What elections in these topics would come to, in all of them when none is named.
+///
+/// # Errors
+/// The one that the request would meet; partitions have their own in the answer.
+pub async fn elect(client: &Client, unclean: bool, names: &[String]) -> Result<ElectLeadersResponse, Error> {
+    Grounds::ask(client, "elections").await?;
+    let metadata = match names.is_empty() {
+        // The internal ones too.
+        true => client.metadata(None).await?,
+        false => client.topics(names).await?,
+    };
+    let result = |topic: &MetadataResponseTopic| {
+        let partitions = topic.partitions.iter().map(|partition| {
+            PartitionResult::default()
+                .with_partition_id(partition.partition_index)
+                .with_error_code(election(unclean, partition).code())
+        });
+        ReplicaElectionResult::default()
+            .with_topic(topic_name(name_of(topic)))
+            .with_partition_result(partitions.collect())
+    };
+    let results = metadata.topics.iter().map(result).collect();
+    Ok(ElectLeadersResponse::default().with_replica_election_results(results))
+}
+
+/// As `ReplicationControlManager.electLeader` in Kafka decides.
+fn election(unclean: bool, partition: &MetadataResponsePartition) -> ErrorCode {
+    let works = |id: &BrokerId| !partition.offline_replicas.contains(id);
+    let preferred = partition.replica_nodes.first();
+    match unclean {
+        true if partition.leader_id.0 >= 0 => ErrorCode::ElectionNotNeeded,
+        true if partition.replica_nodes.iter().any(works) => ErrorCode::None,
+        true => ErrorCode::EligibleLeadersNotAvailable,
+        false if preferred == Some(&partition.leader_id) => ErrorCode::ElectionNotNeeded,
+        false if preferred.is_some_and(|id| partition.isr_nodes.contains(id) && works(id)) => ErrorCode::None,
+        false => ErrorCode::PreferredLeaderNotAvailable,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn partition(leader: i32, in_sync: &[i32], offline: &[i32]) -> MetadataResponsePartition {
+        let ids = |ids: &[i32]| ids.iter().map(|id| BrokerId(*id)).collect::<Vec<_>>();
+        MetadataResponsePartition::default()
+            .with_leader_id(BrokerId(leader))
+            .with_replica_nodes(ids(&[1, 2]))
+            .with_isr_nodes(ids(in_sync))
+            .with_offline_replicas(ids(offline))
+    }
+
+    #[test]
+    fn the_first_replica_leads_when_it_has_everything() {
+        assert_eq!(election(false, &partition(1, &[1, 2], &[])), ErrorCode::ElectionNotNeeded);
+        assert_eq!(election(false, &partition(2, &[2, 1], &[])), ErrorCode::None);
+        assert_eq!(election(false, &partition(2, &[2], &[])), ErrorCode::PreferredLeaderNotAvailable);
+        assert_eq!(election(false, &partition(2, &[2, 1], &[1])), ErrorCode::PreferredLeaderNotAvailable);
+    }
+
+    #[test]
+    fn any_replica_that_works_leads_where_nobody_does() {
+        assert_eq!(election(true, &partition(2, &[2], &[1])), ErrorCode::ElectionNotNeeded);
+        assert_eq!(election(true, &partition(-1, &[1], &[1])), ErrorCode::None);
+        assert_eq!(election(true, &partition(-1, &[1], &[1, 2])), ErrorCode::EligibleLeadersNotAvailable);
+    }
+}

@@ -1,0 +1,40 @@
+//! Who leads partitions.
+
+use std::collections::BTreeMap;
+
+use millrace_client::{Client, SERVER_TIMEOUT_MS, topic_name};
+use millrace_wire::kp::messages::elect_leaders_request::TopicPartitions;
+use millrace_wire::kp::messages::{ElectLeadersRequest, ElectLeadersResponse};
+
+use super::placement::Placed;
+use crate::error::{Error, check};
+
+/// Kinds of elections (`ElectionType.java`).
+const PREFERRED: i8 = 0;
+const UNCLEAN: i8 = 1;
+
+/// Lets the preferred replicas lead these partitions, or all of them; `unclean` lets any replica lead where none has
+/// everything.
+pub async fn elect(
+    client: &Client,
+    unclean: bool,
+    wanted: Option<Vec<TopicPartitions>>,
+) -> Result<ElectLeadersResponse, Error> {
+    let request = ElectLeadersRequest::default()
+        .with_election_type(if unclean { UNCLEAN } else { PREFERRED })
+        .with_topic_partitions(wanted)
+        .with_timeout_ms(SERVER_TIMEOUT_MS);
+    let answer = client.mutate(&request).await?;
+    check("elections", answer.error_code, None)?;
+    Ok(answer)
+}
+
+/// Lets the preferred replicas lead where they can; where not, the leader of before stays.
+pub async fn prefer(client: &Client, partitions: &[Placed]) -> Result<(), Error> {
+    let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
+    partitions.iter().for_each(|placed| topics.entry(&placed.topic).or_default().push(placed.partition));
+    let wanted = topics
+        .into_iter()
+        .map(|(topic, indexes)| TopicPartitions::default().with_topic(topic_name(topic)).with_partitions(indexes));
+    elect(client, false, Some(wanted.collect())).await.map(|_| ())
+}

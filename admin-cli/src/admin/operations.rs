@@ -1,0 +1,256 @@
+//! Changes of the cluster that take long, and that the cluster works on by itself. Apache Kafka has none.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use indicatif::HumanDuration;
+use millrace_client::Client;
+use millrace_wire::own::{
+    AlterOperationsRequest, DescribeOperationsRequest, DescribeOperationsResponse, OperationDescription, OperationStep,
+    PartitionPlacement, operation_action,
+};
+use serde::Serialize;
+
+use super::placement::Placed;
+use crate::error::{Error, Exit, check};
+use crate::output::{Cell, Columns, Row};
+use crate::timestamp::{now_ms, second};
+
+/// The kind that goes from broker to broker.
+const APPLY: &str = "apply";
+
+/// An operation.
+#[derive(Debug, Clone, Serialize)]
+pub struct Operation {
+    pub id: i64,
+    /// apply, drain or rebalance.
+    pub kind: String,
+    /// A revision, as production:3; a broker, as 3, or one of its directories, as 3:/data; a number of partitions; null for
+    /// no configuration.
+    pub target: Option<String>,
+    /// planned, running, paused, cancelling, rolling back, done, cancelled or failed.
+    pub state: String,
+    /// Of the brokers or partitions that it is about.
+    pub percent: i8,
+    /// What has still to be copied, in bytes; null where nothing is, and in a list.
+    pub left_bytes: Option<u64>,
+    /// When it will be over if it goes on as it does; null where nobody can tell, and in a list for what copies replicas.
+    pub expected_end_ms: Option<i64>,
+    /// Why it takes no step at the moment.
+    pub waits_for: Option<String>,
+    /// Why it failed.
+    pub reason: Option<String>,
+    pub requester: String,
+    pub created_ms: i64,
+    pub begun_ms: Option<i64>,
+    pub ended_ms: Option<i64>,
+    pub steps: Vec<Step>,
+    /// Partitions that have still to move from broker to broker, if one operation was asked for.
+    #[serde(skip)]
+    pub left: Vec<Placed>,
+}
+
+/// A broker in an operation.
+#[derive(Debug, Clone, Serialize)]
+pub struct Step {
+    broker: i32,
+    state: String,
+    since_ms: i64,
+}
+
+impl From<OperationDescription> for Operation {
+    fn from(told: OperationDescription) -> Operation {
+        let placed = |p: PartitionPlacement| Placed { topic: p.topic, partition: p.partition, replicas: p.replicas };
+        let step = |s: OperationStep| Step { broker: s.broker, state: s.state, since_ms: s.since_ms };
+        Operation {
+            expected_end_ms: expected_end(&told, now_ms()),
+            id: told.id,
+            kind: told.kind,
+            target: told.target,
+            state: told.state,
+            percent: told.percent,
+            left_bytes: None,
+            waits_for: told.waits_for,
+            reason: told.reason,
+            requester: told.requester,
+            created_ms: told.created_ms,
+            begun_ms: Some(told.begun_ms).filter(|ms| *ms > 0),
+            ended_ms: Some(told.ended_ms).filter(|ms| *ms > 0),
+            steps: told.steps.into_iter().map(step).collect(),
+            left: told.left.into_iter().map(placed).collect(),
+        }
+    }
+}
+
+/// Where replicas are copied, their number says little.
+fn expected_end(told: &OperationDescription, now_ms: i64) -> Option<i64> {
+    let (took, percent) = (now_ms - told.begun_ms, i64::from(told.percent));
+    let known = told.kind == APPLY && told.state == "running" && told.waits_for.is_none() && percent > 0 && took > 0;
+    known.then(|| told.begun_ms + took * 100 / percent)
+}
+
+impl Operation {
+    /// As a person says it.
+    pub fn what(&self) -> String {
+        match (&*self.kind, self.target.as_deref()) {
+            ("drain", Some(holder)) => format!("drain broker {holder}"),
+            ("rebalance", Some(partitions)) => format!("rebalance {partitions} partition(s)"),
+            (kind, target) => format!("{kind} {}", target.unwrap_or("no configuration")),
+        }
+    }
+
+    /// Whether replicas are copied, so that bytes tell how far it is.
+    pub fn copies(&self) -> bool {
+        self.kind != APPLY
+    }
+
+    /// The directory that it drains, with its broker.
+    pub fn directory(&self) -> Option<(i32, &str)> {
+        let (broker, path) = self.target.as_deref().filter(|_| self.kind == "drain")?.split_once(':')?;
+        Some((broker.parse().ok()?, path))
+    }
+
+    pub fn is_over(&self) -> bool {
+        self.ended_ms.is_some()
+    }
+
+    /// The state in its color.
+    pub fn state(&self) -> Cell {
+        match &*self.state {
+            "done" => Cell::good("done"),
+            "failed" => Cell::bad("failed"),
+            "paused" | "rolling back" => Cell::warning(&*self.state),
+            other => other.into(),
+        }
+    }
+
+    /// In how long it is expected to be over.
+    pub fn remaining(&self) -> Option<String> {
+        let left = u64::try_from(self.expected_end_ms? - now_ms()).unwrap_or_default();
+        Some(HumanDuration(Duration::from_millis(left)).to_string())
+    }
+}
+
+impl Row for Operation {
+    fn columns(columns: &mut Columns<Self>) {
+        columns.number("ID", |operation| operation.id);
+        columns.text("OPERATION", Operation::what);
+        columns.text("STATE", Operation::state);
+        columns.number("%", |operation| i32::from(operation.percent));
+        columns.text("ASKED FOR", |operation| second(operation.created_ms));
+        columns.text("ENDED", |operation| operation.ended_ms.map(second));
+        columns.text("BY", |operation| operation.requester.clone()).wide();
+        columns.text("REMARK", |operation| operation.reason.clone().or_else(|| operation.waits_for.clone()));
+    }
+
+    fn name(&self) -> String {
+        self.id.to_string()
+    }
+}
+
+impl Row for Step {
+    fn columns(columns: &mut Columns<Self>) {
+        columns.number("BROKER", |step| step.broker);
+        columns.text("STATE", |step| step.state.clone());
+        columns.text("SINCE", |step| second(step.since_ms));
+    }
+
+    fn name(&self) -> String {
+        self.broker.to_string()
+    }
+}
+
+async fn describe(client: &Client, id: Option<i64>) -> Result<DescribeOperationsResponse, Error> {
+    let answer = client.send(&DescribeOperationsRequest { id: id.unwrap_or_default() }).await?;
+    let subject = id.map_or_else(|| "operations".to_owned(), |id| format!("operation {id}"));
+    check(&subject, answer.error_code, answer.error_message.as_deref())?;
+    Ok(answer)
+}
+
+/// All operations that the cluster knows, or one.
+pub async fn operations(client: &Client, id: Option<i64>) -> Result<Vec<Operation>, Error> {
+    let answer = describe(client, id).await.map_err(unknown)?;
+    Ok(answer.operations.into_iter().map(Operation::from).collect())
+}
+
+/// Whether the cluster has operations. Who may not see them is told so by whatever he asks for next.
+pub async fn exist(client: &Client) -> Result<bool, Error> {
+    match describe(client, None).await {
+        Err(error) if error.is_unsupported() => Ok(false),
+        Err(error) if error.exit() != Exit::NotPermitted => Err(error),
+        _ => Ok(true),
+    }
+}
+
+/// Brokers to which no new replicas come. Those of Apache Kafka are never among them, and who may not see it is not told.
+pub async fn drained(client: &Client) -> Result<BTreeSet<i32>, Error> {
+    match describe(client, None).await {
+        Ok(answer) => Ok(answer.drained.into_iter().collect()),
+        Err(error) if error.is_unsupported() || error.exit() == Exit::NotPermitted => Ok(BTreeSet::new()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Says what helps where a broker has no configurations and operations at all.
+pub fn unknown(error: impl Into<Error>) -> Error {
+    match error.into() {
+        error @ Error::Call(_) if error.is_unsupported() => no_operations(),
+        error => error,
+    }
+}
+
+/// That the cluster has none, and why.
+pub fn no_operations() -> Error {
+    Error::failed(
+        "this cluster has no configurations and operations",
+        "Apache Kafka has none, and Millrace has them when every node runs a version that knows them.",
+    )
+}
+
+/// Asks for an operation, or for a change of one; returns its id.
+///
+/// # Errors
+/// One that [`Error::is_unsupported`] where the cluster has no operations.
+pub async fn alter(client: &Client, request: &AlterOperationsRequest) -> Result<i64, Error> {
+    let answer = match &request.directory {
+        None => client.mutate(request).await?,
+        // Only the broker itself knows its directories.
+        Some(_) => {
+            let brokers = client.brokers().await?;
+            let owner = brokers.iter().find(|broker| i64::from(broker.id) == request.number);
+            let remedy = "`millrace broker list` shows those that work.";
+            let missing = || Error::failed(format!("broker {} cannot be asked", request.number), remedy);
+            client.mutate_at(owner.ok_or_else(missing)?, request).await?
+        }
+    };
+    let subject = match request.action {
+        operation_action::APPLY => format!("configuration {}:{}", request.configuration, request.number),
+        operation_action::ROLL_BACK => "configuration".to_owned(),
+        operation_action::DRAIN | operation_action::UNDRAIN => format!("broker {}", request.number),
+        operation_action::REBALANCE => "plan".to_owned(),
+        _ => format!("operation {}", request.number),
+    };
+    check(&subject, answer.error_code, answer.error_message.as_deref())?;
+    Ok(answer.id)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_end_is_told_where_it_can_be_foreseen() {
+        let told = |state: &str, percent| OperationDescription {
+            kind: APPLY.to_owned(),
+            state: state.to_owned(),
+            percent,
+            begun_ms: 1_000,
+            ..OperationDescription::default()
+        };
+        assert_eq!(expected_end(&told("running", 25), 2_000), Some(5_000));
+        assert_eq!(expected_end(&told("running", 0), 2_000), None);
+        assert_eq!(expected_end(&told("paused", 25), 2_000), None);
+        let waits = OperationDescription { waits_for: Some("broker 3".to_owned()), ..told("running", 25) };
+        assert_eq!(expected_end(&waits, 2_000), None);
+    }
+}

@@ -1,0 +1,213 @@
+//! Where replicas go that need another broker.
+
+use std::collections::BTreeMap;
+
+use millrace_client::name_of;
+use millrace_wire::kp::messages::MetadataResponse;
+use serde::Serialize;
+
+use crate::output::{Columns, Row};
+
+/// A partition and the brokers that hold it, the preferred leader first.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Placed {
+    pub topic: String,
+    pub partition: i32,
+    pub replicas: Vec<i32>,
+}
+
+impl Row for Placed {
+    fn columns(columns: &mut Columns<Self>) {
+        columns.text("TOPIC", |placed| placed.topic.clone());
+        columns.number("PARTITION", |placed| placed.partition);
+        columns.text("REPLICAS THEN", |placed| placed.replicas.clone());
+    }
+
+    fn name(&self) -> String {
+        format!("{}-{}", self.topic, self.partition)
+    }
+}
+
+/// A reassignment under way.
+#[derive(Debug, Clone, Serialize)]
+pub struct Moving {
+    pub topic: String,
+    pub partition: i32,
+    /// Those of before and those to come.
+    pub replicas: Vec<i32>,
+    pub adding: Vec<i32>,
+    pub removing: Vec<i32>,
+}
+
+impl Moving {
+    /// As it is when everything has arrived.
+    pub fn then(&self) -> Placed {
+        let replicas = self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect();
+        Placed { topic: self.topic.clone(), partition: self.partition, replicas }
+    }
+}
+
+impl Row for Moving {
+    fn columns(columns: &mut Columns<Self>) {
+        columns.text("TOPIC", |moving| moving.topic.clone());
+        columns.number("PARTITION", |moving| moving.partition);
+        columns.text("REPLICAS", |moving| moving.replicas.clone());
+        columns.text("ADDING", |moving| moving.adding.clone());
+        columns.text("REMOVING", |moving| moving.removing.clone());
+    }
+
+    fn name(&self) -> String {
+        format!("{}-{}", self.topic, self.partition)
+    }
+}
+
+/// Brokers that may take replicas, with their racks.
+pub type Racks = BTreeMap<i32, Option<String>>;
+
+/// How much each broker leads and holds.
+struct Board<'a> {
+    targets: &'a Racks,
+    replicas: BTreeMap<i32, usize>,
+    leaders: BTreeMap<i32, usize>,
+}
+
+impl Board<'_> {
+    fn new<'a>(all: &[Placed], targets: &'a Racks) -> Board<'a> {
+        let mut board = Board { targets, replicas: BTreeMap::new(), leaders: BTreeMap::new() };
+        for placed in all {
+            placed.replicas.iter().for_each(|id| *board.replicas.entry(*id).or_default() += 1);
+            placed.replicas.first().into_iter().for_each(|id| *board.leaders.entry(*id).or_default() += 1);
+        }
+        board
+    }
+
+    /// Takes in another replica beside `stay`: on a rack that they do not use if there is one, and then on the broker
+    /// that leads least, for a leader, and holds least.
+    fn add(&mut self, stay: &[i32], leads: bool, leaving: Option<i32>) -> Option<i32> {
+        let held = |id: &i32| self.replicas.get(id).copied().unwrap_or(0);
+        let led = |id: &i32| if leads { self.leaders.get(id).copied().unwrap_or(0) } else { 0 };
+        let free = self.targets.keys().filter(|id| Some(**id) != leaving && !stay.contains(id));
+        let chosen = *free.min_by_key(|id| (rack_mates(self.targets, stay, **id), led(id), held(id), **id))?;
+        *self.replicas.entry(chosen).or_default() += 1;
+        if leads {
+            *self.leaders.entry(chosen).or_default() += 1;
+        }
+        Some(chosen)
+    }
+}
+
+/// How many of these stand in the same rack.
+pub fn rack_mates(racks: &Racks, replicas: &[i32], id: i32) -> usize {
+    let rack = |id: &i32| racks.get(id).and_then(Option::as_ref);
+    let own = rack(&id);
+    replicas.iter().filter(|other| own.is_some() && **other != id && rack(other) == own).count()
+}
+
+/// Replaces `leaving` in every partition that it holds.
+///
+/// # Errors
+/// The first partition for which there is no other broker.
+pub fn drain(all: &[Placed], leaving: i32, targets: &Racks) -> Result<Vec<Placed>, Placed> {
+    let mut board = Board::new(all, targets);
+    let mut moved = Vec::new();
+    for placed in all.iter().filter(|placed| placed.replicas.contains(&leaving)) {
+        let stay: Vec<i32> = placed.replicas.iter().copied().filter(|id| *id != leaving).collect();
+        let leads = placed.replicas.first() == Some(&leaving);
+        let chosen = board.add(&stay, leads, Some(leaving)).ok_or_else(|| placed.clone())?;
+        let replicas = placed.replicas.iter().map(|id| if *id == leaving { chosen } else { *id }).collect();
+        moved.push(Placed { replicas, ..placed.clone() });
+    }
+    Ok(moved)
+}
+
+/// Gives the partitions that are `wanted` so many replicas. Those that are too many go from the end of the list, where the
+/// preferred leader is never.
+///
+/// # Errors
+/// The first partition for which there are not enough brokers.
+pub fn resize(
+    all: &[Placed],
+    wanted: impl Fn(&Placed) -> bool,
+    factor: usize,
+    targets: &Racks,
+) -> Result<Vec<Placed>, Placed> {
+    let mut board = Board::new(all, targets);
+    let mut moved = Vec::new();
+    for placed in all.iter().filter(|placed| wanted(placed) && placed.replicas.len() != factor) {
+        let mut replicas = placed.replicas.clone();
+        while replicas.len() > factor {
+            // Those go first that do not work, or are to be emptied.
+            let gone = replicas.iter().rposition(|id| !targets.contains_key(id));
+            replicas.remove(gone.unwrap_or(replicas.len() - 1));
+        }
+        while replicas.len() < factor {
+            replicas.push(board.add(&replicas, false, None).ok_or_else(|| placed.clone())?);
+        }
+        moved.push(Placed { replicas, ..placed.clone() });
+    }
+    Ok(moved)
+}
+
+/// Every partition as it will be when everything that moves now has arrived.
+pub fn placed(metadata: &MetadataResponse, moving: &[Moving]) -> Vec<Placed> {
+    let mut all = Vec::new();
+    for topic in &metadata.topics {
+        all.extend(topic.partitions.iter().map(|partition| Placed {
+            topic: name_of(topic).to_owned(),
+            partition: partition.partition_index,
+            replicas: partition.replica_nodes.iter().map(|id| id.0).collect(),
+        }));
+    }
+    for placed in &mut all {
+        let leaves = moving.iter().find(|moving| moving.topic == placed.topic && moving.partition == placed.partition);
+        placed.replicas.retain(|id| leaves.is_none_or(|moving| !moving.removing.contains(id)));
+    }
+    all.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+    all
+}
+
+/// The brokers that work.
+pub fn targets(metadata: &MetadataResponse) -> Racks {
+    metadata.brokers.iter().map(|b| (b.node_id.0, b.rack.as_ref().map(ToString::to_string))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn placed(partition: i32, replicas: &[i32]) -> Placed {
+        Placed { topic: "t".into(), partition, replicas: replicas.to_vec() }
+    }
+
+    fn brokers(racks: &[(i32, &str)]) -> BTreeMap<i32, Option<String>> {
+        racks.iter().map(|(id, rack)| (*id, (!rack.is_empty()).then(|| (*rack).to_owned()))).collect()
+    }
+
+    #[test]
+    fn replicas_go_to_those_that_hold_least_and_keep_their_place() {
+        let all = [placed(0, &[1, 2]), placed(1, &[2, 1]), placed(2, &[2, 3]), placed(3, &[1, 2])];
+        let moved = drain(&all, 1, &brokers(&[(1, ""), (2, ""), (3, ""), (4, "")])).unwrap();
+        assert_eq!(moved, [placed(0, &[4, 2]), placed(1, &[2, 3]), placed(3, &[3, 2])]);
+    }
+
+    #[test]
+    fn racks_come_first() {
+        let all = [placed(0, &[1, 2])];
+        let moved = drain(&all, 1, &brokers(&[(1, "a"), (2, "b"), (3, "b"), (4, "a")])).unwrap();
+        assert_eq!(moved, [placed(0, &[4, 2])]);
+    }
+
+    #[test]
+    fn replicas_are_added_and_taken_away() {
+        let all = [placed(0, &[1]), placed(1, &[2, 1, 3])];
+        let brokers = brokers(&[(1, "a"), (2, "a"), (3, "b")]);
+        assert_eq!(resize(&all, |_| true, 2, &brokers).unwrap(), [placed(0, &[1, 3]), placed(1, &[2, 1])]);
+        assert_eq!(resize(&all, |_| true, 4, &brokers), Err(placed(0, &[1])));
+    }
+
+    #[test]
+    fn without_another_broker_nothing_is_moved() {
+        let all = [placed(0, &[2]), placed(1, &[1, 2])];
+        assert_eq!(drain(&all, 1, &brokers(&[(1, ""), (2, "")])), Err(placed(1, &[1, 2])));
+    }
+}

@@ -1,0 +1,115 @@
+//! The controllers, as the brokers know them.
+
+use std::time::{Duration, Instant};
+
+use millrace_client::{Client, topic_name};
+use millrace_metadata::{DirId, ErrorCode};
+use millrace_wire::kp::messages::describe_quorum_response::{PartitionData, ReplicaState};
+use millrace_wire::kp::messages::{DescribeQuorumRequest, describe_quorum_request};
+use serde::Serialize;
+
+use crate::error::{Error, check};
+use crate::output::{Cell, Columns, Row};
+
+/// The topic under which the controllers' log is known.
+const CLUSTER_METADATA: &str = "__cluster_metadata";
+
+/// An election is over within this time if it can be won, and is looked at that often.
+const ELECTION: Duration = Duration::from_secs(4);
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// What is wrong without an active controller …
+pub const NO_LEADER: &str = "no controller leads, so that nothing can be changed and no broker that fails is replaced";
+/// … and what helps.
+pub const MAJORITY: &str =
+    "More than half of the controllers have to work and be reached: start those that are missing.";
+
+/// What a controller does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Role {
+    Leader,
+    Voter,
+    /// Follows without a vote.
+    Observer,
+}
+
+/// A controller, or a broker that follows the controllers.
+#[derive(Debug, Clone, Serialize)]
+pub struct Controller {
+    pub id: i32,
+    pub role: Role,
+    /// Records that it lacks; null if that is not known.
+    pub lag: Option<i64>,
+    /// Null if it is not known.
+    pub directory_id: Option<String>,
+    /// When it last had everything, in milliseconds since 1970; null if that is not known.
+    pub last_caught_up_ms: Option<i64>,
+    #[serde(skip)]
+    pub directory: uuid::Uuid,
+}
+
+impl Row for Controller {
+    fn columns(columns: &mut Columns<Self>) {
+        columns.number("CONTROLLER", |controller| controller.id);
+        columns.text("ROLE", |controller| match controller.role {
+            Role::Leader => Cell::good("leader"),
+            Role::Voter => "voter".into(),
+            Role::Observer => "observer".into(),
+        });
+        columns.number("LAG", |controller| controller.lag);
+        columns.text("DIRECTORY", |controller| controller.directory_id.clone());
+    }
+
+    fn name(&self) -> String {
+        self.id.to_string()
+    }
+}
+
+/// The metadata quorum, voters first; none if the cluster does not tell, or not us. It is empty if no controller leads, as only
+/// that one tells of the others.
+pub async fn controllers(client: &Client) -> Result<Option<Vec<Controller>>, Error> {
+    let partition = describe_quorum_request::PartitionData::default().with_partition_index(0);
+    let topic = describe_quorum_request::TopicData::default()
+        .with_topic_name(topic_name(CLUSTER_METADATA))
+        .with_partitions(vec![partition]);
+    let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
+    let begun = Instant::now();
+    let answer = loop {
+        let answer = match client.send(&request).await {
+            Err(error) if error.is_unsupported() => return Ok(None),
+            answer => answer?,
+        };
+        match ErrorCode::from_code(answer.error_code) {
+            Some(ErrorCode::ClusterAuthorizationFailed) => return Ok(None),
+            Some(ErrorCode::NotController | ErrorCode::RequestTimedOut) => {}
+            _ => break answer,
+        }
+        if begun.elapsed() > ELECTION {
+            return Ok(Some(Vec::new()));
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    };
+    check("controllers", answer.error_code, answer.error_message.as_deref())?;
+    Ok(answer.topics.first().and_then(|topic| topic.partitions.first()).map(understood))
+}
+
+fn understood(partition: &PartitionData) -> Vec<Controller> {
+    let newest = partition.current_voters.iter().map(|voter| voter.log_end_offset).max().unwrap_or(0);
+    let one = |replica: &ReplicaState, role| {
+        let dir = DirId(*replica.replica_directory_id.as_bytes());
+        Controller {
+            id: replica.replica_id.0,
+            role,
+            lag: (replica.log_end_offset >= 0).then(|| (newest - replica.log_end_offset).max(0)),
+            directory_id: (!dir.is_zero()).then(|| dir.to_string()),
+            last_caught_up_ms: Some(replica.last_caught_up_timestamp).filter(|time| *time >= 0),
+            directory: replica.replica_directory_id,
+        }
+    };
+    let voters = partition
+        .current_voters
+        .iter()
+        .map(|voter| one(voter, if voter.replica_id == partition.leader_id { Role::Leader } else { Role::Voter }));
+    voters.chain(partition.observers.iter().map(|observer| one(observer, Role::Observer))).collect()
+}

@@ -1,0 +1,104 @@
+//! Other replicas for partitions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use millrace_client::{Client, SERVER_TIMEOUT_MS, topic_name};
+use millrace_wire::kp::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use millrace_wire::kp::messages::{AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest};
+
+use super::placement::{Moving, Placed};
+use super::replica_sizes::Sizes;
+use crate::error::{Error, check};
+use crate::output::Progress;
+
+/// Between two looks at what still moves.
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+/// Begins reassignments; fails with the first one that is refused, after all were asked for.
+pub async fn begin(client: &Client, wanted: &[Placed]) -> Result<(), Error> {
+    let wishes = wanted.iter().map(|placed| (placed.topic.as_str(), placed.partition, Some(&placed.replicas[..])));
+    alter(client, wishes).await
+}
+
+/// Gives partitions these replicas, `at_once` of them at a time, and waits until everything has arrived, also what was
+/// `begun` by an earlier command.
+pub async fn carry_out(client: &Client, partitions: &[Placed], at_once: usize, begun: &[Moving]) -> Result<(), Error> {
+    let is_new =
+        |moving: &&Moving| !partitions.iter().any(|p| p.topic == moving.topic && p.partition == moving.partition);
+    let ours: Vec<Placed> = partitions.iter().cloned().chain(begun.iter().filter(is_new).map(Moving::then)).collect();
+    let keys: BTreeSet<(&str, i32)> = ours.iter().map(|placed| (placed.topic.as_str(), placed.partition)).collect();
+    let (mut progress, mut before) = (Progress::bytes(0), None);
+    let mut to_come = partitions;
+    loop {
+        let under_way = moving(client).await?;
+        let moves = under_way.iter().filter(|m| keys.contains(&(m.topic.as_str(), m.partition))).count();
+        if moves == 0 && to_come.is_empty() {
+            return Ok(());
+        }
+        let (next, later) = to_come.split_at(at_once.saturating_sub(moves).min(to_come.len()));
+        if !next.is_empty() {
+            begin(client, next).await?;
+            to_come = later;
+        }
+        if progress.is_seen() {
+            let (here, all) = Sizes::look(client).await?.arrived(&ours);
+            let before = *before.get_or_insert(here);
+            let done = ours.len().saturating_sub(moves + later.len() + next.len());
+            progress.note(format!("{done}/{} partitions, ", ours.len()), all.saturating_sub(before));
+            progress.at(here.saturating_sub(before));
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+/// Gives up reassignments: the replicas of before stay.
+pub async fn cancel(client: &Client, unwanted: &[Moving]) -> Result<(), Error> {
+    alter(client, unwanted.iter().map(|moving| (moving.topic.as_str(), moving.partition, None))).await
+}
+
+async fn alter<'a>(
+    client: &Client,
+    wishes: impl Iterator<Item = (&'a str, i32, Option<&'a [i32]>)>,
+) -> Result<(), Error> {
+    let mut topics: BTreeMap<&str, Vec<ReassignablePartition>> = BTreeMap::new();
+    for (topic, partition, replicas) in wishes {
+        let replicas = replicas.map(|ids| ids.iter().map(|id| BrokerId(*id)).collect());
+        let wish = ReassignablePartition::default().with_partition_index(partition).with_replicas(replicas);
+        topics.entry(topic).or_default().push(wish);
+    }
+    let topics = topics
+        .into_iter()
+        .map(|(name, partitions)| ReassignableTopic::default().with_name(topic_name(name)).with_partitions(partitions));
+    let request =
+        AlterPartitionReassignmentsRequest::default().with_topics(topics.collect()).with_timeout_ms(SERVER_TIMEOUT_MS);
+    let answer = client.mutate(&request).await?;
+    check("reassignments", answer.error_code, answer.error_message.as_deref())?;
+    for topic in &answer.responses {
+        for partition in &topic.partitions {
+            let subject = format!("partition {}-{}", &**topic.name, partition.partition_index);
+            check(&subject, partition.error_code, partition.error_message.as_deref())?;
+        }
+    }
+    Ok(())
+}
+
+/// The reassignments under way, by topic and partition.
+pub async fn moving(client: &Client) -> Result<Vec<Moving>, Error> {
+    let request = ListPartitionReassignmentsRequest::default().with_topics(None).with_timeout_ms(SERVER_TIMEOUT_MS);
+    let answer = client.send(&request).await?;
+    check("reassignments", answer.error_code, answer.error_message.as_deref())?;
+    let ids = |brokers: &[BrokerId]| brokers.iter().map(|id| id.0).collect();
+    let mut all = Vec::new();
+    for topic in &answer.topics {
+        all.extend(topic.partitions.iter().map(|partition| Moving {
+            topic: topic.name.to_string(),
+            partition: partition.partition_index,
+            replicas: ids(&partition.replicas),
+            adding: ids(&partition.adding_replicas),
+            removing: ids(&partition.removing_replicas),
+        }));
+    }
+    all.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+    Ok(all)
+}

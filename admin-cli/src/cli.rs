@@ -1,0 +1,140 @@
+//! The command line: what holds for every verb, and the nouns.
+
+use clap::{ArgMatches, Args, Parser};
+
+use crate::command::{Cx, noun};
+use crate::connection::Access;
+use crate::error::Exit;
+use crate::output::{Format, Output};
+use crate::{
+    acl, api_versions, backup, bench, broker, cluster, completion, config, configuration, consume, context, doctor,
+    group, leader, operation, produce, quota, reassign, rebalance, reference, storage, topic, user,
+};
+
+const HEADING: &str = "Output";
+
+/// Administers a cluster that speaks Kafka's protocol.
+#[derive(Debug, Parser)]
+#[command(name = "millrace", version, about, after_help = after_help(), max_term_width = 120)]
+pub struct Cli {
+    #[command(flatten)]
+    access: Access,
+    #[command(flatten)]
+    show: Show,
+    #[command(subcommand)]
+    pub command: Command,
+}
+
+/// How answers are shown.
+#[derive(Debug, Clone, Copy, Args)]
+struct Show {
+    /// Format of the answer; that of json and yaml stays as it is from version to version
+    #[arg(long, short, global = true, help_heading = HEADING, value_name = "FORMAT", value_enum, default_value_t)]
+    output: Format,
+
+    /// Never use colors; the same as NO_COLOR=1
+    #[arg(long, global = true, help_heading = HEADING)]
+    no_color: bool,
+}
+
+noun! {
+    /// What to do.
+    Command {
+        Produce(produce::Produce),
+        Consume(consume::Consume),
+        Bench(bench::Bench),
+        Doctor(doctor::Doctor),
+        ApiVersions(api_versions::ApiVersions),
+        Completion(completion::Completion),
+        Reference(reference::Reference),
+    }
+    nouns {
+        Topic(topic::Topic),
+        Group(group::Group),
+        Config(config::Config),
+        Acl(acl::Acl),
+        User(user::User),
+        Quota(quota::Quota),
+        Cluster(cluster::Cluster),
+        Broker(broker::Broker),
+        Leader(leader::Leader),
+        Reassign(reassign::Reassign),
+        Rebalance(rebalance::Rebalance),
+        Configuration(configuration::Configuration),
+        Operation(operation::Operation),
+        Backup(backup::Backup),
+        Storage(storage::Storage),
+        Context(context::Context),
+    }
+}
+
+impl Cli {
+    /// What the verb works with.
+    pub fn cx(&self, typed: &ArgMatches) -> Cx {
+        Cx::new(self.access.clone().settle(typed), Output::new(self.show.output, self.show.no_color))
+    }
+}
+
+fn after_help() -> String {
+    let head = clap::builder::Styles::styled();
+    let head = head.get_header();
+    format!("{head}Exit codes:{head:#}\n{}", Exit::help().trim_end())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+    use crate::command::Noun;
+
+    #[test]
+    fn the_command_line_is_consistent() {
+        Cli::command().debug_assert();
+    }
+
+    /// Verbs below a command, with their words.
+    fn verbs(command: &clap::Command, before: &[String], found: &mut Vec<Vec<String>>) {
+        for inner in command.get_subcommands() {
+            let words = [before, &[inner.get_name().to_owned()]].concat();
+            if inner.has_subcommands() {
+                verbs(inner, &words, found);
+            } else {
+                assert!(inner.get_about().is_some(), "{words:?} has no help");
+                found.push(words);
+            }
+        }
+    }
+
+    /// Verbs that only look.
+    const LOOK: &str = "list describe explain get diff test plan status history brokers controllers features log-dirs \
+                        doctor api-versions completion reference verify dump";
+
+    #[test]
+    fn every_change_can_be_tried() {
+        let (cli, mut found) = (Cli::command(), Vec::new());
+        verbs(&cli, &[], &mut found);
+        for words in found {
+            let verb = words.iter().fold(&cli, |command, word| command.find_subcommand(word).unwrap());
+            let changes = !LOOK.split(' ').any(|name| name == verb.get_name());
+            assert_eq!(verb.get_arguments().any(|arg| arg.get_id() == "dry_run"), changes, "{words:?}");
+        }
+    }
+
+    #[test]
+    fn every_verb_has_an_example_with_its_words() {
+        let mut found = Vec::new();
+        verbs(&Cli::command(), &[], &mut found);
+        let examples = Command::examples();
+        found.sort();
+        let mut told: Vec<_> = examples.iter().map(|(words, _)| words.clone()).collect();
+        told.sort();
+        assert_eq!(found, told);
+        for (words, examples) in examples {
+            assert!(!examples.is_empty(), "{words:?} has no example");
+            let typed = format!("millrace {}", words.join(" "));
+            // `cluster brokers` is `broker list` too, and both are shown.
+            assert!(examples.iter().any(|example| example.line.contains(&typed)), "{typed}: {examples:?}");
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! The way to a cluster: which one, and its settings.
+
+mod contexts;
+mod server_properties;
+mod settings;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::builder::NonEmptyStringValueParser;
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args};
+use millrace_client::{ClientConfig, Event};
+
+use crate::error::Error;
+pub use contexts::{Contexts, unknown as unknown_context};
+use settings::Settings;
+pub use settings::{Properties, absolute};
+
+/// Where a broker is looked for, unless something else is said.
+const BOOTSTRAP: &str = "localhost:9092";
+const SERVERS: &str = "bootstrap.servers";
+const TIMEOUT_MS: &str = "request.timeout.ms";
+const CLIENT_ID: &str = "millrace-cli";
+/// Longest wait for a connection and for each answer.
+const TIMEOUT: Duration = Duration::from_secs(15);
+const HEADING: &str = "Cluster";
+
+/// Which cluster, and how to get in. What is typed counts before what the environment says, and both before the context
+/// in use.
+#[derive(Debug, Clone, Args)]
+pub struct Access {
+    /// Brokers to connect to first, host:port, separated by commas [default: localhost:9092]
+    #[arg(long, short = 'b', global = true, help_heading = HEADING, value_name = "SERVERS")]
+    #[arg(env = "MILLRACE_BOOTSTRAP_SERVER", hide_env_values = true)]
+    // An empty one is a script's variable that was never set, and must not lead to whatever runs on this machine.
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    bootstrap_server: Option<String>,
+
+    /// Settings of a Kafka client, client.properties: security.protocol, ssl.… and sasl.…; or a broker's server.properties
+    #[arg(long, global = true, help_heading = HEADING, value_name = "FILE")]
+    #[arg(env = "MILLRACE_COMMAND_CONFIG", hide_env_values = true)]
+    command_config: Option<PathBuf>,
+
+    /// A cluster that `millrace context add` knows
+    #[arg(long, global = true, help_heading = HEADING, value_name = "NAME")]
+    #[arg(env = "MILLRACE_CONTEXT", hide_env_values = true)]
+    context: Option<String>,
+
+    /// Wait so long for a connection or an answer [default: request.timeout.ms, or 15]
+    #[arg(long, global = true, help_heading = HEADING, value_name = "SECONDS")]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=3600))]
+    timeout: Option<u64>,
+}
+
+impl Access {
+    /// Forgets what only the environment says where a context was typed: who types `--context test` does not want the
+    /// cluster that the shell was told of an hour ago.
+    #[must_use]
+    pub fn settle(mut self, typed: &ArgMatches) -> Access {
+        let is_typed = |name| typed.value_source(name) == Some(ValueSource::CommandLine);
+        if is_typed("context") {
+            self.bootstrap_server = self.bootstrap_server.filter(|_| is_typed("bootstrap_server"));
+            self.command_config = self.command_config.filter(|_| is_typed("command_config"));
+        }
+        self
+    }
+
+    /// What the flags and the environment say, without any context.
+    ///
+    /// # Errors
+    /// If the file cannot be read.
+    pub fn given(&self) -> Result<Properties, Error> {
+        let file = self.command_config.as_deref().map(settings::read).transpose()?;
+        let mut properties = file.map(server_properties::as_client).unwrap_or_default();
+        if let Some(servers) = &self.bootstrap_server {
+            properties.insert(SERVERS.to_owned(), servers.clone());
+        }
+        if let Some(seconds) = self.timeout {
+            properties.insert(TIMEOUT_MS.to_owned(), (seconds * 1000).to_string());
+        }
+        Ok(properties)
+    }
+
+    /// Settings that a Kafka client would have, with the place that they come from. The context in use counts only where
+    /// nothing else is said, so that its passwords never go to another cluster.
+    ///
+    /// # Errors
+    /// If a file cannot be read, or the context does not exist.
+    pub fn properties(&self) -> Result<(Properties, String), Error> {
+        let given = self.given()?;
+        let elsewhere = self.bootstrap_server.is_some() || self.command_config.is_some();
+        let (mut properties, mut source) = match &self.context {
+            None if elsewhere => (Properties::new(), String::new()),
+            context => Contexts::read()?.properties(context.as_deref())?,
+        };
+        if let Some(file) = &self.command_config {
+            // The file is complete in itself, except for the address.
+            properties.retain(|key, _| key == SERVERS);
+            source = file.display().to_string();
+        }
+        properties.extend(given);
+        Ok((properties, source))
+    }
+
+    /// Where to connect, and how.
+    ///
+    /// # Errors
+    /// If the settings cannot be read or make no sense.
+    pub fn client_config(&self) -> Result<ClientConfig, Error> {
+        let (properties, source) = self.properties()?;
+        let settings = Settings::of(properties, &source)?;
+        if !settings.unknown.is_empty() {
+            eprintln!("millrace: {source}: settings without effect here: {}", settings.unknown.join(", "));
+        }
+        let defaults = ClientConfig::new(settings.bootstrap_servers.as_deref().unwrap_or(BOOTSTRAP));
+        Ok(ClientConfig {
+            security: settings.security,
+            client_id: settings.client_id.unwrap_or_else(|| CLIENT_ID.to_owned()),
+            request_timeout: settings.timeout.unwrap_or(TIMEOUT),
+            delivery_timeout: settings.delivery.unwrap_or(defaults.delivery_timeout),
+            on_event: Arc::new(print_event),
+            ..defaults
+        })
+    }
+}
+
+fn print_event(event: Event) {
+    match event {
+        Event::ProduceDelayed { cause, delivery_timeout } => {
+            eprintln!("millrace: still trying to write, for {delivery_timeout:?} at most: {}", Error::from(cause));
+        }
+        Event::OffsetReset { partition: (topic, partition), from, to } => {
+            eprintln!("millrace: partition {topic}-{partition} has no offset {from} any more; going on at {to}");
+        }
+    }
+}

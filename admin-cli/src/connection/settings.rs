@@ -1,0 +1,276 @@
+//! The settings that Kafka's tools and applications keep in a `client.properties` (`AdminClientConfig.java`,
+//! `SaslConfigs.java`).
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use millrace_client::Security;
+use millrace_metadata::config::{broker, properties};
+use millrace_security::sasl::{Credentials, Mechanism, Secret, jaas};
+use millrace_security::tls::{TlsSettings, client_config};
+use tokio_rustls::rustls::ClientConfig;
+
+use crate::error::Error;
+
+pub(super) const PROTOCOL: &str = "security.protocol";
+pub(super) const MECHANISM: &str = "sasl.mechanism";
+pub(super) const JAAS: &str = "sasl.jaas.config";
+pub(super) const TOKEN: &str = "sasl.oauthbearer.token.endpoint.url";
+const CHECK_NAMES: &str = "ssl.endpoint.identification.algorithm";
+/// Kafka's class for tokens, which is its default and does what is done here.
+const TOKEN_HANDLER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler";
+/// Classes that Kafka would call instead of its own.
+const CLASSES: [(&str, &str); 4] = [
+    ("SSL", "ssl.engine.factory.class"),
+    ("SASL", "sasl.client.callback.handler.class"),
+    ("SASL", "sasl.login.callback.handler.class"),
+    ("SASL", "sasl.login.class"),
+];
+/// How long a producer tries to write a record.
+const DELIVERY: &str = "delivery.timeout.ms";
+/// What Kafka's `AdminClient` knows besides `ssl.…` and `sasl.…`; here it means nothing, except for four of them.
+const GENERAL: [&str; 27] = [
+    "bootstrap.controllers",
+    "bootstrap.servers",
+    "client.dns.lookup",
+    "client.id",
+    "connections.max.idle.ms",
+    "default.api.timeout.ms",
+    "enable.metrics.push",
+    "metadata.max.age.ms",
+    "metadata.recovery.rebootstrap.trigger.ms",
+    "metadata.recovery.strategy",
+    "metric.reporters",
+    "metrics.num.samples",
+    "metrics.recording.level",
+    "metrics.sample.window.ms",
+    "receive.buffer.bytes",
+    "reconnect.backoff.max.ms",
+    "reconnect.backoff.ms",
+    "request.timeout.ms",
+    "retries",
+    "retry.backoff.max.ms",
+    "retry.backoff.ms",
+    "sasl.mechanism",
+    "security.protocol",
+    "security.providers",
+    "send.buffer.bytes",
+    "socket.connection.setup.timeout.max.ms",
+    "socket.connection.setup.timeout.ms",
+];
+
+/// What the file says.
+#[derive(Default)]
+pub struct Settings {
+    pub bootstrap_servers: Option<String>,
+    pub client_id: Option<String>,
+    /// `request.timeout.ms`.
+    pub timeout: Option<Duration>,
+    /// `delivery.timeout.ms`.
+    pub delivery: Option<Duration>,
+    pub security: Security,
+    /// Names that neither Kafka's client knows, sorted.
+    pub unknown: Vec<String>,
+}
+
+/// Values by their names.
+pub type Properties = BTreeMap<String, String>;
+
+/// Reads a file of settings.
+///
+/// # Errors
+/// Name the file and the line.
+pub fn read(path: &Path) -> Result<Properties, Error> {
+    let refused = |why: String| Error::usage(format!("{}: {why}", path.display()), "");
+    let bytes = std::fs::read(path).map_err(|error| refused(error.to_string()))?;
+    let entries = properties::parse(&properties::decode(&bytes)).map_err(refused)?;
+    Ok(entries.into_iter().map(|entry| (entry.key, entry.value.trim().to_owned())).collect())
+}
+
+/// Makes the names of files independent of the folder that one is in.
+///
+/// # Errors
+/// If that folder is not there any more.
+pub fn absolute(properties: &mut Properties) -> Result<(), Error> {
+    let files = properties.iter_mut().filter(|(key, value)| key.ends_with(".location") && !value.is_empty());
+    for (key, value) in files {
+        let path = std::path::absolute(&*value).map_err(|error| Error::failed(format!("{key}: {error}"), ""))?;
+        *value = path.display().to_string();
+    }
+    Ok(())
+}
+
+impl Settings {
+    /// Understands settings, and reads the files that they name.
+    ///
+    /// # Errors
+    /// Name the `source`, the setting and the remedy, and quote no secret.
+    pub fn of(properties: Properties, source: &str) -> Result<Settings, Error> {
+        Given(properties).settings().map_err(|why| Error::usage(format!("{source}: {why}"), ""))
+    }
+}
+
+/// What somebody gave.
+struct Given(Properties);
+
+impl Given {
+    fn text(&self, key: &str) -> Option<&str> {
+        self.0.get(key).map(String::as_str).filter(|value| !value.is_empty())
+    }
+
+    fn time(&self, key: &str) -> Result<Option<Duration>, String> {
+        let Some(ms) = self.text(key) else { return Ok(None) };
+        let ms = ms.parse().ok().filter(|ms| *ms > 0);
+        ms.map(|ms| Some(Duration::from_millis(ms))).ok_or_else(|| format!("{key} must be a number above 0"))
+    }
+
+    fn settings(&self) -> Result<Settings, String> {
+        if self.0.get("bootstrap.servers").is_some_and(String::is_empty) {
+            return Err("bootstrap.servers is empty; name brokers there, or with --bootstrap-server".to_owned());
+        }
+        let own = |key| self.text(key).map(str::to_owned);
+        Ok(Settings {
+            bootstrap_servers: own("bootstrap.servers"),
+            client_id: own("client.id"),
+            timeout: self.time("request.timeout.ms")?,
+            delivery: self.time(DELIVERY)?,
+            security: self.security()?,
+            unknown: self.0.keys().filter(|key| !is_known(key)).cloned().collect(),
+        })
+    }
+
+    fn security(&self) -> Result<Security, String> {
+        let protocol = self.text(PROTOCOL).unwrap_or("PLAINTEXT").to_ascii_uppercase();
+        let (tls, login) = match protocol.as_str() {
+            "PLAINTEXT" => (false, false),
+            "SSL" => (true, false),
+            "SASL_PLAINTEXT" => (false, true),
+            "SASL_SSL" => (true, true),
+            _ => return Err(format!("{PROTOCOL}={protocol}: must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")),
+        };
+        for (_, class) in CLASSES.iter().filter(|(of, _)| if *of == "SSL" { tls } else { login }) {
+            if let Some(value) = self.text(class).filter(|value| *value != TOKEN_HANDLER) {
+                return Err(format!("{class}={value}: classes cannot be loaded; remove the setting"));
+            }
+        }
+        Ok(Security { tls: tls.then(|| self.tls()).transpose()?, sasl: login.then(|| self.login()).transpose()? })
+    }
+
+    fn tls(&self) -> Result<Arc<ClientConfig>, String> {
+        // Present and empty, it means that names are not checked.
+        let value = |key: &str| self.0.get(key).cloned().or_else(|| (key == CHECK_NAMES).then(|| "https".to_owned()));
+        client_config(&TlsSettings::read(&value)).map_err(|error| error.to_string())
+    }
+
+    fn login(&self) -> Result<(Mechanism, Credentials), String> {
+        let name = self.text(MECHANISM).unwrap_or("GSSAPI");
+        let mechanism = Mechanism::from_name(name).ok_or_else(|| {
+            let known = Mechanism::ALL.into_iter().filter(|known| *known != Mechanism::AwsMskIam);
+            let known = known.map(Mechanism::name).collect::<Vec<_>>().join(", ");
+            format!("{MECHANISM}={name} is not available; set it to one of {known}")
+        })?;
+        let module = self.text(JAAS).map(jaas::Entry::read).transpose().map_err(|why| format!("{JAAS}: {why}"))?;
+        if module.as_ref().is_some_and(|module| !module.module.serves(mechanism)) {
+            return Err(format!("{JAAS}: its login module is not the one for {mechanism}"));
+        }
+        let credentials = match mechanism {
+            Mechanism::OauthBearer => self.token()?,
+            Mechanism::AwsMskIam => {
+                return Err(format!(
+                    "{MECHANISM}={name} is not available for this command; log in with another mechanism"
+                ));
+            }
+            Mechanism::Plain | Mechanism::Scram(_) => module.and_then(|module| module.own()).ok_or_else(|| {
+                format!(
+                    "{JAAS} has no user; write it as {} required username=\"…\" password=\"…\";",
+                    jaas::module(mechanism)
+                )
+            })?,
+        };
+        Ok((mechanism, credentials))
+    }
+
+    /// Kafka's client reads one that is there already from a file, too.
+    fn token(&self) -> Result<Credentials, String> {
+        let path = self.text(TOKEN).and_then(|url| url.strip_prefix("file:"));
+        let path = path.map(|path| path.strip_prefix("//").unwrap_or(path));
+        let path = path.ok_or_else(|| {
+            format!("{TOKEN}: tokens are read from files alone; get one, and name it as file:///path")
+        })?;
+        let token = std::fs::read_to_string(path).map_err(|error| format!("{TOKEN}: {path}: {error}"))?;
+        Ok(Credentials { user: String::new(), password: Secret::new(token.trim()) })
+    }
+}
+
+/// Brokers have all settings of clients for TLS and SASL, too.
+fn is_known(key: &str) -> bool {
+    let of_security = key.starts_with("ssl.") || key.starts_with("sasl.");
+    GENERAL.contains(&key) || key == DELIVERY || (of_security && broker::find(key).is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+
+    fn read(text: &str) -> Result<Settings, String> {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("client.properties");
+        std::fs::write(&path, text).unwrap();
+        let settings = super::read(&path).and_then(|values| Settings::of(values, &path.display().to_string()));
+        settings.map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_file_of_an_application() {
+        let text = format!(
+            "security.protocol=sasl_plaintext\nsasl.mechanism=PLAIN\nsasl.jaas.config={PLAIN} \\\n  username=\"ann\" password=\"hush\";\n\
+             bootstrap.servers=a:1,b:2\nclient.id=app\nrequest.timeout.ms=7000\ndelivery.timeout.ms=9000\nretries=3\nsasl.login.refresh.buffer.seconds=3\n\
+             acks=all\ngroup.id=g\n"
+        );
+        let settings = read(&text).unwrap();
+        let (mechanism, user) = settings.security.sasl.clone().unwrap();
+        assert_eq!((mechanism, user.user.as_str(), user.password.expose()), (Mechanism::Plain, "ann", "hush"));
+        assert!(settings.security.tls.is_none());
+        assert_eq!(
+            (settings.bootstrap_servers.as_deref(), settings.client_id.as_deref()),
+            (Some("a:1,b:2"), Some("app"))
+        );
+        assert_eq!(
+            (settings.timeout, settings.delivery, settings.unknown),
+            (Some(Duration::from_secs(7)), Some(Duration::from_secs(9)), vec!["acks".into(), "group.id".into()])
+        );
+    }
+
+    #[test]
+    fn refusals_name_file_setting_and_remedy() {
+        let sasl = "security.protocol=SASL_PLAINTEXT\n";
+        let cases = [
+            ("security.protocol=TLS".to_owned(), "must be PLAINTEXT, SSL"),
+            (sasl.to_owned(), "sasl.mechanism=GSSAPI is not available; set it to one of PLAIN"),
+            (format!("{sasl}sasl.mechanism=SCRAM-SHA-512"), "ScramLoginModule required username="),
+            (
+                format!("{sasl}sasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config={PLAIN} password=\"hush\";"),
+                "not the one for",
+            ),
+            (format!("{sasl}sasl.mechanism=PLAIN\nsasl.jaas.config={PLAIN} password=\"hush\""), "semicolon"),
+            (format!("{sasl}sasl.login.class=com.example.Login"), "classes cannot be loaded"),
+            (format!("{sasl}sasl.mechanism=OAUTHBEARER\n{TOKEN}=https://idp/token"), "read from files alone"),
+            ("security.protocol=SSL\nssl.truststore.location=/no/such.pem".to_owned(), "/no/such.pem: cannot be read"),
+            ("request.timeout.ms=soon".to_owned(), "must be a number"),
+            ("a=\\u1".to_owned(), "line 1"),
+        ];
+        for (text, why) in cases {
+            let told = read(&text).err().unwrap();
+            assert!(told.contains("client.properties: ") && told.contains(why) && !told.contains("hush"), "{told}");
+        }
+    }
+
+    #[test]
+    fn the_names_are_sorted_and_once_there() {
+        assert!(GENERAL.windows(2).all(|pair| pair[0] < pair[1]));
+    }
+}

@@ -1,0 +1,156 @@
+//! How records are printed.
+
+use std::io::Write as _;
+
+use bytes::Bytes;
+use clap::{Args, ValueEnum};
+use millrace_client::consumer::PartitionRecords;
+use millrace_client::{Record, TopicPartition};
+
+use crate::error::Error;
+use crate::output;
+use crate::output::emit;
+use crate::records::Line;
+use crate::timestamp::time;
+
+/// What is printed of a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Format {
+    /// Its value, and a line break.
+    Text,
+    /// Everything, as one line of JSON.
+    Json,
+    /// Its value, and nothing else.
+    Raw,
+}
+
+/// What is printed.
+#[derive(Debug, Clone, Args)]
+pub struct Show {
+    /// What to print of each record; json has everything, and `-o json` means the same
+    #[arg(long, short, value_enum)]
+    format: Option<Format>,
+    /// Key before the value, with a tab in between
+    #[arg(long, short)]
+    keys: bool,
+    /// Headers, as name=value,…
+    #[arg(long, short = 'H')]
+    headers: bool,
+    /// Time of the record
+    #[arg(long, short)]
+    timestamps: bool,
+    /// Topic, partition and offset
+    #[arg(long)]
+    offsets: bool,
+}
+
+/// Prints records until so many were seen, or nobody reads them any more.
+pub struct Printer {
+    show: Show,
+    format: Format,
+    /// Records that are still to be printed.
+    left: u64,
+}
+
+impl Show {
+    /// # Errors
+    /// If the options do not fit together.
+    pub fn printer(self, asked: output::Format, count: Option<u64>) -> Result<Printer, Error> {
+        let format = match (self.format, asked) {
+            (Some(format), _) => format,
+            (None, output::Format::Json) => Format::Json,
+            (None, output::Format::Table | output::Format::Wide) => Format::Text,
+            (None, output::Format::Yaml | output::Format::Name) => {
+                return Err(Error::usage("records are printed as text, json or raw", "Choose one with --format."));
+            }
+        };
+        if format != Format::Text && (self.keys || self.headers || self.timestamps || self.offsets) {
+            let remedy = "json has everything already; leave out --keys, --headers, --timestamps and --offsets.";
+            return Err(Error::usage("columns are for --format text", remedy));
+        }
+        Ok(Printer { show: self, format, left: count.unwrap_or(u64::MAX) })
+    }
+}
+
+impl Printer {
+    /// Prints records; the offset behind the last one that was, if it is time to end.
+    pub fn print(&mut self, portion: &PartitionRecords) -> Result<Option<i64>, Error> {
+        let mut text = Vec::new();
+        let mut behind = portion.next_offset;
+        for record in &portion.records {
+            if self.left == 0 {
+                break;
+            }
+            self.write(&mut text, &portion.partition, record)?;
+            self.left -= 1;
+            behind = record.offset + 1;
+        }
+        if !text.is_empty() && !emit(&text)? {
+            // Nobody knows how much of it was read.
+            return Ok(portion.records.first().map(|first| first.offset));
+        }
+        Ok((self.left == 0).then_some(behind))
+    }
+
+    fn write(&self, text: &mut Vec<u8>, of: &TopicPartition, record: &Record) -> Result<(), Error> {
+        let value = record.value.as_deref().unwrap_or_default();
+        match self.format {
+            Format::Raw => text.extend_from_slice(value),
+            Format::Json => {
+                let line = serde_json::to_vec(&Line::of(of, record));
+                text.extend(line.map_err(|error| Error::failed(format!("a record cannot be printed: {error}"), ""))?);
+                text.push(b'\n');
+            }
+            Format::Text => {
+                self.columns(text, of, record);
+                text.extend_from_slice(value);
+                text.push(b'\n');
+            }
+        }
+        Ok(())
+    }
+
+    fn columns(&self, text: &mut Vec<u8>, (topic, partition): &TopicPartition, record: &Record) {
+        // Writing to memory cannot fail.
+        if self.show.timestamps {
+            let _ = write!(text, "{}\t", time(record.timestamp));
+        }
+        if self.show.offsets {
+            let _ = write!(text, "{topic}-{partition}@{}\t", record.offset);
+        }
+        if self.show.headers {
+            for (at, (name, value)) in record.headers.iter().enumerate() {
+                text.extend_from_slice(if at == 0 { b"" } else { b"," });
+                text.extend_from_slice(name);
+                text.push(b'=');
+                text.extend_from_slice(value.as_ref().map_or(&[], |value: &Bytes| &value[..]));
+            }
+            text.push(b'\t');
+        }
+        if self.show.keys {
+            text.extend_from_slice(record.key.as_deref().unwrap_or_default());
+            text.push(b'\t');
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn columns_come_in_one_order() {
+        let show = Show { format: None, keys: true, headers: true, timestamps: true, offsets: true };
+        let printer = show.printer(output::Format::Table, None).unwrap();
+        let record = Record {
+            offset: 4,
+            timestamp: 1_769_846_400_000,
+            key: Some("k".into()),
+            value: Some("v".into()),
+            headers: vec![("a".into(), Some("1".into())), ("b".into(), None)],
+        };
+        let mut text = Vec::new();
+        printer.write(&mut text, &("t".into(), 2), &record).unwrap();
+        assert_eq!(String::from_utf8(text).unwrap(), "2026-01-31T08:00:00Z\tt-2@4\ta=1,b=\tk\tv\n");
+    }
+}

@@ -1,0 +1,95 @@
+//! Whether anybody is left who may change access rules.
+
+use millrace_client::Client;
+use millrace_metadata::ErrorCode;
+use millrace_wire::kp::messages::DescribeAclsRequest;
+use millrace_wire::kp::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
+
+use super::connectivity::Reached;
+use super::finding::{Finding, Severity};
+use crate::admin::brokers::{describe, may_alter};
+use crate::error::{Error, check as refused};
+
+/// Numbers of the protocol (`ResourceType.java`, `AclOperation.java`, `AclPermissionType.java`).
+const ANY: i8 = 1;
+const CLUSTER: i8 = 4;
+const ALL: i8 = 2;
+const ALTER: i8 = 7;
+const DENY: i8 = 2;
+const ALLOW: i8 = 3;
+const SUPER_USERS: &str = "super.users";
+const REMEDY: &str =
+    "set super.users=User:admin, with your own name, in the settings of every broker, and restart them one by one.";
+
+pub async fn check(client: &Client, reached: &[Reached]) -> Result<Vec<Finding>, Error> {
+    // Whoever may change them is not locked out.
+    if may_alter(&describe(client).await?.0) {
+        return Ok(Vec::new());
+    }
+    let request = DescribeAclsRequest::default()
+        .with_resource_type_filter(CLUSTER)
+        .with_resource_name_filter(None)
+        .with_principal_filter(None)
+        .with_host_filter(None)
+        .with_pattern_type_filter(ANY)
+        .with_operation(ANY)
+        .with_permission_type(ANY);
+    let answer = client.send(&request).await?;
+    if answer.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
+        return Ok(vec![Finding::new(
+            Severity::Warning,
+            "this user may neither see nor change access rules",
+            format!("Log in as somebody who may. If there is nobody: {REMEDY}"),
+        )]);
+    }
+    refused("access rules", answer.error_code, answer.error_message.as_deref())?;
+    let without: Vec<i32> = reached.iter().filter(|told| lacks_super_users(told)).map(|told| told.broker.id).collect();
+    Ok(judge(&answer.resources, &without))
+}
+
+/// Whether a broker says that it has none; their names are a secret in Apache Kafka.
+fn lacks_super_users(told: &Reached) -> bool {
+    let Some(settings) = &told.settings else { return false };
+    settings.get(SUPER_USERS).is_none_or(|users| users.as_deref() == Some(""))
+}
+
+/// `without` are brokers that know no super user.
+fn judge(rules: &[DescribeAclsResource], without: &[i32]) -> Vec<Finding> {
+    let about_rules = |rule: &&AclDescription| matches!(rule.operation, ALL | ALTER);
+    let rules: Vec<&AclDescription> = rules.iter().flat_map(|resource| &resource.acls).filter(about_rules).collect();
+    let everyone = |rule: &&&AclDescription| rule.permission_type == DENY && rule.principal.as_str() == "User:*";
+    let barred = rules.iter().find(everyone);
+    let allowed = barred.is_none() && rules.iter().any(|rule| rule.permission_type == ALLOW);
+    if allowed || without.is_empty() {
+        return Vec::new();
+    }
+    let why = match barred {
+        Some(_) => "a rule denies it to everybody",
+        None => "no rule allows it to anybody",
+    };
+    let what = format!("nobody may change access rules: {why}, and {SUPER_USERS} is not set");
+    vec![Finding::new(Severity::Problem, what, format!("Become one of its super users: {REMEDY}"))]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use millrace_wire::kp::protocol::StrBytes;
+
+    fn rule(principal: &str, operation: i8, permission: i8) -> DescribeAclsResource {
+        let rule = AclDescription::default()
+            .with_principal(StrBytes::from_string(principal.to_owned()))
+            .with_operation(operation)
+            .with_permission_type(permission);
+        DescribeAclsResource::default().with_acls(vec![rule])
+    }
+
+    #[test]
+    fn somebody_has_to_be_left() {
+        let ann = rule("User:ann", ALTER, ALLOW);
+        assert!(judge(&[], &[]).is_empty());
+        assert!(judge(std::slice::from_ref(&ann), &[1]).is_empty());
+        assert!(judge(&[rule("User:ann", 8, ALLOW)], &[1])[0].what.contains("no rule allows"));
+        assert!(judge(&[ann, rule("User:*", ALL, DENY)], &[1])[0].what.contains("denies it to everybody"));
+    }
+}

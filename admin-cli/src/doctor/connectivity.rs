@@ -1,0 +1,273 @@
+//! Whether clients get to every broker: the advertised address, the certificate there, and the other listeners.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use millrace_client::tls::secure;
+use millrace_client::{Broker, BrokerClient, Client};
+use millrace_metadata::ErrorCode;
+use millrace_security::tls::Glance;
+use millrace_wire::kp::messages::describe_configs_request::DescribeConfigsResource;
+use millrace_wire::kp::messages::{DescribeConfigsRequest, MetadataRequest};
+use millrace_wire::kp::protocol::StrBytes;
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use x509_parser::certificate::X509Certificate;
+use x509_parser::prelude::FromDer;
+
+use super::finding::{Finding, Severity};
+use crate::admin::brokers::{Cluster, State};
+use crate::admin::configs::{BROKER, Values};
+use crate::error::Error;
+use crate::output::list;
+use crate::timestamp::now_ms;
+
+/// Longest wait for a listener that this client does not use.
+const PATIENCE: Duration = Duration::from_secs(5);
+const DAY_SECONDS: i64 = 24 * 60 * 60;
+/// Days before its end when a certificate becomes urgent, and when it should be seen to.
+const URGENT_DAYS: i64 = 7;
+const SOON_DAYS: i64 = 30;
+
+/// A broker as a client finds it.
+pub struct Reached {
+    pub broker: Broker,
+    pub outcome: Result<(), Error>,
+    /// Id of the cluster that answers there.
+    cluster_id: Option<String>,
+    /// Whether it is the broker that the address is said to lead to.
+    other: bool,
+    /// When its certificate runs out, in seconds since 1970.
+    certificate_ends: Option<i64>,
+    /// Its settings; none if this user may not see them.
+    pub settings: Option<Values>,
+    /// Other listeners that cannot be reached from here, and why.
+    closed: Vec<(Listener, String)>,
+    /// When certificates of other listeners run out, with the names of the listeners.
+    other_certificates: BTreeMap<i64, Vec<String>>,
+}
+
+/// A listener for clients that this one does not use.
+#[derive(Debug, PartialEq, Eq)]
+struct Listener {
+    name: String,
+    address: String,
+    has_tls: bool,
+}
+
+/// Connects to every broker that works, at the address that it tells clients.
+pub async fn dial(client: &Client, cluster: &Cluster) -> Vec<Reached> {
+    let mut tasks = JoinSet::new();
+    for told in cluster.brokers.iter().filter(|broker| broker.state == State::Active) {
+        let broker = Broker { id: told.id, host: told.host.clone(), port: told.port };
+        tasks.spawn(reach(client.dedicated(&broker), broker));
+    }
+    let mut reached = tasks.join_all().await;
+    reached.sort_by_key(|told| told.broker.id);
+    reached
+}
+
+async fn reach(way: BrokerClient, broker: Broker) -> Reached {
+    let connection = way.connection().await;
+    let certificate_ends = connection.as_ref().ok().and_then(|connection| ends(connection.peer_certificate()?));
+    let outcome = connection.map(drop).map_err(Error::from);
+    let mut reached = Reached {
+        broker,
+        outcome,
+        cluster_id: None,
+        other: false,
+        certificate_ends,
+        settings: None,
+        closed: Vec::new(),
+        other_certificates: BTreeMap::new(),
+    };
+    if reached.outcome.is_err() {
+        return reached;
+    }
+    let nothing = MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
+    let metadata = way.send(&nothing).await.ok();
+    reached.cluster_id = metadata.and_then(|metadata| metadata.cluster_id).map(|id| id.to_string());
+    let resource = DescribeConfigsResource::default()
+        .with_resource_type(BROKER)
+        .with_resource_name(StrBytes::from_string(reached.broker.id.to_string()))
+        .with_configuration_keys(None);
+    let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
+    let answer = way.send(&request).await.ok();
+    if let Some(result) = answer.and_then(|answer| answer.results.into_iter().next()) {
+        // A broker tells only its own settings.
+        reached.other = result.error_code == ErrorCode::InvalidRequest.code();
+        let value = |value: &StrBytes| value.to_string();
+        let settings = result.configs.iter().map(|config| (config.name.to_string(), config.value.as_ref().map(value)));
+        reached.settings = (result.error_code == 0).then(|| settings.collect());
+    }
+    let others = reached.settings.as_ref().map(|settings| others(settings, &reached.broker));
+    for listener in others.unwrap_or_default() {
+        match knock(&listener).await {
+            Err(why) => reached.closed.push((listener, why)),
+            // Mostly it is the same one.
+            Ok(Some(end)) if Some(end) != reached.certificate_ends => {
+                reached.other_certificates.entry(end).or_default().push(listener.name);
+            }
+            Ok(_) => {}
+        }
+    }
+    reached
+}
+
+/// Listeners for clients besides the one that this client uses.
+fn others(settings: &Values, broker: &Broker) -> Vec<Listener> {
+    let text = |name: &str| settings.get(name).and_then(Option::as_deref).filter(|value| !value.is_empty());
+    let controllers: Vec<&str> = text("controller.listener.names").unwrap_or_default().split(',').collect();
+    let advertised = text("advertised.listeners");
+    // Where nothing is advertised clients are told the address at which they came, and the port alone tells the listener.
+    let is_ours = |address: &str| match advertised {
+        Some(_) => address == broker.address(),
+        None => address.ends_with(&format!(":{}", broker.port)),
+    };
+    let listeners = advertised.or_else(|| text("listeners")).unwrap_or_default();
+    let named = listeners.split(',').filter_map(|listener| listener.trim().split_once("://"));
+    let elsewhere = named.filter(|(name, address)| {
+        let host = address.rsplit_once(':').map_or("", |(host, _)| host);
+        let any = matches!(host, "" | "0.0.0.0" | "[::]");
+        !any && !controllers.contains(name) && !is_ours(address)
+    });
+    let protocols = text("listener.security.protocol.map").unwrap_or_default().split(',');
+    let protocols: BTreeMap<&str, &str> = protocols.filter_map(|entry| entry.trim().split_once(':')).collect();
+    let listener = |(name, address): (&str, &str)| Listener {
+        name: name.to_owned(),
+        address: address.to_owned(),
+        has_tls: protocols.get(name).unwrap_or(&name).ends_with("SSL"),
+    };
+    elsewhere.map(listener).collect()
+}
+
+/// When the certificate of a listener runs out, if it has one; or why the port cannot be reached.
+async fn knock(listener: &Listener) -> Result<Option<i64>, String> {
+    let stream = match timeout(PATIENCE, TcpStream::connect(&listener.address)).await {
+        Ok(stream) => stream.map_err(|error| error.to_string())?,
+        Err(_) => return Err(format!("no answer within {PATIENCE:?}")),
+    };
+    match listener.has_tls {
+        true => Ok(certificate_shown(&listener.address, stream).await),
+        false => Ok(None),
+    }
+}
+
+/// When the certificate runs out that somebody shows at `host:port`, in seconds since 1970, whoever signed it. The
+/// connection ends with the handshake.
+async fn certificate_shown(address: &str, stream: TcpStream) -> Option<i64> {
+    let (glance, tls) = Glance::new().ok()?;
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    // It may have been shown before the handshake failed for want of one of this side's.
+    drop(timeout(PATIENCE, secure(&tls, host, stream)).await);
+    glance.certificate().and_then(ends)
+}
+
+/// When a certificate runs out, in seconds since 1970.
+fn ends(certificate: &[u8]) -> Option<i64> {
+    let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
+    Some(parsed.validity().not_after.timestamp())
+}
+
+/// What is wrong with the ways to the brokers.
+pub fn findings(reached: &[Reached], cluster: &Cluster) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for told in reached {
+        let (id, address) = (told.broker.id, told.broker.address());
+        if let Err(error) = &told.outcome {
+            findings.push(unreachable(id, &address, error));
+            continue;
+        }
+        if told.other || told.cluster_id.as_ref().is_some_and(|id| *id != cluster.id) {
+            let of = if told.other { "another broker" } else { "another cluster" };
+            findings.push(Finding::new(
+                Severity::Problem,
+                format!("broker {id} tells clients to connect to {address}, and {of} answers there"),
+                format!("Set advertised.listeners of broker {id} to an address of its own, and restart it."),
+            ));
+        }
+        let left = |end: i64| end - now_ms() / 1000;
+        findings.extend(told.certificate_ends.and_then(|end| running_out(&format!("broker {id}"), left(end))));
+        findings.extend(told.other_certificates.iter().filter_map(|(end, listeners)| {
+            running_out(&format!("listener {} of broker {id}", list(listeners)), left(*end))
+        }));
+    }
+    findings.extend(closed(reached));
+    findings
+}
+
+/// One note for all brokers with the same listener and the same error: in most clusters some are for other machines.
+fn closed(reached: &[Reached]) -> Vec<Finding> {
+    let mut of_listener: BTreeMap<(&str, &str), Vec<(i32, &str)>> = BTreeMap::new();
+    for told in reached {
+        for (Listener { name, address, .. }, why) in &told.closed {
+            of_listener.entry((name, why)).or_default().push((told.broker.id, address));
+        }
+    }
+    let note = |((name, why), places): ((&str, &str), Vec<(i32, &str)>)| {
+        let (brokers, addresses): (Vec<i32>, Vec<&str>) = places.into_iter().unzip();
+        let (brokers, addresses) = (list(brokers), addresses.join(", "));
+        Finding::new(
+            Severity::Note,
+            format!("listener {name} of broker {brokers} cannot be reached from here ({addresses}): {why}"),
+            "If clients on this machine are to use it, correct advertised.listeners, or the firewall.",
+        )
+    };
+    of_listener.into_iter().map(note).collect()
+}
+
+fn unreachable(id: i32, address: &str, error: &Error) -> Finding {
+    if error.is_timeout() {
+        let what = format!("broker {id} takes connections at {address}, and gives {}", error.what());
+        let remedy = "Its process hangs or is overloaded: look at its machine and its log, or restart it.";
+        return Finding::new(Severity::Problem, what, remedy);
+    }
+    let Error::Unreachable { reason, .. } = error else {
+        return Finding::new(Severity::Problem, format!("broker {id}: {}", error.what()), error.remedy());
+    };
+    let what = format!("clients cannot connect to broker {id}: it tells them {address}, and from here: {reason}");
+    let remedy = if reason.contains("lookup") {
+        "Let this machine know the name, or set advertised.listeners"
+    } else {
+        "Open the port in the firewall, or set advertised.listeners"
+    };
+    let remedy = format!("{remedy} of broker {id} to an address that clients reach, and restart it.");
+    Finding::new(Severity::Problem, what, remedy)
+}
+
+fn running_out(of: &str, seconds_left: i64) -> Option<Finding> {
+    let days = seconds_left / DAY_SECONDS;
+    let severity = match days {
+        ..URGENT_DAYS => Severity::Problem,
+        URGENT_DAYS..SOON_DAYS => Severity::Warning,
+        _ => return None,
+    };
+    let what = format!("the certificate of {of} runs out in {days} day(s); then no client gets in any more");
+    Some(Finding::new(severity, what, "Put a new certificate where ssl.keystore.location of the broker points."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listeners_for_other_clients_are_found() {
+        let settings: Values = [
+            ("advertised.listeners", "PLAINTEXT://kafka:9092,OUTSIDE://example.org:9092,CONTROLLER://kafka:9093"),
+            ("controller.listener.names", "CONTROLLER"),
+            ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,OUTSIDE:SASL_SSL,CONTROLLER:SSL"),
+        ]
+        .map(|(name, value)| (name.to_owned(), Some(value.to_owned())))
+        .into();
+        let broker = Broker { id: 1, host: "kafka".into(), port: 9092 };
+        let outside = Listener { name: "OUTSIDE".into(), address: "example.org:9092".into(), has_tls: true };
+        assert_eq!(others(&settings, &broker), [outside]);
+    }
+
+    #[test]
+    fn a_certificate_is_told_of_a_month_before_its_end() {
+        let severity = |days: i64| running_out("broker 1", days * DAY_SECONDS).map(|finding| finding.severity);
+        assert_eq!([3, 20, 40].map(severity), [Some(Severity::Problem), Some(Severity::Warning), None]);
+    }
+}

@@ -1,0 +1,252 @@
+//! Tables that are readable on a screen and easy to cut apart in a pipe. What they show follows from typed rows.
+
+use comfy_table::presets::NOTHING;
+use comfy_table::{CellAlignment, Color, ContentArrangement, Table};
+use serde::Serialize;
+
+use crate::text::visible;
+
+/// How things are shown to a person.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Look {
+    /// All columns.
+    pub wide: bool,
+    pub color: bool,
+    /// Columns of the terminal; none where lines may be of any length.
+    pub width: Option<u16>,
+}
+
+/// A value of which a list makes a table.
+pub trait Row: Serialize + Sized {
+    /// Names the columns, the most important ones first.
+    fn columns(columns: &mut Columns<Self>);
+
+    /// What `-o name` prints.
+    fn name(&self) -> String;
+}
+
+/// The columns of a table of `R`.
+pub struct Columns<R>(Vec<Column<R>>);
+
+/// One column.
+pub struct Column<R> {
+    heading: &'static str,
+    number: bool,
+    wide: bool,
+    cell: Box<dyn Fn(&R) -> Cell>,
+}
+
+impl<R> Columns<R> {
+    /// A column of words.
+    pub fn text<C: Into<Cell>>(&mut self, heading: &'static str, cell: impl Fn(&R) -> C + 'static) -> &mut Column<R> {
+        self.0.push(Column { heading, number: false, wide: false, cell: Box::new(move |row| cell(row).into()) });
+        let last = self.0.len() - 1;
+        &mut self.0[last]
+    }
+
+    /// A column of numbers: they stand at the right.
+    pub fn number<C: Into<Cell>>(&mut self, heading: &'static str, cell: impl Fn(&R) -> C + 'static) -> &mut Column<R> {
+        let column = self.text(heading, cell);
+        column.number = true;
+        column
+    }
+}
+
+impl<R> Column<R> {
+    /// Shown with `-o wide` only.
+    pub fn wide(&mut self) {
+        self.wide = true;
+    }
+}
+
+/// What stands in one place of a table.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Cell {
+    text: String,
+    tone: Tone,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Tone {
+    #[default]
+    Plain,
+    Good,
+    Warning,
+    Bad,
+}
+
+impl Cell {
+    /// As it should be.
+    pub fn good(text: impl Into<String>) -> Cell {
+        Cell { text: text.into(), tone: Tone::Good }
+    }
+
+    /// Somebody should look at it.
+    pub fn warning(text: impl Into<String>) -> Cell {
+        Cell { text: text.into(), tone: Tone::Warning }
+    }
+
+    /// Somebody has to do something.
+    pub fn bad(text: impl Into<String>) -> Cell {
+        Cell { text: text.into(), tone: Tone::Bad }
+    }
+
+    /// The text as it stands outside of a table.
+    pub fn show(&self, look: Look) -> String {
+        use clap::builder::styling::AnsiColor;
+        let text = visible(self.text.clone());
+        let color = match self.tone {
+            Tone::Good => AnsiColor::Green,
+            Tone::Warning => AnsiColor::Yellow,
+            Tone::Bad => AnsiColor::Red,
+            Tone::Plain => return text,
+        };
+        let style = color.on_default();
+        if look.color { format!("{style}{text}{style:#}") } else { text }
+    }
+
+    /// A size in bytes, in units that a person reads.
+    pub fn bytes(bytes: u64) -> Cell {
+        indicatif::BinaryBytes(bytes).to_string().into()
+    }
+}
+
+impl From<String> for Cell {
+    fn from(text: String) -> Cell {
+        let text = if text.is_empty() { "-".to_owned() } else { text };
+        Cell { text, tone: Tone::Plain }
+    }
+}
+
+impl From<&str> for Cell {
+    fn from(text: &str) -> Cell {
+        text.to_owned().into()
+    }
+}
+
+impl From<bool> for Cell {
+    fn from(yes: bool) -> Cell {
+        if yes { "yes" } else { "no" }.into()
+    }
+}
+
+/// Nothing is a dash.
+impl<T: Into<Cell>> From<Option<T>> for Cell {
+    fn from(value: Option<T>) -> Cell {
+        value.map_or_else(|| "-".into(), Into::into)
+    }
+}
+
+/// Ids, separated by commas.
+impl From<Vec<i32>> for Cell {
+    fn from(ids: Vec<i32>) -> Cell {
+        list(ids).into()
+    }
+}
+
+macro_rules! numbers {
+    ($($number:ty)*) => {
+        $(impl From<$number> for Cell {
+            fn from(number: $number) -> Cell {
+                number.to_string().into()
+            }
+        })*
+    };
+}
+
+numbers!(i16 i32 i64 u16 u32 u64 usize);
+
+/// One indented line for each item, whatever characters it has.
+pub fn listed<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+    items.into_iter().map(|item| format!("\n  {}", visible(item.to_string()))).collect()
+}
+
+/// Numbers or words separated by commas.
+pub fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+    let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    items.join(",")
+}
+
+/// The table of these rows, with a line of headings.
+pub fn table<R: Row>(rows: &[R], look: Look) -> String {
+    let mut columns = Columns(Vec::new());
+    R::columns(&mut columns);
+    let columns: Vec<Column<R>> = columns.0.into_iter().filter(|column| look.wide || !column.wide).collect();
+    let mut table = Table::new();
+    table.load_style(NOTHING);
+    match look.width {
+        Some(width) => table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width),
+        None => table.set_content_arrangement(ContentArrangement::Disabled),
+    };
+    if look.color {
+        table.enforce_styling();
+    }
+    table.set_header(columns.iter().map(|column| place(column, column.heading.into(), look)));
+    for row in rows {
+        table.add_row(columns.iter().map(|column| place(column, (column.cell)(row), look)));
+    }
+    if let Some(first) = table.column_mut(0) {
+        first.set_padding((0, 1));
+    }
+    let mut text = String::new();
+    for line in table.lines() {
+        text.push_str(line.trim_end());
+        text.push('\n');
+    }
+    text
+}
+
+fn place<R>(column: &Column<R>, cell: Cell, look: Look) -> comfy_table::Cell {
+    let mut placed = comfy_table::Cell::new_owned(visible(cell.text));
+    if column.number {
+        placed = placed.set_alignment(CellAlignment::Right);
+    }
+    match cell.tone {
+        Tone::Good if look.color => placed.fg(Color::Green),
+        Tone::Warning if look.color => placed.fg(Color::Yellow),
+        Tone::Bad if look.color => placed.fg(Color::Red),
+        Tone::Plain | Tone::Good | Tone::Warning | Tone::Bad => placed,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Serialize)]
+    struct Topic(&'static str, i32);
+
+    impl Row for Topic {
+        fn columns(columns: &mut Columns<Self>) {
+            columns.text("TOPIC", |topic| topic.0);
+            columns.number("PARTITIONS", |topic| topic.1);
+            columns.text("STATE", |_| Cell::good("ok")).wide();
+        }
+
+        fn name(&self) -> String {
+            self.0.to_owned()
+        }
+    }
+
+    const TOPICS: [Topic; 2] = [Topic("orders", 12), Topic("a", 3)];
+
+    #[test]
+    fn columns_line_up_and_lines_end_without_blanks() {
+        let shown = table(&TOPICS, Look::default());
+        assert_eq!(shown, "TOPIC   PARTITIONS\norders          12\na                3\n");
+    }
+
+    #[test]
+    fn a_wide_table_has_all_columns_and_colors_only_where_they_are_wanted() {
+        let look = Look { wide: true, ..Look::default() };
+        assert!(table(&TOPICS, look).contains("a                3  ok\n"));
+        assert!(table(&TOPICS, Look { color: true, ..look }).contains("\u{1b}["));
+    }
+
+    #[test]
+    fn no_line_is_longer_than_the_terminal() {
+        let rows = [Topic("a-topic-with-a-long-name-that-does-not-fit", 12)];
+        let shown = table(&rows, Look { width: Some(30), ..Look::default() });
+        assert!(shown.lines().all(|line| line.chars().count() <= 30), "{shown}");
+    }
+}

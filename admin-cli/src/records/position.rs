@@ -1,0 +1,155 @@
+//! Places in partitions, as a person names them.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+use std::time::{Duration, Instant};
+
+use millrace_client::admin::offsets::{EARLIEST, LATEST};
+use millrace_client::consumer::FetchRange;
+use millrace_client::{Client, Offsets, TopicPartition, name_of};
+use millrace_wire::kp::messages::MetadataResponse;
+
+use crate::error::Error;
+use crate::timestamp::moment;
+
+/// How long leaders that are being chosen are waited for, and the time between two questions.
+const PATIENCE: Duration = Duration::from_secs(10);
+const APART: Duration = Duration::from_millis(100);
+
+/// Where to begin or to end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Position {
+    Begin,
+    End,
+    Offset(i64),
+    /// The first record at this time or later, in milliseconds since 1970.
+    Time(i64),
+}
+
+impl FromStr for Position {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Position, String> {
+        match text {
+            "begin" | "beginning" | "start" | "earliest" => Ok(Position::Begin),
+            "end" | "latest" => Ok(Position::End),
+            _ => match text.parse::<i64>() {
+                Ok(offset) if offset >= 0 => Ok(Position::Offset(offset)),
+                _ => moment(text).map(Position::Time).map_err(|why| format!("{why}, or begin, end or an offset")),
+            },
+        }
+    }
+}
+
+impl Position {
+    /// The offsets of this place in partitions. Each lies between the begin and the end of its partition.
+    pub fn within(self, bounds: &Bounds, at: &Offsets) -> Offsets {
+        let one = |(key, (begin, end)): (&_, &(i64, i64))| {
+            let offset = match self {
+                Position::Begin => *begin,
+                Position::End => *end,
+                Position::Offset(offset) => offset,
+                // Nothing is as late as that.
+                Position::Time(_) => at.get(key).copied().filter(|offset| *offset >= 0).unwrap_or(*end),
+            };
+            (Clone::clone(key), offset.clamp(*begin, *end))
+        };
+        bounds.0.iter().map(one).collect()
+    }
+}
+
+/// Begin and end of partitions.
+pub struct Bounds(pub BTreeMap<(String, i32), (i64, i64)>);
+
+impl Bounds {
+    /// Asks the leaders, and waits a little for those that are just being chosen.
+    ///
+    /// # Errors
+    /// Names the first partition without a leader that answers.
+    pub async fn of(
+        client: &Client,
+        metadata: &MetadataResponse,
+        wanted: impl Fn(&str, i32) -> bool,
+    ) -> Result<Bounds, Error> {
+        let names: Vec<String> = metadata.topics.iter().map(|topic| name_of(topic).to_owned()).collect();
+        let begun = Instant::now();
+        let mut newer = None;
+        loop {
+            let leaders = newer.as_ref().unwrap_or(metadata);
+            let begins = client.list_offsets(leaders, &wanted, EARLIEST).await?;
+            let ends = client.list_offsets(leaders, &wanted, LATEST).await?;
+            let both = |key: TopicPartition| match begins.get(&key).copied().zip(ends.get(&key).copied()) {
+                Some(both) => Ok((key, both)),
+                None => Err(key),
+            };
+            let partitions = metadata.topics.iter().flat_map(|topic| {
+                topic.partitions.iter().map(|partition| (name_of(topic).to_owned(), partition.partition_index))
+            });
+            match partitions.filter(|(topic, partition)| wanted(topic, *partition)).map(both).collect() {
+                Ok(bounds) => return Ok(Bounds(bounds)),
+                Err((topic, partition)) if begun.elapsed() > PATIENCE => {
+                    let what = format!("the leader of partition {topic}-{partition} does not answer");
+                    return Err(Error::failed(what, "`millrace doctor` says why."));
+                }
+                Err(_) => tokio::time::sleep(APART).await,
+            }
+            newer = Some(client.metadata(Some(&names)).await?);
+        }
+    }
+
+    /// The offsets of a place.
+    pub async fn find(&self, client: &Client, metadata: &MetadataResponse, place: Position) -> Result<Offsets, Error> {
+        let wanted = |topic: &str, partition| self.0.contains_key(&(topic.to_owned(), partition));
+        let at = match place {
+            Position::Time(ms) => client.list_offsets(metadata, wanted, ms).await?,
+            Position::Begin | Position::End | Position::Offset(_) => Offsets::new(),
+        };
+        Ok(place.within(self, &at))
+    }
+
+    /// So many offsets before each end.
+    pub fn last(&self, count: i64) -> Offsets {
+        let one = |(key, (begin, end)): (&(String, i32), &(i64, i64))| (key.clone(), (end - count).max(*begin));
+        self.0.iter().map(one).collect()
+    }
+}
+
+/// What a [`millrace_client::consumer::PartitionReader`] is asked for: from here to there.
+pub fn between(from: &Offsets, to: &Offsets) -> Vec<FetchRange> {
+    let one = |(key, from): (&(String, i32), &i64)| FetchRange {
+        partition: key.clone(),
+        from: *from,
+        to: to.get(key).copied(),
+    };
+    from.iter().map(one).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::timestamp::now_ms;
+
+    #[test]
+    fn places_are_read_as_they_are_said() {
+        let read = |text: &str| text.parse::<Position>();
+        assert_eq!(read("begin"), Ok(Position::Begin));
+        assert_eq!(read("42"), Ok(Position::Offset(42)));
+        assert_eq!(read("@1769846400000"), Ok(Position::Time(1_769_846_400_000)));
+        assert_eq!(read("2026-01-31T08:00:00Z"), Ok(Position::Time(1_769_846_400_000)));
+        let before = now_ms();
+        assert!(matches!(read("10m"), Ok(Position::Time(at)) if (before..=now_ms()).contains(&(at + 600_000))));
+        assert!(["-1", "soon", "5x", "m", "2026-01-31"].iter().all(|text| read(text).is_err()));
+    }
+
+    #[test]
+    fn a_place_lies_within_its_partition() {
+        let key = ("t".to_owned(), 0);
+        let bounds = Bounds([(key.clone(), (5, 9))].into());
+        let at = |place: Position, found: i64| place.within(&bounds, &[(key.clone(), found)].into())[&key];
+        assert_eq!(at(Position::Offset(2), 0), 5);
+        assert_eq!(at(Position::Offset(12), 0), 9);
+        assert_eq!(at(Position::Time(1), 7), 7);
+        assert_eq!(at(Position::Time(1), -1), 9);
+        assert_eq!(bounds.last(2)[&key], 7);
+    }
+}

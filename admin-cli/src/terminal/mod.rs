@@ -1,0 +1,9 @@
+//! Input from the terminal: confirmations, password prompts and Ctrl-C.
+
+mod confirm;
+mod interrupt;
+mod prompt;
+
+pub use confirm::{Consent, DryRun};
+pub use interrupt::{Interrupts, Stop};
+pub use prompt::ask_secret;

@@ -1,0 +1,84 @@
+//! Questions to whoever sits at the terminal. A whole line answers, and what was typed before the question was meant for
+//! something else.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::Errno;
+use rustix::termios::{LocalModes, OptionalActions, QueueSelector, Termios, tcflush, tcgetattr, tcsetattr};
+use signal_hook::consts::SIGINT;
+use signal_hook::flag;
+use signal_hook::low_level::unregister;
+
+use crate::error::Error;
+
+/// Between two looks whether Ctrl-C was pressed, where its signal did not end the wait.
+const LOOK_EVERY: Timespec = Timespec { tv_sec: 0, tv_nsec: 200_000_000 };
+
+/// Asks, and returns the line without its end; nothing if there is none any more.
+///
+/// # Errors
+/// Ctrl-C, or if standard input is no terminal.
+pub fn ask(question: &str) -> Result<String, Error> {
+    let interrupted = Arc::new(AtomicBool::new(false));
+    let hears = flag::register(SIGINT, interrupted.clone()).map_err(deaf)?;
+    let answer = tcflush(io::stdin(), QueueSelector::IFlush).map_err(deaf).and_then(|()| {
+        eprint!("{question} ");
+        listen(&interrupted)
+    });
+    unregister(hears);
+    answer
+}
+
+/// The same for what nobody may see.
+pub fn ask_secret(question: &str) -> Result<String, Error> {
+    let hidden = Hidden::begin().map_err(deaf)?;
+    let answer = ask(question);
+    drop(hidden);
+    eprintln!();
+    answer
+}
+
+/// Waits for a line. Reading alone would go on after a signal.
+fn listen(interrupted: &AtomicBool) -> Result<String, Error> {
+    loop {
+        let polled = poll(&mut [PollFd::new(&io::stdin(), PollFlags::IN)], Some(&LOOK_EVERY));
+        if interrupted.load(Ordering::Relaxed) {
+            return Err(Error::Interrupted);
+        }
+        match polled {
+            Ok(0) | Err(Errno::INTR) => {}
+            Ok(_) => break,
+            Err(error) => return Err(deaf(error)),
+        }
+    }
+    let mut line = String::new();
+    io::stdin().read_line(&mut line).map_err(deaf)?;
+    Ok(line.trim_end_matches(['\r', '\n']).to_owned())
+}
+
+fn deaf(error: impl Into<io::Error>) -> Error {
+    Error::failed(format!("cannot ask: {}", error.into()), "")
+}
+
+/// Keeps what is typed off the screen until it is dropped.
+struct Hidden(Termios);
+
+impl Hidden {
+    fn begin() -> rustix::io::Result<Hidden> {
+        let before = tcgetattr(io::stdin())?;
+        let mut now = before.clone();
+        now.local_modes.remove(LocalModes::ECHO);
+        tcsetattr(io::stdin(), OptionalActions::Flush, &now)?;
+        Ok(Hidden(before))
+    }
+}
+
+impl Drop for Hidden {
+    fn drop(&mut self) {
+        // If the terminal is gone there is nobody to see anything.
+        let _ = tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
+    }
+}

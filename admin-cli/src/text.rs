@@ -1,0 +1,23 @@
+//! Names and lists as they appear in messages and tables.
+
+use millrace_metadata::names::escape_controls;
+
+/// The text with its control characters spelled out. Every client chooses the ids of itself and its group, and must not
+/// steer an operator's terminal with them, or add lines to an answer.
+pub fn visible(text: String) -> String {
+    escape_controls(&text).into_owned()
+}
+
+/// Like [`visible`], but keeps the line breaks that `listed` makes.
+pub fn visible_lines(text: &str) -> String {
+    text.split("\n  ").map(escape_controls).collect::<Vec<_>>().join("\n  ")
+}
+
+/// A few names in one line, and how many there are besides.
+pub fn some(names: impl IntoIterator<Item = String>) -> String {
+    const SHOWN: usize = 3;
+    let names: Vec<String> = names.into_iter().collect();
+    let rest = names.len().saturating_sub(SHOWN);
+    let shown = names.iter().take(SHOWN).cloned().collect::<Vec<_>>().join(", ");
+    if rest > 0 { format!("{shown} and {rest} more") } else { shown }
+}
