@@ -1,8 +1,8 @@
 //! The command line: what holds for every verb, and the nouns.
 
-use clap::{ArgMatches, Args, Parser};
+use clap::{ArgMatches, Args, CommandFactory, Parser};
 
-use crate::command::{Cx, noun};
+use crate::command::{Cx, Definition, Noun, noun};
 use crate::connection::Access;
 use crate::error::Exit;
 use crate::output::{Format, Output};
@@ -71,7 +71,8 @@ noun! {
 impl Cli {
     /// What the verb works with.
     pub fn cx(&self, typed: &ArgMatches) -> Cx {
-        Cx::new(self.access.clone().settle(typed), Output::new(self.show.output, self.show.no_color))
+        let definition = Definition { command: Cli::command, examples: Command::examples };
+        Cx::new(self.access.clone().settle(typed), Output::new(self.show.output, self.show.no_color), definition)
     }
 }
 
@@ -83,10 +84,7 @@ fn after_help() -> String {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
     use super::*;
-    use crate::command::Noun;
 
     #[test]
     fn the_command_line_is_consistent() {

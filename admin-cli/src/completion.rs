@@ -1,9 +1,8 @@
 //! `millrace completion`.
 
-use clap::{Args, CommandFactory};
+use clap::Args;
 use clap_complete::Shell;
 
-use crate::cli::Cli;
 use crate::command::{Cx, Example, Verb, example};
 use crate::error::Error;
 use crate::output::{Silent, print};
@@ -24,9 +23,9 @@ impl Verb for Completion {
         ),
     ];
 
-    async fn run(self, _: &mut Cx) -> Result<Silent, Error> {
+    async fn run(self, cx: &mut Cx) -> Result<Silent, Error> {
         let mut script = Vec::new();
-        clap_complete::generate(self.shell, &mut Cli::command(), "millrace", &mut script);
+        clap_complete::generate(self.shell, &mut (cx.definition.command)(), "millrace", &mut script);
         print(&String::from_utf8_lossy(&script))?;
         Ok(Silent)
     }

@@ -3,12 +3,11 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use clap::{Args, CommandFactory, ValueEnum};
+use clap::{Args, ValueEnum};
 use clap_complete::{Shell, generate_to};
 use serde::Serialize;
 
-use crate::cli::{Cli, Command};
-use crate::command::{Cx, Example, Noun, Verb, example};
+use crate::command::{Cx, Example, Verb, example};
 use crate::error::Error;
 use crate::output::{Columns, Row, list};
 
@@ -47,15 +46,16 @@ impl Verb for Reference {
 
     const EXAMPLES: &'static [Example] = &[example("millrace reference --man man --completions completions")];
 
-    async fn run(self, _: &mut Cx) -> Result<Vec<Entry>, Error> {
+    async fn run(self, cx: &mut Cx) -> Result<Vec<Entry>, Error> {
         if let Some(dir) = &self.man {
-            into(dir, |dir| clap_mangen::generate_to(Cli::command(), dir))?;
+            into(dir, |dir| clap_mangen::generate_to((cx.definition.command)(), dir))?;
         }
         if let Some(dir) = &self.completions {
-            let write = |shell: &Shell| generate_to(*shell, &mut Cli::command(), "millrace", dir).map(|_| ());
+            let write =
+                |shell: &Shell| generate_to(*shell, &mut (cx.definition.command)(), "millrace", dir).map(|_| ());
             into(dir, |_| Shell::value_variants().iter().try_for_each(write))?;
         }
-        let verbs = Command::examples().into_iter();
+        let verbs = (cx.definition.examples)().into_iter();
         Ok(verbs.map(|(command, examples)| Entry { command, examples }).collect())
     }
 }

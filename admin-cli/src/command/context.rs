@@ -2,14 +2,25 @@
 
 use millrace_client::Client;
 
-use super::Verb;
+use super::Example;
 use crate::connection::Access;
 use crate::error::{Error, Exit};
 use crate::output::{Answer, Format, Output, complain, print};
 use crate::terminal::{Interrupts, Stop};
 
+/// The whole command line, for the verbs that document it.
+#[derive(Clone, Copy)]
+pub struct Definition {
+    pub command: fn() -> clap::Command,
+    pub examples: fn() -> Examples,
+}
+
+/// The words of each verb, with its examples.
+pub type Examples = Vec<(Vec<String>, &'static [Example])>;
+
 /// The cluster, the output, and what goes wrong on the way.
 pub struct Cx {
+    pub definition: Definition,
     access: Access,
     client: Option<Client>,
     output: Output,
@@ -23,8 +34,9 @@ pub struct Cx {
 }
 
 impl Cx {
-    pub fn new(access: Access, output: Output) -> Cx {
+    pub fn new(access: Access, output: Output, definition: Definition) -> Cx {
         Cx {
+            definition,
             access,
             client: None,
             output,
@@ -83,11 +95,10 @@ impl Cx {
         self.output.format
     }
 
-    /// Runs a verb and prints its answer.
-    pub async fn perform<V: Verb>(&mut self, verb: V) -> Result<(), Error> {
-        let answer = verb.run(self).await?;
+    /// Prints a verb's answer.
+    pub fn print(&mut self, answer: &impl Answer) -> Result<(), Error> {
         self.done = !answer.names().is_empty();
-        if answer.is_silent() { Ok(()) } else { print(&self.output.render(&answer)?) }
+        if answer.is_silent() { Ok(()) } else { print(&self.output.render(answer)?) }
     }
 
     /// What the exit code says, and what is still to be told.

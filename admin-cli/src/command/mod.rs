@@ -4,7 +4,7 @@ mod context;
 mod example;
 mod subcommand;
 
-pub use context::Cx;
+pub use context::{Cx, Definition};
 pub use example::{Example, Stage, example, help};
 pub(crate) use subcommand::noun;
-pub use subcommand::{Noun, Verb};
+pub use subcommand::{Noun, Verb, perform};

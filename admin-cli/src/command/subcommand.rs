@@ -21,6 +21,12 @@ pub trait Verb: Args {
     async fn run(self, cx: &mut Cx) -> Result<Self::Answer, Error>;
 }
 
+/// Runs a verb and prints its answer.
+pub async fn perform(verb: impl Verb, cx: &mut Cx) -> Result<(), Error> {
+    let answer = verb.run(cx).await?;
+    cx.print(&answer)
+}
+
 /// A noun with its verbs; [`noun!`] makes it.
 pub trait Noun: clap::Subcommand {
     /// Runs the verb that was typed, and prints its answer.
@@ -52,7 +58,7 @@ macro_rules! noun {
             async fn run(self, cx: &mut $crate::command::Cx) -> Result<(), $crate::error::Error> {
                 match self {
                     $($($noun::$inner(noun) => Box::pin($crate::command::Noun::run(noun, cx)).await,)*)?
-                    $($noun::$verb(verb) => Box::pin(cx.perform(verb)).await,)*
+                    $($noun::$verb(verb) => Box::pin($crate::command::perform(verb, cx)).await,)*
                 }
             }
 
