@@ -1,4 +1,4 @@
-# The broker as an image, in place of apache/kafka: README.md beside this file. `make docker` builds it from the programs of this
+# The broker as an image, in place of apache/kafka: docs/docker.md. `make docker` builds it from the programs of this
 # machine and compiles nothing a second time. Without a toolchain Docker compiles them:
 #   docker build -f docker/Dockerfile -t millrace .
 # BuildKit is needed, which builds only the stages that are asked for: DOCKER_BUILDKIT=1 before Docker 23.

@@ -5,7 +5,7 @@ cd "$(dirname "$0")/.."
 . tools/lib.sh
 
 [ "$(uname -s)" = Linux ] ||
-  die "Millrace runs only on Linux, and this is $(uname -s). Build and run its container image: docker/README.md"
+  die "Millrace runs only on Linux, and this is $(uname -s). Build and run its container image: docs/docker.md"
 
 minimum=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
 if ! has cargo || ! version=$(rustc -V 2> /dev/null | cut -d ' ' -f 2); then

@@ -5,7 +5,7 @@
 //! file with the CPU flags. The linker sees it first and never extracts the archive's copy.
 
 #[cfg(not(target_os = "linux"))]
-compile_error!("Millrace runs only on Linux. Build and run its container image: docker/README.md");
+compile_error!("Millrace runs only on Linux. Build and run its container image: docs/docker.md");
 
 use std::env;
 use std::path::Path;

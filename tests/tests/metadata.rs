@@ -123,7 +123,7 @@ fn a_full_metadata_disk_blocks_only_metadata_changes() -> anyhow::Result<()> {
     let spec = Spec::new(Peer::Millrace)?;
     let disk = Ramdisk::mount(&spec.dir.path().join("small"), DISK_MIB)?;
     let spec = with_dirs(&spec, "small/metadata", "data")
-        .expect_log("room on the disk")
+        .expect_log("waiting for disk space")
         .expect_log("metadata log")
         .expect_log("no space left");
     // Metadata requests must not create topics.
@@ -134,7 +134,7 @@ fn a_full_metadata_disk_blocks_only_metadata_changes() -> anyhow::Result<()> {
     assert_eq!(conn.coordinator(GROUP)?, 0);
     let changes = |name: &'static str, port| std::thread::spawn(move || Conn::open(port)?.create_topic(name, 1, &[]));
     let waits = |times: usize| {
-        let waiting = || Ok((broker.log_text().matches("wait for room on the disk").count() == times).then_some(()));
+        let waiting = || Ok((broker.log_text().matches("waiting for disk space").count() == times).then_some(()));
         proc::wait_for("a blocked change", TIMEOUT, waiting)
     };
 

@@ -1,4 +1,4 @@
-# README.md beside docker/ says how to build the image.
+# docs/docker.md says how to build the image.
 image:
   repository: millrace
   # The chart's appVersion when left out.

@@ -249,7 +249,7 @@ public final class Tools {
         tool("quorum_status", "LeaderId:\\s+" + (IDS.contains(",") ? "[0-9]" : ID), TOOLS + "MetadataQuorumCommand", s, ADDRESS, "describe", "--status");
         tool("quorum_replication", "Leader", TOOLS + "MetadataQuorumCommand", s, ADDRESS, "describe", "--replication");
         tool("quorum_replication_readable", "ms ago", TOOLS + "MetadataQuorumCommand", s, ADDRESS, "describe", "--replication", "--human-readable");
-        refused("quorum_remove_unknown", "VoterNotFound|is no voter", TOOLS + "MetadataQuorumCommand", s, ADDRESS, "remove-controller", "--controller-id", 99, "--controller-directory-id", "4L6g3nShT-eMCtK--X86sw");
+        refused("quorum_remove_unknown", "VoterNotFound|is not a voter", TOOLS + "MetadataQuorumCommand", s, ADDRESS, "remove-controller", "--controller-id", 99, "--controller-directory-id", "4L6g3nShT-eMCtK--X86sw");
         tool("features", "metadata.version\\s.*FinalizedVersionLevel: 4.3-IV0", TOOLS + "FeatureCommand", s, ADDRESS, "describe");
         tool("features_own_describe", "millrace.version\\s+SupportedMinVersion: 0\\s+SupportedMaxVersion: 5\\s+FinalizedVersionLevel: 5\\s", TOOLS + "FeatureCommand", s, ADDRESS, "describe");
         tool("features_own_upgrade", "millrace.version was upgraded to 5", TOOLS + "FeatureCommand", s, ADDRESS, "upgrade", "--feature", "millrace.version=5");

@@ -105,7 +105,7 @@ fn a_controller_without_a_quorum_is_not_reported_as_active() {
     others.iter().for_each(|id| cluster.kill9(*id).unwrap());
     proc::wait_for("the quorum's loss", TIMEOUT, || Ok((!leads(ports[active])).then_some(()))).unwrap();
     let warned = |cluster: &mut Cluster| {
-        Ok(cluster.log_text(ids[active]).contains("half of the controllers or more do not answer").then_some(()))
+        Ok(cluster.log_text(ids[active]).contains("lost contact with the quorum majority").then_some(()))
     };
     cluster.wait("a warning", TIMEOUT, warned).unwrap();
     cluster.start_node(others[0]).unwrap();

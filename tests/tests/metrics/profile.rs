@@ -22,7 +22,7 @@ fn a_profile_of_a_busy_broker_names_its_functions() {
         let graph = || {
             let (status, page) = http_get(http, "/debug/pprof?seconds=1", "*/*")?;
             anyhow::ensure!(status == 200 && page.starts_with("<svg") && page.trim_end().ends_with("</svg>"), "{page}");
-            Ok(page.contains("::net::connection::").then_some(()))
+            Ok(page.contains("net::connection::").then_some(()))
         };
         // pprof's standard path, as in its documentation.
         let top = || {
@@ -30,7 +30,7 @@ fn a_profile_of_a_busy_broker_names_its_functions() {
             let output = require::command("go").args(["tool", "pprof", "-top", "-cum", &address]).output()?;
             let text = String::from_utf8_lossy(&output.stdout).into_owned();
             anyhow::ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-            Ok((text.contains("Type: cpu") && text.contains("::net::connection::")).then_some(()))
+            Ok((text.contains("Type: cpu") && text.contains("net::connection::")).then_some(()))
         };
         let named = proc::wait_for("a flame graph with connections", TIMEOUT, graph)
             .and_then(|()| proc::wait_for("a profile with connections", TIMEOUT, top));

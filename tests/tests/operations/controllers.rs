@@ -82,7 +82,7 @@ fn add_controller_promotes_an_observer_to_voter() -> anyhow::Result<()> {
     millrace(&cluster, &add)?;
     assert_eq!(ids(&voters(&cluster)?), [101, NEW]);
     let refused = millrace(&cluster, &add).unwrap_err().to_string();
-    assert!(refused.contains("is a voter already") && refused.contains("DUPLICATE_VOTER"), "{refused}");
+    assert!(refused.contains("is already a voter") && refused.contains("DUPLICATE_VOTER"), "{refused}");
     // Every commit now needs the new voter.
     cluster.create_topic(TOPIC, 1, 1, &[])?;
     assert_eq!(cluster.logged_errors(), Vec::<String>::new());

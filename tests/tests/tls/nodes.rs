@@ -12,7 +12,7 @@ use millrace_tests::raw::{Reader, Writer, frame, key};
 use super::TIMEOUT;
 
 /// Logged by a controller when it rejects a node.
-const REFUSED: &str = "refused at the listener of the controllers";
+const REFUSED: &str = "the controller listener rejected a connection";
 const CLUSTER_AUTHORIZATION_FAILED: i16 = 31;
 
 /// Nodes that have not started yet, and the CA that they trust.
@@ -104,7 +104,7 @@ fn a_tls_cluster_survives_controller_failover_and_certificate_rotation() {
     cluster.start_node(lost).unwrap();
     cluster.create_topic("after", 3, 3, &[]).unwrap();
     assert_eq!(cluster.logged_errors(), Vec::<String>::new());
-    assert!(!cluster.log_texts().contains("it refuses this node"), "{}", cluster.logs());
+    assert!(!cluster.log_texts().contains("it rejected this node"), "{}", cluster.logs());
 }
 
 #[test]

@@ -55,7 +55,7 @@ fn new_records_need_all_controllers_upgraded_and_the_level_raised() {
     // An unreachable voter blocks the upgrade.
     processes[2].kill();
     let why = raise(&processes, 0).expect("the level was raised with an unreachable voter");
-    assert!(why.contains("Controller 3 cannot be asked"), "{why}");
+    assert!(why.contains("Controller 3 did not report"), "{why}");
     processes[2].start();
     assert_eq!(raise(&processes, 0), None);
     for process in &processes {
