@@ -1,5 +1,5 @@
-//! What it costs to ask whether a client may write to a topic: `decide RULES QUESTIONS`. The difference of two runs under
-//! `valgrind --tool=callgrind` with different numbers of questions is the instructions that they take, on any machine.
+//! Measures the cost of one topic Write authorization: `decide ACLS CHECKS`. For a machine-independent instruction
+//! count, subtract two runs under `valgrind --tool=callgrind` with different numbers of checks.
 
 use std::hint::black_box;
 use std::net::IpAddr;
@@ -9,7 +9,7 @@ use std::time::Instant;
 use millrace_metadata::acl::{Acl, Pattern, Permission};
 use millrace_security::{Authorizer, Operation, Policy, Principal, ResourceKind, Subject};
 
-/// Rules for the topic that is asked for; all others are for other topics, every tenth for a prefix.
+/// ACLs on the checked topic. The remaining ACLs name other topics, and every tenth is prefixed.
 const SAME_TOPIC: usize = 20;
 const TOPIC: &str = "orders";
 

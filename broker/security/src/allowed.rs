@@ -1,13 +1,13 @@
-//! What a client was allowed lately, so that the rules are not searched again for each of its requests.
+//! Per-connection cache of allowed topic operations, which saves an ACL lookup on most Produce and Fetch requests.
 
 use millrace_metadata::acl::Operation;
 use parking_lot::Mutex;
 
-/// Decisions that are kept. Who uses more topics on one connection has the others decided each time: whatever made room
-/// for them would be looked for in vain a moment later.
+/// Further topics are authorized on every request. There is no eviction: a client that cycles through more topics would
+/// evict each entry just before it is needed.
 const KEPT: usize = 8;
 
-/// Topics that one client may use, until rules or policies change. It belongs to a connection: one client at one address.
+/// Topic operations that one connection (one principal, one host) may perform until ACLs or IAM policies change.
 #[derive(Debug, Default)]
 pub struct Allowed(Mutex<Kept>);
 
@@ -19,13 +19,13 @@ struct Kept {
 }
 
 impl Allowed {
-    /// Whether the operation was allowed in this turn.
+    /// Whether the operation was allowed at this ACL version.
     pub(crate) fn has(&self, turn: u64, operation: Operation, topic: &str) -> bool {
         let kept = self.0.lock();
         kept.turn == turn && kept.topics.iter().any(|(op, name)| *op == operation && **name == *topic)
     }
 
-    /// Keeps a yes. `turn` is from before it was decided: a change in between ends it.
+    /// Caches a grant. Read `version` before authorizing, so that a concurrent ACL change invalidates the entry.
     pub(crate) fn keep(&self, turn: u64, operation: Operation, topic: &str) {
         let mut kept = self.0.lock();
         if kept.turn != turn {

@@ -1,4 +1,4 @@
-//! The one place that decides, and the proof that it did.
+//! Checks ACLs, super users and IAM policies. Every authorization goes through [`Authorizer`].
 
 use std::fmt;
 use std::ops::Deref;
@@ -16,8 +16,7 @@ use crate::operation::OperationSet;
 use crate::principal::Principal;
 use crate::subject::Subject;
 
-/// A value together with the proof that an operation on it was allowed. It can
-/// be made only by [`Authorizer::grant`].
+/// A resource with proof that an operation on it was authorized. Only an [`Authorizer`] can construct one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Granted<T> {
     value: T,
@@ -25,12 +24,12 @@ pub struct Granted<T> {
 }
 
 impl<T> Granted<T> {
-    /// The operation that was allowed.
+    /// The authorized operation.
     pub fn operation(&self) -> Operation {
         self.operation
     }
 
-    /// The same right to what the value stands for, or is a part of.
+    /// Carries the permission over to a resource that the value identifies or belongs to.
     pub fn map<U>(self, to: impl FnOnce(T) -> U) -> Granted<U> {
         Granted { value: to(self.value), operation: self.operation }
     }
@@ -44,24 +43,24 @@ impl<T> Deref for Granted<T> {
     }
 }
 
-/// The authorizer said no; the resource is handed back for the answer.
+/// Authorization failed. Returns the resource for the error response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Denied<T>(pub T);
 
-/// What holds where no rule does.
+/// Settings of the ACL authorizer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Policy {
-    /// Principals that may do everything, whatever the rules say (`super.users`).
+    /// Principals that bypass ACLs (`super.users`).
     pub super_users: Vec<Principal>,
-    /// Whether everybody may use what no rule covers (`allow.everyone.if.no.acl.found`).
+    /// Allows access to resources without any ACL (`allow.everyone.if.no.acl.found`).
     pub open: bool,
 }
 
 impl Policy {
-    /// Reads `super.users`: principals, separated by `;`, because names from certificates hold commas.
+    /// Parses `super.users`. The separator is `;`, because distinguished names contain commas.
     ///
     /// # Errors
-    /// Why they make no sense.
+    /// An entry is the wildcard principal or has no principal type.
     pub fn new(super_users: &str, open: bool) -> Result<Policy, String> {
         let mut users = Vec::new();
         for name in super_users.split(';').map(str::trim).filter(|name| !name.is_empty()) {
@@ -78,20 +77,20 @@ impl Policy {
     }
 }
 
-/// Stands for the names that nobody wrote a rule for: super users may use them, and everybody if the policy is open. The
-/// same as in Kafka, should somebody have a rule for it.
+/// Kafka's placeholder for a resource name without ACLs. Super users may access it, and so may everyone under
+/// `allow.everyone.if.no.acl.found`. The same name gives the same result as Kafka if an ACL does match it.
 const SOME_NAME: &str = "hardcode";
 
-/// Decides whether a subject may do something.
+/// Authorizes operations on resources.
 ///
 /// Without a configured authorizer everything is allowed, as in Kafka with an
 /// empty `authorizer.class.name`.
 #[derive(Debug)]
 pub struct Authorizer {
     rules: Rules,
-    /// How often the rules changed.
+    /// Incremented by each ACL update.
     turn: AtomicU64,
-    /// Stands over the rules for owners of access keys that have a policy.
+    /// IAM policies, which take precedence over ACLs.
     access_keys: Option<Arc<AccessKeys>>,
     denials: Denials,
 }
@@ -100,41 +99,41 @@ pub struct Authorizer {
 enum Rules {
     /// No authorizer is configured.
     AllowAll,
-    /// Nobody may do anything: what a test uses to see that every API asks.
+    /// Lets tests verify that every API checks authorization.
     DenyAll,
-    /// The cluster's rules, as Kafka's `StandardAuthorizer` reads them.
+    /// The semantics of Kafka's `StandardAuthorizer`.
     Acls { policy: Policy, index: ArcSwap<Index> },
 }
 
-/// What decides about a question.
+/// The result of an authorization, with its reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Grounds<'a> {
     /// No authorizer is configured: everything is allowed.
     Unguarded,
-    /// One of `super.users` asks.
+    /// The principal is in `super.users`.
     SuperUser,
-    /// This rule allows it, and none denies it.
+    /// This ACL allows the operation, and none denies it.
     Allowed(&'a Acl),
-    /// No rule covers the resource, and `allow.everyone.if.no.acl.found` is set.
+    /// No ACL matches the resource, and `allow.everyone.if.no.acl.found` is set.
     Open,
-    /// This rule denies it, whatever others allow.
+    /// This ACL denies the operation, which overrides any allowing ACL.
     Denied(&'a Acl),
-    /// Rules cover the resource, and none of them allows it.
+    /// ACLs match the resource, but none allows the operation.
     NotAllowed,
-    /// No rule covers the resource.
+    /// No ACL matches the resource.
     Uncovered,
-    /// Nobody may do anything.
+    /// The authorizer is [`Authorizer::deny_all`].
     Nobody,
-    /// The policy beside the access key says so.
+    /// The user's IAM policy allows or denies the operation.
     Policy(bool),
-    /// The access key is not there any more.
+    /// The user has no active access key any more.
     NoKey,
     /// The access key file uses policies, the user has none, and no authorizer is configured.
     NoPolicy,
 }
 
 impl Grounds<'_> {
-    /// Whether that is a yes.
+    /// Whether the operation is allowed.
     pub fn allow(&self) -> bool {
         match self {
             Grounds::Unguarded | Grounds::SuperUser | Grounds::Allowed(_) | Grounds::Open => true,
@@ -177,12 +176,12 @@ impl Authorizer {
         Self::with(Rules::AllowAll)
     }
 
-    /// Refuses everything.
+    /// Denies everything.
     pub fn deny_all() -> Self {
         Self::with(Rules::DenyAll)
     }
 
-    /// Decides by access rules. There are none before [`Authorizer::follow`].
+    /// Authorizes by ACLs. The set is empty until [`Authorizer::follow`] is called.
     pub fn acls(policy: Policy) -> Self {
         Self::with(Rules::Acls { policy, index: ArcSwap::default() })
     }
@@ -191,14 +190,14 @@ impl Authorizer {
         Self { rules, access_keys: None, turn: AtomicU64::new(0), denials: Denials::default() }
     }
 
-    /// Lets the policies of these owners of access keys decide what they may do, whatever the rules and `super.users` say.
-    /// ACLs decide for a user without a policy. A user without a key may do nothing.
+    /// Authorizes IAM principals by their policies, regardless of ACLs and `super.users`. ACLs decide for a user
+    /// without a policy. A user without an active key is denied everything.
     #[must_use]
     pub fn with_access_keys(self, access_keys: Option<Arc<AccessKeys>>) -> Self {
         Self { access_keys, ..self }
     }
 
-    /// Asks the policy of an owner of access keys. `None`: the rules decide.
+    /// Evaluates the policy of an IAM principal. `None`: ACLs decide.
     fn policy(&self, subject: Subject<'_>, ask: impl FnOnce(&AccessKeys, &str) -> Ruling) -> Option<Grounds<'static>> {
         let (keys, owner) = (self.access_keys.as_ref()?, subject.principal.as_iam()?);
         match ask(keys, owner) {
@@ -209,12 +208,12 @@ impl Authorizer {
         }
     }
 
-    /// Whether there are access rules at all.
+    /// Whether an ACL authorizer is configured.
     pub fn has_rules(&self) -> bool {
         matches!(self.rules, Rules::Acls { .. })
     }
 
-    /// Decides by these rules from now on.
+    /// Replaces all ACLs.
     pub fn follow<'a>(&self, acls: impl IntoIterator<Item = &'a Arc<Acl>>) {
         if let Rules::Acls { index, .. } = &self.rules {
             index.store(Arc::new(Index::new(acls)));
@@ -222,12 +221,13 @@ impl Authorizer {
         }
     }
 
-    /// Another number after each change of the rules or policies: who decided, and then waited, sees whether to decide again.
+    /// A version that changes with every ACL or policy update. A request that waited after its authorization compares
+    /// it to know whether to authorize again.
     pub fn turn(&self) -> u64 {
         self.turn.load(Ordering::Acquire) + self.access_keys.as_ref().map_or(0, |keys| keys.turn())
     }
 
-    /// Whether `subject` may do `operation` on the resource. A no goes to the audit log, with its reason.
+    /// Whether `subject` may perform `operation` on the resource. Writes a denial and its reason to the audit log.
     pub fn allows(&self, subject: Subject<'_>, operation: Operation, kind: ResourceKind, name: &str) -> bool {
         self.decide(subject, operation, kind, name, |grounds| {
             let allowed = grounds.allow();
@@ -249,18 +249,18 @@ impl Authorizer {
         })
     }
 
-    /// How often each principal was refused something.
+    /// Denial counts by principal.
     pub fn denials(&self) -> &Denials {
         &self.denials
     }
 
-    /// As [`Authorizer::allows`], where a no is no event: it leaves something out of a list, or another right is asked
-    /// for next.
+    /// Like [`Authorizer::allows`], without auditing. For filtering a listing, or when another permission is tried
+    /// next.
     pub fn would_allow(&self, subject: Subject<'_>, operation: Operation, kind: ResourceKind, name: &str) -> bool {
         self.decide(subject, operation, kind, name, |grounds| grounds.allow())
     }
 
-    /// Decides, and tells `hear` on what grounds. A rule is told where it stands, so that nothing is copied.
+    /// Passes the decision to `consume`. The callback lets the decision borrow the matching ACL instead of copying it.
     pub fn decide<T>(
         &self,
         subject: Subject<'_>,
@@ -289,7 +289,7 @@ impl Authorizer {
         })
     }
 
-    /// Whether `subject` may do `operation` on some resource of this kind, whatever its name
+    /// Whether `subject` may perform `operation` on at least one resource of this type
     /// (`Authorizer.authorizeByResourceType`).
     pub fn allows_any(&self, subject: Subject<'_>, operation: Operation, kind: ResourceKind) -> bool {
         let by_rule = || match &self.rules {
@@ -301,7 +301,7 @@ impl Authorizer {
             || self.policy(subject, by_policy).map_or_else(by_rule, |grounds| grounds.allow())
     }
 
-    /// Hands out `resource` with the proof that `operation` on it is allowed.
+    /// Authorizes `operation` and wraps `resource` as proof. Audits a denial.
     pub fn grant<T: AsRef<str>>(
         &self,
         subject: Subject<'_>,
@@ -316,7 +316,7 @@ impl Authorizer {
         }
     }
 
-    /// As [`Authorizer::grant`], where a no is no event: another right is asked for next.
+    /// Like [`Authorizer::grant`], without auditing. For when another permission is tried next.
     pub fn would_grant<T: AsRef<str>>(
         &self,
         subject: Subject<'_>,
@@ -328,7 +328,7 @@ impl Authorizer {
         allowed.then_some(Granted { value: resource, operation })
     }
 
-    /// As [`Authorizer::grant`]. Clients read and write the same topics again and again, of which `before` remembers some.
+    /// Like [`Authorizer::grant`], but caches topic Read and Write grants, which clients need on every request.
     pub fn grant_topic<'a>(
         &self,
         subject: Subject<'_>,
@@ -349,8 +349,7 @@ impl Authorizer {
         Ok(granted)
     }
 
-    /// Every operation that `subject` may do on the resource, for answers that
-    /// list them (KIP-430).
+    /// The operations that `subject` may perform on the resource, for `authorized_operations` in responses (KIP-430).
     pub fn operations(&self, subject: Subject<'_>, kind: ResourceKind, name: &str) -> OperationSet {
         kind.operations()
             .iter()
@@ -382,7 +381,7 @@ mod tests {
     fn operations_use_kafkas_bits() {
         let nobody = Principal::anonymous();
         let topic = Authorizer::allow_all().operations(subject(&nobody), ResourceKind::Topic, "orders");
-        // What Apache Kafka answers for a topic without an authorizer.
+        // Apache Kafka returns this for a topic without an authorizer.
         assert_eq!(topic.bits(), 3576);
         let none = Authorizer::deny_all().operations(subject(&nobody), ResourceKind::Topic, "orders");
         assert_eq!(none.bits(), 0);
@@ -428,7 +427,7 @@ mod tests {
             operation: Operation::Read,
             permission: Permission::Allow,
         };
-        // More than are kept.
+        // More topics than the cache holds.
         let rules: Vec<_> = (0..20).map(|topic| Arc::new(rule(topic))).collect();
         let before = Allowed::default();
         let may =

@@ -1,4 +1,4 @@
-//! How often each client was refused something, for the audit log and for the metrics.
+//! Counts denials by principal, for metrics and the audit log.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +7,10 @@ use parking_lot::Mutex;
 use crate::principal::Principal;
 use crate::ration::LogLimit;
 
-/// Principals that are counted by their names; all that come later are counted together.
+/// Principals that are counted individually. All later ones share one counter.
 const NAMED: usize = 100;
 
-/// Refusals by principal. Each has a ration of the audit log for itself, so that nobody can hide what others try.
+/// Each principal has its own audit log rate limit, so that one client cannot hide another's denials by flooding.
 #[derive(Debug, Default)]
 pub struct Denials {
     tallies: Mutex<Tallies>,
@@ -29,8 +29,8 @@ struct Tally {
 }
 
 impl Denials {
-    /// Counts a refusal. `Some` if one more line may be written now: the number of refusals so far, so that a gap in the
-    /// log can be seen.
+    /// Counts a denial. Returns the total so far if the rate limit allows a log line; the total reveals suppressed
+    /// lines.
     pub(crate) fn count(&self, principal: &Principal) -> Option<u64> {
         let mut tallies = self.tallies.lock();
         let Tallies { named, others } = &mut *tallies;
@@ -42,7 +42,7 @@ impl Denials {
         tally.lines.allows().then_some(tally.count)
     }
 
-    /// Refusals since the start by principal, in a stable order; last, without a name, those of all others.
+    /// Denials since startup, sorted by principal. The last entry, `None`, is the shared counter.
     pub fn each(&self) -> Vec<(Option<Principal>, u64)> {
         let tallies = self.tallies.lock();
         let named = tallies.named.iter().map(|(principal, tally)| (Some(principal.clone()), tally.count));

@@ -1,4 +1,4 @@
-//! All access rules, arranged so that a question meets only those that cover its resource.
+//! Indexes ACLs by resource, so that a check visits only the ACLs that match its resource.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
@@ -9,20 +9,18 @@ use millrace_metadata::acl::{Acl, Operation, Pattern, Permission, ResourceKind, 
 use crate::rule::Rule;
 use crate::subject::Subject;
 
-/// What the rules say.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict<'a> {
-    /// By this rule, which need not be the only one.
+    /// Holds the first of the allowing ACLs.
     Allowed(&'a Acl),
-    /// By this rule.
     Denied(&'a Acl),
-    /// Rules cover the resource, and none of them allows it.
+    /// ACLs match the resource, but none allows the operation.
     NotAllowed,
-    /// No rule covers the resource.
+    /// No ACL matches the resource.
     Uncovered,
 }
 
-/// The rules by the resources that they cover.
+/// ACLs by resource type and name.
 #[derive(Debug, Default)]
 pub(crate) struct Index {
     kinds: HashMap<ResourceKind, Names>,
@@ -48,7 +46,7 @@ impl Index {
         index
     }
 
-    /// One rule that denies stands over all that allow (`StandardAuthorizerData.authorize`).
+    /// A Deny overrides every Allow (`StandardAuthorizerData.authorize`).
     pub fn decide<'a>(
         &'a self,
         subject: Subject<'_>,
@@ -75,8 +73,8 @@ impl Index {
         verdict
     }
 
-    /// Whether there can be a name of this kind on which the operation is allowed (`Authorizer.authorizeByResourceType`):
-    /// some rule allows it, and none denies all that this one covers.
+    /// Whether the operation is allowed on at least one resource of this type (`Authorizer.authorizeByResourceType`):
+    /// some ACL allows it, and no Deny covers that ACL's whole pattern.
     pub fn allows_any(&self, subject: Subject<'_>, operation: Operation, kind: ResourceKind) -> bool {
         let Some(names) = self.kinds.get(&kind) else {
             return false;
@@ -100,13 +98,13 @@ impl Index {
 }
 
 impl Names {
-    /// Rules for the name itself, for all names, and for what it begins with.
+    /// Literal, wildcard and prefixed ACLs that match `name`.
     fn covering<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Vec<Rule>> {
         let all = self.literal.get(WILDCARD).filter(|_| name != WILDCARD);
         self.literal.get(name).into_iter().chain(all).chain(self.prefixes(name))
     }
 
-    /// Rules for beginnings of the name, the longest first. Takes a step for each, and at most one more for each letter.
+    /// Prefixed ACLs that match `name`, longest first. Takes one lookup per match, plus at most one per character.
     fn prefixes<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Vec<Rule>> {
         let mut left = Some(name);
         std::iter::from_fn(move || {
@@ -118,14 +116,14 @@ impl Names {
                     left = prefix.char_indices().next_back().map(|(last, _)| &name[..last]);
                     return Some(rules);
                 }
-                // Whatever is longer than this and begins the name would stand behind the prefix that was found.
+                // A longer prefix of `name` would sort after the entry just found, so none exists.
                 left = Some(&name[..common]);
             }
         })
     }
 }
 
-/// Length of the beginning that both have, in whole letters.
+/// Length in bytes of the common prefix, ending at a character boundary.
 fn common(a: &str, b: &str) -> usize {
     let same = a.char_indices().zip(b.chars()).take_while(|((_, a), b)| a == b);
     same.last().map_or(0, |((at, letter), _)| at + letter.len_utf8())

@@ -1,4 +1,4 @@
-//! The index against a list of rules that is read from its beginning to its end.
+//! Compares the index with a linear scan over the ACLs.
 
 use std::net::IpAddr;
 
@@ -39,7 +39,7 @@ fn rule() -> impl Strategy<Value = Acl> {
     )
 }
 
-/// Kafka's rules in the words of its documentation, one after the other.
+/// A direct implementation of the ACL semantics in Kafka's documentation.
 fn plainly(acls: &[Acl], who: &str, host: &str, operation: Operation, kind: ResourceKind, name: &str) -> Option<bool> {
     let covers = |acl: &&Acl| {
         acl.kind == kind
@@ -97,7 +97,7 @@ proptest! {
         }
     }
 
-    /// If a name is allowed, then some name is; names that begin in every way that a rule knows are tried.
+    /// Compares with trying every name and prefix that the generated ACLs can distinguish.
     #[test]
     fn some_name_is_allowed_when_one_is_found(acls in prop::collection::vec(rule(), 0..12)) {
         let shared: Vec<Arc<Acl>> = acls.iter().cloned().map(Arc::new).collect();

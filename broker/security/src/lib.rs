@@ -1,8 +1,7 @@
-//! Who may do what: principals, access rules, and permission as a type.
+//! Authentication (TLS, SASL), authorization (ACLs, IAM policies) and client quotas.
 //!
-//! [`Granted`] can be made only in this crate, by an [`Authorizer`] that has
-//! said yes, so that a function which asks for one cannot be reached without
-//! the check.
+//! Only an [`Authorizer`] can construct a [`Granted`], so a function that takes one cannot be called without an
+//! authorization check.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod allowed;

@@ -1,23 +1,22 @@
-//! Sets of operations on the wire.
+//! The `authorized_operations` bit field (KIP-430).
 
 use millrace_metadata::acl::Operation;
 
-/// A set of operations as the bit field that Metadata, DescribeCluster and
-/// DescribeGroups answer with: bit n stands for the operation with number n.
+/// As returned by Metadata, DescribeCluster and DescribeGroups: bit n is the operation with code n.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct OperationSet(u32);
 
 impl OperationSet {
-    /// The value that says "not asked for" on the wire.
+    /// The wire value when the client did not request the field.
     pub const NOT_REQUESTED: i32 = i32::MIN;
 
-    /// With one more operation.
+    /// Adds an operation.
     #[must_use]
     pub fn with(self, operation: Operation) -> Self {
         Self(self.0 | 1 << operation.code())
     }
 
-    /// As the protocol carries it.
+    /// The wire value.
     pub fn bits(self) -> i32 {
         self.0 as i32
     }

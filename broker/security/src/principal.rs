@@ -1,13 +1,13 @@
-//! The identity behind a connection.
+//! The authenticated identity of a connection.
 
 use std::fmt;
 
-/// Kind of principals that a connection has, unless a principal builder says otherwise.
+/// The default principal type.
 const USER: &str = "User";
-/// Kind of the owners of access keys, as MSK has it.
+/// The principal type of access key users, as in MSK.
 const IAM: &str = "IAM";
 
-/// Kind and name, written `User:alice` as in Kafka's tools.
+/// Principal type and name, written `User:alice` as in Kafka's tools.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Principal {
     kind: String,
@@ -15,38 +15,38 @@ pub struct Principal {
 }
 
 impl Principal {
-    /// A user with this name.
+    /// `User:<name>`.
     pub fn user(name: impl Into<String>) -> Self {
         Self { kind: USER.to_owned(), name: name.into() }
     }
 
-    /// The owner of an access key.
+    /// `IAM:<name>`, the user of an access key.
     pub fn iam(name: impl Into<String>) -> Self {
         Self { kind: IAM.to_owned(), name: name.into() }
     }
 
-    /// The name of the owner of an access key, if it is one.
+    /// The user name, if this is an IAM principal.
     pub fn as_iam(&self) -> Option<&str> {
         (self.kind == IAM).then_some(&self.name)
     }
 
-    /// Reads `Kind:name`. A text without a colon is the name of a user.
+    /// Parses `Type:name`. The type defaults to `User`.
     pub fn read(text: &str) -> Self {
         let (kind, name) = text.split_once(':').unwrap_or((USER, text));
         Self { kind: kind.to_owned(), name: name.to_owned() }
     }
 
-    /// Who connects without authentication, `User:ANONYMOUS` as in Kafka.
+    /// `User:ANONYMOUS`, Kafka's principal for an unauthenticated connection.
     pub fn anonymous() -> Self {
         Self::user("ANONYMOUS")
     }
 
-    /// `User`, unless a principal builder says otherwise.
+    /// The principal type, such as `User`.
     pub fn kind(&self) -> &str {
         &self.kind
     }
 
-    /// The name without its kind.
+    /// The name without the type.
     pub fn name(&self) -> &str {
         &self.name
     }

@@ -1,12 +1,11 @@
-//! Log lines that a hostile client could cause at will are rationed.
+//! Rate limit for log lines that a client can trigger at will.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-/// Lines allowed within one second.
 const LINES_PER_SECOND: u64 = 20;
 
-/// Counts lines per second.
+/// Allows a fixed number of lines per second.
 #[derive(Debug)]
 pub struct LogLimit {
     start: Instant,
@@ -21,7 +20,6 @@ impl Default for LogLimit {
 }
 
 impl LogLimit {
-    /// A fresh ration.
     pub fn new() -> Self {
         Self { start: Instant::now(), state: AtomicU64::new(0) }
     }

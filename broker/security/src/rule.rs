@@ -1,4 +1,4 @@
-//! One access rule, read once so that it can be asked often.
+//! Matches one ACL against a principal, a host and an operation.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -9,11 +9,11 @@ use millrace_metadata::acl::{Acl, EVERYBODY, Operation, Permission, WILDCARD};
 use crate::principal::Principal;
 use crate::subject::Subject;
 
-/// A rule with its principal and host taken apart.
+/// An ACL with its principal and host parsed once.
 #[derive(Debug)]
 pub(crate) struct Rule {
     pub acl: Arc<Acl>,
-    /// `None`: everybody.
+    /// `None` is the wildcard principal.
     principal: Option<Principal>,
     host: Host,
 }
@@ -22,7 +22,7 @@ pub(crate) struct Rule {
 enum Host {
     Any,
     Within(IpNet),
-    /// Neither an address nor a network: Kafka compares texts, and no address looks like this one.
+    /// Neither an IP address nor a CIDR range. Kafka compares strings, so such a host never matches.
     Nowhere,
 }
 
@@ -42,7 +42,7 @@ impl Rule {
         Rule { principal, host: Host::read(&acl.host), acl }
     }
 
-    /// Whether the rule is about this client.
+    /// Whether principal and host match.
     pub fn is_about(&self, subject: Subject<'_>) -> bool {
         let here = match &self.host {
             Host::Any => true,
@@ -52,8 +52,8 @@ impl Rule {
         here && self.principal.as_ref().is_none_or(|principal| principal == subject.principal)
     }
 
-    /// Whether the rule decides about this operation, if it is about the client (`StandardAuthorizerData.findResult`).
-    /// Who may change something may see it; who may not change it may still see it.
+    /// Whether the operation matches (`StandardAuthorizerData.findResult`). Allowing a read or a change implies
+    /// allowing Describe or DescribeConfigs. A Deny implies nothing.
     pub fn decides(&self, operation: Operation) -> bool {
         use Operation::{All, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
         let rule = self.acl.operation;

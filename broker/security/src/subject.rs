@@ -1,16 +1,15 @@
-//! The one who asks, as access rules and the audit log know them.
+//! The requester, as ACLs and the audit log see it.
 
 use std::net::IpAddr;
 
 use crate::principal::Principal;
 
-/// Who asks, from where and for what. Rules look at the first two.
+/// ACLs match on principal and host.
 #[derive(Debug, Clone, Copy)]
 pub struct Subject<'a> {
-    /// The authenticated identity.
     pub principal: &'a Principal,
-    /// The address that the connection comes from.
+    /// The client's IP address.
     pub host: IpAddr,
-    /// The request, for the audit log.
+    /// The API name, for the audit log.
     pub api: &'static str,
 }

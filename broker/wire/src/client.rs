@@ -15,39 +15,37 @@ use crate::kp::messages::{ApiVersionsRequest, RequestHeader as CrateHeader};
 use crate::kp::protocol::{Encodable, Message, Request, StrBytes};
 use crate::read::Reader;
 
-/// Longest answer accepted, in bytes.
 const MAX_RESPONSE_BYTES: usize = 256 * 1024 * 1024;
 
-/// How an answer begins, read as a size, that is an alert of TLS: its type and its first version number.
+/// The first two bytes of a TLS alert: content type and major version.
 const TLS_ALERT: i32 = 0x1503;
 
-/// How long to wait for a connection or an answer, unless told otherwise.
+/// For connecting and for each response.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Why a call failed.
+/// Why a request failed.
 #[derive(Debug, Error)]
 pub enum ClientError {
-    /// The connection could not be made or was lost.
+    /// Connecting failed, or the connection was lost.
     #[error("{0}")]
     Io(#[from] io::Error),
-    /// No answer in time.
     #[error("no answer within {0:?}")]
     Timeout(Duration),
-    /// The request or the answer does not fit the protocol.
+    /// The request cannot be encoded, or the response cannot be decoded.
     #[error("{0}")]
     Codec(#[from] CodecError),
-    /// The answer belongs to another request or is longer than can be.
+    /// The response has a malformed header, the wrong correlation id or an invalid size.
     #[error("the answer is not one to this request: {0}")]
     Protocol(String),
-    /// The broker answers with an alert of TLS.
+    /// The broker responded with a TLS alert.
     #[error("the broker speaks TLS here")]
     SpeaksTls,
-    /// The broker serves no version of the API that this client speaks.
+    /// The broker and this client share no version of the API.
     #[error("the broker does not serve API {0} in a version that this client speaks")]
     Unsupported(i16),
 }
 
-/// What a client talks over: a socket, or TLS on one.
+/// A TCP or TLS stream.
 pub trait Line: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Line for T {}
@@ -59,7 +57,7 @@ pub struct Client {
     correlation_id: i32,
     timeout: Duration,
     versions: BTreeMap<i16, (i16, i16)>,
-    /// Requests whose answers were not read to their end.
+    /// Requests whose responses have not been read completely.
     unanswered: usize,
 }
 
@@ -69,20 +67,20 @@ impl std::fmt::Debug for Client {
     }
 }
 
-/// Whether what was read as the size of an answer is an alert of TLS.
+/// Whether a frame's size field is really the start of a TLS alert.
 pub fn is_tls_alert(size: i32) -> bool {
     size >> 16 == TLS_ALERT
 }
 
 impl Client {
-    /// Connects.
+    /// Connects over plain TCP.
     pub async fn connect(addr: impl ToSocketAddrs) -> Result<Self, ClientError> {
         let stream = within(DEFAULT_TIMEOUT, TcpStream::connect(addr)).await??;
         stream.set_nodelay(true)?;
         Ok(Self::over(stream))
     }
 
-    /// Talks over a connection that is there.
+    /// Uses an established connection.
     pub fn over(stream: impl Line + 'static) -> Self {
         Self {
             stream: Box::new(stream),
@@ -94,45 +92,44 @@ impl Client {
         }
     }
 
-    /// The connection, for what is no request of this client's, as a log-in; between two requests.
+    /// The underlying stream, for SASL authentication. Use it only between requests.
     pub fn line(&mut self) -> &mut (dyn Line + 'static) {
         &mut *self.stream
     }
 
-    /// Whether somebody stopped waiting for an answer, so that the next request would get the wrong one. Such a connection is of no
-    /// more use.
+    /// Whether a response is outstanding, as after a cancelled call. The next request would read the wrong response, so
+    /// the connection must be discarded.
     pub fn is_abandoned(&self) -> bool {
         self.unanswered > 0
     }
 
-    /// Names the client towards the broker.
     #[must_use]
     pub fn with_client_id(mut self, client_id: &str) -> Self {
         self.client_id = StrBytes::from_string(client_id.to_owned());
         self
     }
 
-    /// How long to wait for an answer.
+    /// Sets the timeout for each write and each response.
     #[must_use]
     pub fn with_timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
     }
 
-    /// Sends a request in one version and waits for its answer.
+    /// Sends a request in `version` and waits for the response.
     pub async fn call<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response, ClientError> {
         let correlation_id = self.send(version, request).await?;
         let body = self.receive(R::KEY, version, correlation_id).await?;
         Ok(decode_request(body, version)?.0)
     }
 
-    /// Sends a request in the newest version that both sides speak.
+    /// Sends a request in the highest version that both sides support.
     pub async fn negotiate<R: Request>(&mut self, request: &R) -> Result<(R::Response, i16), ClientError> {
         let version = self.version_of::<R>().await?;
         Ok((self.call(version, request).await?, version))
     }
 
-    /// The newest version of a request that both sides speak.
+    /// The highest version of `R` that both sides support.
     pub async fn version_of<R: Request>(&mut self) -> Result<i16, ClientError> {
         if self.versions.is_empty() {
             self.versions = self.api_versions().await?;
@@ -150,7 +147,7 @@ impl Client {
         Ok(best)
     }
 
-    /// The versions that the broker serves, by API number.
+    /// The broker's version range for each API key.
     pub async fn api_versions(&mut self) -> Result<BTreeMap<i16, (i16, i16)>, ClientError> {
         let request = ApiVersionsRequest::default()
             .with_client_software_name(StrBytes::from_static_str("millrace"))
@@ -159,8 +156,7 @@ impl Client {
         Ok(response.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect())
     }
 
-    /// Sends a request and returns its correlation id; the answer is read by
-    /// [`Client::receive`]. For tests that pipeline.
+    /// Sends a request and returns its correlation id for [`Client::receive`]. For tests that pipeline.
     pub async fn send<R: Request>(&mut self, version: i16, request: &R) -> Result<i32, ClientError> {
         self.correlation_id = self.correlation_id.wrapping_add(1);
         let header = CrateHeader::default()
@@ -179,7 +175,7 @@ impl Client {
         Ok(self.correlation_id)
     }
 
-    /// Sends bytes as they are.
+    /// Writes bytes without framing them.
     pub async fn send_raw(&mut self, bytes: &[u8]) -> Result<(), ClientError> {
         let stream = &mut self.stream;
         within(self.timeout, async move {
@@ -190,7 +186,7 @@ impl Client {
         Ok(())
     }
 
-    /// Reads the answer to a request, and returns its body.
+    /// Reads a response and returns its body.
     pub async fn receive(&mut self, api_key: i16, version: i16, correlation_id: i32) -> Result<Bytes, ClientError> {
         let mut body = self.receive_raw().await?;
         let mut reader = Reader::new(&body);
@@ -208,7 +204,7 @@ impl Client {
         Ok(body)
     }
 
-    /// Reads one frame, without its size.
+    /// Reads one frame and strips its size field.
     pub async fn receive_raw(&mut self) -> Result<Bytes, ClientError> {
         let stream = &mut self.stream;
         within(self.timeout, async move {

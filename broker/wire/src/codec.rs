@@ -1,4 +1,4 @@
-//! Decoding requests and encoding answers through the `kafka-protocol` crate.
+//! Decodes requests and encodes responses with the `kafka-protocol` crate.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -9,25 +9,24 @@ use crate::frame::Frame;
 use crate::header::response_header_version;
 use crate::kp::protocol::{Decodable, Encodable};
 
-/// A request that cannot be read, or an answer that cannot be written.
+/// A message cannot be decoded or encoded.
 #[derive(Debug, Error)]
 pub enum CodecError {
-    /// The bytes are no message of this API and version: close the connection.
+    /// The bytes are not a message of this API and version. Close the connection.
     #[error("malformed request: {0}")]
     Malformed(String),
-    /// A field is set that this version cannot carry: an error of ours.
+    /// A field is set that this version does not have, which is a bug in the caller.
     #[error("the answer cannot be encoded: {0}")]
     Unencodable(String),
-    /// The answer is longer than the 32-bit size field can say.
+    /// The response exceeds the 32-bit size field.
     #[error("the answer has {0} bytes, more than a frame can carry")]
     TooLong(usize),
 }
 
-/// Decodes a request body and returns it with the number of bytes that follow
-/// it. Strings and byte fields of the result share the frame's memory.
+/// Decodes a request body and returns it with the number of trailing bytes. Its strings and byte fields share the
+/// frame's memory.
 ///
-/// The crate panics on a count that overflows the address space; that panic is
-/// caught here and reported as a malformed request.
+/// `kafka-protocol` panics on a count that overflows the address space. That panic is reported as a malformed request.
 pub fn decode_request<R: Decodable>(mut body: Bytes, version: i16) -> Result<(R, usize), CodecError> {
     let decoded = catch_unwind(AssertUnwindSafe(|| {
         let request = R::decode(&mut body, version);
@@ -40,7 +39,7 @@ pub fn decode_request<R: Decodable>(mut body: Bytes, version: i16) -> Result<(R,
     }
 }
 
-/// Encodes an answer with its size field and header into one piece.
+/// Encodes a response, with size field and header, into one segment.
 pub fn encode_response<R: Encodable>(
     api_key: i16,
     version: i16,
@@ -56,10 +55,10 @@ pub fn encode_response<R: Encodable>(
     Ok(Frame::single(buf.freeze()))
 }
 
-/// Bytes that size field and response header take at most.
+/// The size field plus the longest response header.
 pub(crate) const HEADER_ROOM: usize = 9;
 
-/// Writes an empty size field and the response header.
+/// Writes a placeholder size field and the response header.
 pub(crate) fn begin_response(buf: &mut BytesMut, api_key: i16, version: i16, correlation_id: i32) {
     buf.put_i32(0);
     buf.put_i32(correlation_id);
@@ -68,8 +67,7 @@ pub(crate) fn begin_response(buf: &mut BytesMut, api_key: i16, version: i16, cor
     }
 }
 
-/// Fills the size field at the front of `buf`; `beyond` bytes follow in other
-/// segments.
+/// Fills in the size field at the front of `buf`. `following` bytes are in later segments.
 pub(crate) fn finish_size(buf: &mut BytesMut, beyond: usize) -> Result<(), CodecError> {
     let total = buf.len() + beyond;
     let size = i32::try_from(total - 4).map_err(|_| CodecError::TooLong(total))?;

@@ -1,5 +1,4 @@
-//! Fetch answers, encoded without copying a record: the frame holds the fixed
-//! parts in buffers of its own and refers to the batches where they are.
+//! Zero-copy encoder for Fetch responses. The frame owns the fixed fields and references the record batches.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -8,66 +7,59 @@ use crate::frame::Frame;
 use crate::message::WireResponse;
 use crate::write::{put_compact_string, put_count, put_nullable_compact_string, put_string, put_uvarint};
 
-/// First version with an error and a session id at the top.
+/// First version with a top-level error code and session id.
 const FIRST_WITH_SESSION: i16 = 7;
-/// First version that may send a consumer to another replica.
+/// First version that can redirect a consumer to another replica.
 const FIRST_WITH_PREFERRED_REPLICA: i16 = 11;
 /// First version with compact lengths and tagged fields.
 const FIRST_FLEXIBLE: i16 = 12;
 /// First version that names topics by id.
 const FIRST_WITH_TOPIC_ID: i16 = 13;
-/// First version with the addresses of other leaders.
+/// First version with the endpoints of new leaders.
 const FIRST_WITH_ENDPOINTS: i16 = 16;
 
-/// Record sets below this many bytes are copied into the fixed part: cheaper
-/// than one more entry in the vectored write.
+/// Smaller record sets are copied, which is cheaper than another entry in the vectored write.
 const INLINE_BELOW: usize = 512;
 
-/// Room that the fixed part of one partition takes, about.
+/// Approximate size of one partition's fixed fields.
 const PARTITION_ROOM: usize = 64;
 
-/// A Fetch answer, versions 4 to 18. Fields that a version lacks are left out.
+/// A Fetch response, versions 4 to 18. Encoding omits the fields that a version lacks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FetchResponse {
-    /// How long the client was throttled, in milliseconds.
     pub throttle_ms: i32,
-    /// Error of the request as a whole, 0 for none (from version 7).
+    /// Top-level error code, 0 for none (from version 7).
     pub error: i16,
     /// The fetch session, 0 for none (from version 7).
     pub session_id: i32,
-    /// Answers per topic.
     pub topics: Vec<FetchTopic>,
     /// Addresses of the leaders named in `current_leader` (from version 16).
     pub node_endpoints: Vec<NodeEndpoint>,
 }
 
-/// One topic's answers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FetchTopic {
     /// The topic's name (to version 12).
     pub name: String,
     /// The topic's id (from version 13).
     pub id: [u8; 16],
-    /// Answers per partition.
     pub partitions: Vec<FetchPartition>,
 }
 
-/// One partition's answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FetchPartition {
-    /// The partition's number.
     pub index: i32,
     /// Error code, 0 for none.
     pub error: i16,
-    /// End of what is committed, −1 when unknown.
+    /// −1 if unknown.
     pub high_watermark: i64,
-    /// End of what belongs to no open transaction, −1 when unknown.
+    /// −1 if unknown.
     pub last_stable_offset: i64,
-    /// First offset that is still there, −1 when unknown (from version 5).
+    /// −1 if unknown (from version 5).
     pub log_start_offset: i64,
-    /// Where the client's log and this one part (from version 12).
+    /// Where the fetcher's log diverges from the leader's (from version 12).
     pub diverging: Option<EpochEnd>,
-    /// Who leads now, when the client asked the wrong broker (from version 12).
+    /// The current leader, if the client fetched from the wrong broker (from version 12).
     pub current_leader: Option<Leader>,
     /// Aborted transactions in the range; `None` for read_uncommitted.
     pub aborted: Option<Vec<AbortedTransaction>>,
@@ -78,7 +70,7 @@ pub struct FetchPartition {
 }
 
 impl FetchPartition {
-    /// An answer without data.
+    /// A partition without records or offsets.
     pub fn empty(index: i32, error: i16) -> Self {
         Self {
             index,
@@ -100,10 +92,9 @@ impl FetchPartition {
     }
 }
 
-/// End of a leader epoch.
+/// The end offset of a leader epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EpochEnd {
-    /// The epoch.
     pub epoch: i32,
     /// The offset after its last record.
     pub end_offset: i64,
@@ -112,31 +103,23 @@ pub struct EpochEnd {
 /// A partition's leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leader {
-    /// The broker.
     pub id: i32,
-    /// The epoch of its leadership.
     pub epoch: i32,
 }
 
-/// A transaction whose records a reader must skip.
+/// An aborted transaction, whose records a read_committed consumer skips.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AbortedTransaction {
-    /// Who wrote it.
     pub producer_id: i64,
-    /// Its first offset.
     pub first_offset: i64,
 }
 
-/// Where a broker can be reached.
+/// A broker's advertised address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeEndpoint {
-    /// The broker.
     pub node_id: i32,
-    /// Its host name.
     pub host: String,
-    /// Its port.
     pub port: i32,
-    /// Its rack.
     pub rack: Option<String>,
 }
 
@@ -150,7 +133,7 @@ impl WireResponse for FetchResponse {
     }
 }
 
-/// Fixed parts and record sets in the order in which they are written.
+/// Fixed fields and record sets, in wire order.
 struct Segments {
     done: Vec<Bytes>,
     fixed: BytesMut,
@@ -175,7 +158,7 @@ impl Segments {
         }
     }
 
-    /// Fills the size field, which stands at the front of the first segment.
+    /// Fills in the size field at the front of the first segment.
     fn into_frame(mut self) -> Result<Frame, CodecError> {
         if self.done.is_empty() {
             finish_size(&mut self.fixed, 0)?;
@@ -183,7 +166,7 @@ impl Segments {
         }
         let beyond = self.done[1..].iter().map(Bytes::len).sum::<usize>() + self.fixed.len();
         let first = std::mem::take(&mut self.done[0]);
-        // Nobody else holds the first segment, so this takes it back uncopied.
+        // The first segment is uniquely owned, so this does not copy.
         let mut first = BytesMut::from(first);
         finish_size(&mut first, beyond)?;
         self.done[0] = first.freeze();
@@ -275,8 +258,8 @@ fn put_aborted(buf: &mut BytesMut, aborted: Option<&[AbortedTransaction]>, flexi
     }
 }
 
-/// Tag 0 is the diverging epoch, tag 1 the current leader; each is a structure
-/// of 13 or 9 bytes whose last byte says that it has no tagged fields.
+/// Tag 0 is the diverging epoch (13 bytes), tag 1 the current leader (9 bytes). Each ends with an empty tagged field
+/// section.
 fn put_partition_tags(buf: &mut BytesMut, diverging: Option<EpochEnd>, leader: Option<Leader>) {
     buf.put_u8(u8::from(diverging.is_some()) + u8::from(leader.is_some()));
     if let Some(diverging) = diverging {

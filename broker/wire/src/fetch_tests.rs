@@ -55,7 +55,7 @@ fn arb_response() -> impl Strategy<Value = FetchResponse> {
         })
 }
 
-/// The same answer for the crate, without what the version lacks.
+/// Converts the response to `kafka-protocol`'s struct, without the fields that the version lacks.
 fn for_crate(ours: &FetchResponse, version: i16) -> CrateResponse {
     let mut response = CrateResponse::default()
         .with_throttle_time_ms(ours.throttle_ms)

@@ -1,5 +1,5 @@
-//! A follower's side of Fetch: requests encoded by hand, and answers cut out of the frame that they came in, so that
-//! no record is copied and no structure is made for a partition that says nothing.
+//! The follower's Fetch codec. Records are slices of the received frame, so none is copied, and nothing is allocated
+//! for partitions that the response omits.
 //!
 //! ```text
 //! request   max_wait_ms:i32 min_bytes:i32 max_bytes:i32 isolation:i8 session_id:i32 session_epoch:i32
@@ -7,7 +7,7 @@
 //!                                              log_start:i64 max_bytes:i32 tags } tags }
 //!           forgotten[] { topic_id partitions[]:i32 tags } rack_id
 //!           tags { 1: replica_id:i32 replica_epoch:i64 }
-//! answer    throttle_ms:i32 error:i16 session_id:i32
+//! response  throttle_ms:i32 error:i16 session_id:i32
 //!           topics[] { topic_id partitions[] { index:i32 error:i16 high_watermark:i64 last_stable:i64
 //!                                              log_start:i64 aborted[]? preferred:i32 records?
 //!                                              tags { 0: diverging, 1: current leader } } tags }
@@ -22,21 +22,21 @@ use crate::kp::messages::ApiKey;
 use crate::read::{Reader, WireError};
 use crate::write::{put_compact_string, put_count, put_string, put_uvarint};
 
-/// First version that this codec speaks: the first whose topics have ids only, and the follower a tagged field.
+/// The oldest supported version. It names topics by id, and carries the replica state in a tagged field.
 pub const FIRST_VERSION: i16 = 17;
-/// Last version that this codec speaks.
+/// The newest supported version.
 pub const LAST_VERSION: i16 = 18;
 
 /// The replica id of a broker that reads committed batches from any replica to repair its own. It needs `ClusterAction`.
 pub const REPAIR_REPLICA_ID: i32 = -20_000;
 
-/// Bytes that a partition of a request takes.
+/// Size of one partition in a request.
 const PARTITION_BYTES: usize = 37;
-/// Bytes that a request takes without partitions, about.
+/// Approximate size of a request without partitions.
 const REQUEST_ROOM: usize = 128;
-/// Least bytes that a topic of an answer takes.
+/// Minimum size of a topic in a response.
 const MIN_TOPIC: usize = 18;
-/// Least bytes that a partition of an answer takes.
+/// Minimum size of a partition in a response.
 const MIN_PARTITION: usize = 37;
 /// Bytes of an aborted transaction without tagged fields.
 const ABORTED_BYTES: usize = 16;
@@ -44,52 +44,49 @@ const ABORTED_BYTES: usize = 16;
 /// A follower's Fetch request.
 #[derive(Debug, Clone, Copy)]
 pub struct FollowerFetch<'a> {
-    /// How long the leader may wait for `min_bytes`, in milliseconds.
+    /// How long the leader may wait for `min_bytes`.
     pub max_wait_ms: i32,
-    /// Fewer bytes than this are worth waiting for more.
     pub min_bytes: i32,
-    /// Most bytes of records in the answer.
+    /// Limit on the record bytes in the response.
     pub max_bytes: i32,
     /// The fetch session, 0 for none.
     pub session_id: i32,
-    /// Epoch of the session: 0 asks for a session, −1 for none.
+    /// 0 requests a new session, −1 fetches without one.
     pub session_epoch: i32,
     /// The follower's broker id.
     pub replica_id: i32,
-    /// The epoch of its registration.
+    /// The follower's broker epoch.
     pub replica_epoch: i64,
-    /// What it wants; partitions of a topic stand together.
+    /// The partitions to fetch, grouped by topic.
     pub partitions: &'a [FollowedPartition],
-    /// What the session shall forget; partitions of a topic stand together.
+    /// The partitions to remove from the session, grouped by topic.
     pub forgotten: &'a [([u8; 16], i32)],
 }
 
 /// One partition of a follower's request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FollowedPartition {
-    /// The topic.
     pub topic_id: [u8; 16],
-    /// The partition's number.
     pub index: i32,
-    /// Leader epoch that the follower knows.
+    /// The current leader epoch, as the follower knows it.
     pub leader_epoch: i32,
-    /// First offset that it lacks: it holds everything below.
+    /// The fetch offset. The follower has every record below it.
     pub offset: i64,
-    /// Epoch of its last record, −1 if it has none.
+    /// The epoch of the follower's last record, or −1.
     pub last_fetched_epoch: i32,
-    /// First offset of its log.
+    /// The follower's log start offset.
     pub log_start: i64,
-    /// Most bytes that it takes of this partition.
+    /// Limit on the record bytes of this partition.
     pub max_bytes: i32,
-    /// Its high watermark (KIP-1166, version 18). Sent only when the leader lacks records below it.
+    /// The follower's high watermark (KIP-1166, version 18). Sent only when the leader lacks records below it.
     pub high_watermark: Option<i64>,
 }
 
 impl FollowerFetch<'_> {
-    /// The request with size field and header, ready to be written.
+    /// Encodes the request with size field and header.
     ///
     /// # Errors
-    /// `TooLong` for more than a frame can carry.
+    /// `TooLong` if the request exceeds the size field.
     pub fn encode_frame(&self, version: i16, correlation_id: i32, client_id: &str) -> Result<Bytes, CodecError> {
         let room = REQUEST_ROOM + self.partitions.len() * (PARTITION_BYTES + 4) + self.forgotten.len() * 8;
         let mut buf = BytesMut::with_capacity(room);
@@ -108,14 +105,14 @@ impl FollowerFetch<'_> {
         buf.put_i32(self.max_wait_ms);
         buf.put_i32(self.min_bytes);
         buf.put_i32(self.max_bytes);
-        // Isolation says nothing for a follower, which sees everything.
+        // The isolation level does not apply to followers.
         buf.put_i8(0);
         buf.put_i32(self.session_id);
         buf.put_i32(self.session_epoch);
         put_topics(buf, self.partitions, |p| p.topic_id, FollowedPartition::put);
         put_topics(buf, self.forgotten, |p| p.0, |p, buf| buf.put_i32(p.1));
         put_compact_string(buf, "");
-        // One tagged field: number 1, 13 bytes, the last of which says that it has no tagged fields of its own.
+        // One tagged field, the replica state: tag 1, 13 bytes, ending with its own empty tagged field section.
         buf.put_slice(&[1, 1, 13]);
         buf.put_i32(self.replica_id);
         buf.put_i64(self.replica_epoch);
@@ -154,25 +151,22 @@ fn put_topics<T>(buf: &mut BytesMut, all: &[T], topic: impl Fn(&T) -> [u8; 16], 
     }
 }
 
-/// A leader's answer to a follower.
+/// The leader's response to a follower.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FollowerFetched {
-    /// How long the leader asks to stay away, in milliseconds.
     pub throttle_ms: i32,
-    /// Error of the request as a whole, 0 for none.
+    /// Top-level error code, 0 for none.
     pub error: i16,
     /// The fetch session, 0 for none.
     pub session_id: i32,
-    /// Partitions with news, in the order of the answer.
+    /// The partitions that have updates, in wire order.
     pub partitions: Vec<FetchedPartition>,
 }
 
-/// What a leader says of one partition.
+/// One partition of the leader's response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FetchedPartition {
-    /// The topic.
     pub topic_id: [u8; 16],
-    /// The partition's number.
     pub index: i32,
     /// Error code, 0 for none.
     pub error: i16,
@@ -180,19 +174,19 @@ pub struct FetchedPartition {
     pub high_watermark: i64,
     /// First offset of the leader's log, −1 when unknown.
     pub log_start: i64,
-    /// Where the follower's log and the leader's part.
+    /// Where the follower's log diverges from the leader's.
     pub diverging: Option<EpochEnd>,
-    /// Who leads now, when the wrong broker was asked.
+    /// The current leader, if the follower fetched from the wrong broker.
     pub current_leader: Option<Leader>,
-    /// Record batches: a piece of the frame. The last may be cut off.
+    /// Record batches, as a slice of the frame. The last batch may be incomplete.
     pub records: Bytes,
 }
 
 impl FollowerFetched {
-    /// Decodes an answer; `frame` is what follows the size field. Returns it with its correlation id.
+    /// Decodes a response and returns it with its correlation id. `frame` excludes the size field.
     ///
     /// # Errors
-    /// `Malformed` for bytes that are no such answer.
+    /// `Malformed` if the bytes are not a Fetch response.
     pub fn decode_frame(frame: Bytes) -> Result<(i32, FollowerFetched), CodecError> {
         decode(frame).map_err(|error| CodecError::Malformed(error.to_string()))
     }
@@ -264,7 +258,7 @@ fn partition_tags(reader: &mut Reader<'_>) -> Result<(Option<EpochEnd>, Option<L
     Ok((diverging, leader))
 }
 
-/// The size of the frame that `buf` begins with, if its size field is complete, and takes that field off.
+/// Consumes and returns the size field at the front of `buf`. `None` if it is incomplete.
 ///
 /// # Errors
 /// `Malformed` for a size that is negative or above `limit` bytes.

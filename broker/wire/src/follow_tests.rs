@@ -86,7 +86,7 @@ fn arb_answer() -> impl Strategy<Value = FetchResponse> {
         })
 }
 
-/// What the decoder should make of an answer.
+/// The expected result of decoding `response`.
 fn expected(answer: &FetchResponse) -> FollowerFetched {
     let partitions = answer.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|p| FetchedPartition {

@@ -1,22 +1,18 @@
-//! A walk over a request before it is decoded.
+//! Validates a request against its schema before it is decoded.
 //!
-//! The crate reserves memory for an array from the count on the wire, before it
-//! has seen a single element: five bytes can ask for gigabytes, and a failed
-//! reservation ends the process. The walk makes sure beforehand that every count
-//! is backed by bytes, that the message ends where it says, and that its
-//! elements, whose structures are far larger than their few bytes on the wire,
-//! stay within a budget. It allocates nothing and is linear in the message.
+//! `kafka-protocol` allocates an array from the count on the wire before it reads any element. Five bytes can request
+//! gigabytes, and a failed allocation aborts the process. Validation checks that every count and length is backed by
+//! bytes. It also limits the number of elements, which are far larger in memory than on the wire. It allocates nothing
+//! and takes linear time.
 
 use crate::read::{Reader, WireError};
 use crate::schema::{self, Field, Kind};
 
-/// Most array elements and tagged fields in one request. With structures of up
-/// to 150 bytes, a hostile request costs less than 40 MiB; a fetch over 100,000
-/// partitions still passes.
+/// Limit on array elements plus tagged fields in one request. With structs of up to 150 bytes, a hostile request costs
+/// less than 40 MiB, and a Fetch of 100,000 partitions still passes.
 pub const MAX_ELEMENTS: usize = 256 * 1024;
 
-/// Walks over the body of a request and returns its length. Requests of an API
-/// without a schema are refused.
+/// Validates a request body and returns its length. Rejects APIs without a schema.
 pub fn check(api_key: i16, version: i16, body: &[u8]) -> Result<usize, WireError> {
     let schema = schema::of(api_key).ok_or(WireError::NoSchema(api_key))?;
     let mut walk =
@@ -25,7 +21,7 @@ pub fn check(api_key: i16, version: i16, body: &[u8]) -> Result<usize, WireError
     Ok(walk.reader.position())
 }
 
-/// Whether requests of this API can be walked over.
+/// Whether the API has a request schema.
 pub fn knows(api_key: i16) -> bool {
     schema::of(api_key).is_some()
 }
@@ -61,7 +57,7 @@ impl Walk<'_> {
                 self.reader.take(size)?;
                 continue;
             };
-            // The crate decodes a known field without looking at its size.
+            // `kafka-protocol` ignores the declared size of a known tagged field.
             let start = self.reader.position();
             self.value(&field.kind)?;
             if self.reader.position() - start != size {
@@ -97,8 +93,7 @@ impl Walk<'_> {
             }
             Kind::Group(fields) => self.fields(fields),
             Kind::Optional(fields) => {
-                // The crate takes any other byte for "not there"; Kafka takes some
-                // for "there".
+                // `kafka-protocol` reads any other marker as null, whereas Kafka reads some as present.
                 match self.reader.u8()? as i8 {
                     1 => self.fields(fields),
                     -1 => Ok(()),

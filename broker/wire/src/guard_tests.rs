@@ -6,7 +6,7 @@ use crate::own::*;
 use crate::sample::Writer;
 use bytes::{BufMut, Bytes, BytesMut};
 
-/// The same message with the count at `at` replaced by the greatest there is.
+/// Replaces the count at `at` with the largest possible one.
 fn inflated(message: &[u8], at: usize, flexible: bool) -> Vec<u8> {
     let mut out = message[..at].to_vec();
     if flexible {
@@ -49,7 +49,7 @@ macro_rules! requests {
             $(agrees::<$request>();)*
         }
 
-        /// Whatever passes the walk is read by the crate without a panic.
+        /// `kafka-protocol` must decode every validated request without a panic.
         fn decode_any(api_key: i16, version: i16, body: Bytes) {
             $(if api_key == <$request as Request>::KEY {
                 let _ = decode_request::<$request>(body.clone(), version);
@@ -163,7 +163,7 @@ fn a_request_of_nothing_but_elements_is_bounded() {
     assert_eq!(check(3, 0, &body), Err(WireError::TooManyElements));
 }
 
-/// Found by fuzzing: the crate and the walk would go different ways.
+/// Found by fuzzing: the validator and `kafka-protocol` interpreted this marker differently.
 #[test]
 fn a_structure_is_there_or_not() {
     // DescribeTopicPartitions: no topics, a limit of 0, and a cursor.

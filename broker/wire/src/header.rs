@@ -1,27 +1,22 @@
-//! Request headers, parsed by hand: the crate's parser panics on short frames
-//! and refuses keys that it does not know, which a broker must still name.
+//! Parses request headers. `kafka-protocol`'s parser panics on short frames and rejects unknown API keys, which the
+//! broker must still be able to report.
 
 use crate::kp::messages::ApiKey;
 use crate::own;
 use crate::read::{Reader, WireError};
 
-/// What stands before every request body.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RequestHeader {
-    /// Which API is asked.
     pub api_key: i16,
-    /// In which version.
     pub api_version: i16,
-    /// Sent back with the answer.
+    /// Echoed in the response.
     pub correlation_id: i32,
-    /// The client's name for itself.
     pub client_id: Option<String>,
 }
 
 impl RequestHeader {
-    /// Parses a header and returns it with its length in bytes. A request of an
-    /// API or version that the crate does not know is read as far as the
-    /// correlation id, with `client_id` left empty.
+    /// Parses a header and returns it with its length in bytes. For an unknown API or version, parsing stops after the
+    /// correlation id and `client_id` is `None`.
     pub fn parse(frame: &[u8]) -> Result<(Self, usize), WireError> {
         let mut reader = Reader::new(frame);
         let mut header =
@@ -44,8 +39,7 @@ impl RequestHeader {
     }
 }
 
-/// Version of the request header that goes before `version` of an API, `None`
-/// when the API or version is unknown.
+/// The request header version for an API version, or `None` if that is unknown.
 pub fn request_header_version(api_key: i16, version: i16) -> Option<i16> {
     if own::knows(api_key, version) {
         return Some(2);
@@ -56,8 +50,8 @@ pub fn request_header_version(api_key: i16, version: i16) -> Option<i16> {
     (range.min..=range.max).contains(&version).then(|| key.request_header_version(version))
 }
 
-/// Version of the response header: 1 carries tagged fields. ApiVersions always
-/// answers with version 0, so that any client can read it (KIP-511).
+/// The response header version; 1 has tagged fields. ApiVersions always uses 0, so that any client can read it
+/// (KIP-511).
 pub fn response_header_version(api_key: i16, version: i16) -> i16 {
     match ApiKey::try_from(api_key) {
         Err(()) if own::knows(api_key, version) => 1,

@@ -1,6 +1,5 @@
-//! The Kafka wire protocol: request headers, frames, the generic codec around
-//! the `kafka-protocol` crate, own codecs for the hot paths (Produce in, Fetch
-//! out, a follower's fetch), and a small client for tools and tests.
+//! The Kafka wire protocol: request headers, frames, a generic codec on the `kafka-protocol` crate, zero-copy codecs
+//! for Produce and Fetch, and a small client for tools and tests.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod client;

@@ -1,5 +1,5 @@
-//! The client's side of SaslHandshake and SaslAuthenticate, for a broker that logs in to another one. Frames to send
-//! have their size field; answers come without it.
+//! The client-side codec for SaslHandshake and SaslAuthenticate. Encoded requests include the size field; responses are
+//! passed in without it.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -12,65 +12,65 @@ use crate::kp::messages::{
 use crate::kp::protocol::{Encodable, Request, StrBytes};
 use crate::read::{Reader, WireError};
 
-/// The version whose tokens come in SaslAuthenticate requests.
+/// From this version on, tokens travel in SaslAuthenticate requests.
 const HANDSHAKE_VERSION: i16 = 1;
-/// The last version, which tells how long the session lasts.
+/// The latest version. It returns the session lifetime.
 const AUTHENTICATE_VERSION: i16 = 2;
 
-/// What the server says of a mechanism.
+/// A SaslHandshake response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shaken {
-    /// Kafka's number, 0 for none.
+    /// Error code, 0 for none.
     pub error: i16,
-    /// The mechanisms that it has enabled.
+    /// The broker's enabled mechanisms.
     pub mechanisms: Vec<String>,
 }
 
-/// What the server says to a token.
+/// A SaslAuthenticate response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Authenticated {
-    /// Kafka's number, 0 for none.
+    /// Error code, 0 for none.
     pub error: i16,
-    /// Its explanation, possibly empty.
+    /// Error message, possibly empty.
     pub message: String,
-    /// Its own token.
+    /// The server's SASL bytes.
     pub token: Bytes,
-    /// Ms until the client has to log in again; 0: never.
+    /// Time until the client must re-authenticate, or 0 for no limit.
     pub lifetime_ms: i64,
 }
 
-/// Asks for a mechanism.
+/// Encodes a SaslHandshake request.
 ///
 /// # Errors
-/// `Unencodable` for a name that no string can carry.
+/// `Unencodable` if the mechanism name is too long.
 pub fn handshake(mechanism: &str, correlation_id: i32, client_id: &str) -> Result<Bytes, CodecError> {
     let request = SaslHandshakeRequest::default().with_mechanism(StrBytes::from_string(mechanism.to_owned()));
     encode(&request, HANDSHAKE_VERSION, correlation_id, client_id)
 }
 
-/// Sends a token.
+/// Encodes a SaslAuthenticate request.
 ///
 /// # Errors
-/// `Unencodable` and `TooLong` for a token that no frame can carry.
+/// `Unencodable` or `TooLong` if the token is too long.
 pub fn authenticate(token: Vec<u8>, correlation_id: i32, client_id: &str) -> Result<Bytes, CodecError> {
     let request = SaslAuthenticateRequest::default().with_auth_bytes(token.into());
     encode(&request, AUTHENTICATE_VERSION, correlation_id, client_id)
 }
 
-/// Reads the answer to [`handshake`], and its correlation id.
+/// Decodes the response to [`handshake`] and its correlation id.
 ///
 /// # Errors
-/// `Malformed` for bytes that are no such answer.
+/// `Malformed` if the bytes are not such a response.
 pub fn shaken(frame: Bytes) -> Result<(i32, Shaken), CodecError> {
     let (id, answer) = decode::<SaslHandshakeRequest>(frame, HANDSHAKE_VERSION)?;
     let SaslHandshakeResponse { error_code, mechanisms, .. } = answer;
     Ok((id, Shaken { error: error_code, mechanisms: mechanisms.iter().map(|name| name.to_string()).collect() }))
 }
 
-/// Reads the answer to [`authenticate`], and its correlation id.
+/// Decodes the response to [`authenticate`] and its correlation id.
 ///
 /// # Errors
-/// `Malformed` for bytes that are no such answer.
+/// `Malformed` if the bytes are not such a response.
 pub fn authenticated(frame: Bytes) -> Result<(i32, Authenticated), CodecError> {
     let (id, answer) = decode::<SaslAuthenticateRequest>(frame, AUTHENTICATE_VERSION)?;
     let SaslAuthenticateResponse { error_code, error_message, auth_bytes, session_lifetime_ms, .. } = answer;

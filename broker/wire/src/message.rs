@@ -1,5 +1,4 @@
-//! One pair of traits over every request and answer, whether the crate encodes
-//! it or we do, so that dispatch treats all of them alike.
+//! Traits that let dispatch treat `kafka-protocol`'s messages and the zero-copy ones alike.
 
 use bytes::BytesMut;
 
@@ -10,19 +9,18 @@ use crate::kp::protocol::{Encodable, Message, Request};
 
 /// A request that can be decoded from the body of a frame.
 pub trait WireRequest: Sized + Send + 'static {
-    /// The API's number.
+    /// The API key.
     const KEY: i16;
 
-    /// First and last version in which both the request can be read and its
-    /// answer written. The crate's own `valid_versions` is too wide for three
-    /// APIs.
+    /// The version range that both the request and the response support. `kafka-protocol`'s `valid_versions` is too
+    /// wide for three APIs.
     const VERSIONS: (i16, i16);
 
-    /// Decodes the body, and says how many bytes follow it.
+    /// Decodes the body and returns it with the number of trailing bytes.
     fn decode_body(body: BytesMut, version: i16) -> Result<(Self, usize), CodecError>;
 }
 
-/// An answer that can be encoded into a frame.
+/// A response that can be encoded into a frame.
 pub trait WireResponse: Send + 'static {
     /// Encodes size field, response header and body.
     fn encode_frame(self, api_key: i16, version: i16, correlation_id: i32) -> Result<Frame, CodecError>;

@@ -1,6 +1,5 @@
-//! Produce requests, decoded so that each record set stays where it arrived: a
-//! uniquely owned, mutable piece of the frame's own buffer. The log patches
-//! offsets and epochs into it in place and no batch is copied.
+//! Zero-copy decoder for Produce requests. Each record set is a uniquely owned, mutable slice of the frame's buffer, so
+//! the log patches offsets and epochs in place.
 //!
 //! ```text
 //! transactional_id? acks:i16 timeout_ms:i32
@@ -21,8 +20,8 @@ const FIRST_FLEXIBLE: i16 = 9;
 /// First version that names topics by id.
 const FIRST_WITH_TOPIC_ID: i16 = 13;
 
-/// Most topics plus partitions in one request. A hostile frame of empty topics
-/// would otherwise cost twenty times its own size in memory.
+/// Limit on topics plus partitions in one request. A hostile frame of empty topics would otherwise take twenty times
+/// its size in memory.
 pub const MAX_PRODUCE_ENTRIES: usize = 100_000;
 
 /// A Produce request, versions 3 to 13.
@@ -30,11 +29,10 @@ pub const MAX_PRODUCE_ENTRIES: usize = 100_000;
 pub struct ProduceRequest {
     /// Set by a transactional producer.
     pub transactional_id: Option<String>,
-    /// 0, 1 or −1 (all in-sync replicas).
+    /// 0, 1, or −1 for the whole ISR.
     pub acks: i16,
     /// How long to wait for the replicas, in milliseconds.
     pub timeout_ms: i32,
-    /// What to write.
     pub topics: Vec<ProduceTopic>,
 }
 
@@ -45,14 +43,12 @@ pub struct ProduceTopic {
     pub name: String,
     /// The topic's id from version 13, zero before.
     pub topic_id: [u8; 16],
-    /// What to write to its partitions.
     pub partitions: Vec<ProducePartition>,
 }
 
 /// One partition's part of a Produce request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProducePartition {
-    /// The partition's number.
     pub index: i32,
     /// The record batches as the client sent them.
     pub records: Option<BytesMut>,
@@ -71,7 +67,7 @@ impl WireRequest for ProduceRequest {
     }
 }
 
-/// A record set's place in the body.
+/// A record set's byte range in the body.
 struct Place {
     start: usize,
     len: usize,
@@ -144,7 +140,7 @@ fn records(reader: &mut Reader<'_>, flexible: bool) -> Result<Option<Place>, Wir
     Ok(Some(Place { start, len }))
 }
 
-/// Cuts the record sets out of the body, in the order in which they stand.
+/// Splits the record sets off the body, in wire order.
 fn cut(body: &mut BytesMut, request: &mut ProduceRequest, places: Vec<Option<Place>>) {
     let mut gone = 0;
     let partitions = request.topics.iter_mut().flat_map(|topic| topic.partitions.iter_mut());
@@ -193,7 +189,7 @@ mod tests {
         uuid::Uuid::from_u128(id)
     }
 
-    /// Fits a generated request to a version and adds a tagged field.
+    /// Adapts a generated request to `version` and adds an unknown tagged field.
     fn fitted(mut request: CrateRequest, version: i16) -> CrateRequest {
         let tags = BTreeMap::from([(77, Bytes::from_static(b"later"))]);
         for topic in &mut request.topic_data {

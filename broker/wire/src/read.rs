@@ -1,43 +1,41 @@
 //! A bounded reader of protocol primitives over a slice of a frame.
 //!
-//! Every method checks the bytes that are left before it takes any, so that a
-//! truncated or hostile message ends in [`WireError`] and never in a panic.
+//! Every method checks the remaining length first, so a truncated or hostile message yields a [`WireError`] and never a
+//! panic.
 
 use thiserror::Error;
 
-/// Why a message could not be read. The connection that sent it is closed.
+/// Why a message is malformed. The broker closes the connection that sent it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum WireError {
-    /// The message ends inside a field.
     #[error("the message ends inside a field")]
     Truncated,
     /// A length or count below the smallest allowed value.
     #[error("negative length where a value is required")]
     NegativeLength,
-    /// More elements or bytes announced than the message has left.
+    /// A count or length exceeds the rest of the message.
     #[error("a length of {0} exceeds the bytes that are left")]
     LengthBeyondEnd(u64),
     /// A variable-length integer of more than five bytes or 32 bits.
     #[error("a variable-length integer is longer than 32 bits")]
     VarintTooLong,
-    /// A string that is not UTF-8.
     #[error("a string is not UTF-8")]
     NotUtf8,
-    /// A known tagged field whose content does not fill its announced size.
+    /// A known tagged field's content differs from its declared size.
     #[error("a tagged field does not match its size")]
     TaggedFieldSize,
-    /// A structure that may be missing is announced by neither 1 nor −1.
+    /// The marker of a nullable struct is neither 1 nor −1.
     #[error("a structure is announced by {0}")]
     BadMarker(i8),
-    /// More elements than a request may have.
+    /// The request exceeds the element limit.
     #[error("too many elements")]
     TooManyElements,
-    /// An API whose requests cannot be walked over.
+    /// The API has no request schema to validate against.
     #[error("no schema for API {0}")]
     NoSchema(i16),
 }
 
-/// Reads primitives from the front of a slice and remembers how far it came.
+/// A cursor over a slice.
 #[derive(Debug, Clone)]
 pub struct Reader<'a> {
     bytes: &'a [u8],
@@ -45,17 +43,15 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Starts at the first byte of `bytes`.
     pub fn new(bytes: &'a [u8]) -> Self {
         Self { bytes, pos: 0 }
     }
 
-    /// Bytes taken so far.
+    /// Bytes consumed so far.
     pub fn position(&self) -> usize {
         self.pos
     }
 
-    /// Bytes that are left.
     pub fn remaining(&self) -> usize {
         self.bytes.len() - self.pos
     }
@@ -142,8 +138,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Element count of an array, `None` when null. The count never exceeds
-    /// the bytes left divided by `min_element` (the least bytes one takes).
+    /// Reads an array's element count, `None` for null. Fails unless the remaining bytes can hold that many elements of
+    /// at least `min_element` bytes.
     pub fn count(&mut self, flexible: bool, min_element: usize) -> Result<Option<usize>, WireError> {
         let count = if flexible {
             match self.uvarint()? {

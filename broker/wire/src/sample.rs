@@ -1,16 +1,16 @@
-//! Random requests that are written after the schemas: a test has the crate read them, and the fuzzer begins with them.
+//! Generates random valid requests from the schemas, for the schema tests and as fuzzing seeds.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::schema::{self, Field, Kind, Schema};
 use crate::write::{put_compact_string, put_count, put_string, put_uvarint};
 
-/// The body of a valid request; `None` for an API without schema.
+/// The body of a valid request, or `None` for an API without a schema.
 pub fn body(api_key: i16, version: i16, seed: u64) -> Option<Bytes> {
     Some(Writer::message(schema::of(api_key)?, version, seed).out.freeze())
 }
 
-/// Writes random messages after a schema, with where their counts stand.
+/// Writes a random message and records the position of each count.
 pub(crate) struct Writer {
     pub out: BytesMut,
     pub counts: Vec<usize>,

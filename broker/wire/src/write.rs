@@ -1,5 +1,5 @@
-//! Primitives of the protocol for the encoders that are written by hand.
-//! Lengths come from our own answers and fit their fields.
+//! Writes protocol primitives for the custom encoders. Lengths are not checked: they come from this process and fit
+//! their fields.
 
 use bytes::{BufMut, BytesMut};
 
@@ -12,7 +12,7 @@ pub fn put_uvarint(buf: &mut impl BufMut, mut value: u32) {
     buf.put_u8(value as u8);
 }
 
-/// Count of an array, or length of bytes, that is not null.
+/// A non-null array count or byte length.
 pub fn put_count(buf: &mut BytesMut, count: usize, flexible: bool) {
     if flexible {
         put_uvarint(buf, count as u32 + 1);

@@ -1,11 +1,10 @@
-//! The walk over a record batch, compressed or not: never a panic, and never
-//! more work or memory than its budget.
+//! Record batch validation, compressed or not, never panics and stays within its work and memory budget.
 //!
 //! ```text
-//! what to repair:u8 │ records
+//! repair flag:u8 │ records
 //! ```
-//! Random bytes seldom have a right checksum. With the lowest bit set, length,
-//! magic and checksum are repaired, so that the walk gets to the records.
+//! Random bytes rarely have a valid checksum. If the flag's lowest bit is set, length, magic and checksum are repaired,
+//! so that validation reaches the records.
 #![no_main]
 
 mod seeds;
@@ -18,12 +17,12 @@ use millrace_log::record::{Record, put_record};
 use millrace_log::{Compression, Origin, ValidateSpec, validate};
 use millrace_metadata::config::TopicConfig;
 
-/// Bytes of a batch's header.
+/// Size of a batch header.
 const HEADER: usize = 61;
 /// Some time in 2025, in milliseconds.
 const NOW_MS: i64 = 1_750_000_000_000;
 
-/// Three records with each codec, once with the repair and once without.
+/// Three records in each codec, with and without the repair flag.
 fn plant() {
     let mut records = Vec::new();
     for (offset_delta, value) in [Some(&b"value"[..]), None, Some(&[b'x'; 300][..])].into_iter().enumerate() {

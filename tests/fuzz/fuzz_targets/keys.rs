@@ -1,7 +1,7 @@
-//! Certificates, keys and their names, from files and from clients: no panic, whatever they hold.
+//! Parsing certificates, keys and distinguished names, from files or from clients, never panics.
 //!
 //! ```text
-//! what it is:u8 │ its bytes
+//! input kind:u8 │ bytes
 //! ```
 #![no_main]
 
@@ -14,7 +14,7 @@ use libfuzzer_sys::fuzz_target;
 use millrace_security::tls::{TlsContext, TlsSettings};
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 
-/// The ways in.
+/// Input kinds.
 const CLIENT: u8 = 0;
 const TRUSTED_TEXT: u8 = 1;
 const TRUSTED_FILE: u8 = 2;
@@ -24,11 +24,11 @@ const WAYS: u8 = 4;
 const RULES: &str = "RULE:^CN=([^,]+),.*$/$1/L,RULE:^.*OU=(.*?),.*$/$1@x/U,DEFAULT";
 
 struct Own {
-    /// Certificate and key of the broker.
+    /// The broker's certificate and key.
     pem: (String, String),
     certificate: Vec<u8>,
     context: TlsContext,
-    /// In memory, for what is read from files alone.
+    /// On tmpfs, for formats that are read only from files.
     file: PathBuf,
 }
 
@@ -59,7 +59,7 @@ fn plant() {
     let of = |way: u8, bytes: &[u8]| [&[way][..], bytes].concat();
     let mut all = vec![of(CLIENT, &OWN.certificate), of(KEY_FILE, format!("{chain}{key}").as_bytes())];
     all.extend([TRUSTED_TEXT, TRUSTED_FILE].map(|way| of(way, chain.as_bytes())));
-    // How a PKCS#12 file begins: version 3, and data of the only kind.
+    // The start of a PKCS#12 file: version 3, content type `data`.
     all.extend([TRUSTED_FILE, KEY_FILE].map(|way| {
         let begin = [0x30, 0x80, 2, 1, 3, 0x30, 0x80, 6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7, 1, 0xa0, 0x80];
         of(way, &begin)

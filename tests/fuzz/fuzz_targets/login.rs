@@ -1,7 +1,7 @@
-//! SASL as strangers speak it: whatever they send in whatever order, nothing panics, and nobody is in without a secret.
+//! No sequence of SASL tokens causes a panic or authenticates without a secret.
 //!
 //! ```text
-//! mechanism:u8 │ token │ 0xff │ token │ 0xff │ …      an empty token begins a new log-in
+//! mechanism:u8 │ token │ 0xff │ token │ 0xff │ …      an empty token starts a new handshake
 //! ```
 #![no_main]
 
@@ -19,15 +19,15 @@ use millrace_security::sasl::{
 };
 
 const END: u8 = 0xff;
-/// Alice's password, and the time at which her token is valid.
+/// Alice's password, and a time at which her token is valid.
 const PASSWORD: &str = "wonder";
 const NOW: Duration = Duration::from_secs(1_000_000_600);
-/// Of `broker/security/src/sasl/oauth/tests.rs`.
+/// From `broker/security/src/sasl/oauth/tests.rs`.
 const KEYS: &str = "{\"keys\":[{\"kty\":\"EC\",\"crv\":\"P-256\",\"kid\":\"e\",\"x\":\"WXofu7zutDTtedpERKXyWMAskFN_zbuUKrOKjyeaU1I\",\"y\":\"FKq2EVjSN-fkkC9Pw7Ah4PLQfOId3kQkMlpOZ9oJ6s4\"}]}";
 const TOKEN: &str = "eyJhbGciOiAiRVMyNTYiLCAia2lkIjogImUifQ.eyJpc3MiOiAiaHR0cHM6Ly9pZHAuZXhhbXBsZSIsICJhdWQiOiBbImthZmthIiwgIm90aGVyIl0sICJzdWIiOiAiYWxpY2UiLCAiaWF0IjogMTAwMDAwMDAwMCwgImV4cCI6IDEwMDAwMDM2MDB9.uIu-vgT7DwwwDrlcLOsBnWTjldP26yYZxOgr5vfMHW49RiiKFNsvIe0wOpvP-aVjEXff0DJ46oyxFpumUAgJFA";
 const ACCESS_KEYS: &str =
     "{\"AccessKeys\":[{\"UserName\":\"alice\",\"AccessKeyId\":\"AKIA\",\"SecretAccessKey\":\"wonder\"}]}";
-/// A request of AWS_MSK_IAM with a wrong signature.
+/// An AWS_MSK_IAM request with a wrong signature.
 const REQUEST: &str = "{\"version\":\"2020_10_22\",\"host\":\"b\",\"user-agent\":\"a\",\"action\":\"kafka-cluster:Connect\",\"x-amz-algorithm\":\"AWS4-HMAC-SHA256\",\"x-amz-credential\":\"AKIA/20010909/r/kafka-cluster/aws4_request\",\"x-amz-date\":\"20010909T015640Z\",\"x-amz-signedheaders\":\"host\",\"x-amz-expires\":\"900\",\"x-amz-signature\":\"00\"}";
 
 static ENTRANCE: LazyLock<Arc<Entrance>> = LazyLock::new(|| {
@@ -57,7 +57,7 @@ static ENTRANCE: LazyLock<Arc<Entrance>> = LazyLock::new(|| {
     })
 });
 
-/// The beginnings of good log-ins, and their ends as far as they need no secret.
+/// Well-formed exchanges, as far as they can go without a password.
 fn plant() {
     let bearer = format!("n,,\u{1}auth=Bearer {TOKEN}\u{1}\u{1}");
     let tokens = ["\0alice\0secret", "alice\0alice\0secret", "n,a=alice,n=alice,r=abc,e=1", &bearer, "\u{1}", REQUEST];

@@ -1,5 +1,4 @@
-//! The Produce decoder that is written by hand agrees with the crate's: what it
-//! accepts, the crate reads in the same way.
+//! The zero-copy Produce decoder agrees with `kafka-protocol` on every request that it accepts.
 #![no_main]
 
 mod seeds;
@@ -15,7 +14,7 @@ use millrace_wire::produce::ProduceRequest;
 const FIRST: i16 = 3;
 const VERSIONS: i16 = 11;
 
-/// In each version a request for two partitions, one of them with records.
+/// One request per version, for two partitions, one of them with records.
 fn plant() {
     let partition = |index, records| PartitionProduceData::default().with_index(index).with_records(records);
     let data = vec![partition(0, Some(Bytes::from_static(&[7; 80]))), partition(1, None)];

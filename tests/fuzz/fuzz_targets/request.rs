@@ -1,8 +1,7 @@
-//! Every request decoder, in every version: whatever passes the walk over the
-//! bytes is read by the decoder to the same byte, and neither panics.
+//! Every request decoder, in every version: validation and decoding consume the same bytes, and neither panics.
 //!
 //! ```text
-//! which request:u8 │ version:u8 │ body
+//! decoder index:u8 │ version:u8 │ body
 //! ```
 #![no_main]
 
@@ -24,14 +23,13 @@ fn decode<R: Request>(version: u8, body: &[u8]) {
     };
     let body = Bytes::copy_from_slice(body);
     let len = body.len();
-    // A string that is not UTF-8 or a null in a wrong place is found by the
-    // decoder only.
+    // Only the decoder detects invalid UTF-8 and misplaced nulls.
     if let Ok((_, trailing)) = decode_request::<R>(body, version) {
         assert_eq!(len - trailing, walked);
     }
 }
 
-/// Valid requests that differ from one another, for each version.
+/// Seed requests per version.
 const SAMPLES: u64 = 4;
 
 fn samples<R: Request>(which: u8) -> Vec<Vec<u8>> {

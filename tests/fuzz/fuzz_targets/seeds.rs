@@ -1,9 +1,9 @@
-//! What a run begins with: valid messages. Without them most of its time would go into finding out how one looks.
+//! Seeds the corpus with valid messages. Without them, the fuzzer would spend most of its time discovering the format.
 
 use std::path::Path;
 
-/// Puts inputs into the corpus folder, which cargo-fuzz names first among the arguments, before the fuzzer reads it.
-/// Without one, as when a single input is run again, there is nothing to do.
+/// Writes `inputs` to the corpus directory, which cargo-fuzz passes as the first argument. Does nothing without one, as
+/// when a single input is replayed.
 pub fn plant(inputs: impl IntoIterator<Item = Vec<u8>>) {
     let folder = std::env::args().skip(1).find(|arg| !arg.starts_with('-'));
     let Some(folder) = folder.filter(|folder| Path::new(folder).is_dir()) else {

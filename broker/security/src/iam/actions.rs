@@ -1,22 +1,21 @@
-//! The actions of Amazon MSK, and what each one means in Kafka ("Actions, resources, and condition keys for Apache Kafka
-//! APIs for Amazon MSK clusters").
+//! Maps Amazon MSK's IAM actions to Kafka operations ("Actions, resources, and condition keys for Apache Kafka APIs for
+//! Amazon MSK clusters").
 //!
-//! Other than Kafka's rules, none of them implies another: who reads a topic needs `DescribeTopic` beside `ReadData`.
+//! Unlike ACL operations, no action implies another: a consumer needs `DescribeTopic` as well as `ReadData`.
 
 use millrace_metadata::acl::{Operation, ResourceKind};
 
 use super::pattern::Pattern;
 
-/// What an action allows: an operation on resources of a kind. `None`: to log in.
+/// An operation on a resource type. `None` is the permission to connect.
 pub type Right = (ResourceKind, Option<Operation>);
 
-/// The right to log in.
 pub const CONNECT: Right = (ResourceKind::Cluster, None);
 
 const PREFIX: &str = "kafka-cluster:";
 
-/// Where MSK has no action for an operation, no policy allows it: `ClusterAction` is for brokers, and topics are created by
-/// their own names.
+/// No policy can allow an operation that has no MSK action: `ClusterAction` is for brokers, and topic creation is
+/// authorized on the topic, not on the cluster.
 const TABLE: [(&str, ResourceKind, Option<Operation>); 19] = [
     ("Connect", ResourceKind::Cluster, None),
     ("DescribeCluster", ResourceKind::Cluster, Some(Operation::Describe)),
@@ -39,8 +38,8 @@ const TABLE: [(&str, ResourceKind, Option<Operation>); 19] = [
     ("AlterTransactionalId", ResourceKind::TransactionalId, Some(Operation::Write)),
 ];
 
-/// The rights behind an action of a policy, which may have `*` and `?` in it. Upper and lower case are the same. Nothing
-/// for actions of other services; `None` if MSK has no such action.
+/// Expands a case-insensitive action, which may contain `*` and `?`. Returns an empty list for actions of other AWS
+/// services, and `None` for an unknown MSK action.
 pub fn rights(action: &str) -> Option<Vec<Right>> {
     let action = action.to_ascii_lowercase();
     let pattern = Pattern::new(&action);

@@ -1,4 +1,4 @@
-//! The access keys of a cluster, as a file in AWS's words:
+//! The access key file, which uses AWS's field names:
 //!
 //! ```json
 //! {
@@ -26,30 +26,30 @@ use super::pattern::Pattern;
 use super::policy::{Policy, Resources};
 use super::reader::Object;
 
-/// What the first key of a signature consists of beside the secret.
+/// SigV4 prepends this to the secret to form the first signing key.
 const BEFORE_SECRETS: &str = "AWS4";
 
-/// Why a file cannot be used. Tells no secret.
+/// An invalid access key file. The message never contains a secret.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{0}")]
 pub struct KeysError(String);
 
-/// Access keys that can be exchanged while they are in use.
+/// Access keys and their users' policies. Can be reloaded while in use.
 #[derive(Default)]
 pub struct AccessKeys {
     table: ArcSwap<Table>,
-    /// How often they were exchanged.
+    /// Incremented by each reload.
     turn: AtomicU64,
 }
 
 #[derive(Default)]
 struct Table {
     keys: BTreeMap<String, Key>,
-    /// Signs for those who are not there.
+    /// Signs for unknown key ids, so that they take as long as known ones.
     nobody: Signer,
-    /// Owners of keys that are in use; `None` for those without a policy.
+    /// Users with an active key, and their policy if they have one.
     users: BTreeMap<Arc<str>, Option<Policy>>,
-    /// Hosts that requests may be signed for; empty: any.
+    /// Hosts that requests may be signed for. Empty allows any host.
     hosts: Vec<Pattern>,
     /// The file has `ClusterArn`.
     uses_policies: bool,
@@ -60,7 +60,7 @@ struct Key {
     signer: Signer,
 }
 
-/// A secret access key in the only form that is needed, which nobody can print.
+/// A secret access key, kept only as an HMAC key so that it cannot be printed.
 #[derive(Clone)]
 pub struct Signer(hmac::Key);
 
@@ -75,12 +75,12 @@ impl Signer {
         Self(hmac::Key::new(hmac::HMAC_SHA256, format!("{BEFORE_SECRETS}{secret}").as_bytes()))
     }
 
-    /// Tells two secrets apart.
+    /// Detects a changed secret.
     fn fingerprint(&self) -> hmac::Tag {
         hmac::sign(&self.0, b"fingerprint")
     }
 
-    /// The key for these words, each of which signs the next (Signature Version 4).
+    /// Derives the SigV4 signing key by chaining an HMAC over each part of the credential scope.
     pub fn derived(&self, words: &[&str]) -> hmac::Key {
         let next =
             |key: hmac::Key, word: &&str| hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&key, word.as_bytes()).as_ref());
@@ -94,7 +94,7 @@ pub struct KeyUse {
     id: String,
     user: Arc<str>,
     fingerprint: hmac::Tag,
-    /// The [`AccessKeys::turn`] at which the key was last found valid.
+    /// The [`AccessKeys::version`] at which the key was last found valid.
     valid_at: Cell<Option<u64>>,
 }
 
@@ -131,10 +131,10 @@ impl KeyUse {
     }
 }
 
-/// What the file says about a user and something that it wants to do.
+/// The access key file's decision on an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ruling {
-    /// The user has no key any more.
+    /// The user has no active key any more.
     Gone,
     /// The file uses no policies: the authorizer decides, and allows everything if none is configured.
     Open,
@@ -151,15 +151,15 @@ impl fmt::Debug for AccessKeys {
 }
 
 impl AccessKeys {
-    /// From the text of the file.
+    /// Parses the access key file.
     ///
     /// # Errors
-    /// It is not as described above, or has something in it that would not be honoured.
+    /// The file is malformed or uses an unsupported feature.
     pub fn read(text: &str) -> Result<Self, KeysError> {
         Ok(Self { table: ArcSwap::from_pointee(table(text)?), turn: AtomicU64::new(0) })
     }
 
-    /// Takes another text; the former keys stay if it cannot be used.
+    /// Reloads the file. On error the previous keys stay in use.
     ///
     /// # Errors
     /// As [`AccessKeys::read`].
@@ -169,26 +169,26 @@ impl AccessKeys {
         Ok(())
     }
 
-    /// Another number after each [`AccessKeys::replace`].
+    /// Changes with each successful [`AccessKeys::replace`].
     pub(crate) fn turn(&self) -> u64 {
         self.turn.load(Ordering::Acquire)
     }
 
-    /// Whose key has this id, and the key. If it is nobody's, there is still one to compute with, so that it takes as long.
+    /// Returns the key's user and signer. An unknown id gets a dummy signer, so that timing does not reveal it.
     pub(crate) fn find(&self, id: &str) -> (Option<Arc<str>>, Signer) {
         let table = self.table.load();
         let key = table.keys.get(id);
         (key.map(|key| key.user.clone()), key.map_or(&table.nobody, |key| &key.signer).clone())
     }
 
-    /// Whether requests that are signed for this host are for this cluster.
+    /// Whether this cluster accepts requests signed for `host`.
     pub(crate) fn are_for(&self, host: &str) -> bool {
         let table = self.table.load();
         let host = host.to_ascii_lowercase();
         table.hosts.is_empty() || table.hosts.iter().any(|pattern| pattern.fits(&host))
     }
 
-    /// Whether the user's policy, if there is one, lets it log in.
+    /// False if the user has a policy that does not allow `kafka-cluster:Connect`.
     pub(crate) fn lets_in(&self, user: &str) -> bool {
         self.rule(user, Policy::lets_in) != Ruling::Policy(false)
     }
@@ -197,7 +197,7 @@ impl AccessKeys {
         self.rule(user, |policy| policy.decide(operation, kind, name))
     }
 
-    /// As [`AccessKeys::decide`], for some name. `filling`: see [`Policy::allows_any`].
+    /// Like [`AccessKeys::decide`], for any resource name. See [`Policy::allows_any`].
     pub(crate) fn decide_any(&self, user: &str, operation: Operation, kind: ResourceKind, filling: &str) -> Ruling {
         self.rule(user, |policy| policy.allows_any(operation, kind, filling))
     }
@@ -215,7 +215,7 @@ impl AccessKeys {
 
 fn table(text: &str) -> Result<Table, KeysError> {
     let value: Value = serde_json::from_str(text).map_err(|error| {
-        // Its own words can quote what it met.
+        // serde's own message could quote a secret.
         KeysError(format!("it is no JSON from line {}, column {} on", error.line(), error.column()))
     })?;
     read(&value).map_err(KeysError)
@@ -249,7 +249,7 @@ fn read(value: &Value) -> Result<Table, String> {
     Ok(table)
 }
 
-/// What `aws iam create-access-key` prints for a key, and the user's policy.
+/// The fields that `aws iam create-access-key` prints, plus the user's policy.
 const FIELDS: [&str; 6] = ["UserName", "AccessKeyId", "SecretAccessKey", "Status", "CreateDate", "PolicyDocument"];
 
 impl Table {

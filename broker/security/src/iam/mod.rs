@@ -1,11 +1,10 @@
-//! Who has an access key, and what IAM policies let its owner do: what AWS keeps for the clients of Amazon MSK, out of one
-//! file of the operator's.
+//! Access keys and IAM policies for Amazon MSK clients, read from a file that the operator maintains.
 //!
 //! ```text
-//! AccessKeys   the file: keys, their owners, the owners' policies
-//!  └ Policy      statements that allow or deny
-//!     ├ actions     `kafka-cluster:…` and the operations of Kafka that they stand for
-//!     └ Pattern     names with `*` and `?`
+//! AccessKeys   the file: keys, users and their policies
+//!  └ Policy      Allow and Deny statements
+//!     ├ actions     `kafka-cluster:…` actions mapped to Kafka operations
+//!     └ Pattern     wildcards `*` and `?`
 //! ```
 
 mod actions;

@@ -1,31 +1,29 @@
-//! Texts in which `*` stands for any text and `?` for one character, as in IAM policies.
+//! IAM wildcard patterns: `*` matches any text and `?` one character.
 
-/// See the module.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pattern(Box<[char]>);
 
 impl Pattern {
-    /// From its text.
     pub fn new(text: &str) -> Self {
         Self(text.chars().collect())
     }
 
-    /// Whether the whole text fits.
+    /// Whether the pattern matches all of `text`.
     pub fn fits(&self, text: &str) -> bool {
         self.after(text)[self.0.len()]
     }
 
-    /// What is left of the pattern for the texts that begin like this: the pattern fits `beginning` + `end` if one of the
-    /// rests fits `end`.
+    /// The patterns that remain after `prefix`: this pattern matches `prefix` + `suffix` if one of them matches
+    /// `suffix`.
     pub fn rests(&self, beginning: &str) -> Vec<Pattern> {
         let reached = self.after(beginning);
-        // Behind a star that was reached stands nothing that the star does not cover.
+        // A reachable `*` subsumes the position after it.
         let covered = |at: usize| at > 0 && reached[at - 1] && self.0[at - 1] == '*';
         let places = (0..=self.0.len()).filter(|at| reached[*at] && !covered(*at));
         places.map(|at| Self(self.0[at..].into())).collect()
     }
 
-    /// A text that fits, with `filling` for each star.
+    /// A matching text, with `placeholder` for each `*`.
     pub fn example(&self, filling: &str) -> String {
         let mut text = String::new();
         for letter in &self.0 {
@@ -38,8 +36,8 @@ impl Pattern {
         text
     }
 
-    /// The places in the pattern at which one can be after the text. Takes a step for each letter and place, whatever the
-    /// pattern: nobody can make a broker compute for long.
+    /// The pattern positions that are reachable after `text`. Takes O(text × pattern) steps, so no input causes
+    /// backtracking.
     fn after(&self, text: &str) -> Vec<bool> {
         let mut reached = vec![false; self.0.len() + 1];
         reached[0] = true;
@@ -55,7 +53,7 @@ impl Pattern {
         reached
     }
 
-    /// A star may stand for nothing.
+    /// `*` also matches the empty text.
     fn pass_stars(&self, reached: &mut [bool]) {
         for (at, letter) in self.0.iter().enumerate() {
             if *letter == '*' && reached[at] {

@@ -1,4 +1,4 @@
-//! IAM policies for the clients of a cluster: statements that allow or deny actions on resources with Amazon's names.
+//! IAM policy documents: statements that allow or deny actions on resource ARNs.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +9,12 @@ use super::actions::{self, CONNECT, Right};
 use super::pattern::Pattern;
 use super::reader::Object;
 
-/// What stands before the names of resources, by their kinds.
+/// This cluster's ARN prefix for each resource type.
 #[derive(Debug)]
 pub struct Resources(BTreeMap<ResourceKind, String>);
 
 impl Resources {
-    /// Those of the cluster with this name: `arn:aws:kafka:<region>:<account>:cluster/<name>/<id>`. `None` if it is none.
+    /// Parses `arn:aws:kafka:<region>:<account>:cluster/<name>/<id>`. `None` if `cluster` has another form.
     pub fn of(cluster: &str) -> Option<Self> {
         let parts: Vec<&str> = cluster.splitn(6, ':').collect();
         let ["arn", _, "kafka", _, _, resource] = parts[..] else { return None };
@@ -23,7 +23,7 @@ impl Resources {
         let beginning = parts[..5].join(":");
         let named = |kind: &str| format!("{beginning}:{kind}/{path}/");
         Some(Self(BTreeMap::from([
-            // There is one, and its name ends here.
+            // The cluster is a single resource, so its prefix is the whole ARN.
             (ResourceKind::Cluster, cluster.to_owned()),
             (ResourceKind::Topic, named("topic")),
             (ResourceKind::Group, named("group")),
@@ -32,7 +32,7 @@ impl Resources {
     }
 }
 
-/// What the policies of one user say. One statement that denies stands over all that allow.
+/// All statements of one user. A Deny overrides every Allow.
 #[derive(Debug, Default)]
 pub struct Policy(Vec<Statement>);
 
@@ -40,7 +40,7 @@ pub struct Policy(Vec<Statement>);
 struct Statement {
     allows: bool,
     rights: Vec<Right>,
-    /// Names of resources, without what all of a kind begin with.
+    /// Resource name patterns, without the ARN prefix.
     names: Vec<(ResourceKind, Pattern)>,
 }
 
@@ -48,7 +48,7 @@ impl Policy {
     /// Adds the statements of a policy document.
     ///
     /// # Errors
-    /// It says something that would not be honoured.
+    /// The document is malformed or uses an unsupported feature.
     pub fn add(&mut self, document: &Value, at: String, resources: &Resources) -> Result<(), String> {
         let document = Object::read(document, at, &["Version", "Id", "Statement"])?;
         let place = document.place("Statement");
@@ -63,12 +63,12 @@ impl Policy {
         Ok(())
     }
 
-    /// Whether the user may log in.
+    /// Whether the policy allows `kafka-cluster:Connect`.
     pub fn lets_in(&self) -> bool {
         self.allows(CONNECT, "")
     }
 
-    /// Whether the user may do this. There is one cluster, whatever it is called.
+    /// Whether the policy allows the operation. The name of the cluster resource is ignored.
     pub fn decide(&self, operation: Operation, kind: ResourceKind, name: &str) -> bool {
         self.allows((kind, Some(operation)), if kind == ResourceKind::Cluster { "" } else { name })
     }
@@ -78,8 +78,8 @@ impl Policy {
         about.peek().is_some() && about.all(|statement| statement.allows)
     }
 
-    /// Whether there is a name of this kind on which the user may do this. Tries one for each pattern that allows it,
-    /// with `filling` for the stars.
+    /// Whether the operation is allowed on at least one resource of this type. Tries one name per allowing pattern,
+    /// with `placeholder` for each `*`.
     pub fn allows_any(&self, operation: Operation, kind: ResourceKind, filling: &str) -> bool {
         let right = (kind, Some(operation));
         let allowing = self.0.iter().filter(|statement| statement.allows && statement.rights.contains(&right));

@@ -1,17 +1,17 @@
-//! Reads JSON whose errors name the place and never a value: it may be a secret.
+//! Reads JSON objects. Errors name the path of a field and never its value, which may be a secret.
 
 use std::fmt::Display;
 
 use serde_json::{Map, Value};
 
-/// An object, and where it stands.
+/// A JSON object and its path in the file.
 pub struct Object<'a> {
     map: &'a Map<String, Value>,
     pub at: String,
 }
 
 impl<'a> Object<'a> {
-    /// The value as an object with these fields and no others.
+    /// Fails unless `value` is an object whose keys are all in `fields`.
     pub fn read(value: &'a Value, at: impl Into<String>, fields: &[&str]) -> Result<Self, String> {
         let at = at.into();
         let map = value.as_object().ok_or_else(|| format!("{at} is no object"))?;
@@ -21,7 +21,6 @@ impl<'a> Object<'a> {
         }
     }
 
-    /// The place of a field.
     pub fn place(&self, field: impl Display) -> String {
         format!("{}.{field}", self.at)
     }
@@ -30,7 +29,7 @@ impl<'a> Object<'a> {
         self.map.get(field)
     }
 
-    /// A text that may be missing, but not empty.
+    /// An optional, non-empty string.
     pub fn optional(&self, field: &str) -> Result<Option<&'a str>, String> {
         let Some(value) = self.get(field) else { return Ok(None) };
         let text = value.as_str().filter(|text| !text.is_empty());
@@ -41,7 +40,7 @@ impl<'a> Object<'a> {
         self.optional(field)?.ok_or_else(|| format!("{} is missing", self.place(field)))
     }
 
-    /// A text, or a list of some.
+    /// A string or a non-empty array of strings.
     pub fn texts(&self, field: &str) -> Result<Vec<&'a str>, String> {
         let texts = match self.get(field) {
             Some(Value::Array(all)) => all.iter().map(Value::as_str).collect(),

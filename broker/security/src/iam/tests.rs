@@ -1,4 +1,4 @@
-//! Files of access keys, and policies as Amazon's guide has them.
+//! Access key files, and policies from Amazon's guide.
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -1,57 +1,57 @@
-//! The arithmetic of quotas: a bucket that fills at the allowed rate and from which is taken what a client used. Pure:
-//! time comes in.
+//! A token bucket that refills at the quota rate. The caller passes in the time.
 //!
 //! ```text
-//!  most ┤        ╭───────           saved up while less than the rate was used
+//! burst ┤        ╭───────           credit from usage below the rate
 //!       │    ╭───╯       │ take
-//!     0 ┼────╯───────────┼────────╭─  from here on nobody waits
-//!       │                ╰────────╯   debt: paid off by waiting
+//!     0 ┼────╯───────────┼────────╭─  not throttled at or above 0
+//!       │                ╰────────╯   debt, repaid by the throttle time
 //! ```
-//! Kafka counts in sample windows and moved to this for topic changes (`TokenBucket`, KIP-599), because one large sample
-//! holds a client up until its window ends. The wait is the same in both: what was too much, divided by the rate.
+//! Kafka uses sample windows, but switched to a token bucket for controller mutations (`TokenBucket`, KIP-599), because
+//! one large sample throttles a client until its window ends. The throttle time is the same in both: the excess divided
+//! by the rate.
 
-/// Longest wait that an answer can tell, in ms.
+/// The longest throttle time that a response can carry.
 const WAIT_MAX_MS: f64 = i32::MAX as f64;
 
-/// How fast a bucket fills, and how far.
+/// Refill rate and capacity of a bucket.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Limit {
-    /// Units a second; greater than 0.
+    /// Units per second, greater than 0.
     pub rate: f64,
-    /// Units that can be saved up.
+    /// Capacity in units.
     pub most: f64,
 }
 
-/// What one client may still use.
+/// The remaining allowance of one quota entity.
 #[derive(Debug, Clone, Copy)]
 pub struct Bucket {
-    /// Units; below 0 when more was used than was there.
+    /// In units. Negative when usage exceeded the allowance.
     level: f64,
     at_ms: i64,
     limit: Limit,
 }
 
 impl Bucket {
-    /// A bucket with this much in it.
+    /// Starts at `level`, capped at the capacity.
     pub fn new(limit: Limit, level: f64, now_ms: i64) -> Self {
         Self { level: level.min(limit.most), at_ms: now_ms, limit }
     }
 
-    /// Fills the bucket up to now. From now on `limit` holds.
+    /// Refills at the previous rate up to `now_ms`, then switches to `limit`.
     pub fn refill(&mut self, limit: Limit, now_ms: i64) {
-        // Who asks with an older time has seen the clock before somebody else did.
+        // Threads read the clock before they take the lock, so `now_ms` can go backwards.
         let passed = (now_ms - self.at_ms).max(0) as f64 / 1000.0;
         self.level = (self.level + self.limit.rate * passed).min(limit.most);
         self.at_ms = self.at_ms.max(now_ms);
         self.limit = limit;
     }
 
-    /// Takes what was used, also if there is less.
+    /// Records usage, going into debt if necessary.
     pub fn take(&mut self, units: f64) {
         self.level = (self.level - units).min(self.limit.most);
     }
 
-    /// Milliseconds until the debt is paid off, 0 if there is none; at least 1 otherwise.
+    /// Milliseconds until the debt is repaid: 0 without debt, otherwise at least 1.
     pub fn wait_ms(&self) -> u64 {
         if self.level >= 0.0 {
             return 0;
@@ -59,7 +59,7 @@ impl Bucket {
         (-self.level / self.limit.rate * 1000.0).ceil().clamp(1.0, WAIT_MAX_MS) as u64
     }
 
-    /// Whether it would be full at `now_ms`, so that nothing is lost when it is forgotten.
+    /// Whether the bucket would be full at `now_ms`, and can therefore be evicted.
     pub fn is_full(&self, now_ms: i64) -> bool {
         let mut later = *self;
         later.refill(self.limit, now_ms);
@@ -72,8 +72,8 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// The same without state: whatever begins at the start or at any earlier moment with a full bucket, and gains and
-    /// loses from there on, is an upper bound, and the lowest of them is the level.
+    /// A stateless model. Replaying from the start, or from a full bucket at any earlier use, gives an upper bound on
+    /// the level. The level is the lowest of these bounds.
     fn plain_model(limit: Limit, start: f64, uses: &[(i64, f64)]) -> f64 {
         let now = uses.last().map_or(0, |(at, _)| *at);
         let used_from = |first: usize| uses[first..].iter().map(|(_, units)| units).sum::<f64>();
@@ -118,12 +118,12 @@ mod tests {
                 bucket.refill(limit, now);
                 bucket.take(units);
                 used += units;
-                // A request takes a moment in any case.
+                // A request takes at least 1 ms.
                 now += (bucket.wait_ms() as i64).max(1);
             }
             let allowed = rate * now as f64 / 1000.0 + rate / 2.0;
             prop_assert!(used <= allowed + rate / 1000.0, "{used} of {allowed}");
-            // A client whose requests are small may be slower than its rate.
+            // A client with small requests may not reach its quota.
             let able = (units * 1000.0).min(rate);
             prop_assert!(used >= able * now as f64 / 1000.0 * 0.9 - units, "{used} at {able} for {now}");
         }

@@ -1,4 +1,4 @@
-//! What one connection remembers of its quotas.
+//! The quota meters of one connection.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use super::bucket::Limit;
 use super::shelf::SharedBucket;
 
-/// Counts what a client uses against one quota, together with all who share it.
+/// Records usage against one quota, in a bucket that other connections may share.
 #[derive(Debug)]
 pub struct Meter {
     bucket: SharedBucket,
@@ -21,18 +21,18 @@ impl Meter {
         Self { bucket, limit, longest_ms }
     }
 
-    /// Units a second.
+    /// Units per second.
     pub fn rate(&self) -> f64 {
         self.limit.rate
     }
 
-    /// How long the client has to wait before it uses more, in ms.
+    /// The current throttle time.
     pub fn wait_ms(&self, now_ms: i64) -> u64 {
         self.take(0.0, now_ms)
     }
 
-    /// Counts what was used, also beyond the quota; returns how long the client has to wait, in ms. What is negative is
-    /// given back.
+    /// Records usage, even beyond the quota, and returns the throttle time in ms. Negative `units` refund earlier
+    /// usage.
     pub fn take(&self, units: f64, now_ms: i64) -> u64 {
         let mut bucket = self.bucket.lock();
         bucket.refill(self.limit, now_ms);
@@ -40,18 +40,18 @@ impl Meter {
         self.bounded(bucket.wait_ms())
     }
 
-    /// Counts what is wanted unless the quota is used up (`StrictControllerMutationQuota`).
+    /// Records usage unless the bucket is already in debt (`StrictControllerMutationQuota`).
     ///
     /// # Errors
-    /// How long to wait, in ms.
+    /// The throttle time in ms.
     pub fn take_if_open(&self, units: f64, now_ms: i64) -> Result<(), u64> {
         self.take_if(units, 0.0, now_ms)
     }
 
-    /// Counts what is wanted if the quota has that much left.
+    /// Records usage only if the bucket holds that many units.
     ///
     /// # Errors
-    /// How long to wait, in ms.
+    /// The throttle time in ms.
     pub fn take_if_there(&self, units: f64, now_ms: i64) -> Result<(), u64> {
         self.take_if(units, units, now_ms)
     }
@@ -70,7 +70,7 @@ impl Meter {
     }
 }
 
-/// Everything that a client is counted against.
+/// The meters of all quotas that apply to one user and client id.
 #[derive(Debug)]
 pub struct Meters {
     turn: u64,
@@ -95,7 +95,7 @@ impl Meters {
         self.of[1].as_ref()
     }
 
-    /// Seconds of handlers, times 100.
+    /// Handler time in seconds, multiplied by 100.
     pub fn request_time(&self) -> Option<&Meter> {
         self.of[2].as_ref()
     }
@@ -106,12 +106,12 @@ impl Meters {
     }
 }
 
-/// The meters that a connection had last.
+/// Caches a connection's meters.
 #[derive(Debug, Default)]
 pub struct Remembered(Mutex<Option<Arc<Meters>>>);
 
 impl Remembered {
-    /// The meters of this turn and client; `None` if it has none.
+    /// Calls `find` if the quota version or the client id has changed. `None` if no quota applies.
     pub(super) fn get(&self, turn: u64, client: &str, find: impl FnOnce() -> Meters) -> Option<Arc<Meters>> {
         let mut last = self.0.lock();
         let meters = match &*last {

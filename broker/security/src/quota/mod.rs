@@ -1,7 +1,7 @@
-//! Client quotas: what a user, a client id or an address may use (KIP-13, 124, 219, 599, 612).
+//! Client quotas by user, client id and IP address (KIP-13, 124, 219, 599, 612).
 //!
-//! Each connection remembers its [`Meters`], so that a request takes no lock that others take too, unless they are
-//! counted together. Without quotas a request costs one look at an atomic number.
+//! Each connection caches its [`Meters`], so requests contend on a lock only if they share a quota. Without quotas, a
+//! request costs one atomic load.
 
 mod bucket;
 mod meters;
@@ -20,8 +20,7 @@ pub use meters::{Meter, Meters, Remembered};
 use rules::AddressRates;
 use shelf::Shelf;
 
-/// How much unused allowance is kept: that of `samples` times `seconds` (`quota.window.num`,
-/// `quota.window.size.seconds`).
+/// Determines the burst size: `samples` (`quota.window.num`) times `seconds` (`quota.window.size.seconds`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Windows {
     pub samples: u32,
@@ -29,7 +28,7 @@ pub struct Windows {
 }
 
 impl Windows {
-    /// Seconds of all samples but the last, which Kafka takes for incomplete.
+    /// Seconds in all samples but the last, which Kafka treats as incomplete.
     fn whole(self) -> f64 {
         f64::from(self.samples.saturating_sub(1).max(1)) * f64::from(self.seconds)
     }
@@ -39,19 +38,19 @@ impl Windows {
     }
 }
 
-/// The windows of a broker.
+/// A broker's quota window settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct QuotaWindows {
     pub clients: Windows,
-    /// For topic changes (`controller.quota.window.…`).
+    /// For controller mutations (`controller.quota.window.…`).
     pub mutations: Windows,
 }
 
-/// The quotas that hold, and what was used of them.
+/// The configured quotas and their usage.
 #[derive(Debug)]
 pub struct Quotas {
     windows: QuotaWindows,
-    /// Number of the set of quotas that holds; 0 as long as there is none for users and client ids.
+    /// Version of `config`, or 0 while there are no user or client id quotas.
     turn: AtomicU64,
     rules: ArcSwap<Rules>,
     shelf: Shelf,
@@ -65,12 +64,12 @@ struct Rules {
 }
 
 impl Quotas {
-    /// No quotas yet.
+    /// Starts without quotas.
     pub fn new(windows: QuotaWindows) -> Self {
         Self { windows, turn: AtomicU64::new(0), rules: ArcSwap::default(), shelf: Shelf::default() }
     }
 
-    /// From now on these hold. What was used before still counts.
+    /// Replaces all quotas. Earlier usage still counts.
     pub fn follow(&self, facts: &Arc<Facts>) {
         let turn = self.rules.load().turn + 1;
         let addresses = AddressRates::of(facts);
@@ -80,7 +79,7 @@ impl Quotas {
         self.turn.store(if of_clients { turn } else { 0 }, Ordering::Release);
     }
 
-    /// What the client is counted against; `None` if no quota holds for it. `remembered` belongs to its connection.
+    /// The client's meters, or `None` if no quota applies. `cache` belongs to the connection.
     pub fn meters(
         &self,
         remembered: &Remembered,
@@ -104,7 +103,7 @@ impl Quotas {
         })
     }
 
-    /// Counts a new connection of the address. `Err` if that is one too many: how long to leave it waiting, in ms.
+    /// Records a new connection from `ip`. Above the connection creation rate, returns the delay in ms as `Err`.
     pub fn connect(&self, ip: IpAddr, now_ms: impl FnOnce() -> i64) -> Result<(), u64> {
         let rules = self.rules.load();
         if rules.addresses.is_empty() {
@@ -118,8 +117,8 @@ impl Quotas {
         Meter::new(bucket, limit, self.longest(key)).take_if_there(1.0, now_ms)
     }
 
-    /// The limit, and what newcomers begin with. Who is new may use at once what others had to save up, except for
-    /// bytes: ten seconds' worth in a moment is what a quota shall keep from other clients.
+    /// The limit and the initial level of a new bucket. Buckets start full, except for byte rates: a burst of ten
+    /// seconds' traffic is what those quotas protect other clients from.
     fn limit(&self, key: QuotaKey, rate: f64) -> (Limit, f64) {
         let seconds = match key {
             QuotaKey::ControllerMutationRate => self.windows.mutations.all(),
@@ -133,12 +132,11 @@ impl Quotas {
         (Limit { rate, most }, start)
     }
 
-    /// Seconds of one window.
     fn window(&self) -> f64 {
         f64::from(self.windows.clients.seconds)
     }
 
-    /// Longest wait, in ms: one window for what is neither bytes nor topics (`boundedThrottleTime`).
+    /// Caps the throttle time at one window, except for byte rates and controller mutations (`boundedThrottleTime`).
     fn longest(&self, key: QuotaKey) -> Option<u64> {
         let bounded = matches!(key, QuotaKey::RequestPercentage | QuotaKey::ConnectionCreationRate);
         bounded.then(|| u64::from(self.windows.clients.seconds) * 1000)

@@ -1,22 +1,22 @@
-//! Which quota holds for whom (`ClientQuotaManager.DefaultQuotaCallback`).
+//! Resolves which quota applies to a client (`ClientQuotaManager.DefaultQuotaCallback`).
 
 use std::collections::HashMap;
 use std::net::IpAddr;
 
 use millrace_metadata::quota::{QuotaEntity, QuotaKey, Quotas, Who};
 
-/// A limit with those who share it.
+/// A quota and the entity whose connections share it.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Found<'a> {
-    /// Units a second.
+    /// Units per second.
     pub rate: f64,
-    /// `None`: all users of the client id together.
+    /// `None`: shared by all users of the client id.
     pub user: Option<&'a str>,
-    /// `None`: all clients of the user together.
+    /// `None`: shared by all client ids of the user.
     pub client: Option<&'a str>,
 }
 
-/// The most specific quota for the user and client id. A default counts each of those whom it stands for by themselves.
+/// The most specific quota for the user and client id. A default quota applies to each user or client id separately.
 pub fn find<'a>(quotas: &Quotas, key: QuotaKey, user: &'a str, client: &'a str) -> Option<Found<'a>> {
     let (by_user, by_client): (Who, Who) = (Some(user.to_owned()), Some(client.to_owned()));
     let (one, all) = ((Some(user), Some(client)), (Some(user), None));
@@ -37,7 +37,7 @@ pub fn find<'a>(quotas: &Quotas, key: QuotaKey, user: &'a str, client: &'a str) 
     })
 }
 
-/// New connections a second that addresses may make.
+/// Connection creation quotas, in connections per second.
 #[derive(Debug, Default)]
 pub struct AddressRates {
     own: HashMap<IpAddr, f64>,
@@ -54,7 +54,7 @@ impl AddressRates {
             match ip.as_ref().map(|ip| ip.parse::<IpAddr>()) {
                 None => rates.others = Some(rate.get()),
                 Some(Ok(ip)) => drop(rates.own.insert(ip.to_canonical(), rate.get())),
-                // Nobody has such an address.
+                // No client can have an unparsable address.
                 Some(Err(_)) => {}
             }
         }
@@ -65,7 +65,7 @@ impl AddressRates {
         self.own.is_empty() && self.others.is_none()
     }
 
-    /// The rate of an address in its canonical form.
+    /// `ip` must be in canonical form.
     pub fn get(&self, ip: IpAddr) -> Option<f64> {
         self.own.get(&ip).copied().or(self.others)
     }
@@ -88,7 +88,7 @@ mod tests {
     fn the_most_specific_quota_wins() {
         let (alice, app) = (|| Some("alice".to_owned()), || Some("app".to_owned()));
         let both = |user, client| QuotaEntity::UserClient { user, client };
-        // From the weakest to the strongest.
+        // In ascending order of precedence.
         let ranked = [
             (QuotaEntity::Client(None), (None, Some("app"))),
             (QuotaEntity::Client(app()), (None, Some("app"))),

@@ -1,5 +1,5 @@
-//! Where the buckets of all clients are kept, for those who come back and for those who share one. Taken from only when
-//! a connection is new, its client id is another one, or quotas changed.
+//! Holds all token buckets, so that connections share them and usage survives a reconnect. It is consulted only for a
+//! new connection, a changed client id or a quota update.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -10,21 +10,21 @@ use parking_lot::Mutex;
 
 use super::bucket::{Bucket, Limit};
 
-/// Buckets that are kept at most. Whoever comes when all of them are in use shares one with the others who do.
+/// Above this limit, new entities share one overflow bucket per quota key.
 const BUCKETS_MAX: usize = 100_000;
-/// Fewer are never looked through for those that can go.
+/// Eviction starts at this many buckets.
 const BUCKETS_FEW: usize = 1_024;
-/// Between two looks through a full shelf, in ms.
+/// Minimum time between eviction scans.
 const PAUSE_MS: i64 = 1_000;
 
-/// Whose bucket it is: the quota, the user or address, and the client id.
+/// Quota key, user or IP address, and client id.
 pub type Owner<'a> = (QuotaKey, Option<&'a str>, Option<&'a str>);
 
 pub type SharedBucket = Arc<Mutex<Bucket>>;
 
 #[derive(Debug, Default)]
 pub struct Shelf {
-    /// Names are as long as a client likes: their hashes stand for them, with a key that nobody knows.
+    /// Clients control the length of names, so only a randomly keyed hash is stored.
     hasher: RandomState,
     state: Mutex<State>,
 }
@@ -32,13 +32,13 @@ pub struct Shelf {
 #[derive(Debug, Default)]
 struct State {
     buckets: HashMap<u64, SharedBucket>,
-    /// Number of buckets at which idle ones are looked for.
+    /// The bucket count that triggers the next eviction scan.
     look_at: usize,
     looked_ms: i64,
 }
 
 impl Shelf {
-    /// The owner's bucket; a new one has `start` in it.
+    /// Returns the owner's bucket, creating it at level `start` if necessary.
     pub fn bucket(&self, owner: Owner<'_>, (limit, start): (Limit, f64), now_ms: i64) -> SharedBucket {
         let id = self.hasher.hash_one(owner);
         let mut state = self.state.lock();
@@ -58,7 +58,7 @@ impl Shelf {
 }
 
 impl State {
-    /// Forgets the buckets that no connection uses and that are full again.
+    /// Evicts full buckets that no connection references.
     fn make_room(&mut self, now_ms: i64) {
         if self.buckets.len() < self.look_at.max(BUCKETS_FEW) || now_ms - self.looked_ms < PAUSE_MS {
             return;

@@ -89,7 +89,7 @@ fn an_address_makes_as_many_connections_as_it_may() {
     assert_eq!((0..30).filter(|_| quotas.connect(one, || 0).is_ok()).count(), 20);
     assert_eq!((quotas.connect(one, || 0), quotas.connect(other, || 0)), (Err(500), Ok(())));
     assert_eq!((quotas.connect(one, || 500), quotas.connect(one, || 500)), (Ok(()), Err(500)));
-    // Nobody else is counted for it.
+    // An IP quota creates no client meters.
     assert!(quotas.meters(&Remembered::default(), "alice", "", || 0).is_none());
 }
 

@@ -1,4 +1,4 @@
-//! The client's side, for a broker that logs in to another one, and for tools (`ScramSaslClient`, `PlainSaslClient`,
+//! The SASL client, for inter-broker connections and tools (`ScramSaslClient`, `PlainSaslClient`,
 //! `OAuthBearerSaslClient`).
 
 use std::fmt;
@@ -13,30 +13,30 @@ use super::scram::{
 };
 use super::secret::Credentials;
 
-/// Why a log-in cannot go on.
+/// Why client authentication failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum LoginError {
-    /// The server's answer is none that the mechanism knows.
+    /// The server's message is invalid for the mechanism.
     #[error("the answer does not fit {0}")]
     Malformed(Mechanism),
-    /// The server does not know the credential: it is not who it seems to be.
+    /// The server did not prove that it has the user's SCRAM credential.
     #[error("the server does not know this user's credential either")]
     Impostor,
-    /// The mechanism is served, and not spoken.
+    /// Only the server side of the mechanism is implemented.
     #[error("nothing here logs in with {0}; choose another mechanism")]
     NoClient(Mechanism),
 }
 
-/// What to do next.
+/// The client's next action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LoginStep {
-    /// Send this and hand the answer over.
+    /// Send this token, then pass the response to [`Login::step`].
     Send(Vec<u8>),
-    /// Logged in.
+    /// Authentication succeeded.
     Done,
 }
 
-/// One log-in.
+/// The client side of one authentication.
 pub struct Login {
     mechanism: Mechanism,
     credentials: Credentials,
@@ -49,7 +49,7 @@ enum State {
     PlainSent,
     TokenSent,
     FirstSent(ScramMechanism),
-    /// The signature that the server must know.
+    /// Holds the expected server signature.
     FinalSent(Vec<u8>),
     Over,
 }
@@ -61,20 +61,21 @@ impl fmt::Debug for Login {
 }
 
 impl Login {
-    /// Begins; `nonce` as for [`super::ScramServer::new`]. With OAUTHBEARER the password is the token.
+    /// `nonce` is as for [`super::ScramServer::new`]. With OAUTHBEARER, the password is the bearer token.
     pub fn new(mechanism: Mechanism, credentials: Credentials, nonce: String) -> Self {
         Self { mechanism, credentials, nonce, state: State::Begin }
     }
 
-    /// Takes the server's last answer, at first nothing. With SCRAM the second step computes for milliseconds.
+    /// Processes the server's response, which is empty on the first call. SCRAM's second step takes milliseconds of
+    /// CPU.
     ///
     /// # Errors
-    /// The connection is of no use any more.
+    /// Authentication failed, and the connection must be closed.
     pub fn step(&mut self, answer: &[u8]) -> Result<LoginStep, LoginError> {
         match std::mem::replace(&mut self.state, State::Over) {
             State::Begin => self.begin().map(LoginStep::Send),
             State::PlainSent | State::TokenSent if answer.is_empty() => Ok(LoginStep::Done),
-            // What is wrong with it comes with the next answer.
+            // Acknowledges the error challenge. The next response carries the error.
             State::TokenSent => Ok(LoginStep::Send(vec![1])),
             State::FirstSent(scram) => self.prove(scram, answer),
             State::FinalSent(expected) => {
@@ -109,7 +110,7 @@ impl Login {
         let malformed = LoginError::Malformed(self.mechanism);
         let answer = std::str::from_utf8(answer).map_err(|_| malformed)?;
         let first = ServerFirst::read(answer).ok_or(malformed)?;
-        // A stranger must not make this broker compute for long.
+        // Bounds the work that an unverified server can demand.
         let bearable = (MIN_ITERATIONS..=MAX_ITERATIONS).contains(&first.iterations);
         if !bearable || !first.nonce.starts_with(&self.nonce) || first.nonce.len() == self.nonce.len() {
             return Err(malformed);

@@ -1,6 +1,5 @@
-//! Delegation tokens as the brokers see them (`DelegationTokenManager`, `DelegationTokenCache`). What proves a token is the
-//! HMAC of its id under the secret key that all brokers have, so that it need not be kept anywhere; its text in base64
-//! is a password for SCRAM.
+//! Delegation tokens (`DelegationTokenManager`, `DelegationTokenCache`). A token's secret is the HMAC of its id under a
+//! key that all brokers share, so it is never stored. Its Base64 form is the SCRAM password.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -17,16 +16,15 @@ use super::scram::{credential, encoded, salted_password, text_of};
 use super::secret::Secret;
 use crate::principal::Principal;
 
-/// Bytes of what proves a token.
 const HMAC_BYTES: usize = 64;
 
 type Hmac = [u8; HMAC_BYTES];
 
-/// The tokens of the newest metadata, and what proves them.
+/// The delegation tokens of the latest metadata image, with their HMACs.
 pub struct TokenDirectory {
-    /// `None`: there are no tokens here.
+    /// `None` disables delegation tokens.
     key: Option<hmac::Key>,
-    /// The time since 1970.
+    /// Returns the time since the Unix epoch.
     clock: fn() -> Duration,
     known: RwLock<Known>,
 }
@@ -40,16 +38,16 @@ struct Known {
 
 struct Proof {
     hmac: Hmac,
-    /// For each mechanism. It takes milliseconds to compute one, which is done when it is first asked for.
+    /// One per mechanism. Derived on first use, because each takes milliseconds.
     credentials: [OnceLock<Arc<ScramCredential>>; ScramMechanism::ALL.len()],
 }
 
-/// What a log-in with a token needs.
+/// What SCRAM needs to authenticate a delegation token.
 pub(super) struct Bearer {
     pub credential: Arc<ScramCredential>,
-    /// Name of the token's owner, whom the client will be.
+    /// The client authenticates as this user.
     pub owner: String,
-    /// How long the token is still valid.
+    /// Time until the token expires.
     pub lifetime: Duration,
 }
 
@@ -60,7 +58,7 @@ impl fmt::Debug for TokenDirectory {
 }
 
 impl TokenDirectory {
-    /// Without tokens yet; without a key there are never any.
+    /// Starts empty, and stays empty without a secret key.
     pub fn new(secret: Option<&Secret>, clock: fn() -> Duration) -> Self {
         let key = secret.map(|secret| hmac::Key::new(HMAC_SHA512, secret.expose().as_bytes()));
         Self { key, clock, known: RwLock::default() }
@@ -71,7 +69,7 @@ impl TokenDirectory {
         self.key.is_some()
     }
 
-    /// What proves the token; nothing without a secret key.
+    /// The token's HMAC, or `None` without a secret key.
     pub fn hmac(&self, id: TokenId) -> Option<Vec<u8>> {
         self.sign(id).map(|hmac| hmac.to_vec())
     }
@@ -81,7 +79,7 @@ impl TokenDirectory {
         tag.as_ref().try_into().ok()
     }
 
-    /// Takes the tokens over.
+    /// Replaces all tokens.
     pub fn follow(&self, tokens: &Arc<DelegationTokens>) {
         if !self.is_enabled() {
             return;
@@ -106,14 +104,14 @@ impl TokenDirectory {
         *current = tokens.clone();
     }
 
-    /// The token that this proves.
+    /// Finds the token that has this HMAC.
     pub fn proved_by(&self, hmac: &[u8]) -> Option<TokenId> {
         let hmac: &Hmac = hmac.try_into().ok()?;
         self.known.read().ids.get(hmac).copied()
     }
 
-    /// What a client needs that logs in with the token of this id. Ids have 122 random bits: whoever has one was told, so
-    /// that a stranger learns nothing from a refusal.
+    /// Looks up a token for authentication. Ids have 122 random bits and cannot be guessed, so rejecting an unknown id
+    /// early reveals nothing.
     pub(super) fn find(&self, id: &str, mechanism: ScramMechanism) -> Result<Bearer, &'static str> {
         if !self.is_enabled() {
             return Err("delegation tokens need delegation.token.secret.key");
@@ -143,7 +141,7 @@ impl Proof {
             ScramMechanism::Sha512 => &self.credentials[1],
         };
         let compute = || {
-            // Any salt does: the password is random.
+            // A deterministic salt is safe, because the password is random.
             let salt = text_of(&super::scram::hmac(mechanism, &self.hmac, &[b"salt"])).into_bytes();
             let salted = salted_password(mechanism, &encoded(&self.hmac), &salt, MIN_ITERATIONS);
             Arc::new(credential(mechanism, &salted, &salt, MIN_ITERATIONS))

@@ -1,4 +1,4 @@
-//! The SCRAM users of the newest metadata, and what strangers are shown instead of one.
+//! The SCRAM credentials of the latest metadata image, and decoy credentials for unknown users.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,19 +10,18 @@ use millrace_metadata::scram::{Decoy, MIN_ITERATIONS, ScramCredential, ScramMech
 use super::delegation::TokenDirectory;
 use super::scram::{digest_bytes, hmac, text_of};
 
-/// Finds credentials; follows the cluster's metadata.
+/// Looks up SCRAM credentials.
 pub struct ScramDirectory {
     users: ArcSwap<ScramUsers>,
-    /// For a cluster that has no users yet.
+    /// Seeds decoys until the cluster has its first user.
     own: Decoy,
-    /// What else can be logged in with.
     pub(super) tokens: Arc<TokenDirectory>,
 }
 
-/// A credential, real or made up.
+/// A real or decoy credential.
 pub(super) struct Found {
     pub credential: Arc<ScramCredential>,
-    /// Whether there is such a user: nobody else can log in.
+    /// False for a decoy, which never authenticates.
     pub real: bool,
 }
 
@@ -33,24 +32,24 @@ impl fmt::Debug for ScramDirectory {
 }
 
 impl ScramDirectory {
-    /// Without users; `random` is from a good source.
+    /// Starts empty. `random` must be cryptographically secure.
     pub fn new(random: [u8; 32]) -> Self {
         let tokens = Arc::new(TokenDirectory::new(None, Duration::default));
         Self { users: ArcSwap::default(), own: Decoy(random), tokens }
     }
 
-    /// With delegation tokens.
+    /// Enables authentication with delegation tokens.
     #[must_use]
     pub fn with_tokens(self, tokens: Arc<TokenDirectory>) -> Self {
         Self { tokens, ..self }
     }
 
-    /// Takes the users over.
+    /// Replaces all users.
     pub fn follow(&self, users: &ScramUsers) {
         self.users.store(Arc::new(users.clone()));
     }
 
-    /// The user's credential, or one that a stranger cannot tell from it. Both take the same time.
+    /// Returns the user's credential, or a decoy that a client cannot tell from a real one. Both take the same time.
     pub(super) fn find(&self, name: &str, mechanism: ScramMechanism) -> Found {
         let users = self.users.load();
         let made_up = made_up(users.decoy.unwrap_or(self.own), name, mechanism, common_iterations(&users, mechanism));
@@ -61,13 +60,13 @@ impl ScramDirectory {
     }
 }
 
-/// As many as the first user has: another number for strangers would give them away.
+/// Copies the first user's iteration count: a different count would reveal a decoy.
 fn common_iterations(users: &ScramUsers, mechanism: ScramMechanism) -> i32 {
     let first = users.iter().take(16).find_map(|(_, credentials)| credentials.get(&mechanism));
     first.map_or(MIN_ITERATIONS, |credential| credential.iterations)
 }
 
-/// The same at each attempt, on each broker. The salt looks like those that Kafka's tools make.
+/// Identical on every attempt and every broker. The salt has the format that Kafka's tools generate.
 fn made_up(decoy: Decoy, name: &str, mechanism: ScramMechanism, iterations: i32) -> ScramCredential {
     let bytes = hmac(mechanism, &decoy.0, &[mechanism.name().as_bytes(), b"\0", name.as_bytes()]);
     let key = vec![0; digest_bytes(mechanism)];

@@ -1,4 +1,4 @@
-//! One log-in with one mechanism, as the server sees it.
+//! Dispatches SASL tokens to the server of the negotiated mechanism.
 
 use super::MAX_TOKEN_BYTES;
 use super::iam::IamServer;
@@ -8,7 +8,7 @@ use super::scram::ScramServer;
 use super::step::{Failure, Step};
 use crate::iam::KeyUse;
 
-/// The server's side of a mechanism.
+/// The server side of one authentication.
 #[derive(Debug)]
 pub enum Exchange {
     /// See [`super::Mechanism::Plain`].
@@ -22,7 +22,7 @@ pub enum Exchange {
 }
 
 impl Exchange {
-    /// Whether the client logs in with a delegation token, as far as it has said how.
+    /// Whether the client has asked to authenticate with a delegation token.
     pub fn is_by_token(&self) -> bool {
         matches!(self, Exchange::Scram(scram) if scram.is_by_token())
     }
@@ -36,10 +36,10 @@ impl Exchange {
         }
     }
 
-    /// Takes the client's next token in.
+    /// Processes the client's next token.
     ///
     /// # Errors
-    /// The log-in failed; every later token fails as well.
+    /// Authentication failed. Every later token fails too.
     pub fn step(&mut self, token: &[u8]) -> Result<Step, Failure> {
         if token.len() > MAX_TOKEN_BYTES {
             return Err(Failure::hidden("the token is too long"));

@@ -1,4 +1,4 @@
-//! JAAS configuration: one login module in `sasl.jaas.config` (`JaasConfig.java`), or sections of them in a file.
+//! JAAS configuration: one login module in `sasl.jaas.config` (`JaasConfig.java`), or sections of modules in a file.
 //!
 //! ```text
 //! org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="…" user_alice="…";
@@ -14,19 +14,16 @@ const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
 const OAUTH: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
 const IAM: &str = "software.amazon.msk.auth.iam.IAMLoginModule";
 const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
-/// What stands before the name of a user of PLAIN.
+/// Prefix of the options that define PLAIN users.
 const USER: &str = "user_";
 
-/// A login module that is served.
+/// A supported login module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Module {
-    /// Of PLAIN.
     Plain,
-    /// Of both kinds of SCRAM.
+    /// Serves both SCRAM mechanisms.
     Scram,
-    /// Of OAUTHBEARER.
     Oauth,
-    /// Of AWS_MSK_IAM.
     Iam,
 }
 
@@ -36,7 +33,7 @@ impl Module {
         known.into_iter().find(|(name, _)| *name == class).map(|(_, module)| module)
     }
 
-    /// Whether it is the one for this mechanism.
+    /// Whether this module implements `mechanism`.
     pub fn serves(self, mechanism: Mechanism) -> bool {
         match mechanism {
             Mechanism::Plain => self == Module::Plain,
@@ -47,7 +44,7 @@ impl Module {
     }
 }
 
-/// The name of the module for a mechanism.
+/// The class name of the mechanism's login module.
 pub fn module(mechanism: Mechanism) -> &'static str {
     match mechanism {
         Mechanism::Plain => PLAIN,
@@ -60,16 +57,15 @@ pub fn module(mechanism: Mechanism) -> &'static str {
 /// A login module and its options.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Which one it is.
     pub module: Module,
     options: BTreeMap<String, Secret>,
 }
 
 impl Entry {
-    /// Reads the setting.
+    /// Parses `sasl.jaas.config`.
     ///
     /// # Errors
-    /// Another module, an option that nothing here knows, or no such text. None quotes a value: it may be a password.
+    /// A syntax error, or an unsupported module or option. No error quotes a value, which may be a password.
     pub fn read(text: &str) -> Result<Entry, String> {
         let mut tokens = tokens(text)?.into_iter();
         let Some(Token::Word(name)) = tokens.next() else { return Err("it begins with no login module".to_owned()) };
@@ -104,7 +100,7 @@ impl Entry {
         self.options.get(key).map(Secret::expose)
     }
 
-    /// `username` and `password`: what this side logs in to others with.
+    /// The `username` and `password` options, with which this side authenticates as a client.
     pub fn own(&self) -> Option<Credentials> {
         let (user, password) = (self.options.get("username")?, self.options.get("password")?);
         Some(Credentials { user: user.expose().to_owned(), password: password.clone() })
@@ -117,7 +113,7 @@ impl Entry {
     }
 }
 
-/// The sections of a JAAS file (`sun.security.provider.ConfigFile`), without the modules that are not available.
+/// The sections of a JAAS file (`sun.security.provider.ConfigFile`). Unsupported modules are skipped.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct JaasFile(BTreeMap<String, Vec<Entry>>);
 
@@ -155,7 +151,7 @@ impl JaasFile {
     /// `KafkaServer` (`JaasContext.java`). Among modules of one class, the first value of each option counts.
     ///
     /// # Errors
-    /// The module has an option that is not available.
+    /// The module has an unsupported option.
     pub fn server_entry(&self, listener: &str, mechanism: Mechanism) -> Result<Option<Entry>, String> {
         let section = [Some(listener), None].into_iter().find_map(|name| self.0.get_key_value(&server_section(name)));
         let Some((name, entries)) = section else { return Ok(None) };
@@ -233,7 +229,7 @@ enum Token {
     Sign(char),
 }
 
-/// As `java.io.StreamTokenizer` parts them with Kafka's settings: words, quoted texts with escapes, comments.
+/// Tokenizes like `java.io.StreamTokenizer` with Kafka's settings: words, quoted strings with escapes, and comments.
 fn tokens(text: &str) -> Result<Vec<Token>, String> {
     let mut tokens = Vec::new();
     let mut rest = text;
@@ -243,7 +239,7 @@ fn tokens(text: &str) -> Result<Vec<Token>, String> {
         } else if let Some(comment) = rest.strip_prefix("/*") {
             rest = comment.split_once("*/").map_or("", |(_, behind)| behind);
         } else if first == '/' {
-            // One slash is enough for `StreamTokenizer`.
+            // `StreamTokenizer` starts a comment at a single slash.
             rest = rest.split_once(['\n', '\r']).map_or("", |(_, behind)| behind);
         } else if first == '"' || first == '\'' {
             let (word, behind) = quoted(&rest[1..], first)?;
@@ -265,7 +261,7 @@ fn is_word(c: char) -> bool {
     c.is_ascii_alphanumeric() || "-_$.*".contains(c) || c >= '\u{a0}'
 }
 
-/// The text up to the closing quote, and what follows it.
+/// Returns the unescaped string up to the closing quote, and the remaining input.
 fn quoted(text: &str, quote: char) -> Result<(String, &str), String> {
     let mut word = String::new();
     let mut chars = text.char_indices().peekable();

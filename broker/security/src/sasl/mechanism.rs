@@ -1,24 +1,22 @@
-//! The mechanisms that are served.
+//! The supported SASL mechanisms.
 
 use std::fmt;
 
 use millrace_metadata::scram::ScramMechanism;
 
-/// A way to prove an identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Mechanism {
-    /// Name and password as they are (RFC 4616).
+    /// User name and password in clear text (RFC 4616).
     Plain,
-    /// A proof of knowing the password (RFC 5802, RFC 7677).
+    /// Salted challenge and response (RFC 5802, RFC 7677).
     Scram(ScramMechanism),
-    /// A token that somebody else has signed (RFC 7628).
+    /// A bearer token signed by an identity provider (RFC 7628).
     OauthBearer,
-    /// A request that is signed with an access key, as clients of Amazon MSK have it.
+    /// A request signed with an access key, as sent by Amazon MSK clients.
     AwsMskIam,
 }
 
 impl Mechanism {
-    /// Every one that is served.
     pub const ALL: [Mechanism; 5] = [
         Mechanism::Plain,
         Mechanism::Scram(ScramMechanism::Sha256),
@@ -27,12 +25,12 @@ impl Mechanism {
         Mechanism::AwsMskIam,
     ];
 
-    /// The one of this name. As in Kafka, upper and lower case differ.
+    /// Case-sensitive, as in Kafka.
     pub fn from_name(name: &str) -> Option<Mechanism> {
         Self::ALL.into_iter().find(|mechanism| mechanism.name() == name)
     }
 
-    /// Its registered name.
+    /// The name used in SaslHandshake and in settings.
     pub fn name(self) -> &'static str {
         match self {
             Mechanism::Plain => "PLAIN",

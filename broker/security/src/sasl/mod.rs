@@ -1,9 +1,9 @@
-//! SASL: how a client proves who it is (RFC 4422), as machines that know neither sockets nor clocks.
+//! SASL authentication (RFC 4422), as state machines without I/O. The caller supplies the time.
 //!
 //! ```text
-//! Session   the state of one connection: handshake, tokens, logged in, again after a while (KIP-368)
-//!  └ Exchange   one log-in with one mechanism: a token in, a token out
-//! Login     the other side, for a broker that connects to another one
+//! Session   one connection: handshake, token exchange, authenticated, re-authentication (KIP-368)
+//!  └ Exchange   one authentication with one mechanism: a token in, a token out
+//! Login     the client side, for inter-broker connections and tools
 //! ```
 
 mod client;
@@ -35,6 +35,5 @@ pub use secret::{Credentials, Secret};
 pub use session::{Admission, Call, Entrance, Refusal, Session, Welcome};
 pub use step::{Failure, Step};
 
-/// Longest token of a client, in bytes. What a mechanism needs is far below; what comes before anybody is known is kept
-/// in memory as long as the exchange takes.
+/// Far above what any mechanism needs. It bounds the memory that an unauthenticated client holds during the exchange.
 pub const MAX_TOKEN_BYTES: usize = 16 * 1024;

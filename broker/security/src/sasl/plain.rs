@@ -14,20 +14,19 @@ use super::secret::Secret;
 use super::step::{Failure, Step};
 use crate::principal::Principal;
 
-/// Digest of a password: all are equally long, so that comparing them tells nothing of their length.
+/// Digests have a fixed length, so comparing them does not reveal the password's length.
 type Digest = [u8; 32];
 
-/// The users of PLAIN that a listener has, from its `user_<name>` options.
+/// A listener's PLAIN users, from its `user_<name>` JAAS options.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct PlainUsers(BTreeMap<String, Digest>);
 
 impl PlainUsers {
-    /// From names and passwords; the last password of a name counts.
+    /// If a name repeats, its last password wins.
     pub fn new(users: impl IntoIterator<Item = (String, Secret)>) -> Self {
         Self(users.into_iter().map(|(name, password)| (name, sha256(password.expose()))).collect())
     }
 
-    /// Whether nobody could log in.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -54,15 +53,14 @@ fn sha256(password: &str) -> Digest {
     out
 }
 
-/// The server's side of one log-in.
+/// The server side of one authentication.
 #[derive(Debug)]
 pub struct PlainServer {
-    /// `None` once the only token was there.
+    /// `None` after the single token.
     users: Option<PlainUsers>,
 }
 
 impl PlainServer {
-    /// Waits for the client's token.
     pub fn new(users: PlainUsers) -> Self {
         Self { users: Some(users) }
     }

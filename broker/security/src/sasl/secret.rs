@@ -1,18 +1,17 @@
-//! Texts that are shown nowhere.
+//! Passwords and keys that must not appear in logs or errors.
 
 use std::fmt;
 
-/// A password. Its `Debug` output says nothing about it.
+/// A string whose `Debug` output is redacted.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(String);
 
 impl Secret {
-    /// Keeps the text.
     pub fn new(text: impl Into<String>) -> Self {
         Self(text.into())
     }
 
-    /// The text, for those who have to send it or compute with it.
+    /// The plain text, for sending it or deriving keys from it.
     pub fn expose(&self) -> &str {
         &self.0
     }
@@ -24,11 +23,9 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// What a client logs in with.
+/// A client's user name and password.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Credentials {
-    /// Name of the user.
     pub user: String,
-    /// The user's password.
     pub password: Secret,
 }

@@ -1,12 +1,11 @@
-//! The state of one connection to a listener that asks who its clients are (`SaslServerAuthenticator`,
-//! `KafkaChannel`).
+//! The authentication state of one connection to a SASL listener (`SaslServerAuthenticator`, `KafkaChannel`).
 //!
 //! ```text
-//! Start ─handshake─▶ Tokens ─last token─▶ In ─handshake─▶ Tokens ─▶ In …      (KIP-368)
+//! Start ─handshake─▶ Authenticating ─last token─▶ Authenticated ─handshake─▶ Authenticating …   (KIP-368)
 //! ```
-//! ApiVersions is served at the start; whatever else comes at the wrong time ends the connection. A client that is in
-//! stays the same user. Where sessions have an end, a request after it ends the connection, unless it begins a new
-//! log-in.
+//! ApiVersions is allowed before the handshake. Any other request in the wrong phase closes the connection.
+//! Re-authentication cannot change the principal. After a session expires, any request that does not start
+//! re-authentication closes the connection.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,29 +24,27 @@ use super::step::{Failure, Step};
 use crate::iam::{AccessKeys, KeyUse};
 use crate::principal::Principal;
 
-/// Shortest time between two log-ins of a connection (`KafkaChannel.MIN_REAUTH_INTERVAL_ONE_SECOND_NANOS`).
+/// Minimum time between re-authentications (`KafkaChannel.MIN_REAUTH_INTERVAL_ONE_SECOND_NANOS`).
 const REAUTH_PAUSE: Duration = Duration::from_secs(1);
 
-/// What a listener asks of its clients.
+/// The SASL configuration of a listener.
 #[derive(Debug)]
 pub struct Entrance {
-    /// The mechanisms that are enabled, in their order.
+    /// The enabled mechanisms, in the configured order.
     pub mechanisms: Vec<Mechanism>,
-    /// Users of PLAIN.
     pub plain: PlainUsers,
-    /// Users of SCRAM.
     pub scram: Arc<ScramDirectory>,
-    /// How long a session lasts; mechanisms that are not here: as long as the connection.
+    /// Maximum session lifetime. For a mechanism without an entry, the listener sets no limit.
     pub lifetimes: BTreeMap<Mechanism, Duration>,
-    /// What OAUTHBEARER asks of tokens.
+    /// Validates OAUTHBEARER tokens.
     pub tokens: Option<Arc<TokenRules>>,
-    /// Whose requests AWS_MSK_IAM takes; without it the mechanism is not there. Where it is, OAUTHBEARER takes them too.
+    /// Required for AWS_MSK_IAM. While that mechanism is enabled, OAUTHBEARER accepts signed requests too.
     pub access_keys: Option<Arc<AccessKeys>>,
-    /// The time since 1970.
+    /// Returns the time since the Unix epoch.
     pub clock: fn() -> Duration,
 }
 
-/// What a client asks for, as far as it matters here.
+/// The request types that the session distinguishes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Call {
     /// ApiVersions.
@@ -60,57 +57,56 @@ pub enum Call {
     Other,
 }
 
-/// Whether a request is served now.
+/// Whether a request is allowed in the current phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Admission {
-    /// It is.
+    /// Handle the request.
     Served,
-    /// It is answered with `ILLEGAL_SASL_STATE`, and the connection closed.
+    /// Respond with `ILLEGAL_SASL_STATE`, then close the connection.
     Refused,
-    /// The connection is closed for this reason.
+    /// Close the connection for this reason.
     Closed(&'static str),
 }
 
-/// A client was let in, or has to go on.
+/// The result of an accepted token: a challenge, or success.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Welcome {
-    /// Bytes for the client.
+    /// The SASL bytes for the response.
     pub token: Vec<u8>,
-    /// Set with the last token: who the client is.
+    /// Set once authentication is complete.
     pub user: Option<Principal>,
-    /// Ms until the client has to log in again; 0: never.
+    /// Time until the client must re-authenticate, or 0 for no limit.
     pub lifetime_ms: i64,
 }
 
-/// A client is turned away. The connection ends, unless `stays`.
+/// A rejected SASL request. The connection closes unless `stays` is set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
-    /// Kafka's number.
     pub code: ErrorCode,
-    /// What the client is told.
+    /// The error message for the client.
     pub told: String,
-    /// What the log says; no secrets.
+    /// The log message. It contains no secrets.
     pub why: String,
-    /// The connection goes on as it was: nothing was tried.
+    /// No authentication was attempted, so the connection stays open and unchanged.
     pub stays: bool,
 }
 
 impl Refusal {
-    /// Kafka's words for a SASL request of a client that is in, or that nobody asks who it is.
+    /// Kafka's error for a SASL request after authentication, or on a listener without SASL.
     pub fn late(request: &str) -> Refusal {
         let told = format!("{request} request received after successful authentication");
         Refusal { code: ErrorCode::IllegalSaslState, why: told.clone(), told, stays: true }
     }
 }
 
-/// See the module.
+/// The SASL state machine of one connection.
 #[derive(Debug)]
 pub struct Session {
     entrance: Arc<Entrance>,
     phase: Phase,
-    /// Who logged in first and how, which cannot change.
+    /// Fixed by the first authentication.
     identity: Option<(Mechanism, Principal)>,
-    /// Whether the last log-in was with a delegation token.
+    /// Whether the last authentication used a delegation token.
     by_token: bool,
     /// The session ends when this key is revoked.
     access_key: Option<KeyUse>,
@@ -124,16 +120,14 @@ enum Phase {
     Tokens {
         mechanism: Mechanism,
         exchange: Exchange,
-        /// Tokens come in SaslAuthenticate requests, and not as they are.
+        /// Tokens arrive in SaslAuthenticate requests instead of raw frames.
         framed: bool,
     },
     In,
-    /// Turned away.
     Out,
 }
 
 impl Session {
-    /// Of a client that just connected.
     pub fn new(entrance: Arc<Entrance>) -> Self {
         Self {
             entrance,
@@ -146,17 +140,17 @@ impl Session {
         }
     }
 
-    /// Whether the next frame is a token without a header, as clients from before SaslAuthenticate send them.
+    /// Whether the next frame is a raw token without a header, as clients that predate SaslAuthenticate send it.
     pub fn takes_raw_token(&self) -> bool {
         matches!(self.phase, Phase::Tokens { framed: false, .. })
     }
 
-    /// Whether the client is in by a delegation token (`KafkaPrincipal.tokenAuthenticated`).
+    /// Whether the client authenticated with a delegation token (`KafkaPrincipal.tokenAuthenticated`).
     pub fn is_by_token(&self) -> bool {
         self.by_token
     }
 
-    /// Whether the request comes at the right time.
+    /// Checks a request against the phase, the session expiry and access key revocation.
     pub fn admits(&self, call: Call, now: Instant) -> Admission {
         match (&self.phase, call) {
             (Phase::Start, Call::Versions | Call::Handshake) | (Phase::Tokens { .. }, Call::Authenticate) => {
@@ -176,16 +170,16 @@ impl Session {
         }
     }
 
-    /// The names of the mechanisms that are enabled.
+    /// The names of the enabled mechanisms.
     pub fn mechanisms(&self) -> impl Iterator<Item = &'static str> + '_ {
         self.entrance.mechanisms.iter().map(|mechanism| mechanism.name())
     }
 
-    /// SaslHandshake. `framed`: the tokens will come in SaslAuthenticate requests (version 1). `nonce`: see
-    /// [`ScramServer::new`].
+    /// Handles SaslHandshake. `framed` means that tokens will arrive in SaslAuthenticate requests (version 1). For
+    /// `nonce`, see [`ScramServer::new`].
     ///
     /// # Errors
-    /// Another mechanism, or a wrong time.
+    /// The mechanism is not enabled, or re-authentication is not allowed now.
     pub fn handshake(&mut self, name: &str, framed: bool, now: Instant, nonce: String) -> Result<(), Refusal> {
         if self.identity.is_some() {
             self.begin_again(now)?;
@@ -211,7 +205,7 @@ impl Session {
         })
     }
 
-    /// Whose tokens OAUTHBEARER takes; `None` if nobody's.
+    /// `None` if OAUTHBEARER can validate no kind of token.
     fn issuers(&self) -> Option<Issuers> {
         let Entrance { mechanisms, tokens, access_keys, .. } = &*self.entrance;
         let access_keys = access_keys.clone().filter(|_| mechanisms.contains(&Mechanism::AwsMskIam));
@@ -219,7 +213,7 @@ impl Session {
         some.then(|| Issuers { rules: tokens.clone(), access_keys })
     }
 
-    /// A client that is in may log in again if its session has an end, and not all the time.
+    /// Only a session that expires may re-authenticate, and at most once per second.
     fn begin_again(&mut self, now: Instant) -> Result<(), Refusal> {
         let soon = self.renewed.is_some_and(|at| now < at + REAUTH_PAUSE);
         if self.expires.is_none() || soon {
@@ -229,10 +223,10 @@ impl Session {
         Ok(())
     }
 
-    /// The client's next token.
+    /// Handles the client's next SASL token.
     ///
     /// # Errors
-    /// Wrong credentials, a malformed token, another user than before, or a wrong time.
+    /// Invalid credentials, a malformed token, a changed principal or mechanism, or no exchange in progress.
     pub fn token(&mut self, token: &[u8], now: Instant) -> Result<Welcome, Refusal> {
         let Phase::Tokens { mechanism, exchange, .. } = &mut self.phase else {
             return Err(Refusal::late("SaslAuthenticate"));
@@ -257,7 +251,7 @@ impl Session {
         }
     }
 
-    /// A session ends with what proved the user, and with the time that the listener grants.
+    /// The session expires with the credential or at the listener's maximum lifetime, whichever comes first.
     fn let_in(
         &mut self,
         mechanism: Mechanism,
@@ -299,7 +293,7 @@ impl Session {
     }
 }
 
-/// What a stranger sent, fit for a log: not too long, and without control characters.
+/// Truncates and escapes untrusted text for the log.
 fn shown(text: &str) -> String {
     text.chars().take(64).flat_map(char::escape_debug).collect()
 }

@@ -1,4 +1,4 @@
-//! Every order of requests, and sessions that end.
+//! Request ordering, session expiry and re-authentication.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -47,7 +47,7 @@ fn each_phase_has_its_requests() {
     let welcome = session.token(b"\0alice\0wonder", now).unwrap();
     assert_eq!(welcome, Welcome { token: vec![], user: Some(Principal::user("alice")), lifetime_ms: 0 });
     assert_eq!(admitted(&session, now + 100 * LIFE), [true; 4]);
-    // Kafka's answers to a client that is in for good.
+    // As in Kafka, a session without an expiry cannot re-authenticate.
     let refused = [shake(&mut session, "PLAIN", now).unwrap_err(), session.token(b"", now).unwrap_err()];
     assert!(refused.iter().all(|refusal| refusal.code == ErrorCode::IllegalSaslState && refusal.stays));
     assert_eq!(admitted(&session, now), [true; 4]);
@@ -85,7 +85,7 @@ fn a_session_ends_unless_the_same_user_comes_again() {
     assert_eq!(admitted(&session, late), [false, true, true, false]);
     assert_eq!(log_in(&mut session, b"\0alice\0wonder", late).unwrap().user, Some(Principal::user("alice")));
     assert_eq!(admitted(&session, late + LIFE), [true; 4]);
-    // Not twice within a second; that changes nothing.
+    // A second re-authentication within one second is rejected, and the session is unaffected.
     let refusal = log_in(&mut session, b"\0alice\0wonder", late + Duration::from_millis(999)).unwrap_err();
     assert_eq!((refusal.code, refusal.stays), (ErrorCode::IllegalSaslState, true));
     assert_eq!(admitted(&session, late + LIFE), [true; 4]);

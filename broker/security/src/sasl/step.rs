@@ -1,49 +1,46 @@
-//! What every mechanism makes of a client's token: a step further, or a failure.
+//! The result of processing one SASL token, common to all mechanisms.
 
 use std::time::Duration;
 
 use crate::principal::Principal;
 
-/// What follows from a client's token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// The client has to answer this.
+    /// The client must respond to this challenge.
     Challenge(Vec<u8>),
-    /// The client is `user`; these are the last bytes for it.
+    /// Authentication succeeded.
     Done {
-        /// Possibly nothing.
+        /// The server's final message, possibly empty.
         last: Vec<u8>,
-        /// Who it was proved to be.
         user: Principal,
-        /// How long what proved it is still valid, if it has an end.
+        /// Time until the credential expires, if it does.
         lifetime: Option<Duration>,
     },
 }
 
-/// Why a log-in came to nothing.
+/// Why authentication failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// What the client is told. `None`: only that its credentials are invalid, which is all that a stranger may know
-    /// of users and passwords.
+    /// The message for the client. `None` sends the generic "invalid credentials", which reveals nothing about users or
+    /// passwords.
     pub told: Option<String>,
-    /// What the log says.
+    /// The reason for the log.
     pub why: &'static str,
-    /// Who the client said it was, if it came to that.
+    /// The user name that the client claimed, if it got that far.
     pub user: Option<String>,
 }
 
 impl Failure {
-    /// A failure of which the client learns nothing.
+    /// The client gets only the generic message.
     pub(super) fn hidden(why: &'static str) -> Self {
         Self { told: None, why, user: None }
     }
 
-    /// A failure that the client is told of in these words.
+    /// The client gets `reason` as the message.
     pub(super) fn told(why: &'static str) -> Self {
         Self { told: Some(why.to_owned()), why, user: None }
     }
 
-    /// With the name that the client gave.
     pub(super) fn of(self, user: &str) -> Self {
         Self { user: Some(user.to_owned()), ..self }
     }

@@ -1,4 +1,4 @@
-//! TLS for connections that this side begins.
+//! TLS configuration for outgoing connections.
 
 use std::sync::Arc;
 
@@ -15,8 +15,8 @@ use super::{store, suites};
 
 const TRUSTSTORE: &str = "ssl.truststore.location";
 
-/// What a client needs that is no broker. Without a key store it shows no certificate; without a trust store it trusts the
-/// authorities of the system, as Java does.
+/// The configuration for a client that is not a broker. Without a keystore it presents no certificate. Without a
+/// truststore it trusts the system's CAs, as Java does.
 ///
 /// # Errors
 /// Names the setting, the file and the remedy.
@@ -38,7 +38,7 @@ pub fn client_config(settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsErr
     build(provider, &versions, (trust, settings.check_host), own).map(Arc::new)
 }
 
-/// Checks the server by `trust`, also its name if that is asked for, and shows it `own`.
+/// Verifies the server against `trust`, and its host name if `check_host` is set. Presents `identity` if there is one.
 pub(super) fn build(
     provider: Arc<CryptoProvider>,
     versions: &[&'static SupportedProtocolVersion],

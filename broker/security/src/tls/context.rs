@@ -1,4 +1,4 @@
-//! What a listener needs for TLS, made from its settings.
+//! A listener's TLS configuration, built from its settings.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,50 +29,49 @@ use crate::Principal;
 const KEYSTORE: &str = "ssl.keystore.location";
 const TRUSTSTORE: &str = "ssl.truststore.location";
 
-/// Certificates, keys and rules of one listener, ready for handshakes. Whoever holds one goes on with it when a newer one
-/// takes its place.
+/// The certificates, keys and principal mapping rules of one listener. Immutable: after a reload, holders of the old
+/// context keep using it.
 #[derive(Debug)]
 pub struct TlsContext {
     server: Arc<ServerConfig>,
     client: Option<Arc<ClientConfig>>,
     rules: PrincipalRules,
     own: Own,
-    /// What can be asked of other nodes.
     proof: Proof,
 }
 
-/// Whether nodes that connect can be told from clients.
+/// How the listener distinguishes cluster nodes from clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Proof {
-    /// By their certificates.
+    /// The certificate must be valid for the node.
     Certificate,
-    /// Nobody is asked for one (`ssl.client.auth=none`).
+    /// No client certificate is requested (`ssl.client.auth=none`).
     NotAsked,
-    /// Any will do (`ssl.endpoint.identification.algorithm` is empty).
+    /// Any trusted certificate passes (`ssl.endpoint.identification.algorithm` is empty).
     AnyCertificate,
 }
 
-/// What the broker's own certificate says.
+/// Details of the broker's certificate.
 #[derive(Debug)]
 struct Own {
     subject: String,
-    /// Hosts and addresses that it is for.
+    /// Subject alternative names.
     names: BTreeSet<String>,
     expires: SystemTime,
 }
 
-/// Why a client with a good certificate is refused.
+/// Why a trusted certificate yields no principal.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum NoPrincipal {
-    /// Nothing says who this is.
+    /// No mapping rule matches the distinguished name.
     #[error("no rule of ssl.principal.mapping.rules fits {0}; append DEFAULT to them")]
     NoRule(String),
-    /// The certificate was good when its session began, and the client resumes that one.
+    /// The client resumed a session whose certificate has since expired.
     #[error("the certificate of {0} is not valid now; renew it")]
     OutOfTime(String),
 }
 
-/// Both sides of TLS are made from these.
+/// Shared by the server and the client configuration.
 struct Base {
     provider: Arc<CryptoProvider>,
     versions: Vec<&'static SupportedProtocolVersion>,
@@ -106,11 +105,11 @@ impl TlsContext {
         Ok(Self { server, client, rules, own: facts, proof })
     }
 
-    /// Whether this may take the place of `old` while clients are connected, as Kafka has it (`SslFactory.java`): clients
-    /// and other brokers may know the broker by its names.
+    /// Validates a reload as Kafka does (`SslFactory.java`): clients and other brokers may depend on the certificate's
+    /// names.
     ///
     /// # Errors
-    /// The names differ, and no setting allows that.
+    /// The subject changed or an alternative name was removed, and no setting allows that.
     pub fn may_replace(&self, old: &Self, settings: &TlsSettings) -> Result<(), TlsError> {
         let (new, old) = (&self.own, &old.own);
         if !settings.allow_dn_changes && new.subject != old.subject {
@@ -131,36 +130,36 @@ impl TlsContext {
         }
     }
 
-    /// For connections that come in.
+    /// For incoming connections.
     pub fn server(&self) -> &Arc<ServerConfig> {
         &self.server
     }
 
-    /// For connections to other brokers; `None` without a trust store to check them against.
+    /// For connections to other brokers. `None` without a truststore.
     pub fn client(&self) -> Option<&Arc<ClientConfig>> {
         self.client.as_ref()
     }
 
-    /// Name in the broker's own certificate.
+    /// The subject of the broker's certificate.
     pub fn subject(&self) -> &str {
         &self.own.subject
     }
 
-    /// When the broker's own certificate ends.
+    /// When the broker's certificate expires.
     pub fn expires(&self) -> SystemTime {
         self.own.expires
     }
 
-    /// What proves that a client is a node.
+    /// How peers prove that they are cluster nodes.
     pub fn proof(&self) -> Proof {
         self.proof
     }
 
-    /// Whether a client with this certificate is `node`, which is reached at one of `hosts`. Everybody is where nothing can
-    /// prove it.
+    /// Checks that the certificate belongs to `node`, which is reachable at one of `hosts`. Every peer passes if the
+    /// listener requests no certificates.
     ///
     /// # Errors
-    /// Why not.
+    /// The certificate is missing or not valid for that node.
     pub fn check_node<H: AsRef<str>>(
         &self,
         certificate: Option<&CertificateDer<'_>>,
@@ -174,11 +173,11 @@ impl TlsContext {
         }
     }
 
-    /// Who a client with these certificates is, its own one first (`DefaultKafkaPrincipalBuilder.java`). A client that
-    /// resumes a session shows none, and `rustls` remembers those of the first handshake without a look at their end.
+    /// Maps a client's certificate chain to its principal (`DefaultKafkaPrincipalBuilder.java`). Also checks expiry: on
+    /// session resumption, `rustls` returns the chain of the first handshake without validating it again.
     ///
     /// # Errors
-    /// No rule fits its name, or its time is over.
+    /// No mapping rule matches, or the certificate is outside its validity period.
     pub fn principal(&self, certificates: Option<&[CertificateDer<'_>]>) -> Result<Principal, NoPrincipal> {
         let Some(certificate) = certificates.and_then(<[_]>::first) else {
             return Ok(Principal::anonymous());
@@ -203,7 +202,7 @@ fn describe(identity: &Identity) -> Result<Own, TlsError> {
     Ok(Own { subject: java_name(parsed.subject()), names: names.unwrap_or_default(), expires })
 }
 
-/// Joins certificate and key, if they belong together.
+/// Loads the private key and checks that it matches the certificate.
 pub(super) fn certified(identity: Identity, provider: &CryptoProvider) -> Result<CertifiedKey, TlsError> {
     let Identity { chain, key } = identity;
     let key = provider.key_provider.load_private_key(key).map_err(|_| {
@@ -229,7 +228,7 @@ impl Base {
         let builder = builder.with_protocol_versions(&self.versions).map_err(|error| unusable(&error))?;
         let mut config = builder.with_client_cert_verifier(self.verifier(auth)?).with_cert_resolver(self.own.clone());
         config.ignore_client_order = true;
-        // Clients that come back save the broker a signature.
+        // Session resumption saves the broker a signature.
         config.ticketer = ring::Ticketer::new().map_err(|error| unusable(&error))?;
         Ok(config)
     }

@@ -1,9 +1,9 @@
-//! Why a listener has no TLS.
+//! TLS configuration errors.
 
 use std::fmt;
 use std::path::Path;
 
-/// Names the setting, the file or value if it is no secret, and what to do.
+/// Names the setting, its file or value unless that is secret, and the remedy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TlsError {
     setting: &'static str,
@@ -16,7 +16,7 @@ impl TlsError {
         Self { setting, value: None, why: why.into() }
     }
 
-    /// A certificate that is none.
+    /// A certificate cannot be parsed.
     pub(super) fn unreadable(setting: &'static str, error: &rustls::Error) -> Self {
         Self::new(setting, format!("one of its certificates cannot be read: {error}"))
     }

@@ -1,4 +1,4 @@
-//! Certificates of those who want to be somebody else.
+//! Attempts to impersonate another principal with a certificate.
 
 use std::sync::Arc;
 
@@ -22,14 +22,14 @@ fn named(name: impl Into<DnValue>) -> CertificateParams {
     params
 }
 
-/// Somebody whose own certificate is in the trust store, without being an authority.
+/// A self-signed certificate for the truststore, and an issuer that signs with its key.
 fn client(name: &str, is_ca: IsCa) -> (Certificate, Issuer<'static, KeyPair>) {
     let (mut params, key) = (named(name), KeyPair::generate().unwrap());
     params.is_ca = is_ca;
     (params.self_signed(&key).unwrap(), Issuer::new(params, key))
 }
 
-/// Whether a client with this certificate gets in where these are trusted.
+/// Whether a truststore with `trusted` accepts the client certificate.
 fn accepts(trusted: &[&CertificateDer<'static>], shown: &CertificateDer<'static>) -> bool {
     let provider = Arc::new(provider(&[]).unwrap());
     let trusted = trusted.iter().map(|certificate| (*certificate).clone()).collect();
@@ -52,7 +52,7 @@ fn a_trusted_client_vouches_for_nobody() {
     }
 }
 
-/// In UTF-16 these letters have the bytes of `root`.
+/// The UTF-16 encoding of these two characters is the bytes of `root`.
 #[test]
 fn two_letters_are_not_root() {
     let made = made();

@@ -1,4 +1,4 @@
-//! A look at the certificate of whoever answers, for those who want to know when it runs out and need not trust it.
+//! Fetches a server's certificate without verifying it, to report its expiry.
 
 use std::sync::{Arc, OnceLock};
 
@@ -10,7 +10,7 @@ use super::context::unusable;
 use super::error::TlsError;
 use super::suites;
 
-/// Keeps the certificate that one server shows, whoever signed it.
+/// A verifier that accepts and records any server certificate.
 #[derive(Debug)]
 pub struct Glance {
     shown: OnceLock<Vec<u8>>,
@@ -18,10 +18,10 @@ pub struct Glance {
 }
 
 impl Glance {
-    /// A glance, and what a handshake needs for it. Nothing may be sent after the handshake: nobody knows who is there.
+    /// Returns the probe and its client configuration. The server is unauthenticated: send nothing after the handshake.
     ///
     /// # Errors
-    /// There is no cryptography, which does not happen.
+    /// Never in practice: the default cipher suites and protocol versions are compatible.
     pub fn new() -> Result<(Arc<Glance>, Arc<ClientConfig>), TlsError> {
         let provider = Arc::new(suites::provider(&[])?);
         let schemes = provider.signature_verification_algorithms.supported_schemes();
@@ -32,7 +32,7 @@ impl Glance {
         Ok((glance, Arc::new(config)))
     }
 
-    /// What was shown (DER), also where the server ended the handshake afterwards.
+    /// The server's certificate in DER. Available even if the server aborted the handshake after sending it.
     pub fn certificate(&self) -> Option<&[u8]> {
         self.shown.get().map(Vec::as_slice)
     }

@@ -1,4 +1,4 @@
-//! TLS of a listener: from Kafka's settings to what `rustls` needs, and from a client's certificate to its principal.
+//! TLS: builds `rustls` configurations from Kafka's `ssl.*` settings, and maps client certificates to principals.
 
 mod client;
 mod context;

@@ -1,12 +1,12 @@
-//! Distinguished names as Java writes them (`X500Principal.getName`, RFC 2253): access rules and `super.users` of
-//! existing clusters hold them in this form.
+//! Formats distinguished names as Java does (`X500Principal.getName`, RFC 2253), because the ACLs and `super.users` of
+//! existing clusters use that form.
 
 use std::fmt::Write;
 
 use x509_parser::asn1_rs::{Tag, ToDer};
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
-/// Types that have a short name in RFC 2253; all others are written as numbers.
+/// Attribute types with an RFC 2253 keyword. All others are written as OIDs.
 const KEYWORDS: [(&str, &str); 9] = [
     ("2.5.4.3", "CN"),
     ("2.5.4.6", "C"),
@@ -19,7 +19,7 @@ const KEYWORDS: [(&str, &str); 9] = [
     ("0.9.2342.19200300.100.1.1", "UID"),
 ];
 
-/// The name, most specific part first.
+/// Formats the name with its most specific RDN first.
 pub fn java_name(name: &X509Name<'_>) -> String {
     let mut parts: Vec<String> = Vec::new();
     for part in name.iter_rdn() {
@@ -40,8 +40,8 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
     }
 }
 
-/// Whether the value is written as text. Java does so with BMPString too, and takes its bytes for UTF-8: two Chinese letters
-/// may then read `root`. As numbers it is nobody else.
+/// Whether the value is formatted as text instead of hex. Java also formats BMPString as text, decoding its bytes as
+/// UTF-8, so two Chinese characters can read `root`. Hex prevents that impersonation.
 fn is_text(tag: Tag) -> bool {
     matches!(tag, Tag::PrintableString | Tag::TeletexString | Tag::Ia5String | Tag::GeneralString | Tag::Utf8String)
 }
@@ -54,7 +54,7 @@ fn hex(bytes: &[u8]) -> String {
     })
 }
 
-/// What means something in a name, and blanks at both ends, get a backslash.
+/// Escapes special characters, and leading and trailing whitespace.
 fn escaped(value: &str) -> String {
     let is_blank = |c: char| c == ' ' || c == '\r';
     let inner = value.trim_matches(is_blank);

@@ -1,8 +1,8 @@
-//! Whether a certificate is that of a node of the cluster. A client's is not, though the same authority may sign both.
+//! Checks that a certificate belongs to a cluster node and not to a client. The same CA may sign both.
 //!
-//! A node is who others reach under its name. So what it shows when it connects must be what it could answer with at its
-//! own address: a certificate for that host, and not one for clients alone. Where nodes share a host, a URI among the
-//! alternative names tells them apart.
+//! A node must present a certificate that would be valid for a server at its own address: it names that host, and is
+//! not restricted to client authentication. A URI among the subject alternative names distinguishes nodes that share a
+//! host.
 
 use rustls::client::verify_server_name;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -13,30 +13,29 @@ use x509_parser::prelude::FromDer;
 
 use super::name::java_name;
 
-/// Such a URI, without the node's id: `millrace:node:3` is for node 3.
+/// Prefix of the URI that names a node, as in `millrace:node:3`.
 const URI: &str = "millrace:node:";
 
-/// Why a certificate does not stand for a node, and what to do about it.
+/// Why a certificate does not identify a node.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotTheNode {
-    /// The other side was asked for one, and has none.
+    /// The peer presented no certificate.
     #[error("it shows no certificate; set its ssl.keystore.location")]
     None,
-    /// It cannot be read.
     #[error("its certificate cannot be read")]
     Unreadable,
-    /// Its extended key usage lacks servers.
+    /// The extended key usage lacks `serverAuth`.
     #[error("its certificate ({0}) is for clients alone; a node's must be for servers, too")]
     Client(String),
-    /// It names other nodes.
+    /// The URIs name other nodes.
     #[error("its certificate ({subject}) is for {named}, not for node {node}")]
     Another { subject: String, named: String, node: i32 },
-    /// It is for other hosts.
+    /// The certificate is for other hosts.
     #[error("its certificate ({subject}) is not for {hosts}, where node {node} is reached; give the node one that is")]
     Elsewhere { subject: String, hosts: String, node: i32 },
 }
 
-/// Whether the certificate, which is good, is that of `node`, which is reached at one of `hosts`.
+/// Checks that an already verified certificate belongs to `node`, which is reachable at one of `hosts`.
 pub fn check<H: AsRef<str>>(certificate: &CertificateDer<'_>, node: i32, hosts: &[H]) -> Result<(), NotTheNode> {
     let (_, parsed) = X509Certificate::from_der(certificate).map_err(|_| NotTheNode::Unreadable)?;
     let subject = java_name(parsed.subject());
@@ -49,7 +48,7 @@ pub fn check<H: AsRef<str>>(certificate: &CertificateDer<'_>, node: i32, hosts: 
         return Err(NotTheNode::Another { subject, named: format!("node {}", named.join(", ")), node });
     }
     let hosts = || hosts.iter().map(AsRef::as_ref);
-    // One of version 1 has no names at all.
+    // A version 1 certificate has no alternative names and matches no host.
     let is_for = |host: &str| {
         let name = ServerName::try_from(host).ok()?;
         verify_server_name(&ParsedCertificate::try_from(certificate).ok()?, &name).ok()
@@ -60,7 +59,7 @@ pub fn check<H: AsRef<str>>(certificate: &CertificateDer<'_>, node: i32, hosts: 
     Err(NotTheNode::Elsewhere { subject, hosts: hosts().collect::<Vec<_>>().join(" or "), node })
 }
 
-/// Ids of the nodes that the certificate names.
+/// The node ids in the certificate's URIs.
 fn nodes<'a>(certificate: &'a X509Certificate<'_>) -> Vec<&'a str> {
     let names = certificate.subject_alternative_name().ok().flatten();
     let uri = |name: &'a GeneralName<'_>| match name {

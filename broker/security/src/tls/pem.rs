@@ -1,22 +1,21 @@
-//! PEM text as Kafka takes it (KIP-651): a file, or the value of a setting, where line breaks may have become blanks or
-//! vanished.
+//! Parses PEM as Kafka does (KIP-651). In the value of a setting, line breaks may be spaces or missing.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-/// One `-----BEGIN …-----` with what belongs to it.
+/// One `-----BEGIN …-----` block.
 pub struct Section {
-    /// `CERTIFICATE`, for one.
+    /// For example `CERTIFICATE`.
     pub label: String,
-    /// Whether the old kind of encryption is used, which has lines of its own before the data.
+    /// Set for legacy encryption, which puts header lines before the data.
     pub has_headers: bool,
     pub der: Vec<u8>,
 }
 
-/// All sections of a text, in their order.
+/// Parses all sections, in order.
 ///
 /// # Errors
-/// A text that stands alone after a colon.
+/// A message to append to the name of the file or setting.
 pub fn sections(text: &str) -> Result<Vec<Section>, String> {
     const BEGIN: &str = "-----BEGIN ";
     const DASHES: &str = "-----";

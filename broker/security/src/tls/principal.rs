@@ -1,4 +1,4 @@
-//! From a certificate's name to a principal (`SslPrincipalMapper.java`, KIP-371).
+//! Maps a distinguished name to a principal (`SslPrincipalMapper.java`, KIP-371).
 
 use std::sync::LazyLock;
 
@@ -8,7 +8,7 @@ use super::error::TlsError;
 
 const SETTING: &str = "ssl.principal.mapping.rules";
 
-/// One rule, with the groups of Kafka's: 1 DEFAULT, 2 pattern, 4 replacement, 6 case.
+/// Kafka's pattern for one rule. Groups: 1 DEFAULT, 2 pattern, 4 replacement, 6 case.
 const RULE: &str = r"(DEFAULT)|RULE:((\\.|[^\\/])*)/((\\.|[^\\/])*)/([LU]?).*?|(.*?)";
 
 #[expect(clippy::unwrap_used, reason = "the patterns are constants, and a test uses them")]
@@ -16,22 +16,22 @@ static SPLITTER: LazyLock<Regex> = LazyLock::new(|| Regex::new(&format!(r"\s*({R
 #[expect(clippy::unwrap_used, reason = "the patterns are constants, and a test uses them")]
 static PARSER: LazyLock<Regex> = LazyLock::new(|| Regex::new(&format!(r"\A(?:{RULE})")).unwrap());
 
-/// The rules of `ssl.principal.mapping.rules`; the first one that fits decides.
+/// `ssl.principal.mapping.rules`. The first matching rule wins.
 #[derive(Debug, Clone)]
 pub struct PrincipalRules(Vec<Rule>);
 
 #[derive(Debug, Clone)]
 enum Rule {
-    /// The name as it is.
+    /// Keeps the distinguished name.
     Default,
     Replace(Box<Replace>),
 }
 
 #[derive(Debug, Clone)]
 struct Replace {
-    /// Fits the whole name or not.
+    /// Anchored. Decides whether the rule applies.
     whole: Regex,
-    /// What is replaced then, wherever it is found.
+    /// Unanchored. Every match is replaced.
     pattern: Regex,
     replacement: Vec<Piece>,
     case: Case,
@@ -51,10 +51,10 @@ enum Case {
 }
 
 impl PrincipalRules {
-    /// Reads a list of `DEFAULT` and `RULE:pattern/replacement/[L|U]`.
+    /// Parses a list of `DEFAULT` and `RULE:pattern/replacement/[L|U]`.
     ///
     /// # Errors
-    /// What is neither, and patterns that Java has and this broker lacks: references back, and looking around.
+    /// A malformed rule, or a pattern with backreferences or look-around, which Java supports and `regex` does not.
     pub fn parse(text: &str) -> Result<Self, TlsError> {
         let refused = |rule: &str, why: &str| TlsError::value(SETTING, rule, why);
         let mut rules = Vec::new();
@@ -82,7 +82,7 @@ impl PrincipalRules {
         Ok(Self(rules))
     }
 
-    /// The user that a distinguished name stands for; `None` if no rule fits, and then the client is refused.
+    /// The user name for a distinguished name. `None` if no rule matches, which rejects the client.
     pub fn apply(&self, name: &str) -> Option<String> {
         self.0.iter().find_map(|rule| match rule {
             Rule::Default => Some(name.to_owned()),
@@ -115,7 +115,7 @@ impl Replace {
         })
     }
 
-    /// As Java's `replaceAll`, which finds an empty match behind another match too.
+    /// Like Java's `replaceAll`, which also finds an empty match directly after another match.
     fn replace_all(&self, name: &str) -> String {
         let (mut out, mut copied, mut from) = (String::new(), 0, 0);
         while let Some(found) = self.pattern.captures_at(name, from) {
@@ -142,8 +142,8 @@ impl Replace {
     }
 }
 
-/// A replacement in Java's form: `$1` is a group, as many digits as there are groups for, and a backslash takes the
-/// next character as it is. A group that the pattern does not have is text, as Kafka wants it.
+/// Parses Java's replacement syntax. `$1` is a group, taking as many digits as still name an existing group, and a
+/// backslash escapes the next character. As in Kafka, a reference to a missing group is literal text.
 fn pieces(replacement: &str, groups: usize) -> Result<Vec<Piece>, String> {
     let mut pieces = Vec::new();
     let mut text = String::new();

@@ -19,29 +19,27 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Whether clients show a certificate (`ssl.client.auth`).
+/// Whether clients must present a certificate (`ssl.client.auth`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientAuth {
-    /// They are not asked.
     None,
-    /// They are asked; one that is shown must be good.
+    /// Optional, but a presented certificate must be valid.
     Requested,
-    /// They must.
     Required,
 }
 
-/// A file with certificates, and with a key if it is the key store.
+/// A keystore or truststore file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoreFile {
     pub(super) location: Option<PathBuf>,
     pub(super) password: Option<Secret>,
 }
 
-/// What the settings of a listener say about TLS. Nothing is read or checked yet.
+/// A listener's TLS settings, before any file is read or any value is validated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TlsSettings {
     pub(super) keystore: StoreFile,
-    /// `ssl.keystore.key` and `ssl.keystore.certificate.chain`: in the setting itself, in PEM format.
+    /// Inline PEM from `ssl.keystore.key` and `ssl.keystore.certificate.chain`.
     pub(super) key: Option<Secret>,
     pub(super) chain: Option<Secret>,
     pub(super) key_password: Option<Secret>,
@@ -52,15 +50,15 @@ pub struct TlsSettings {
     pub(super) protocols: Vec<String>,
     pub(super) cipher_suites: Vec<String>,
     pub(super) principal_rules: String,
-    /// `ssl.endpoint.identification.algorithm` is not empty: other brokers must have the name they are reached by.
+    /// Host name verification: `ssl.endpoint.identification.algorithm` is not empty.
     pub(super) check_host: bool,
-    /// Whether a new certificate may have another name (`ssl.allow.dn.changes`), and lack alternative names of the old one
+    /// Whether a reload may change the subject (`ssl.allow.dn.changes`) or remove alternative names
     /// (`ssl.allow.san.changes`).
     pub(super) allow_dn_changes: bool,
     pub(super) allow_san_changes: bool,
 }
 
-/// Settings that have an effect; the others of Kafka's choose between parts of Java's library.
+/// The settings that have an effect. Kafka's other `ssl.*` settings select parts of Java's library.
 pub const SETTINGS: [&str; 18] = [
     "ssl.allow.dn.changes",
     "ssl.allow.san.changes",
@@ -83,8 +81,7 @@ pub const SETTINGS: [&str; 18] = [
 ];
 
 impl TlsSettings {
-    /// Reads them through `value`, which answers with what holds for a setting: that of the listener, or else that of
-    /// the broker, or else the default.
+    /// `value` returns the effective value of a setting: the listener's, else the broker's, else the default.
     pub fn read(value: &dyn Fn(&str) -> Option<String>) -> Self {
         let text = |key: &str| value(key).map(|v| v.trim().to_owned()).filter(|v| !v.is_empty());
         let secret = |key: &str| text(key).map(Secret);
@@ -118,17 +115,17 @@ impl TlsSettings {
         }
     }
 
-    /// Whether there is anything that other brokers' certificates can be checked against.
+    /// Whether a truststore is configured, as a file or inline.
     pub fn has_truststore(&self) -> bool {
         self.truststore.location.is_some() || self.trusted.is_some()
     }
 
-    /// Whether there is a certificate to show, or a part of one.
+    /// Whether any keystore setting is present.
     pub(super) fn has_identity(&self) -> bool {
         self.keystore.location.is_some() || self.key.is_some() || self.chain.is_some()
     }
 
-    /// Files that the certificates come from.
+    /// The keystore and truststore files.
     pub fn files(&self) -> impl Iterator<Item = &PathBuf> {
         self.keystore.location.iter().chain(&self.truststore.location)
     }

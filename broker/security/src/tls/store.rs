@@ -1,5 +1,5 @@
-//! Certificates and keys out of files and settings. What a file holds is seen from its first bytes: Kafka's default type
-//! is JKS, and Java reads PKCS#12 under that name as well.
+//! Loads keystores and truststores from files or inline settings. The format is detected from the content, because
+//! Kafka's default type is JKS and Java also reads PKCS#12 under that type.
 
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;
@@ -13,36 +13,34 @@ use super::error::TlsError;
 use super::pem::{self, Section};
 use super::settings::{Secret, StoreFile, TlsSettings};
 
-/// Longest file with certificates that is read, in bytes: more than all public authorities together.
+/// Larger than a bundle of all public CAs.
 const MAX_FILE_BYTES: u64 = 8 << 20;
-/// Files of the kinds that only Java reads begin with one of these.
+/// The magic numbers of JKS and JCEKS, which only Java reads.
 const JAVA_ONLY: [[u8; 4]; 2] = [[0xfe, 0xed, 0xfe, 0xed], [0xce, 0xce, 0xce, 0xce]];
-/// Permission of everybody to read a file.
+/// The file mode bit `o+r`.
 const READ_BY_OTHERS: u32 = 0o004;
 
-/// Why a file without a password is refused that everybody can read.
 const OPEN_KEY: &str = "holds a private key that every user of this machine can read; run chmod 600 on it";
 
 const KEYSTORE: &str = "ssl.keystore.location";
 const TRUSTSTORE: &str = "ssl.truststore.location";
 
-/// A private key with its certificate and those that vouch for it, the own one first.
+/// A private key and its certificate chain, leaf first.
 #[derive(Debug)]
 pub struct Identity {
     pub chain: Vec<CertificateDer<'static>>,
     pub key: PrivateKeyDer<'static>,
 }
 
-/// A file's bytes and who may read it.
 struct Content {
     bytes: Vec<u8>,
     is_open: bool,
 }
 
-/// The broker's own certificate and key.
+/// Loads the keystore.
 ///
 /// # Errors
-/// There is none, or it cannot be read.
+/// It is not configured or cannot be read.
 pub fn identity(settings: &TlsSettings) -> Result<Identity, TlsError> {
     match (&settings.key, &settings.chain, &settings.keystore.location) {
         (Some(_), _, Some(path)) | (_, Some(_), Some(path)) => Err(TlsError::file(
@@ -65,10 +63,10 @@ pub fn identity(settings: &TlsSettings) -> Result<Identity, TlsError> {
     }
 }
 
-/// Certificates that others' certificates are checked against; empty if there is no trust store.
+/// Loads the truststore. Empty if none is configured.
 ///
 /// # Errors
-/// There is one, and it cannot be read or is empty.
+/// It cannot be read or is empty.
 pub fn trusted(settings: &TlsSettings) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     const INLINE: &str = "ssl.truststore.certificates";
     match (&settings.trusted, &settings.truststore.location) {
@@ -123,12 +121,12 @@ fn read(setting: &'static str, path: &Path) -> Result<Content, TlsError> {
     Ok(Content { bytes, is_open })
 }
 
-/// The text of a PEM file; `None` for a binary one.
+/// `None` unless the file is PEM.
 fn text(bytes: &[u8]) -> Option<&str> {
     std::str::from_utf8(bytes).ok().filter(|text| text.contains("-----BEGIN "))
 }
 
-/// Opens a PKCS#12 file with the password of its store.
+/// Opens a PKCS#12 file with the store's password.
 fn open<T>(store: &StoreFile, setting: &str, read: impl FnOnce(&str) -> p12_keystore::Result<T>) -> Result<T, String> {
     let password = store.password.as_ref().map_or("", Secret::expose);
     read(password).map_err(|error| match error {

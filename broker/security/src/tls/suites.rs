@@ -1,4 +1,4 @@
-//! TLS versions and cipher suites by the names that Java has for them.
+//! TLS protocol versions and cipher suites, by their Java names.
 
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion, version};
@@ -8,18 +8,18 @@ use super::error::TlsError;
 const PROTOCOLS: &str = "ssl.enabled.protocols";
 const SUITES: &str = "ssl.cipher.suites";
 
-/// The cheapest of the suites that everybody has stand in front; the broker chooses.
+/// The broker's order decides. It prefers the cheapest suites that all clients support.
 const ORDER: [&str; 2] = ["TLS_AES_128_GCM_SHA256", "_AES_128_GCM_SHA256"];
 
-/// The name in `ssl.cipher.suites`, which is also that of IANA.
+/// The IANA name, which `ssl.cipher.suites` uses.
 fn java_name(suite: &SupportedCipherSuite) -> String {
     suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_")
 }
 
-/// Cryptography with the suites of `ssl.cipher.suites`, in that order; without any, all that are good.
+/// A provider with the suites of `ssl.cipher.suites`, in that order. An empty list enables all supported suites.
 ///
 /// # Errors
-/// A suite that is not available, with those that are.
+/// A suite is unsupported. The message lists the supported ones.
 pub fn provider(wanted: &[String]) -> Result<CryptoProvider, TlsError> {
     let mut cipher_suites = ring::ALL_CIPHER_SUITES.to_vec();
     if wanted.is_empty() {
@@ -46,7 +46,7 @@ pub fn provider(wanted: &[String]) -> Result<CryptoProvider, TlsError> {
 /// The versions of `ssl.enabled.protocols`.
 ///
 /// # Errors
-/// One that is not available.
+/// A version is unsupported.
 pub fn versions(wanted: &[String]) -> Result<Vec<&'static SupportedProtocolVersion>, TlsError> {
     let find = |name: &String| match name.as_str() {
         "TLSv1.3" => Ok(&version::TLS13),

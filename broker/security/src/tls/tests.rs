@@ -1,4 +1,4 @@
-//! Stores in every format that is read, the refusals, and names as Java writes them.
+//! Keystore formats, configuration errors and distinguished names.
 
 use std::os::unix::fs::PermissionsExt;
 
@@ -16,7 +16,7 @@ pub struct Made {
     key: KeyPair,
 }
 
-/// An authority, and a certificate for `duke` that it signed.
+/// A CA, and a certificate for `duke` signed by it.
 pub fn made() -> Made {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -162,7 +162,7 @@ fn name_of(parts: Vec<(DnType, DnValue)>) -> Principal {
     load(&[("ssl.keystore.location", &pem)]).unwrap().principal(Some(&[cert.der().clone()])).unwrap()
 }
 
-/// The expected texts are what Java 17 prints for the same certificates.
+/// The expected names are what Java 17 prints for the same certificates.
 #[test]
 fn names_are_written_as_java_does() {
     let utf8 = |text: &str| DnValue::Utf8String(text.to_owned());

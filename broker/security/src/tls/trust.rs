@@ -1,12 +1,11 @@
-//! Certificates that are trusted, and what Java accepts beyond `webpki`: existing clusters have such certificates.
+//! The truststore, including certificates that Java accepts and `webpki` rejects. Existing clusters use them.
 //!
-//! Only authorities among them vouch for others: whoever has a client's own certificate in the trust store trusts that
-//! client, and not everybody whom the client makes a certificate for.
+//! Only CA certificates act as trust anchors. A client certificate in the truststore trusts that client, and not the
+//! certificates that it signs. Accepted beyond `webpki`:
 //!
-//! - A certificate that is in the trust store itself, also one that calls itself an authority: `openssl req -x509` makes
-//!   them.
-//! - Certificates of version 1, which `openssl x509 -req` makes without an extension file, as many guides for Kafka do. Only
-//!   one that a trusted authority signed directly.
+//! - A certificate that is itself in the truststore, even if marked as a CA. `openssl req -x509` creates these.
+//! - A version 1 certificate signed directly by a trusted CA. `openssl x509 -req` creates these without an extension
+//!   file, as many Kafka guides do.
 
 use std::sync::Arc;
 
@@ -22,12 +21,12 @@ use x509_parser::prelude::FromDer;
 use x509_parser::time::ASN1Time;
 use x509_parser::x509::X509Version;
 
-/// Trusted certificates, and the algorithms that signatures may have.
+/// Trusted certificates and the allowed signature algorithms.
 #[derive(Debug, Clone)]
 pub struct Trust {
-    /// Those that vouch for others.
+    /// The CA certificates.
     pub roots: Arc<RootCertStore>,
-    /// The names of all, by which clients choose the certificate that they show.
+    /// The subjects of all certificates. Clients use them to choose which certificate to present.
     pub subjects: Vec<DistinguishedName>,
     certificates: Vec<CertificateDer<'static>>,
     pub algorithms: WebPkiSupportedAlgorithms,
@@ -35,7 +34,7 @@ pub struct Trust {
 
 impl Trust {
     /// # Errors
-    /// A certificate cannot be read.
+    /// A certificate cannot be parsed.
     pub fn new(
         certificates: Vec<CertificateDer<'static>>,
         algorithms: WebPkiSupportedAlgorithms,
@@ -50,7 +49,7 @@ impl Trust {
         Ok(Self { roots: Arc::new(roots), subjects: all.subjects(), certificates, algorithms })
     }
 
-    /// The authorities that this machine trusts; `None` if there are none. Those that cannot be read are left out.
+    /// The system's CAs, skipping unparsable ones. `None` if there are none.
     pub fn of_system(algorithms: WebPkiSupportedAlgorithms) -> Option<Self> {
         let certificates = rustls_native_certs::load_native_certs().certs;
         let mut roots = RootCertStore::empty();
@@ -58,7 +57,7 @@ impl Trust {
         (added > 0).then(|| Self { subjects: roots.subjects(), roots: Arc::new(roots), certificates, algorithms })
     }
 
-    /// Whether the certificate is one of those that `webpki` refuses and Java accepts.
+    /// Whether one of the two exceptions in the module documentation applies.
     pub fn accepts(&self, certificate: &CertificateDer<'_>, now: UnixTime) -> bool {
         let Some(parsed) = parse(certificate) else { return false };
         let now = i64::try_from(now.as_secs()).ok().and_then(|secs| ASN1Time::from_timestamp(secs).ok());
@@ -82,7 +81,7 @@ impl Trust {
         })
     }
 
-    /// Checks a signature of a TLS 1.2 handshake. `rustls` does not read certificates of version 1.
+    /// Verifies a TLS 1.2 handshake signature, also for version 1 certificates, which `rustls` cannot parse.
     pub fn verify_tls12_signature(
         &self,
         message: &[u8],
@@ -117,7 +116,7 @@ impl Trust {
     }
 }
 
-/// Whether the certificate may vouch for others (`PKIXValidator.verifyTrustAnchor` of Java).
+/// Whether the certificate may act as a trust anchor (Java's `PKIXValidator.verifyTrustAnchor`).
 fn is_authority(certificate: &X509Certificate<'_>) -> bool {
     if certificate.version() != X509Version::V3 {
         return true;
@@ -126,7 +125,7 @@ fn is_authority(certificate: &X509Certificate<'_>) -> bool {
     is_ca && certificate.key_usage().is_ok_and(|found| found.is_none_or(|found| found.value.key_cert_sign()))
 }
 
-/// The key in a certificate of version 1; `None` for all others.
+/// The public key of a version 1 certificate, or `None` for other versions.
 fn old_key<'a>(certificate: &'a CertificateDer<'_>) -> Option<SubjectPublicKeyInfoDer<'a>> {
     let parsed = parse(certificate).filter(|parsed| parsed.version() == X509Version::V1)?;
     Some(SubjectPublicKeyInfoDer::from(parsed.tbs_certificate.subject_pki.raw))

@@ -1,4 +1,4 @@
-//! Checks of the other side's certificate: what `rustls` does, and what [`Trust`] accepts besides.
+//! Verifies peer certificates: the checks of `rustls`, plus the exceptions of [`Trust`].
 
 use std::sync::Arc;
 
@@ -13,17 +13,17 @@ use x509_parser::prelude::FromDer;
 
 use super::trust::Trust;
 
-/// Of clients.
+/// Verifies client certificates.
 #[derive(Debug)]
 pub struct ClientVerifier {
     trust: Trust,
     required: bool,
-    /// For those whom an authority vouches for; `None` if only single clients are trusted.
+    /// `None` if the truststore has no CA, only individual client certificates.
     webpki: Option<Arc<dyn ClientCertVerifier>>,
 }
 
 impl ClientVerifier {
-    /// With `required`, a client without a certificate is turned away.
+    /// If `required`, a client without a certificate is rejected.
     pub fn new(
         trust: Trust,
         required: bool,
@@ -88,11 +88,11 @@ impl ClientCertVerifier for ClientVerifier {
     }
 }
 
-/// Of brokers that this one connects to.
+/// Verifies the certificates of brokers on outgoing connections.
 #[derive(Debug)]
 pub struct ServerVerifier {
     pub trust: Trust,
-    /// Whether the certificate must be for the name that the broker is reached by.
+    /// Enables host name verification.
     pub check_host: bool,
 }
 

@@ -1,4 +1,4 @@
-//! The messages. Times are in ms since 1970, and 0 for what has not happened.
+//! Message definitions. Timestamps are in ms since the Unix epoch, and 0 if the event has not happened.
 
 use std::collections::BTreeMap;
 
@@ -99,29 +99,27 @@ apis! {
 }
 
 structure! {
-    /// How a group's last rebalance began: a tagged field of a group in Kafka's DescribeGroups, which has no place for it.
+    /// The start of a group's last rebalance. A tagged field of a group in DescribeGroups responses.
     GroupRebalance {
-        /// When it began.
         at_ms: i64,
-        /// Who or what caused it, in words.
+        /// A readable description of the cause.
         reason: String,
     }
 }
 
 structure! {
-    /// What a broker's clock says: a tagged field of Kafka's DescribeLogDirs, which only the broker itself answers.
+    /// The broker's clock. A tagged field of DescribeLogDirs responses, which always come from that broker.
     BrokerClock {
-        /// Milliseconds since 1970.
         now_ms: i64,
     }
 }
 
 structure! {
-    /// What is known of a value besides: a tagged field of a synonym in Kafka's DescribeConfigs.
+    /// Where a setting comes from. A tagged field of a synonym in DescribeConfigs responses.
     SettingOrigin {
-        /// The file with its line, the environment variable, or the configuration that sets it; null for what is set at run time.
+        /// File and line, environment variable or configuration name. Null for a dynamic setting.
         place: Option<String>,
-        /// The value, if Kafka does not tell it as only its authorizer knows the setting.
+        /// The value of an authorizer setting, which Kafka's own field withholds.
         value: Option<String>,
     }
 }
@@ -139,7 +137,7 @@ structure! {
 }
 
 structure! {
-    /// A tagged field of Kafka's DescribeLogDirs.
+    /// A tagged field of DescribeLogDirs responses.
     BrokerFaults {
         /// Problems first.
         faults: Vec<BrokerFault>,
@@ -149,12 +147,12 @@ structure! {
 /// Far from the tags that Kafka assigns.
 const TAG: i32 = FIRST_KEY as i32;
 
-/// Something that stands in a message of Kafka's, as a tagged field that other clients pass over.
+/// An extension that travels as a tagged field of a Kafka message. Other clients ignore it.
 pub trait Tagged: Sized {
-    /// The field, for a message that has no other unknown to Kafka.
+    /// Encodes the value as the message's only unknown tagged field.
     fn tagged(&self) -> BTreeMap<i32, Bytes>;
 
-    /// Finds the field. `None` if it is missing or nobody can read it.
+    /// Decodes the value. `None` if the field is missing or malformed.
     fn among(tagged: &BTreeMap<i32, Bytes>) -> Option<Self>;
 }
 
@@ -182,9 +180,9 @@ tagged! {
 }
 
 structure! {
-    /// Asks for configurations.
+    /// Describes named configurations.
     DescribeConfigurationsRequest {
-        /// The one that is wanted, with the properties of its revisions; null for all, without.
+        /// One configuration, with the properties of its revisions. Null lists all, without properties.
         name: Option<String>,
     }
 }
@@ -192,21 +190,19 @@ structure! {
 structure! {
     /// A revision of a configuration.
     ConfigurationRevision {
-        /// From 1 on.
+        /// Starts at 1.
         number: i32,
-        /// When it was made.
         created_ms: i64,
-        /// What its maker says of it.
+        /// The author's description.
         description: String,
-        /// In the format of `server.properties`; null if they were not asked for.
+        /// In `server.properties` format. Null unless requested.
         properties: Option<String>,
     }
 }
 
 structure! {
-    /// A configuration.
+    /// A named configuration.
     Configuration {
-        /// Its name.
         name: String,
         /// By ascending number.
         revisions: Vec<ConfigurationRevision>,
@@ -214,216 +210,197 @@ structure! {
 }
 
 structure! {
-    /// What a broker runs. Revisions are written `name:number`.
+    /// A broker's configuration status. Revisions are written `name:number`.
     BrokerRevision {
         /// The broker's id.
         broker: i32,
-        /// What it shall run; null for none.
+        /// The desired revision, or null.
         wanted: Option<String>,
-        /// What it runs; null for none.
+        /// The running revision, or null.
         runs: Option<String>,
-        /// What it did not start with; null for nothing.
+        /// The revision that the broker failed to start with, or null.
         refused: Option<String>,
-        /// Why it did not.
+        /// Why that start failed.
         reason: Option<String>,
     }
 }
 
 structure! {
-    /// The answer to [`DescribeConfigurationsRequest`].
+    /// The response to [`DescribeConfigurationsRequest`].
     DescribeConfigurationsResponse {
-        /// How long the connection is not read.
         throttle_time_ms: i32,
-        /// Kafka's number of the error, or 0.
         error_code: i16,
-        /// What is wrong.
         error_message: Option<String>,
-        /// The revision in force.
+        /// The active revision.
         in_force: Option<String>,
-        /// The one that was in force before.
+        /// The previously active revision.
         before: Option<String>,
-        /// By name.
+        /// Sorted by name.
         configurations: Vec<Configuration>,
-        /// By id.
+        /// Sorted by id.
         brokers: Vec<BrokerRevision>,
     }
 }
 
 structure! {
-    /// Makes, revises or deletes a configuration.
+    /// Creates, revises or deletes a configuration.
     AlterConfigurationsRequest {
         /// See [`configuration_action`].
         action: i8,
-        /// The configuration.
         name: String,
-        /// Of the new revision.
+        /// Describes the new revision.
         description: String,
-        /// Of the new revision, in the format of `server.properties`.
+        /// The new revision, in `server.properties` format.
         properties: String,
-        /// Only says whether it could be done.
         validate_only: bool,
     }
 }
 
-/// Numbers of what [`AlterConfigurationsRequest`] does.
+/// Values of [`AlterConfigurationsRequest::action`].
 pub mod configuration_action {
-    /// A new configuration with its first revision.
+    /// Creates a configuration with its first revision.
     pub const CREATE: i8 = 0;
-    /// The next revision.
+    /// Adds a revision.
     pub const REVISE: i8 = 1;
-    /// The configuration and its revisions go.
+    /// Deletes the configuration and its revisions.
     pub const DELETE: i8 = 2;
 }
 
 structure! {
-    /// The answer to [`AlterConfigurationsRequest`].
+    /// The response to [`AlterConfigurationsRequest`].
     AlterConfigurationsResponse {
-        /// How long the connection is not read.
         throttle_time_ms: i32,
-        /// Kafka's number of the error, or 0.
         error_code: i16,
-        /// What is wrong.
         error_message: Option<String>,
-        /// Number of the new revision; 0 if there is none.
+        /// The new revision's number, or 0 if none was created.
         revision: i32,
     }
 }
 
 structure! {
-    /// Asks for operations.
+    /// Describes cluster operations.
     DescribeOperationsRequest {
-        /// The one that is wanted; 0 for all.
+        /// One operation, or 0 for all.
         id: i64,
     }
 }
 
 structure! {
-    /// Where a broker is in an operation.
+    /// One broker's progress in an operation.
     OperationStep {
         /// The broker's id.
         broker: i32,
-        /// In words.
+        /// A readable description.
         state: String,
-        /// Since when.
+        /// When the broker entered this state.
         since_ms: i64,
     }
 }
 
 structure! {
-    /// A change of the cluster that takes long.
+    /// A long-running change to the cluster.
     OperationDescription {
-        /// From 1 on.
+        /// Starts at 1.
         id: i64,
-        /// What it does: apply, drain or rebalance.
+        /// apply, drain or rebalance.
         kind: String,
-        /// What it does it to: a revision, a broker or a number of partitions; null for no configuration.
+        /// A revision, a broker or a number of partitions. Null when applying no configuration.
         target: Option<String>,
         /// planned, running, paused, cancelling, rolling back, done, cancelled or failed.
         state: String,
-        /// How far it is, 0 to 100.
+        /// Progress, 0 to 100.
         percent: i8,
-        /// Why it takes no step at the moment; null if it does.
+        /// What blocks the operation. Null while it makes progress.
         waits_for: Option<String>,
         /// Why it failed.
         reason: Option<String>,
-        /// Who asked for it.
+        /// The principal that requested it.
         requester: String,
-        /// When it was asked for.
         created_ms: i64,
-        /// When it took its first step.
+        /// When its first step started.
         begun_ms: i64,
-        /// When it was over.
         ended_ms: i64,
-        /// Of those that go from broker to broker.
+        /// For operations that proceed broker by broker.
         steps: Vec<OperationStep>,
-        /// Partitions that are not where the operation puts them yet, with the brokers that will have them; −1 for one that is
-        /// not chosen. Told if the operation was asked for by its id, and not for what moves within a broker.
+        /// Partitions that are not reassigned yet, with their target replicas; −1 is a replica not chosen yet. Returned
+        /// only when the operation is requested by id, and never for moves within a broker.
         left: Vec<PartitionPlacement>,
     }
 }
 
 structure! {
-    /// The answer to [`DescribeOperationsRequest`].
+    /// The response to [`DescribeOperationsRequest`].
     DescribeOperationsResponse {
-        /// How long the connection is not read.
         throttle_time_ms: i32,
-        /// Kafka's number of the error, or 0.
         error_code: i16,
-        /// What is wrong.
         error_message: Option<String>,
         /// By ascending id.
         operations: Vec<OperationDescription>,
-        /// Brokers to which no new replicas come.
+        /// Brokers that get no new replicas.
         drained: Vec<i32>,
     }
 }
 
 structure! {
-    /// The replicas that a partition gets.
+    /// A partition's target replicas.
     PartitionPlacement {
-        /// The topic's name.
         topic: String,
-        /// Its partition.
         partition: i32,
-        /// The brokers; the first one is to lead.
+        /// Broker ids, preferred leader first.
         replicas: Vec<i32>,
     }
 }
 
 structure! {
-    /// Asks for an operation, or changes one.
+    /// Starts, pauses, resumes or cancels an operation.
     AlterOperationsRequest {
         /// See [`operation_action`].
         action: i8,
-        /// The configuration that is applied; empty for other actions.
+        /// The configuration to apply. Empty for other actions.
         configuration: String,
-        /// The revision, broker or operation.
+        /// The revision number, broker id or operation id, depending on the action.
         number: i64,
-        /// A data directory that is drained; only its own broker knows it. Null for the whole broker.
+        /// The data directory to drain, which only its broker knows. Null drains the whole broker.
         directory: Option<String>,
-        /// A new operation is only planned, and begins when somebody resumes it.
+        /// Creates the operation as planned. It starts when resumed.
         paused: bool,
-        /// Only says whether it could be done.
         validate_only: bool,
-        /// Of a rebalance.
+        /// The target assignment of a rebalance.
         plan: Vec<PartitionPlacement>,
-        /// Partitions that a rebalance copies at the same time.
+        /// How many partitions a rebalance moves concurrently.
         at_once: i32,
-        /// What a rebalance or a drain copies at most from and to each broker; 0 for no limit.
+        /// Replication throttle of a rebalance or drain, from and to each broker. 0 for no limit.
         bytes_per_second: i64,
     }
 }
 
-/// Numbers of what [`AlterOperationsRequest`] does.
+/// Values of [`AlterOperationsRequest::action`].
 pub mod operation_action {
     /// Applies a revision of a configuration.
     pub const APPLY: i8 = 0;
-    /// Applies the revision that was in force before.
+    /// Applies the previously active revision.
     pub const ROLL_BACK: i8 = 1;
-    /// Moves everything off a broker, or out of one of its directories.
+    /// Moves all replicas off a broker, or out of one of its directories.
     pub const DRAIN: i8 = 2;
-    /// Lets replicas come there again.
+    /// Allows new replicas there again.
     pub const UNDRAIN: i8 = 3;
-    /// Lets no further step of an operation begin.
+    /// Starts no further step of an operation.
     pub const PAUSE: i8 = 4;
-    /// Lets it go on.
+    /// Continues a paused or planned operation.
     pub const RESUME: i8 = 5;
-    /// Ends it; what it changed is changed back.
+    /// Cancels an operation and reverts its changes.
     pub const CANCEL: i8 = 6;
-    /// Gives partitions other replicas.
+    /// Reassigns partitions.
     pub const REBALANCE: i8 = 7;
 }
 
 structure! {
-    /// The answer to [`AlterOperationsRequest`].
+    /// The response to [`AlterOperationsRequest`].
     AlterOperationsResponse {
-        /// How long the connection is not read.
         throttle_time_ms: i32,
-        /// Kafka's number of the error, or 0.
         error_code: i16,
-        /// What is wrong.
         error_message: Option<String>,
-        /// The operation; 0 if none was needed.
+        /// The operation's id, or 0 if none was needed.
         id: i64,
     }
 }
@@ -467,11 +444,8 @@ structure! {
 structure! {
     /// The response to [`BackupRequest`].
     BackupResponse {
-        /// How long the connection is not read.
         throttle_time_ms: i32,
-        /// Kafka's error code, or 0.
         error_code: i16,
-        /// What is wrong.
         error_message: Option<String>,
         /// Identifies the snapshot.
         snapshot: i64,

@@ -1,8 +1,8 @@
-//! Millrace's own APIs, as far as the wire is concerned: numbers, messages and their encoding. They are encoded as Kafka's
-//! newer ones, with compact lengths and tagged fields, and go the same way through header, walk and dispatch.
+//! Millrace's extension APIs: keys, messages and encoding. They use Kafka's flexible encoding, and the same header
+//! parsing, validation and dispatch as Kafka's APIs.
 //!
-//! Clients pass over numbers in ApiVersions that they do not know. Kafka's end below 100, and Confluent's server begins its
-//! own at 10000, which its tools know: these are far from both.
+//! Clients ignore unknown keys in ApiVersions. These keys are far from Kafka's, which end below 100, and from Confluent
+//! Server's, which start at 10000 and which its tools recognize.
 
 mod message;
 mod value;
@@ -11,27 +11,27 @@ use crate::schema::Schema;
 
 pub use message::*;
 
-/// The first number of an API that is not Kafka's.
+/// The first extension API key.
 pub const FIRST_KEY: i16 = 20_000;
-/// Numbers that Kafka has, with room for those to come.
+/// Kafka's API keys, with headroom for future ones.
 const KAFKA_KEYS: usize = 128;
-/// Size of a table with a place for every API.
+/// Size of a table indexed by [`slot`].
 pub const SLOTS: usize = KAFKA_KEYS + 16;
 
-/// The place of an API in such a table; `None` if there can be no API of that number.
+/// Maps an API key to a dense table index. `None` if the key is in neither range.
 pub const fn slot(api_key: i16) -> Option<usize> {
     let slot = if api_key >= FIRST_KEY { api_key as usize - FIRST_KEY as usize + KAFKA_KEYS } else { api_key as usize };
     let possible = api_key >= 0 && slot < SLOTS && (api_key >= FIRST_KEY || slot < KAFKA_KEYS);
     if possible { Some(slot) } else { None }
 }
 
-/// The name of one of Millrace's own APIs.
+/// The name of an extension API.
 pub fn name(api_key: i16) -> Option<&'static str> {
     let names = ["DescribeConfigurations", "AlterConfigurations", "DescribeOperations", "AlterOperations", "Backup"];
     names.get(usize::try_from(api_key.checked_sub(FIRST_KEY)?).ok()?).copied()
 }
 
-/// Whether the API is one of Millrace's own that exists, in this version.
+/// Whether this version of an extension API exists.
 pub(crate) fn knows(api_key: i16, version: i16) -> bool {
     version == 0 && SCHEMAS.iter().any(|schema| schema.api_key == api_key)
 }
@@ -40,7 +40,7 @@ const fn schema(api_key: i16, fields: &'static [crate::schema::Field]) -> Schema
     Schema { api_key, flexible_from: 0, fields }
 }
 
-/// Request schemas by API number; they follow from the messages.
+/// Request schemas, derived from the message definitions.
 pub(crate) static SCHEMAS: &[Schema] = &[
     schema(FIRST_KEY, DescribeConfigurationsRequest::FIELDS),
     schema(FIRST_KEY + 1, AlterConfigurationsRequest::FIELDS),

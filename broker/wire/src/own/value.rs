@@ -1,4 +1,4 @@
-//! How fields are written and read, and the shape that the walk over a request follows: all three from one declaration.
+//! Encoding, decoding and validation schema of each field type.
 
 use anyhow::{Result, bail, ensure};
 use bytes::{Buf, Bytes};
@@ -7,9 +7,9 @@ use crate::kp::protocol::buf::{ByteBuf, ByteBufMut};
 use crate::schema::{Field, Kind, LAST};
 use crate::write::put_uvarint;
 
-/// Something that a message can have as a field.
+/// A type that a message field can have.
 pub(crate) trait Value: Sized {
-    /// Its shape, and that of an array of it.
+    /// The schema of one value; `ARRAY` is that of an array of them.
     const KIND: Kind;
     const ARRAY: Kind;
 
@@ -32,11 +32,11 @@ pub(crate) fn get_length<B: Buf>(buf: &mut B) -> Result<usize> {
             return Ok(value);
         }
     }
-    // 256 MiB are more than any message has.
+    // Four bytes encode up to 256 MiB, more than any message.
     bail!("a length is out of all proportion")
 }
 
-/// Passes over tagged fields, of which there are none yet.
+/// Skips tagged fields. None are defined yet.
 pub(crate) fn skip_tagged<B: Buf>(buf: &mut B) -> Result<()> {
     for _ in 0..get_length(buf)? {
         get_length(buf)?;
@@ -117,7 +117,7 @@ impl Value for String {
     }
 }
 
-/// Only responses have bytes, so their shape is never walked.
+/// Only responses have byte fields, so this schema is never used for validation.
 impl Value for Bytes {
     const KIND: Kind = Kind::String;
     const ARRAY: Kind = Kind::Strings;
@@ -146,7 +146,7 @@ impl<T: Value> Value for Vec<T> {
 
     fn get<B: ByteBuf>(buf: &mut B) -> Result<Self> {
         let Some(count) = get_length(buf)?.checked_sub(1) else { bail!("an array is null that must not be") };
-        // Nothing is reserved for a count that nobody has checked.
+        // Does not preallocate, because the count is untrusted.
         (0..count).map(|_| T::get(buf)).collect()
     }
 }

@@ -1,8 +1,7 @@
-//! Topics, configurations and the cluster's own affairs.
+//! Request schemas for topics, configs, quotas and cluster administration.
 
 use super::{LAST, Schema, array, fixed, items, string, strings};
 
-/// Request schemas by API number.
 #[rustfmt::skip]
 pub(super) static SCHEMAS: &[Schema] = &[
     Schema { // CreateTopics

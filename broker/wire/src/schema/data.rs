@@ -1,8 +1,7 @@
-//! Records and where they are: Fetch, offsets, Metadata, log directories.
+//! Request schemas for Fetch, offsets, metadata, log directories and connection setup.
 
 use super::{LAST, NEVER, Schema, array, bytes, fixed, group, items, optional, string};
 
-/// Request schemas by API number.
 #[rustfmt::skip]
 pub(super) static SCHEMAS: &[Schema] = &[
     Schema { // Fetch

@@ -1,8 +1,7 @@
-//! Groups: classic, consumer and share.
+//! Request schemas for classic, consumer and share groups.
 
 use super::{LAST, NEVER, Schema, array, bytes, fixed, items, string, strings};
 
-/// Request schemas by API number.
 #[rustfmt::skip]
 pub(super) static SCHEMAS: &[Schema] = &[
     Schema { // OffsetCommit

@@ -1,8 +1,8 @@
-//! The shape of each request, as far as one must know it to walk over its
-//! bytes: what the crate reads, in which versions, in which order.
+//! Request schemas: the fields that `kafka-protocol` reads, in order and by version, in enough detail to validate
+//! lengths.
 //!
-//! A test writes random messages after these shapes and has the crate read
-//! them, so that the two cannot drift apart.
+//! A test generates random requests from these schemas and decodes them with `kafka-protocol`, so the two cannot
+//! diverge.
 
 mod admin;
 mod data;
@@ -13,13 +13,13 @@ use std::sync::LazyLock;
 
 use crate::own;
 
-/// Upper end of a range of versions that is still open.
+/// Upper bound of an open version range.
 pub(crate) const LAST: i16 = i16::MAX;
 
 /// First flexible version of an API that has none.
 pub(crate) const NEVER: i16 = i16::MAX;
 
-/// One request.
+/// The layout of one API's request.
 #[derive(Debug)]
 pub(crate) struct Schema {
     pub api_key: i16,
@@ -34,28 +34,28 @@ pub(crate) struct Field {
     pub kind: Kind,
     first: i16,
     last: i16,
-    /// Number of a field that travels among the tagged ones.
+    /// Set for a tagged field.
     pub tag: Option<u32>,
 }
 
-/// What a field's bytes look like.
+/// A field's encoding.
 #[derive(Debug)]
 pub(crate) enum Kind {
     /// This many bytes.
     Fixed(usize),
-    /// Length of 16 bits, or compact.
+    /// With a 16-bit or compact length.
     String,
-    /// Length of 32 bits, or compact.
+    /// With a 32-bit or compact length.
     Bytes,
-    /// Structures, each with its tagged fields.
+    /// An array of structs, each with its tagged fields.
     Array(&'static [Field]),
-    /// Values of this many bytes each.
+    /// An array of values of this many bytes each.
     Items(usize),
-    /// Strings.
+    /// An array of strings.
     Strings,
-    /// One structure with its tagged fields.
+    /// One struct with its tagged fields.
     Group(&'static [Field]),
-    /// The same behind a byte that says whether it is there.
+    /// A nullable struct, preceded by a marker byte.
     Optional(&'static [Field]),
 }
 
@@ -117,7 +117,7 @@ static INDEX: LazyLock<[Option<&'static Schema>; own::SLOTS]> = LazyLock::new(||
     index
 });
 
-/// The shape of an API's requests. Produce has none: it has its own decoder.
+/// An API's request schema. Produce has none, because its decoder validates lengths itself.
 pub(crate) fn of(api_key: i16) -> Option<&'static Schema> {
     INDEX[own::slot(api_key)?]
 }

@@ -1,8 +1,7 @@
-//! Transactions, access rules, tokens and credentials.
+//! Request schemas for ACLs, delegation tokens and SCRAM credentials.
 
 use super::{LAST, Schema, array, bytes, fixed, items, string, strings};
 
-/// Request schemas by API number.
 #[rustfmt::skip]
 pub(super) static SCHEMAS: &[Schema] = &[
     Schema { // InitProducerId

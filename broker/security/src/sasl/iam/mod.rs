@@ -1,16 +1,16 @@
-//! AWS_MSK_IAM (`software.amazon.msk:aws-msk-iam-auth`): the client signs a request with its secret access key, as it would
-//! for AWS (Signature Version 4), and is told the number of that request.
+//! AWS_MSK_IAM (`software.amazon.msk:aws-msk-iam-auth`). The client signs a request with its secret access key (SigV4),
+//! and the broker responds with a request id.
 //!
 //! ```text
 //! client   {"version": "2020_10_22", "host": …, "x-amz-credential": "<key id>/<day>/<region>/kafka-cluster/aws4_request",
 //!           "x-amz-date": …, "x-amz-expires": "900", "x-amz-signature": …, …}
 //! broker   {"version": "2020_10_22", "request-id": …}
 //! ```
-//! Clients without this mechanism send the request's URL as a token of OAUTHBEARER (`aws-msk-iam-sasl-signer`).
+//! Clients that lack this mechanism send the presigned URL as an OAUTHBEARER token (`aws-msk-iam-sasl-signer`).
 //!
-//! The request has no random part, and its time is in seconds: a client that opens two connections at once sends the same
-//! one twice. So a request that somebody has read can be used again until it expires, which is why the longest validity is
-//! short here, and why the mechanism belongs on listeners with TLS, as in MSK.
+//! The request has no nonce and a timestamp in seconds, so a client that opens two connections at once sends it twice.
+//! An intercepted request can therefore be replayed until it expires. For that reason its validity is capped, and the
+//! mechanism belongs on TLS listeners, as in MSK.
 
 mod request;
 #[cfg(test)]
@@ -29,14 +29,14 @@ use super::step::{Failure, Step};
 use crate::iam::{AccessKeys, KeyUse};
 use crate::principal::Principal;
 
-/// The only version of the messages.
+/// The only message version.
 const VERSION: &str = "2020_10_22";
 
-/// One log-in.
+/// The server side of one authentication.
 pub struct IamServer {
-    /// `None` once the only token was there.
+    /// `None` after the single token.
     keys: Option<Arc<AccessKeys>>,
-    /// The time since 1970, asked for when the token is there: who began long ago must not win time by that.
+    /// Read when the token arrives, so that delaying the token does not extend its validity.
     clock: fn() -> Duration,
     id: String,
     /// Set on success.
@@ -50,8 +50,7 @@ impl fmt::Debug for IamServer {
 }
 
 impl IamServer {
-    /// Waits for the client's token, which must then be valid; `clock` tells the time since 1970. `id`: what the client is
-    /// told that its request is called.
+    /// `clock` returns the time since the Unix epoch. `id` is the request id for the response.
     pub fn new(keys: Arc<AccessKeys>, clock: fn() -> Duration, id: String) -> Self {
         Self { keys: Some(keys), clock, id, key: None }
     }
@@ -69,7 +68,8 @@ impl IamServer {
     }
 }
 
-/// Who signed the request. What depends on the request alone is checked, and told, before anything that depends on a key.
+/// Verifies the signature. Checks that depend only on the request come first, so that their errors reveal nothing about
+/// keys.
 fn signer(keys: &Arc<AccessKeys>, request: &Request, now: Duration) -> Result<KeyUse, Failure> {
     let failed = |failure: Failure| Err(failure.of(&request.key_id));
     if !request.is_valid(now) {
@@ -92,8 +92,8 @@ fn signer(keys: &Arc<AccessKeys>, request: &Request, now: Duration) -> Result<Ke
     Ok(KeyUse::new(keys, &request.key_id, user, &key))
 }
 
-/// Who signed the request that is a client's token of OAUTHBEARER: Amazon has libraries that make one for clients without
-/// this mechanism.
+/// Verifies a presigned URL sent as an OAUTHBEARER token. Amazon's signer libraries create these for clients without
+/// AWS_MSK_IAM.
 pub(super) fn signer_of_bearer(keys: &Arc<AccessKeys>, token: &str, now: Duration) -> Result<KeyUse, &'static str> {
     signer(keys, &Request::read_url(token)?, now).map_err(|failure| failure.why)
 }

@@ -1,4 +1,4 @@
-//! The request that a client signs: a GET that is sent nowhere (`AWS4SignedPayloadGenerator.java`).
+//! The request that a client signs: a GET that is never sent (`AWS4SignedPayloadGenerator.java`).
 
 use std::time::Duration;
 
@@ -20,34 +20,34 @@ const TERMINATOR: &str = "aws4_request";
 /// The only header that is signed.
 const HEADER: &str = "host";
 
-/// How far the client's clock may be ahead. One that is behind loses as much of the validity.
+/// How far the client's clock may be ahead. A clock that is behind shortens the validity instead.
 const AHEAD: Duration = Duration::from_secs(5 * 60);
-/// The longest validity, whatever the client says: as long as Amazon's own library has it.
+/// Caps the validity that the client requests. Amazon's library uses this value.
 const LONGEST: Duration = Duration::from_secs(15 * 60);
 
 const DATE: &[BorrowedFormatItem<'_>] = format_description!("[year][month][day]T[hour][minute][second]Z");
-/// Letters of a date that say the day.
+/// Length of the `YYYYMMDD` part of a timestamp.
 const DAY: usize = 8;
 
-/// What is not encoded in a query (RFC 3986, "unreserved").
+/// Everything but RFC 3986's "unreserved" characters.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// A client's token, taken apart.
+/// A parsed token.
 pub struct Request {
     pub host: String,
     pub key_id: String,
-    /// 64 hexadecimal digits, if it is one.
+    /// 64 hexadecimal digits if valid. Parsing does not check this.
     pub signature: String,
     date: String,
     region: String,
-    /// Since 1970.
+    /// Since the Unix epoch.
     pub signed_at: Duration,
     validity: Duration,
-    /// Name and value of what is signed beside the host, in their order.
+    /// The signed query parameters, in canonical order.
     query: Vec<(&'static str, String)>,
 }
 
-/// The texts of a token.
+/// The fields of a token that are not consumed yet.
 struct Fields(Map<String, Value>);
 
 impl Fields {
@@ -66,14 +66,14 @@ impl Fields {
 }
 
 impl Request {
-    /// Reads a token. Each field that the mechanism has must be there once, and no other.
+    /// Parses a JSON token. Rejects missing and unknown fields.
     pub fn read(token: &[u8]) -> Result<Self, &'static str> {
         let mut fields = Fields(serde_json::from_slice(token).map_err(|_| "the token is no JSON object")?);
         fields.take_only("version", VERSION)?;
         Self::of(fields)
     }
 
-    /// Reads a request that is written as the URL it would have gone to, in Base64. It has the same fields, in the query.
+    /// Parses a Base64-encoded presigned URL, which carries the same fields in its query.
     pub fn read_url(token: &str) -> Result<Self, &'static str> {
         const NONE: &str = "the token is no signed request";
         let url = URL_SAFE_NO_PAD.decode(token.trim_end_matches('=')).map_err(|_| NONE)?;
@@ -122,24 +122,24 @@ impl Request {
             ("X-Amz-Date", date.clone()),
             ("X-Amz-Expires", expires),
         ];
-        // Of temporary credentials. The secret proves enough of a key that is known here.
+        // The session token of temporary credentials is signed, but not validated: the secret key authenticates.
         query.extend(session.transpose()?.map(|session| ("X-Amz-Security-Token", session)));
         query.push(("X-Amz-SignedHeaders", headers));
         let validity = Duration::from_secs(seconds.into()).min(LONGEST);
         Ok(Self { host, key_id, signature, date, region, signed_at, validity, query })
     }
 
-    /// Whether it can be used now, a time since 1970.
+    /// `now` is the time since the Unix epoch.
     pub fn is_valid(&self, now: Duration) -> bool {
         self.signed_at <= now + AHEAD && now < self.signed_at + self.validity
     }
 
-    /// The words that make the key for the signature out of the secret one.
+    /// The credential scope, from which the signing key is derived.
     pub fn scope(&self) -> [&str; 4] {
         [&self.date[..DAY], &self.region, SERVICE, TERMINATOR]
     }
 
-    /// What the signature is of.
+    /// SigV4's "string to sign".
     pub fn signed_text(&self) -> String {
         let encoded = |text: &str| utf8_percent_encode(text, ENCODED).to_string();
         let query: Vec<String> = self.query.iter().map(|(name, value)| format!("{name}={}", encoded(value))).collect();

@@ -1,4 +1,4 @@
-//! Requests that the clients for Amazon MSK signed.
+//! Requests signed by real Amazon MSK clients.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -7,11 +7,11 @@ use serde_json::Value;
 
 use super::*;
 
-/// Of `software.amazon.msk:aws-msk-iam-auth` 2.3.6.
+/// From `software.amazon.msk:aws-msk-iam-auth` 2.3.6.
 const JAVA: &str = r#"{"x-amz-date":"20261217T171132Z","x-amz-signedheaders":"host","x-amz-signature":"ed118d203307a1a91a52b039eea626b9aaaf19bac56c046a12f7ad6194a1c794","host":"localhost","action":"kafka-cluster:Connect","x-amz-expires":"900","version":"2020_10_22","x-amz-algorithm":"AWS4-HMAC-SHA256","x-amz-credential":"AKIAALICE/20261217/eu-west-1/kafka-cluster/aws4_request","user-agent":"aws-msk-iam-auth/2.3.6"}"#;
-/// Of franz-go 1.22.2, with a session token.
+/// From franz-go 1.22.2, with a session token.
 const FRANZ: &str = r#"{"action":"kafka-cluster:Connect","host":"127.0.0.1","user-agent":"franz-go/go1.26.8","version":"2020_10_22","x-amz-algorithm":"AWS4-HMAC-SHA256","x-amz-credential":"AKIAALICE/20261217/eu-west-1/kafka-cluster/aws4_request","x-amz-date":"20261217T165015Z","x-amz-expires":"300","x-amz-security-token":"a/b+c= d","x-amz-signature":"ff7aa9fc18d1b279e269768cb14c18bebedcded2f71ab3102a0698f9c09caf33","x-amz-signedheaders":"host"}"#;
-/// Tokens of OAUTHBEARER: of `aws-msk-iam-sasl-signer-python` 1.0.2, with a session token, and of `-js` 1.0.3.
+/// OAUTHBEARER tokens from `aws-msk-iam-sasl-signer-python` 1.0.2, with a session token, and from `-js` 1.0.3.
 const BEARERS: [&str; 2] = [
     "aHR0cHM6Ly9rYWZrYS5ldS13ZXN0LTEuYW1hem9uYXdzLmNvbS8_QWN0aW9uPWthZmthLWNsdXN0ZXIlM0FDb25uZWN0JlgtQW16LUFsZ29yaXRobT1BV1M0LUhNQUMtU0hBMjU2JlgtQW16LUNyZWRlbnRpYWw9QUtJQUFMSUNFJTJGMjAyNjEyMTclMkZldS13ZXN0LTElMkZrYWZrYS1jbHVzdGVyJTJGYXdzNF9yZXF1ZXN0JlgtQW16LURhdGU9MjAyNjEyMTdUMjEyNDE2WiZYLUFtei1FeHBpcmVzPTkwMCZYLUFtei1TaWduZWRIZWFkZXJzPWhvc3QmWC1BbXotU2VjdXJpdHktVG9rZW49YSUyRmIlMkJjJTNEJTIwZCZYLUFtei1TaWduYXR1cmU9MWE1NTJkZGIxNzQ3ZmFiNTk3MDFiZWJlM2FhOTU4Y2MzNDdmYWFmMWVhMzc5MzJkZjAwY2NlYTAyZjY2NDVhZiZVc2VyLUFnZW50PWF3cy1tc2staWFtLXNhc2wtc2lnbmVyLXB5dGhvbiUyRjEuMC4y",
     "aHR0cHM6Ly9rYWZrYS5ldS13ZXN0LTEuYW1hem9uYXdzLmNvbS8_QWN0aW9uPWthZmthLWNsdXN0ZXIlM0FDb25uZWN0JlVzZXItQWdlbnQ9YXdzLW1zay1pYW0tc2FzbC1zaWduZXItanMlMkYxLjAuMyZYLUFtei1BbGdvcml0aG09QVdTNC1ITUFDLVNIQTI1NiZYLUFtei1DcmVkZW50aWFsPUFLSUFBTElDRSUyRjIwMjYxMjE3JTJGZXUtd2VzdC0xJTJGa2Fma2EtY2x1c3RlciUyRmF3czRfcmVxdWVzdCZYLUFtei1EYXRlPTIwMjYxMjE3VDIxMjQxNlomWC1BbXotRXhwaXJlcz05MDAmWC1BbXotU2lnbmF0dXJlPWZlMmM1NTA4NGRmZTRiMzA5YTk5MTIzMGNmZTEwNmM2YjIxNjNlYTlkN2U0NTRiMjNlODVkYWNiZTcwNDg2MGImWC1BbXotU2lnbmVkSGVhZGVycz1ob3N0",
@@ -24,7 +24,7 @@ fn keys(text: &str) -> Arc<AccessKeys> {
     Arc::new(AccessKeys::read(text).unwrap())
 }
 
-/// When the request was signed, since 1970, and so many seconds more.
+/// The request's signing time plus `seconds`.
 fn after(token: &str, seconds: i64) -> Duration {
     let request = Request::read(token.as_bytes()).unwrap();
     Duration::from_secs(request.signed_at.as_secs().checked_add_signed(seconds).unwrap())
@@ -79,7 +79,7 @@ fn a_request_is_good_for_its_time() {
         for (seconds, good) in [(-301, false), (-300, true), (validity - 1, true), (validity, false)] {
             let came = log_in(token, after(token, seconds));
             assert_eq!(came.is_ok(), good, "{seconds}");
-            // Whose the key is does not matter for that.
+            // The expiry error does not depend on the signature.
             let stranger = log_in(&with(token, "x-amz-signature", "0"), after(token, seconds));
             assert_eq!(stranger == came, !good, "{seconds}");
         }
@@ -115,7 +115,7 @@ fn what_was_changed_looks_like_an_unknown_key() {
     ] {
         assert_eq!(refused(field, &value), stranger, "{field}");
     }
-    // What a client says of itself is not signed.
+    // The user agent is not signed.
     assert!(log_in(&with(FRANZ, "user-agent", "x"), after(FRANZ, 1)).is_ok());
 }
 
@@ -169,7 +169,7 @@ fn the_time_is_that_of_the_token() {
     assert!(late.step(FRANZ.as_bytes()).is_err());
 }
 
-/// Tokens that are nearly right get further than noise.
+/// Mutations of a valid token reach deeper than random bytes.
 fn nearly() -> impl Strategy<Value = Vec<u8>> {
     (any::<prop::sample::Index>(), any::<Vec<u8>>(), 0usize..8).prop_map(|(at, new, gone)| {
         let mut token = JAVA.as_bytes().to_vec();

@@ -1,4 +1,4 @@
-//! The keys of those who sign tokens, as a JWK Set (RFC 7517).
+//! JWT signature verification with a JWK Set (RFC 7517).
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -12,16 +12,16 @@ use thiserror::Error;
 
 use super::token::{Rejected, text};
 
-/// Most keys that are looked at: each costs a computation that strangers can ask for.
+/// Bounds the signature checks that one unauthenticated client can trigger.
 const MAX_KEYS: usize = 100;
 
-/// Keys that can be exchanged while they are in use.
+/// Public keys that can be reloaded while in use.
 pub struct KeySet {
     keys: ArcSwap<Vec<Key>>,
     missed: OnceLock<Missed>,
 }
 
-/// Hears the id of a key that a token names and that is not there.
+/// Called with an unknown key id.
 type Missed = Box<dyn Fn(&str) + Send + Sync>;
 
 impl fmt::Debug for KeySet {
@@ -30,16 +30,14 @@ impl fmt::Debug for KeySet {
     }
 }
 
-/// A text that holds no keys.
+/// An unusable JWK Set.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum KeyError {
-    /// It is no JWK Set.
     #[error("it is no JWK Set: {0}")]
     Malformed(String),
-    /// No key in it can check a signature.
+    /// No key can verify signatures.
     #[error("it has no RSA key and no EC key on P-256 or P-384")]
     Empty,
-    /// More than anybody needs.
     #[error("it has more than {MAX_KEYS} keys")]
     TooMany,
 }
@@ -47,7 +45,7 @@ pub enum KeyError {
 #[derive(Debug)]
 struct Key {
     id: Option<String>,
-    /// The only algorithm that it is for, if it says so.
+    /// If set, the key is used only with this algorithm.
     algorithm: Option<String>,
     public: Public,
 }
@@ -64,7 +62,7 @@ enum Public {
 }
 
 impl KeySet {
-    /// From the text of a JWK Set.
+    /// Parses a JWK Set.
     ///
     /// # Errors
     /// See [`KeyError`].
@@ -72,7 +70,7 @@ impl KeySet {
         Ok(Self { keys: ArcSwap::from_pointee(keys(text)?), missed: OnceLock::new() })
     }
 
-    /// Takes another text; the former keys stay if it has none.
+    /// Reloads the keys. On error the previous keys stay in use.
     ///
     /// # Errors
     /// See [`KeyError`].
@@ -81,14 +79,13 @@ impl KeySet {
         Ok(())
     }
 
-    /// Calls `hear` with the id of each key that a token names and that is not there: strangers choose it, and how often.
-    /// It must not take long. Only the first call of this has an effect.
+    /// Registers a callback for tokens that name an unknown key id. Unauthenticated clients control the id and the call
+    /// rate, so the callback must be fast. Only the first registration has an effect.
     pub fn on_missing(&self, hear: impl Fn(&str) + Send + Sync + 'static) {
-        // A second one has nothing to add.
         let _ = self.missed.set(Box::new(hear));
     }
 
-    /// Whether one of the keys signed this. A key that the header names is the only one tried.
+    /// Verifies the signature. If the header has a `kid`, only that key is tried.
     pub(super) fn verify(&self, header: &Map<String, Value>, signed: &[u8], signature: &[u8]) -> Result<(), Rejected> {
         if header.contains_key("crit") {
             return Err(Rejected("the token asks for an extension"));
@@ -154,7 +151,7 @@ fn keys(text: &str) -> Result<Vec<Key>, KeyError> {
     if keys.is_empty() { Err(KeyError::Empty) } else { Ok(keys) }
 }
 
-/// `None` for keys that check no signatures, and for those of other kinds.
+/// `None` for keys of unsupported types and keys that are not meant for signature verification.
 fn read(key: &Map<String, Value>) -> Option<Key> {
     let verifies = |operations: &Value| operations.as_array().is_some_and(|all| all.iter().any(|op| op == "verify"));
     if text(key, "use").is_some_and(|purpose| purpose != "sig") || !key.get("key_ops").is_none_or(verifies) {

@@ -1,9 +1,9 @@
-//! OAUTHBEARER (RFC 7628, KIP-255, KIP-768): the client shows a token that somebody else has signed.
+//! OAUTHBEARER (RFC 7628, KIP-255, KIP-768): the client presents a token signed by an identity provider.
 //!
 //! ```text
 //! n,[a=authzid],^Aauth=Bearer <token>^A[key=value^A]…^A
 //! ```
-//! Who is refused is told so as a challenge, answers with `^A`, and only then fails.
+//! For an invalid token the server sends an error challenge, and fails only after the client has responded with `^A`.
 
 mod keys;
 #[cfg(test)]
@@ -23,22 +23,22 @@ use super::step::{Failure, Step};
 use crate::iam::{AccessKeys, KeyUse};
 use crate::principal::Principal;
 
-/// Parts the message.
+/// The field separator.
 const CONTROL_A: char = '\u{1}';
-/// What a client is told whose token is no good (`OAuthBearerSaslServer.jsonErrorResponse`).
+/// The error challenge (`OAuthBearerSaslServer.jsonErrorResponse`).
 const INVALID_TOKEN: &str = "{\"status\":\"invalid_token\"}";
 
-/// Whose tokens are taken.
+/// The accepted kinds of token.
 #[derive(Debug, Clone)]
 pub struct Issuers {
-    /// Those whose keys are known.
+    /// Validates JWTs.
     pub rules: Option<Arc<TokenRules>>,
-    /// Owners of access keys, whose tokens are signed requests. Unlike others they have no dots.
+    /// Validates presigned MSK requests. Unlike JWTs, these contain no dots.
     pub access_keys: Option<Arc<AccessKeys>>,
 }
 
 impl Issuers {
-    /// Whose token it is, and how long it lasts if that ends the session. Sets `key` for a signed request.
+    /// Returns the principal and, if the token limits the session, its lifetime. Sets `key` for a signed request.
     fn check(
         &self,
         token: &str,
@@ -59,10 +59,10 @@ impl Issuers {
     }
 }
 
-/// One log-in.
+/// The server side of one authentication.
 pub struct OauthServer {
     issuers: Issuers,
-    /// The time since 1970, asked for when the token is there: who began long ago must not win time by that.
+    /// Read when the token arrives, so that delaying the token does not extend its validity.
     clock: fn() -> Duration,
     state: State,
     /// Set if the token was a signed request.
@@ -71,7 +71,7 @@ pub struct OauthServer {
 
 enum State {
     First,
-    /// The client was told that its token is no good, for this reason.
+    /// The error challenge was sent for this reason.
     Told(Rejected),
     Over,
 }
@@ -83,7 +83,7 @@ impl fmt::Debug for OauthServer {
 }
 
 impl OauthServer {
-    /// Waits for the client's token, which must then be valid; `clock` tells the time since 1970.
+    /// `clock` returns the time since the Unix epoch.
     pub fn new(issuers: Issuers, clock: fn() -> Duration) -> Self {
         Self { issuers, clock, state: State::First, key: None }
     }
@@ -112,7 +112,7 @@ impl OauthServer {
     }
 }
 
-/// Who the client wants to be, and its token. Extensions are passed over: nothing here looks at them.
+/// Returns the authorization id and the bearer token. SASL extensions are ignored.
 fn read(message: &str) -> Option<(Option<String>, &str)> {
     let (authzid, rest) = message.strip_prefix("n,")?.split_once(',')?;
     let authzid = match authzid {

@@ -1,4 +1,4 @@
-//! Tokens that were signed with openssl, and their keys.
+//! Tokens signed with openssl, and their keys.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,7 +10,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use super::*;
 use crate::sasl::{Credentials, Login, LoginStep, Mechanism, Secret};
 
-/// All tokens are alice's for an hour from here on.
+/// All tokens belong to alice and are valid for one hour from this time.
 const ISSUED: u64 = 1_000_000_000;
 const KEYS: &str = "{\"keys\":[{\"kty\":\"RSA\",\"kid\":\"r\",\"alg\":\"RS256\",\"use\":\"sig\",\"n\":\"yUuwVasNSjtDBY5sBhnF8K2xGfe-6_QLtseuV\
     aoaG_Rr7vs99_uJkKnhmniDMjBL5d0Kf3sQs48SbIXhjYwXmK5vV0RcIEhwNh4Ounv6oGoU8eevLXTFhJzcqfFLAL3yvqis59Yx9\
@@ -67,7 +67,7 @@ fn whatever_was_changed_is_noticed() {
     assert_eq!(signed.check(&format!("{header}.{admin}.{signature}"), at(1)), Err(Rejected("the signature is wrong")));
     let claims = "{\"sub\":\"admin\",\"iat\":1000000000,\"exp\":1000003600}";
     assert_eq!(signed.check(&unsecured(claims), at(1)), Err(Rejected("the signature is wrong")));
-    // The public key is no secret for HMAC.
+    // The public key must not be accepted as an HMAC secret.
     let hs256 = URL_SAFE_NO_PAD.encode("{\"alg\":\"HS256\",\"kid\":\"e\"}");
     assert!(signed.check(&format!("{hs256}.{admin}.{signature}"), at(1)).is_err());
     for token in ["", "a.b", "a.b.c.d", "..", RS256.trim_end_matches(|c| c != '.')] {
@@ -178,7 +178,7 @@ fn a_token_must_be_valid_when_it_is_shown() {
     static NOW: AtomicU64 = AtomicU64::new(0);
     let clock = || at(NOW.load(Ordering::Relaxed));
     let mut server = OauthServer::new(issuers(), clock);
-    // The log-in began while it was.
+    // The token was valid when the exchange began.
     NOW.store(9999, Ordering::Relaxed);
     let told = server.step(format!("n,,\u{1}auth=Bearer {RS256}\u{1}\u{1}").as_bytes());
     assert_eq!(told, Ok(Step::Challenge(INVALID_TOKEN.as_bytes().to_vec())));

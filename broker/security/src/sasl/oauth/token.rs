@@ -1,4 +1,4 @@
-//! JSON Web Tokens (RFC 7519) as Kafka's brokers check them (`ValidatorAccessTokenValidator`,
+//! Validates JSON Web Tokens (RFC 7519) as Kafka's brokers do (`ValidatorAccessTokenValidator`,
 //! `OAuthBearerUnsecuredJws`).
 
 use std::time::Duration;
@@ -9,35 +9,35 @@ use serde_json::{Map, Value};
 
 use super::keys::KeySet;
 
-/// What a token must say.
+/// The requirements on a token.
 #[derive(Debug)]
 pub struct TokenRules {
-    /// Who may have signed it. `None`: nobody has to, and everybody can make himself a token.
+    /// The trusted signing keys. `None` accepts unsecured tokens, which any client can create.
     pub keys: Option<KeySet>,
-    /// `iss`, if it matters.
+    /// The required `iss`, if any.
     pub issuer: Option<String>,
     /// `aud` must name one of these. If there are none, a signed token must have no `aud` (RFC 7519, 4.1.3).
     pub audiences: Vec<String>,
     /// The claim that names the user.
     pub user_claim: String,
-    /// How far clocks may differ.
+    /// The allowed clock skew.
     pub skew: Duration,
 }
 
-/// Why a token is no good.
+/// Why a token is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rejected(pub &'static str);
 
-/// Whose token it is.
+/// The result of a successful validation.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Holder {
     pub user: String,
-    /// How long it is still valid.
+    /// Time until the token expires.
     pub lifetime: Duration,
 }
 
 impl TokenRules {
-    /// Reads the token of a client at a time since 1970.
+    /// Validates a token. `now` is the time since the Unix epoch.
     pub fn check(&self, token: &str, now: Duration) -> Result<Holder, Rejected> {
         let mut parts = token.split('.');
         let (Some(header), Some(payload), Some(signature), None) =
@@ -109,7 +109,7 @@ pub(super) fn text<'a>(map: &'a Map<String, Value>, key: &str) -> Option<&'a str
     map.get(key)?.as_str()
 }
 
-/// Seconds since 1970; a claim of another type is an error, not a claim that is missing.
+/// Seconds since the Unix epoch. A claim of another type is an error, and does not count as absent.
 fn time(claims: &Map<String, Value>, key: &str) -> Result<Option<f64>, Rejected> {
     match claims.get(key) {
         None => Ok(None),

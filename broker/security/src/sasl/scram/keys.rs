@@ -1,4 +1,4 @@
-//! From a password to the keys that prove it (`ScramFormatter`).
+//! SCRAM key derivation (`ScramFormatter`).
 //!
 //! ```text
 //! salted password = PBKDF2(password, salt, iterations)
@@ -16,7 +16,6 @@ const SERVER_KEY: &[u8] = b"Server Key";
 
 /// Random bits of a nonce or salt, as in Kafka.
 const TEXT_BITS: usize = 130;
-/// Bytes that carry them.
 const TEXT_BYTES: usize = TEXT_BITS.div_ceil(8);
 
 fn digest_of(mechanism: ScramMechanism) -> &'static digest::Algorithm {
@@ -26,7 +25,7 @@ fn digest_of(mechanism: ScramMechanism) -> &'static digest::Algorithm {
     }
 }
 
-/// Bytes of a digest, and of every key.
+/// The length of a digest, and of every key.
 pub fn digest_bytes(mechanism: ScramMechanism) -> usize {
     digest_of(mechanism).output_len()
 }
@@ -37,7 +36,7 @@ fn hash(mechanism: ScramMechanism, bytes: &[u8]) -> Vec<u8> {
     digest::digest(digest_of(mechanism), bytes).as_ref().to_vec()
 }
 
-/// HMAC of the pieces, one after the other.
+/// HMAC of the concatenated pieces.
 pub fn hmac(mechanism: ScramMechanism, key: &[u8], pieces: &[&[u8]]) -> Vec<u8> {
     #[cfg(test)]
     super::tests::count(pieces.iter().map(|piece| piece.len()).sum());
@@ -50,7 +49,7 @@ pub fn hmac(mechanism: ScramMechanism, key: &[u8], pieces: &[&[u8]]) -> Vec<u8> 
     context.sign().as_ref().to_vec()
 }
 
-/// The first step from a password to its credential; takes milliseconds. `iterations` below 1 count as 1.
+/// PBKDF2, which takes milliseconds. `iterations` below 1 count as 1.
 pub fn salted_password(mechanism: ScramMechanism, password: &str, salt: &[u8], iterations: i32) -> Vec<u8> {
     let algorithm = match mechanism {
         ScramMechanism::Sha256 => pbkdf2::PBKDF2_HMAC_SHA256,
@@ -62,7 +61,7 @@ pub fn salted_password(mechanism: ScramMechanism, password: &str, salt: &[u8], i
     out
 }
 
-/// What the broker keeps of a salted password.
+/// Derives the credential that the broker stores.
 pub fn credential(mechanism: ScramMechanism, salted: &[u8], salt: &[u8], iterations: i32) -> ScramCredential {
     let keys = ClientKeys::new(mechanism, salted);
     ScramCredential {
@@ -73,7 +72,7 @@ pub fn credential(mechanism: ScramMechanism, salted: &[u8], salt: &[u8], iterati
     }
 }
 
-/// All keys of a password: the client's side.
+/// The keys that a client derives from its password.
 pub struct ClientKeys {
     mechanism: ScramMechanism,
     client_key: Vec<u8>,
@@ -88,19 +87,19 @@ impl ClientKeys {
         Self { mechanism, client_key, stored_key, server_key: hmac(mechanism, salted, &[SERVER_KEY]) }
     }
 
-    /// What shows the server that the client knows the password.
+    /// Proves to the server that the client knows the password.
     pub fn proof(&self, auth_message: &str) -> Vec<u8> {
         let signature = hmac(self.mechanism, &self.stored_key, &[auth_message.as_bytes()]);
         xor(&self.client_key, &signature)
     }
 
-    /// What shows the client that the server knows the credential.
+    /// Proves to the client that the server has the credential.
     pub fn server_signature(&self, auth_message: &str) -> Vec<u8> {
         hmac(self.mechanism, &self.server_key, &[auth_message.as_bytes()])
     }
 }
 
-/// The stored key that a proof leads to; of another length if the proof has one.
+/// Recovers the stored key from a client proof. The result matches the credential only if the proof is valid.
 pub fn proved_key(credential: &ScramCredential, mechanism: ScramMechanism, auth: &str, proof: &[u8]) -> Vec<u8> {
     let signature = hmac(mechanism, &credential.stored_key, &[auth.as_bytes()]);
     hash(mechanism, &xor(proof, &signature))
@@ -110,7 +109,7 @@ fn xor(a: &[u8], b: &[u8]) -> Vec<u8> {
     a.iter().zip(b).map(|(a, b)| a ^ b).collect()
 }
 
-/// A text of 130 random bits in lower-case letters and digits, as Kafka makes nonces and salts
+/// Encodes 130 random bits as lower-case letters and digits, like Kafka's nonces and salts
 /// (`ScramFormatter.secureRandomString`).
 pub fn random_text(random: [u8; 32]) -> String {
     text_of(&random)

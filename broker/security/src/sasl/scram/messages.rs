@@ -1,30 +1,28 @@
-//! The messages of an exchange (`ScramMessages`, RFC 5802, section 7).
+//! SCRAM message formats (`ScramMessages`, RFC 5802, section 7).
 //!
 //! ```text
 //! client first   n,[a=authzid],n=user,r=nonce[,extensions]
-//! server first   r=nonce and more,s=salt,i=iterations
-//! client final   c=channel binding,r=nonce and more[,extensions],p=proof
+//! server first   r=combined nonce,s=salt,i=iterations
+//! client final   c=channel binding,r=combined nonce[,extensions],p=proof
 //! server final   v=signature   or   e=error
 //! ```
-//! Proofs are made over the texts as they were sent. User names are UTF-8, where Kafka's brokers take ASCII alone.
+//! Proofs cover the messages exactly as sent. User names may be UTF-8, whereas Kafka's brokers accept only ASCII.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-/// The client's first message.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ClientFirst<'a> {
-    /// Who the client wants to be, if it says so.
+    /// The authorization id, if the client sent one.
     pub authzid: Option<String>,
     pub user: String,
     pub nonce: &'a str,
-    /// Log in with a delegation token: the user is the token's id.
+    /// Authenticate with a delegation token, whose id is `user`.
     pub token_auth: bool,
-    /// Everything behind the header.
+    /// The message without its GS2 header.
     pub bare: &'a str,
 }
 
-/// The client's last message.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ClientFinal<'a> {
     pub nonce: &'a str,
@@ -32,7 +30,6 @@ pub struct ClientFinal<'a> {
     pub without_proof: &'a str,
 }
 
-/// The server's first message, as the client reads it.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ServerFirst<'a> {
     pub nonce: &'a str,
@@ -45,7 +42,7 @@ fn is_nonce(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|b| (0x21..=0x7e).contains(&b) && b != b',')
 }
 
-/// Base64 as messages have it.
+/// Standard Base64 with padding.
 pub fn encoded(bytes: &[u8]) -> String {
     STANDARD.encode(bytes)
 }
@@ -54,8 +51,7 @@ fn base64(text: &str) -> Option<Vec<u8>> {
     STANDARD.decode(text).ok()
 }
 
-/// `name=value` with a name of letters and a value, for each extension. `m` asks for one that must be understood, and there
-/// are none.
+/// Parses `name=value` extensions with alphabetic names. Rejects `m`, because no mandatory extension is supported.
 fn extensions(text: Option<&str>) -> Option<Vec<(&str, &str)>> {
     let one = |part| {
         let (name, value) = str::split_once(part, '=')?;
@@ -65,12 +61,12 @@ fn extensions(text: Option<&str>) -> Option<Vec<(&str, &str)>> {
     text.map_or_else(|| Some(Vec::new()), |text| text.split(',').map(one).collect())
 }
 
-/// The name as it is sent: without commas, which part a message.
+/// Escapes `=` and the field separator `,` in a user name.
 pub fn escaped(name: &str) -> String {
     name.replace('=', "=3D").replace(',', "=2C")
 }
 
-/// The name that was sent; `None` for an equals sign that begins no escape, and for nothing.
+/// `None` for an invalid escape, an empty name or a name with NUL.
 pub fn unescaped(text: &str) -> Option<String> {
     let mut name = String::with_capacity(text.len());
     let mut rest = text;
@@ -88,7 +84,7 @@ pub fn unescaped(text: &str) -> Option<String> {
 }
 
 impl<'a> ClientFirst<'a> {
-    /// `None` for what is no such message, or asks for a channel binding.
+    /// `None` if the message is malformed or requests channel binding.
     pub fn read(message: &'a str) -> Option<Self> {
         let (authzid, bare) = message.strip_prefix("n,")?.split_once(',')?;
         let authzid = match authzid {
@@ -106,7 +102,8 @@ impl<'a> ClientFirst<'a> {
 }
 
 impl<'a> ClientFinal<'a> {
-    /// `None` for what is no such message. The channel binding must be there and, as in Kafka, may be any.
+    /// `None` if the message is malformed. The channel binding must be present, but as in Kafka its value is not
+    /// checked.
     pub fn read(message: &'a str) -> Option<Self> {
         let (without_proof, proof) = message.rsplit_once(",p=")?;
         let mut parts = without_proof.splitn(3, ',');
@@ -118,7 +115,7 @@ impl<'a> ClientFinal<'a> {
 }
 
 impl<'a> ServerFirst<'a> {
-    /// `None` for what is no such message.
+    /// `None` if the message is malformed.
     pub fn read(message: &'a str) -> Option<Self> {
         let mut parts = message.splitn(4, ',');
         let nonce = parts.next()?.strip_prefix("r=").filter(|nonce| is_nonce(nonce))?;
@@ -128,27 +125,26 @@ impl<'a> ServerFirst<'a> {
     }
 }
 
-/// The client's first message without its header.
+/// The client-first message without its GS2 header.
 pub fn client_first_bare(user: &str, nonce: &str) -> String {
     format!("n={},r={nonce}", escaped(user))
 }
 
-/// The server's first message.
 pub fn server_first(nonce: &str, salt: &[u8], iterations: i32) -> String {
     format!("r={nonce},s={},i={iterations}", encoded(salt))
 }
 
-/// The client's last message without its proof, for a first one that began with `n,,`.
+/// The client-final message without its proof, for the GS2 header `n,,`.
 pub fn client_final_bare(nonce: &str) -> String {
     format!("c=biws,r={nonce}")
 }
 
-/// The signature in the server's last message.
+/// Extracts the signature from the server-final message.
 pub fn server_signature_of(message: &str) -> Option<Vec<u8>> {
     base64(message.strip_prefix("v=")?.split(',').next()?)
 }
 
-/// What both sides sign.
+/// The text that both sides sign.
 pub fn auth_message(client_first_bare: &str, server_first: &str, without_proof: &str) -> String {
     format!("{client_first_bare},{server_first},{without_proof}")
 }

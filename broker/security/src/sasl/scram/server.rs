@@ -1,4 +1,5 @@
-//! The server's side (`ScramSaslServer`). A user that does not exist gets as far as a wrong password, in the same time.
+//! The SCRAM server (`ScramSaslServer`). An unknown user fails at the same step, and in the same time, as a wrong
+//! password.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,11 +14,11 @@ use crate::principal::Principal;
 use crate::sasl::directory::{Found, ScramDirectory};
 use crate::sasl::step::{Failure, Step};
 
-/// Kafka's words for a client that wants to be somebody else.
+/// Kafka's message for an authorization id that differs from the user name.
 pub const OTHER_AUTHZID: &str =
     "Authentication failed: Client requested an authorization id that is different from username";
 
-/// One log-in.
+/// The server side of one authentication.
 pub struct ScramServer {
     mechanism: ScramMechanism,
     directory: Arc<ScramDirectory>,
@@ -26,9 +27,9 @@ pub struct ScramServer {
 }
 
 enum State {
-    /// Waits for the client's first message; this is our part of the nonce.
+    /// Awaits the client-first message. Holds the server's part of the nonce.
     First(String),
-    /// Waits for the client's last message.
+    /// Awaits the client-final message.
     Final(Challenge),
     /// Done or failed.
     Over,
@@ -37,13 +38,13 @@ enum State {
 /// A delegation token.
 struct Token {
     id: String,
-    /// How long it is valid.
+    /// Time until it expires.
     lifetime: Duration,
 }
 
 struct Challenge {
     user: String,
-    /// Stands for the user, if the client logs in with one.
+    /// Set if the client authenticates with a delegation token.
     token: Option<Token>,
     found: Found,
     nonce: String,
@@ -58,13 +59,12 @@ impl fmt::Debug for ScramServer {
 }
 
 impl ScramServer {
-    /// Waits for the client's first message. `nonce` is random and printable, without commas
-    /// ([`random_text`](super::random_text)).
+    /// `nonce` must be random and printable, without commas ([`random_text`](super::random_text)).
     pub fn new(mechanism: ScramMechanism, directory: Arc<ScramDirectory>, nonce: String) -> Self {
         Self { mechanism, directory, state: State::First(nonce), by_token: false }
     }
 
-    /// Whether the client logs in with a delegation token.
+    /// Whether the client authenticates with a delegation token.
     pub(in crate::sasl) fn is_by_token(&self) -> bool {
         self.by_token
     }
@@ -97,7 +97,7 @@ impl ScramServer {
         Ok(Step::Challenge(answer))
     }
 
-    /// Who comes with the token of this id is its owner, as long as it is valid.
+    /// A valid delegation token authenticates as its owner.
     fn bearer(&self, id: &str) -> Result<(String, Option<Token>, Found), Failure> {
         let bearer = self.directory.tokens.find(id, self.mechanism).map_err(|why| Failure::hidden(why).of(id))?;
         Ok((
@@ -111,7 +111,7 @@ impl ScramServer {
         let Challenge { user, token, found, nonce, client_first_bare, server_first } = challenge;
         let failed = |why| Err(Failure::hidden(why).of(&user));
         let Some(last) = ClientFinal::read(message) else { return failed("no client final message") };
-        // As in Kafka: librdkafka before 2.10 sends its own part twice.
+        // A suffix match, as in Kafka: librdkafka before 2.10 sends its own part twice.
         if !last.nonce.ends_with(&nonce) {
             return failed("another nonce");
         }
@@ -119,7 +119,7 @@ impl ScramServer {
         let proved = proved_key(&found.credential, self.mechanism, &auth, &last.proof);
         let signature = hmac(self.mechanism, &found.credential.server_key, &[auth.as_bytes()]);
         let right = bool::from(proved.ct_eq(&found.credential.stored_key));
-        // A password that was changed since the first message is an old one, and so is a token that has ended.
+        // Rejects a password that changed, or a token that expired, since the first message.
         let current = match &token {
             Some(token) => self.directory.tokens.find(&token.id, self.mechanism).is_ok(),
             None => self.directory.find(&user, self.mechanism).credential == found.credential,

@@ -17,8 +17,8 @@ use crate::sasl::{
 
 const NONCE: &str = "rOprNGfwEbeRWgbNEkqO";
 
-/// Mechanism, salt, the server's part of the nonce, proof and signature of the user `user` with the password `pencil`.
-/// The first is the example of RFC 7677.
+/// Mechanism, salt, server nonce, client proof and server signature for user `user` with password `pencil`. The first
+/// is the example of RFC 7677.
 const EXAMPLES: [(ScramMechanism, &str, &str, &str, &str); 2] = [
     (
         ScramMechanism::Sha256,
@@ -61,7 +61,7 @@ fn client(user: &str, password: &str) -> Login {
     Login::new(Mechanism::Scram(ScramMechanism::Sha256), credentials, "client".into())
 }
 
-/// Lets both sides talk until one has had enough.
+/// Runs the exchange until it succeeds or fails.
 fn talk(mut client: Login, mut server: ScramServer) -> Result<String, Failure> {
     let mut answer = Vec::new();
     let mut who = None;
@@ -110,7 +110,7 @@ fn strangers_and_wrong_passwords_look_alike() {
 }
 
 thread_local! {
-    /// Bytes of each digest that was computed.
+    /// The input length of each computed digest.
     static COMPUTED: RefCell<Vec<usize>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -119,9 +119,9 @@ pub fn count(bytes: usize) {
     COMPUTED.with_borrow_mut(|all| all.push(bytes));
 }
 
-/// What the server computes for a client that knows no password.
+/// The digests that the server computes for a client with a wrong proof.
 fn work_for(user: &str) -> Vec<usize> {
-    // As long as those that Kafka's tools make, and that strangers are shown.
+    // Same length as the salts of Kafka's tools, and as decoy salts.
     let salt = b"6kxr2lyg0dpa2ov8thv2wv1s1p";
     let users = directory(ScramMechanism::Sha256, salt, &[("alice", "wonder"), ("bobby", "builder")]);
     let mut server = ScramServer::new(ScramMechanism::Sha256, users, "server".into());
@@ -132,7 +132,7 @@ fn work_for(user: &str) -> Vec<usize> {
     COMPUTED.take()
 }
 
-/// Instead of a stopwatch, which would be wrong now and then.
+/// Counts digests, because measuring time would be flaky.
 #[test]
 fn strangers_and_wrong_passwords_cost_the_same() {
     let known = work_for("alice");
@@ -162,7 +162,7 @@ fn a_token_login_is_no_login_of_the_user() {
     assert!(server.step(b"n,,n=alice,r=client,tokenauth=true").is_err());
 }
 
-/// What the server says to the last message of a client that has this token and this proof of it.
+/// Authenticates with a delegation token and returns the server's final step.
 fn with_token(mechanism: ScramMechanism, id: TokenId, password: &str) -> Result<Step, Failure> {
     let clock = || Duration::from_secs(5);
     let tokens = TokenDirectory::new(Some(&Secret::new("key")), clock);
@@ -209,7 +209,7 @@ fn whom_the_client_wants_to_be_is_who_it_is() {
     assert_eq!(refused.told.as_deref(), Some(OTHER_AUTHZID));
 }
 
-/// librdkafka did so for long.
+/// librdkafka before 2.10 does this.
 #[test]
 fn a_client_may_send_its_part_of_the_nonce_twice() {
     let mut server = server(&[("a", "p")]);
