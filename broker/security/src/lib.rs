@@ -4,25 +4,16 @@
 //! authorization check.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod allowed;
-mod authorizer;
-mod denials;
+mod acl;
 pub mod iam;
-mod index;
-mod operation;
+mod log_rate_limit;
 mod principal;
 pub mod quota;
-mod ration;
-mod rule;
 pub mod sasl;
-mod subject;
+mod secret;
 pub mod tls;
 
-pub use allowed::Allowed;
-pub use authorizer::{Authorizer, Denied, Granted, Grounds, Policy};
-pub use denials::Denials;
+pub use acl::{Allowed, Authorizer, Denials, Denied, Granted, Grounds, OperationSet, Policy, Subject};
+pub use log_rate_limit::LogLimit;
 pub use millrace_metadata::acl::{CLUSTER_NAME, Operation, ResourceKind};
-pub use operation::OperationSet;
 pub use principal::Principal;
-pub use ration::LogLimit;
-pub use subject::Subject;

@@ -1,8 +1,8 @@
 //! Parses request headers. `kafka-protocol`'s parser panics on short frames and rejects unknown API keys, which the
 //! broker must still be able to report.
 
+use crate::extensions;
 use crate::kp::messages::ApiKey;
-use crate::own;
 use crate::read::{Reader, WireError};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,7 +41,7 @@ impl RequestHeader {
 
 /// The request header version for an API version, or `None` if that is unknown.
 pub fn request_header_version(api_key: i16, version: i16) -> Option<i16> {
-    if own::knows(api_key, version) {
+    if extensions::knows(api_key, version) {
         return Some(2);
     }
     let key = ApiKey::try_from(api_key).ok()?;
@@ -54,7 +54,7 @@ pub fn request_header_version(api_key: i16, version: i16) -> Option<i16> {
 /// (KIP-511).
 pub fn response_header_version(api_key: i16, version: i16) -> i16 {
     match ApiKey::try_from(api_key) {
-        Err(()) if own::knows(api_key, version) => 1,
+        Err(()) if extensions::knows(api_key, version) => 1,
         Ok(ApiKey::ApiVersions) | Err(()) => 0,
         Ok(key) => key.response_header_version(version),
     }

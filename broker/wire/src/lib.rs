@@ -4,19 +4,19 @@
 
 pub mod client;
 pub mod codec;
+pub mod extensions;
 pub mod fetch;
-pub mod follow;
+pub mod follower_fetch;
 pub mod frame;
-pub mod guard;
 pub mod header;
-pub mod login;
 pub mod message;
-pub mod own;
 pub mod produce;
 pub mod read;
 #[cfg(any(test, fuzzing))]
 pub mod sample;
+pub mod sasl;
 mod schema;
+pub mod validate;
 pub mod write;
 
 pub use client::{Client, ClientError};
@@ -25,3 +25,7 @@ pub use frame::Frame;
 pub use header::RequestHeader;
 pub use kafka_protocol as kp;
 pub use message::{WireRequest, WireResponse};
+
+// Former names.
+#[doc(hidden)]
+pub use self::{extensions as own, follower_fetch as follow, sasl as login, validate as guard};

@@ -4,8 +4,8 @@ use bytes::BytesMut;
 
 use crate::codec::{CodecError, decode_request, encode_response};
 use crate::frame::Frame;
-use crate::guard;
 use crate::kp::protocol::{Encodable, Message, Request};
+use crate::validate;
 
 /// A request that can be decoded from the body of a frame.
 pub trait WireRequest: Sized + Send + 'static {
@@ -43,7 +43,7 @@ impl<R: Request + Send + 'static> WireRequest for R {
     );
 
     fn decode_body(body: BytesMut, version: i16) -> Result<(Self, usize), CodecError> {
-        guard::check(R::KEY, version, &body).map_err(|error| CodecError::Malformed(error.to_string()))?;
+        validate::check(R::KEY, version, &body).map_err(|error| CodecError::Malformed(error.to_string()))?;
         decode_request(body.freeze(), version)
     }
 }

@@ -2,12 +2,13 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::schema::{self, Field, Kind, Schema};
+use crate::schema::{Field, Kind, Schema};
+use crate::validate::schema_of;
 use crate::write::{put_compact_string, put_count, put_string, put_uvarint};
 
 /// The body of a valid request, or `None` for an API without a schema.
 pub fn body(api_key: i16, version: i16, seed: u64) -> Option<Bytes> {
-    Some(Writer::message(schema::of(api_key)?, version, seed).out.freeze())
+    Some(Writer::message(schema_of(api_key)?, version, seed).out.freeze())
 }
 
 /// Writes a random message and records the position of each count.

@@ -11,14 +11,14 @@ use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use millrace_wire::kp::messages::*;
 use millrace_wire::kp::protocol::{Message, Request};
-use millrace_wire::own::*;
-use millrace_wire::{RequestHeader, decode_request, guard, sample};
+use millrace_wire::extensions::*;
+use millrace_wire::{RequestHeader, decode_request, sample, validate};
 
 fn decode<R: Request>(version: u8, body: &[u8]) {
     let versions = <R as Message>::VERSIONS;
     let span = i16::from(version) % (versions.max - versions.min + 1);
     let version = versions.min + span;
-    let Ok(walked) = guard::check(R::KEY, version, body) else {
+    let Ok(walked) = validate::check(R::KEY, version, body) else {
         return;
     };
     let body = Bytes::copy_from_slice(body);

@@ -5,7 +5,7 @@
 
 use millrace_metadata::acl::{Operation, ResourceKind};
 
-use super::pattern::Pattern;
+use super::wildcard::Pattern;
 
 /// An operation on a resource type. `None` is the permission to connect.
 pub type Right = (ResourceKind, Option<Operation>);

@@ -7,13 +7,13 @@
 //!     └ Pattern     wildcards `*` and `?`
 //! ```
 
+mod access_keys;
 mod actions;
-mod keys;
-mod pattern;
+mod json;
 mod policy;
-mod reader;
 #[cfg(test)]
 mod tests;
+mod wildcard;
 
-pub use keys::{AccessKeys, KeysError};
-pub(crate) use keys::{KeyUse, Ruling};
+pub use access_keys::{AccessKeys, KeysError};
+pub(crate) use access_keys::{KeyUse, Ruling};

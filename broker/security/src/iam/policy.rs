@@ -6,8 +6,8 @@ use millrace_metadata::acl::{Operation, ResourceKind};
 use serde_json::Value;
 
 use super::actions::{self, CONNECT, Right};
-use super::pattern::Pattern;
-use super::reader::Object;
+use super::json::Object;
+use super::wildcard::Pattern;
 
 /// This cluster's ARN prefix for each resource type.
 #[derive(Debug)]

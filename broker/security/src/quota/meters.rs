@@ -5,8 +5,8 @@ use std::sync::Arc;
 use millrace_metadata::quota::QuotaKey;
 use parking_lot::Mutex;
 
-use super::bucket::Limit;
-use super::shelf::SharedBucket;
+use super::bucket_registry::SharedBucket;
+use super::token_bucket::Limit;
 
 /// Records usage against one quota, in a bucket that other connections may share.
 #[derive(Debug)]

@@ -3,10 +3,10 @@
 //! Each connection caches its [`Meters`], so requests contend on a lock only if they share a quota. Without quotas, a
 //! request costs one atomic load.
 
-mod bucket;
+mod bucket_registry;
 mod meters;
-mod rules;
-mod shelf;
+mod resolver;
+mod token_bucket;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use arc_swap::ArcSwap;
 use millrace_metadata::quota::{QuotaKey, Quotas as Facts};
 
-use bucket::Limit;
+use bucket_registry::Shelf;
 pub use meters::{Meter, Meters, Remembered};
-use rules::AddressRates;
-use shelf::Shelf;
+use resolver::AddressRates;
+use token_bucket::Limit;
 
 /// Determines the burst size: `samples` (`quota.window.num`) times `seconds` (`quota.window.size.seconds`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,7 +94,7 @@ impl Quotas {
         remembered.get(turn, client, || {
             let (rules, now_ms) = (self.rules.load(), now_ms());
             let meter = |key| {
-                let found = rules::find(&rules.clients, key, user, client)?;
+                let found = resolver::find(&rules.clients, key, user, client)?;
                 let (limit, start) = self.limit(key, found.rate);
                 let bucket = self.shelf.bucket((key, found.user, found.client), (limit, start), now_ms);
                 Some(Meter::new(bucket, limit, self.longest(key)))

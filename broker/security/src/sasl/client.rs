@@ -11,7 +11,7 @@ use super::mechanism::Mechanism;
 use super::scram::{
     ClientKeys, ServerFirst, auth_message, client_final_bare, client_first_bare, salted_password, server_signature_of,
 };
-use super::secret::Credentials;
+use crate::secret::Credentials;
 
 /// Why client authentication failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]

@@ -1,7 +1,7 @@
 //! Dispatches SASL tokens to the server of the negotiated mechanism.
 
 use super::MAX_TOKEN_BYTES;
-use super::iam::IamServer;
+use super::msk_iam::IamServer;
 use super::oauth::OauthServer;
 use super::plain::PlainServer;
 use super::scram::ScramServer;

@@ -7,31 +7,26 @@
 //! ```
 
 mod client;
-mod delegation;
-mod directory;
 mod exchange;
-mod iam;
 pub mod jaas;
 mod mechanism;
+mod msk_iam;
 mod oauth;
 mod plain;
 mod scram;
-mod secret;
 mod session;
 #[cfg(test)]
 mod session_tests;
 mod step;
 
+pub use crate::secret::{Credentials, Secret};
 pub use client::{Login, LoginError, LoginStep};
-pub use delegation::TokenDirectory;
-pub use directory::ScramDirectory;
 pub use exchange::Exchange;
-pub use iam::IamServer;
 pub use mechanism::Mechanism;
+pub use msk_iam::IamServer;
 pub use oauth::{Issuers, KeyError, KeySet, OauthServer, TokenRules};
 pub use plain::PlainUsers;
-pub use scram::{ScramServer, credential, random_text, salted_password};
-pub use secret::{Credentials, Secret};
+pub use scram::{ScramDirectory, ScramServer, TokenDirectory, credential, random_text, salted_password};
 pub use session::{Admission, Call, Entrance, Refusal, Session, Welcome};
 pub use step::{Failure, Step};
 

@@ -10,9 +10,9 @@ use std::fmt;
 use ring::digest::{SHA256, digest};
 use subtle::ConstantTimeEq;
 
-use super::secret::Secret;
 use super::step::{Failure, Step};
 use crate::principal::Principal;
+use crate::secret::Secret;
 
 /// Digests have a fixed length, so comparing them does not reveal the password's length.
 type Digest = [u8; 32];

@@ -13,13 +13,12 @@ use std::time::{Duration, Instant};
 
 use millrace_metadata::ErrorCode;
 
-use super::directory::ScramDirectory;
 use super::exchange::Exchange;
-use super::iam::IamServer;
 use super::mechanism::Mechanism;
+use super::msk_iam::IamServer;
 use super::oauth::{Issuers, OauthServer, TokenRules};
 use super::plain::{PlainServer, PlainUsers};
-use super::scram::ScramServer;
+use super::scram::{ScramDirectory, ScramServer};
 use super::step::{Failure, Step};
 use crate::iam::{AccessKeys, KeyUse};
 use crate::principal::Principal;

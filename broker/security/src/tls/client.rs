@@ -6,14 +6,12 @@ use rustls::crypto::CryptoProvider;
 use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, SupportedProtocolVersion};
 
-use super::context::{certified, unusable};
+use super::cipher_suites;
 use super::error::TlsError;
+use super::keystore::{self, TRUSTSTORE};
 use super::settings::TlsSettings;
-use super::trust::Trust;
+use super::truststore::Trust;
 use super::verifier::ServerVerifier;
-use super::{store, suites};
-
-const TRUSTSTORE: &str = "ssl.truststore.location";
 
 /// The configuration for a client that is not a broker. Without a keystore it presents no certificate. Without a
 /// truststore it trusts the system's CAs, as Java does.
@@ -21,14 +19,14 @@ const TRUSTSTORE: &str = "ssl.truststore.location";
 /// # Errors
 /// Names the setting, the file and the remedy.
 pub fn client_config(settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsError> {
-    let versions = suites::versions(&settings.protocols)?;
-    let provider = Arc::new(suites::provider(&settings.cipher_suites)?);
+    let versions = cipher_suites::versions(&settings.protocols)?;
+    let provider = Arc::new(cipher_suites::provider(&settings.cipher_suites)?);
     let own = match settings.has_identity() {
-        true => Some(Arc::new(SingleCertAndKey::from(certified(store::identity(settings)?, &provider)?))),
+        true => Some(Arc::new(SingleCertAndKey::from(keystore::certified(keystore::identity(settings)?, &provider)?))),
         false => None,
     };
     let algorithms = provider.signature_verification_algorithms;
-    let trust = match store::trusted(settings)? {
+    let trust = match keystore::trusted(settings)? {
         none if none.is_empty() => Trust::of_system(algorithms).ok_or_else(|| {
             let why = "is not set, and this machine has no authorities of its own; name a file with certificates, or install ca-certificates";
             TlsError::new(TRUSTSTORE, why)
@@ -46,7 +44,7 @@ pub(super) fn build(
     own: Option<Arc<SingleCertAndKey>>,
 ) -> Result<ClientConfig, TlsError> {
     let builder = ClientConfig::builder_with_provider(provider);
-    let builder = builder.with_protocol_versions(versions).map_err(|error| unusable(&error))?;
+    let builder = builder.with_protocol_versions(versions).map_err(|error| TlsError::incompatible_suites(&error))?;
     let verifier = Arc::new(ServerVerifier { trust, check_host });
     let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
     Ok(match own {

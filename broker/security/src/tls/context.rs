@@ -8,26 +8,23 @@ use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::CertificateDer;
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
 use thiserror::Error;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer;
 
+use super::cipher_suites;
 use super::client;
+use super::distinguished_name::java_name;
 use super::error::TlsError;
-use super::name::java_name;
-use super::node::{self, NotTheNode};
-use super::principal::PrincipalRules;
+use super::keystore::{self, Identity, KEYSTORE, TRUSTSTORE};
+use super::node_identity::{self, NotTheNode};
+use super::principal_mapper::PrincipalRules;
 use super::settings::{ClientAuth, TlsSettings};
-use super::store::{self, Identity};
-use super::suites;
-use super::trust::Trust;
+use super::truststore::Trust;
 use super::verifier::ClientVerifier;
 use crate::Principal;
-
-const KEYSTORE: &str = "ssl.keystore.location";
-const TRUSTSTORE: &str = "ssl.truststore.location";
 
 /// The certificates, keys and principal mapping rules of one listener. Immutable: after a reload, holders of the old
 /// context keep using it.
@@ -86,12 +83,12 @@ impl TlsContext {
     /// Names the setting, the file and the remedy.
     pub fn load(settings: &TlsSettings) -> Result<Self, TlsError> {
         let rules = PrincipalRules::parse(&settings.principal_rules)?;
-        let versions = suites::versions(&settings.protocols)?;
-        let provider = Arc::new(suites::provider(&settings.cipher_suites)?);
-        let identity = store::identity(settings)?;
+        let versions = cipher_suites::versions(&settings.protocols)?;
+        let provider = Arc::new(cipher_suites::provider(&settings.cipher_suites)?);
+        let identity = keystore::identity(settings)?;
         let facts = describe(&identity)?;
-        let own = Arc::new(SingleCertAndKey::from(certified(identity, &provider)?));
-        let trusted = store::trusted(settings)?;
+        let own = Arc::new(SingleCertAndKey::from(keystore::certified(identity, &provider)?));
+        let trusted = keystore::trusted(settings)?;
         let trust = (!trusted.is_empty()).then(|| Trust::new(trusted, provider.signature_verification_algorithms));
         let trust = trust.transpose().map_err(|error| TlsError::unreadable(TRUSTSTORE, &error))?;
         let base = Base { provider, versions, own, trust };
@@ -169,7 +166,7 @@ impl TlsContext {
         match (self.proof, certificate) {
             (Proof::NotAsked, _) | (Proof::AnyCertificate, Some(_)) => Ok(()),
             (Proof::AnyCertificate | Proof::Certificate, None) => Err(NotTheNode::None),
-            (Proof::Certificate, Some(certificate)) => node::check(certificate, node, hosts),
+            (Proof::Certificate, Some(certificate)) => node_identity::check(certificate, node, hosts),
         }
     }
 
@@ -202,34 +199,15 @@ fn describe(identity: &Identity) -> Result<Own, TlsError> {
     Ok(Own { subject: java_name(parsed.subject()), names: names.unwrap_or_default(), expires })
 }
 
-/// Loads the private key and checks that it matches the certificate.
-pub(super) fn certified(identity: Identity, provider: &CryptoProvider) -> Result<CertifiedKey, TlsError> {
-    let Identity { chain, key } = identity;
-    let key = provider.key_provider.load_private_key(key).map_err(|_| {
-        TlsError::new(KEYSTORE, "its private key cannot be used; make one for RSA (2048 bits or more), EC or Ed25519")
-    })?;
-    let own = chain.first().and_then(|certificate| X509Certificate::from_der(certificate).ok());
-    if let (Some(public), Some((_, own))) = (key.public_key(), own)
-        && public.as_ref() != own.public_key().raw
-    {
-        let why = "the private key does not belong to the first certificate; put the broker's own certificate first";
-        return Err(TlsError::new(KEYSTORE, why));
-    }
-    Ok(CertifiedKey::new(chain, key))
-}
-
-pub(super) fn unusable(error: &rustls::Error) -> TlsError {
-    TlsError::new("ssl.cipher.suites", format!("do not go together with ssl.enabled.protocols: {error}"))
-}
-
 impl Base {
     fn server(&self, auth: ClientAuth) -> Result<ServerConfig, TlsError> {
         let builder = ServerConfig::builder_with_provider(self.provider.clone());
-        let builder = builder.with_protocol_versions(&self.versions).map_err(|error| unusable(&error))?;
+        let builder =
+            builder.with_protocol_versions(&self.versions).map_err(|error| TlsError::incompatible_suites(&error))?;
         let mut config = builder.with_client_cert_verifier(self.verifier(auth)?).with_cert_resolver(self.own.clone());
         config.ignore_client_order = true;
         // Session resumption saves the broker a signature.
-        config.ticketer = ring::Ticketer::new().map_err(|error| unusable(&error))?;
+        config.ticketer = ring::Ticketer::new().map_err(|error| TlsError::incompatible_suites(&error))?;
         Ok(config)
     }
 

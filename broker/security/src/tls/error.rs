@@ -21,6 +21,11 @@ impl TlsError {
         Self::new(setting, format!("one of its certificates cannot be read: {error}"))
     }
 
+    /// No enabled cipher suite works with an enabled protocol version.
+    pub(super) fn incompatible_suites(error: &rustls::Error) -> Self {
+        Self::new("ssl.cipher.suites", format!("do not go together with ssl.enabled.protocols: {error}"))
+    }
+
     pub(super) fn value(setting: &'static str, value: &str, why: impl Into<String>) -> Self {
         Self { setting, value: Some(value.to_owned()), why: why.into() }
     }

@@ -1,27 +1,27 @@
 //! TLS: builds `rustls` configurations from Kafka's `ssl.*` settings, and maps client certificates to principals.
 
+mod certificate_probe;
+mod cipher_suites;
 mod client;
 mod context;
+mod distinguished_name;
 mod error;
 #[cfg(test)]
-mod forgery_tests;
-mod glance;
-mod name;
-mod node;
+mod impersonation_tests;
+mod keystore;
+mod node_identity;
 mod pem;
-mod principal;
+mod principal_mapper;
 mod settings;
-mod store;
-mod suites;
-mod trust;
+mod truststore;
 mod verifier;
 
 #[cfg(test)]
 mod tests;
 
+pub use certificate_probe::Glance;
 pub use client::client_config;
 pub use context::{NoPrincipal, Proof, TlsContext};
 pub use error::TlsError;
-pub use glance::Glance;
-pub use node::NotTheNode;
+pub use node_identity::NotTheNode;
 pub use settings::{SETTINGS as TLS_SETTINGS, TlsSettings};

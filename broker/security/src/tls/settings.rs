@@ -1,23 +1,8 @@
 //! Kafka's `ssl.*` settings of one listener (`SslConfigs.java`, `BrokerSecurityConfigs.java`).
 
-use std::fmt;
 use std::path::PathBuf;
 
-/// A value that no log line and no error may show.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Secret(String);
-
-impl Secret {
-    pub(super) fn expose(&self) -> &str {
-        &self.0
-    }
-}
-
-impl fmt::Debug for Secret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("[hidden]")
-    }
-}
+use crate::secret::Secret;
 
 /// Whether clients must present a certificate (`ssl.client.auth`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,7 +69,7 @@ impl TlsSettings {
     /// `value` returns the effective value of a setting: the listener's, else the broker's, else the default.
     pub fn read(value: &dyn Fn(&str) -> Option<String>) -> Self {
         let text = |key: &str| value(key).map(|v| v.trim().to_owned()).filter(|v| !v.is_empty());
-        let secret = |key: &str| text(key).map(Secret);
+        let secret = |key: &str| text(key).map(Secret::new);
         let flag = |key: &str| text(key).is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let list = |key: &str| {
             let items = text(key).unwrap_or_default();

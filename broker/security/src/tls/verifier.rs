@@ -11,7 +11,7 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer;
 
-use super::trust::Trust;
+use super::truststore::Trust;
 
 /// Verifies client certificates.
 #[derive(Debug)]

@@ -7,11 +7,12 @@
 mod admin;
 mod data;
 mod groups;
-mod rights;
+mod security;
+mod transactions;
 
-use std::sync::LazyLock;
-
-use crate::own;
+/// The schemas of Kafka's APIs.
+pub(crate) static KAFKA: [&[Schema]; 5] =
+    [data::SCHEMAS, groups::SCHEMAS, admin::SCHEMAS, security::SCHEMAS, transactions::SCHEMAS];
 
 /// Upper bound of an open version range.
 pub(crate) const LAST: i16 = i16::MAX;
@@ -104,20 +105,4 @@ const fn group(first: i16, last: i16, fields: &'static [Field]) -> Field {
 
 const fn optional(first: i16, last: i16, fields: &'static [Field]) -> Field {
     Field::new(Kind::Optional(fields), first, last)
-}
-
-static INDEX: LazyLock<[Option<&'static Schema>; own::SLOTS]> = LazyLock::new(|| {
-    let mut index = [None; own::SLOTS];
-    let all = [data::SCHEMAS, groups::SCHEMAS, admin::SCHEMAS, rights::SCHEMAS, own::SCHEMAS];
-    for schema in all.into_iter().flatten() {
-        if let Some(slot) = own::slot(schema.api_key) {
-            index[slot] = Some(schema);
-        }
-    }
-    index
-});
-
-/// An API's request schema. Produce has none, because its decoder validates lengths itself.
-pub(crate) fn of(api_key: i16) -> Option<&'static Schema> {
-    INDEX[own::slot(api_key)?]
 }

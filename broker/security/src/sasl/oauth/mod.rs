@@ -5,19 +5,19 @@
 //! ```
 //! For an invalid token the server sends an error challenge, and fails only after the client has responded with `^A`.
 
-mod keys;
+mod jwks;
+mod jwt;
 #[cfg(test)]
 mod tests;
-mod token;
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use keys::{KeyError, KeySet};
-pub use token::{Rejected, TokenRules};
+pub use jwks::{KeyError, KeySet, Rejected};
+pub use jwt::TokenRules;
 
-use super::iam::signer_of_bearer;
+use super::msk_iam::signer_of_bearer;
 use super::scram::unescaped;
 use super::step::{Failure, Step};
 use crate::iam::{AccessKeys, KeyUse};

@@ -8,10 +8,10 @@ use std::time::Duration;
 use millrace_metadata::scram::ScramMechanism;
 use subtle::ConstantTimeEq;
 
+use super::credential_cache::{Found, ScramDirectory};
 use super::keys::{hmac, proved_key};
 use super::messages::{ClientFinal, ClientFirst, auth_message, encoded, server_first};
 use crate::principal::Principal;
-use crate::sasl::directory::{Found, ScramDirectory};
 use crate::sasl::step::{Failure, Step};
 
 /// Kafka's message for an authorization id that differs from the user name.

@@ -7,6 +7,7 @@ use millrace_metadata::delegation::DelegationToken;
 use millrace_metadata::scram::{ScramMechanism, ScramUser, ScramUsers};
 use proptest::prelude::*;
 
+use super::keys::text_of;
 use super::messages::{ClientFinal, ClientFirst, escaped, unescaped};
 use super::*;
 use crate::principal::Principal;

@@ -5,8 +5,11 @@
 //! bytes. It also limits the number of elements, which are far larger in memory than on the wire. It allocates nothing
 //! and takes linear time.
 
+use std::sync::LazyLock;
+
+use crate::extensions;
 use crate::read::{Reader, WireError};
-use crate::schema::{self, Field, Kind};
+use crate::schema::{self, Field, Kind, Schema};
 
 /// Limit on array elements plus tagged fields in one request. With structs of up to 150 bytes, a hostile request costs
 /// less than 40 MiB, and a Fetch of 100,000 partitions still passes.
@@ -14,7 +17,7 @@ pub const MAX_ELEMENTS: usize = 256 * 1024;
 
 /// Validates a request body and returns its length. Rejects APIs without a schema.
 pub fn check(api_key: i16, version: i16, body: &[u8]) -> Result<usize, WireError> {
-    let schema = schema::of(api_key).ok_or(WireError::NoSchema(api_key))?;
+    let schema = schema_of(api_key).ok_or(WireError::NoSchema(api_key))?;
     let mut walk =
         Walk { reader: Reader::new(body), version, flexible: version >= schema.flexible_from, room: MAX_ELEMENTS };
     walk.fields(schema.fields)?;
@@ -23,7 +26,22 @@ pub fn check(api_key: i16, version: i16, body: &[u8]) -> Result<usize, WireError
 
 /// Whether the API has a request schema.
 pub fn knows(api_key: i16) -> bool {
-    schema::of(api_key).is_some()
+    schema_of(api_key).is_some()
+}
+
+static INDEX: LazyLock<[Option<&'static Schema>; extensions::SLOTS]> = LazyLock::new(|| {
+    let mut index = [None; extensions::SLOTS];
+    for schema in schema::KAFKA.into_iter().chain([extensions::SCHEMAS]).flatten() {
+        if let Some(slot) = extensions::slot(schema.api_key) {
+            index[slot] = Some(schema);
+        }
+    }
+    index
+});
+
+/// An API's request schema. Produce has none, because its decoder validates lengths itself.
+pub(crate) fn schema_of(api_key: i16) -> Option<&'static Schema> {
+    INDEX[extensions::slot(api_key)?]
 }
 
 struct Walk<'a> {
@@ -132,5 +150,5 @@ impl Walk<'_> {
 }
 
 #[cfg(test)]
-#[path = "guard_tests.rs"]
+#[path = "validate_tests.rs"]
 mod tests;

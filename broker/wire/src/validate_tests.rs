@@ -1,8 +1,8 @@
 use super::*;
 use crate::codec::decode_request;
+use crate::extensions::*;
 use crate::kp::messages::*;
 use crate::kp::protocol::{Message, Request};
-use crate::own::*;
 use crate::sample::Writer;
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -20,7 +20,7 @@ fn inflated(message: &[u8], at: usize, flexible: bool) -> Vec<u8> {
 }
 
 fn agrees<R: Request>() {
-    let schema = schema::of(R::KEY).unwrap_or_else(|| panic!("no schema for {}", R::KEY));
+    let schema = schema_of(R::KEY).unwrap_or_else(|| panic!("no schema for {}", R::KEY));
     for version in <R as Message>::VERSIONS.min..=<R as Message>::VERSIONS.max {
         for seed in 0..40 {
             let message = Writer::message(schema, version, seed);

@@ -22,9 +22,9 @@ use ring::hmac;
 use serde_json::Value;
 use thiserror::Error;
 
-use super::pattern::Pattern;
+use super::json::Object;
 use super::policy::{Policy, Resources};
-use super::reader::Object;
+use super::wildcard::Pattern;
 
 /// SigV4 prepends this to the secret to form the first signing key.
 const BEFORE_SECRETS: &str = "AWS4";

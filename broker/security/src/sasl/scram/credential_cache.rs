@@ -7,8 +7,8 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use millrace_metadata::scram::{Decoy, MIN_ITERATIONS, ScramCredential, ScramMechanism, ScramUsers};
 
-use super::delegation::TokenDirectory;
-use super::scram::{digest_bytes, hmac, text_of};
+use super::delegation_tokens::TokenDirectory;
+use super::keys::{digest_bytes, hmac, text_of};
 
 /// Looks up SCRAM credentials.
 pub struct ScramDirectory {

@@ -10,8 +10,6 @@ use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey};
 use serde_json::{Map, Value};
 use thiserror::Error;
 
-use super::token::{Rejected, text};
-
 /// Bounds the signature checks that one unauthenticated client can trigger.
 const MAX_KEYS: usize = 100;
 
@@ -29,6 +27,10 @@ impl fmt::Debug for KeySet {
         f.debug_tuple("KeySet").field(&self.keys).finish()
     }
 }
+
+/// Why a token is invalid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Rejected(pub &'static str);
 
 /// An unusable JWK Set.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -169,4 +171,8 @@ fn read(key: &Map<String, Value>) -> Option<Key> {
         _ => return None,
     };
     Some(Key { id: text(key, "kid").map(str::to_owned), algorithm: text(key, "alg").map(str::to_owned), public })
+}
+
+pub(super) fn text<'a>(map: &'a Map<String, Value>, key: &str) -> Option<&'a str> {
+    map.get(key)?.as_str()
 }

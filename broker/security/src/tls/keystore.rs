@@ -7,11 +7,16 @@ use std::path::Path;
 
 use p12_keystore::{KeyStore, Pkcs12Archive, Pkcs12ImportPolicy, error::Error as P12Error};
 use pkcs8::EncryptedPrivateKeyInfoRef;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
+use rustls::sign::CertifiedKey;
+use x509_parser::certificate::X509Certificate;
+use x509_parser::prelude::FromDer;
 
 use super::error::TlsError;
 use super::pem::{self, Section};
-use super::settings::{Secret, StoreFile, TlsSettings};
+use super::settings::{StoreFile, TlsSettings};
+use crate::secret::Secret;
 
 /// Larger than a bundle of all public CAs.
 const MAX_FILE_BYTES: u64 = 8 << 20;
@@ -22,8 +27,8 @@ const READ_BY_OTHERS: u32 = 0o004;
 
 const OPEN_KEY: &str = "holds a private key that every user of this machine can read; run chmod 600 on it";
 
-const KEYSTORE: &str = "ssl.keystore.location";
-const TRUSTSTORE: &str = "ssl.truststore.location";
+pub const KEYSTORE: &str = "ssl.keystore.location";
+pub const TRUSTSTORE: &str = "ssl.truststore.location";
 
 /// A private key and its certificate chain, leaf first.
 #[derive(Debug)]
@@ -61,6 +66,22 @@ pub fn identity(settings: &TlsSettings) -> Result<Identity, TlsError> {
             Err(TlsError::new(KEYSTORE, why))
         }
     }
+}
+
+/// Loads the private key and checks that it matches the certificate.
+pub fn certified(identity: Identity, provider: &CryptoProvider) -> Result<CertifiedKey, TlsError> {
+    let Identity { chain, key } = identity;
+    let key = provider.key_provider.load_private_key(key).map_err(|_| {
+        TlsError::new(KEYSTORE, "its private key cannot be used; make one for RSA (2048 bits or more), EC or Ed25519")
+    })?;
+    let own = chain.first().and_then(|certificate| X509Certificate::from_der(certificate).ok());
+    if let (Some(public), Some((_, own))) = (key.public_key(), own)
+        && public.as_ref() != own.public_key().raw
+    {
+        let why = "the private key does not belong to the first certificate; put the broker's own certificate first";
+        return Err(TlsError::new(KEYSTORE, why));
+    }
+    Ok(CertifiedKey::new(chain, key))
 }
 
 /// Loads the truststore. Empty if none is configured.

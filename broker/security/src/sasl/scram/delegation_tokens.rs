@@ -12,9 +12,10 @@ use millrace_metadata::scram::{MIN_ITERATIONS, ScramCredential, ScramMechanism};
 use parking_lot::RwLock;
 use ring::hmac::{self, HMAC_SHA512};
 
-use super::scram::{credential, encoded, salted_password, text_of};
-use super::secret::Secret;
+use super::keys::{credential, salted_password, text_of};
+use super::messages::encoded;
 use crate::principal::Principal;
+use crate::secret::Secret;
 
 const HMAC_BYTES: usize = 64;
 
@@ -142,7 +143,7 @@ impl Proof {
         };
         let compute = || {
             // A deterministic salt is safe, because the password is random.
-            let salt = text_of(&super::scram::hmac(mechanism, &self.hmac, &[b"salt"])).into_bytes();
+            let salt = text_of(&super::keys::hmac(mechanism, &self.hmac, &[b"salt"])).into_bytes();
             let salted = salted_password(mechanism, &encoded(&self.hmac), &salt, MIN_ITERATIONS);
             Arc::new(credential(mechanism, &salted, &salt, MIN_ITERATIONS))
         };

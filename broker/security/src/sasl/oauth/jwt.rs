@@ -7,7 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Map, Value};
 
-use super::keys::KeySet;
+use super::jwks::{KeySet, Rejected, text};
 
 /// The requirements on a token.
 #[derive(Debug)]
@@ -23,10 +23,6 @@ pub struct TokenRules {
     /// The allowed clock skew.
     pub skew: Duration,
 }
-
-/// Why a token is invalid.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Rejected(pub &'static str);
 
 /// The result of a successful validation.
 #[derive(Debug, PartialEq, Eq)]
@@ -103,10 +99,6 @@ fn object(part: &str) -> Option<Map<String, Value>> {
         Value::Object(map) => Some(map),
         _ => None,
     }
-}
-
-pub(super) fn text<'a>(map: &'a Map<String, Value>, key: &str) -> Option<&'a str> {
-    map.get(key)?.as_str()
 }
 
 /// Seconds since the Unix epoch. A claim of another type is an error, and does not count as absent.

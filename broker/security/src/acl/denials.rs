@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 
+use crate::log_rate_limit::LogLimit;
 use crate::principal::Principal;
-use crate::ration::LogLimit;
 
 /// Principals that are counted individually. All later ones share one counter.
 const NAMED: usize = 100;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use millrace_metadata::acl::{Acl, EVERYBODY, Operation, Permission, WILDCARD};
 
+use super::subject::Subject;
 use crate::principal::Principal;
-use crate::subject::Subject;
 
 /// An ACL with its principal and host parsed once.
 #[derive(Debug)]

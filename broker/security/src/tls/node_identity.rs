@@ -11,7 +11,7 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer;
 
-use super::name::java_name;
+use super::distinguished_name::java_name;
 
 /// Prefix of the URI that names a node, as in `millrace:node:3`.
 const URI: &str = "millrace:node:";

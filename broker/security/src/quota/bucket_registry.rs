@@ -8,7 +8,7 @@ use std::sync::Arc;
 use millrace_metadata::quota::QuotaKey;
 use parking_lot::Mutex;
 
-use super::bucket::{Bucket, Limit};
+use super::token_bucket::{Bucket, Limit};
 
 /// Above this limit, new entities share one overflow bucket per quota key.
 const BUCKETS_MAX: usize = 100_000;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use millrace_metadata::acl::{Acl, Operation, Pattern, Permission, ResourceKind, WILDCARD};
 
-use crate::rule::Rule;
-use crate::subject::Subject;
+use super::matcher::Rule;
+use super::subject::Subject;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict<'a> {

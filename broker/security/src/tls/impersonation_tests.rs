@@ -10,9 +10,9 @@ use rcgen::{
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 
-use super::suites::provider;
+use super::cipher_suites::provider;
 use super::tests::{load, made};
-use super::trust::Trust;
+use super::truststore::Trust;
 use super::verifier::ClientVerifier;
 
 fn named(name: impl Into<DnValue>) -> CertificateParams {

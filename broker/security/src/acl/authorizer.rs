@@ -8,13 +8,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use arc_swap::ArcSwap;
 use millrace_metadata::acl::{Acl, EVERYBODY, Operation, ResourceKind};
 
-use crate::allowed::Allowed;
-use crate::denials::Denials;
+use super::cache::Allowed;
+use super::denials::Denials;
+use super::index::{Index, Verdict};
+use super::operation_set::OperationSet;
+use super::subject::Subject;
 use crate::iam::{AccessKeys, Ruling};
-use crate::index::{Index, Verdict};
-use crate::operation::OperationSet;
 use crate::principal::Principal;
-use crate::subject::Subject;
 
 /// A resource with proof that an operation on it was authorized. Only an [`Authorizer`] can construct one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

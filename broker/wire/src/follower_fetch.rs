@@ -274,5 +274,5 @@ pub fn take_frame_size(buf: &mut BytesMut, limit: usize) -> Result<Option<usize>
 }
 
 #[cfg(test)]
-#[path = "follow_tests.rs"]
+#[path = "follower_fetch_tests.rs"]
 mod tests;

@@ -6,9 +6,8 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 
-use super::context::unusable;
+use super::cipher_suites;
 use super::error::TlsError;
-use super::suites;
 
 /// A verifier that accepts and records any server certificate.
 #[derive(Debug)]
@@ -23,11 +22,12 @@ impl Glance {
     /// # Errors
     /// Never in practice: the default cipher suites and protocol versions are compatible.
     pub fn new() -> Result<(Arc<Glance>, Arc<ClientConfig>), TlsError> {
-        let provider = Arc::new(suites::provider(&[])?);
+        let provider = Arc::new(cipher_suites::provider(&[])?);
         let schemes = provider.signature_verification_algorithms.supported_schemes();
         let glance = Arc::new(Glance { shown: OnceLock::new(), schemes });
-        let builder = ClientConfig::builder_with_provider(provider).with_protocol_versions(&suites::versions(&[])?);
-        let builder = builder.map_err(|error| unusable(&error))?.dangerous();
+        let builder =
+            ClientConfig::builder_with_provider(provider).with_protocol_versions(&cipher_suites::versions(&[])?);
+        let builder = builder.map_err(|error| TlsError::incompatible_suites(&error))?.dangerous();
         let config = builder.with_custom_certificate_verifier(glance.clone()).with_no_client_auth();
         Ok((glance, Arc::new(config)))
     }

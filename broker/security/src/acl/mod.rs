@@ -1,0 +1,15 @@
+//! Authorization. [`Authorizer`] checks each operation against the ACLs.
+
+mod authorizer;
+mod cache;
+mod denials;
+mod index;
+mod matcher;
+mod operation_set;
+mod subject;
+
+pub use authorizer::{Authorizer, Denied, Granted, Grounds, Policy};
+pub use cache::Allowed;
+pub use denials::Denials;
+pub use operation_set::OperationSet;
+pub use subject::Subject;
