@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use millrace_metadata::acl::{Acl, Pattern, Permission};
-use millrace_security::{Authorizer, Operation, Policy, Principal, ResourceKind, Subject};
+use millrace_security::{Authorizer, AuthorizerConfig, Operation, Principal, ResourceKind, Subject};
 
 /// ACLs on the checked topic. The remaining ACLs name other topics, and every tenth is prefixed.
 const SAME_TOPIC: usize = 20;
 const TOPIC: &str = "orders";
 
-fn rule(n: usize) -> Arc<Acl> {
+fn acl(n: usize) -> Arc<Acl> {
     let (name, pattern) = match n {
         0..SAME_TOPIC => (TOPIC.to_owned(), Pattern::Literal),
         _ => {
@@ -34,20 +34,20 @@ fn rule(n: usize) -> Arc<Acl> {
 fn main() -> Result<(), String> {
     let args: Result<Vec<usize>, _> = std::env::args().skip(1).map(|arg| arg.parse()).collect();
     let args = args.map_err(|error| error.to_string())?;
-    let [rules, questions] = args[..] else {
-        return Err("usage: decide RULES QUESTIONS; with 0 rules there is no authorizer".to_owned());
+    let [acls, checks] = args[..] else {
+        return Err("usage: decide ACLS CHECKS; with 0 ACLs there is no authorizer".to_owned());
     };
-    let authorizer = if rules == 0 { Authorizer::allow_all() } else { Authorizer::acls(Policy::default()) };
-    authorizer.follow(&(0..rules).map(rule).collect::<Vec<_>>());
+    let authorizer = if acls == 0 { Authorizer::allow_all() } else { Authorizer::acls(AuthorizerConfig::default()) };
+    authorizer.follow(&(0..acls).map(acl).collect::<Vec<_>>());
     let principal = Principal::user("app-0");
     let subject = Subject { principal: &principal, host: IpAddr::from([127, 0, 0, 1]), api: "Produce" };
     let begin = Instant::now();
-    let allowed = (0..questions)
+    let allowed = (0..checks)
         .filter(|_| {
             authorizer.grant(black_box(subject), Operation::Write, ResourceKind::Topic, black_box(TOPIC)).is_ok()
         })
         .count();
-    let each = begin.elapsed().as_nanos() as f64 / questions as f64;
-    println!("{rules} rules: {each:.0} ns for a question, {allowed} of {questions} allowed");
+    let ns_per_check = begin.elapsed().as_nanos() as f64 / checks as f64;
+    println!("{acls} ACLs: {ns_per_check:.0} ns per check, {allowed} of {checks} allowed");
     Ok(())
 }

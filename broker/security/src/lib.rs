@@ -13,7 +13,11 @@ pub mod sasl;
 mod secret;
 pub mod tls;
 
-pub use acl::{Allowed, Authorizer, Denials, Denied, Granted, Grounds, OperationSet, Policy, Subject};
-pub use log_rate_limit::LogLimit;
+pub use acl::{AclCache, Authorizer, AuthorizerConfig, Decision, Denials, Denied, Granted, OperationSet, Subject};
+pub use log_rate_limit::LogRateLimit;
 pub use millrace_metadata::acl::{CLUSTER_NAME, Operation, ResourceKind};
 pub use principal::Principal;
+
+// Former names.
+#[doc(hidden)]
+pub use self::{AclCache as Allowed, AuthorizerConfig as Policy, Decision as Grounds, LogRateLimit as LogLimit};

@@ -7,19 +7,19 @@ const LINES_PER_SECOND: u64 = 20;
 
 /// Allows a fixed number of lines per second.
 #[derive(Debug)]
-pub struct LogLimit {
+pub struct LogRateLimit {
     start: Instant,
     /// Second in the upper 40 bits, lines within it in the lower 24.
     state: AtomicU64,
 }
 
-impl Default for LogLimit {
+impl Default for LogRateLimit {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl LogLimit {
+impl LogRateLimit {
     pub fn new() -> Self {
         Self { start: Instant::now(), state: AtomicU64::new(0) }
     }
@@ -49,8 +49,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_burst_is_cut_and_the_next_second_starts_afresh() {
-        let limit = LogLimit::new();
+    fn limit_resets_every_second() {
+        let limit = LogRateLimit::new();
         let burst = (0..100).filter(|_| limit.allows_at(7)).count();
         assert_eq!(burst as u64, LINES_PER_SECOND);
         assert!(limit.allows_at(8));

@@ -29,36 +29,36 @@ pub enum ClientError {
     /// Connecting failed, or the connection was lost.
     #[error("{0}")]
     Io(#[from] io::Error),
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     Timeout(Duration),
     /// The request cannot be encoded, or the response cannot be decoded.
     #[error("{0}")]
     Codec(#[from] CodecError),
     /// The response has a malformed header, the wrong correlation id or an invalid size.
-    #[error("the answer is not one to this request: {0}")]
+    #[error("invalid response: {0}")]
     Protocol(String),
     /// The broker responded with a TLS alert.
     #[error("the broker speaks TLS here")]
     SpeaksTls,
     /// The broker and this client share no version of the API.
-    #[error("the broker does not serve API {0} in a version that this client speaks")]
+    #[error("the broker supports no version of API {0} that this client supports")]
     Unsupported(i16),
 }
 
 /// A TCP or TLS stream.
-pub trait Line: AsyncRead + AsyncWrite + Send + Unpin {}
+pub trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Line for T {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
 /// A connection to one broker.
 pub struct Client {
-    stream: Box<dyn Line>,
+    stream: Box<dyn Transport>,
     client_id: StrBytes,
     correlation_id: i32,
     timeout: Duration,
     versions: BTreeMap<i16, (i16, i16)>,
     /// Requests whose responses have not been read completely.
-    unanswered: usize,
+    in_flight: usize,
 }
 
 impl std::fmt::Debug for Client {
@@ -75,32 +75,32 @@ pub fn is_tls_alert(size: i32) -> bool {
 impl Client {
     /// Connects over plain TCP.
     pub async fn connect(addr: impl ToSocketAddrs) -> Result<Self, ClientError> {
-        let stream = within(DEFAULT_TIMEOUT, TcpStream::connect(addr)).await??;
+        let stream = timed(DEFAULT_TIMEOUT, TcpStream::connect(addr)).await??;
         stream.set_nodelay(true)?;
         Ok(Self::over(stream))
     }
 
     /// Uses an established connection.
-    pub fn over(stream: impl Line + 'static) -> Self {
+    pub fn over(stream: impl Transport + 'static) -> Self {
         Self {
             stream: Box::new(stream),
             client_id: StrBytes::from_static_str("millrace"),
             correlation_id: 0,
             timeout: DEFAULT_TIMEOUT,
             versions: BTreeMap::new(),
-            unanswered: 0,
+            in_flight: 0,
         }
     }
 
     /// The underlying stream, for SASL authentication. Use it only between requests.
-    pub fn line(&mut self) -> &mut (dyn Line + 'static) {
+    pub fn line(&mut self) -> &mut (dyn Transport + 'static) {
         &mut *self.stream
     }
 
     /// Whether a response is outstanding, as after a cancelled call. The next request would read the wrong response, so
     /// the connection must be discarded.
     pub fn is_abandoned(&self) -> bool {
-        self.unanswered > 0
+        self.in_flight > 0
     }
 
     #[must_use]
@@ -134,14 +134,14 @@ impl Client {
         if self.versions.is_empty() {
             self.versions = self.api_versions().await?;
         }
-        let ours = (
+        let supported = (
             R::VERSIONS.min.max(<R::Response as Message>::VERSIONS.min),
             R::VERSIONS.max.min(<R::Response as Message>::VERSIONS.max),
         );
         let unsupported = ClientError::Unsupported(R::KEY);
         let &(min, max) = self.versions.get(&R::KEY).ok_or(unsupported)?;
-        let best = max.min(ours.1);
-        if best < min.max(ours.0) {
+        let best = max.min(supported.1);
+        if best < min.max(supported.0) {
             return Err(ClientError::Unsupported(R::KEY));
         }
         Ok(best)
@@ -170,7 +170,7 @@ impl Client {
         encode(&header, &mut frame, header_version)?;
         encode(request, &mut frame, version)?;
         crate::codec::finish_size(&mut frame, 0)?;
-        self.unanswered += 1;
+        self.in_flight += 1;
         self.send_raw(&frame).await?;
         Ok(self.correlation_id)
     }
@@ -178,7 +178,7 @@ impl Client {
     /// Writes bytes without framing them.
     pub async fn send_raw(&mut self, bytes: &[u8]) -> Result<(), ClientError> {
         let stream = &mut self.stream;
-        within(self.timeout, async move {
+        timed(self.timeout, async move {
             stream.write_all(bytes).await?;
             stream.flush().await
         })
@@ -191,23 +191,23 @@ impl Client {
         let mut body = self.receive_raw().await?;
         let mut reader = Reader::new(&body);
         let malformed = |error| ClientError::Protocol(format!("{error}"));
-        let got = reader.i32().map_err(malformed)?;
-        if got != correlation_id {
-            return Err(ClientError::Protocol(format!("correlation id {got} instead of {correlation_id}")));
+        let received = reader.i32().map_err(malformed)?;
+        if received != correlation_id {
+            return Err(ClientError::Protocol(format!("correlation id {received} instead of {correlation_id}")));
         }
         if response_header_version(api_key, version) >= 1 {
             reader.skip_tagged_fields().map_err(malformed)?;
         }
         let header = reader.position();
         body.advance(header);
-        self.unanswered = self.unanswered.saturating_sub(1);
+        self.in_flight = self.in_flight.saturating_sub(1);
         Ok(body)
     }
 
     /// Reads one frame and strips its size field.
     pub async fn receive_raw(&mut self) -> Result<Bytes, ClientError> {
         let stream = &mut self.stream;
-        within(self.timeout, async move {
+        timed(self.timeout, async move {
             let size = stream.read_i32().await?;
             if is_tls_alert(size) {
                 return Err(ClientError::SpeaksTls);
@@ -228,6 +228,10 @@ fn encode<M: Encodable>(message: &M, buf: &mut BytesMut, version: i16) -> Result
     message.encode(buf, version).map_err(|error| CodecError::Unencodable(error.to_string()).into())
 }
 
-async fn within<F: Future>(timeout: Duration, future: F) -> Result<F::Output, ClientError> {
+async fn timed<F: Future>(timeout: Duration, future: F) -> Result<F::Output, ClientError> {
     tokio::time::timeout(timeout, future).await.map_err(|_| ClientError::Timeout(timeout))
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::Transport as Line;

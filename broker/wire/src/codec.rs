@@ -16,10 +16,10 @@ pub enum CodecError {
     #[error("malformed request: {0}")]
     Malformed(String),
     /// A field is set that this version does not have, which is a bug in the caller.
-    #[error("the answer cannot be encoded: {0}")]
+    #[error("the message cannot be encoded: {0}")]
     Unencodable(String),
     /// The response exceeds the 32-bit size field.
-    #[error("the answer has {0} bytes, more than a frame can carry")]
+    #[error("the message has {0} bytes, more than a frame can carry")]
     TooLong(usize),
 }
 
@@ -35,7 +35,7 @@ pub fn decode_request<R: Decodable>(mut body: Bytes, version: i16) -> Result<(R,
     match decoded {
         Ok((Ok(request), trailing)) => Ok((request, trailing)),
         Ok((Err(error), _)) => Err(CodecError::Malformed(error.to_string())),
-        Err(_) => Err(CodecError::Malformed("a count is out of all proportion".to_owned())),
+        Err(_) => Err(CodecError::Malformed("an array count is too large".to_owned())),
     }
 }
 
@@ -48,7 +48,7 @@ pub fn encode_response<R: Encodable>(
 ) -> Result<Frame, CodecError> {
     let unencodable = |error: anyhow::Error| CodecError::Unencodable(error.to_string());
     let body = response.compute_size(version).map_err(unencodable)?;
-    let mut buf = BytesMut::with_capacity(body + HEADER_ROOM);
+    let mut buf = BytesMut::with_capacity(body + MAX_HEADER_BYTES);
     begin_response(&mut buf, api_key, version, correlation_id);
     response.encode(&mut buf, version).map_err(unencodable)?;
     finish_size(&mut buf, 0)?;
@@ -56,7 +56,7 @@ pub fn encode_response<R: Encodable>(
 }
 
 /// The size field plus the longest response header.
-pub(crate) const HEADER_ROOM: usize = 9;
+pub(crate) const MAX_HEADER_BYTES: usize = 9;
 
 /// Writes a placeholder size field and the response header.
 pub(crate) fn begin_response(buf: &mut BytesMut, api_key: i16, version: i16, correlation_id: i32) {
@@ -68,8 +68,8 @@ pub(crate) fn begin_response(buf: &mut BytesMut, api_key: i16, version: i16, cor
 }
 
 /// Fills in the size field at the front of `buf`. `following` bytes are in later segments.
-pub(crate) fn finish_size(buf: &mut BytesMut, beyond: usize) -> Result<(), CodecError> {
-    let total = buf.len() + beyond;
+pub(crate) fn finish_size(buf: &mut BytesMut, following: usize) -> Result<(), CodecError> {
+    let total = buf.len() + following;
     let size = i32::try_from(total - 4).map_err(|_| CodecError::TooLong(total))?;
     buf[..4].copy_from_slice(&size.to_be_bytes());
     Ok(())

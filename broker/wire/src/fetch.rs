@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::codec::{CodecError, HEADER_ROOM, begin_response, finish_size};
+use crate::codec::{CodecError, MAX_HEADER_BYTES, begin_response, finish_size};
 use crate::frame::Frame;
 use crate::message::WireResponse;
 use crate::write::{put_compact_string, put_count, put_nullable_compact_string, put_string, put_uvarint};
@@ -22,7 +22,7 @@ const FIRST_WITH_ENDPOINTS: i16 = 16;
 const INLINE_BELOW: usize = 512;
 
 /// Approximate size of one partition's fixed fields.
-const PARTITION_ROOM: usize = 64;
+const PARTITION_BYTES: usize = 64;
 
 /// A Fetch response, versions 4 to 18. Encoding omits the fields that a version lacks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -126,7 +126,7 @@ pub struct NodeEndpoint {
 impl WireResponse for FetchResponse {
     fn encode_frame(self, api_key: i16, version: i16, correlation_id: i32) -> Result<Frame, CodecError> {
         let partitions: usize = self.topics.iter().map(|t| t.partitions.len()).sum();
-        let mut out = Segments::with_room(HEADER_ROOM + 64 + partitions * PARTITION_ROOM);
+        let mut out = Segments::with_capacity(MAX_HEADER_BYTES + 64 + partitions * PARTITION_BYTES);
         begin_response(&mut out.fixed, api_key, version, correlation_id);
         self.put(&mut out, version);
         out.into_frame()
@@ -140,8 +140,8 @@ struct Segments {
 }
 
 impl Segments {
-    fn with_room(room: usize) -> Self {
-        Self { done: Vec::new(), fixed: BytesMut::with_capacity(room) }
+    fn with_capacity(capacity: usize) -> Self {
+        Self { done: Vec::new(), fixed: BytesMut::with_capacity(capacity) }
     }
 
     fn put_records(&mut self, records: Vec<Bytes>) {
@@ -164,11 +164,11 @@ impl Segments {
             finish_size(&mut self.fixed, 0)?;
             return Ok(Frame::single(self.fixed.freeze()));
         }
-        let beyond = self.done[1..].iter().map(Bytes::len).sum::<usize>() + self.fixed.len();
+        let following = self.done[1..].iter().map(Bytes::len).sum::<usize>() + self.fixed.len();
         let first = std::mem::take(&mut self.done[0]);
         // The first segment is uniquely owned, so this does not copy.
         let mut first = BytesMut::from(first);
-        finish_size(&mut first, beyond)?;
+        finish_size(&mut first, following)?;
         self.done[0] = first.freeze();
         if !self.fixed.is_empty() {
             self.done.push(self.fixed.freeze());

@@ -125,7 +125,7 @@ fn crate_partition(ours: &FetchPartition, version: i16) -> theirs::PartitionData
 
 proptest! {
     #[test]
-    fn encodes_what_the_crate_encodes(response in arb_response(), version in 4i16..=18) {
+    fn encoding_matches_kafka_protocol(response in arb_response(), version in 4i16..=18) {
         let expected = encode_response(KEY, version, 42, &for_crate(&response, version)).unwrap();
         let frame = response.encode_frame(KEY, version, 42).unwrap();
         prop_assert_eq!(frame.len(), expected.len());

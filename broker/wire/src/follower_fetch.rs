@@ -33,17 +33,17 @@ pub const REPAIR_REPLICA_ID: i32 = -20_000;
 /// Size of one partition in a request.
 const PARTITION_BYTES: usize = 37;
 /// Approximate size of a request without partitions.
-const REQUEST_ROOM: usize = 128;
+const REQUEST_BYTES: usize = 128;
 /// Minimum size of a topic in a response.
-const MIN_TOPIC: usize = 18;
+const MIN_TOPIC_BYTES: usize = 18;
 /// Minimum size of a partition in a response.
-const MIN_PARTITION: usize = 37;
+const MIN_PARTITION_BYTES: usize = 37;
 /// Bytes of an aborted transaction without tagged fields.
 const ABORTED_BYTES: usize = 16;
 
 /// A follower's Fetch request.
 #[derive(Debug, Clone, Copy)]
-pub struct FollowerFetch<'a> {
+pub struct FollowerFetchRequest<'a> {
     /// How long the leader may wait for `min_bytes`.
     pub max_wait_ms: i32,
     pub min_bytes: i32,
@@ -82,14 +82,14 @@ pub struct FollowedPartition {
     pub high_watermark: Option<i64>,
 }
 
-impl FollowerFetch<'_> {
+impl FollowerFetchRequest<'_> {
     /// Encodes the request with size field and header.
     ///
     /// # Errors
     /// `TooLong` if the request exceeds the size field.
     pub fn encode_frame(&self, version: i16, correlation_id: i32, client_id: &str) -> Result<Bytes, CodecError> {
-        let room = REQUEST_ROOM + self.partitions.len() * (PARTITION_BYTES + 4) + self.forgotten.len() * 8;
-        let mut buf = BytesMut::with_capacity(room);
+        let capacity = REQUEST_BYTES + self.partitions.len() * (PARTITION_BYTES + 4) + self.forgotten.len() * 8;
+        let mut buf = BytesMut::with_capacity(capacity);
         buf.put_i32(0);
         buf.put_i16(ApiKey::Fetch as i16);
         buf.put_i16(version);
@@ -153,7 +153,7 @@ fn put_topics<T>(buf: &mut BytesMut, all: &[T], topic: impl Fn(&T) -> [u8; 16], 
 
 /// The leader's response to a follower.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct FollowerFetched {
+pub struct FollowerFetchResponse {
     pub throttle_ms: i32,
     /// Top-level error code, 0 for none.
     pub error: i16,
@@ -182,12 +182,12 @@ pub struct FetchedPartition {
     pub records: Bytes,
 }
 
-impl FollowerFetched {
+impl FollowerFetchResponse {
     /// Decodes a response and returns it with its correlation id. `frame` excludes the size field.
     ///
     /// # Errors
     /// `Malformed` if the bytes are not a Fetch response.
-    pub fn decode_frame(frame: Bytes) -> Result<(i32, FollowerFetched), CodecError> {
+    pub fn decode_frame(frame: Bytes) -> Result<(i32, FollowerFetchResponse), CodecError> {
         decode(frame).map_err(|error| CodecError::Malformed(error.to_string()))
     }
 
@@ -197,27 +197,27 @@ impl FollowerFetched {
     }
 }
 
-fn decode(frame: Bytes) -> Result<(i32, FollowerFetched), WireError> {
+fn decode(frame: Bytes) -> Result<(i32, FollowerFetchResponse), WireError> {
     let mut reader = Reader::new(&frame);
     let correlation_id = reader.i32()?;
     reader.skip_tagged_fields()?;
-    let mut answer = FollowerFetched {
+    let mut response = FollowerFetchResponse {
         throttle_ms: reader.i32()?,
         error: reader.i16()?,
         session_id: reader.i32()?,
         partitions: Vec::new(),
     };
-    for _ in 0..reader.count(true, MIN_TOPIC)?.unwrap_or(0) {
+    for _ in 0..reader.count(true, MIN_TOPIC_BYTES)?.unwrap_or(0) {
         let topic_id = reader.uuid()?;
-        let count = reader.count(true, MIN_PARTITION)?.unwrap_or(0);
-        answer.partitions.reserve(count);
+        let count = reader.count(true, MIN_PARTITION_BYTES)?.unwrap_or(0);
+        response.partitions.reserve(count);
         for _ in 0..count {
-            answer.partitions.push(partition(&mut reader, topic_id, &frame)?);
+            response.partitions.push(partition(&mut reader, topic_id, &frame)?);
         }
         reader.skip_tagged_fields()?;
     }
     reader.skip_tagged_fields()?;
-    Ok((correlation_id, answer))
+    Ok((correlation_id, response))
 }
 
 fn partition(reader: &mut Reader<'_>, topic_id: [u8; 16], frame: &Bytes) -> Result<FetchedPartition, WireError> {
@@ -276,3 +276,7 @@ pub fn take_frame_size(buf: &mut BytesMut, limit: usize) -> Result<Option<usize>
 #[cfg(test)]
 #[path = "follower_fetch_tests.rs"]
 mod tests;
+
+// Former names.
+#[doc(hidden)]
+pub use self::{FollowerFetchRequest as FollowerFetch, FollowerFetchResponse as FollowerFetched};

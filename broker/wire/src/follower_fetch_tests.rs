@@ -11,7 +11,7 @@ use proptest::prelude::*;
 
 const KEY: i16 = 1;
 
-fn arb_wanted() -> impl Strategy<Value = Vec<FollowedPartition>> {
+fn arb_partitions() -> impl Strategy<Value = Vec<FollowedPartition>> {
     let partition = (any::<i32>(), any::<i32>(), any::<i64>(), any::<i32>(), any::<i64>(), any::<i32>());
     let topic = (any::<[u8; 16]>(), prop::collection::vec(partition, 1..5));
     prop::collection::vec(topic, 0..5).prop_map(|topics| {
@@ -41,7 +41,7 @@ fn arb_forgotten() -> impl Strategy<Value = Vec<([u8; 16], i32)>> {
     })
 }
 
-fn arb_answer() -> impl Strategy<Value = FetchResponse> {
+fn arb_response() -> impl Strategy<Value = FetchResponse> {
     let records = prop_oneof![prop::collection::vec(any::<u8>(), 0..40), prop::collection::vec(any::<u8>(), 500..1500)]
         .prop_map(|bytes| vec![Bytes::from(bytes)]);
     let aborted = (any::<i64>(), any::<i64>())
@@ -87,8 +87,8 @@ fn arb_answer() -> impl Strategy<Value = FetchResponse> {
 }
 
 /// The expected result of decoding `response`.
-fn expected(answer: &FetchResponse) -> FollowerFetched {
-    let partitions = answer.topics.iter().flat_map(|topic| {
+fn expected(response: &FetchResponse) -> FollowerFetchResponse {
+    let partitions = response.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|p| FetchedPartition {
             topic_id: topic.id,
             index: p.index,
@@ -100,27 +100,27 @@ fn expected(answer: &FetchResponse) -> FollowerFetched {
             records: Bytes::from(p.records.concat()),
         })
     });
-    FollowerFetched {
-        throttle_ms: answer.throttle_ms,
-        error: answer.error,
-        session_id: answer.session_id,
+    FollowerFetchResponse {
+        throttle_ms: response.throttle_ms,
+        error: response.error,
+        session_id: response.session_id,
         partitions: partitions.collect(),
     }
 }
 
-fn encoded(answer: &FetchResponse, version: i16, correlation_id: i32) -> Bytes {
-    Bytes::from(answer.clone().encode_frame(KEY, version, correlation_id).unwrap().to_vec()).slice(4..)
+fn encoded(response: &FetchResponse, version: i16, correlation_id: i32) -> Bytes {
+    Bytes::from(response.clone().encode_frame(KEY, version, correlation_id).unwrap().to_vec()).slice(4..)
 }
 
 proptest! {
     #[test]
-    fn the_crate_reads_our_requests(
-        partitions in arb_wanted(),
+    fn kafka_protocol_decodes_encoded_requests(
+        partitions in arb_partitions(),
         forgotten in arb_forgotten(),
         base in (any::<i32>(), any::<i32>(), any::<i32>(), any::<i64>()),
         version in FIRST_VERSION..=LAST_VERSION,
     ) {
-        let request = FollowerFetch {
+        let request = FollowerFetchRequest {
             max_wait_ms: base.0,
             min_bytes: 1,
             max_bytes: base.1,
@@ -156,39 +156,39 @@ proptest! {
             }));
         }
         prop_assert_eq!(&seen, &partitions);
-        let gone: Vec<_> = theirs.forgotten_topics_data.iter()
+        let removed: Vec<_> = theirs.forgotten_topics_data.iter()
             .flat_map(|t| t.partitions.iter().map(|p| (*t.topic_id.as_bytes(), *p)))
             .collect();
-        prop_assert_eq!(&gone, &forgotten);
+        prop_assert_eq!(&removed, &forgotten);
     }
 
     #[test]
-    fn answers_of_our_encoder_are_read_back(answer in arb_answer(), version in FIRST_VERSION..=LAST_VERSION) {
-        let frame = encoded(&answer, version, 9);
-        let (correlation_id, ours) = FollowerFetched::decode_frame(frame.clone()).unwrap();
+    fn responses_round_trip(response in arb_response(), version in FIRST_VERSION..=LAST_VERSION) {
+        let frame = encoded(&response, version, 9);
+        let (correlation_id, ours) = FollowerFetchResponse::decode_frame(frame.clone()).unwrap();
         prop_assert_eq!(correlation_id, 9);
-        prop_assert_eq!(&ours, &expected(&answer));
-        for cut in 0..frame.len().min(400) {
-            prop_assert!(FollowerFetched::decode_frame(frame.slice(..cut)).is_err());
+        prop_assert_eq!(&ours, &expected(&response));
+        for truncated_len in 0..frame.len().min(400) {
+            prop_assert!(FollowerFetchResponse::decode_frame(frame.slice(..truncated_len)).is_err());
         }
     }
 
     #[test]
     fn random_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-        let _ = FollowerFetched::decode_frame(Bytes::from(bytes));
+        let _ = FollowerFetchResponse::decode_frame(Bytes::from(bytes));
     }
 
     #[test]
-    fn a_changed_byte_never_panics(answer in arb_answer(), at in any::<prop::sample::Index>(), to in any::<u8>()) {
-        let mut frame = encoded(&answer, LAST_VERSION, 9).to_vec();
+    fn a_changed_byte_never_panics(response in arb_response(), at in any::<prop::sample::Index>(), to in any::<u8>()) {
+        let mut frame = encoded(&response, LAST_VERSION, 9).to_vec();
         let at = at.index(frame.len());
         frame[at] = to;
-        let _ = FollowerFetched::decode_frame(Bytes::from(frame));
+        let _ = FollowerFetchResponse::decode_frame(Bytes::from(frame));
     }
 }
 
 #[test]
-fn answers_of_the_crate_are_read() {
+fn decodes_kafka_protocol_responses() {
     let partition = theirs::PartitionData::default()
         .with_partition_index(4)
         .with_high_watermark(50)
@@ -199,9 +199,9 @@ fn answers_of_the_crate_are_read() {
     let topic = theirs::FetchableTopicResponse::default()
         .with_topic_id(uuid::Uuid::from_u128(77))
         .with_partitions(vec![partition]);
-    let answer = CrateResponse::default().with_session_id(5).with_responses(vec![topic]);
-    let frame = Bytes::from(encode_response(KEY, 17, 1, &answer).unwrap().to_vec()).slice(4..);
-    let (_, ours) = FollowerFetched::decode_frame(frame).unwrap();
+    let response = CrateResponse::default().with_session_id(5).with_responses(vec![topic]);
+    let frame = Bytes::from(encode_response(KEY, 17, 1, &response).unwrap().to_vec()).slice(4..);
+    let (_, ours) = FollowerFetchResponse::decode_frame(frame).unwrap();
     assert_eq!(ours.session_id, 5);
     let only = &ours.partitions[0];
     assert_eq!((only.index, only.high_watermark, only.log_start), (4, 50, 3));
@@ -210,22 +210,22 @@ fn answers_of_the_crate_are_read() {
 }
 
 #[test]
-fn records_are_pieces_of_the_frame() {
+fn records_are_not_copied() {
     let mut partition = FetchPartition::empty(0, 0);
     partition.records = vec![Bytes::from(vec![7u8; 1000])];
     let topics = vec![FetchTopic { partitions: vec![partition], ..FetchTopic::default() }];
     let frame = encoded(&FetchResponse { topics, ..FetchResponse::default() }, 17, 1);
     let span = frame.as_ptr_range();
-    let (_, ours) = FollowerFetched::decode_frame(frame).unwrap();
+    let (_, ours) = FollowerFetchResponse::decode_frame(frame).unwrap();
     assert_eq!(ours.record_bytes(), 1000);
     assert!(span.contains(&ours.partitions[0].records.as_ptr()));
 }
 
 #[test]
-fn a_count_out_of_proportion_reserves_nothing() {
+fn oversized_count_allocates_nothing() {
     let mut frame = BytesMut::from(&[0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0][..]);
     frame.put_slice(&[0xff, 0xff, 0xff, 0xff, 0x0f]);
-    assert!(FollowerFetched::decode_frame(frame.freeze()).is_err());
+    assert!(FollowerFetchResponse::decode_frame(frame.freeze()).is_err());
 }
 
 #[test]

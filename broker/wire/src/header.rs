@@ -41,7 +41,7 @@ impl RequestHeader {
 
 /// The request header version for an API version, or `None` if that is unknown.
 pub fn request_header_version(api_key: i16, version: i16) -> Option<i16> {
-    if extensions::knows(api_key, version) {
+    if extensions::exists(api_key, version) {
         return Some(2);
     }
     let key = ApiKey::try_from(api_key).ok()?;
@@ -54,7 +54,7 @@ pub fn request_header_version(api_key: i16, version: i16) -> Option<i16> {
 /// (KIP-511).
 pub fn response_header_version(api_key: i16, version: i16) -> i16 {
     match ApiKey::try_from(api_key) {
-        Err(()) if extensions::knows(api_key, version) => 1,
+        Err(()) if extensions::exists(api_key, version) => 1,
         Ok(ApiKey::ApiVersions) | Err(()) => 0,
         Ok(key) => key.response_header_version(version),
     }
@@ -68,7 +68,7 @@ mod tests {
     use bytes::BytesMut;
 
     #[test]
-    fn agrees_with_the_crate_for_old_and_flexible_headers() {
+    fn parses_old_and_flexible_headers() {
         for (api_version, header_version) in [(7, 1), (9, 2)] {
             let mut buf = BytesMut::new();
             CrateHeader::default()
@@ -82,14 +82,14 @@ mod tests {
             assert_eq!(len, buf.len());
             assert_eq!(header.correlation_id, 77);
             assert_eq!(header.client_id.as_deref(), Some("kcat"));
-            for cut in 0..buf.len() {
-                assert!(RequestHeader::parse(&buf[..cut]).is_err());
+            for truncated_len in 0..buf.len() {
+                assert!(RequestHeader::parse(&buf[..truncated_len]).is_err());
             }
         }
     }
 
     #[test]
-    fn an_unknown_api_is_still_named() {
+    fn unknown_api_key_is_parsed() {
         let (header, len) = RequestHeader::parse(&[1, 0, 0, 0, 0, 0, 0, 9]).unwrap();
         assert_eq!((header.api_key, header.correlation_id, len), (256, 9, 8));
     }

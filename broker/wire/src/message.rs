@@ -26,11 +26,11 @@ pub trait WireResponse: Send + 'static {
     fn encode_frame(self, api_key: i16, version: i16, correlation_id: i32) -> Result<Frame, CodecError>;
 }
 
-const fn greater(a: i16, b: i16) -> i16 {
+const fn max(a: i16, b: i16) -> i16 {
     if a > b { a } else { b }
 }
 
-const fn less(a: i16, b: i16) -> i16 {
+const fn min(a: i16, b: i16) -> i16 {
     if a < b { a } else { b }
 }
 
@@ -38,8 +38,8 @@ impl<R: Request + Send + 'static> WireRequest for R {
     const KEY: i16 = R::KEY;
 
     const VERSIONS: (i16, i16) = (
-        greater(R::VERSIONS.min, <R::Response as Message>::VERSIONS.min),
-        less(R::VERSIONS.max, <R::Response as Message>::VERSIONS.max),
+        max(R::VERSIONS.min, <R::Response as Message>::VERSIONS.min),
+        min(R::VERSIONS.max, <R::Response as Message>::VERSIONS.max),
     );
 
     fn decode_body(body: BytesMut, version: i16) -> Result<(Self, usize), CodecError> {

@@ -68,7 +68,7 @@ impl WireRequest for ProduceRequest {
 }
 
 /// A record set's byte range in the body.
-struct Place {
+struct Span {
     start: usize,
     len: usize,
 }
@@ -79,25 +79,25 @@ fn decode(mut body: BytesMut, version: i16) -> Result<(ProduceRequest, usize), W
     let transactional_id = string(&mut reader, flexible)?.map(str::to_owned);
     let acks = reader.i16()?;
     let timeout_ms = reader.i32()?;
-    let mut places = Vec::new();
-    let mut room = MAX_PRODUCE_ENTRIES;
-    let topics = (0..count(&mut reader, flexible, 3, &mut room)?)
-        .map(|_| topic(&mut reader, version, &mut places, &mut room))
+    let mut spans = Vec::new();
+    let mut budget = MAX_PRODUCE_ENTRIES;
+    let topics = (0..count(&mut reader, flexible, 3, &mut budget)?)
+        .map(|_| topic(&mut reader, version, &mut spans, &mut budget))
         .collect::<Result<Vec<_>, _>>()?;
     if flexible {
         reader.skip_tagged_fields()?;
     }
     let trailing = reader.remaining();
     let mut request = ProduceRequest { transactional_id, acks, timeout_ms, topics };
-    cut(&mut body, &mut request, places);
+    split_records(&mut body, &mut request, spans);
     Ok((request, trailing))
 }
 
 fn topic(
     reader: &mut Reader<'_>,
     version: i16,
-    places: &mut Vec<Option<Place>>,
-    room: &mut usize,
+    spans: &mut Vec<Option<Span>>,
+    budget: &mut usize,
 ) -> Result<ProduceTopic, WireError> {
     let flexible = version >= FIRST_FLEXIBLE;
     let (name, topic_id) = if version >= FIRST_WITH_TOPIC_ID {
@@ -107,9 +107,9 @@ fn topic(
         (name.to_owned(), [0; 16])
     };
     let mut partitions = Vec::new();
-    for _ in 0..count(reader, flexible, 6, room)? {
+    for _ in 0..count(reader, flexible, 6, budget)? {
         let index = reader.i32()?;
-        places.push(records(reader, flexible)?);
+        spans.push(records(reader, flexible)?);
         if flexible {
             reader.skip_tagged_fields()?;
         }
@@ -125,30 +125,30 @@ fn string<'a>(reader: &mut Reader<'a>, flexible: bool) -> Result<Option<&'a str>
     if flexible { reader.compact_nullable_string() } else { reader.nullable_string() }
 }
 
-fn count(reader: &mut Reader<'_>, flexible: bool, min_element: usize, room: &mut usize) -> Result<usize, WireError> {
+fn count(reader: &mut Reader<'_>, flexible: bool, min_element: usize, budget: &mut usize) -> Result<usize, WireError> {
     let count = reader.count(flexible, min_element)?.ok_or(WireError::NegativeLength)?;
-    *room = room.checked_sub(count).ok_or(WireError::LengthBeyondEnd(count as u64))?;
+    *budget = budget.checked_sub(count).ok_or(WireError::LengthBeyondEnd(count as u64))?;
     Ok(count)
 }
 
-fn records(reader: &mut Reader<'_>, flexible: bool) -> Result<Option<Place>, WireError> {
+fn records(reader: &mut Reader<'_>, flexible: bool) -> Result<Option<Span>, WireError> {
     let Some(len) = reader.count(flexible, 1)? else {
         return Ok(None);
     };
     let start = reader.position();
     reader.take(len)?;
-    Ok(Some(Place { start, len }))
+    Ok(Some(Span { start, len }))
 }
 
 /// Splits the record sets off the body, in wire order.
-fn cut(body: &mut BytesMut, request: &mut ProduceRequest, places: Vec<Option<Place>>) {
-    let mut gone = 0;
+fn split_records(body: &mut BytesMut, request: &mut ProduceRequest, spans: Vec<Option<Span>>) {
+    let mut consumed = 0;
     let partitions = request.topics.iter_mut().flat_map(|topic| topic.partitions.iter_mut());
-    for (partition, place) in partitions.zip(places) {
-        let Some(place) = place else { continue };
-        drop(body.split_to(place.start - gone));
-        partition.records = Some(body.split_to(place.len));
-        gone = place.start + place.len;
+    for (partition, span) in partitions.zip(spans) {
+        let Some(span) = span else { continue };
+        drop(body.split_to(span.start - consumed));
+        partition.records = Some(body.split_to(span.len));
+        consumed = span.start + span.len;
     }
 }
 
@@ -190,7 +190,7 @@ mod tests {
     }
 
     /// Adapts a generated request to `version` and adds an unknown tagged field.
-    fn fitted(mut request: CrateRequest, version: i16) -> CrateRequest {
+    fn for_version(mut request: CrateRequest, version: i16) -> CrateRequest {
         let tags = BTreeMap::from([(77, Bytes::from_static(b"later"))]);
         for topic in &mut request.topic_data {
             if version >= FIRST_WITH_TOPIC_ID {
@@ -228,16 +228,16 @@ mod tests {
 
     proptest! {
         #[test]
-        fn decodes_what_the_crate_decodes(request in arb_request(), version in 3i16..=13) {
-            let request = fitted(request, version);
+        fn decoding_matches_kafka_protocol(request in arb_request(), version in 3i16..=13) {
+            let request = for_version(request, version);
             let mut body = BytesMut::new();
             request.encode(&mut body, version).unwrap();
             let theirs = CrateRequest::decode(&mut body.clone().freeze(), version).unwrap();
             let (ours, trailing) = ProduceRequest::decode_body(body.clone(), version).unwrap();
             prop_assert_eq!(trailing, 0);
             assert_same(&ours, &theirs);
-            for cut in 0..body.len() {
-                let short = BytesMut::from(&body[..cut]);
+            for truncated_len in 0..body.len() {
+                let short = BytesMut::from(&body[..truncated_len]);
                 prop_assert!(ProduceRequest::decode_body(short, version).is_err());
             }
             body.extend_from_slice(b"xyz");
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn records_are_pieces_of_the_frame() {
+    fn records_are_not_copied() {
         let topic =
             TopicProduceData::default().with_name(TopicName(StrBytes::from_static_str("t"))).with_partition_data(vec![
                 PartitionProduceData::default().with_records(Some(Bytes::from_static(b"first"))),
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn more_entries_than_allowed_are_refused() {
+    fn too_many_entries_are_rejected() {
         let mut body = BytesMut::new();
         body.extend_from_slice(&[0, 0, 1, 0, 0, 0, 0]);
         // A compact count of 200,000 topics, each an empty name and no partitions.

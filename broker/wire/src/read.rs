@@ -25,7 +25,7 @@ pub enum WireError {
     #[error("a tagged field does not match its size")]
     TaggedFieldSize,
     /// The marker of a nullable struct is neither 1 nor −1.
-    #[error("a structure is announced by {0}")]
+    #[error("invalid marker {0} for a nullable struct")]
     BadMarker(i8),
     /// The request exceeds the element limit.
     #[error("too many elements")]
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_count_beyond_the_end_is_refused() {
+    fn count_beyond_the_end_is_rejected() {
         let bytes = [0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 0];
         assert_eq!(Reader::new(&bytes).count(false, 2), Err(WireError::LengthBeyondEnd(0x7fff_ffff)));
         let bytes = [0, 0, 0, 2, 0, 0, 0, 0];

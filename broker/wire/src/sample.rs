@@ -38,7 +38,7 @@ impl Writer {
 
     fn fields(&mut self, fields: &[Field]) {
         for field in fields {
-            if field.tag.is_none() && field.is_in(self.version) {
+            if field.tag.is_none() && field.in_version(self.version) {
                 self.value(&field.kind);
             }
         }
@@ -47,7 +47,7 @@ impl Writer {
         }
         let mut tagged: Vec<(u32, BytesMut)> = Vec::new();
         for field in fields {
-            if let Some(tag) = field.tag.filter(|_| field.is_in(self.version)) {
+            if let Some(tag) = field.tag.filter(|_| field.in_version(self.version)) {
                 let outer = std::mem::take(&mut self.out);
                 let counts = self.counts.len();
                 self.value(&field.kind);
@@ -68,11 +68,11 @@ impl Writer {
 
     fn value(&mut self, kind: &Kind) {
         match kind {
-            Kind::Fixed(len) => self.noise(*len),
+            Kind::Fixed(len) => self.random_bytes(*len),
             Kind::String => self.string(),
             Kind::Bytes => {
                 let len = self.count(20);
-                self.noise(len);
+                self.random_bytes(len);
             }
             Kind::Array(fields) => {
                 for _ in 0..self.count(4) {
@@ -81,7 +81,7 @@ impl Writer {
             }
             Kind::Items(len) => {
                 let count = self.count(4);
-                self.noise(count * len);
+                self.random_bytes(count * len);
             }
             Kind::Strings => {
                 for _ in 0..self.count(4) {
@@ -90,9 +90,9 @@ impl Writer {
             }
             Kind::Group(fields) => self.fields(fields),
             Kind::Optional(fields) => {
-                let there = self.random(2) == 0;
-                self.out.put_i8(if there { 1 } else { -1 });
-                if there {
+                let present = self.random(2) == 0;
+                self.out.put_i8(if present { 1 } else { -1 });
+                if present {
                     self.fields(fields);
                 }
             }
@@ -116,7 +116,7 @@ impl Writer {
         }
     }
 
-    fn noise(&mut self, len: usize) {
+    fn random_bytes(&mut self, len: usize) {
         for _ in 0..len {
             let byte = self.random(256) as u8;
             self.out.put_u8(byte);

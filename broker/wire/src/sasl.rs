@@ -19,7 +19,7 @@ const AUTHENTICATE_VERSION: i16 = 2;
 
 /// A SaslHandshake response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Shaken {
+pub struct HandshakeResponse {
     /// Error code, 0 for none.
     pub error: i16,
     /// The broker's enabled mechanisms.
@@ -28,7 +28,7 @@ pub struct Shaken {
 
 /// A SaslAuthenticate response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Authenticated {
+pub struct AuthenticateResponse {
     /// Error code, 0 for none.
     pub error: i16,
     /// Error message, possibly empty.
@@ -61,21 +61,24 @@ pub fn authenticate(token: Vec<u8>, correlation_id: i32, client_id: &str) -> Res
 ///
 /// # Errors
 /// `Malformed` if the bytes are not such a response.
-pub fn shaken(frame: Bytes) -> Result<(i32, Shaken), CodecError> {
-    let (id, answer) = decode::<SaslHandshakeRequest>(frame, HANDSHAKE_VERSION)?;
-    let SaslHandshakeResponse { error_code, mechanisms, .. } = answer;
-    Ok((id, Shaken { error: error_code, mechanisms: mechanisms.iter().map(|name| name.to_string()).collect() }))
+pub fn decode_handshake(frame: Bytes) -> Result<(i32, HandshakeResponse), CodecError> {
+    let (id, response) = decode::<SaslHandshakeRequest>(frame, HANDSHAKE_VERSION)?;
+    let SaslHandshakeResponse { error_code, mechanisms, .. } = response;
+    Ok((
+        id,
+        HandshakeResponse { error: error_code, mechanisms: mechanisms.iter().map(|name| name.to_string()).collect() },
+    ))
 }
 
 /// Decodes the response to [`authenticate`] and its correlation id.
 ///
 /// # Errors
 /// `Malformed` if the bytes are not such a response.
-pub fn authenticated(frame: Bytes) -> Result<(i32, Authenticated), CodecError> {
-    let (id, answer) = decode::<SaslAuthenticateRequest>(frame, AUTHENTICATE_VERSION)?;
-    let SaslAuthenticateResponse { error_code, error_message, auth_bytes, session_lifetime_ms, .. } = answer;
+pub fn decode_authenticate(frame: Bytes) -> Result<(i32, AuthenticateResponse), CodecError> {
+    let (id, response) = decode::<SaslAuthenticateRequest>(frame, AUTHENTICATE_VERSION)?;
+    let SaslAuthenticateResponse { error_code, error_message, auth_bytes, session_lifetime_ms, .. } = response;
     let message = error_message.map(|message| message.to_string()).unwrap_or_default();
-    Ok((id, Authenticated { error: error_code, message, token: auth_bytes, lifetime_ms: session_lifetime_ms }))
+    Ok((id, AuthenticateResponse { error: error_code, message, token: auth_bytes, lifetime_ms: session_lifetime_ms }))
 }
 
 fn encode<R: Request>(request: &R, version: i16, correlation_id: i32, client_id: &str) -> Result<Bytes, CodecError> {
@@ -105,25 +108,32 @@ fn decode<R: Request>(mut frame: Bytes, version: i16) -> Result<(i32, R::Respons
     Ok((correlation_id, decode_request(body, version)?.0))
 }
 
+// Former names.
+#[doc(hidden)]
+pub use self::{
+    AuthenticateResponse as Authenticated, HandshakeResponse as Shaken, decode_authenticate as authenticated,
+    decode_handshake as shaken,
+};
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{RequestHeader, encode_response};
 
     #[test]
-    fn requests_have_headers_and_answers_are_read() {
+    fn encodes_requests_and_decodes_responses() {
         let frame = authenticate(vec![1, 2], 7, "broker-1").unwrap();
         let (header, _) = RequestHeader::parse(&frame[4..]).unwrap();
         assert_eq!((header.api_key, header.api_version, header.correlation_id), (36, 2, 7));
         assert_eq!(header.client_id.as_deref(), Some("broker-1"));
-        let answer = SaslAuthenticateResponse::default().with_auth_bytes(Bytes::from_static(b"x"));
-        let sent = encode_response(36, 2, 7, &answer.with_session_lifetime_ms(5)).unwrap().to_vec();
-        let expected = Authenticated { error: 0, message: String::new(), token: "x".into(), lifetime_ms: 5 };
-        assert_eq!(authenticated(Bytes::from(sent).slice(4..)).unwrap(), (7, expected));
-        let answer = SaslHandshakeResponse::default().with_error_code(33).with_mechanisms(vec!["PLAIN".into()]);
-        let sent = encode_response(17, 1, 8, &answer).unwrap().to_vec();
-        let expected = Shaken { error: 33, mechanisms: vec!["PLAIN".to_owned()] };
-        assert_eq!(shaken(Bytes::from(sent).slice(4..)).unwrap(), (8, expected));
-        assert!(shaken(Bytes::from_static(&[0, 0, 0])).is_err());
+        let response = SaslAuthenticateResponse::default().with_auth_bytes(Bytes::from_static(b"x"));
+        let sent = encode_response(36, 2, 7, &response.with_session_lifetime_ms(5)).unwrap().to_vec();
+        let expected = AuthenticateResponse { error: 0, message: String::new(), token: "x".into(), lifetime_ms: 5 };
+        assert_eq!(decode_authenticate(Bytes::from(sent).slice(4..)).unwrap(), (7, expected));
+        let response = SaslHandshakeResponse::default().with_error_code(33).with_mechanisms(vec!["PLAIN".into()]);
+        let sent = encode_response(17, 1, 8, &response).unwrap().to_vec();
+        let expected = HandshakeResponse { error: 33, mechanisms: vec!["PLAIN".to_owned()] };
+        assert_eq!(decode_handshake(Bytes::from(sent).slice(4..)).unwrap(), (8, expected));
+        assert!(decode_handshake(Bytes::from_static(&[0, 0, 0])).is_err());
     }
 }

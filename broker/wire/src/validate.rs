@@ -18,10 +18,14 @@ pub const MAX_ELEMENTS: usize = 256 * 1024;
 /// Validates a request body and returns its length. Rejects APIs without a schema.
 pub fn check(api_key: i16, version: i16, body: &[u8]) -> Result<usize, WireError> {
     let schema = schema_of(api_key).ok_or(WireError::NoSchema(api_key))?;
-    let mut walk =
-        Walk { reader: Reader::new(body), version, flexible: version >= schema.flexible_from, room: MAX_ELEMENTS };
-    walk.fields(schema.fields)?;
-    Ok(walk.reader.position())
+    let mut validator = Validator {
+        reader: Reader::new(body),
+        version,
+        flexible: version >= schema.flexible_from,
+        budget: MAX_ELEMENTS,
+    };
+    validator.fields(schema.fields)?;
+    Ok(validator.reader.position())
 }
 
 /// Whether the API has a request schema.
@@ -44,17 +48,17 @@ pub(crate) fn schema_of(api_key: i16) -> Option<&'static Schema> {
     INDEX[extensions::slot(api_key)?]
 }
 
-struct Walk<'a> {
+struct Validator<'a> {
     reader: Reader<'a>,
     version: i16,
     flexible: bool,
-    room: usize,
+    budget: usize,
 }
 
-impl Walk<'_> {
+impl Validator<'_> {
     fn fields(&mut self, fields: &[Field]) -> Result<(), WireError> {
         for field in fields {
-            if field.tag.is_none() && field.is_in(self.version) {
+            if field.tag.is_none() && field.in_version(self.version) {
                 self.value(&field.kind)?;
             }
         }
@@ -70,7 +74,7 @@ impl Walk<'_> {
         for _ in 0..count {
             let tag = self.reader.uvarint()?;
             let size = self.reader.uvarint()? as usize;
-            let known = fields.iter().find(|field| field.tag == Some(tag) && field.is_in(self.version));
+            let known = fields.iter().find(|field| field.tag == Some(tag) && field.in_version(self.version));
             let Some(field) = known else {
                 self.reader.take(size)?;
                 continue;
@@ -140,7 +144,7 @@ impl Walk<'_> {
     }
 
     fn spend(&mut self, elements: usize) -> Result<(), WireError> {
-        self.room = self.room.checked_sub(elements).ok_or(WireError::TooManyElements)?;
+        self.budget = self.budget.checked_sub(elements).ok_or(WireError::TooManyElements)?;
         Ok(())
     }
 

@@ -31,8 +31,8 @@ fn agrees<R: Request>() {
                 Ok((_, trailing)) => assert_eq!(trailing, 0, "{name}"),
                 Err(error) => panic!("{name}: {error}"),
             }
-            for cut in 0..body.len() {
-                assert!(check(R::KEY, version, &body[..cut]).is_err(), "{name} cut {cut}");
+            for truncated_len in 0..body.len() {
+                assert!(check(R::KEY, version, &body[..truncated_len]).is_err(), "{name} cut {truncated_len}");
             }
             for &at in &message.counts {
                 let hostile = inflated(&body, at, message.flexible);
@@ -45,7 +45,7 @@ fn agrees<R: Request>() {
 macro_rules! requests {
     ($($request:ident),* $(,)?) => {
         #[test]
-        fn the_crate_reads_what_the_schema_says() {
+        fn schemas_match_kafka_protocol() {
             $(agrees::<$request>();)*
         }
 
@@ -137,7 +137,7 @@ requests!(
 
 proptest::proptest! {
     #[test]
-    fn random_bytes_end_in_an_error_or_a_message(
+    fn random_bytes_never_panic(
         body in proptest::collection::vec(proptest::num::u8::ANY, 0..120),
         version in 0i16..=18,
     ) {
@@ -150,13 +150,13 @@ proptest::proptest! {
 }
 
 #[test]
-fn five_bytes_cannot_ask_for_gigabytes() {
+fn oversized_counts_are_rejected() {
     assert_eq!(check(3, 0, &[0x7f, 0xff, 0xff, 0xff, 0]), Err(WireError::LengthBeyondEnd(0x7fff_ffff)));
     assert!(matches!(check(3, 9, &[0xff, 0xff, 0xff, 0xff, 0x0f, 0]), Err(WireError::LengthBeyondEnd(_))));
 }
 
 #[test]
-fn a_request_of_nothing_but_elements_is_bounded() {
+fn element_count_is_limited() {
     let mut body = BytesMut::new();
     body.put_i32(MAX_ELEMENTS as i32 + 1);
     body.put_bytes(0, 2 * (MAX_ELEMENTS + 1));
@@ -165,7 +165,7 @@ fn a_request_of_nothing_but_elements_is_bounded() {
 
 /// Found by fuzzing: the validator and `kafka-protocol` interpreted this marker differently.
 #[test]
-fn a_structure_is_there_or_not() {
+fn invalid_null_marker_is_rejected() {
     // DescribeTopicPartitions: no topics, a limit of 0, and a cursor.
     let body = [1, 0, 0, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0];
     assert_eq!(check(75, 0, &body), Err(WireError::BadMarker(2)));

@@ -23,7 +23,7 @@ const HEADER: usize = 61;
 const NOW_MS: i64 = 1_750_000_000_000;
 
 /// Three records in each codec, with and without the repair flag.
-fn plant() {
+fn seed_corpus() {
     let mut records = Vec::new();
     for (offset_delta, value) in [Some(&b"value"[..]), None, Some(&[b'x'; 300][..])].into_iter().enumerate() {
         let record = Record { timestamp_delta: 1, offset_delta: offset_delta as i32, key: Some(b"key"), value };
@@ -31,15 +31,15 @@ fn plant() {
     }
     let codecs =
         [Compression::None, Compression::Gzip(-1), Compression::Snappy, Compression::Lz4(9), Compression::Zstd(3)];
-    seeds::plant(codecs.into_iter().flat_map(|codec| {
-        let payload = compress(codec, &records).expect("memory takes every byte");
+    seeds::write(codecs.into_iter().flat_map(|codec| {
+        let payload = compress(codec, &records).expect("in-memory compression succeeds");
         let fields = HeaderFields { attributes: i16::from(codec.id()), ..HeaderFields::plain(3, NOW_MS) };
         let batch = fields.batch(&payload);
         [0, 1].map(|repair| [&[repair][..], &batch].concat())
     }));
 }
 
-fuzz_target!(init: plant(), |input: &[u8]| {
+fuzz_target!(init: seed_corpus(), |input: &[u8]| {
     let [repair, records @ ..] = input else {
         return;
     };

@@ -19,11 +19,11 @@ const CLIENT: u8 = 0;
 const TRUSTED_TEXT: u8 = 1;
 const TRUSTED_FILE: u8 = 2;
 const KEY_FILE: u8 = 3;
-const WAYS: u8 = 4;
+const KINDS: u8 = 4;
 
 const RULES: &str = "RULE:^CN=([^,]+),.*$/$1/L,RULE:^.*OU=(.*?),.*$/$1@x/U,DEFAULT";
 
-struct Own {
+struct Fixture {
     /// The broker's certificate and key.
     pem: (String, String),
     certificate: Vec<u8>,
@@ -37,8 +37,8 @@ fn load(settings: &[(&str, &str)]) -> Result<TlsContext, String> {
     TlsContext::load(&TlsSettings::read(&find)).map_err(|error| error.to_string())
 }
 
-static OWN: LazyLock<Own> = LazyLock::new(|| {
-    let mut params = CertificateParams::new(vec!["localhost".to_owned()]).expect("a good name");
+static FIXTURE: LazyLock<Fixture> = LazyLock::new(|| {
+    let mut params = CertificateParams::new(vec!["localhost".to_owned()]).expect("a valid name");
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::OrganizationalUnitName, "a, b");
     params.distinguished_name.push(DnType::CommonName, " duke ");
@@ -51,33 +51,33 @@ static OWN: LazyLock<Own> = LazyLock::new(|| {
         ("ssl.principal.mapping.rules", RULES),
     ]);
     let file = PathBuf::from(format!("/dev/shm/millrace-fuzz-{}", std::process::id()));
-    Own { certificate: certificate.der().to_vec(), pem, context: context.expect("they are good"), file }
+    Fixture { certificate: certificate.der().to_vec(), pem, context: context.expect("valid settings"), file }
 });
 
-fn plant() {
-    let (chain, key) = &OWN.pem;
-    let of = |way: u8, bytes: &[u8]| [&[way][..], bytes].concat();
-    let mut all = vec![of(CLIENT, &OWN.certificate), of(KEY_FILE, format!("{chain}{key}").as_bytes())];
-    all.extend([TRUSTED_TEXT, TRUSTED_FILE].map(|way| of(way, chain.as_bytes())));
+fn seed_corpus() {
+    let (chain, key) = &FIXTURE.pem;
+    let input_of = |kind: u8, bytes: &[u8]| [&[kind][..], bytes].concat();
+    let mut all = vec![input_of(CLIENT, &FIXTURE.certificate), input_of(KEY_FILE, format!("{chain}{key}").as_bytes())];
+    all.extend([TRUSTED_TEXT, TRUSTED_FILE].map(|kind| input_of(kind, chain.as_bytes())));
     // The start of a PKCS#12 file: version 3, content type `data`.
-    all.extend([TRUSTED_FILE, KEY_FILE].map(|way| {
+    all.extend([TRUSTED_FILE, KEY_FILE].map(|kind| {
         let begin = [0x30, 0x80, 2, 1, 3, 0x30, 0x80, 6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7, 1, 0xa0, 0x80];
-        of(way, &begin)
+        input_of(kind, &begin)
     }));
-    seeds::plant(all);
+    seeds::write(all);
 }
 
-fuzz_target!(init: plant(), |input: &[u8]| {
-    let [way, bytes @ ..] = input else { return };
-    let own = &*OWN;
-    let (chain, key) = (("ssl.keystore.certificate.chain", own.pem.0.as_str()), ("ssl.keystore.key", own.pem.1.as_str()));
+fuzz_target!(init: seed_corpus(), |input: &[u8]| {
+    let [kind, bytes @ ..] = input else { return };
+    let fixture = &*FIXTURE;
+    let (chain, key) = (("ssl.keystore.certificate.chain", fixture.pem.0.as_str()), ("ssl.keystore.key", fixture.pem.1.as_str()));
     let in_file = |setting, more: &[(&str, &str)]| {
-        std::fs::write(&own.file, bytes).expect("memory takes every byte");
-        let file = own.file.to_str().expect("it is text");
+        std::fs::write(&fixture.file, bytes).expect("tmpfs is writable");
+        let file = fixture.file.to_str().expect("a UTF-8 path");
         let _ = load(&[&[(setting, file)], more].concat());
     };
-    match way % WAYS {
-        CLIENT => drop(own.context.principal(Some(&[bytes.into()]))),
+    match kind % KINDS {
+        CLIENT => drop(fixture.context.principal(Some(&[bytes.into()]))),
         TRUSTED_TEXT => {
             let text = String::from_utf8_lossy(bytes);
             let _ = load(&[chain, key, ("ssl.truststore.certificates", &text), ("ssl.client.auth", "required")]);

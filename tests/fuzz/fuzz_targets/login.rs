@@ -15,7 +15,8 @@ use libfuzzer_sys::fuzz_target;
 use millrace_metadata::scram::{ScramMechanism, ScramUser, ScramUsers};
 use millrace_security::iam::AccessKeys;
 use millrace_security::sasl::{
-    Entrance, KeySet, Mechanism, PlainUsers, ScramDirectory, Secret, Session, TokenRules, credential, salted_password,
+    JwtValidator, KeySet, Mechanism, PlainUsers, SaslConfig, ScramCredentialCache, Secret, Session, credential,
+    salted_password,
 };
 
 const END: u8 = 0xff;
@@ -30,8 +31,8 @@ const ACCESS_KEYS: &str =
 /// An AWS_MSK_IAM request with a wrong signature.
 const REQUEST: &str = "{\"version\":\"2020_10_22\",\"host\":\"b\",\"user-agent\":\"a\",\"action\":\"kafka-cluster:Connect\",\"x-amz-algorithm\":\"AWS4-HMAC-SHA256\",\"x-amz-credential\":\"AKIA/20010909/r/kafka-cluster/aws4_request\",\"x-amz-date\":\"20010909T015640Z\",\"x-amz-signedheaders\":\"host\",\"x-amz-expires\":\"900\",\"x-amz-signature\":\"00\"}";
 
-static ENTRANCE: LazyLock<Arc<Entrance>> = LazyLock::new(|| {
-    let scram = ScramDirectory::new([7; 32]);
+static CONFIG: LazyLock<Arc<SaslConfig>> = LazyLock::new(|| {
+    let scram = ScramCredentialCache::new([7; 32]);
     let mut users = ScramUsers::default();
     for mechanism in [ScramMechanism::Sha256, ScramMechanism::Sha512] {
         let salted = salted_password(mechanism, PASSWORD, b"salt", 4096);
@@ -39,39 +40,39 @@ static ENTRANCE: LazyLock<Arc<Entrance>> = LazyLock::new(|| {
         users.set(&ScramUser { name: "alice".to_owned(), mechanism, credential });
     }
     scram.follow(&users);
-    let tokens = TokenRules {
-        keys: Some(KeySet::read(KEYS).expect("they are good")),
+    let tokens = JwtValidator {
+        keys: Some(KeySet::read(KEYS).expect("valid keys")),
         issuer: None,
         audiences: Vec::new(),
         user_claim: "sub".to_owned(),
         skew: Duration::ZERO,
     };
-    Arc::new(Entrance {
+    Arc::new(SaslConfig {
         mechanisms: Mechanism::ALL.to_vec(),
         plain: PlainUsers::new([("alice".to_owned(), Secret::new(PASSWORD))]),
         scram: Arc::new(scram),
         lifetimes: BTreeMap::new(),
         tokens: Some(Arc::new(tokens)),
-        access_keys: Some(Arc::new(AccessKeys::read(ACCESS_KEYS).expect("they are good"))),
+        access_keys: Some(Arc::new(AccessKeys::read(ACCESS_KEYS).expect("valid keys"))),
         clock: || NOW,
     })
 });
 
 /// Well-formed exchanges, as far as they can go without a password.
-fn plant() {
+fn seed_corpus() {
     let bearer = format!("n,,\u{1}auth=Bearer {TOKEN}\u{1}\u{1}");
     let tokens = ["\0alice\0secret", "alice\0alice\0secret", "n,a=alice,n=alice,r=abc,e=1", &bearer, "\u{1}", REQUEST];
-    let number = |at: usize| u8::try_from(at).expect("there are few");
+    let number = |at: usize| u8::try_from(at).expect("fewer than 256 mechanisms");
     let all =
         (0..Mechanism::ALL.len()).flat_map(|at| tokens.map(|token| [&[number(at)][..], token.as_bytes()].concat()));
     let two = [&[1][..], b"n,,n=alice,r=abc", &[END], b"c=biws,r=abcserver,p=AAAA"].concat();
-    seeds::plant(all.chain([two]));
+    seeds::write(all.chain([two]));
 }
 
-fuzz_target!(init: plant(), |input: &[u8]| {
+fuzz_target!(init: seed_corpus(), |input: &[u8]| {
     let [mechanism, tokens @ ..] = input else { return };
     let mechanism = Mechanism::ALL[usize::from(*mechanism) % Mechanism::ALL.len()];
-    let mut session = Session::new(ENTRANCE.clone());
+    let mut session = Session::new(CONFIG.clone());
     let now = Instant::now();
     let begin = |session: &mut Session| session.handshake(mechanism.name(), true, now, "server".to_owned());
     let _ = begin(&mut session);
@@ -80,11 +81,11 @@ fuzz_target!(init: plant(), |input: &[u8]| {
             let _ = begin(&mut session);
             continue;
         }
-        let knows = |secret: &str| token.windows(secret.len()).any(|part| part == secret.as_bytes());
-        if let Ok(welcome) = session.token(token, now)
-            && let Some(user) = welcome.user
+        let contains = |secret: &str| token.windows(secret.len()).any(|part| part == secret.as_bytes());
+        if let Ok(progress) = session.token(token, now)
+            && let Some(user) = progress.user
         {
-            assert!(user.name() == "alice" && (knows(PASSWORD) || knows(TOKEN)), "{user} is in");
+            assert!(user.name() == "alice" && (contains(PASSWORD) || contains(TOKEN)), "{user} authenticated without a secret");
         }
     }
 });

@@ -15,22 +15,22 @@ const FIRST: i16 = 3;
 const VERSIONS: i16 = 11;
 
 /// One request per version, for two partitions, one of them with records.
-fn plant() {
+fn seed_corpus() {
     let partition = |index, records| PartitionProduceData::default().with_index(index).with_records(records);
     let data = vec![partition(0, Some(Bytes::from_static(&[7; 80]))), partition(1, None)];
-    seeds::plant((0..VERSIONS).map(|number| {
+    seeds::write((0..VERSIONS).map(|number| {
         let mut topic = TopicProduceData::default().with_partition_data(data.clone());
         if FIRST + number < 13 {
             topic = topic.with_name(TopicName("topic".to_owned().into()));
         }
         let request = CrateRequest::default().with_acks(-1).with_timeout_ms(1000).with_topic_data(vec![topic]);
         let mut out = vec![number as u8];
-        request.encode(&mut out, FIRST + number).expect("every version can say this");
+        request.encode(&mut out, FIRST + number).expect("valid in every version");
         out
     }));
 }
 
-fuzz_target!(init: plant(), |input: &[u8]| {
+fuzz_target!(init: seed_corpus(), |input: &[u8]| {
     let [version, body @ ..] = input else { return };
     let version = FIRST + i16::from(*version) % VERSIONS;
     let Ok((ours, trailing)) = ProduceRequest::decode_body(BytesMut::from(body), version) else {
@@ -38,7 +38,7 @@ fuzz_target!(init: plant(), |input: &[u8]| {
     };
     let mut rest = Bytes::copy_from_slice(body);
     let theirs = <CrateRequest as Decodable>::decode(&mut rest, version)
-        .expect("the crate refuses what we accept");
+        .expect("kafka-protocol rejects an accepted request");
     assert_eq!(rest.len(), trailing);
     assert_eq!(ours.acks, theirs.acks);
     assert_eq!(ours.timeout_ms, theirs.timeout_ms);

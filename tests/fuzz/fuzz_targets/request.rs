@@ -9,23 +9,23 @@ mod seeds;
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
+use millrace_wire::extensions::*;
 use millrace_wire::kp::messages::*;
 use millrace_wire::kp::protocol::{Message, Request};
-use millrace_wire::extensions::*;
 use millrace_wire::{RequestHeader, decode_request, sample, validate};
 
 fn decode<R: Request>(version: u8, body: &[u8]) {
     let versions = <R as Message>::VERSIONS;
     let span = i16::from(version) % (versions.max - versions.min + 1);
     let version = versions.min + span;
-    let Ok(walked) = validate::check(R::KEY, version, body) else {
+    let Ok(validated) = validate::check(R::KEY, version, body) else {
         return;
     };
     let body = Bytes::copy_from_slice(body);
     let len = body.len();
     // Only the decoder detects invalid UTF-8 and misplaced nulls.
     if let Ok((_, trailing)) = decode_request::<R>(body, version) {
-        assert_eq!(len - trailing, walked);
+        assert_eq!(len - trailing, validated);
     }
 }
 
@@ -127,11 +127,11 @@ static DECODERS: &[Decoder] = decoders!(
     BackupRequest
 );
 
-fn plant() {
-    seeds::plant(DECODERS.iter().enumerate().flat_map(|(which, decoder)| (decoder.samples)(which as u8)));
+fn seed_corpus() {
+    seeds::write(DECODERS.iter().enumerate().flat_map(|(which, decoder)| (decoder.samples)(which as u8)));
 }
 
-fuzz_target!(init: plant(), |input: &[u8]| {
+fuzz_target!(init: seed_corpus(), |input: &[u8]| {
     let _ = RequestHeader::parse(input);
     if let [which, version, body @ ..] = input {
         (DECODERS[usize::from(*which) % DECODERS.len()].decode)(*version, body);

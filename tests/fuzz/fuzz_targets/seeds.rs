@@ -4,7 +4,7 @@ use std::path::Path;
 
 /// Writes `inputs` to the corpus directory, which cargo-fuzz passes as the first argument. Does nothing without one, as
 /// when a single input is replayed.
-pub fn plant(inputs: impl IntoIterator<Item = Vec<u8>>) {
+pub fn write(inputs: impl IntoIterator<Item = Vec<u8>>) {
     let folder = std::env::args().skip(1).find(|arg| !arg.starts_with('-'));
     let Some(folder) = folder.filter(|folder| Path::new(folder).is_dir()) else {
         return;

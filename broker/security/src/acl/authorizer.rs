@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use arc_swap::ArcSwap;
 use millrace_metadata::acl::{Acl, EVERYBODY, Operation, ResourceKind};
 
-use super::cache::Allowed;
+use super::cache::AclCache;
 use super::denials::Denials;
-use super::index::{Index, Verdict};
+use super::index::{AclIndex, Verdict};
 use super::operation_set::OperationSet;
 use super::subject::Subject;
-use crate::iam::{AccessKeys, Ruling};
+use crate::iam::{AccessKeys, IamDecision};
 use crate::principal::Principal;
 
 /// A resource with proof that an operation on it was authorized. Only an [`Authorizer`] can construct one.
@@ -49,37 +49,37 @@ pub struct Denied<T>(pub T);
 
 /// Settings of the ACL authorizer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Policy {
+pub struct AuthorizerConfig {
     /// Principals that bypass ACLs (`super.users`).
     pub super_users: Vec<Principal>,
     /// Allows access to resources without any ACL (`allow.everyone.if.no.acl.found`).
     pub open: bool,
 }
 
-impl Policy {
+impl AuthorizerConfig {
     /// Parses `super.users`. The separator is `;`, because distinguished names contain commas.
     ///
     /// # Errors
     /// An entry is the wildcard principal or has no principal type.
-    pub fn new(super_users: &str, open: bool) -> Result<Policy, String> {
+    pub fn new(super_users: &str, open: bool) -> Result<AuthorizerConfig, String> {
         let mut users = Vec::new();
         for name in super_users.split(';').map(str::trim).filter(|name| !name.is_empty()) {
             if name == EVERYBODY {
-                let why = "would let everybody do everything; name them one by one";
-                return Err(format!("super.users={super_users}: {name} {why}"));
+                let reason = "would make every user a super user; list the principals individually";
+                return Err(format!("super.users={super_users}: {name} {reason}"));
             }
             if !name.contains(':') {
                 return Err(format!("super.users={super_users}: {name} is not a principal; write it as User:{name}"));
             }
             users.push(Principal::read(name));
         }
-        Ok(Policy { super_users: users, open })
+        Ok(AuthorizerConfig { super_users: users, open })
     }
 }
 
 /// Kafka's placeholder for a resource name without ACLs. Super users may access it, and so may everyone under
 /// `allow.everyone.if.no.acl.found`. The same name gives the same result as Kafka if an ACL does match it.
-const SOME_NAME: &str = "hardcode";
+const UNMATCHED_NAME: &str = "hardcode";
 
 /// Authorizes operations on resources.
 ///
@@ -87,27 +87,27 @@ const SOME_NAME: &str = "hardcode";
 /// empty `authorizer.class.name`.
 #[derive(Debug)]
 pub struct Authorizer {
-    rules: Rules,
+    mode: Mode,
     /// Incremented by each ACL update.
-    turn: AtomicU64,
+    version: AtomicU64,
     /// IAM policies, which take precedence over ACLs.
     access_keys: Option<Arc<AccessKeys>>,
     denials: Denials,
 }
 
 #[derive(Debug)]
-enum Rules {
+enum Mode {
     /// No authorizer is configured.
     AllowAll,
     /// Lets tests verify that every API checks authorization.
     DenyAll,
     /// The semantics of Kafka's `StandardAuthorizer`.
-    Acls { policy: Policy, index: ArcSwap<Index> },
+    Acls { config: AuthorizerConfig, index: ArcSwap<AclIndex> },
 }
 
 /// The result of an authorization, with its reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Grounds<'a> {
+pub enum Decision<'a> {
     /// No authorizer is configured: everything is allowed.
     Unguarded,
     /// The principal is in `super.users`.
@@ -132,40 +132,40 @@ pub enum Grounds<'a> {
     NoPolicy,
 }
 
-impl Grounds<'_> {
+impl Decision<'_> {
     /// Whether the operation is allowed.
     pub fn allow(&self) -> bool {
         match self {
-            Grounds::Unguarded | Grounds::SuperUser | Grounds::Allowed(_) | Grounds::Open => true,
-            Grounds::Denied(_)
-            | Grounds::NotAllowed
-            | Grounds::Uncovered
-            | Grounds::Nobody
-            | Grounds::NoKey
-            | Grounds::NoPolicy => false,
-            Grounds::Policy(allows) => *allows,
+            Decision::Unguarded | Decision::SuperUser | Decision::Allowed(_) | Decision::Open => true,
+            Decision::Denied(_)
+            | Decision::NotAllowed
+            | Decision::Uncovered
+            | Decision::Nobody
+            | Decision::NoKey
+            | Decision::NoPolicy => false,
+            Decision::Policy(allows) => *allows,
         }
     }
 }
 
-impl fmt::Display for Grounds<'_> {
+impl fmt::Display for Decision<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Grounds::Unguarded => f.write_str("no authorizer is configured"),
-            Grounds::SuperUser => f.write_str("super.users names the principal"),
-            Grounds::Allowed(acl) | Grounds::Denied(acl) => write!(
+            Decision::Unguarded => f.write_str("no authorizer is configured"),
+            Decision::SuperUser => f.write_str("the principal is in super.users"),
+            Decision::Allowed(acl) | Decision::Denied(acl) => write!(
                 f,
-                "rule {:?} {:?} for {} from {} on {:?} {:?} {}",
+                "ACL {:?} {:?} for {} from {} on {:?} {:?} {}",
                 acl.permission, acl.operation, acl.principal, acl.host, acl.pattern, acl.kind, acl.name
             ),
-            Grounds::Open => f.write_str("no rule covers the resource, and allow.everyone.if.no.acl.found is set"),
-            Grounds::NotAllowed => f.write_str("no rule allows it"),
-            Grounds::Uncovered => f.write_str("no rule covers the resource"),
-            Grounds::Nobody => f.write_str("nobody may"),
-            Grounds::Policy(true) => f.write_str("the policy beside the access key allows it"),
-            Grounds::Policy(false) => f.write_str("the policy beside the access key does not allow it"),
-            Grounds::NoPolicy => f.write_str("the user has no IAM policy, and no authorizer is configured"),
-            Grounds::NoKey => f.write_str("the access key is not there any more"),
+            Decision::Open => f.write_str("no ACL matches the resource, and allow.everyone.if.no.acl.found is set"),
+            Decision::NotAllowed => f.write_str("no ACL allows it"),
+            Decision::Uncovered => f.write_str("no ACL matches the resource"),
+            Decision::Nobody => f.write_str("the authorizer denies everything"),
+            Decision::Policy(true) => f.write_str("the IAM policy allows it"),
+            Decision::Policy(false) => f.write_str("the IAM policy does not allow it"),
+            Decision::NoPolicy => f.write_str("the user has no IAM policy, and no authorizer is configured"),
+            Decision::NoKey => f.write_str("the access key was revoked"),
         }
     }
 }
@@ -173,21 +173,21 @@ impl fmt::Display for Grounds<'_> {
 impl Authorizer {
     /// Allows everything.
     pub fn allow_all() -> Self {
-        Self::with(Rules::AllowAll)
+        Self::with(Mode::AllowAll)
     }
 
     /// Denies everything.
     pub fn deny_all() -> Self {
-        Self::with(Rules::DenyAll)
+        Self::with(Mode::DenyAll)
     }
 
     /// Authorizes by ACLs. The set is empty until [`Authorizer::follow`] is called.
-    pub fn acls(policy: Policy) -> Self {
-        Self::with(Rules::Acls { policy, index: ArcSwap::default() })
+    pub fn acls(config: AuthorizerConfig) -> Self {
+        Self::with(Mode::Acls { config, index: ArcSwap::default() })
     }
 
-    fn with(rules: Rules) -> Self {
-        Self { rules, access_keys: None, turn: AtomicU64::new(0), denials: Denials::default() }
+    fn with(mode: Mode) -> Self {
+        Self { mode, access_keys: None, version: AtomicU64::new(0), denials: Denials::default() }
     }
 
     /// Authorizes IAM principals by their policies, regardless of ACLs and `super.users`. ACLs decide for a user
@@ -198,39 +198,43 @@ impl Authorizer {
     }
 
     /// Evaluates the policy of an IAM principal. `None`: ACLs decide.
-    fn policy(&self, subject: Subject<'_>, ask: impl FnOnce(&AccessKeys, &str) -> Ruling) -> Option<Grounds<'static>> {
+    fn iam_decision(
+        &self,
+        subject: Subject<'_>,
+        check: impl FnOnce(&AccessKeys, &str) -> IamDecision,
+    ) -> Option<Decision<'static>> {
         let (keys, owner) = (self.access_keys.as_ref()?, subject.principal.as_iam()?);
-        match ask(keys, owner) {
-            Ruling::Open => None,
-            Ruling::NoPolicy => (!self.has_rules()).then_some(Grounds::NoPolicy),
-            Ruling::Gone => Some(Grounds::NoKey),
-            Ruling::Policy(allows) => Some(Grounds::Policy(allows)),
+        match check(keys, owner) {
+            IamDecision::Open => None,
+            IamDecision::NoPolicy => (!self.has_rules()).then_some(Decision::NoPolicy),
+            IamDecision::NoKey => Some(Decision::NoKey),
+            IamDecision::Policy(allows) => Some(Decision::Policy(allows)),
         }
     }
 
     /// Whether an ACL authorizer is configured.
     pub fn has_rules(&self) -> bool {
-        matches!(self.rules, Rules::Acls { .. })
+        matches!(self.mode, Mode::Acls { .. })
     }
 
     /// Replaces all ACLs.
     pub fn follow<'a>(&self, acls: impl IntoIterator<Item = &'a Arc<Acl>>) {
-        if let Rules::Acls { index, .. } = &self.rules {
-            index.store(Arc::new(Index::new(acls)));
-            self.turn.fetch_add(1, Ordering::Release);
+        if let Mode::Acls { index, .. } = &self.mode {
+            index.store(Arc::new(AclIndex::new(acls)));
+            self.version.fetch_add(1, Ordering::Release);
         }
     }
 
     /// A version that changes with every ACL or policy update. A request that waited after its authorization compares
     /// it to know whether to authorize again.
     pub fn turn(&self) -> u64 {
-        self.turn.load(Ordering::Acquire) + self.access_keys.as_ref().map_or(0, |keys| keys.turn())
+        self.version.load(Ordering::Acquire) + self.access_keys.as_ref().map_or(0, |keys| keys.version())
     }
 
     /// Whether `subject` may perform `operation` on the resource. Writes a denial and its reason to the audit log.
     pub fn allows(&self, subject: Subject<'_>, operation: Operation, kind: ResourceKind, name: &str) -> bool {
-        self.decide(subject, operation, kind, name, |grounds| {
-            let allowed = grounds.allow();
+        self.decide(subject, operation, kind, name, |decision| {
+            let allowed = decision.allow();
             if !allowed && let Some(count) = self.denials.count(subject.principal) {
                 tracing::info!(
                     target: "millrace::audit",
@@ -240,7 +244,7 @@ impl Authorizer {
                     ?operation,
                     ?kind,
                     name,
-                    reason = %grounds,
+                    reason = %decision,
                     count,
                     "denied"
                 );
@@ -257,7 +261,7 @@ impl Authorizer {
     /// Like [`Authorizer::allows`], without auditing. For filtering a listing, or when another permission is tried
     /// next.
     pub fn would_allow(&self, subject: Subject<'_>, operation: Operation, kind: ResourceKind, name: &str) -> bool {
-        self.decide(subject, operation, kind, name, |grounds| grounds.allow())
+        self.decide(subject, operation, kind, name, |decision| decision.allow())
     }
 
     /// Passes the decision to `consume`. The callback lets the decision borrow the matching ACL instead of copying it.
@@ -267,38 +271,38 @@ impl Authorizer {
         operation: Operation,
         kind: ResourceKind,
         name: &str,
-        hear: impl FnOnce(Grounds<'_>) -> T,
+        consume: impl FnOnce(Decision<'_>) -> T,
     ) -> T {
-        if let Some(decided) = self.policy(subject, |keys, owner| keys.decide(owner, operation, kind, name)) {
-            return hear(decided);
+        if let Some(decision) = self.iam_decision(subject, |keys, owner| keys.decide(owner, operation, kind, name)) {
+            return consume(decision);
         }
-        let (policy, index) = match &self.rules {
-            Rules::AllowAll => return hear(Grounds::Unguarded),
-            Rules::DenyAll => return hear(Grounds::Nobody),
-            Rules::Acls { policy, index } => (policy, index),
+        let (config, index) = match &self.mode {
+            Mode::AllowAll => return consume(Decision::Unguarded),
+            Mode::DenyAll => return consume(Decision::Nobody),
+            Mode::Acls { config, index } => (config, index),
         };
-        if policy.super_users.contains(subject.principal) {
-            return hear(Grounds::SuperUser);
+        if config.super_users.contains(subject.principal) {
+            return consume(Decision::SuperUser);
         }
-        hear(match index.load().decide(subject, operation, kind, name) {
-            Verdict::Allowed(acl) => Grounds::Allowed(acl),
-            Verdict::Uncovered if policy.open => Grounds::Open,
-            Verdict::Uncovered => Grounds::Uncovered,
-            Verdict::NotAllowed => Grounds::NotAllowed,
-            Verdict::Denied(acl) => Grounds::Denied(acl),
+        consume(match index.load().decide(subject, operation, kind, name) {
+            Verdict::Allowed(acl) => Decision::Allowed(acl),
+            Verdict::Uncovered if config.open => Decision::Open,
+            Verdict::Uncovered => Decision::Uncovered,
+            Verdict::NotAllowed => Decision::NotAllowed,
+            Verdict::Denied(acl) => Decision::Denied(acl),
         })
     }
 
     /// Whether `subject` may perform `operation` on at least one resource of this type
     /// (`Authorizer.authorizeByResourceType`).
     pub fn allows_any(&self, subject: Subject<'_>, operation: Operation, kind: ResourceKind) -> bool {
-        let by_rule = || match &self.rules {
-            Rules::AllowAll | Rules::DenyAll => false,
-            Rules::Acls { index, .. } => index.load().allows_any(subject, operation, kind),
+        let by_acl = || match &self.mode {
+            Mode::AllowAll | Mode::DenyAll => false,
+            Mode::Acls { index, .. } => index.load().allows_any(subject, operation, kind),
         };
-        let by_policy = |keys: &AccessKeys, owner: &str| keys.decide_any(owner, operation, kind, SOME_NAME);
-        self.would_allow(subject, operation, kind, SOME_NAME)
-            || self.policy(subject, by_policy).map_or_else(by_rule, |grounds| grounds.allow())
+        let by_policy = |keys: &AccessKeys, owner: &str| keys.decide_any(owner, operation, kind, UNMATCHED_NAME);
+        self.would_allow(subject, operation, kind, UNMATCHED_NAME)
+            || self.iam_decision(subject, by_policy).map_or_else(by_acl, |decision| decision.allow())
     }
 
     /// Authorizes `operation` and wraps `resource` as proof. Audits a denial.
@@ -334,18 +338,18 @@ impl Authorizer {
         subject: Subject<'_>,
         operation: Operation,
         topic: &'a str,
-        before: &Allowed,
+        cache: &AclCache,
     ) -> Result<Granted<&'a str>, Denied<&'a str>> {
-        let ask = || self.grant(subject, operation, ResourceKind::Topic, topic);
+        let check = || self.grant(subject, operation, ResourceKind::Topic, topic);
         if !self.has_rules() || !matches!(operation, Operation::Read | Operation::Write) {
-            return ask();
+            return check();
         }
-        let turn = self.turn();
-        if before.has(turn, operation, topic) {
+        let version = self.turn();
+        if cache.contains(version, operation, topic) {
             return Ok(Granted { value: topic, operation });
         }
-        let granted = ask()?;
-        before.keep(turn, operation, topic);
+        let granted = check()?;
+        cache.insert(version, operation, topic);
         Ok(granted)
     }
 
@@ -368,29 +372,29 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_carries_what_was_asked() {
-        let nobody = Principal::anonymous();
+    fn grant_carries_resource_and_operation() {
+        let anonymous = Principal::anonymous();
         let granted =
-            Authorizer::allow_all().grant(subject(&nobody), Operation::Read, ResourceKind::Topic, "orders").unwrap();
+            Authorizer::allow_all().grant(subject(&anonymous), Operation::Read, ResourceKind::Topic, "orders").unwrap();
         assert_eq!((*granted, granted.operation()), ("orders", Operation::Read));
-        let denied = Authorizer::deny_all().grant(subject(&nobody), Operation::Read, ResourceKind::Topic, "orders");
+        let denied = Authorizer::deny_all().grant(subject(&anonymous), Operation::Read, ResourceKind::Topic, "orders");
         assert_eq!(denied, Err(Denied("orders")));
     }
 
     #[test]
     fn operations_use_kafkas_bits() {
-        let nobody = Principal::anonymous();
-        let topic = Authorizer::allow_all().operations(subject(&nobody), ResourceKind::Topic, "orders");
+        let anonymous = Principal::anonymous();
+        let topic = Authorizer::allow_all().operations(subject(&anonymous), ResourceKind::Topic, "orders");
         // Apache Kafka returns this for a topic without an authorizer.
         assert_eq!(topic.bits(), 3576);
-        let none = Authorizer::deny_all().operations(subject(&nobody), ResourceKind::Topic, "orders");
+        let none = Authorizer::deny_all().operations(subject(&anonymous), ResourceKind::Topic, "orders");
         assert_eq!(none.bits(), 0);
     }
 
     #[test]
-    fn super_users_stand_over_the_rules_and_open_resources_are_those_without_any() {
+    fn super_users_bypass_acls_and_allow_everyone_applies_only_without_acls() {
         let (admin, alice) = (Principal::user("admin"), Principal::user("alice"));
-        let rule = Acl {
+        let acl = Acl {
             kind: ResourceKind::Topic,
             pattern: Pattern::Literal,
             name: "orders".into(),
@@ -399,13 +403,13 @@ mod tests {
             operation: Operation::All,
             permission: Permission::Deny,
         };
-        let reads = |authorizer: &Authorizer, who: &Principal, topic: &str| {
-            authorizer.allows(subject(who), Operation::Read, ResourceKind::Topic, topic)
+        let reads = |authorizer: &Authorizer, principal: &Principal, topic: &str| {
+            authorizer.allows(subject(principal), Operation::Read, ResourceKind::Topic, topic)
         };
         for open in [true, false] {
-            let authorizer = Authorizer::acls(Policy { super_users: vec![admin.clone()], open });
+            let authorizer = Authorizer::acls(AuthorizerConfig { super_users: vec![admin.clone()], open });
             assert_eq!(reads(&authorizer, &alice, "orders"), open);
-            authorizer.follow(&[Arc::new(rule.clone())]);
+            authorizer.follow(&[Arc::new(acl.clone())]);
             assert!(reads(&authorizer, &admin, "orders"));
             assert!(!reads(&authorizer, &alice, "orders"));
             assert_eq!(reads(&authorizer, &alice, "other"), open);
@@ -415,10 +419,10 @@ mod tests {
     }
 
     #[test]
-    fn what_was_allowed_before_ends_with_the_rule() {
+    fn acl_update_invalidates_cached_grants() {
         let alice = Principal::user("alice");
-        let authorizer = Authorizer::acls(Policy::default());
-        let rule = |topic: usize| Acl {
+        let authorizer = Authorizer::acls(AuthorizerConfig::default());
+        let acl = |topic: usize| Acl {
             kind: ResourceKind::Topic,
             pattern: Pattern::Literal,
             name: format!("t{topic}"),
@@ -428,18 +432,18 @@ mod tests {
             permission: Permission::Allow,
         };
         // More topics than the cache holds.
-        let rules: Vec<_> = (0..20).map(|topic| Arc::new(rule(topic))).collect();
-        let before = Allowed::default();
-        let may =
-            |operation, topic: &Acl| authorizer.grant_topic(subject(&alice), operation, &topic.name, &before).is_ok();
+        let acls: Vec<_> = (0..20).map(|topic| Arc::new(acl(topic))).collect();
+        let cache = AclCache::default();
+        let allows =
+            |operation, topic: &Acl| authorizer.grant_topic(subject(&alice), operation, &topic.name, &cache).is_ok();
         for _ in 0..3 {
-            authorizer.follow(&rules);
+            authorizer.follow(&acls);
             for _ in 0..3 {
-                assert!(rules.iter().all(|topic| may(Operation::Read, topic)));
-                assert!(!rules.iter().any(|topic| may(Operation::Write, topic)));
+                assert!(acls.iter().all(|topic| allows(Operation::Read, topic)));
+                assert!(!acls.iter().any(|topic| allows(Operation::Write, topic)));
             }
             authorizer.follow(&[]);
-            assert!(!rules.iter().any(|topic| may(Operation::Read, topic)));
+            assert!(!acls.iter().any(|topic| allows(Operation::Read, topic)));
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use millrace_metadata::acl::{Acl, Operation, Pattern, Permission, ResourceKind, WILDCARD};
 
-use super::matcher::Rule;
+use super::matcher::AclMatcher;
 use super::subject::Subject;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,26 +22,26 @@ pub(crate) enum Verdict<'a> {
 
 /// ACLs by resource type and name.
 #[derive(Debug, Default)]
-pub(crate) struct Index {
-    kinds: HashMap<ResourceKind, Names>,
+pub(crate) struct AclIndex {
+    kinds: HashMap<ResourceKind, ByName>,
 }
 
 #[derive(Debug, Default)]
-struct Names {
-    literal: HashMap<Box<str>, Vec<Rule>>,
-    prefixed: BTreeMap<Box<str>, Vec<Rule>>,
+struct ByName {
+    literal: HashMap<Box<str>, Vec<AclMatcher>>,
+    prefixed: BTreeMap<Box<str>, Vec<AclMatcher>>,
 }
 
-impl Index {
-    pub fn new<'a>(acls: impl IntoIterator<Item = &'a Arc<Acl>>) -> Index {
-        let mut index = Index::default();
+impl AclIndex {
+    pub fn new<'a>(acls: impl IntoIterator<Item = &'a Arc<Acl>>) -> AclIndex {
+        let mut index = AclIndex::default();
         for acl in acls {
             let names = index.kinds.entry(acl.kind).or_default();
-            let rules = match acl.pattern {
+            let matchers = match acl.pattern {
                 Pattern::Literal => names.literal.entry(acl.name.as_str().into()).or_default(),
                 Pattern::Prefixed => names.prefixed.entry(acl.name.as_str().into()).or_default(),
             };
-            rules.push(Rule::new(Arc::clone(acl)));
+            matchers.push(AclMatcher::new(Arc::clone(acl)));
         }
         index
     }
@@ -58,15 +58,15 @@ impl Index {
             return Verdict::Uncovered;
         };
         let mut verdict = Verdict::Uncovered;
-        for rule in names.covering(name).flatten() {
+        for matcher in names.matching(name).flatten() {
             if verdict == Verdict::Uncovered {
                 verdict = Verdict::NotAllowed;
             }
-            if rule.decides(operation) && rule.is_about(subject) {
-                match rule.acl.permission {
-                    Permission::Deny => return Verdict::Denied(&rule.acl),
+            if matcher.matches_operation(operation) && matcher.matches_subject(subject) {
+                match matcher.acl.permission {
+                    Permission::Deny => return Verdict::Denied(&matcher.acl),
                     Permission::Allow if matches!(verdict, Verdict::Allowed(_)) => {}
-                    Permission::Allow => verdict = Verdict::Allowed(&rule.acl),
+                    Permission::Allow => verdict = Verdict::Allowed(&matcher.acl),
                 }
             }
         }
@@ -79,42 +79,44 @@ impl Index {
         let Some(names) = self.kinds.get(&kind) else {
             return false;
         };
-        let says = |rule: &Rule, permission| {
-            let decides = [operation, Operation::All].contains(&rule.acl.operation);
-            rule.acl.permission == permission && decides && rule.is_about(subject)
+        let applies = |matcher: &AclMatcher, permission| {
+            let matches_operation = [operation, Operation::All].contains(&matcher.acl.operation);
+            matcher.acl.permission == permission && matches_operation && matcher.matches_subject(subject)
         };
-        let denied = |rules: Option<&Vec<Rule>>| rules.is_some_and(|r| r.iter().any(|r| says(r, Permission::Deny)));
+        let denied = |matchers: Option<&Vec<AclMatcher>>| {
+            matchers.is_some_and(|r| r.iter().any(|r| applies(r, Permission::Deny)))
+        };
         if denied(names.literal.get(WILDCARD)) {
             return false;
         }
         let all = names.literal.values().chain(names.prefixed.values()).flatten();
-        all.filter(|rule| says(rule, Permission::Allow)).any(|rule| {
-            let Acl { pattern, name, .. } = &*rule.acl;
+        all.filter(|matcher| applies(matcher, Permission::Allow)).any(|matcher| {
+            let Acl { pattern, name, .. } = &*matcher.acl;
             let everything = *pattern == Pattern::Literal && name == WILDCARD;
             let itself = *pattern == Pattern::Literal && denied(names.literal.get(name.as_str()));
-            everything || !(itself || names.prefixes(name).any(|rules| denied(Some(rules))))
+            everything || !(itself || names.prefixes(name).any(|matchers| denied(Some(matchers))))
         })
     }
 }
 
-impl Names {
+impl ByName {
     /// Literal, wildcard and prefixed ACLs that match `name`.
-    fn covering<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Vec<Rule>> {
+    fn matching<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Vec<AclMatcher>> {
         let all = self.literal.get(WILDCARD).filter(|_| name != WILDCARD);
         self.literal.get(name).into_iter().chain(all).chain(self.prefixes(name))
     }
 
     /// Prefixed ACLs that match `name`, longest first. Takes one lookup per match, plus at most one per character.
-    fn prefixes<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Vec<Rule>> {
+    fn prefixes<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Vec<AclMatcher>> {
         let mut left = Some(name);
         std::iter::from_fn(move || {
             loop {
                 let bounds = (Bound::Unbounded, Bound::Included(left?));
-                let (prefix, rules) = self.prefixed.range::<str, _>(bounds).next_back()?;
-                let common = common(name, prefix);
+                let (prefix, matchers) = self.prefixed.range::<str, _>(bounds).next_back()?;
+                let common = common_prefix_len(name, prefix);
                 if common == prefix.len() {
                     left = prefix.char_indices().next_back().map(|(last, _)| &name[..last]);
-                    return Some(rules);
+                    return Some(matchers);
                 }
                 // A longer prefix of `name` would sort after the entry just found, so none exists.
                 left = Some(&name[..common]);
@@ -124,9 +126,9 @@ impl Names {
 }
 
 /// Length in bytes of the common prefix, ending at a character boundary.
-fn common(a: &str, b: &str) -> usize {
+fn common_prefix_len(a: &str, b: &str) -> usize {
     let same = a.char_indices().zip(b.chars()).take_while(|((_, a), b)| a == b);
-    same.last().map_or(0, |((at, letter), _)| at + letter.len_utf8())
+    same.last().map_or(0, |((at, ch), _)| at + ch.len_utf8())
 }
 
 #[cfg(test)]

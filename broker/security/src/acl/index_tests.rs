@@ -22,7 +22,7 @@ const OPERATIONS: [Operation; 8] = [
 ];
 const HOSTS: [&str; 5] = ["*", "10.0.0.1", "10.0.0.0/24", "::1", "somewhere"];
 
-fn rule() -> impl Strategy<Value = Acl> {
+fn arb_acl() -> impl Strategy<Value = Acl> {
     let kinds = [ResourceKind::Topic, ResourceKind::Topic, ResourceKind::Group];
     let principals = [EVERYBODY, "User:alice", "User:bob"];
     let parts = (select(kinds.to_vec()), any::<bool>(), select(NAMES.to_vec()), select(principals.to_vec()));
@@ -40,7 +40,14 @@ fn rule() -> impl Strategy<Value = Acl> {
 }
 
 /// A direct implementation of the ACL semantics in Kafka's documentation.
-fn plainly(acls: &[Acl], who: &str, host: &str, operation: Operation, kind: ResourceKind, name: &str) -> Option<bool> {
+fn linear_scan(
+    acls: &[Acl],
+    user: &str,
+    host: &str,
+    operation: Operation,
+    kind: ResourceKind,
+    name: &str,
+) -> Option<bool> {
     let covers = |acl: &&Acl| {
         acl.kind == kind
             && match acl.pattern {
@@ -49,12 +56,12 @@ fn plainly(acls: &[Acl], who: &str, host: &str, operation: Operation, kind: Reso
             }
     };
     let covering: Vec<&Acl> = acls.iter().filter(covers).collect();
-    let here = |acl: &Acl| match acl.host.as_str() {
+    let host_matches = |acl: &Acl| match acl.host.as_str() {
         "*" => true,
         "10.0.0.0/24" => host.starts_with("10.0.0."),
         text => text == host,
     };
-    let mine = |acl: &&&Acl| (acl.principal == who || acl.principal == EVERYBODY) && here(acl);
+    let subject_matches = |acl: &&&Acl| (acl.principal == user || acl.principal == EVERYBODY) && host_matches(acl);
     let same = |acl: &Acl| acl.operation == operation || acl.operation == Operation::All;
     let implied = |acl: &Acl| match operation {
         Operation::Describe => {
@@ -66,31 +73,33 @@ fn plainly(acls: &[Acl], who: &str, host: &str, operation: Operation, kind: Reso
     if covering.is_empty() {
         return None;
     }
-    let denies = covering.iter().filter(mine).any(|acl| acl.permission == Permission::Deny && same(acl));
-    let allows =
-        covering.iter().filter(mine).any(|acl| acl.permission == Permission::Allow && (same(acl) || implied(acl)));
+    let denies = covering.iter().filter(subject_matches).any(|acl| acl.permission == Permission::Deny && same(acl));
+    let allows = covering
+        .iter()
+        .filter(subject_matches)
+        .any(|acl| acl.permission == Permission::Allow && (same(acl) || implied(acl)));
     Some(allows && !denies)
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(40 * ProptestConfig::default().cases))]
     #[test]
-    fn decides_as_the_plain_list(acls in prop::collection::vec(rule(), 0..12)) {
+    fn index_agrees_with_linear_scan(acls in prop::collection::vec(arb_acl(), 0..12)) {
         let shared: Vec<Arc<Acl>> = acls.iter().cloned().map(Arc::new).collect();
-        let index = Index::new(&shared);
-        for who in ["alice", "bob", "eve"] {
-            let principal = Principal::user(who);
+        let index = AclIndex::new(&shared);
+        for user in ["alice", "bob", "eve"] {
+            let principal = Principal::user(user);
             for host in ["10.0.0.1", "10.0.0.7", "10.0.1.1", "::1"] {
                 let subject = Subject { principal: &principal, host: host.parse::<IpAddr>().unwrap(), api: "Test" };
                 for operation in OPERATIONS {
                     for name in &NAMES[1..] {
-                        let got = match index.decide(subject, operation, ResourceKind::Topic, name) {
+                        let actual = match index.decide(subject, operation, ResourceKind::Topic, name) {
                             Verdict::Uncovered => None,
                             verdict => Some(matches!(verdict, Verdict::Allowed(_))),
                         };
-                        let who = format!("User:{who}");
-                        let wanted = plainly(&acls, &who, host, operation, ResourceKind::Topic, name);
-                        prop_assert_eq!(got, wanted, "{} from {}: {:?} {}", who, host, operation, name);
+                        let user = format!("User:{user}");
+                        let expected = linear_scan(&acls, &user, host, operation, ResourceKind::Topic, name);
+                        prop_assert_eq!(actual, expected, "{} from {}: {:?} {}", user, host, operation, name);
                     }
                 }
             }
@@ -99,9 +108,9 @@ proptest! {
 
     /// Compares with trying every name and prefix that the generated ACLs can distinguish.
     #[test]
-    fn some_name_is_allowed_when_one_is_found(acls in prop::collection::vec(rule(), 0..12)) {
+    fn allows_any_agrees_with_exhaustive_search(acls in prop::collection::vec(arb_acl(), 0..12)) {
         let shared: Vec<Arc<Acl>> = acls.iter().cloned().map(Arc::new).collect();
-        let index = Index::new(&shared);
+        let index = AclIndex::new(&shared);
         let principal = Principal::user("alice");
         let subject = Subject { principal: &principal, host: IpAddr::from([10, 0, 0, 1]), api: "Test" };
         let tried = NAMES[1..].iter().map(|name| (*name).to_owned());

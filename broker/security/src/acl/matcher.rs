@@ -11,7 +11,7 @@ use crate::principal::Principal;
 
 /// An ACL with its principal and host parsed once.
 #[derive(Debug)]
-pub(crate) struct Rule {
+pub(crate) struct AclMatcher {
     pub acl: Arc<Acl>,
     /// `None` is the wildcard principal.
     principal: Option<Principal>,
@@ -21,9 +21,9 @@ pub(crate) struct Rule {
 #[derive(Debug)]
 enum Host {
     Any,
-    Within(IpNet),
+    Network(IpNet),
     /// Neither an IP address nor a CIDR range. Kafka compares strings, so such a host never matches.
-    Nowhere,
+    Unmatchable,
 }
 
 impl Host {
@@ -31,37 +31,37 @@ impl Host {
         let address = || text.parse::<IpAddr>().map(IpNet::from).ok();
         match text {
             WILDCARD => Host::Any,
-            text => text.parse().ok().or_else(address).map_or(Host::Nowhere, Host::Within),
+            text => text.parse().ok().or_else(address).map_or(Host::Unmatchable, Host::Network),
         }
     }
 }
 
-impl Rule {
-    pub fn new(acl: Arc<Acl>) -> Rule {
+impl AclMatcher {
+    pub fn new(acl: Arc<Acl>) -> AclMatcher {
         let principal = (acl.principal != EVERYBODY).then(|| Principal::read(&acl.principal));
-        Rule { principal, host: Host::read(&acl.host), acl }
+        AclMatcher { principal, host: Host::read(&acl.host), acl }
     }
 
     /// Whether principal and host match.
-    pub fn is_about(&self, subject: Subject<'_>) -> bool {
-        let here = match &self.host {
+    pub fn matches_subject(&self, subject: Subject<'_>) -> bool {
+        let host_matches = match &self.host {
             Host::Any => true,
-            Host::Within(net) => net.contains(&subject.host),
-            Host::Nowhere => false,
+            Host::Network(net) => net.contains(&subject.host),
+            Host::Unmatchable => false,
         };
-        here && self.principal.as_ref().is_none_or(|principal| principal == subject.principal)
+        host_matches && self.principal.as_ref().is_none_or(|principal| principal == subject.principal)
     }
 
     /// Whether the operation matches (`StandardAuthorizerData.findResult`). Allowing a read or a change implies
     /// allowing Describe or DescribeConfigs. A Deny implies nothing.
-    pub fn decides(&self, operation: Operation) -> bool {
+    pub fn matches_operation(&self, operation: Operation) -> bool {
         use Operation::{All, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
-        let rule = self.acl.operation;
+        let granted = self.acl.operation;
         let implied = match operation {
-            Describe => matches!(rule, Read | Write | Delete | Alter),
-            DescribeConfigs => rule == AlterConfigs,
+            Describe => matches!(granted, Read | Write | Delete | Alter),
+            DescribeConfigs => granted == AlterConfigs,
             _ => false,
         };
-        rule == operation || rule == All || (implied && self.acl.permission == Permission::Allow)
+        granted == operation || granted == All || (implied && self.acl.permission == Permission::Allow)
     }
 }

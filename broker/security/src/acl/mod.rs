@@ -8,8 +8,8 @@ mod matcher;
 mod operation_set;
 mod subject;
 
-pub use authorizer::{Authorizer, Denied, Granted, Grounds, Policy};
-pub use cache::Allowed;
+pub use authorizer::{Authorizer, AuthorizerConfig, Decision, Denied, Granted};
+pub use cache::AclCache;
 pub use denials::Denials;
 pub use operation_set::OperationSet;
 pub use subject::Subject;

@@ -23,30 +23,30 @@ use serde_json::Value;
 use thiserror::Error;
 
 use super::json::Object;
-use super::policy::{Policy, Resources};
+use super::policy::{ArnPrefixes, Policy};
 use super::wildcard::Pattern;
 
 /// SigV4 prepends this to the secret to form the first signing key.
-const BEFORE_SECRETS: &str = "AWS4";
+const SECRET_PREFIX: &str = "AWS4";
 
 /// An invalid access key file. The message never contains a secret.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{0}")]
-pub struct KeysError(String);
+pub struct AccessKeysError(String);
 
 /// Access keys and their users' policies. Can be reloaded while in use.
 #[derive(Default)]
 pub struct AccessKeys {
     table: ArcSwap<Table>,
     /// Incremented by each reload.
-    turn: AtomicU64,
+    version: AtomicU64,
 }
 
 #[derive(Default)]
 struct Table {
     keys: BTreeMap<String, Key>,
     /// Signs for unknown key ids, so that they take as long as known ones.
-    nobody: Signer,
+    dummy: Signer,
     /// Users with an active key, and their policy if they have one.
     users: BTreeMap<Arc<str>, Option<Policy>>,
     /// Hosts that requests may be signed for. Empty allows any host.
@@ -72,7 +72,7 @@ impl Default for Signer {
 
 impl Signer {
     fn new(secret: &str) -> Self {
-        Self(hmac::Key::new(hmac::HMAC_SHA256, format!("{BEFORE_SECRETS}{secret}").as_bytes()))
+        Self(hmac::Key::new(hmac::HMAC_SHA256, format!("{SECRET_PREFIX}{secret}").as_bytes()))
     }
 
     /// Detects a changed secret.
@@ -81,15 +81,15 @@ impl Signer {
     }
 
     /// Derives the SigV4 signing key by chaining an HMAC over each part of the credential scope.
-    pub fn derived(&self, words: &[&str]) -> hmac::Key {
+    pub fn derive(&self, scope: &[&str]) -> hmac::Key {
         let next =
-            |key: hmac::Key, word: &&str| hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&key, word.as_bytes()).as_ref());
-        words.iter().fold(self.0.clone(), next)
+            |key: hmac::Key, part: &&str| hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&key, part.as_bytes()).as_ref());
+        scope.iter().fold(self.0.clone(), next)
     }
 }
 
 /// The access key that a connection authenticated with.
-pub struct KeyUse {
+pub struct AuthenticatedKey {
     keys: Arc<AccessKeys>,
     id: String,
     user: Arc<str>,
@@ -98,15 +98,15 @@ pub struct KeyUse {
     valid_at: Cell<Option<u64>>,
 }
 
-impl fmt::Debug for KeyUse {
+impl fmt::Debug for AuthenticatedKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("KeyUse").field(&self.id).finish()
+        f.debug_tuple("AuthenticatedKey").field(&self.id).finish()
     }
 }
 
-impl KeyUse {
-    pub(crate) fn new(keys: &Arc<AccessKeys>, id: &str, user: Arc<str>, signer: &Signer) -> KeyUse {
-        KeyUse {
+impl AuthenticatedKey {
+    pub(crate) fn new(keys: &Arc<AccessKeys>, id: &str, user: Arc<str>, signer: &Signer) -> AuthenticatedKey {
+        AuthenticatedKey {
             keys: keys.clone(),
             id: id.to_owned(),
             user,
@@ -121,21 +121,21 @@ impl KeyUse {
 
     /// Whether the key would still authenticate the user. One atomic load unless the file has changed.
     pub(crate) fn is_valid(&self) -> bool {
-        let turn = Some(self.keys.turn());
-        if self.valid_at.get() != turn {
+        let version = Some(self.keys.version());
+        if self.valid_at.get() != version {
             let (user, signer) = self.keys.find(&self.id);
             let same = user.as_ref() == Some(&self.user) && signer.fingerprint().as_ref() == self.fingerprint.as_ref();
-            self.valid_at.set(turn.filter(|_| same && self.keys.lets_in(&self.user)));
+            self.valid_at.set(version.filter(|_| same && self.keys.allows_connect(&self.user)));
         }
-        self.valid_at.get() == turn
+        self.valid_at.get() == version
     }
 }
 
 /// The access key file's decision on an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ruling {
+pub enum IamDecision {
     /// The user has no active key any more.
-    Gone,
+    NoKey,
     /// The file uses no policies: the authorizer decides, and allows everything if none is configured.
     Open,
     /// The file uses policies, and the user has none: only an ACL authorizer can allow anything.
@@ -155,91 +155,98 @@ impl AccessKeys {
     ///
     /// # Errors
     /// The file is malformed or uses an unsupported feature.
-    pub fn read(text: &str) -> Result<Self, KeysError> {
-        Ok(Self { table: ArcSwap::from_pointee(table(text)?), turn: AtomicU64::new(0) })
+    pub fn read(text: &str) -> Result<Self, AccessKeysError> {
+        Ok(Self { table: ArcSwap::from_pointee(table(text)?), version: AtomicU64::new(0) })
     }
 
     /// Reloads the file. On error the previous keys stay in use.
     ///
     /// # Errors
     /// As [`AccessKeys::read`].
-    pub fn replace(&self, text: &str) -> Result<(), KeysError> {
+    pub fn replace(&self, text: &str) -> Result<(), AccessKeysError> {
         self.table.store(Arc::new(table(text)?));
-        self.turn.fetch_add(1, Ordering::Release);
+        self.version.fetch_add(1, Ordering::Release);
         Ok(())
     }
 
     /// Changes with each successful [`AccessKeys::replace`].
-    pub(crate) fn turn(&self) -> u64 {
-        self.turn.load(Ordering::Acquire)
+    pub(crate) fn version(&self) -> u64 {
+        self.version.load(Ordering::Acquire)
     }
 
     /// Returns the key's user and signer. An unknown id gets a dummy signer, so that timing does not reveal it.
     pub(crate) fn find(&self, id: &str) -> (Option<Arc<str>>, Signer) {
         let table = self.table.load();
         let key = table.keys.get(id);
-        (key.map(|key| key.user.clone()), key.map_or(&table.nobody, |key| &key.signer).clone())
+        (key.map(|key| key.user.clone()), key.map_or(&table.dummy, |key| &key.signer).clone())
     }
 
     /// Whether this cluster accepts requests signed for `host`.
-    pub(crate) fn are_for(&self, host: &str) -> bool {
+    pub(crate) fn accepts_host(&self, host: &str) -> bool {
         let table = self.table.load();
         let host = host.to_ascii_lowercase();
-        table.hosts.is_empty() || table.hosts.iter().any(|pattern| pattern.fits(&host))
+        table.hosts.is_empty() || table.hosts.iter().any(|pattern| pattern.matches(&host))
     }
 
     /// False if the user has a policy that does not allow `kafka-cluster:Connect`.
-    pub(crate) fn lets_in(&self, user: &str) -> bool {
-        self.rule(user, Policy::lets_in) != Ruling::Policy(false)
+    pub(crate) fn allows_connect(&self, user: &str) -> bool {
+        self.evaluate(user, Policy::allows_connect) != IamDecision::Policy(false)
     }
 
-    pub(crate) fn decide(&self, user: &str, operation: Operation, kind: ResourceKind, name: &str) -> Ruling {
-        self.rule(user, |policy| policy.decide(operation, kind, name))
+    pub(crate) fn decide(&self, user: &str, operation: Operation, kind: ResourceKind, name: &str) -> IamDecision {
+        self.evaluate(user, |policy| policy.decide(operation, kind, name))
     }
 
     /// Like [`AccessKeys::decide`], for any resource name. See [`Policy::allows_any`].
-    pub(crate) fn decide_any(&self, user: &str, operation: Operation, kind: ResourceKind, filling: &str) -> Ruling {
-        self.rule(user, |policy| policy.allows_any(operation, kind, filling))
+    pub(crate) fn decide_any(
+        &self,
+        user: &str,
+        operation: Operation,
+        kind: ResourceKind,
+        placeholder: &str,
+    ) -> IamDecision {
+        self.evaluate(user, |policy| policy.allows_any(operation, kind, placeholder))
     }
 
-    fn rule(&self, user: &str, ask: impl FnOnce(&Policy) -> bool) -> Ruling {
+    fn evaluate(&self, user: &str, check: impl FnOnce(&Policy) -> bool) -> IamDecision {
         let table = self.table.load();
         match table.users.get(user) {
-            None => Ruling::Gone,
-            Some(None) if table.uses_policies => Ruling::NoPolicy,
-            Some(None) => Ruling::Open,
-            Some(Some(policy)) => Ruling::Policy(ask(policy)),
+            None => IamDecision::NoKey,
+            Some(None) if table.uses_policies => IamDecision::NoPolicy,
+            Some(None) => IamDecision::Open,
+            Some(Some(policy)) => IamDecision::Policy(check(policy)),
         }
     }
 }
 
-fn table(text: &str) -> Result<Table, KeysError> {
+fn table(text: &str) -> Result<Table, AccessKeysError> {
     let value: Value = serde_json::from_str(text).map_err(|error| {
         // serde's own message could quote a secret.
-        KeysError(format!("it is no JSON from line {}, column {} on", error.line(), error.column()))
+        AccessKeysError(format!("invalid JSON at line {}, column {}", error.line(), error.column()))
     })?;
-    read(&value).map_err(KeysError)
+    read(&value).map_err(AccessKeysError)
 }
 
 fn read(value: &Value) -> Result<Table, String> {
     let file = Object::read(value, "the file", &["ClusterArn", "Hosts", "AccessKeys", "Users"])?;
     let resources = match file.optional("ClusterArn")? {
-        Some(arn) => Some(Resources::of(arn).ok_or_else(|| {
-            format!("{} is not arn:aws:kafka:<region>:<account>:cluster/<name>/<id>", file.place("ClusterArn"))
+        Some(arn) => Some(ArnPrefixes::of(arn).ok_or_else(|| {
+            format!("{} is not arn:aws:kafka:<region>:<account>:cluster/<name>/<id>", file.path("ClusterArn"))
         })?),
         None => None,
     };
     let mut table = Table { uses_policies: resources.is_some(), ..Table::default() };
     if file.get("Hosts").is_some() {
-        table.hosts = file.texts("Hosts")?.into_iter().map(|host| Pattern::new(&host.to_ascii_lowercase())).collect();
+        table.hosts = file.strings("Hosts")?.into_iter().map(|host| Pattern::new(&host.to_ascii_lowercase())).collect();
     }
     let keys = file.get("AccessKeys").and_then(Value::as_array);
-    let keys = keys.ok_or_else(|| format!("{} is no list", file.place("AccessKeys")))?;
+    let keys = keys.ok_or_else(|| format!("{} is not an array", file.path("AccessKeys")))?;
     for (i, key) in keys.iter().enumerate() {
         table.add(key, format!("AccessKeys[{i}]"), resources.as_ref())?;
     }
-    let users =
-        file.get("Users").map(|users| users.as_array().ok_or_else(|| format!("{} is no list", file.place("Users"))));
+    let users = file
+        .get("Users")
+        .map(|users| users.as_array().ok_or_else(|| format!("{} is not an array", file.path("Users"))));
     for (i, user) in users.transpose()?.into_iter().flatten().enumerate() {
         let user = Object::read(user, format!("Users[{i}]"), &["UserName", "PolicyDocument"])?;
         table.add_user(&user, resources.as_ref())?;
@@ -253,20 +260,20 @@ fn read(value: &Value) -> Result<Table, String> {
 const FIELDS: [&str; 6] = ["UserName", "AccessKeyId", "SecretAccessKey", "Status", "CreateDate", "PolicyDocument"];
 
 impl Table {
-    fn add(&mut self, value: &Value, at: String, resources: Option<&Resources>) -> Result<(), String> {
+    fn add(&mut self, value: &Value, at: String, resources: Option<&ArnPrefixes>) -> Result<(), String> {
         let key = Object::read(value, at, &FIELDS)?;
         let (user, id, secret) = (key.text("UserName")?, key.text("AccessKeyId")?, key.text("SecretAccessKey")?);
         let active = match key.optional("Status")? {
             None | Some("Active") => true,
             Some("Inactive") => false,
-            Some(_) => return Err(format!("{} is neither Active nor Inactive", key.place("Status"))),
+            Some(_) => return Err(format!("{} is neither Active nor Inactive", key.path("Status"))),
         };
         if id.contains('/') {
-            return Err(format!("{} has a / in it", key.place("AccessKeyId")));
+            return Err(format!("{} must not contain /", key.path("AccessKeyId")));
         }
         let user: Arc<str> = user.into();
         if self.keys.contains_key(id) {
-            return Err(format!("{} is the same as another one", key.place("AccessKeyId")));
+            return Err(format!("{} is a duplicate", key.path("AccessKeyId")));
         }
         if active {
             self.keys.insert(id.to_owned(), Key { user, signer: Signer::new(secret) });
@@ -275,14 +282,14 @@ impl Table {
     }
 
     /// Adds the user that `entry` names, and its policy if `entry` has one.
-    fn add_user(&mut self, entry: &Object<'_>, resources: Option<&Resources>) -> Result<(), String> {
+    fn add_user(&mut self, entry: &Object<'_>, resources: Option<&ArnPrefixes>) -> Result<(), String> {
         let user: Arc<str> = entry.text("UserName")?.into();
         if let Some(document) = entry.get("PolicyDocument") {
-            let place = entry.place("PolicyDocument");
+            let path = entry.path("PolicyDocument");
             let resources = resources.ok_or_else(|| {
-                format!("{place} needs ClusterArn at the top of the file: the name that policies have for this cluster")
+                format!("{path} needs a top-level ClusterArn, which identifies this cluster in policies")
             })?;
-            self.users.entry(user).or_default().get_or_insert_default().add(document, place, resources)?;
+            self.users.entry(user).or_default().get_or_insert_default().add(document, path, resources)?;
         } else {
             self.users.entry(user).or_default();
         }

@@ -8,9 +8,9 @@ use millrace_metadata::acl::{Operation, ResourceKind};
 use super::wildcard::Pattern;
 
 /// An operation on a resource type. `None` is the permission to connect.
-pub type Right = (ResourceKind, Option<Operation>);
+pub type Permit = (ResourceKind, Option<Operation>);
 
-pub const CONNECT: Right = (ResourceKind::Cluster, None);
+pub const CONNECT: Permit = (ResourceKind::Cluster, None);
 
 const PREFIX: &str = "kafka-cluster:";
 
@@ -40,10 +40,10 @@ const TABLE: [(&str, ResourceKind, Option<Operation>); 19] = [
 
 /// Expands a case-insensitive action, which may contain `*` and `?`. Returns an empty list for actions of other AWS
 /// services, and `None` for an unknown MSK action.
-pub fn rights(action: &str) -> Option<Vec<Right>> {
+pub fn permits(action: &str) -> Option<Vec<Permit>> {
     let action = action.to_ascii_lowercase();
     let pattern = Pattern::new(&action);
-    let named = TABLE.iter().filter(|(name, ..)| pattern.fits(&format!("{PREFIX}{}", name.to_ascii_lowercase())));
-    let rights: Vec<Right> = named.map(|(_, kind, operation)| (*kind, *operation)).collect();
-    (!rights.is_empty() || !action.starts_with(PREFIX)).then_some(rights)
+    let named = TABLE.iter().filter(|(name, ..)| pattern.matches(&format!("{PREFIX}{}", name.to_ascii_lowercase())));
+    let permits: Vec<Permit> = named.map(|(_, kind, operation)| (*kind, *operation)).collect();
+    (!permits.is_empty() || !action.starts_with(PREFIX)).then_some(permits)
 }

@@ -11,9 +11,13 @@ mod access_keys;
 mod actions;
 mod json;
 mod policy;
+// Former names.
+#[doc(hidden)]
+pub use self::AccessKeysError as KeysError;
+
 #[cfg(test)]
 mod tests;
 mod wildcard;
 
-pub use access_keys::{AccessKeys, KeysError};
-pub(crate) use access_keys::{KeyUse, Ruling};
+pub use access_keys::{AccessKeys, AccessKeysError};
+pub(crate) use access_keys::{AuthenticatedKey, IamDecision};

@@ -5,23 +5,23 @@ use std::collections::BTreeMap;
 use millrace_metadata::acl::{Operation, ResourceKind};
 use serde_json::Value;
 
-use super::actions::{self, CONNECT, Right};
+use super::actions::{self, CONNECT, Permit};
 use super::json::Object;
 use super::wildcard::Pattern;
 
 /// This cluster's ARN prefix for each resource type.
 #[derive(Debug)]
-pub struct Resources(BTreeMap<ResourceKind, String>);
+pub struct ArnPrefixes(BTreeMap<ResourceKind, String>);
 
-impl Resources {
+impl ArnPrefixes {
     /// Parses `arn:aws:kafka:<region>:<account>:cluster/<name>/<id>`. `None` if `cluster` has another form.
     pub fn of(cluster: &str) -> Option<Self> {
         let parts: Vec<&str> = cluster.splitn(6, ':').collect();
         let ["arn", _, "kafka", _, _, resource] = parts[..] else { return None };
         let path = resource.strip_prefix("cluster/")?;
         path.split_once('/').filter(|(name, id)| !name.is_empty() && !id.is_empty() && !id.contains('/'))?;
-        let beginning = parts[..5].join(":");
-        let named = |kind: &str| format!("{beginning}:{kind}/{path}/");
+        let prefix = parts[..5].join(":");
+        let named = |kind: &str| format!("{prefix}:{kind}/{path}/");
         Some(Self(BTreeMap::from([
             // The cluster is a single resource, so its prefix is the whole ARN.
             (ResourceKind::Cluster, cluster.to_owned()),
@@ -39,7 +39,7 @@ pub struct Policy(Vec<Statement>);
 #[derive(Debug)]
 struct Statement {
     allows: bool,
-    rights: Vec<Right>,
+    permits: Vec<Permit>,
     /// Resource name patterns, without the ARN prefix.
     names: Vec<(ResourceKind, Pattern)>,
 }
@@ -49,13 +49,13 @@ impl Policy {
     ///
     /// # Errors
     /// The document is malformed or uses an unsupported feature.
-    pub fn add(&mut self, document: &Value, at: String, resources: &Resources) -> Result<(), String> {
+    pub fn add(&mut self, document: &Value, at: String, resources: &ArnPrefixes) -> Result<(), String> {
         let document = Object::read(document, at, &["Version", "Id", "Statement"])?;
-        let place = document.place("Statement");
+        let path = document.path("Statement");
         let statements = match document.get("Statement") {
-            Some(Value::Array(all)) => all.iter().enumerate().map(|(i, one)| (format!("{place}[{i}]"), one)).collect(),
-            Some(one) => vec![(place, one)],
-            None => return Err(format!("{place} is missing")),
+            Some(Value::Array(all)) => all.iter().enumerate().map(|(i, one)| (format!("{path}[{i}]"), one)).collect(),
+            Some(one) => vec![(path, one)],
+            None => return Err(format!("{path} is missing")),
         };
         for (at, statement) in statements {
             self.0.push(Statement::read(statement, at, resources)?);
@@ -64,7 +64,7 @@ impl Policy {
     }
 
     /// Whether the policy allows `kafka-cluster:Connect`.
-    pub fn lets_in(&self) -> bool {
+    pub fn allows_connect(&self) -> bool {
         self.allows(CONNECT, "")
     }
 
@@ -73,56 +73,60 @@ impl Policy {
         self.allows((kind, Some(operation)), if kind == ResourceKind::Cluster { "" } else { name })
     }
 
-    fn allows(&self, right: Right, name: &str) -> bool {
-        let mut about = self.0.iter().filter(|statement| statement.is_about(right, name)).peekable();
-        about.peek().is_some() && about.all(|statement| statement.allows)
+    fn allows(&self, permit: Permit, name: &str) -> bool {
+        let mut matching = self.0.iter().filter(|statement| statement.matches(permit, name)).peekable();
+        matching.peek().is_some() && matching.all(|statement| statement.allows)
     }
 
     /// Whether the operation is allowed on at least one resource of this type. Tries one name per allowing pattern,
     /// with `placeholder` for each `*`.
-    pub fn allows_any(&self, operation: Operation, kind: ResourceKind, filling: &str) -> bool {
-        let right = (kind, Some(operation));
-        let allowing = self.0.iter().filter(|statement| statement.allows && statement.rights.contains(&right));
+    pub fn allows_any(&self, operation: Operation, kind: ResourceKind, placeholder: &str) -> bool {
+        let permit = (kind, Some(operation));
+        let allowing = self.0.iter().filter(|statement| statement.allows && statement.permits.contains(&permit));
         let names = allowing.flat_map(|statement| &statement.names).filter(|(of, _)| *of == kind);
-        { names }.any(|(_, pattern)| self.decide(operation, kind, &pattern.example(filling)))
+        { names }.any(|(_, pattern)| self.decide(operation, kind, &pattern.example(placeholder)))
     }
 }
 
 impl Statement {
-    fn read(value: &Value, at: String, resources: &Resources) -> Result<Self, String> {
+    fn read(value: &Value, at: String, resources: &ArnPrefixes) -> Result<Self, String> {
         let statement = Object::read(value, at, &["Sid", "Effect", "Action", "Resource"])?;
         let allows = match statement.text("Effect")? {
             "Allow" => true,
             "Deny" => false,
-            _ => return Err(format!("{} is neither Allow nor Deny", statement.place("Effect"))),
+            _ => return Err(format!("{} is neither Allow nor Deny", statement.path("Effect"))),
         };
-        let mut rights = Vec::new();
-        for action in statement.texts("Action")? {
+        let mut permits = Vec::new();
+        for action in statement.strings("Action")? {
             if action != "*" && !action.split_once(':').is_some_and(|(service, name)| is_word(service) && is_word(name))
             {
-                return Err(format!("{}: {action:?} is not of the form service:Action", statement.place("Action")));
+                return Err(format!("{}: {action:?} is not of the form service:Action", statement.path("Action")));
             }
-            let known = actions::rights(action);
-            rights.extend(known.ok_or_else(|| format!("{}: there is no {action}", statement.place("Action")))?);
+            let known = actions::permits(action);
+            permits.extend(known.ok_or_else(|| format!("{}: unknown action {action}", statement.path("Action")))?);
         }
         let mut names = Vec::new();
-        for resource in statement.texts("Resource")? {
+        for resource in statement.strings("Resource")? {
             if resource.contains("${") {
-                return Err(format!("{}: variables are not available; write the names", statement.place("Resource")));
+                return Err(format!(
+                    "{}: policy variables are not supported; use literal names",
+                    statement.path("Resource")
+                ));
             }
             if resource != "*" && !is_arn(resource) {
-                return Err(format!("{}: {resource:?} is neither an ARN nor *", statement.place("Resource")));
+                return Err(format!("{}: {resource:?} is neither an ARN nor *", statement.path("Resource")));
             }
             let pattern = Pattern::new(resource);
-            for (kind, beginning) in &resources.0 {
-                names.extend(pattern.rests(beginning).into_iter().map(|rest| (*kind, rest)));
+            for (kind, prefix) in &resources.0 {
+                names.extend(pattern.after_prefix(prefix).into_iter().map(|rest| (*kind, rest)));
             }
         }
-        Ok(Self { allows, rights, names })
+        Ok(Self { allows, permits, names })
     }
 
-    fn is_about(&self, right: Right, name: &str) -> bool {
-        self.rights.contains(&right) && self.names.iter().any(|(kind, pattern)| *kind == right.0 && pattern.fits(name))
+    fn matches(&self, permit: Permit, name: &str) -> bool {
+        self.permits.contains(&permit)
+            && self.names.iter().any(|(kind, pattern)| *kind == permit.0 && pattern.matches(name))
     }
 }
 

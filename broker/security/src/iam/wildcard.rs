@@ -9,28 +9,28 @@ impl Pattern {
     }
 
     /// Whether the pattern matches all of `text`.
-    pub fn fits(&self, text: &str) -> bool {
-        self.after(text)[self.0.len()]
+    pub fn matches(&self, text: &str) -> bool {
+        self.reachable_after(text)[self.0.len()]
     }
 
     /// The patterns that remain after `prefix`: this pattern matches `prefix` + `suffix` if one of them matches
     /// `suffix`.
-    pub fn rests(&self, beginning: &str) -> Vec<Pattern> {
-        let reached = self.after(beginning);
+    pub fn after_prefix(&self, prefix: &str) -> Vec<Pattern> {
+        let reached = self.reachable_after(prefix);
         // A reachable `*` subsumes the position after it.
         let covered = |at: usize| at > 0 && reached[at - 1] && self.0[at - 1] == '*';
-        let places = (0..=self.0.len()).filter(|at| reached[*at] && !covered(*at));
-        places.map(|at| Self(self.0[at..].into())).collect()
+        let positions = (0..=self.0.len()).filter(|at| reached[*at] && !covered(*at));
+        positions.map(|at| Self(self.0[at..].into())).collect()
     }
 
     /// A matching text, with `placeholder` for each `*`.
-    pub fn example(&self, filling: &str) -> String {
+    pub fn example(&self, placeholder: &str) -> String {
         let mut text = String::new();
-        for letter in &self.0 {
-            match letter {
-                '*' => text.push_str(filling),
+        for ch in &self.0 {
+            match ch {
+                '*' => text.push_str(placeholder),
                 '?' => text.push('x'),
-                letter => text.push(*letter),
+                ch => text.push(*ch),
             }
         }
         text
@@ -38,25 +38,25 @@ impl Pattern {
 
     /// The pattern positions that are reachable after `text`. Takes O(text × pattern) steps, so no input causes
     /// backtracking.
-    fn after(&self, text: &str) -> Vec<bool> {
+    fn reachable_after(&self, text: &str) -> Vec<bool> {
         let mut reached = vec![false; self.0.len() + 1];
         reached[0] = true;
-        self.pass_stars(&mut reached);
-        for letter in text.chars() {
+        self.skip_stars(&mut reached);
+        for ch in text.chars() {
             for at in (0..reached.len()).rev() {
                 let stays = self.0.get(at) == Some(&'*') && reached[at];
-                let comes = at > 0 && reached[at - 1] && (self.0[at - 1] == '?' || self.0[at - 1] == letter);
-                reached[at] = stays || comes;
+                let advances = at > 0 && reached[at - 1] && (self.0[at - 1] == '?' || self.0[at - 1] == ch);
+                reached[at] = stays || advances;
             }
-            self.pass_stars(&mut reached);
+            self.skip_stars(&mut reached);
         }
         reached
     }
 
     /// `*` also matches the empty text.
-    fn pass_stars(&self, reached: &mut [bool]) {
-        for (at, letter) in self.0.iter().enumerate() {
-            if *letter == '*' && reached[at] {
+    fn skip_stars(&self, reached: &mut [bool]) {
+        for (at, ch) in self.0.iter().enumerate() {
+            if *ch == '*' && reached[at] {
                 reached[at + 1] = true;
             }
         }
@@ -71,7 +71,7 @@ mod tests {
 
     #[test]
     fn stars_and_question_marks() {
-        for (pattern, text, fits) in [
+        for (pattern, text, matches) in [
             ("", "", true),
             ("", "a", false),
             ("*", "", true),
@@ -83,23 +83,23 @@ mod tests {
             ("*?b", "b", false),
             ("**b*", "abc", true),
         ] {
-            assert_eq!(Pattern::new(pattern).fits(text), fits, "{pattern} {text}");
+            assert_eq!(Pattern::new(pattern).matches(text), matches, "{pattern} {text}");
         }
     }
 
     proptest! {
         #[test]
-        fn fits_as_a_regular_expression(pattern in "[ab*?]{0,8}", text in "[ab*]{0,8}") {
+        fn matches_like_the_equivalent_regex(pattern in "[ab*?]{0,8}", text in "[ab*]{0,8}") {
             let expression = regex::escape(&pattern).replace("\\*", ".*").replace("\\?", ".");
             let expected = regex::Regex::new(&format!("^{expression}$")).unwrap().is_match(&text);
-            prop_assert_eq!(Pattern::new(&pattern).fits(&text), expected);
+            prop_assert_eq!(Pattern::new(&pattern).matches(&text), expected);
         }
 
         #[test]
-        fn rests_fit_the_end_where_the_pattern_fits_the_whole(pattern in "[ab*?]{0,8}", a in "[ab]{0,5}", b in "[ab]{0,5}") {
+        fn after_prefix_agrees_with_matching_the_whole_text(pattern in "[ab*?]{0,8}", a in "[ab]{0,5}", b in "[ab]{0,5}") {
             let pattern = Pattern::new(&pattern);
-            prop_assert_eq!(pattern.rests(&a).iter().any(|rest| rest.fits(&b)), pattern.fits(&format!("{a}{b}")));
-            prop_assert!(pattern.fits(&pattern.example("ab")));
+            prop_assert_eq!(pattern.after_prefix(&a).iter().any(|rest| rest.matches(&b)), pattern.matches(&format!("{a}{b}")));
+            prop_assert!(pattern.matches(&pattern.example("ab")));
         }
     }
 }

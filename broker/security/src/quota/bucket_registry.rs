@@ -11,11 +11,11 @@ use parking_lot::Mutex;
 use super::token_bucket::{Bucket, Limit};
 
 /// Above this limit, new entities share one overflow bucket per quota key.
-const BUCKETS_MAX: usize = 100_000;
+const MAX_BUCKETS: usize = 100_000;
 /// Eviction starts at this many buckets.
-const BUCKETS_FEW: usize = 1_024;
+const EVICTION_THRESHOLD: usize = 1_024;
 /// Minimum time between eviction scans.
-const PAUSE_MS: i64 = 1_000;
+const EVICTION_INTERVAL_MS: i64 = 1_000;
 
 /// Quota key, user or IP address, and client id.
 pub type Owner<'a> = (QuotaKey, Option<&'a str>, Option<&'a str>);
@@ -23,7 +23,7 @@ pub type Owner<'a> = (QuotaKey, Option<&'a str>, Option<&'a str>);
 pub type SharedBucket = Arc<Mutex<Bucket>>;
 
 #[derive(Debug, Default)]
-pub struct Shelf {
+pub struct BucketRegistry {
     /// Clients control the length of names, so only a randomly keyed hash is stored.
     hasher: RandomState,
     state: Mutex<State>,
@@ -33,11 +33,11 @@ pub struct Shelf {
 struct State {
     buckets: HashMap<u64, SharedBucket>,
     /// The bucket count that triggers the next eviction scan.
-    look_at: usize,
-    looked_ms: i64,
+    evict_at: usize,
+    last_eviction_ms: i64,
 }
 
-impl Shelf {
+impl BucketRegistry {
     /// Returns the owner's bucket, creating it at level `start` if necessary.
     pub fn bucket(&self, owner: Owner<'_>, (limit, start): (Limit, f64), now_ms: i64) -> SharedBucket {
         let id = self.hasher.hash_one(owner);
@@ -45,8 +45,8 @@ impl Shelf {
         if let Some(bucket) = state.buckets.get(&id) {
             return bucket.clone();
         }
-        state.make_room(now_ms);
-        let id = if state.buckets.len() < BUCKETS_MAX { id } else { self.hasher.hash_one(owner.0) };
+        state.evict_idle(now_ms);
+        let id = if state.buckets.len() < MAX_BUCKETS { id } else { self.hasher.hash_one(owner.0) };
         let new = || Arc::new(Mutex::new(Bucket::new(limit, start, now_ms)));
         state.buckets.entry(id).or_insert_with(new).clone()
     }
@@ -59,12 +59,14 @@ impl Shelf {
 
 impl State {
     /// Evicts full buckets that no connection references.
-    fn make_room(&mut self, now_ms: i64) {
-        if self.buckets.len() < self.look_at.max(BUCKETS_FEW) || now_ms - self.looked_ms < PAUSE_MS {
+    fn evict_idle(&mut self, now_ms: i64) {
+        if self.buckets.len() < self.evict_at.max(EVICTION_THRESHOLD)
+            || now_ms - self.last_eviction_ms < EVICTION_INTERVAL_MS
+        {
             return;
         }
-        self.looked_ms = now_ms;
+        self.last_eviction_ms = now_ms;
         self.buckets.retain(|_, bucket| Arc::strong_count(bucket) > 1 || !bucket.lock().is_full(now_ms));
-        self.look_at = (self.buckets.len() * 2).min(BUCKETS_MAX);
+        self.evict_at = (self.buckets.len() * 2).min(MAX_BUCKETS);
     }
 }

@@ -13,12 +13,12 @@ use super::token_bucket::Limit;
 pub struct Meter {
     bucket: SharedBucket,
     limit: Limit,
-    longest_ms: Option<u64>,
+    max_wait_ms: Option<u64>,
 }
 
 impl Meter {
-    pub(super) fn new(bucket: SharedBucket, limit: Limit, longest_ms: Option<u64>) -> Self {
-        Self { bucket, limit, longest_ms }
+    pub(super) fn new(bucket: SharedBucket, limit: Limit, max_wait_ms: Option<u64>) -> Self {
+        Self { bucket, limit, max_wait_ms }
     }
 
     /// Units per second.
@@ -52,72 +52,72 @@ impl Meter {
     ///
     /// # Errors
     /// The throttle time in ms.
-    pub fn take_if_there(&self, units: f64, now_ms: i64) -> Result<(), u64> {
+    pub fn take_if_available(&self, units: f64, now_ms: i64) -> Result<(), u64> {
         self.take_if(units, units, now_ms)
     }
 
-    fn take_if(&self, units: f64, there: f64, now_ms: i64) -> Result<(), u64> {
+    fn take_if(&self, units: f64, required: f64, now_ms: i64) -> Result<(), u64> {
         let mut bucket = self.bucket.lock();
         bucket.refill(self.limit, now_ms);
-        bucket.take(there);
+        bucket.take(required);
         let wait_ms = bucket.wait_ms();
-        bucket.take(if wait_ms > 0 { -there } else { units - there });
+        bucket.take(if wait_ms > 0 { -required } else { units - required });
         if wait_ms > 0 { Err(self.bounded(wait_ms)) } else { Ok(()) }
     }
 
     fn bounded(&self, wait_ms: u64) -> u64 {
-        self.longest_ms.map_or(wait_ms, |longest| wait_ms.min(longest))
+        self.max_wait_ms.map_or(wait_ms, |max| wait_ms.min(max))
     }
 }
 
 /// The meters of all quotas that apply to one user and client id.
 #[derive(Debug)]
 pub struct Meters {
-    turn: u64,
+    version: u64,
     client: String,
-    of: [Option<Meter>; 4],
+    by_key: [Option<Meter>; 4],
 }
 
 impl Meters {
-    pub(super) fn new(turn: u64, client: &str, meter: impl Fn(QuotaKey) -> Option<Meter>) -> Self {
+    pub(super) fn new(version: u64, client: &str, meter: impl Fn(QuotaKey) -> Option<Meter>) -> Self {
         use QuotaKey::*;
-        let of = [ProducerByteRate, ConsumerByteRate, RequestPercentage, ControllerMutationRate].map(meter);
-        Self { turn, client: client.to_owned(), of }
+        let by_key = [ProducerByteRate, ConsumerByteRate, RequestPercentage, ControllerMutationRate].map(meter);
+        Self { version, client: client.to_owned(), by_key }
     }
 
     /// Bytes of Produce requests.
     pub fn produced(&self) -> Option<&Meter> {
-        self.of[0].as_ref()
+        self.by_key[0].as_ref()
     }
 
     /// Bytes of fetched records.
     pub fn consumed(&self) -> Option<&Meter> {
-        self.of[1].as_ref()
+        self.by_key[1].as_ref()
     }
 
     /// Handler time in seconds, multiplied by 100.
     pub fn request_time(&self) -> Option<&Meter> {
-        self.of[2].as_ref()
+        self.by_key[2].as_ref()
     }
 
     /// Partitions created and deleted.
     pub fn mutations(&self) -> Option<&Meter> {
-        self.of[3].as_ref()
+        self.by_key[3].as_ref()
     }
 }
 
 /// Caches a connection's meters.
 #[derive(Debug, Default)]
-pub struct Remembered(Mutex<Option<Arc<Meters>>>);
+pub struct MeterCache(Mutex<Option<Arc<Meters>>>);
 
-impl Remembered {
+impl MeterCache {
     /// Calls `find` if the quota version or the client id has changed. `None` if no quota applies.
-    pub(super) fn get(&self, turn: u64, client: &str, find: impl FnOnce() -> Meters) -> Option<Arc<Meters>> {
+    pub(super) fn get(&self, version: u64, client: &str, find: impl FnOnce() -> Meters) -> Option<Arc<Meters>> {
         let mut last = self.0.lock();
         let meters = match &*last {
-            Some(known) if known.turn == turn && known.client == client => known.clone(),
+            Some(cached) if cached.version == version && cached.client == client => cached.clone(),
             _ => last.insert(Arc::new(find())).clone(),
         };
-        meters.of.iter().any(Option::is_some).then_some(meters)
+        meters.by_key.iter().any(Option::is_some).then_some(meters)
     }
 }

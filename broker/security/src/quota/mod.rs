@@ -13,10 +13,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
-use millrace_metadata::quota::{QuotaKey, Quotas as Facts};
+use millrace_metadata::quota::{QuotaKey, Quotas as QuotaMetadata};
 
-use bucket_registry::Shelf;
-pub use meters::{Meter, Meters, Remembered};
+use bucket_registry::BucketRegistry;
+pub use meters::{Meter, MeterCache, Meters};
 use resolver::AddressRates;
 use token_bucket::Limit;
 
@@ -29,11 +29,11 @@ pub struct Windows {
 
 impl Windows {
     /// Seconds in all samples but the last, which Kafka treats as incomplete.
-    fn whole(self) -> f64 {
+    fn complete_seconds(self) -> f64 {
         f64::from(self.samples.saturating_sub(1).max(1)) * f64::from(self.seconds)
     }
 
-    fn all(self) -> f64 {
+    fn total_seconds(self) -> f64 {
         f64::from(self.samples) * f64::from(self.seconds)
     }
 }
@@ -51,97 +51,101 @@ pub struct QuotaWindows {
 pub struct Quotas {
     windows: QuotaWindows,
     /// Version of `config`, or 0 while there are no user or client id quotas.
-    turn: AtomicU64,
-    rules: ArcSwap<Rules>,
-    shelf: Shelf,
+    version: AtomicU64,
+    config: ArcSwap<Config>,
+    buckets: BucketRegistry,
 }
 
 #[derive(Debug, Default)]
-struct Rules {
-    turn: u64,
-    clients: Arc<Facts>,
+struct Config {
+    version: u64,
+    clients: Arc<QuotaMetadata>,
     addresses: AddressRates,
 }
 
 impl Quotas {
     /// Starts without quotas.
     pub fn new(windows: QuotaWindows) -> Self {
-        Self { windows, turn: AtomicU64::new(0), rules: ArcSwap::default(), shelf: Shelf::default() }
+        Self { windows, version: AtomicU64::new(0), config: ArcSwap::default(), buckets: BucketRegistry::default() }
     }
 
     /// Replaces all quotas. Earlier usage still counts.
-    pub fn follow(&self, facts: &Arc<Facts>) {
-        let turn = self.rules.load().turn + 1;
-        let addresses = AddressRates::of(facts);
-        let of_clients =
-            facts.values().any(|limits| limits.iter().any(|(key, _)| key != QuotaKey::ConnectionCreationRate));
-        self.rules.store(Arc::new(Rules { turn, clients: facts.clone(), addresses }));
-        self.turn.store(if of_clients { turn } else { 0 }, Ordering::Release);
+    pub fn follow(&self, metadata: &Arc<QuotaMetadata>) {
+        let version = self.config.load().version + 1;
+        let addresses = AddressRates::of(metadata);
+        let has_client_quotas =
+            metadata.values().any(|limits| limits.iter().any(|(key, _)| key != QuotaKey::ConnectionCreationRate));
+        self.config.store(Arc::new(Config { version, clients: metadata.clone(), addresses }));
+        self.version.store(if has_client_quotas { version } else { 0 }, Ordering::Release);
     }
 
     /// The client's meters, or `None` if no quota applies. `cache` belongs to the connection.
     pub fn meters(
         &self,
-        remembered: &Remembered,
+        cache: &MeterCache,
         user: &str,
         client: &str,
         now_ms: impl FnOnce() -> i64,
     ) -> Option<Arc<Meters>> {
-        let turn = self.turn.load(Ordering::Acquire);
-        if turn == 0 {
+        let version = self.version.load(Ordering::Acquire);
+        if version == 0 {
             return None;
         }
-        remembered.get(turn, client, || {
-            let (rules, now_ms) = (self.rules.load(), now_ms());
+        cache.get(version, client, || {
+            let (config, now_ms) = (self.config.load(), now_ms());
             let meter = |key| {
-                let found = resolver::find(&rules.clients, key, user, client)?;
+                let found = resolver::find(&config.clients, key, user, client)?;
                 let (limit, start) = self.limit(key, found.rate);
-                let bucket = self.shelf.bucket((key, found.user, found.client), (limit, start), now_ms);
-                Some(Meter::new(bucket, limit, self.longest(key)))
+                let bucket = self.buckets.bucket((key, found.user, found.client), (limit, start), now_ms);
+                Some(Meter::new(bucket, limit, self.max_wait_ms(key)))
             };
-            Meters::new(rules.turn, client, meter)
+            Meters::new(config.version, client, meter)
         })
     }
 
     /// Records a new connection from `ip`. Above the connection creation rate, returns the delay in ms as `Err`.
     pub fn connect(&self, ip: IpAddr, now_ms: impl FnOnce() -> i64) -> Result<(), u64> {
-        let rules = self.rules.load();
-        if rules.addresses.is_empty() {
+        let config = self.config.load();
+        if config.addresses.is_empty() {
             return Ok(());
         }
         let ip = ip.to_canonical();
-        let Some(rate) = rules.addresses.get(ip) else { return Ok(()) };
+        let Some(rate) = config.addresses.get(ip) else { return Ok(()) };
         let (key, now_ms) = (QuotaKey::ConnectionCreationRate, now_ms());
         let (limit, start) = self.limit(key, rate);
-        let bucket = self.shelf.bucket((key, Some(&ip.to_string()), None), (limit, start), now_ms);
-        Meter::new(bucket, limit, self.longest(key)).take_if_there(1.0, now_ms)
+        let bucket = self.buckets.bucket((key, Some(&ip.to_string()), None), (limit, start), now_ms);
+        Meter::new(bucket, limit, self.max_wait_ms(key)).take_if_available(1.0, now_ms)
     }
 
     /// The limit and the initial level of a new bucket. Buckets start full, except for byte rates: a burst of ten
     /// seconds' traffic is what those quotas protect other clients from.
     fn limit(&self, key: QuotaKey, rate: f64) -> (Limit, f64) {
         let seconds = match key {
-            QuotaKey::ControllerMutationRate => self.windows.mutations.all(),
-            _ => self.windows.clients.whole(),
+            QuotaKey::ControllerMutationRate => self.windows.mutations.total_seconds(),
+            _ => self.windows.clients.complete_seconds(),
         };
-        let most = rate * seconds;
+        let burst = rate * seconds;
         let start = match key {
-            QuotaKey::ProducerByteRate | QuotaKey::ConsumerByteRate => rate * self.window() / 2.0,
-            _ => most,
+            QuotaKey::ProducerByteRate | QuotaKey::ConsumerByteRate => rate * self.window_seconds() / 2.0,
+            _ => burst,
         };
-        (Limit { rate, most }, start)
+        (Limit { rate, burst }, start)
     }
 
-    fn window(&self) -> f64 {
+    fn window_seconds(&self) -> f64 {
         f64::from(self.windows.clients.seconds)
     }
 
     /// Caps the throttle time at one window, except for byte rates and controller mutations (`boundedThrottleTime`).
-    fn longest(&self, key: QuotaKey) -> Option<u64> {
+    fn max_wait_ms(&self, key: QuotaKey) -> Option<u64> {
         let bounded = matches!(key, QuotaKey::RequestPercentage | QuotaKey::ConnectionCreationRate);
         bounded.then(|| u64::from(self.windows.clients.seconds) * 1000)
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::MeterCache as Remembered;
 
 #[cfg(test)]
 mod tests;

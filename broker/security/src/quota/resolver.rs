@@ -7,7 +7,7 @@ use millrace_metadata::quota::{QuotaEntity, QuotaKey, Quotas, Who};
 
 /// A quota and the entity whose connections share it.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Found<'a> {
+pub struct Resolved<'a> {
     /// Units per second.
     pub rate: f64,
     /// `None`: shared by all users of the client id.
@@ -17,7 +17,7 @@ pub struct Found<'a> {
 }
 
 /// The most specific quota for the user and client id. A default quota applies to each user or client id separately.
-pub fn find<'a>(quotas: &Quotas, key: QuotaKey, user: &'a str, client: &'a str) -> Option<Found<'a>> {
+pub fn find<'a>(quotas: &Quotas, key: QuotaKey, user: &'a str, client: &'a str) -> Option<Resolved<'a>> {
     let (by_user, by_client): (Who, Who) = (Some(user.to_owned()), Some(client.to_owned()));
     let (one, all) = ((Some(user), Some(client)), (Some(user), None));
     let both = |user: &Who, client: &Who| QuotaEntity::UserClient { user: user.clone(), client: client.clone() };
@@ -33,15 +33,15 @@ pub fn find<'a>(quotas: &Quotas, key: QuotaKey, user: &'a str, client: &'a str) 
     ];
     ranked.into_iter().find_map(|(entity, (user, client))| {
         let rate = quotas.get(&entity)?.get(key)?.get();
-        Some(Found { rate, user, client })
+        Some(Resolved { rate, user, client })
     })
 }
 
 /// Connection creation quotas, in connections per second.
 #[derive(Debug, Default)]
 pub struct AddressRates {
-    own: HashMap<IpAddr, f64>,
-    others: Option<f64>,
+    by_ip: HashMap<IpAddr, f64>,
+    default: Option<f64>,
 }
 
 impl AddressRates {
@@ -52,8 +52,8 @@ impl AddressRates {
                 continue;
             };
             match ip.as_ref().map(|ip| ip.parse::<IpAddr>()) {
-                None => rates.others = Some(rate.get()),
-                Some(Ok(ip)) => drop(rates.own.insert(ip.to_canonical(), rate.get())),
+                None => rates.default = Some(rate.get()),
+                Some(Ok(ip)) => drop(rates.by_ip.insert(ip.to_canonical(), rate.get())),
                 // No client can have an unparsable address.
                 Some(Err(_)) => {}
             }
@@ -62,12 +62,12 @@ impl AddressRates {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.own.is_empty() && self.others.is_none()
+        self.by_ip.is_empty() && self.default.is_none()
     }
 
     /// `ip` must be in canonical form.
     pub fn get(&self, ip: IpAddr) -> Option<f64> {
-        self.own.get(&ip).copied().or(self.others)
+        self.by_ip.get(&ip).copied().or(self.default)
     }
 }
 
@@ -104,14 +104,14 @@ mod tests {
         for (at, (entity, (user, client))) in ranked.into_iter().enumerate() {
             let rate = at as f64 + 1.0;
             set(&mut quotas, entity, key, rate);
-            assert_eq!(find(&quotas, key, "alice", "app"), Some(Found { rate, user, client }));
+            assert_eq!(find(&quotas, key, "alice", "app"), Some(Resolved { rate, user, client }));
         }
         assert_eq!(find(&quotas, key, "bob", "other").map(|found| found.rate), Some(4.0));
         assert_eq!(find(&quotas, QuotaKey::ConsumerByteRate, "alice", "app"), None);
     }
 
     #[test]
-    fn addresses_are_compared_as_such() {
+    fn ip_addresses_are_canonicalized() {
         let mut quotas = Quotas::new();
         let key = QuotaKey::ConnectionCreationRate;
         set(&mut quotas, QuotaEntity::Ip(Some("::ffff:10.0.0.1".to_owned())), key, 5.0);

@@ -6,17 +6,17 @@ const WINDOWS: QuotaWindows =
 
 fn quotas(of: &[(QuotaEntity, QuotaKey, f64)]) -> Quotas {
     let quotas = Quotas::new(WINDOWS);
-    quotas.follow(&facts(of));
+    quotas.follow(&metadata(of));
     quotas
 }
 
-fn facts(of: &[(QuotaEntity, QuotaKey, f64)]) -> Arc<Facts> {
-    let mut facts = Facts::new();
+fn metadata(of: &[(QuotaEntity, QuotaKey, f64)]) -> Arc<QuotaMetadata> {
+    let mut metadata = QuotaMetadata::new();
     for (entity, key, rate) in of {
-        let limits: &mut QuotaLimits = facts.entry(Arc::new(entity.clone())).or_default();
+        let limits: &mut QuotaLimits = metadata.entry(Arc::new(entity.clone())).or_default();
         limits.set(*key, Some(key.value(*rate).unwrap()));
     }
-    Arc::new(facts)
+    Arc::new(metadata)
 }
 
 fn user(name: &str) -> QuotaEntity {
@@ -24,9 +24,9 @@ fn user(name: &str) -> QuotaEntity {
 }
 
 #[test]
-fn connections_of_a_user_are_counted_together_and_those_of_others_apart() {
+fn connections_share_a_quota_per_user() {
     let quotas = quotas(&[(QuotaEntity::User(None), QuotaKey::ProducerByteRate, 1000.0)]);
-    let of = |user: &str, client: &str| quotas.meters(&Remembered::default(), user, client, || 0).unwrap();
+    let of = |user: &str, client: &str| quotas.meters(&MeterCache::default(), user, client, || 0).unwrap();
     let (first, second, other) = (of("alice", "a"), of("alice", "b"), of("bob", "a"));
     assert_eq!(first.produced().unwrap().take(1500.0, 0), 1000);
     assert_eq!(second.produced().unwrap().wait_ms(0), 1000);
@@ -44,7 +44,7 @@ fn connections_that_obey_the_throttle_time_sustain_the_quota_together() {
             let mut ready_ms = vec![0; connections];
             let mut used = 0.0;
             while let Some(now_ms) = ready_ms.iter_mut().min().filter(|ms| **ms < 300_000) {
-                let meters = quotas.meters(&Remembered::default(), "alice", "", || *now_ms).unwrap();
+                let meters = quotas.meters(&MeterCache::default(), "alice", "", || *now_ms).unwrap();
                 let meter = if key == QuotaKey::ProducerByteRate { meters.produced() } else { meters.consumed() };
                 *now_ms += meter.unwrap().take(units, *now_ms).max(1) as i64;
                 used += units;
@@ -56,26 +56,26 @@ fn connections_that_obey_the_throttle_time_sustain_the_quota_together() {
 }
 
 #[test]
-fn changes_hold_for_open_connections_and_what_was_used_still_counts() {
+fn quota_updates_apply_to_open_connections_and_keep_usage() {
     let key = QuotaKey::ProducerByteRate;
     let quotas = quotas(&[(user("alice"), key, 1000.0)]);
-    let connection = Remembered::default();
+    let connection = MeterCache::default();
     let meters = |client| quotas.meters(&connection, "alice", client, || 0);
     let before = meters("a").unwrap();
     assert!(Arc::ptr_eq(&before, &meters("a").unwrap()));
     assert_eq!(before.produced().unwrap().take(10_500.0, 0), 10_000);
-    quotas.follow(&facts(&[(user("alice"), key, 5000.0)]));
+    quotas.follow(&metadata(&[(user("alice"), key, 5000.0)]));
     assert_eq!(meters("a").unwrap().produced().unwrap().wait_ms(0), 2_000);
-    quotas.follow(&facts(&[(user("bob"), key, 5000.0)]));
+    quotas.follow(&metadata(&[(user("bob"), key, 5000.0)]));
     assert!(meters("a").is_none());
-    quotas.follow(&facts(&[]));
+    quotas.follow(&metadata(&[]));
     assert!(meters("a").is_none());
 }
 
 #[test]
-fn a_strict_quota_refuses_only_when_it_is_used_up() {
+fn strict_quota_rejects_only_when_exhausted() {
     let quotas = quotas(&[(user("alice"), QuotaKey::ControllerMutationRate, 2.0)]);
-    let meters = quotas.meters(&Remembered::default(), "alice", "", || 0).unwrap();
+    let meters = quotas.meters(&MeterCache::default(), "alice", "", || 0).unwrap();
     let meter = meters.mutations().unwrap();
     assert_eq!(meter.take_if_open(30.0, 0), Ok(()));
     assert_eq!(meter.take_if_open(1.0, 0), Err(4_000));
@@ -83,23 +83,23 @@ fn a_strict_quota_refuses_only_when_it_is_used_up() {
 }
 
 #[test]
-fn an_address_makes_as_many_connections_as_it_may() {
+fn connection_rate_is_limited_per_ip() {
     let quotas = quotas(&[(QuotaEntity::Ip(None), QuotaKey::ConnectionCreationRate, 2.0)]);
     let (one, other): (IpAddr, IpAddr) = ("10.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap());
     assert_eq!((0..30).filter(|_| quotas.connect(one, || 0).is_ok()).count(), 20);
     assert_eq!((quotas.connect(one, || 0), quotas.connect(other, || 0)), (Err(500), Ok(())));
     assert_eq!((quotas.connect(one, || 500), quotas.connect(one, || 500)), (Ok(()), Err(500)));
     // An IP quota creates no client meters.
-    assert!(quotas.meters(&Remembered::default(), "alice", "", || 0).is_none());
+    assert!(quotas.meters(&MeterCache::default(), "alice", "", || 0).is_none());
 }
 
 #[test]
-fn who_has_gone_and_owes_nothing_is_forgotten() {
+fn idle_full_buckets_are_evicted() {
     let quotas = quotas(&[(QuotaEntity::Client(None), QuotaKey::ProducerByteRate, 10.0)]);
     for client in 0..5_000 {
         let at = client * 10;
-        let meters = quotas.meters(&Remembered::default(), "alice", &client.to_string(), || at).unwrap();
+        let meters = quotas.meters(&MeterCache::default(), "alice", &client.to_string(), || at).unwrap();
         meters.produced().unwrap().take(1.0, at);
     }
-    assert!(quotas.shelf.len() < 3_000, "{}", quotas.shelf.len());
+    assert!(quotas.buckets.len() < 3_000, "{}", quotas.buckets.len());
 }

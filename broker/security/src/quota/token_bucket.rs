@@ -11,7 +11,7 @@
 //! by the rate.
 
 /// The longest throttle time that a response can carry.
-const WAIT_MAX_MS: f64 = i32::MAX as f64;
+const MAX_WAIT_MS: f64 = i32::MAX as f64;
 
 /// Refill rate and capacity of a bucket.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -19,7 +19,7 @@ pub struct Limit {
     /// Units per second, greater than 0.
     pub rate: f64,
     /// Capacity in units.
-    pub most: f64,
+    pub burst: f64,
 }
 
 /// The remaining allowance of one quota entity.
@@ -34,21 +34,21 @@ pub struct Bucket {
 impl Bucket {
     /// Starts at `level`, capped at the capacity.
     pub fn new(limit: Limit, level: f64, now_ms: i64) -> Self {
-        Self { level: level.min(limit.most), at_ms: now_ms, limit }
+        Self { level: level.min(limit.burst), at_ms: now_ms, limit }
     }
 
     /// Refills at the previous rate up to `now_ms`, then switches to `limit`.
     pub fn refill(&mut self, limit: Limit, now_ms: i64) {
         // Threads read the clock before they take the lock, so `now_ms` can go backwards.
-        let passed = (now_ms - self.at_ms).max(0) as f64 / 1000.0;
-        self.level = (self.level + self.limit.rate * passed).min(limit.most);
+        let elapsed = (now_ms - self.at_ms).max(0) as f64 / 1000.0;
+        self.level = (self.level + self.limit.rate * elapsed).min(limit.burst);
         self.at_ms = self.at_ms.max(now_ms);
         self.limit = limit;
     }
 
     /// Records usage, going into debt if necessary.
     pub fn take(&mut self, units: f64) {
-        self.level = (self.level - units).min(self.limit.most);
+        self.level = (self.level - units).min(self.limit.burst);
     }
 
     /// Milliseconds until the debt is repaid: 0 without debt, otherwise at least 1.
@@ -56,14 +56,14 @@ impl Bucket {
         if self.level >= 0.0 {
             return 0;
         }
-        (-self.level / self.limit.rate * 1000.0).ceil().clamp(1.0, WAIT_MAX_MS) as u64
+        (-self.level / self.limit.rate * 1000.0).ceil().clamp(1.0, MAX_WAIT_MS) as u64
     }
 
     /// Whether the bucket would be full at `now_ms`, and can therefore be evicted.
     pub fn is_full(&self, now_ms: i64) -> bool {
         let mut later = *self;
         later.refill(self.limit, now_ms);
-        later.level >= self.limit.most
+        later.level >= self.limit.burst
     }
 }
 
@@ -74,12 +74,12 @@ mod tests {
 
     /// A stateless model. Replaying from the start, or from a full bucket at any earlier use, gives an upper bound on
     /// the level. The level is the lowest of these bounds.
-    fn plain_model(limit: Limit, start: f64, uses: &[(i64, f64)]) -> f64 {
+    fn stateless_model(limit: Limit, start: f64, uses: &[(i64, f64)]) -> f64 {
         let now = uses.last().map_or(0, |(at, _)| *at);
         let used_from = |first: usize| uses[first..].iter().map(|(_, units)| units).sum::<f64>();
         let gained_since = |at: i64| limit.rate * (now - at) as f64 / 1000.0;
         let from_start = start + gained_since(0) - used_from(0);
-        let from_full = uses.iter().enumerate().map(|(i, (at, _))| limit.most + gained_since(*at) - used_from(i));
+        let from_full = uses.iter().enumerate().map(|(i, (at, _))| limit.burst + gained_since(*at) - used_from(i));
         from_full.fold(from_start, f64::min)
     }
 
@@ -87,8 +87,8 @@ mod tests {
         let steps = prop::collection::vec((0..5_000i64, 0..10_000u32), 1..40);
         steps.prop_map(|steps| {
             let mut now = 0;
-            let at = |(passed, units): (i64, u32)| {
-                now += passed;
+            let at = |(elapsed, units): (i64, u32)| {
+                now += elapsed;
                 (now, f64::from(units))
             };
             steps.into_iter().map(at).collect()
@@ -97,22 +97,22 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_level_is_that_of_the_plain_model(uses in uses(), rate in 1..5_000u32, seconds in 1..20u32) {
+        fn level_matches_stateless_model(uses in uses(), rate in 1..5_000u32, seconds in 1..20u32) {
             let rate = f64::from(rate);
-            let limit = Limit { rate, most: rate * f64::from(seconds) };
+            let limit = Limit { rate, burst: rate * f64::from(seconds) };
             let mut bucket = Bucket::new(limit, rate / 2.0, 0);
             for (at, units) in &uses {
                 bucket.refill(limit, *at);
                 bucket.take(*units);
             }
-            let model = plain_model(limit, rate / 2.0, &uses);
+            let model = stateless_model(limit, rate / 2.0, &uses);
             prop_assert!((bucket.level - model).abs() < 1e-3, "{} is not {model}", bucket.level);
         }
 
         #[test]
-        fn who_waits_as_told_gets_the_rate_and_no_more(units in 1..100_000u32, rate in 1..1_000_000u32) {
+        fn client_that_obeys_the_throttle_time_gets_exactly_the_rate(units in 1..100_000u32, rate in 1..1_000_000u32) {
             let (units, rate) = (f64::from(units), f64::from(rate));
-            let limit = Limit { rate, most: rate * 10.0 };
+            let limit = Limit { rate, burst: rate * 10.0 };
             let (mut bucket, mut now, mut used) = (Bucket::new(limit, rate / 2.0, 0), 0, 0.0);
             while now < 20_000 {
                 bucket.refill(limit, now);
@@ -130,8 +130,8 @@ mod tests {
     }
 
     #[test]
-    fn a_new_limit_holds_from_now_on() {
-        let (slow, fast) = (Limit { rate: 10.0, most: 100.0 }, Limit { rate: 1000.0, most: 10_000.0 });
+    fn new_limit_applies_immediately() {
+        let (slow, fast) = (Limit { rate: 10.0, burst: 100.0 }, Limit { rate: 1000.0, burst: 10_000.0 });
         let mut bucket = Bucket::new(fast, 10_000.0, 0);
         bucket.refill(slow, 1_000);
         assert_eq!(bucket.level, 100.0);

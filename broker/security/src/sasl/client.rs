@@ -17,14 +17,14 @@ use crate::secret::Credentials;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum LoginError {
     /// The server's message is invalid for the mechanism.
-    #[error("the answer does not fit {0}")]
+    #[error("malformed {0} response")]
     Malformed(Mechanism),
     /// The server did not prove that it has the user's SCRAM credential.
-    #[error("the server does not know this user's credential either")]
-    Impostor,
+    #[error("the server's SCRAM signature is invalid: it does not have this user's credential")]
+    InvalidServerSignature,
     /// Only the server side of the mechanism is implemented.
-    #[error("nothing here logs in with {0}; choose another mechanism")]
-    NoClient(Mechanism),
+    #[error("client authentication with {0} is not supported; choose another mechanism")]
+    Unsupported(Mechanism),
 }
 
 /// The client's next action.
@@ -45,13 +45,13 @@ pub struct Login {
 }
 
 enum State {
-    Begin,
+    Start,
     PlainSent,
     TokenSent,
     FirstSent(ScramMechanism),
     /// Holds the expected server signature.
     FinalSent(Vec<u8>),
-    Over,
+    Finished,
 }
 
 impl fmt::Debug for Login {
@@ -63,7 +63,7 @@ impl fmt::Debug for Login {
 impl Login {
     /// `nonce` is as for [`super::ScramServer::new`]. With OAUTHBEARER, the password is the bearer token.
     pub fn new(mechanism: Mechanism, credentials: Credentials, nonce: String) -> Self {
-        Self { mechanism, credentials, nonce, state: State::Begin }
+        Self { mechanism, credentials, nonce, state: State::Start }
     }
 
     /// Processes the server's response, which is empty on the first call. SCRAM's second step takes milliseconds of
@@ -71,19 +71,23 @@ impl Login {
     ///
     /// # Errors
     /// Authentication failed, and the connection must be closed.
-    pub fn step(&mut self, answer: &[u8]) -> Result<LoginStep, LoginError> {
-        match std::mem::replace(&mut self.state, State::Over) {
-            State::Begin => self.begin().map(LoginStep::Send),
-            State::PlainSent | State::TokenSent if answer.is_empty() => Ok(LoginStep::Done),
+    pub fn step(&mut self, response: &[u8]) -> Result<LoginStep, LoginError> {
+        match std::mem::replace(&mut self.state, State::Finished) {
+            State::Start => self.begin().map(LoginStep::Send),
+            State::PlainSent | State::TokenSent if response.is_empty() => Ok(LoginStep::Done),
             // Acknowledges the error challenge. The next response carries the error.
             State::TokenSent => Ok(LoginStep::Send(vec![1])),
-            State::FirstSent(scram) => self.prove(scram, answer),
+            State::FirstSent(scram) => self.prove(scram, response),
             State::FinalSent(expected) => {
-                let signature = std::str::from_utf8(answer).ok().and_then(server_signature_of);
+                let signature = std::str::from_utf8(response).ok().and_then(server_signature_of);
                 let signature = signature.ok_or(LoginError::Malformed(self.mechanism))?;
-                if bool::from(signature.ct_eq(&expected)) { Ok(LoginStep::Done) } else { Err(LoginError::Impostor) }
+                if bool::from(signature.ct_eq(&expected)) {
+                    Ok(LoginStep::Done)
+                } else {
+                    Err(LoginError::InvalidServerSignature)
+                }
             }
-            State::PlainSent | State::Over => Err(LoginError::Malformed(self.mechanism)),
+            State::PlainSent | State::Finished => Err(LoginError::Malformed(self.mechanism)),
         }
     }
 
@@ -102,24 +106,24 @@ impl Login {
                 self.state = State::TokenSent;
                 format!("n,,\u{1}auth=Bearer {}\u{1}\u{1}", password.expose()).into_bytes()
             }
-            Mechanism::AwsMskIam => return Err(LoginError::NoClient(self.mechanism)),
+            Mechanism::AwsMskIam => return Err(LoginError::Unsupported(self.mechanism)),
         })
     }
 
-    fn prove(&mut self, scram: ScramMechanism, answer: &[u8]) -> Result<LoginStep, LoginError> {
+    fn prove(&mut self, scram: ScramMechanism, response: &[u8]) -> Result<LoginStep, LoginError> {
         let malformed = LoginError::Malformed(self.mechanism);
-        let answer = std::str::from_utf8(answer).map_err(|_| malformed)?;
-        let first = ServerFirst::read(answer).ok_or(malformed)?;
+        let response = std::str::from_utf8(response).map_err(|_| malformed)?;
+        let first = ServerFirst::read(response).ok_or(malformed)?;
         // Bounds the work that an unverified server can demand.
-        let bearable = (MIN_ITERATIONS..=MAX_ITERATIONS).contains(&first.iterations);
-        if !bearable || !first.nonce.starts_with(&self.nonce) || first.nonce.len() == self.nonce.len() {
+        let in_range = (MIN_ITERATIONS..=MAX_ITERATIONS).contains(&first.iterations);
+        if !in_range || !first.nonce.starts_with(&self.nonce) || first.nonce.len() == self.nonce.len() {
             return Err(malformed);
         }
         let Credentials { user, password } = &self.credentials;
         let salted = salted_password(scram, password.expose(), &first.salt, first.iterations);
         let keys = ClientKeys::new(scram, &salted);
         let bare = client_final_bare(first.nonce);
-        let auth = auth_message(&client_first_bare(user, &self.nonce), answer, &bare);
+        let auth = auth_message(&client_first_bare(user, &self.nonce), response, &bare);
         self.state = State::FinalSent(keys.server_signature(&auth));
         Ok(LoginStep::Send(format!("{bare},p={}", super::scram::encoded(&keys.proof(&auth))).into_bytes()))
     }

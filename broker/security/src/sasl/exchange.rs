@@ -6,7 +6,7 @@ use super::oauth::OauthServer;
 use super::plain::PlainServer;
 use super::scram::ScramServer;
 use super::step::{Failure, Step};
-use crate::iam::KeyUse;
+use crate::iam::AuthenticatedKey;
 
 /// The server side of one authentication.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ impl Exchange {
     }
 
     /// The access key that authenticated the client, if one did.
-    pub(super) fn take_access_key(&mut self) -> Option<KeyUse> {
+    pub(super) fn take_access_key(&mut self) -> Option<AuthenticatedKey> {
         match self {
             Exchange::Plain(_) | Exchange::Scram(_) => None,
             Exchange::Oauth(oauth) => oauth.key.take(),

@@ -15,7 +15,7 @@ const OAUTH: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLog
 const IAM: &str = "software.amazon.msk.auth.iam.IAMLoginModule";
 const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
 /// Prefix of the options that define PLAIN users.
-const USER: &str = "user_";
+const USER_PREFIX: &str = "user_";
 
 /// A supported login module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,9 +68,11 @@ impl Entry {
     /// A syntax error, or an unsupported module or option. No error quotes a value, which may be a password.
     pub fn read(text: &str) -> Result<Entry, String> {
         let mut tokens = tokens(text)?.into_iter();
-        let Some(Token::Word(name)) = tokens.next() else { return Err("it begins with no login module".to_owned()) };
+        let Some(Token::Word(name)) = tokens.next() else {
+            return Err("it does not begin with a login module".to_owned());
+        };
         let module = Module::named(&name).ok_or_else(|| {
-            format!("the login module {name} is not available; {PLAIN}, {SCRAM}, {OAUTH} and {IAM} are there")
+            format!("the login module {name} is not available; use {PLAIN}, {SCRAM}, {OAUTH} or {IAM}")
         })?;
         let entry = Entry { module, options: options(&mut tokens)? };
         if tokens.next().is_some() {
@@ -83,7 +85,7 @@ impl Entry {
         let known = |key: &str| {
             let own = ["username", "password", "serviceName", "debug"].contains(&key);
             match self.module {
-                Module::Plain => own || key.starts_with(USER),
+                Module::Plain => own || key.starts_with(USER_PREFIX),
                 Module::Scram => own,
                 Module::Oauth => TLS_SETTINGS.contains(&key),
                 Module::Iam => false,
@@ -108,7 +110,8 @@ impl Entry {
 
     /// The options `user_<name>`.
     pub fn users(&self) -> PlainUsers {
-        let one = |(key, password): (&String, &Secret)| Some((key.strip_prefix(USER)?.to_owned(), password.clone()));
+        let one =
+            |(key, password): (&String, &Secret)| Some((key.strip_prefix(USER_PREFIX)?.to_owned(), password.clone()));
         PlainUsers::new(self.options.iter().filter_map(one))
     }
 }
@@ -125,10 +128,11 @@ impl JaasFile {
     pub fn read(text: &str, system_properties: &BTreeMap<String, String>) -> Result<JaasFile, String> {
         let (mut tokens, mut sections) = (tokens(text)?.into_iter(), BTreeMap::new());
         while let Some(first) = tokens.next() {
-            let (Token::Word(name), Some(Token::Sign('{'))) = (first, tokens.next()) else {
+            let (Token::Word(name), Some(Token::Symbol('{'))) = (first, tokens.next()) else {
                 return Err("a section must begin with `Name {`".to_owned());
             };
-            let entries = section(&mut tokens, system_properties).map_err(|why| format!("section {name}: {why}"))?;
+            let entries =
+                section(&mut tokens, system_properties).map_err(|reason| format!("section {name}: {reason}"))?;
             if sections.insert(name.clone(), entries).is_some() {
                 return Err(format!("section {name} appears twice"));
             }
@@ -143,7 +147,9 @@ impl JaasFile {
             options.extend([("username".to_owned(), Secret::new(user)), ("password".to_owned(), password.clone())]);
         }
         let scram = Entry { module: Module::Scram, options: options.clone() };
-        options.extend(own.into_iter().chain(users).map(|one| (format!("{USER}{}", one.user), one.password.clone())));
+        options.extend(
+            own.into_iter().chain(users).map(|one| (format!("{USER_PREFIX}{}", one.user), one.password.clone())),
+        );
         self.0.insert(server_section(listener), vec![Entry { module: Module::Plain, options }, scram]);
     }
 
@@ -160,7 +166,7 @@ impl JaasFile {
                 later.options.extend(first.options);
                 later
             });
-        merged.iter().try_for_each(Entry::check).map_err(|why| format!("JAAS section {name}: {why}"))?;
+        merged.iter().try_for_each(Entry::check).map_err(|reason| format!("JAAS section {name}: {reason}"))?;
         Ok(merged)
     }
 }
@@ -187,7 +193,7 @@ fn section(
                     entries.push(Entry { module, options: options.into_iter().map(expand).collect::<Result<_, _>>()? });
                 }
             }
-            Some(Token::Sign('}')) if matches!(tokens.next(), Some(Token::Sign(';'))) => return Ok(entries),
+            Some(Token::Symbol('}')) if matches!(tokens.next(), Some(Token::Symbol(';'))) => return Ok(entries),
             _ => return Err("it does not end with `};`".to_owned()),
         }
     }
@@ -206,19 +212,19 @@ fn expand(mut text: &str, properties: &BTreeMap<String, String>) -> Option<Strin
 /// A module's control flag, then `name=value` up to the semicolon.
 fn options(tokens: &mut impl Iterator<Item = Token>) -> Result<BTreeMap<String, Secret>, String> {
     if !matches!(tokens.next(), Some(Token::Word(flag)) if FLAGS.contains(&flag.to_ascii_lowercase().as_str())) {
-        return Err(format!("after the login module comes one of {}", FLAGS.join(", ")));
+        return Err(format!("the login module must be followed by one of {}", FLAGS.join(", ")));
     }
     let mut options = BTreeMap::new();
     loop {
         match tokens.next() {
-            Some(Token::Sign(';')) => return Ok(options),
+            Some(Token::Symbol(';')) => return Ok(options),
             Some(Token::Word(key)) => match (tokens.next(), tokens.next()) {
-                (Some(Token::Sign('=')), Some(Token::Word(value))) => {
+                (Some(Token::Symbol('=')), Some(Token::Word(value))) => {
                     options.insert(key, Secret::new(value));
                 }
                 _ => return Err(format!("the option {key} has no value; write it as {key}=\"…\"")),
             },
-            Some(Token::Sign(_)) => return Err("an option begins with no name".to_owned()),
+            Some(Token::Symbol(_)) => return Err("an option has no name".to_owned()),
             None => return Err("it does not end with a semicolon".to_owned()),
         }
     }
@@ -226,7 +232,7 @@ fn options(tokens: &mut impl Iterator<Item = Token>) -> Result<BTreeMap<String, 
 
 enum Token {
     Word(String),
-    Sign(char),
+    Symbol(char),
 }
 
 /// Tokenizes like `java.io.StreamTokenizer` with Kafka's settings: words, quoted strings with escapes, and comments.
@@ -237,20 +243,20 @@ fn tokens(text: &str) -> Result<Vec<Token>, String> {
         if first.is_whitespace() {
             rest = &rest[first.len_utf8()..];
         } else if let Some(comment) = rest.strip_prefix("/*") {
-            rest = comment.split_once("*/").map_or("", |(_, behind)| behind);
+            rest = comment.split_once("*/").map_or("", |(_, after)| after);
         } else if first == '/' {
             // `StreamTokenizer` starts a comment at a single slash.
-            rest = rest.split_once(['\n', '\r']).map_or("", |(_, behind)| behind);
+            rest = rest.split_once(['\n', '\r']).map_or("", |(_, after)| after);
         } else if first == '"' || first == '\'' {
-            let (word, behind) = quoted(&rest[1..], first)?;
+            let (word, after) = quoted(&rest[1..], first)?;
             tokens.push(Token::Word(word));
-            rest = behind;
+            rest = after;
         } else if is_word(first) {
             let end = rest.find(|c| !is_word(c)).unwrap_or(rest.len());
             tokens.push(Token::Word(rest[..end].to_owned()));
             rest = &rest[end..];
         } else {
-            tokens.push(Token::Sign(first));
+            tokens.push(Token::Symbol(first));
             rest = &rest[first.len_utf8()..];
         }
     }
@@ -296,7 +302,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kafkas_own_examples() {
+    fn parses_kafkas_examples() {
         let text = format!(
             "{PLAIN} required \\\n username=\"admin\" password='admin-secret' user_admin=\"admin-secret\" user_alice=\"a\\\"b;c\";"
         );
@@ -334,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_else_is_refused_and_no_password_is_told() {
+    fn invalid_configs_are_rejected_without_leaking_passwords() {
         for bad in [
             "".to_owned(),
             "com.sun.security.auth.module.Krb5LoginModule required;".to_owned(),
@@ -347,8 +353,8 @@ mod tests {
             format!("{SCRAM} required user_alice=\"hush\";"),
             format!("{SCRAM} required tokenauth=\"hush\";"),
         ] {
-            let why = Entry::read(&bad).unwrap_err();
-            assert!(!why.contains("hush"), "{why}");
+            let reason = Entry::read(&bad).unwrap_err();
+            assert!(!reason.contains("hush"), "{reason}");
         }
     }
 }

@@ -24,11 +24,18 @@ pub use client::{Login, LoginError, LoginStep};
 pub use exchange::Exchange;
 pub use mechanism::Mechanism;
 pub use msk_iam::IamServer;
-pub use oauth::{Issuers, KeyError, KeySet, OauthServer, TokenRules};
+pub use oauth::{Issuers, JwksError, JwtValidator, KeySet, OauthServer};
 pub use plain::PlainUsers;
-pub use scram::{ScramDirectory, ScramServer, TokenDirectory, credential, random_text, salted_password};
-pub use session::{Admission, Call, Entrance, Refusal, Session, Welcome};
+pub use scram::{DelegationTokenCache, ScramCredentialCache, ScramServer, credential, random_text, salted_password};
+pub use session::{Admission, AuthError, AuthProgress, RequestKind, SaslConfig, Session};
 pub use step::{Failure, Step};
 
 /// Far above what any mechanism needs. It bounds the memory that an unauthenticated client holds during the exchange.
 pub const MAX_TOKEN_BYTES: usize = 16 * 1024;
+
+// Former names.
+#[doc(hidden)]
+pub use self::{
+    AuthError as Refusal, AuthProgress as Welcome, DelegationTokenCache as TokenDirectory, JwksError as KeyError,
+    JwtValidator as TokenRules, RequestKind as Call, SaslConfig as Entrance, ScramCredentialCache as ScramDirectory,
+};

@@ -66,24 +66,27 @@ impl PlainServer {
     }
 
     pub(super) fn step(&mut self, token: &[u8]) -> Result<Step, Failure> {
-        let users = self.users.take().ok_or_else(|| Failure::hidden("a token after the last one"))?;
+        let users = self.users.take().ok_or_else(|| Failure::hidden("unexpected token after the exchange ended"))?;
         let text = std::str::from_utf8(token).map_err(|_| Failure::hidden("the token is not UTF-8"))?;
         let parts: Vec<&str> = text.splitn(4, '\0').collect();
         let [authzid, user, password] = parts[..] else {
-            let told = format!("Invalid SASL/PLAIN response: expected 3 tokens, got {}", parts.len());
-            return Err(Failure { told: Some(told), ..Failure::hidden("the token has not three parts") });
+            let client_message = format!("Invalid SASL/PLAIN response: expected 3 tokens, got {}", parts.len());
+            return Err(Failure {
+                client_message: Some(client_message),
+                ..Failure::hidden("the token does not have three parts")
+            });
         };
         if user.is_empty() {
-            return Err(Failure::told("Authentication failed: username not specified"));
+            return Err(Failure::disclosed("Authentication failed: username not specified"));
         }
         if password.is_empty() {
-            return Err(Failure::told("Authentication failed: password not specified").of(user));
+            return Err(Failure::disclosed("Authentication failed: password not specified").with_user(user));
         }
         if !users.accepts(user, password) {
-            return Err(Failure::told("Authentication failed: Invalid username or password").of(user));
+            return Err(Failure::disclosed("Authentication failed: Invalid username or password").with_user(user));
         }
         if !authzid.is_empty() && authzid != user {
-            return Err(Failure::told(super::scram::OTHER_AUTHZID).of(user));
+            return Err(Failure::disclosed(super::scram::AUTHZID_MISMATCH).with_user(user));
         }
         Ok(Step::Done { last: Vec::new(), user: Principal::user(user), lifetime: None })
     }
@@ -99,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn the_right_password_is_enough() {
+    fn correct_password_authenticates() {
         for token in ["\0alice\0wonder", "alice\0alice\0wonder"] {
             let done = Step::Done { last: vec![], user: Principal::user("alice"), lifetime: None };
             assert_eq!(server().step(token.as_bytes()), Ok(done));
@@ -108,14 +111,14 @@ mod tests {
 
     #[test]
     fn an_unknown_user_looks_like_a_wrong_password() {
-        let told = |token: &str| server().step(token.as_bytes()).unwrap_err().told;
-        assert_eq!(told("\0alice\0wrong"), told("\0nobody\0wonder"));
-        assert_eq!(told("\0alice\0b"), told("\0alice\0wonder "));
-        assert!(told("\0alice\0wrong").unwrap().ends_with("Invalid username or password"));
+        let client_message = |token: &str| server().step(token.as_bytes()).unwrap_err().client_message;
+        assert_eq!(client_message("\0alice\0wrong"), client_message("\0nobody\0wonder"));
+        assert_eq!(client_message("\0alice\0b"), client_message("\0alice\0wonder "));
+        assert!(client_message("\0alice\0wrong").unwrap().ends_with("Invalid username or password"));
     }
 
     #[test]
-    fn malformed_tokens_are_refused() {
+    fn malformed_tokens_are_rejected() {
         let tokens: [&[u8]; 8] = [
             b"",
             b"alice",
@@ -132,14 +135,14 @@ mod tests {
     }
 
     #[test]
-    fn there_is_one_token() {
+    fn second_token_is_rejected() {
         let mut server = server();
         assert!(server.step(b"\0alice\0wrong").is_err());
         assert!(server.step(b"\0alice\0wonder").is_err());
     }
 
     #[test]
-    fn no_password_is_shown() {
+    fn debug_output_hides_passwords() {
         let shown = format!("{:?}", server());
         assert!(shown.contains("alice") && !shown.contains("wonder"), "{shown}");
     }

@@ -16,27 +16,27 @@ use millrace_metadata::ErrorCode;
 use super::exchange::Exchange;
 use super::mechanism::Mechanism;
 use super::msk_iam::IamServer;
-use super::oauth::{Issuers, OauthServer, TokenRules};
+use super::oauth::{Issuers, JwtValidator, OauthServer};
 use super::plain::{PlainServer, PlainUsers};
-use super::scram::{ScramDirectory, ScramServer};
+use super::scram::{ScramCredentialCache, ScramServer};
 use super::step::{Failure, Step};
-use crate::iam::{AccessKeys, KeyUse};
+use crate::iam::{AccessKeys, AuthenticatedKey};
 use crate::principal::Principal;
 
 /// Minimum time between re-authentications (`KafkaChannel.MIN_REAUTH_INTERVAL_ONE_SECOND_NANOS`).
-const REAUTH_PAUSE: Duration = Duration::from_secs(1);
+const MIN_REAUTH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The SASL configuration of a listener.
 #[derive(Debug)]
-pub struct Entrance {
+pub struct SaslConfig {
     /// The enabled mechanisms, in the configured order.
     pub mechanisms: Vec<Mechanism>,
     pub plain: PlainUsers,
-    pub scram: Arc<ScramDirectory>,
+    pub scram: Arc<ScramCredentialCache>,
     /// Maximum session lifetime. For a mechanism without an entry, the listener sets no limit.
     pub lifetimes: BTreeMap<Mechanism, Duration>,
     /// Validates OAUTHBEARER tokens.
-    pub tokens: Option<Arc<TokenRules>>,
+    pub tokens: Option<Arc<JwtValidator>>,
     /// Required for AWS_MSK_IAM. While that mechanism is enabled, OAUTHBEARER accepts signed requests too.
     pub access_keys: Option<Arc<AccessKeys>>,
     /// Returns the time since the Unix epoch.
@@ -45,7 +45,7 @@ pub struct Entrance {
 
 /// The request types that the session distinguishes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Call {
+pub enum RequestKind {
     /// ApiVersions.
     Versions,
     /// SaslHandshake.
@@ -69,7 +69,7 @@ pub enum Admission {
 
 /// The result of an accepted token: a challenge, or success.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Welcome {
+pub struct AuthProgress {
     /// The SASL bytes for the response.
     pub token: Vec<u8>,
     /// Set once authentication is complete.
@@ -80,7 +80,7 @@ pub struct Welcome {
 
 /// A rejected SASL request. The connection closes unless `stays` is set.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
+pub struct AuthError {
     pub code: ErrorCode,
     /// The error message for the client.
     pub told: String,
@@ -90,58 +90,58 @@ pub struct Refusal {
     pub stays: bool,
 }
 
-impl Refusal {
+impl AuthError {
     /// Kafka's error for a SASL request after authentication, or on a listener without SASL.
-    pub fn late(request: &str) -> Refusal {
+    pub fn late(request: &str) -> AuthError {
         let told = format!("{request} request received after successful authentication");
-        Refusal { code: ErrorCode::IllegalSaslState, why: told.clone(), told, stays: true }
+        AuthError { code: ErrorCode::IllegalSaslState, why: told.clone(), told, stays: true }
     }
 }
 
 /// The SASL state machine of one connection.
 #[derive(Debug)]
 pub struct Session {
-    entrance: Arc<Entrance>,
+    config: Arc<SaslConfig>,
     phase: Phase,
     /// Fixed by the first authentication.
     identity: Option<(Mechanism, Principal)>,
     /// Whether the last authentication used a delegation token.
     by_token: bool,
     /// The session ends when this key is revoked.
-    access_key: Option<KeyUse>,
+    access_key: Option<AuthenticatedKey>,
     expires: Option<Instant>,
-    renewed: Option<Instant>,
+    last_reauth: Option<Instant>,
 }
 
 #[derive(Debug)]
 enum Phase {
     Start,
-    Tokens {
+    Authenticating {
         mechanism: Mechanism,
         exchange: Exchange,
         /// Tokens arrive in SaslAuthenticate requests instead of raw frames.
         framed: bool,
     },
-    In,
-    Out,
+    Authenticated,
+    Failed,
 }
 
 impl Session {
-    pub fn new(entrance: Arc<Entrance>) -> Self {
+    pub fn new(config: Arc<SaslConfig>) -> Self {
         Self {
-            entrance,
+            config,
             phase: Phase::Start,
             identity: None,
             by_token: false,
             access_key: None,
             expires: None,
-            renewed: None,
+            last_reauth: None,
         }
     }
 
     /// Whether the next frame is a raw token without a header, as clients that predate SaslAuthenticate send it.
     pub fn takes_raw_token(&self) -> bool {
-        matches!(self.phase, Phase::Tokens { framed: false, .. })
+        matches!(self.phase, Phase::Authenticating { framed: false, .. })
     }
 
     /// Whether the client authenticated with a delegation token (`KafkaPrincipal.tokenAuthenticated`).
@@ -150,28 +150,27 @@ impl Session {
     }
 
     /// Checks a request against the phase, the session expiry and access key revocation.
-    pub fn admits(&self, call: Call, now: Instant) -> Admission {
+    pub fn admits(&self, call: RequestKind, now: Instant) -> Admission {
         match (&self.phase, call) {
-            (Phase::Start, Call::Versions | Call::Handshake) | (Phase::Tokens { .. }, Call::Authenticate) => {
-                Admission::Served
-            }
+            (Phase::Start, RequestKind::Versions | RequestKind::Handshake)
+            | (Phase::Authenticating { .. }, RequestKind::Authenticate) => Admission::Served,
             (Phase::Start, _) => Admission::Closed("a request before authentication"),
-            (Phase::Tokens { .. }, _) => Admission::Refused,
-            (Phase::In, Call::Handshake | Call::Authenticate) => Admission::Served,
-            (Phase::In, _) if self.expires.is_some_and(|at| now > at) => {
+            (Phase::Authenticating { .. }, _) => Admission::Refused,
+            (Phase::Authenticated, RequestKind::Handshake | RequestKind::Authenticate) => Admission::Served,
+            (Phase::Authenticated, _) if self.expires.is_some_and(|at| now > at) => {
                 Admission::Closed("the session expired, and the client did not authenticate again")
             }
-            (Phase::In, _) if self.access_key.as_ref().is_some_and(|key| !key.is_valid()) => {
+            (Phase::Authenticated, _) if self.access_key.as_ref().is_some_and(|key| !key.is_valid()) => {
                 Admission::Closed("the access key was revoked, or its user lost kafka-cluster:Connect")
             }
-            (Phase::In, _) => Admission::Served,
-            (Phase::Out, _) => Admission::Closed("a request after authentication failed"),
+            (Phase::Authenticated, _) => Admission::Served,
+            (Phase::Failed, _) => Admission::Closed("a request after authentication failed"),
         }
     }
 
     /// The names of the enabled mechanisms.
     pub fn mechanisms(&self) -> impl Iterator<Item = &'static str> + '_ {
-        self.entrance.mechanisms.iter().map(|mechanism| mechanism.name())
+        self.config.mechanisms.iter().map(|mechanism| mechanism.name())
     }
 
     /// Handles SaslHandshake. `framed` means that tokens will arrive in SaslAuthenticate requests (version 1). For
@@ -179,23 +178,23 @@ impl Session {
     ///
     /// # Errors
     /// The mechanism is not enabled, or re-authentication is not allowed now.
-    pub fn handshake(&mut self, name: &str, framed: bool, now: Instant, nonce: String) -> Result<(), Refusal> {
+    pub fn handshake(&mut self, name: &str, framed: bool, now: Instant, nonce: String) -> Result<(), AuthError> {
         if self.identity.is_some() {
-            self.begin_again(now)?;
+            self.begin_reauthentication(now)?;
         }
-        let mechanism = Mechanism::from_name(name).filter(|mechanism| self.entrance.mechanisms.contains(mechanism));
+        let mechanism = Mechanism::from_name(name).filter(|mechanism| self.config.mechanisms.contains(mechanism));
         let Some((mechanism, exchange)) = mechanism.and_then(|m| Some((m, self.exchange(m, nonce)?))) else {
-            self.phase = Phase::Out;
+            self.phase = Phase::Failed;
             let told = format!("Unsupported SASL mechanism {name}");
-            let why = format!("SASL mechanism {} is not enabled", shown(name));
-            return Err(Refusal { code: ErrorCode::UnsupportedSaslMechanism, told, why, stays: false });
+            let why = format!("SASL mechanism {} is not enabled", sanitize(name));
+            return Err(AuthError { code: ErrorCode::UnsupportedSaslMechanism, told, why, stays: false });
         };
-        self.phase = Phase::Tokens { mechanism, exchange, framed };
+        self.phase = Phase::Authenticating { mechanism, exchange, framed };
         Ok(())
     }
 
     fn exchange(&self, mechanism: Mechanism, nonce: String) -> Option<Exchange> {
-        let Entrance { plain, scram, access_keys, clock, .. } = &*self.entrance;
+        let SaslConfig { plain, scram, access_keys, clock, .. } = &*self.config;
         Some(match mechanism {
             Mechanism::Plain => Exchange::Plain(PlainServer::new(plain.clone())),
             Mechanism::Scram(variant) => Exchange::Scram(Box::new(ScramServer::new(variant, scram.clone(), nonce))),
@@ -206,19 +205,19 @@ impl Session {
 
     /// `None` if OAUTHBEARER can validate no kind of token.
     fn issuers(&self) -> Option<Issuers> {
-        let Entrance { mechanisms, tokens, access_keys, .. } = &*self.entrance;
+        let SaslConfig { mechanisms, tokens, access_keys, .. } = &*self.config;
         let access_keys = access_keys.clone().filter(|_| mechanisms.contains(&Mechanism::AwsMskIam));
         let some = tokens.is_some() || access_keys.is_some();
         some.then(|| Issuers { rules: tokens.clone(), access_keys })
     }
 
     /// Only a session that expires may re-authenticate, and at most once per second.
-    fn begin_again(&mut self, now: Instant) -> Result<(), Refusal> {
-        let soon = self.renewed.is_some_and(|at| now < at + REAUTH_PAUSE);
-        if self.expires.is_none() || soon {
-            return Err(Refusal::late("SaslHandshake"));
+    fn begin_reauthentication(&mut self, now: Instant) -> Result<(), AuthError> {
+        let too_soon = self.last_reauth.is_some_and(|at| now < at + MIN_REAUTH_INTERVAL);
+        if self.expires.is_none() || too_soon {
+            return Err(AuthError::late("SaslHandshake"));
         }
-        self.renewed = Some(now);
+        self.last_reauth = Some(now);
         Ok(())
     }
 
@@ -226,17 +225,17 @@ impl Session {
     ///
     /// # Errors
     /// Invalid credentials, a malformed token, a changed principal or mechanism, or no exchange in progress.
-    pub fn token(&mut self, token: &[u8], now: Instant) -> Result<Welcome, Refusal> {
-        let Phase::Tokens { mechanism, exchange, .. } = &mut self.phase else {
-            return Err(Refusal::late("SaslAuthenticate"));
+    pub fn token(&mut self, token: &[u8], now: Instant) -> Result<AuthProgress, AuthError> {
+        let Phase::Authenticating { mechanism, exchange, .. } = &mut self.phase else {
+            return Err(AuthError::late("SaslAuthenticate"));
         };
         let mechanism = *mechanism;
         let step = match &self.identity {
-            Some((before, _)) if *before != mechanism => Err(Failure {
-                told: Some(format!(
-                    "SASL mechanism '{mechanism}' requested by client is not supported for re-authentication of mechanism '{before}'"
+            Some((previous, _)) if *previous != mechanism => Err(Failure {
+                client_message: Some(format!(
+                    "SASL mechanism '{mechanism}' requested by client is not supported for re-authentication of mechanism '{previous}'"
                 )),
-                why: "another mechanism than before",
+                reason: "the mechanism changed",
                 user: None,
             }),
             _ => exchange.step(token),
@@ -244,55 +243,58 @@ impl Session {
         self.by_token = exchange.is_by_token();
         self.access_key = exchange.take_access_key();
         match step {
-            Ok(Step::Challenge(token)) => Ok(Welcome { token, user: None, lifetime_ms: 0 }),
-            Ok(Step::Done { last, user, lifetime }) => self.let_in(mechanism, (last, user), lifetime, now),
-            Err(failure) => Err(self.turn_away(mechanism, failure)),
+            Ok(Step::Challenge(token)) => Ok(AuthProgress { token, user: None, lifetime_ms: 0 }),
+            Ok(Step::Done { last, user, lifetime }) => self.complete(mechanism, (last, user), lifetime, now),
+            Err(failure) => Err(self.fail(mechanism, failure)),
         }
     }
 
     /// The session expires with the credential or at the listener's maximum lifetime, whichever comes first.
-    fn let_in(
+    fn complete(
         &mut self,
         mechanism: Mechanism,
         (token, user): (Vec<u8>, Principal),
-        valid: Option<Duration>,
+        credential_lifetime: Option<Duration>,
         now: Instant,
-    ) -> Result<Welcome, Refusal> {
-        if let Some((_, before)) = self.identity.as_ref().filter(|(_, before)| *before != user) {
+    ) -> Result<AuthProgress, AuthError> {
+        if let Some((_, previous)) = self.identity.as_ref().filter(|(_, previous)| *previous != user) {
             let named = |user: &Principal| format!("{}.{}", user.kind(), user.name());
-            let told =
-                format!("Cannot change principals during re-authentication from {}: {}", named(before), named(&user));
-            let failure =
-                Failure { told: Some(told), why: "another user than before", user: Some(user.name().to_owned()) };
-            return Err(self.turn_away(mechanism, failure));
+            let message =
+                format!("Cannot change principals during re-authentication from {}: {}", named(previous), named(&user));
+            let failure = Failure {
+                client_message: Some(message),
+                reason: "the principal changed",
+                user: Some(user.name().to_owned()),
+            };
+            return Err(self.fail(mechanism, failure));
         }
-        let granted = self.entrance.lifetimes.get(&mechanism).copied();
-        let lifetime = granted.into_iter().chain(valid).min();
+        let max_lifetime = self.config.lifetimes.get(&mechanism).copied();
+        let lifetime = max_lifetime.into_iter().chain(credential_lifetime).min();
         self.expires = lifetime.and_then(|lifetime| now.checked_add(lifetime));
         self.identity = Some((mechanism, user.clone()));
-        self.phase = Phase::In;
+        self.phase = Phase::Authenticated;
         let lifetime_ms = lifetime.map_or(0, |lifetime| i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX));
-        Ok(Welcome { token, user: Some(user), lifetime_ms })
+        Ok(AuthProgress { token, user: Some(user), lifetime_ms })
     }
 
-    fn turn_away(&mut self, mechanism: Mechanism, failure: Failure) -> Refusal {
-        self.phase = Phase::Out;
-        let Failure { told, why, user } = failure;
-        let what = if self.identity.is_some() { "re-authentication" } else { "authentication" };
-        let hidden = || {
-            format!("Authentication failed during {what} due to invalid credentials with SASL mechanism {mechanism}")
+    fn fail(&mut self, mechanism: Mechanism, failure: Failure) -> AuthError {
+        self.phase = Phase::Failed;
+        let Failure { client_message, reason, user } = failure;
+        let stage = if self.identity.is_some() { "re-authentication" } else { "authentication" };
+        let generic = || {
+            format!("Authentication failed during {stage} due to invalid credentials with SASL mechanism {mechanism}")
         };
-        let user = user.map(|user| format!(" of user {}", shown(&user)));
-        Refusal {
+        let user = user.map(|user| format!(" of user {}", sanitize(&user)));
+        AuthError {
             code: ErrorCode::SaslAuthenticationFailed,
-            told: told.unwrap_or_else(hidden),
-            why: format!("{what}{} failed: {why} ({mechanism})", user.unwrap_or_default()),
+            told: client_message.unwrap_or_else(generic),
+            why: format!("{stage}{} failed: {reason} ({mechanism})", user.unwrap_or_default()),
             stays: false,
         }
     }
 }
 
 /// Truncates and escapes untrusted text for the log.
-fn shown(text: &str) -> String {
+fn sanitize(text: &str) -> String {
     text.chars().take(64).flat_map(char::escape_debug).collect()
 }

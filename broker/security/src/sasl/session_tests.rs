@@ -9,103 +9,103 @@ use millrace_metadata::ErrorCode;
 use super::*;
 use crate::Principal;
 
-const LIFE: Duration = Duration::from_secs(10);
+const LIFETIME: Duration = Duration::from_secs(10);
 
 fn session(lifetime: Option<Duration>) -> Session {
     let users = [("alice", "wonder"), ("bob", "builder")];
     let plain = PlainUsers::new(users.map(|(name, password)| (name.to_owned(), Secret::new(password))));
     let mechanisms = vec![Mechanism::Plain, Mechanism::ALL[1]];
     let lifetimes: BTreeMap<_, _> = lifetime.iter().map(|life| (Mechanism::Plain, *life)).collect();
-    let scram = Arc::new(ScramDirectory::new([0; 32]));
+    let scram = Arc::new(ScramCredentialCache::new([0; 32]));
     let clock = Duration::default;
-    let entrance = Entrance { mechanisms, plain, scram, lifetimes, tokens: None, access_keys: None, clock };
-    Session::new(Arc::new(entrance))
+    let config = SaslConfig { mechanisms, plain, scram, lifetimes, tokens: None, access_keys: None, clock };
+    Session::new(Arc::new(config))
 }
 
-fn shake(session: &mut Session, mechanism: &str, now: Instant) -> Result<(), Refusal> {
+fn handshake(session: &mut Session, mechanism: &str, now: Instant) -> Result<(), AuthError> {
     session.handshake(mechanism, true, now, "nonce".into())
 }
 
-fn log_in(session: &mut Session, token: &[u8], now: Instant) -> Result<Welcome, Refusal> {
-    shake(session, "PLAIN", now)?;
+fn authenticate(session: &mut Session, token: &[u8], now: Instant) -> Result<AuthProgress, AuthError> {
+    handshake(session, "PLAIN", now)?;
     session.token(token, now)
 }
 
 fn admitted(session: &Session, now: Instant) -> [bool; 4] {
-    [Call::Versions, Call::Handshake, Call::Authenticate, Call::Other]
+    [RequestKind::Versions, RequestKind::Handshake, RequestKind::Authenticate, RequestKind::Other]
         .map(|call| session.admits(call, now) == Admission::Served)
 }
 
 #[test]
-fn each_phase_has_its_requests() {
+fn each_phase_admits_only_its_requests() {
     let now = Instant::now();
     let mut session = session(None);
     assert_eq!(admitted(&session, now), [true, true, false, false]);
-    shake(&mut session, "PLAIN", now).unwrap();
+    handshake(&mut session, "PLAIN", now).unwrap();
     assert_eq!(admitted(&session, now), [false, false, true, false]);
-    assert_eq!(session.admits(Call::Other, now), Admission::Refused);
-    let welcome = session.token(b"\0alice\0wonder", now).unwrap();
-    assert_eq!(welcome, Welcome { token: vec![], user: Some(Principal::user("alice")), lifetime_ms: 0 });
-    assert_eq!(admitted(&session, now + 100 * LIFE), [true; 4]);
+    assert_eq!(session.admits(RequestKind::Other, now), Admission::Refused);
+    let progress = session.token(b"\0alice\0wonder", now).unwrap();
+    assert_eq!(progress, AuthProgress { token: vec![], user: Some(Principal::user("alice")), lifetime_ms: 0 });
+    assert_eq!(admitted(&session, now + 100 * LIFETIME), [true; 4]);
     // As in Kafka, a session without an expiry cannot re-authenticate.
-    let refused = [shake(&mut session, "PLAIN", now).unwrap_err(), session.token(b"", now).unwrap_err()];
-    assert!(refused.iter().all(|refusal| refusal.code == ErrorCode::IllegalSaslState && refusal.stays));
+    let errors = [handshake(&mut session, "PLAIN", now).unwrap_err(), session.token(b"", now).unwrap_err()];
+    assert!(errors.iter().all(|error| error.code == ErrorCode::IllegalSaslState && error.stays));
     assert_eq!(admitted(&session, now), [true; 4]);
 }
 
 #[test]
-fn a_failure_is_the_end() {
+fn failed_authentication_ends_the_session() {
     let now = Instant::now();
     let mut session = session(None);
-    let refusal = log_in(&mut session, b"\0alice\0builder", now).unwrap_err();
-    assert_eq!((refusal.code, refusal.stays), (ErrorCode::SaslAuthenticationFailed, false));
-    assert!(refusal.why.contains("alice") && !refusal.why.contains("builder"), "{}", refusal.why);
+    let error = authenticate(&mut session, b"\0alice\0builder", now).unwrap_err();
+    assert_eq!((error.code, error.stays), (ErrorCode::SaslAuthenticationFailed, false));
+    assert!(error.why.contains("alice") && !error.why.contains("builder"), "{}", error.why);
     assert_eq!(admitted(&session, now), [false; 4]);
     assert!(session.token(b"\0alice\0wonder", now).is_err());
 }
 
 #[test]
-fn only_enabled_mechanisms_are_served() {
+fn only_enabled_mechanisms_are_accepted() {
     for name in ["SCRAM-SHA-512", "GSSAPI", "plain", ""] {
         let mut session = session(None);
-        let refusal = shake(&mut session, name, Instant::now()).unwrap_err();
-        assert_eq!(refusal.code, ErrorCode::UnsupportedSaslMechanism);
+        let error = handshake(&mut session, name, Instant::now()).unwrap_err();
+        assert_eq!(error.code, ErrorCode::UnsupportedSaslMechanism);
         assert_eq!(session.mechanisms().collect::<Vec<_>>(), ["PLAIN", "SCRAM-SHA-256"]);
         assert_eq!(admitted(&session, Instant::now()), [false; 4]);
     }
 }
 
 #[test]
-fn a_session_ends_unless_the_same_user_comes_again() {
+fn session_expires_unless_the_same_principal_reauthenticates() {
     let now = Instant::now();
-    let mut session = session(Some(LIFE));
-    assert_eq!(log_in(&mut session, b"\0alice\0wonder", now).unwrap().lifetime_ms, 10_000);
-    assert_eq!(admitted(&session, now + LIFE), [true; 4]);
-    let late = now + LIFE + Duration::from_millis(1);
+    let mut session = session(Some(LIFETIME));
+    assert_eq!(authenticate(&mut session, b"\0alice\0wonder", now).unwrap().lifetime_ms, 10_000);
+    assert_eq!(admitted(&session, now + LIFETIME), [true; 4]);
+    let late = now + LIFETIME + Duration::from_millis(1);
     assert_eq!(admitted(&session, late), [false, true, true, false]);
-    assert_eq!(log_in(&mut session, b"\0alice\0wonder", late).unwrap().user, Some(Principal::user("alice")));
-    assert_eq!(admitted(&session, late + LIFE), [true; 4]);
+    assert_eq!(authenticate(&mut session, b"\0alice\0wonder", late).unwrap().user, Some(Principal::user("alice")));
+    assert_eq!(admitted(&session, late + LIFETIME), [true; 4]);
     // A second re-authentication within one second is rejected, and the session is unaffected.
-    let refusal = log_in(&mut session, b"\0alice\0wonder", late + Duration::from_millis(999)).unwrap_err();
-    assert_eq!((refusal.code, refusal.stays), (ErrorCode::IllegalSaslState, true));
-    assert_eq!(admitted(&session, late + LIFE), [true; 4]);
-    let refusal = log_in(&mut session, b"\0bob\0builder", late + LIFE).unwrap_err();
-    assert_eq!(refusal.told, "Cannot change principals during re-authentication from User.alice: User.bob");
-    assert_eq!(admitted(&session, late + LIFE), [false; 4]);
+    let error = authenticate(&mut session, b"\0alice\0wonder", late + Duration::from_millis(999)).unwrap_err();
+    assert_eq!((error.code, error.stays), (ErrorCode::IllegalSaslState, true));
+    assert_eq!(admitted(&session, late + LIFETIME), [true; 4]);
+    let error = authenticate(&mut session, b"\0bob\0builder", late + LIFETIME).unwrap_err();
+    assert_eq!(error.told, "Cannot change principals during re-authentication from User.alice: User.bob");
+    assert_eq!(admitted(&session, late + LIFETIME), [false; 4]);
 }
 
 #[test]
-fn another_mechanism_is_refused_with_the_first_token() {
+fn reauthentication_cannot_change_the_mechanism() {
     let now = Instant::now();
-    let mut session = session(Some(LIFE));
-    log_in(&mut session, b"\0alice\0wonder", now).unwrap();
-    shake(&mut session, "SCRAM-SHA-256", now).unwrap();
-    let refusal = session.token(b"n,,n=alice,r=x", now).unwrap_err();
-    assert!(refusal.told.contains("'SCRAM-SHA-256'") && refusal.told.contains("'PLAIN'"), "{}", refusal.told);
+    let mut session = session(Some(LIFETIME));
+    authenticate(&mut session, b"\0alice\0wonder", now).unwrap();
+    handshake(&mut session, "SCRAM-SHA-256", now).unwrap();
+    let error = session.token(b"n,,n=alice,r=x", now).unwrap_err();
+    assert!(error.told.contains("'SCRAM-SHA-256'") && error.told.contains("'PLAIN'"), "{}", error.told);
 }
 
 #[test]
-fn old_clients_send_tokens_as_they_are() {
+fn handshake_v0_uses_raw_tokens() {
     let mut session = session(None);
     session.handshake("PLAIN", false, Instant::now(), "nonce".into()).unwrap();
     assert!(session.takes_raw_token());

@@ -23,25 +23,25 @@ pub enum Step {
 pub struct Failure {
     /// The message for the client. `None` sends the generic "invalid credentials", which reveals nothing about users or
     /// passwords.
-    pub told: Option<String>,
+    pub client_message: Option<String>,
     /// The reason for the log.
-    pub why: &'static str,
+    pub reason: &'static str,
     /// The user name that the client claimed, if it got that far.
     pub user: Option<String>,
 }
 
 impl Failure {
     /// The client gets only the generic message.
-    pub(super) fn hidden(why: &'static str) -> Self {
-        Self { told: None, why, user: None }
+    pub(super) fn hidden(reason: &'static str) -> Self {
+        Self { client_message: None, reason, user: None }
     }
 
     /// The client gets `reason` as the message.
-    pub(super) fn told(why: &'static str) -> Self {
-        Self { told: Some(why.to_owned()), why, user: None }
+    pub(super) fn disclosed(reason: &'static str) -> Self {
+        Self { client_message: Some(reason.to_owned()), reason, user: None }
     }
 
-    pub(super) fn of(self, user: &str) -> Self {
+    pub(super) fn with_user(self, user: &str) -> Self {
         Self { user: Some(user.to_owned()), ..self }
     }
 }

@@ -11,34 +11,34 @@ use super::error::TlsError;
 
 /// A verifier that accepts and records any server certificate.
 #[derive(Debug)]
-pub struct Glance {
-    shown: OnceLock<Vec<u8>>,
+pub struct CertificateProbe {
+    certificate: OnceLock<Vec<u8>>,
     schemes: Vec<SignatureScheme>,
 }
 
-impl Glance {
+impl CertificateProbe {
     /// Returns the probe and its client configuration. The server is unauthenticated: send nothing after the handshake.
     ///
     /// # Errors
     /// Never in practice: the default cipher suites and protocol versions are compatible.
-    pub fn new() -> Result<(Arc<Glance>, Arc<ClientConfig>), TlsError> {
+    pub fn new() -> Result<(Arc<CertificateProbe>, Arc<ClientConfig>), TlsError> {
         let provider = Arc::new(cipher_suites::provider(&[])?);
         let schemes = provider.signature_verification_algorithms.supported_schemes();
-        let glance = Arc::new(Glance { shown: OnceLock::new(), schemes });
+        let probe = Arc::new(CertificateProbe { certificate: OnceLock::new(), schemes });
         let builder =
             ClientConfig::builder_with_provider(provider).with_protocol_versions(&cipher_suites::versions(&[])?);
         let builder = builder.map_err(|error| TlsError::incompatible_suites(&error))?.dangerous();
-        let config = builder.with_custom_certificate_verifier(glance.clone()).with_no_client_auth();
-        Ok((glance, Arc::new(config)))
+        let config = builder.with_custom_certificate_verifier(probe.clone()).with_no_client_auth();
+        Ok((probe, Arc::new(config)))
     }
 
     /// The server's certificate in DER. Available even if the server aborted the handshake after sending it.
     pub fn certificate(&self) -> Option<&[u8]> {
-        self.shown.get().map(Vec::as_slice)
+        self.certificate.get().map(Vec::as_slice)
     }
 }
 
-impl ServerCertVerifier for Glance {
+impl ServerCertVerifier for CertificateProbe {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -47,7 +47,7 @@ impl ServerCertVerifier for Glance {
         _ocsp_response: &[u8],
         _now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.shown.get_or_init(|| end_entity.to_vec());
+        self.certificate.get_or_init(|| end_entity.to_vec());
         Ok(ServerCertVerified::assertion())
     }
 

@@ -38,7 +38,7 @@ pub fn provider(wanted: &[String]) -> Result<CryptoProvider, TlsError> {
         };
         cipher_suites = wanted.iter().map(find).collect::<Result<_, _>>()?;
     }
-    #[expect(deprecated, reason = "for its want of post-quantum key exchange, which no client of Kafka asks for")]
+    #[expect(deprecated, reason = "ring lacks post-quantum key exchange, which no Kafka client requests")]
     let ring = ring::default_provider();
     Ok(CryptoProvider { cipher_suites, ..ring })
 }

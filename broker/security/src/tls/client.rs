@@ -21,19 +21,19 @@ use super::verifier::ServerVerifier;
 pub fn client_config(settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsError> {
     let versions = cipher_suites::versions(&settings.protocols)?;
     let provider = Arc::new(cipher_suites::provider(&settings.cipher_suites)?);
-    let own = match settings.has_identity() {
+    let identity = match settings.has_identity() {
         true => Some(Arc::new(SingleCertAndKey::from(keystore::certified(keystore::identity(settings)?, &provider)?))),
         false => None,
     };
     let algorithms = provider.signature_verification_algorithms;
     let trust = match keystore::trusted(settings)? {
-        none if none.is_empty() => Trust::of_system(algorithms).ok_or_else(|| {
-            let why = "is not set, and this machine has no authorities of its own; name a file with certificates, or install ca-certificates";
-            TlsError::new(TRUSTSTORE, why)
+        none if none.is_empty() => Trust::from_system(algorithms).ok_or_else(|| {
+            let reason = "is not set, and this machine has no system CA certificates; set it to a file with CA certificates, or install ca-certificates";
+            TlsError::new(TRUSTSTORE, reason)
         })?,
         trusted => Trust::new(trusted, algorithms).map_err(|error| TlsError::unreadable(TRUSTSTORE, &error))?,
     };
-    build(provider, &versions, (trust, settings.check_host), own).map(Arc::new)
+    build(provider, &versions, (trust, settings.check_host), identity).map(Arc::new)
 }
 
 /// Verifies the server against `trust`, and its host name if `check_host` is set. Presents `identity` if there is one.
@@ -41,14 +41,14 @@ pub(super) fn build(
     provider: Arc<CryptoProvider>,
     versions: &[&'static SupportedProtocolVersion],
     (trust, check_host): (Trust, bool),
-    own: Option<Arc<SingleCertAndKey>>,
+    identity: Option<Arc<SingleCertAndKey>>,
 ) -> Result<ClientConfig, TlsError> {
     let builder = ClientConfig::builder_with_provider(provider);
     let builder = builder.with_protocol_versions(versions).map_err(|error| TlsError::incompatible_suites(&error))?;
     let verifier = Arc::new(ServerVerifier { trust, check_host });
     let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
-    Ok(match own {
-        Some(own) => builder.with_client_cert_resolver(own),
+    Ok(match identity {
+        Some(identity) => builder.with_client_cert_resolver(identity),
         None => builder.with_no_client_auth(),
     })
 }

@@ -19,7 +19,7 @@ use super::client;
 use super::distinguished_name::java_name;
 use super::error::TlsError;
 use super::keystore::{self, Identity, KEYSTORE, TRUSTSTORE};
-use super::node_identity::{self, NotTheNode};
+use super::node_identity::{self, NodeCertError};
 use super::principal_mapper::PrincipalRules;
 use super::settings::{ClientAuth, TlsSettings};
 use super::truststore::Trust;
@@ -33,13 +33,13 @@ pub struct TlsContext {
     server: Arc<ServerConfig>,
     client: Option<Arc<ClientConfig>>,
     rules: PrincipalRules,
-    own: Own,
-    proof: Proof,
+    certificate: CertificateInfo,
+    proof: NodeAuth,
 }
 
 /// How the listener distinguishes cluster nodes from clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Proof {
+pub enum NodeAuth {
     /// The certificate must be valid for the node.
     Certificate,
     /// No client certificate is requested (`ssl.client.auth=none`).
@@ -50,7 +50,7 @@ pub enum Proof {
 
 /// Details of the broker's certificate.
 #[derive(Debug)]
-struct Own {
+struct CertificateInfo {
     subject: String,
     /// Subject alternative names.
     names: BTreeSet<String>,
@@ -59,20 +59,20 @@ struct Own {
 
 /// Why a trusted certificate yields no principal.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum NoPrincipal {
+pub enum PrincipalError {
     /// No mapping rule matches the distinguished name.
-    #[error("no rule of ssl.principal.mapping.rules fits {0}; append DEFAULT to them")]
-    NoRule(String),
+    #[error("no rule of ssl.principal.mapping.rules matches {0}; append DEFAULT to the rules")]
+    NoMatchingRule(String),
     /// The client resumed a session whose certificate has since expired.
     #[error("the certificate of {0} is not valid now; renew it")]
-    OutOfTime(String),
+    Expired(String),
 }
 
 /// Shared by the server and the client configuration.
-struct Base {
+struct Shared {
     provider: Arc<CryptoProvider>,
     versions: Vec<&'static SupportedProtocolVersion>,
-    own: Arc<SingleCertAndKey>,
+    identity: Arc<SingleCertAndKey>,
     trust: Option<Trust>,
 }
 
@@ -86,20 +86,20 @@ impl TlsContext {
         let versions = cipher_suites::versions(&settings.protocols)?;
         let provider = Arc::new(cipher_suites::provider(&settings.cipher_suites)?);
         let identity = keystore::identity(settings)?;
-        let facts = describe(&identity)?;
-        let own = Arc::new(SingleCertAndKey::from(keystore::certified(identity, &provider)?));
+        let info = describe(&identity)?;
+        let identity = Arc::new(SingleCertAndKey::from(keystore::certified(identity, &provider)?));
         let trusted = keystore::trusted(settings)?;
         let trust = (!trusted.is_empty()).then(|| Trust::new(trusted, provider.signature_verification_algorithms));
         let trust = trust.transpose().map_err(|error| TlsError::unreadable(TRUSTSTORE, &error))?;
-        let base = Base { provider, versions, own, trust };
-        let server = Arc::new(base.server(settings.client_auth)?);
-        let client = base.client(settings.check_host)?.map(Arc::new);
+        let shared = Shared { provider, versions, identity, trust };
+        let server = Arc::new(shared.server(settings.client_auth)?);
+        let client = shared.client(settings.check_host)?.map(Arc::new);
         let proof = match (settings.client_auth, settings.check_host) {
-            (ClientAuth::None, _) => Proof::NotAsked,
-            (_, false) => Proof::AnyCertificate,
-            (_, true) => Proof::Certificate,
+            (ClientAuth::None, _) => NodeAuth::NotAsked,
+            (_, false) => NodeAuth::AnyCertificate,
+            (_, true) => NodeAuth::Certificate,
         };
-        Ok(Self { server, client, rules, own: facts, proof })
+        Ok(Self { server, client, rules, certificate: info, proof })
     }
 
     /// Validates a reload as Kafka does (`SslFactory.java`): clients and other brokers may depend on the certificate's
@@ -108,20 +108,20 @@ impl TlsContext {
     /// # Errors
     /// The subject changed or an alternative name was removed, and no setting allows that.
     pub fn may_replace(&self, old: &Self, settings: &TlsSettings) -> Result<(), TlsError> {
-        let (new, old) = (&self.own, &old.own);
+        let (new, old) = (&self.certificate, &old.certificate);
         if !settings.allow_dn_changes && new.subject != old.subject {
-            let why = format!(
+            let reason = format!(
                 "the new certificate is for {}, and the one in use for {}; restart the broker, or set ssl.allow.dn.changes=true",
                 new.subject, old.subject
             );
-            return Err(TlsError::new(KEYSTORE, why));
+            return Err(TlsError::new(KEYSTORE, reason));
         }
         match old.names.difference(&new.names).next() {
             Some(name) if !settings.allow_san_changes => {
-                let why = format!(
+                let reason = format!(
                     "the new certificate lacks {name}, which the one in use has; restart the broker, or set ssl.allow.san.changes=true"
                 );
-                Err(TlsError::new(KEYSTORE, why))
+                Err(TlsError::new(KEYSTORE, reason))
             }
             _ => Ok(()),
         }
@@ -139,16 +139,16 @@ impl TlsContext {
 
     /// The subject of the broker's certificate.
     pub fn subject(&self) -> &str {
-        &self.own.subject
+        &self.certificate.subject
     }
 
     /// When the broker's certificate expires.
     pub fn expires(&self) -> SystemTime {
-        self.own.expires
+        self.certificate.expires
     }
 
     /// How peers prove that they are cluster nodes.
-    pub fn proof(&self) -> Proof {
+    pub fn proof(&self) -> NodeAuth {
         self.proof
     }
 
@@ -162,11 +162,11 @@ impl TlsContext {
         certificate: Option<&CertificateDer<'_>>,
         node: i32,
         hosts: &[H],
-    ) -> Result<(), NotTheNode> {
+    ) -> Result<(), NodeCertError> {
         match (self.proof, certificate) {
-            (Proof::NotAsked, _) | (Proof::AnyCertificate, Some(_)) => Ok(()),
-            (Proof::AnyCertificate | Proof::Certificate, None) => Err(NotTheNode::None),
-            (Proof::Certificate, Some(certificate)) => node_identity::check(certificate, node, hosts),
+            (NodeAuth::NotAsked, _) | (NodeAuth::AnyCertificate, Some(_)) => Ok(()),
+            (NodeAuth::AnyCertificate | NodeAuth::Certificate, None) => Err(NodeCertError::Missing),
+            (NodeAuth::Certificate, Some(certificate)) => node_identity::check(certificate, node, hosts),
         }
     }
 
@@ -175,36 +175,37 @@ impl TlsContext {
     ///
     /// # Errors
     /// No mapping rule matches, or the certificate is outside its validity period.
-    pub fn principal(&self, certificates: Option<&[CertificateDer<'_>]>) -> Result<Principal, NoPrincipal> {
+    pub fn principal(&self, certificates: Option<&[CertificateDer<'_>]>) -> Result<Principal, PrincipalError> {
         let Some(certificate) = certificates.and_then(<[_]>::first) else {
             return Ok(Principal::anonymous());
         };
         let parsed = X509Certificate::from_der(certificate);
-        let (_, parsed) = parsed.map_err(|_| NoPrincipal::NoRule("a name that is none".to_owned()))?;
+        let (_, parsed) = parsed.map_err(|_| PrincipalError::NoMatchingRule("an unparsable certificate".to_owned()))?;
         let name = java_name(parsed.subject());
         if !parsed.validity().is_valid() {
-            return Err(NoPrincipal::OutOfTime(name));
+            return Err(PrincipalError::Expired(name));
         }
-        self.rules.apply(&name).map(Principal::user).ok_or(NoPrincipal::NoRule(name))
+        self.rules.apply(&name).map(Principal::user).ok_or(PrincipalError::NoMatchingRule(name))
     }
 }
 
-fn describe(identity: &Identity) -> Result<Own, TlsError> {
+fn describe(identity: &Identity) -> Result<CertificateInfo, TlsError> {
     let parsed = identity.chain.first().and_then(|certificate| X509Certificate::from_der(certificate).ok());
     let (_, parsed) = parsed.ok_or_else(|| TlsError::new(KEYSTORE, "its certificate cannot be read"))?;
     let end = u64::try_from(parsed.validity().not_after.timestamp()).unwrap_or_default();
     let names = parsed.subject_alternative_name().ok().flatten();
     let names = names.map(|names| names.value.general_names.iter().map(ToString::to_string).collect());
     let expires = SystemTime::UNIX_EPOCH + Duration::from_secs(end);
-    Ok(Own { subject: java_name(parsed.subject()), names: names.unwrap_or_default(), expires })
+    Ok(CertificateInfo { subject: java_name(parsed.subject()), names: names.unwrap_or_default(), expires })
 }
 
-impl Base {
+impl Shared {
     fn server(&self, auth: ClientAuth) -> Result<ServerConfig, TlsError> {
         let builder = ServerConfig::builder_with_provider(self.provider.clone());
         let builder =
             builder.with_protocol_versions(&self.versions).map_err(|error| TlsError::incompatible_suites(&error))?;
-        let mut config = builder.with_client_cert_verifier(self.verifier(auth)?).with_cert_resolver(self.own.clone());
+        let mut config =
+            builder.with_client_cert_verifier(self.verifier(auth)?).with_cert_resolver(self.identity.clone());
         config.ignore_client_order = true;
         // Session resumption saves the broker a signature.
         config.ticketer = ring::Ticketer::new().map_err(|error| TlsError::incompatible_suites(&error))?;
@@ -216,8 +217,8 @@ impl Base {
             return Ok(WebPkiClientVerifier::no_client_auth());
         }
         let Some(trust) = &self.trust else {
-            let why = "is not set, and ssl.client.auth asks clients for certificates; name a file with the authorities that sign them, or set ssl.client.auth=none";
-            return Err(TlsError::new(TRUSTSTORE, why));
+            let reason = "is not set, and ssl.client.auth requests client certificates; set it to a file with their CA certificates, or set ssl.client.auth=none";
+            return Err(TlsError::new(TRUSTSTORE, reason));
         };
         let verifier = ClientVerifier::new(trust.clone(), auth == ClientAuth::Required, self.provider.clone());
         Ok(Arc::new(verifier.map_err(|error| TlsError::new(TRUSTSTORE, format!("cannot be used: {error}")))?))
@@ -225,6 +226,6 @@ impl Base {
 
     fn client(&self, check_host: bool) -> Result<Option<ClientConfig>, TlsError> {
         let Some(trust) = self.trust.clone() else { return Ok(None) };
-        client::build(self.provider.clone(), &self.versions, (trust, check_host), Some(self.own.clone())).map(Some)
+        client::build(self.provider.clone(), &self.versions, (trust, check_host), Some(self.identity.clone())).map(Some)
     }
 }

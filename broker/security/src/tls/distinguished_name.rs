@@ -56,9 +56,9 @@ fn hex(bytes: &[u8]) -> String {
 
 /// Escapes special characters, and leading and trailing whitespace.
 fn escaped(value: &str) -> String {
-    let is_blank = |c: char| c == ' ' || c == '\r';
-    let inner = value.trim_matches(is_blank);
-    let lead = value.len() - value.trim_start_matches(is_blank).len();
+    let is_space = |c: char| c == ' ' || c == '\r';
+    let inner = value.trim_matches(is_space);
+    let lead = value.len() - value.trim_start_matches(is_space).len();
     let mut text = String::with_capacity(value.len());
     for (at, c) in value.char_indices() {
         let is_outside = at < lead || at >= lead + inner.len();

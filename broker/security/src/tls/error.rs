@@ -8,12 +8,12 @@ use std::path::Path;
 pub struct TlsError {
     setting: &'static str,
     value: Option<String>,
-    why: String,
+    reason: String,
 }
 
 impl TlsError {
-    pub(super) fn new(setting: &'static str, why: impl Into<String>) -> Self {
-        Self { setting, value: None, why: why.into() }
+    pub(super) fn new(setting: &'static str, reason: impl Into<String>) -> Self {
+        Self { setting, value: None, reason: reason.into() }
     }
 
     /// A certificate cannot be parsed.
@@ -23,23 +23,23 @@ impl TlsError {
 
     /// No enabled cipher suite works with an enabled protocol version.
     pub(super) fn incompatible_suites(error: &rustls::Error) -> Self {
-        Self::new("ssl.cipher.suites", format!("do not go together with ssl.enabled.protocols: {error}"))
+        Self::new("ssl.cipher.suites", format!("are incompatible with ssl.enabled.protocols: {error}"))
     }
 
-    pub(super) fn value(setting: &'static str, value: &str, why: impl Into<String>) -> Self {
-        Self { setting, value: Some(value.to_owned()), why: why.into() }
+    pub(super) fn value(setting: &'static str, value: &str, reason: impl Into<String>) -> Self {
+        Self { setting, value: Some(value.to_owned()), reason: reason.into() }
     }
 
-    pub(super) fn file(setting: &'static str, path: &Path, why: impl Into<String>) -> Self {
-        Self { setting, value: Some(path.display().to_string()), why: why.into() }
+    pub(super) fn file(setting: &'static str, path: &Path, reason: impl Into<String>) -> Self {
+        Self { setting, value: Some(path.display().to_string()), reason: reason.into() }
     }
 }
 
 impl fmt::Display for TlsError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.value {
-            Some(value) => write!(f, "{}={value}: {}", self.setting, self.why),
-            None => write!(f, "{}: {}", self.setting, self.why),
+            Some(value) => write!(f, "{}={value}: {}", self.setting, self.reason),
+            None => write!(f, "{}: {}", self.setting, self.reason),
         }
     }
 }

@@ -11,7 +11,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 
 use super::cipher_suites::provider;
-use super::tests::{load, made};
+use super::tests::{fixture, load};
 use super::truststore::Trust;
 use super::verifier::ClientVerifier;
 
@@ -30,22 +30,22 @@ fn client(name: &str, is_ca: IsCa) -> (Certificate, Issuer<'static, KeyPair>) {
 }
 
 /// Whether a truststore with `trusted` accepts the client certificate.
-fn accepts(trusted: &[&CertificateDer<'static>], shown: &CertificateDer<'static>) -> bool {
+fn accepts(trusted: &[&CertificateDer<'static>], presented: &CertificateDer<'static>) -> bool {
     let provider = Arc::new(provider(&[]).unwrap());
     let trusted = trusted.iter().map(|certificate| (*certificate).clone()).collect();
     let trust = Trust::new(trusted, provider.signature_verification_algorithms).unwrap();
     let verifier = ClientVerifier::new(trust, true, provider).unwrap();
     assert!(!verifier.root_hint_subjects().is_empty(), "clients choose their certificate by these");
-    verifier.verify_client_cert(shown, &[], UnixTime::now()).is_ok()
+    verifier.verify_client_cert(presented, &[], UnixTime::now()).is_ok()
 }
 
 #[test]
-fn a_trusted_client_vouches_for_nobody() {
-    let (authority, _) = client("authority", IsCa::Ca(BasicConstraints::Unconstrained));
+fn trusted_client_certificate_is_not_a_ca() {
+    let (ca, _) = client("ca", IsCa::Ca(BasicConstraints::Unconstrained));
     for is_ca in [IsCa::NoCa, IsCa::ExplicitNoCa] {
         let (alice, issuer) = client("alice", is_ca);
         let forged = named("admin").signed_by(&KeyPair::generate().unwrap(), &issuer).unwrap();
-        for trusted in [&[alice.der()][..], &[alice.der(), authority.der()]] {
+        for trusted in [&[alice.der()][..], &[alice.der(), ca.der()]] {
             assert!(accepts(trusted, alice.der()));
             assert!(!accepts(trusted, forged.der()), "alice is admin");
         }
@@ -54,9 +54,9 @@ fn a_trusted_client_vouches_for_nobody() {
 
 /// The UTF-16 encoding of these two characters is the bytes of `root`.
 #[test]
-fn two_letters_are_not_root() {
-    let made = made();
-    let pem = made.file("broker.pem", 0o600, made.pem());
+fn bmp_string_cannot_impersonate_root() {
+    let fixture = fixture();
+    let pem = fixture.file("broker.pem", 0o600, fixture.pem());
     let context = load(&[("ssl.keystore.location", &pem)]).unwrap();
     let name = |value: DnValue| {
         let certificate = named(value).self_signed(&KeyPair::generate().unwrap()).unwrap();
@@ -68,9 +68,9 @@ fn two_letters_are_not_root() {
 }
 
 #[test]
-fn who_resumes_a_session_is_let_in_as_long_as_the_certificate_is_good() {
-    let made = made();
-    let pem = made.file("broker.pem", 0o600, made.pem());
+fn resumed_session_with_an_expired_certificate_is_rejected() {
+    let fixture = fixture();
+    let pem = fixture.file("broker.pem", 0o600, fixture.pem());
     let context = load(&[("ssl.keystore.location", &pem)]).unwrap();
     let mut params = named("late");
     (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), date_time_ymd(2021, 1, 1));
@@ -80,9 +80,9 @@ fn who_resumes_a_session_is_let_in_as_long_as_the_certificate_is_good() {
 }
 
 #[test]
-fn a_key_behind_no_password_is_for_the_broker_alone() {
-    let made = made();
-    let [open, closed] = [0o644, 0o600].map(|mode| made.file(&format!("{mode}.p12"), mode, made.p12("")));
+fn world_readable_key_without_a_password_is_rejected() {
+    let fixture = fixture();
+    let [open, closed] = [0o644, 0o600].map(|mode| fixture.file(&format!("{mode}.p12"), mode, fixture.p12("")));
     assert!(load(&[("ssl.keystore.location", &open)]).unwrap_err().contains("chmod 600"));
     assert!(load(&[("ssl.keystore.location", &closed)]).is_ok());
 }

@@ -25,7 +25,7 @@ const JAVA_ONLY: [[u8; 4]; 2] = [[0xfe, 0xed, 0xfe, 0xed], [0xce, 0xce, 0xce, 0x
 /// The file mode bit `o+r`.
 const READ_BY_OTHERS: u32 = 0o004;
 
-const OPEN_KEY: &str = "holds a private key that every user of this machine can read; run chmod 600 on it";
+const WORLD_READABLE_KEY: &str = "holds a private key that every user of this machine can read; run chmod 600 on it";
 
 pub const KEYSTORE: &str = "ssl.keystore.location";
 pub const TRUSTSTORE: &str = "ssl.truststore.location";
@@ -37,9 +37,9 @@ pub struct Identity {
     pub key: PrivateKeyDer<'static>,
 }
 
-struct Content {
+struct StoreContent {
     bytes: Vec<u8>,
-    is_open: bool,
+    world_readable: bool,
 }
 
 /// Loads the keystore.
@@ -51,19 +51,20 @@ pub fn identity(settings: &TlsSettings) -> Result<Identity, TlsError> {
         (Some(_), _, Some(path)) | (_, Some(_), Some(path)) => Err(TlsError::file(
             KEYSTORE,
             path,
-            "there is a key or a certificate in the settings as well; keep one of them",
+            "there is a key or a certificate in the inline settings as well; keep one of them",
         )),
         (Some(key), Some(chain), None) => inline(key, chain, settings.key_password.as_ref()),
         (Some(_), None, None) => {
-            Err(TlsError::new("ssl.keystore.certificate.chain", "is missing beside ssl.keystore.key"))
+            Err(TlsError::new("ssl.keystore.certificate.chain", "is required with ssl.keystore.key"))
         }
         (None, Some(_), None) => {
-            Err(TlsError::new("ssl.keystore.key", "is missing beside ssl.keystore.certificate.chain"))
+            Err(TlsError::new("ssl.keystore.key", "is required with ssl.keystore.certificate.chain"))
         }
         (None, None, Some(path)) => from_file(path, settings),
         (None, None, None) => {
-            let why = "is not set; name a PEM or PKCS#12 file with the certificate and the private key of this broker";
-            Err(TlsError::new(KEYSTORE, why))
+            let reason =
+                "is not set; set it to a PEM or PKCS#12 file with the certificate and the private key of this broker";
+            Err(TlsError::new(KEYSTORE, reason))
         }
     }
 }
@@ -74,12 +75,12 @@ pub fn certified(identity: Identity, provider: &CryptoProvider) -> Result<Certif
     let key = provider.key_provider.load_private_key(key).map_err(|_| {
         TlsError::new(KEYSTORE, "its private key cannot be used; make one for RSA (2048 bits or more), EC or Ed25519")
     })?;
-    let own = chain.first().and_then(|certificate| X509Certificate::from_der(certificate).ok());
-    if let (Some(public), Some((_, own))) = (key.public_key(), own)
-        && public.as_ref() != own.public_key().raw
+    let leaf = chain.first().and_then(|certificate| X509Certificate::from_der(certificate).ok());
+    if let (Some(public), Some((_, leaf))) = (key.public_key(), leaf)
+        && public.as_ref() != leaf.public_key().raw
     {
-        let why = "the private key does not belong to the first certificate; put the broker's own certificate first";
-        return Err(TlsError::new(KEYSTORE, why));
+        let reason = "the private key does not belong to the first certificate; put the broker's own certificate first";
+        return Err(TlsError::new(KEYSTORE, reason));
     }
     Ok(CertifiedKey::new(chain, key))
 }
@@ -95,51 +96,51 @@ pub fn trusted(settings: &TlsSettings) -> Result<Vec<CertificateDer<'static>>, T
             Err(TlsError::file(TRUSTSTORE, path, "ssl.truststore.certificates is set as well; keep one of them"))
         }
         (Some(text), None) => {
-            let found = pem::sections(text.expose()).map_err(|why| TlsError::new(INLINE, why))?;
-            some(certificates(&found)).ok_or_else(|| TlsError::new(INLINE, "holds no certificate in PEM format"))
+            let found = pem::sections(text.expose()).map_err(|reason| TlsError::new(INLINE, reason))?;
+            non_empty(certificates(&found)).ok_or_else(|| TlsError::new(INLINE, "holds no certificate in PEM format"))
         }
         (None, Some(path)) => {
-            let refused = |why: String| TlsError::file(TRUSTSTORE, path, why);
+            let invalid = |reason: String| TlsError::file(TRUSTSTORE, path, reason);
             let content = read(TRUSTSTORE, path)?;
             let found = match text(&content.bytes) {
-                Some(text) => certificates(&pem::sections(text).map_err(refused)?),
+                Some(text) => certificates(&pem::sections(text).map_err(invalid)?),
                 None => {
                     let read = |password: &str| Pkcs12Archive::from_pkcs12(&content.bytes, password);
-                    let archive = open(&settings.truststore, "ssl.truststore.password", read).map_err(refused)?;
-                    archive.certs.iter().map(|bag| own(bag.cert.as_der())).collect()
+                    let archive = open(&settings.truststore, "ssl.truststore.password", read).map_err(invalid)?;
+                    archive.certs.iter().map(|bag| owned_certificate(bag.cert.as_der())).collect()
                 }
             };
-            some(found).ok_or_else(|| refused("holds no certificate".to_owned()))
+            non_empty(found).ok_or_else(|| invalid("holds no certificate".to_owned()))
         }
         (None, None) => Ok(Vec::new()),
     }
 }
 
-fn some<T>(list: Vec<T>) -> Option<Vec<T>> {
+fn non_empty<T>(list: Vec<T>) -> Option<Vec<T>> {
     (!list.is_empty()).then_some(list)
 }
 
-fn own(der: &[u8]) -> CertificateDer<'static> {
+fn owned_certificate(der: &[u8]) -> CertificateDer<'static> {
     CertificateDer::from(der.to_vec())
 }
 
-fn read(setting: &'static str, path: &Path) -> Result<Content, TlsError> {
-    let refused = |error: std::io::Error| TlsError::file(setting, path, format!("cannot be read: {error}"));
-    let file = std::fs::File::open(path).map_err(refused)?;
-    let is_open = file.metadata().map_err(refused)?.mode() & READ_BY_OTHERS != 0;
+fn read(setting: &'static str, path: &Path) -> Result<StoreContent, TlsError> {
+    let invalid = |error: std::io::Error| TlsError::file(setting, path, format!("cannot be read: {error}"));
+    let file = std::fs::File::open(path).map_err(invalid)?;
+    let world_readable = file.metadata().map_err(invalid)?.mode() & READ_BY_OTHERS != 0;
     let mut bytes = Vec::new();
-    file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes).map_err(refused)?;
+    file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes).map_err(invalid)?;
     if bytes.len() as u64 > MAX_FILE_BYTES {
-        return Err(TlsError::file(setting, path, format!("is longer than {MAX_FILE_BYTES} bytes; name another file")));
+        return Err(TlsError::file(setting, path, format!("is longer than {MAX_FILE_BYTES} bytes; use another file")));
     }
     if JAVA_ONLY.iter().any(|magic| bytes.starts_with(magic)) {
         let shown = path.display();
-        let why = format!(
+        let reason = format!(
             "is a JKS store, which only Java reads; convert it with: keytool -importkeystore -srckeystore {shown} -destkeystore {shown}.p12 -deststoretype PKCS12, and set {setting}={shown}.p12"
         );
-        return Err(TlsError::file(setting, path, why));
+        return Err(TlsError::file(setting, path, reason));
     }
-    Ok(Content { bytes, is_open })
+    Ok(StoreContent { bytes, world_readable })
 }
 
 /// `None` unless the file is PEM.
@@ -153,34 +154,34 @@ fn open<T>(store: &StoreFile, setting: &str, read: impl FnOnce(&str) -> p12_keys
     read(password).map_err(|error| match error {
         P12Error::MacError(_) if password.is_empty() => format!("needs its password in {setting}"),
         P12Error::MacError(_) | P12Error::UnpadError => format!("does not open with {setting}; correct the password"),
-        P12Error::DerError(_) => "is neither a PEM nor a PKCS#12 file; name another file".to_owned(),
+        P12Error::DerError(_) => "is neither a PEM nor a PKCS#12 file; use another file".to_owned(),
         error => format!("cannot be read as PKCS#12 ({error}); export it with OpenSSL 3 or a newer keytool"),
     })
 }
 
 fn from_file(path: &Path, settings: &TlsSettings) -> Result<Identity, TlsError> {
-    let refused = |why: String| TlsError::file(KEYSTORE, path, why);
+    let invalid = |reason: String| TlsError::file(KEYSTORE, path, reason);
     let content = read(KEYSTORE, path)?;
     let Some(text) = text(&content.bytes) else {
         let read = |password: &str| KeyStore::from_pkcs12(&content.bytes, password, Pkcs12ImportPolicy::Strict);
-        let store = open(&settings.keystore, "ssl.keystore.password", read).map_err(refused)?;
-        if content.is_open && settings.keystore.password.is_none() {
-            return Err(refused(OPEN_KEY.to_owned()));
+        let store = open(&settings.keystore, "ssl.keystore.password", read).map_err(invalid)?;
+        if content.world_readable && settings.keystore.password.is_none() {
+            return Err(invalid(WORLD_READABLE_KEY.to_owned()));
         }
-        return from_archive(&store).map_err(refused);
+        return from_archive(&store).map_err(invalid);
     };
-    let found = pem::sections(text).map_err(refused)?;
-    let is_plain = |section: &Section| is_key(section) && section.label != ENCRYPTED;
-    if content.is_open && found.iter().any(is_plain) {
-        return Err(refused(OPEN_KEY.to_owned()));
+    let found = pem::sections(text).map_err(invalid)?;
+    let is_unencrypted = |section: &Section| is_key(section) && section.label != ENCRYPTED;
+    if content.world_readable && found.iter().any(is_unencrypted) {
+        return Err(invalid(WORLD_READABLE_KEY.to_owned()));
     }
-    from_sections(&found, &found, settings.key_password.as_ref()).map_err(refused)
+    from_sections(&found, &found, settings.key_password.as_ref()).map_err(invalid)
 }
 
 fn from_archive(store: &KeyStore) -> Result<Identity, String> {
     let found = store.private_key_chain();
     let (_, found) = found.ok_or("holds no private key with its certificate; export both of them together")?;
-    let chain = found.certs().iter().map(|cert| own(cert.as_der())).collect();
+    let chain = found.certs().iter().map(|cert| owned_certificate(cert.as_der())).collect();
     let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(found.key().as_der().to_vec()));
     Ok(Identity { chain, key })
 }
@@ -188,12 +189,12 @@ fn from_archive(store: &KeyStore) -> Result<Identity, String> {
 fn inline(key: &Secret, chain: &Secret, password: Option<&Secret>) -> Result<Identity, TlsError> {
     const KEY: &str = "ssl.keystore.key";
     const CHAIN: &str = "ssl.keystore.certificate.chain";
-    let keys = pem::sections(key.expose()).map_err(|why| TlsError::new(KEY, why))?;
-    let chain = pem::sections(chain.expose()).map_err(|why| TlsError::new(CHAIN, why))?;
+    let keys = pem::sections(key.expose()).map_err(|reason| TlsError::new(KEY, reason))?;
+    let chain = pem::sections(chain.expose()).map_err(|reason| TlsError::new(CHAIN, reason))?;
     if certificates(&chain).is_empty() {
         return Err(TlsError::new(CHAIN, "holds no certificate in PEM format"));
     }
-    from_sections(&keys, &chain, password).map_err(|why| TlsError::new(KEY, why))
+    from_sections(&keys, &chain, password).map_err(|reason| TlsError::new(KEY, reason))
 }
 
 const ENCRYPTED: &str = "ENCRYPTED PRIVATE KEY";
@@ -204,18 +205,18 @@ fn is_key(section: &Section) -> bool {
 
 fn certificates(sections: &[Section]) -> Vec<CertificateDer<'static>> {
     let is_certificate = |section: &&Section| matches!(section.label.as_str(), "CERTIFICATE" | "TRUSTED CERTIFICATE");
-    sections.iter().filter(is_certificate).map(|section| own(&section.der)).collect()
+    sections.iter().filter(is_certificate).map(|section| owned_certificate(&section.der)).collect()
 }
 
 fn from_sections(keys: &[Section], chain: &[Section], password: Option<&Secret>) -> Result<Identity, String> {
-    let chain = some(certificates(chain)).ok_or("holds no certificate; append the certificate chain to it")?;
+    let chain = non_empty(certificates(chain)).ok_or("holds no certificate; append the certificate chain to it")?;
     let mut keys = keys.iter().filter(|section| is_key(section));
     let key = keys.next().ok_or("holds no private key; append the key to it")?;
     if keys.next().is_some() {
-        return Err("holds more than one private key; keep that of this broker".to_owned());
+        return Err("holds more than one private key; keep only this broker's key".to_owned());
     }
     if key.has_headers {
-        return Err("the private key is encrypted in an old way; convert it with openssl pkcs8 -topk8".to_owned());
+        return Err("the private key uses legacy PEM encryption; convert it with openssl pkcs8 -topk8".to_owned());
     }
     let der = key.der.clone();
     let key = match key.label.as_str() {
@@ -230,8 +231,7 @@ fn from_sections(keys: &[Section], chain: &[Section], password: Option<&Secret>)
 fn decrypted(der: &[u8], password: Option<&Secret>) -> Result<PrivateKeyDer<'static>, String> {
     let password = password.ok_or("the private key is encrypted; set ssl.key.password")?;
     let info = EncryptedPrivateKeyInfoRef::try_from(der);
-    let info =
-        info.map_err(|_| "the private key is encrypted in a way that is not known here; use openssl pkcs8 -topk8")?;
+    let info = info.map_err(|_| "the private key uses an unsupported encryption scheme; use openssl pkcs8 -topk8")?;
     let key =
         info.decrypt(password.expose()).map_err(|_| "ssl.key.password does not open the private key; correct it")?;
     Ok(PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec())))

@@ -19,9 +19,15 @@ mod verifier;
 #[cfg(test)]
 mod tests;
 
-pub use certificate_probe::Glance;
+pub use certificate_probe::CertificateProbe;
 pub use client::client_config;
-pub use context::{NoPrincipal, Proof, TlsContext};
+pub use context::{NodeAuth, PrincipalError, TlsContext};
 pub use error::TlsError;
-pub use node_identity::NotTheNode;
+pub use node_identity::NodeCertError;
 pub use settings::{SETTINGS as TLS_SETTINGS, TlsSettings};
+
+// Former names.
+#[doc(hidden)]
+pub use self::{
+    CertificateProbe as Glance, NodeAuth as Proof, NodeCertError as NotTheNode, PrincipalError as NoPrincipal,
+};

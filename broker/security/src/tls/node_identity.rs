@@ -14,56 +14,56 @@ use x509_parser::prelude::FromDer;
 use super::distinguished_name::java_name;
 
 /// Prefix of the URI that names a node, as in `millrace:node:3`.
-const URI: &str = "millrace:node:";
+const NODE_URI_PREFIX: &str = "millrace:node:";
 
 /// Why a certificate does not identify a node.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NotTheNode {
+pub enum NodeCertError {
     /// The peer presented no certificate.
-    #[error("it shows no certificate; set its ssl.keystore.location")]
-    None,
+    #[error("it presented no certificate; set its ssl.keystore.location")]
+    Missing,
     #[error("its certificate cannot be read")]
     Unreadable,
     /// The extended key usage lacks `serverAuth`.
-    #[error("its certificate ({0}) is for clients alone; a node's must be for servers, too")]
-    Client(String),
+    #[error("its certificate ({0}) is for client authentication only; a node's must also allow serverAuth")]
+    ClientOnly(String),
     /// The URIs name other nodes.
     #[error("its certificate ({subject}) is for {named}, not for node {node}")]
-    Another { subject: String, named: String, node: i32 },
+    WrongNode { subject: String, named: String, node: i32 },
     /// The certificate is for other hosts.
     #[error("its certificate ({subject}) is not for {hosts}, where node {node} is reached; give the node one that is")]
-    Elsewhere { subject: String, hosts: String, node: i32 },
+    WrongHost { subject: String, hosts: String, node: i32 },
 }
 
 /// Checks that an already verified certificate belongs to `node`, which is reachable at one of `hosts`.
-pub fn check<H: AsRef<str>>(certificate: &CertificateDer<'_>, node: i32, hosts: &[H]) -> Result<(), NotTheNode> {
-    let (_, parsed) = X509Certificate::from_der(certificate).map_err(|_| NotTheNode::Unreadable)?;
+pub fn check<H: AsRef<str>>(certificate: &CertificateDer<'_>, node: i32, hosts: &[H]) -> Result<(), NodeCertError> {
+    let (_, parsed) = X509Certificate::from_der(certificate).map_err(|_| NodeCertError::Unreadable)?;
     let subject = java_name(parsed.subject());
-    let usage = parsed.extended_key_usage().map_err(|_| NotTheNode::Unreadable)?;
+    let usage = parsed.extended_key_usage().map_err(|_| NodeCertError::Unreadable)?;
     if usage.is_some_and(|usage| !usage.value.server_auth && !usage.value.any) {
-        return Err(NotTheNode::Client(subject));
+        return Err(NodeCertError::ClientOnly(subject));
     }
-    let named = nodes(&parsed);
+    let named = node_ids(&parsed);
     if !named.is_empty() && !named.contains(&node.to_string().as_str()) {
-        return Err(NotTheNode::Another { subject, named: format!("node {}", named.join(", ")), node });
+        return Err(NodeCertError::WrongNode { subject, named: format!("node {}", named.join(", ")), node });
     }
     let hosts = || hosts.iter().map(AsRef::as_ref);
     // A version 1 certificate has no alternative names and matches no host.
-    let is_for = |host: &str| {
+    let matches_host = |host: &str| {
         let name = ServerName::try_from(host).ok()?;
         verify_server_name(&ParsedCertificate::try_from(certificate).ok()?, &name).ok()
     };
-    if hosts().any(|host| is_for(host).is_some()) {
+    if hosts().any(|host| matches_host(host).is_some()) {
         return Ok(());
     }
-    Err(NotTheNode::Elsewhere { subject, hosts: hosts().collect::<Vec<_>>().join(" or "), node })
+    Err(NodeCertError::WrongHost { subject, hosts: hosts().collect::<Vec<_>>().join(" or "), node })
 }
 
 /// The node ids in the certificate's URIs.
-fn nodes<'a>(certificate: &'a X509Certificate<'_>) -> Vec<&'a str> {
+fn node_ids<'a>(certificate: &'a X509Certificate<'_>) -> Vec<&'a str> {
     let names = certificate.subject_alternative_name().ok().flatten();
     let uri = |name: &'a GeneralName<'_>| match name {
-        GeneralName::URI(uri) => uri.strip_prefix(URI),
+        GeneralName::URI(uri) => uri.strip_prefix(NODE_URI_PREFIX),
         _ => None,
     };
     names.map(|names| names.value.general_names.iter().filter_map(uri).collect()).unwrap_or_default()
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_shows_what_it_could_answer_with() {
+    fn node_certificate_must_be_valid_for_a_server_at_its_host() {
         use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
         let ordinary = certificate(&["node1.example", "10.0.0.1"], &[], &[]);
         for host in ["node1.example", "NODE1.example", "10.0.0.1"] {
@@ -96,12 +96,12 @@ mod tests {
         assert!(check(&certificate(&[], &[], &[]), 1, &["node1.example"]).is_err(), "a client without a host");
 
         let host = ["node1.example"];
-        assert!(matches!(check(&certificate(&host, &[], &[ClientAuth]), 1, &host), Err(NotTheNode::Client(_))));
+        assert!(matches!(check(&certificate(&host, &[], &[ClientAuth]), 1, &host), Err(NodeCertError::ClientOnly(_))));
         assert_eq!(check(&certificate(&host, &[], &[ClientAuth, ServerAuth]), 1, &host), Ok(()));
     }
 
     #[test]
-    fn a_uri_tells_nodes_of_one_host_apart() {
+    fn uri_distinguishes_nodes_on_one_host() {
         let host = ["localhost"];
         let one = certificate(&host, &["millrace:node:1", "spiffe://other"], &[]);
         assert_eq!(check(&one, 1, &host), Ok(()));

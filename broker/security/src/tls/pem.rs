@@ -23,7 +23,7 @@ pub fn sections(text: &str) -> Result<Vec<Section>, String> {
     let mut rest = text;
     while let Some(at) = rest.find(BEGIN) {
         rest = &rest[at + BEGIN.len()..];
-        let broken = |label: &str| format!("the PEM section {label} has no end, or something else than base64 in it");
+        let broken = |label: &str| format!("the PEM section {label} has no END line or is not valid Base64");
         let (label, after) = rest.split_once(DASHES).ok_or_else(|| broken("at the end"))?;
         let end = format!("{DASHES}END {label}{DASHES}");
         let (body, after) = after.split_once(&end).ok_or_else(|| broken(label))?;

@@ -56,16 +56,13 @@ impl PrincipalRules {
     /// # Errors
     /// A malformed rule, or a pattern with backreferences or look-around, which Java supports and `regex` does not.
     pub fn parse(text: &str) -> Result<Self, TlsError> {
-        let refused = |rule: &str, why: &str| TlsError::value(SETTING, rule, why);
+        let invalid = |rule: &str, reason: &str| TlsError::value(SETTING, rule, reason);
         let mut rules = Vec::new();
         for split in SPLITTER.captures_iter(text.trim()) {
             let rule = &split[1];
             let parsed = PARSER.captures(rule).filter(|parsed| parsed[0].len() == rule.len());
             let Some(parsed) = parsed else {
-                return Err(refused(
-                    rule,
-                    "write DEFAULT, or RULE:pattern/replacement/ with L or U behind it if wanted",
-                ));
+                return Err(invalid(rule, "write DEFAULT, or RULE:pattern/replacement/ optionally followed by L or U"));
             };
             if parsed.get(1).is_some() {
                 rules.push(Rule::Default);
@@ -75,7 +72,8 @@ impl PrincipalRules {
                     "U" => Case::Upper,
                     _ => Case::Kept,
                 };
-                let replace = Replace::new(pattern.as_str(), &parsed[4], case).map_err(|why| refused(rule, &why))?;
+                let replace =
+                    Replace::new(pattern.as_str(), &parsed[4], case).map_err(|reason| invalid(rule, &reason))?;
                 rules.push(Rule::Replace(Box::new(replace)));
             }
         }
@@ -94,9 +92,9 @@ impl PrincipalRules {
 impl Replace {
     fn new(pattern: &str, replacement: &str, case: Case) -> Result<Self, String> {
         let read = |pattern: &str| {
-            let why =
-                "the pattern cannot be used; look-around, references back and possessive repetition are not available";
-            Regex::new(pattern).map_err(|_| why.to_owned())
+            let reason =
+                "the pattern cannot be used; look-around, backreferences and possessive quantifiers are not supported";
+            Regex::new(pattern).map_err(|_| reason.to_owned())
         };
         let (whole, pattern) = (read(&format!(r"\A(?:{pattern})\z"))?, read(pattern)?);
         let replacement = pieces(replacement, pattern.captures_len() - 1)?;
@@ -153,9 +151,8 @@ fn pieces(replacement: &str, groups: usize) -> Result<Vec<Piece>, String> {
             '\\' => text.extend(rest.next()),
             '$' => {
                 let Some(first) = rest.peek().and_then(|c| c.to_digit(10)) else {
-                    return Err(
-                        "a $ in the replacement must have the number of a group behind it; write \\$".to_owned()
-                    );
+                    return Err("a $ in the replacement must be followed by a group number; write \\$ for a literal $"
+                        .to_owned());
                 };
                 let mut group = first as usize;
                 if group > groups {
@@ -204,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_that_kafka_refuses() {
+    fn rules_that_kafka_rejects() {
         for rules in [
             "default",
             "DEFAUL",
@@ -262,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn replacements_are_javas() {
+    fn replacements_behave_as_in_java() {
         let apply = |rule: &str, name: &str| parse(rule).unwrap().apply(name);
         assert_eq!(apply("RULE:.*/x/", "CN=a").as_deref(), Some("xx"), "Java finds the end as well");
         assert_eq!(apply("RULE:CN=(.)(.*)/$2$1$3$12/", "CN=ab").as_deref(), Some("ba$3a2"));

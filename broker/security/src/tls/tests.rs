@@ -9,7 +9,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, DnValue, IsCa, Issuer, 
 use super::*;
 use crate::Principal;
 
-pub struct Made {
+pub struct Fixture {
     dir: tempfile::TempDir,
     ca: String,
     pub cert: rcgen::Certificate,
@@ -17,10 +17,10 @@ pub struct Made {
 }
 
 /// A CA, and a certificate for `duke` signed by it.
-pub fn made() -> Made {
+pub fn fixture() -> Fixture {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    params.distinguished_name.push(DnType::CommonName, "test authority");
+    params.distinguished_name.push(DnType::CommonName, "test CA");
     let ca_key = KeyPair::generate().unwrap();
     let ca = params.self_signed(&ca_key).unwrap().pem();
     let issuer = Issuer::new(params, ca_key);
@@ -29,7 +29,7 @@ pub fn made() -> Made {
     params.distinguished_name.push(DnType::CommonName, "duke");
     let key = KeyPair::generate().unwrap();
     let cert = params.signed_by(&key, &issuer).unwrap();
-    Made { dir: tempfile::tempdir().unwrap(), ca, cert, key }
+    Fixture { dir: tempfile::tempdir().unwrap(), ca, cert, key }
 }
 
 pub fn load(settings: &[(&str, &str)]) -> Result<TlsContext, String> {
@@ -37,7 +37,7 @@ pub fn load(settings: &[(&str, &str)]) -> Result<TlsContext, String> {
     TlsContext::load(&TlsSettings::read(&find)).map_err(|error| error.to_string())
 }
 
-impl Made {
+impl Fixture {
     pub fn file(&self, name: &str, mode: u32, content: impl AsRef<[u8]>) -> String {
         let path = self.dir.path().join(name);
         std::fs::write(&path, content).unwrap();
@@ -67,13 +67,13 @@ impl Made {
 
 #[test]
 fn keys_come_from_files_and_settings() {
-    let made = made();
-    let pem = made.file("broker.pem", 0o600, made.pem());
-    let encrypted = made.file("encrypted.pem", 0o644, made.cert.pem() + &made.encrypted_key());
-    let p12 = made.file("broker.jks", 0o644, made.p12("open"));
-    let ca = made.file("ca.pem", 0o644, &made.ca);
-    let (chain, key) = (made.cert.pem(), made.key.serialize_pem());
-    let one_line = made.encrypted_key().replace('\n', " ");
+    let fixture = fixture();
+    let pem = fixture.file("broker.pem", 0o600, fixture.pem());
+    let encrypted = fixture.file("encrypted.pem", 0o644, fixture.cert.pem() + &fixture.encrypted_key());
+    let p12 = fixture.file("broker.jks", 0o644, fixture.p12("open"));
+    let ca = fixture.file("ca.pem", 0o644, &fixture.ca);
+    let (chain, key) = (fixture.cert.pem(), fixture.key.serialize_pem());
+    let one_line = fixture.encrypted_key().replace('\n', " ");
     for settings in [
         &[("ssl.keystore.location", pem.as_str())][..],
         &[("ssl.keystore.location", &encrypted), ("ssl.key.password", "open")],
@@ -81,7 +81,7 @@ fn keys_come_from_files_and_settings() {
         &[("ssl.keystore.key", &key), ("ssl.keystore.certificate.chain", &chain)],
         &[("ssl.keystore.key", &one_line), ("ssl.keystore.certificate.chain", &chain), ("ssl.key.password", "open")],
         &[("ssl.keystore.location", &pem), ("ssl.truststore.location", &ca), ("ssl.client.auth", "required")],
-        &[("ssl.keystore.location", &pem), ("ssl.truststore.certificates", &made.ca)],
+        &[("ssl.keystore.location", &pem), ("ssl.truststore.certificates", &fixture.ca)],
     ] {
         let context = load(settings).unwrap();
         assert_eq!(context.subject(), "CN=duke");
@@ -91,8 +91,8 @@ fn keys_come_from_files_and_settings() {
 
 #[test]
 fn clients_need_no_certificate() {
-    let made = made();
-    let (ca, p12) = (made.file("ca.pem", 0o644, &made.ca), made.file("duke.p12", 0o600, made.p12("open")));
+    let fixture = fixture();
+    let (ca, p12) = (fixture.file("ca.pem", 0o644, &fixture.ca), fixture.file("duke.p12", 0o600, fixture.p12("open")));
     let client = |settings: &[(&str, &str)]| {
         let find = |key: &str| settings.iter().find(|(name, _)| *name == key).map(|(_, value)| (*value).to_owned());
         client_config(&TlsSettings::read(&find)).map_err(|error| error.to_string())
@@ -105,16 +105,17 @@ fn clients_need_no_certificate() {
 }
 
 #[test]
-fn refusals_name_setting_file_and_remedy() {
-    let made = made();
-    let pem = made.file("broker.pem", 0o600, made.pem());
-    let open = made.file("open.pem", 0o644, made.pem());
-    let jks = made.file("old.jks", 0o600, [0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2]);
-    let p12 = made.file("broker.p12", 0o600, made.p12("open"));
-    let encrypted = made.file("encrypted.pem", 0o600, made.cert.pem() + &made.encrypted_key());
-    let foreign = made.file("foreign.pem", 0o600, made.cert.pem() + &KeyPair::generate().unwrap().serialize_pem());
-    let only_ca = made.file("ca.pem", 0o600, &made.ca);
-    let missing = made.dir.path().join("missing").to_str().unwrap().to_owned();
+fn errors_name_setting_file_and_remedy() {
+    let fixture = fixture();
+    let pem = fixture.file("broker.pem", 0o600, fixture.pem());
+    let open = fixture.file("open.pem", 0o644, fixture.pem());
+    let jks = fixture.file("old.jks", 0o600, [0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2]);
+    let p12 = fixture.file("broker.p12", 0o600, fixture.p12("open"));
+    let encrypted = fixture.file("encrypted.pem", 0o600, fixture.cert.pem() + &fixture.encrypted_key());
+    let foreign =
+        fixture.file("foreign.pem", 0o600, fixture.cert.pem() + &KeyPair::generate().unwrap().serialize_pem());
+    let only_ca = fixture.file("ca.pem", 0o600, &fixture.ca);
+    let missing = fixture.dir.path().join("missing").to_str().unwrap().to_owned();
     let location = |path| ("ssl.keystore.location", path);
     for (settings, parts) in [
         (&[][..], &["ssl.keystore.location", "not set"][..]),
@@ -133,26 +134,26 @@ fn refusals_name_setting_file_and_remedy() {
         (&[location(&pem), ("ssl.enabled.protocols", "TLSv1.1,TLSv1.2")], &["TLSv1.1", "TLSv1.3 and TLSv1.2"]),
         (&[location(&pem), ("ssl.cipher.suites", "TLS_RSA_WITH_AES_128_CBC_SHA")], &["TLS_AES_256_GCM_SHA384"]),
     ] {
-        let why = load(settings).unwrap_err();
-        assert!(parts.iter().all(|part| why.contains(part)) && !why.contains("wrong"), "{why}");
+        let message = load(settings).unwrap_err();
+        assert!(parts.iter().all(|part| message.contains(part)) && !message.contains("wrong"), "{message}");
     }
 }
 
 #[test]
 fn suites_have_javas_names() {
-    let made = made();
-    let pem = made.file("broker.pem", 0o600, made.pem());
+    let fixture = fixture();
+    let pem = fixture.file("broker.pem", 0o600, fixture.pem());
     let suites = "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384, TLS_AES_128_GCM_SHA256,TLS_CHACHA20_POLY1305_SHA256";
     let context = load(&[("ssl.keystore.location", &pem), ("ssl.cipher.suites", suites)]).unwrap();
     assert_eq!(context.server().crypto_provider().cipher_suites.len(), 3);
     let only_old = [("ssl.keystore.location", pem.as_str()), ("ssl.enabled.protocols", "TLSv1.2")];
-    let why = load(&[&only_old[..], &[("ssl.cipher.suites", "TLS_AES_128_GCM_SHA256")]].concat()).unwrap_err();
-    assert!(why.contains("ssl.enabled.protocols"), "{why}");
+    let message = load(&[&only_old[..], &[("ssl.cipher.suites", "TLS_AES_128_GCM_SHA256")]].concat()).unwrap_err();
+    assert!(message.contains("ssl.enabled.protocols"), "{message}");
 }
 
 fn name_of(parts: Vec<(DnType, DnValue)>) -> Principal {
-    let made = made();
-    let pem = made.file("broker.pem", 0o600, made.pem());
+    let fixture = fixture();
+    let pem = fixture.file("broker.pem", 0o600, fixture.pem());
     let mut params = CertificateParams::default();
     params.distinguished_name = rcgen::DistinguishedName::new();
     for (kind, value) in parts {
@@ -195,20 +196,20 @@ fn names_are_written_as_java_does() {
 
 #[test]
 fn clients_without_a_certificate_or_rule() {
-    let made = made();
-    let pem = made.file("broker.pem", 0o600, made.pem());
+    let fixture = fixture();
+    let pem = fixture.file("broker.pem", 0o600, fixture.pem());
     let rules = ("ssl.principal.mapping.rules", "RULE:^CN=(d.*)$/$1/U");
     let context = load(&[("ssl.keystore.location", &pem), rules]).unwrap();
     assert_eq!(context.principal(None), Ok(Principal::anonymous()));
-    assert_eq!(context.principal(Some(&[made.cert.der().clone()])), Ok(Principal::user("DUKE")));
+    assert_eq!(context.principal(Some(&[fixture.cert.der().clone()])), Ok(Principal::user("DUKE")));
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, "other");
-    let other = params.self_signed(&made.key).unwrap();
+    let other = params.self_signed(&fixture.key).unwrap();
     assert!(context.principal(Some(&[other.der().clone()])).unwrap_err().to_string().contains("append DEFAULT"));
 }
 
 #[test]
-fn nothing_secret_is_printed() {
+fn debug_output_hides_secrets() {
     let settings = TlsSettings::read(&|key| key.contains("password").then(|| "hunter2".to_owned()));
     assert!(!format!("{settings:?}").contains("hunter2"));
 }

@@ -42,7 +42,7 @@ impl Trust {
         let (mut all, mut roots) = (RootCertStore::empty(), RootCertStore::empty());
         for certificate in &certificates {
             all.add(certificate.clone())?;
-            if parse(certificate).is_some_and(|parsed| is_authority(&parsed)) {
+            if parse(certificate).is_some_and(|parsed| is_ca(&parsed)) {
                 roots.add(certificate.clone())?;
             }
         }
@@ -50,7 +50,7 @@ impl Trust {
     }
 
     /// The system's CAs, skipping unparsable ones. `None` if there are none.
-    pub fn of_system(algorithms: WebPkiSupportedAlgorithms) -> Option<Self> {
+    pub fn from_system(algorithms: WebPkiSupportedAlgorithms) -> Option<Self> {
         let certificates = rustls_native_certs::load_native_certs().certs;
         let mut roots = RootCertStore::empty();
         let (added, _) = roots.add_parsable_certificates(certificates.iter().cloned());
@@ -64,11 +64,12 @@ impl Trust {
         if !now.is_some_and(|now| parsed.validity().is_valid_at(now)) {
             return false;
         }
-        self.certificates.contains(certificate) || (parsed.version() == X509Version::V1 && self.signed(&parsed))
+        self.certificates.contains(certificate)
+            || (parsed.version() == X509Version::V1 && self.is_signed_by_ca(&parsed))
     }
 
-    fn signed(&self, certificate: &X509Certificate<'_>) -> bool {
-        self.certificates.iter().filter_map(parse).filter(is_authority).any(|issuer| {
+    fn is_signed_by_ca(&self, certificate: &X509Certificate<'_>) -> bool {
+        self.certificates.iter().filter_map(parse).filter(is_ca).any(|issuer| {
             issuer.subject().as_raw() == certificate.issuer().as_raw()
                 && self.algorithms.all.iter().any(|algorithm| {
                     let signature = &certificate.signature_value.data;
@@ -88,15 +89,15 @@ impl Trust {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let Some(key) = old_key(certificate) else {
+        let Some(key) = v1_public_key(certificate) else {
             return verify_tls12_signature(message, certificate, signed, &self.algorithms);
         };
         let algorithms = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme);
-        let is_good = RawPublicKeyEntity::try_from(&key).is_ok_and(|key| {
+        let is_valid = RawPublicKeyEntity::try_from(&key).is_ok_and(|key| {
             let mut algorithms = algorithms.iter().flat_map(|(_, algorithms)| algorithms.iter());
             algorithms.any(|algorithm| key.verify_signature(*algorithm, message, signed.signature()).is_ok())
         });
-        match is_good {
+        match is_valid {
             true => Ok(HandshakeSignatureValid::assertion()),
             false => Err(CertificateError::BadSignature.into()),
         }
@@ -109,7 +110,7 @@ impl Trust {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match old_key(certificate) {
+        match v1_public_key(certificate) {
             Some(key) => verify_tls13_signature_with_raw_key(message, &key, signed, &self.algorithms),
             None => verify_tls13_signature(message, certificate, signed, &self.algorithms),
         }
@@ -117,16 +118,16 @@ impl Trust {
 }
 
 /// Whether the certificate may act as a trust anchor (Java's `PKIXValidator.verifyTrustAnchor`).
-fn is_authority(certificate: &X509Certificate<'_>) -> bool {
+fn is_ca(certificate: &X509Certificate<'_>) -> bool {
     if certificate.version() != X509Version::V3 {
         return true;
     }
-    let is_ca = certificate.basic_constraints().is_ok_and(|found| found.is_some_and(|found| found.value.ca));
-    is_ca && certificate.key_usage().is_ok_and(|found| found.is_none_or(|found| found.value.key_cert_sign()))
+    let has_ca_flag = certificate.basic_constraints().is_ok_and(|found| found.is_some_and(|found| found.value.ca));
+    has_ca_flag && certificate.key_usage().is_ok_and(|found| found.is_none_or(|found| found.value.key_cert_sign()))
 }
 
 /// The public key of a version 1 certificate, or `None` for other versions.
-fn old_key<'a>(certificate: &'a CertificateDer<'_>) -> Option<SubjectPublicKeyInfoDer<'a>> {
+fn v1_public_key<'a>(certificate: &'a CertificateDer<'_>) -> Option<SubjectPublicKeyInfoDer<'a>> {
     let parsed = parse(certificate).filter(|parsed| parsed.version() == X509Version::V1)?;
     Some(SubjectPublicKeyInfoDer::from(parsed.tbs_certificate.subject_pki.raw))
 }

@@ -32,7 +32,7 @@ pub fn name(api_key: i16) -> Option<&'static str> {
 }
 
 /// Whether this version of an extension API exists.
-pub(crate) fn knows(api_key: i16, version: i16) -> bool {
+pub(crate) fn exists(api_key: i16, version: i16) -> bool {
     version == 0 && SCHEMAS.iter().any(|schema| schema.api_key == api_key)
 }
 
@@ -57,9 +57,9 @@ mod tests {
     use std::collections::BTreeMap;
 
     #[test]
-    fn every_api_has_a_place_of_its_own() {
+    fn every_api_has_a_unique_slot() {
         let keys = (0..KAFKA_KEYS as i16).chain(FIRST_KEY..FIRST_KEY + 16);
-        assert!(keys.enumerate().all(|(place, key)| slot(key) == Some(place)));
+        assert!(keys.enumerate().all(|(index, key)| slot(key) == Some(index)));
         assert_eq!([-1, 128, 10_000, FIRST_KEY - 1, FIRST_KEY + 16, i16::MAX].map(slot), [None; 6]);
         let keys = [
             DescribeConfigurationsRequest::KEY,
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_goes_in_comes_out() {
+    fn messages_round_trip() {
         let revision = ConfigurationRevision { number: 2, properties: Some("a=b".into()), ..Default::default() };
         let response = DescribeConfigurationsResponse {
             error_code: -1,
@@ -97,8 +97,10 @@ mod tests {
         let mut all = bytes.clone().freeze();
         assert_eq!(DescribeConfigurationsResponse::decode(&mut all, 0).unwrap(), response);
         assert!(all.is_empty() && response.encode(&mut bytes, 1).is_err());
-        for cut in 0..bytes.len() {
-            assert!(DescribeConfigurationsResponse::decode(&mut bytes.clone().freeze().slice(..cut), 0).is_err());
+        for truncated_len in 0..bytes.len() {
+            assert!(
+                DescribeConfigurationsResponse::decode(&mut bytes.clone().freeze().slice(..truncated_len), 0).is_err()
+            );
         }
     }
 }

@@ -33,7 +33,7 @@ pub(crate) fn get_length<B: Buf>(buf: &mut B) -> Result<usize> {
         }
     }
     // Four bytes encode up to 256 MiB, more than any message.
-    bail!("a length is out of all proportion")
+    bail!("a length exceeds 256 MiB")
 }
 
 /// Skips tagged fields. None are defined yet.
@@ -113,7 +113,7 @@ impl Value for String {
     }
 
     fn get<B: ByteBuf>(buf: &mut B) -> Result<Self> {
-        Option::<String>::get(buf)?.ok_or_else(|| anyhow::anyhow!("a string is null that must not be"))
+        Option::<String>::get(buf)?.ok_or_else(|| anyhow::anyhow!("a non-nullable string is null"))
     }
 }
 
@@ -145,7 +145,7 @@ impl<T: Value> Value for Vec<T> {
     }
 
     fn get<B: ByteBuf>(buf: &mut B) -> Result<Self> {
-        let Some(count) = get_length(buf)?.checked_sub(1) else { bail!("an array is null that must not be") };
+        let Some(count) = get_length(buf)?.checked_sub(1) else { bail!("a non-nullable array is null") };
         // Does not preallocate, because the count is untrusted.
         (0..count).map(|_| T::get(buf)).collect()
     }

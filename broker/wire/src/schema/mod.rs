@@ -61,7 +61,7 @@ pub(crate) enum Kind {
 }
 
 impl Field {
-    pub fn is_in(&self, version: i16) -> bool {
+    pub fn in_version(&self, version: i16) -> bool {
         (self.first..=self.last).contains(&version)
     }
 

@@ -26,7 +26,7 @@ use subtle::ConstantTimeEq;
 
 use self::request::Request;
 use super::step::{Failure, Step};
-use crate::iam::{AccessKeys, KeyUse};
+use crate::iam::{AccessKeys, AuthenticatedKey};
 use crate::principal::Principal;
 
 /// The only message version.
@@ -40,7 +40,7 @@ pub struct IamServer {
     clock: fn() -> Duration,
     id: String,
     /// Set on success.
-    pub(super) key: Option<KeyUse>,
+    pub(super) key: Option<AuthenticatedKey>,
 }
 
 impl fmt::Debug for IamServer {
@@ -60,42 +60,48 @@ impl IamServer {
     }
 
     fn check(&mut self, token: &[u8], now: Duration) -> Result<Step, Failure> {
-        let keys = self.keys.take().ok_or_else(|| Failure::hidden("a token after the last one"))?;
+        let keys = self.keys.take().ok_or_else(|| Failure::hidden("unexpected token after the exchange ended"))?;
         let request = Request::read(token).map_err(Failure::hidden)?;
-        let user = Principal::iam(self.key.insert(signer(&keys, &request, now)?).user());
-        let answer = json!({ "version": VERSION, "request-id": self.id });
-        Ok(Step::Done { last: answer.to_string().into_bytes(), user, lifetime: None })
+        let user = Principal::iam(self.key.insert(verify(&keys, &request, now)?).user());
+        let response = json!({ "version": VERSION, "request-id": self.id });
+        Ok(Step::Done { last: response.to_string().into_bytes(), user, lifetime: None })
     }
 }
 
 /// Verifies the signature. Checks that depend only on the request come first, so that their errors reveal nothing about
 /// keys.
-fn signer(keys: &Arc<AccessKeys>, request: &Request, now: Duration) -> Result<KeyUse, Failure> {
-    let failed = |failure: Failure| Err(failure.of(&request.key_id));
+fn verify(keys: &Arc<AccessKeys>, request: &Request, now: Duration) -> Result<AuthenticatedKey, Failure> {
+    let failed = |failure: Failure| Err(failure.with_user(&request.key_id));
     if !request.is_valid(now) {
-        return failed(Failure::told(
-            "The signature has expired or is of the future; check the clocks of this client and of the broker",
+        return failed(Failure::disclosed(
+            "The signature has expired or is dated in the future; check the clocks of this client and of the broker",
         ));
     }
-    if !keys.are_for(&request.host) {
-        return failed(Failure::told("The request is signed for a host that is none of this cluster's"));
+    if !keys.accepts_host(&request.host) {
+        return failed(Failure::disclosed("The request is signed for a host that does not belong to this cluster"));
     }
     let (user, key) = keys.find(&request.key_id);
-    let expected = hex(hmac::sign(&key.derived(&request.scope()), request.signed_text().as_bytes()).as_ref());
-    let right = bool::from(expected.as_bytes().ct_eq(request.signature.as_bytes()));
-    let Some(user) = user.filter(|_| right) else {
-        return failed(Failure::hidden("no access key with this id made the signature"));
+    let expected = hex(hmac::sign(&key.derive(&request.scope()), request.string_to_sign().as_bytes()).as_ref());
+    let valid = bool::from(expected.as_bytes().ct_eq(request.signature.as_bytes()));
+    let Some(user) = user.filter(|_| valid) else {
+        return failed(Failure::hidden("unknown access key id or wrong signature"));
     };
-    if !keys.lets_in(&user) {
-        return failed(Failure::told("Access denied: the policy of this user does not allow kafka-cluster:Connect"));
+    if !keys.allows_connect(&user) {
+        return failed(Failure::disclosed(
+            "Access denied: the policy of this user does not allow kafka-cluster:Connect",
+        ));
     }
-    Ok(KeyUse::new(keys, &request.key_id, user, &key))
+    Ok(AuthenticatedKey::new(keys, &request.key_id, user, &key))
 }
 
 /// Verifies a presigned URL sent as an OAUTHBEARER token. Amazon's signer libraries create these for clients without
 /// AWS_MSK_IAM.
-pub(super) fn signer_of_bearer(keys: &Arc<AccessKeys>, token: &str, now: Duration) -> Result<KeyUse, &'static str> {
-    signer(keys, &Request::read_url(token)?, now).map_err(|failure| failure.why)
+pub(super) fn verify_bearer(
+    keys: &Arc<AccessKeys>,
+    token: &str,
+    now: Duration,
+) -> Result<AuthenticatedKey, &'static str> {
+    verify(keys, &Request::read_url(token)?, now).map_err(|failure| failure.reason)
 }
 
 fn hex(bytes: &[u8]) -> String {

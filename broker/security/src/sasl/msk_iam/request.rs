@@ -21,13 +21,13 @@ const TERMINATOR: &str = "aws4_request";
 const HEADER: &str = "host";
 
 /// How far the client's clock may be ahead. A clock that is behind shortens the validity instead.
-const AHEAD: Duration = Duration::from_secs(5 * 60);
+const MAX_CLOCK_SKEW: Duration = Duration::from_secs(5 * 60);
 /// Caps the validity that the client requests. Amazon's library uses this value.
-const LONGEST: Duration = Duration::from_secs(15 * 60);
+const MAX_VALIDITY: Duration = Duration::from_secs(15 * 60);
 
 const DATE: &[BorrowedFormatItem<'_>] = format_description!("[year][month][day]T[hour][minute][second]Z");
 /// Length of the `YYYYMMDD` part of a timestamp.
-const DAY: usize = 8;
+const DAY_LEN: usize = 8;
 
 /// Everything but RFC 3986's "unreserved" characters.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
@@ -54,66 +54,67 @@ impl Fields {
     fn take(&mut self, name: &str) -> Result<String, &'static str> {
         match self.0.remove(name) {
             Some(Value::String(text)) => Ok(text),
-            Some(_) => Err("a field of the token is no text"),
-            None => Err("the token lacks a field"),
+            Some(_) => Err("a token field is not a string"),
+            None => Err("a required token field is missing"),
         }
     }
 
-    fn take_only(&mut self, name: &str, value: &str) -> Result<String, &'static str> {
+    fn take_exact(&mut self, name: &str, value: &str) -> Result<String, &'static str> {
         let text = self.take(name)?;
-        if text == value { Ok(text) } else { Err("a field of the token has another value than the mechanism's") }
+        if text == value { Ok(text) } else { Err("a token field has an unexpected value") }
     }
 }
 
 impl Request {
     /// Parses a JSON token. Rejects missing and unknown fields.
     pub fn read(token: &[u8]) -> Result<Self, &'static str> {
-        let mut fields = Fields(serde_json::from_slice(token).map_err(|_| "the token is no JSON object")?);
-        fields.take_only("version", VERSION)?;
-        Self::of(fields)
+        let mut fields = Fields(serde_json::from_slice(token).map_err(|_| "the token is not a JSON object")?);
+        fields.take_exact("version", VERSION)?;
+        Self::from_fields(fields)
     }
 
     /// Parses a Base64-encoded presigned URL, which carries the same fields in its query.
     pub fn read_url(token: &str) -> Result<Self, &'static str> {
-        const NONE: &str = "the token is no signed request";
-        let url = URL_SAFE_NO_PAD.decode(token.trim_end_matches('=')).map_err(|_| NONE)?;
-        let url = std::str::from_utf8(&url).map_err(|_| NONE)?;
-        let (host, query) = url.strip_prefix("https://").and_then(|rest| rest.split_once("/?")).ok_or(NONE)?;
+        const NOT_A_REQUEST: &str = "the token is not a signed request";
+        let url = URL_SAFE_NO_PAD.decode(token.trim_end_matches('=')).map_err(|_| NOT_A_REQUEST)?;
+        let url = std::str::from_utf8(&url).map_err(|_| NOT_A_REQUEST)?;
+        let (host, query) = url.strip_prefix("https://").and_then(|rest| rest.split_once("/?")).ok_or(NOT_A_REQUEST)?;
         let mut fields = Map::from_iter([("host".to_owned(), Value::from(host))]);
         for part in query.split('&') {
-            let (name, value) = part.split_once('=').ok_or(NONE)?;
-            let value = percent_decode_str(value).decode_utf8().map_err(|_| NONE)?;
+            let (name, value) = part.split_once('=').ok_or(NOT_A_REQUEST)?;
+            let value = percent_decode_str(value).decode_utf8().map_err(|_| NOT_A_REQUEST)?;
             if fields.insert(name.to_ascii_lowercase(), Value::from(value)).is_some() {
-                return Err("a field of the token is there twice");
+                return Err("the token has a duplicate field");
             }
         }
-        Self::of(Fields(fields))
+        Self::from_fields(Fields(fields))
     }
 
-    fn of(mut fields: Fields) -> Result<Self, &'static str> {
+    fn from_fields(mut fields: Fields) -> Result<Self, &'static str> {
         fields.take("user-agent")?;
         let host = fields.take("host")?;
         if host.is_empty() || !host.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err("the token names no host");
+            return Err("the token has no valid host");
         }
-        let action = fields.take_only("action", ACTION)?;
-        let algorithm = fields.take_only("x-amz-algorithm", ALGORITHM)?;
+        let action = fields.take_exact("action", ACTION)?;
+        let algorithm = fields.take_exact("x-amz-algorithm", ALGORITHM)?;
         let credential = fields.take("x-amz-credential")?;
         let date = fields.take("x-amz-date")?;
         let expires = fields.take("x-amz-expires")?;
         let session = fields.0.contains_key("x-amz-security-token").then(|| fields.take("x-amz-security-token"));
-        let headers = fields.take_only("x-amz-signedheaders", HEADER)?;
+        let headers = fields.take_exact("x-amz-signedheaders", HEADER)?;
         let signature = fields.take("x-amz-signature")?;
         if !fields.0.is_empty() {
-            return Err("the token has a field that the mechanism does not know");
+            return Err("the token has an unknown field");
         }
         let parts: Vec<&str> = credential.split('/').collect();
         let [key_id, day, region, SERVICE, TERMINATOR] = parts[..] else {
-            return Err("the token's credential has not its five parts");
+            return Err("x-amz-credential is malformed");
         };
-        let signed_at = since_1970(&date).filter(|_| date.get(..DAY) == Some(day)).ok_or("the token's date is none")?;
+        let signed_at =
+            parse_timestamp(&date).filter(|_| date.get(..DAY_LEN) == Some(day)).ok_or("x-amz-date is invalid")?;
         let seconds = Some(&expires).filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
-        let seconds: u32 = seconds.and_then(|text| text.parse().ok()).ok_or("the token's validity is no number")?;
+        let seconds: u32 = seconds.and_then(|text| text.parse().ok()).ok_or("x-amz-expires is not a number")?;
         let (key_id, region) = (key_id.to_owned(), region.to_owned());
         let mut query = vec![
             ("Action", action),
@@ -125,22 +126,22 @@ impl Request {
         // The session token of temporary credentials is signed, but not validated: the secret key authenticates.
         query.extend(session.transpose()?.map(|session| ("X-Amz-Security-Token", session)));
         query.push(("X-Amz-SignedHeaders", headers));
-        let validity = Duration::from_secs(seconds.into()).min(LONGEST);
+        let validity = Duration::from_secs(seconds.into()).min(MAX_VALIDITY);
         Ok(Self { host, key_id, signature, date, region, signed_at, validity, query })
     }
 
     /// `now` is the time since the Unix epoch.
     pub fn is_valid(&self, now: Duration) -> bool {
-        self.signed_at <= now + AHEAD && now < self.signed_at + self.validity
+        self.signed_at <= now + MAX_CLOCK_SKEW && now < self.signed_at + self.validity
     }
 
     /// The credential scope, from which the signing key is derived.
     pub fn scope(&self) -> [&str; 4] {
-        [&self.date[..DAY], &self.region, SERVICE, TERMINATOR]
+        [&self.date[..DAY_LEN], &self.region, SERVICE, TERMINATOR]
     }
 
     /// SigV4's "string to sign".
-    pub fn signed_text(&self) -> String {
+    pub fn string_to_sign(&self) -> String {
         let encoded = |text: &str| utf8_percent_encode(text, ENCODED).to_string();
         let query: Vec<String> = self.query.iter().map(|(name, value)| format!("{name}={}", encoded(value))).collect();
         let request = format!("GET\n/\n{}\n{HEADER}:{}\n\n{HEADER}\n{}", query.join("&"), self.host, hash(""));
@@ -152,7 +153,7 @@ fn hash(text: &str) -> String {
     hex(digest(&SHA256, text.as_bytes()).as_ref())
 }
 
-fn since_1970(date: &str) -> Option<Duration> {
+fn parse_timestamp(date: &str) -> Option<Duration> {
     let at = PrimitiveDateTime::parse(date, DATE).ok()?.assume_utc();
     Some(Duration::from_secs(u64::try_from(at.unix_timestamp()).ok()?))
 }

@@ -34,7 +34,7 @@ fn server(text: &str) -> IamServer {
     IamServer::new(keys(text), Duration::default, "7".to_owned())
 }
 
-fn log_in(token: &str, now: Duration) -> Result<Step, Failure> {
+fn authenticate(token: &str, now: Duration) -> Result<Step, Failure> {
     server(KEYS).check(token.as_bytes(), now)
 }
 
@@ -46,64 +46,63 @@ fn with(token: &str, field: &str, value: &str) -> String {
 }
 
 #[test]
-fn real_clients_are_let_in() {
+fn real_clients_authenticate() {
     for token in [JAVA, FRANZ] {
         let last = br#"{"request-id":"7","version":"2020_10_22"}"#.to_vec();
         let done = Step::Done { last, user: Principal::iam("alice"), lifetime: None };
-        assert_eq!(log_in(token, after(token, 0)), Ok(done));
+        assert_eq!(authenticate(token, after(token, 0)), Ok(done));
     }
 }
 
 #[test]
-fn requests_come_as_tokens_of_other_clients_too() {
+fn presigned_urls_authenticate_as_bearer_tokens() {
     for token in BEARERS {
         let signed_at = Request::read_url(token).unwrap().signed_at;
-        let asked = |keys: &str, token: &str, at| {
-            signer_of_bearer(&Arc::new(AccessKeys::read(keys).unwrap()), token, at)
-                .map(|key| Principal::iam(key.user()))
+        let verify = |keys: &str, token: &str, at| {
+            verify_bearer(&Arc::new(AccessKeys::read(keys).unwrap()), token, at).map(|key| Principal::iam(key.user()))
         };
-        assert_eq!(asked(KEYS, token, signed_at), Ok(Principal::iam("alice")));
-        assert!(asked(KEYS, token, signed_at + Duration::from_secs(900)).is_err());
-        assert!(asked(&KEYS.replace("land", "lands"), token, signed_at).is_err());
+        assert_eq!(verify(KEYS, token, signed_at), Ok(Principal::iam("alice")));
+        assert!(verify(KEYS, token, signed_at + Duration::from_secs(900)).is_err());
+        assert!(verify(&KEYS.replace("land", "lands"), token, signed_at).is_err());
         for other in ["", "e30", &token[8..], &format!("{token}JkhPU1Q9eA"), &token.replace('h', "é")] {
-            assert!(asked(KEYS, other, signed_at).is_err(), "{other}");
+            assert!(verify(KEYS, other, signed_at).is_err(), "{other}");
         }
     }
 }
 
 #[test]
-fn a_request_is_good_for_its_time() {
+fn request_is_accepted_only_within_its_validity() {
     for token in [JAVA, FRANZ] {
         let fields: Value = serde_json::from_str(token).unwrap();
         let validity: i64 = fields["x-amz-expires"].as_str().unwrap().parse().unwrap();
         for (seconds, good) in [(-301, false), (-300, true), (validity - 1, true), (validity, false)] {
-            let came = log_in(token, after(token, seconds));
-            assert_eq!(came.is_ok(), good, "{seconds}");
+            let result = authenticate(token, after(token, seconds));
+            assert_eq!(result.is_ok(), good, "{seconds}");
             // The expiry error does not depend on the signature.
-            let stranger = log_in(&with(token, "x-amz-signature", "0"), after(token, seconds));
-            assert_eq!(stranger == came, !good, "{seconds}");
+            let unknown = authenticate(&with(token, "x-amz-signature", "0"), after(token, seconds));
+            assert_eq!(unknown == result, !good, "{seconds}");
         }
     }
 }
 
 #[test]
-fn nobody_can_ask_for_a_long_validity() {
+fn validity_is_capped() {
     let token = with(FRANZ, "x-amz-expires", "604800");
-    let told = |seconds| log_in(&token, after(FRANZ, seconds)).unwrap_err().told;
-    assert!(told(899).is_none() && told(900).is_some());
+    let client_message = |seconds| authenticate(&token, after(FRANZ, seconds)).unwrap_err().client_message;
+    assert!(client_message(899).is_none() && client_message(900).is_some());
 }
 
 #[test]
-fn what_was_changed_looks_like_an_unknown_key() {
+fn tampered_request_fails_like_an_unknown_key() {
     let fields: Value = serde_json::from_str(FRANZ).unwrap();
     let credential = fields["x-amz-credential"].as_str().unwrap();
     let signature = fields["x-amz-signature"].as_str().unwrap();
     let refused = |field: &str, value: &str| {
-        let failure = log_in(&with(FRANZ, field, value), after(FRANZ, 1)).unwrap_err();
-        (failure.told, failure.why)
+        let failure = authenticate(&with(FRANZ, field, value), after(FRANZ, 1)).unwrap_err();
+        (failure.client_message, failure.reason)
     };
-    let stranger = refused("x-amz-credential", &credential.replace("AKIAALICE", "AKIANOBODY"));
-    assert_eq!(stranger.0, None);
+    let unknown = refused("x-amz-credential", &credential.replace("AKIAALICE", "AKIANOBODY"));
+    assert_eq!(unknown.0, None);
     for (field, value) in [
         ("x-amz-credential", credential.replace("AKIAALICE", "AKIABOB")),
         ("x-amz-credential", credential.replace("eu-west-1", "eu-west-2")),
@@ -113,29 +112,29 @@ fn what_was_changed_looks_like_an_unknown_key() {
         ("x-amz-signature", signature.to_uppercase()),
         ("x-amz-signature", String::new()),
     ] {
-        assert_eq!(refused(field, &value), stranger, "{field}");
+        assert_eq!(refused(field, &value), unknown, "{field}");
     }
     // The user agent is not signed.
-    assert!(log_in(&with(FRANZ, "user-agent", "x"), after(FRANZ, 1)).is_ok());
+    assert!(authenticate(&with(FRANZ, "user-agent", "x"), after(FRANZ, 1)).is_ok());
 }
 
 #[test]
-fn hosts_and_policies_can_keep_clients_out() {
+fn hosts_and_policies_can_reject_clients() {
     let refused = |more: &str| {
         let mut server = server(&KEYS.replacen('{', &format!("{{{more}, "), 1));
-        server.check(FRANZ.as_bytes(), after(FRANZ, 1)).err().and_then(|f| f.told)
+        server.check(FRANZ.as_bytes(), after(FRANZ, 1)).err().and_then(|f| f.client_message)
     };
-    assert!(refused("\"Hosts\": [\"*.example.com\"]").unwrap().contains("none of this cluster's"));
+    assert!(refused("\"Hosts\": [\"*.example.com\"]").unwrap().contains("does not belong to this cluster"));
     assert_eq!(refused("\"Hosts\": [\"*.example.com\", \"127.0.0.?\"]"), None);
     let cluster = "\"ClusterArn\": \"arn:aws:kafka:r:a:cluster/n/i\"";
     let key = "{\"UserName\": \"alice\", \"AccessKeyId\": \"old\", \"SecretAccessKey\": \"s\", \"PolicyDocument\": {\"Statement\": []}}";
     let text = KEYS.replacen('{', &format!("{{{cluster}, "), 1).replacen('[', &format!("[{key}, "), 1);
     let failure = server(&text).check(FRANZ.as_bytes(), after(FRANZ, 1)).unwrap_err();
-    assert!(failure.told.unwrap().contains("kafka-cluster:Connect"));
+    assert!(failure.client_message.unwrap().contains("kafka-cluster:Connect"));
 }
 
 #[test]
-fn there_is_one_token_with_all_fields_and_no_others() {
+fn exchange_takes_one_token_with_exactly_the_known_fields() {
     let (mut server, now) = (server(KEYS), after(FRANZ, 1));
     assert!(server.check(b"{}", now).is_err() && server.check(FRANZ.as_bytes(), now).is_err());
     let fields: Value = serde_json::from_str(JAVA).unwrap();
@@ -158,19 +157,19 @@ fn there_is_one_token_with_all_fields_and_no_others() {
 }
 
 #[test]
-fn the_time_is_that_of_the_token() {
+fn expiry_is_checked_when_the_token_arrives() {
     static NOW: AtomicU64 = AtomicU64::new(0);
-    let tell = |at: Duration| NOW.store(at.as_secs(), Ordering::Relaxed);
+    let set_clock = |at: Duration| NOW.store(at.as_secs(), Ordering::Relaxed);
     let begin = || IamServer::new(keys(KEYS), || Duration::from_secs(NOW.load(Ordering::Relaxed)), String::new());
-    tell(after(FRANZ, 1));
+    set_clock(after(FRANZ, 1));
     let (mut soon, mut late) = (begin(), begin());
     assert!(soon.step(FRANZ.as_bytes()).is_ok());
-    tell(after(FRANZ, 301));
+    set_clock(after(FRANZ, 301));
     assert!(late.step(FRANZ.as_bytes()).is_err());
 }
 
 /// Mutations of a valid token reach deeper than random bytes.
-fn nearly() -> impl Strategy<Value = Vec<u8>> {
+fn mutated() -> impl Strategy<Value = Vec<u8>> {
     (any::<prop::sample::Index>(), any::<Vec<u8>>(), 0usize..8).prop_map(|(at, new, gone)| {
         let mut token = JAVA.as_bytes().to_vec();
         let at = at.index(token.len());
@@ -181,10 +180,10 @@ fn nearly() -> impl Strategy<Value = Vec<u8>> {
 
 proptest! {
     #[test]
-    fn no_bytes_do_harm(noise in any::<Vec<u8>>(), nearly in nearly()) {
-        for token in [noise, nearly] {
+    fn arbitrary_tokens_never_panic(noise in any::<Vec<u8>>(), mutated in mutated()) {
+        for token in [noise, mutated] {
             if let Ok(request) = Request::read(&token) {
-                request.signed_text();
+                request.string_to_sign();
             }
             let _ = server(KEYS).check(&token, after(JAVA, 1));
             let _ = Request::read_url(&String::from_utf8_lossy(&token));

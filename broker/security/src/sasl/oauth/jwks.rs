@@ -16,11 +16,11 @@ const MAX_KEYS: usize = 100;
 /// Public keys that can be reloaded while in use.
 pub struct KeySet {
     keys: ArcSwap<Vec<Key>>,
-    missed: OnceLock<Missed>,
+    on_unknown_key: OnceLock<UnknownKeyCallback>,
 }
 
 /// Called with an unknown key id.
-type Missed = Box<dyn Fn(&str) + Send + Sync>;
+type UnknownKeyCallback = Box<dyn Fn(&str) + Send + Sync>;
 
 impl fmt::Debug for KeySet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -30,12 +30,12 @@ impl fmt::Debug for KeySet {
 
 /// Why a token is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Rejected(pub &'static str);
+pub struct InvalidToken(pub &'static str);
 
 /// An unusable JWK Set.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum KeyError {
-    #[error("it is no JWK Set: {0}")]
+pub enum JwksError {
+    #[error("it is not a JWK Set: {0}")]
     Malformed(String),
     /// No key can verify signatures.
     #[error("it has no RSA key and no EC key on P-256 or P-384")]
@@ -49,11 +49,11 @@ struct Key {
     id: Option<String>,
     /// If set, the key is used only with this algorithm.
     algorithm: Option<String>,
-    public: Public,
+    public: PublicKey,
 }
 
 #[derive(Debug)]
-enum Public {
+enum PublicKey {
     Rsa {
         n: Vec<u8>,
         e: Vec<u8>,
@@ -67,59 +67,64 @@ impl KeySet {
     /// Parses a JWK Set.
     ///
     /// # Errors
-    /// See [`KeyError`].
-    pub fn read(text: &str) -> Result<Self, KeyError> {
-        Ok(Self { keys: ArcSwap::from_pointee(keys(text)?), missed: OnceLock::new() })
+    /// See [`JwksError`].
+    pub fn read(text: &str) -> Result<Self, JwksError> {
+        Ok(Self { keys: ArcSwap::from_pointee(keys(text)?), on_unknown_key: OnceLock::new() })
     }
 
     /// Reloads the keys. On error the previous keys stay in use.
     ///
     /// # Errors
-    /// See [`KeyError`].
-    pub fn replace(&self, text: &str) -> Result<(), KeyError> {
+    /// See [`JwksError`].
+    pub fn replace(&self, text: &str) -> Result<(), JwksError> {
         self.keys.store(Arc::new(keys(text)?));
         Ok(())
     }
 
     /// Registers a callback for tokens that name an unknown key id. Unauthenticated clients control the id and the call
     /// rate, so the callback must be fast. Only the first registration has an effect.
-    pub fn on_missing(&self, hear: impl Fn(&str) + Send + Sync + 'static) {
-        let _ = self.missed.set(Box::new(hear));
+    pub fn on_missing(&self, callback: impl Fn(&str) + Send + Sync + 'static) {
+        let _ = self.on_unknown_key.set(Box::new(callback));
     }
 
     /// Verifies the signature. If the header has a `kid`, only that key is tried.
-    pub(super) fn verify(&self, header: &Map<String, Value>, signed: &[u8], signature: &[u8]) -> Result<(), Rejected> {
+    pub(super) fn verify(
+        &self,
+        header: &Map<String, Value>,
+        signed: &[u8],
+        signature: &[u8],
+    ) -> Result<(), InvalidToken> {
         if header.contains_key("crit") {
-            return Err(Rejected("the token asks for an extension"));
+            return Err(InvalidToken("the token requires a critical extension"));
         }
-        let algorithm = text(header, "alg").ok_or(Rejected("the token names no algorithm"))?;
+        let algorithm = text(header, "alg").ok_or(InvalidToken("the token has no alg header"))?;
         let named = text(header, "kid");
         let keys = self.keys.load();
-        let fits = |key: &&Key| {
+        let matches = |key: &&Key| {
             named.is_none_or(|id| key.id.as_deref() == Some(id))
                 && key.algorithm.as_deref().is_none_or(|only| only == algorithm)
         };
         let mut known = false;
-        for key in keys.iter().filter(fits) {
+        for key in keys.iter().filter(matches) {
             known = true;
-            if key.public.signed(algorithm, signed, signature) {
+            if key.public.verify(algorithm, signed, signature) {
                 return Ok(());
             }
         }
         if known {
-            return Err(Rejected("the signature is wrong"));
+            return Err(InvalidToken("the signature is wrong"));
         }
-        if let (Some(id), Some(missed)) = (named, self.missed.get()) {
-            missed(id);
+        if let (Some(id), Some(on_unknown_key)) = (named, self.on_unknown_key.get()) {
+            on_unknown_key(id);
         }
-        Err(Rejected("no key fits the token"))
+        Err(InvalidToken("no key matches the token"))
     }
 }
 
-impl Public {
-    fn signed(&self, algorithm: &str, message: &[u8], signature: &[u8]) -> bool {
+impl PublicKey {
+    fn verify(&self, algorithm: &str, message: &[u8], signature: &[u8]) -> bool {
         match (self, algorithm) {
-            (Public::Rsa { n, e }, _) => {
+            (PublicKey::Rsa { n, e }, _) => {
                 let parameters = match algorithm {
                     "RS256" => &signature::RSA_PKCS1_2048_8192_SHA256,
                     "RS384" => &signature::RSA_PKCS1_2048_8192_SHA384,
@@ -131,10 +136,10 @@ impl Public {
                 };
                 RsaPublicKeyComponents { n, e }.verify(parameters, message, signature).is_ok()
             }
-            (Public::P256(point), "ES256") => {
+            (PublicKey::P256(point), "ES256") => {
                 UnparsedPublicKey::new(&signature::ECDSA_P256_SHA256_FIXED, point).verify(message, signature).is_ok()
             }
-            (Public::P384(point), "ES384") => {
+            (PublicKey::P384(point), "ES384") => {
                 UnparsedPublicKey::new(&signature::ECDSA_P384_SHA384_FIXED, point).verify(message, signature).is_ok()
             }
             _ => false,
@@ -142,15 +147,15 @@ impl Public {
     }
 }
 
-fn keys(text: &str) -> Result<Vec<Key>, KeyError> {
-    let set: Value = serde_json::from_str(text).map_err(|error| KeyError::Malformed(error.to_string()))?;
+fn keys(text: &str) -> Result<Vec<Key>, JwksError> {
+    let set: Value = serde_json::from_str(text).map_err(|error| JwksError::Malformed(error.to_string()))?;
     let all = set.get("keys").and_then(Value::as_array);
-    let all = all.ok_or_else(|| KeyError::Malformed("there is no list \"keys\"".to_owned()))?;
+    let all = all.ok_or_else(|| JwksError::Malformed("the array \"keys\" is missing".to_owned()))?;
     if all.len() > MAX_KEYS {
-        return Err(KeyError::TooMany);
+        return Err(JwksError::TooMany);
     }
     let keys: Vec<Key> = all.iter().filter_map(|key| read(key.as_object()?)).collect();
-    if keys.is_empty() { Err(KeyError::Empty) } else { Ok(keys) }
+    if keys.is_empty() { Err(JwksError::Empty) } else { Ok(keys) }
 }
 
 /// `None` for keys of unsupported types and keys that are not meant for signature verification.
@@ -165,9 +170,9 @@ fn read(key: &Map<String, Value>) -> Option<Key> {
         (x.len() == len && y.len() == len).then(|| [&[4][..], &x, &y].concat())
     };
     let public = match (text(key, "kty")?, text(key, "crv")) {
-        ("RSA", _) => Public::Rsa { n: bytes("n")?, e: bytes("e")? },
-        ("EC", Some("P-256")) => Public::P256(point(32)?),
-        ("EC", Some("P-384")) => Public::P384(point(48)?),
+        ("RSA", _) => PublicKey::Rsa { n: bytes("n")?, e: bytes("e")? },
+        ("EC", Some("P-256")) => PublicKey::P256(point(32)?),
+        ("EC", Some("P-384")) => PublicKey::P384(point(48)?),
         _ => return None,
     };
     Some(Key { id: text(key, "kid").map(str::to_owned), algorithm: text(key, "alg").map(str::to_owned), public })

@@ -7,11 +7,11 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Map, Value};
 
-use super::jwks::{KeySet, Rejected, text};
+use super::jwks::{InvalidToken, KeySet, text};
 
 /// The requirements on a token.
 #[derive(Debug)]
-pub struct TokenRules {
+pub struct JwtValidator {
     /// The trusted signing keys. `None` accepts unsecured tokens, which any client can create.
     pub keys: Option<KeySet>,
     /// The required `iss`, if any.
@@ -26,69 +26,72 @@ pub struct TokenRules {
 
 /// The result of a successful validation.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Holder {
+pub struct ValidToken {
     pub user: String,
     /// Time until the token expires.
     pub lifetime: Duration,
 }
 
-impl TokenRules {
+impl JwtValidator {
     /// Validates a token. `now` is the time since the Unix epoch.
-    pub fn check(&self, token: &str, now: Duration) -> Result<Holder, Rejected> {
+    pub fn check(&self, token: &str, now: Duration) -> Result<ValidToken, InvalidToken> {
         let mut parts = token.split('.');
         let (Some(header), Some(payload), Some(signature), None) =
             (parts.next(), parts.next(), parts.next(), parts.next())
         else {
-            return Err(Rejected("the token has not three parts"));
+            return Err(InvalidToken("the token does not have three parts"));
         };
         let signed = &token[..header.len() + 1 + payload.len()];
-        let header = object(header).ok_or(Rejected("the token's header cannot be read"))?;
+        let header = object(header).ok_or(InvalidToken("the token's header is malformed"))?;
         match &self.keys {
             Some(keys) => {
                 let signature =
-                    URL_SAFE_NO_PAD.decode(signature).map_err(|_| Rejected("the signature cannot be read"))?;
+                    URL_SAFE_NO_PAD.decode(signature).map_err(|_| InvalidToken("the signature is malformed"))?;
                 keys.verify(&header, signed.as_bytes(), &signature)?;
             }
             None if text(&header, "alg") == Some("none") && signature.is_empty() => {}
-            None => return Err(Rejected("only unsecured tokens are taken here")),
+            None => return Err(InvalidToken("no JWKS is configured, so only unsecured tokens are accepted")),
         }
-        self.claims(&object(payload).ok_or(Rejected("the token's claims cannot be read"))?, now)
+        self.claims(&object(payload).ok_or(InvalidToken("the token's claims are malformed"))?, now)
     }
 
-    fn claims(&self, claims: &Map<String, Value>, now: Duration) -> Result<Holder, Rejected> {
+    fn claims(&self, claims: &Map<String, Value>, now: Duration) -> Result<ValidToken, InvalidToken> {
         let now = now.as_secs_f64();
         let skew = self.skew.as_secs_f64();
-        let expires = time(claims, "exp")?.ok_or(Rejected("the token has no expiration time"))?;
+        let expires = time(claims, "exp")?.ok_or(InvalidToken("the token has no expiration time"))?;
         if expires + skew <= now {
-            return Err(Rejected("the token has expired"));
+            return Err(InvalidToken("the token has expired"));
         }
-        let (begins, issued) = (time(claims, "nbf")?, time(claims, "iat")?);
-        if begins.into_iter().chain(issued).any(|at| at - skew > now || at > expires) {
-            return Err(Rejected("the token is not valid yet"));
+        let (not_before, issued) = (time(claims, "nbf")?, time(claims, "iat")?);
+        if not_before.into_iter().chain(issued).any(|at| at - skew > now || at > expires) {
+            return Err(InvalidToken("the token is not valid yet"));
         }
         if issued.is_none() && self.keys.is_some() {
-            return Err(Rejected("the token does not say when it was issued"));
+            return Err(InvalidToken("the token has no iat claim"));
         }
         if self.issuer.as_deref().is_some_and(|issuer| text(claims, "iss") != Some(issuer)) {
-            return Err(Rejected("the token is of another issuer"));
+            return Err(InvalidToken("the token is from another issuer"));
         }
         if self.audiences.is_empty() && self.keys.is_some() && claims.contains_key("aud") {
-            return Err(Rejected("the token has an audience, and sasl.oauthbearer.expected.audience is not set"));
+            return Err(InvalidToken("the token has an audience, and sasl.oauthbearer.expected.audience is not set"));
         }
-        if !self.audiences.is_empty() && !self.is_for_us(claims.get("aud")) {
-            return Err(Rejected("the token is for another audience"));
+        if !self.audiences.is_empty() && !self.matches_audience(claims.get("aud")) {
+            return Err(InvalidToken("the token is for another audience"));
         }
         let user = text(claims, &self.user_claim).map(str::trim).filter(|user| !user.is_empty());
-        let user = user.ok_or(Rejected("the token names no user"))?.to_owned();
+        let user = user.ok_or(InvalidToken("the token has no user claim"))?.to_owned();
         let lifetime = Duration::try_from_secs_f64((expires - now).max(0.0));
-        Ok(Holder { user, lifetime: lifetime.map_err(|_| Rejected("the token's expiration time is no time"))? })
+        Ok(ValidToken {
+            user,
+            lifetime: lifetime.map_err(|_| InvalidToken("the token's expiration time is out of range"))?,
+        })
     }
 
-    fn is_for_us(&self, audience: Option<&Value>) -> bool {
-        let ours = |value: &Value| value.as_str().is_some_and(|name| self.audiences.iter().any(|own| own == name));
+    fn matches_audience(&self, audience: Option<&Value>) -> bool {
+        let expected = |value: &Value| value.as_str().is_some_and(|name| self.audiences.iter().any(|own| own == name));
         match audience {
-            Some(Value::Array(all)) => all.iter().any(ours),
-            Some(one) => ours(one),
+            Some(Value::Array(all)) => all.iter().any(expected),
+            Some(one) => expected(one),
             None => false,
         }
     }
@@ -102,9 +105,9 @@ fn object(part: &str) -> Option<Map<String, Value>> {
 }
 
 /// Seconds since the Unix epoch. A claim of another type is an error, and does not count as absent.
-fn time(claims: &Map<String, Value>, key: &str) -> Result<Option<f64>, Rejected> {
+fn time(claims: &Map<String, Value>, key: &str) -> Result<Option<f64>, InvalidToken> {
     match claims.get(key) {
         None => Ok(None),
-        Some(value) => value.as_f64().map(Some).ok_or(Rejected("a time of the token is no number")),
+        Some(value) => value.as_f64().map(Some).ok_or(InvalidToken("a time claim of the token is not a number")),
     }
 }

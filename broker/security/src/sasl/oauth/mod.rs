@@ -14,13 +14,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use jwks::{KeyError, KeySet, Rejected};
-pub use jwt::TokenRules;
+pub use jwks::{InvalidToken, JwksError, KeySet};
+pub use jwt::JwtValidator;
 
-use super::msk_iam::signer_of_bearer;
+use super::msk_iam::verify_bearer;
 use super::scram::unescaped;
 use super::step::{Failure, Step};
-use crate::iam::{AccessKeys, KeyUse};
+use crate::iam::{AccessKeys, AuthenticatedKey};
 use crate::principal::Principal;
 
 /// The field separator.
@@ -32,7 +32,7 @@ const INVALID_TOKEN: &str = "{\"status\":\"invalid_token\"}";
 #[derive(Debug, Clone)]
 pub struct Issuers {
     /// Validates JWTs.
-    pub rules: Option<Arc<TokenRules>>,
+    pub rules: Option<Arc<JwtValidator>>,
     /// Validates presigned MSK requests. Unlike JWTs, these contain no dots.
     pub access_keys: Option<Arc<AccessKeys>>,
 }
@@ -43,18 +43,18 @@ impl Issuers {
         &self,
         token: &str,
         now: Duration,
-        key: &mut Option<KeyUse>,
-    ) -> Result<(Principal, Option<Duration>), Rejected> {
+        key: &mut Option<AuthenticatedKey>,
+    ) -> Result<(Principal, Option<Duration>), InvalidToken> {
         match (&self.access_keys, &self.rules) {
             (Some(keys), _) if !token.contains('.') => {
-                let key = key.insert(signer_of_bearer(keys, token, now).map_err(Rejected)?);
+                let key = key.insert(verify_bearer(keys, token, now).map_err(InvalidToken)?);
                 Ok((Principal::iam(key.user()), None))
             }
             (_, Some(rules)) => {
-                let holder = rules.check(token, now)?;
-                Ok((Principal::user(holder.user), Some(holder.lifetime)))
+                let claims = rules.check(token, now)?;
+                Ok((Principal::user(claims.user), Some(claims.lifetime)))
             }
-            (_, None) => Err(Rejected("the token is no signed request, and there are no keys for others")),
+            (_, None) => Err(InvalidToken("the token is not a signed request, and JWT validation is not configured")),
         }
     }
 }
@@ -66,14 +66,14 @@ pub struct OauthServer {
     clock: fn() -> Duration,
     state: State,
     /// Set if the token was a signed request.
-    pub(super) key: Option<KeyUse>,
+    pub(super) key: Option<AuthenticatedKey>,
 }
 
 enum State {
     First,
     /// The error challenge was sent for this reason.
-    Told(Rejected),
-    Over,
+    ErrorSent(InvalidToken),
+    Finished,
 }
 
 impl fmt::Debug for OauthServer {
@@ -89,23 +89,25 @@ impl OauthServer {
     }
 
     pub(super) fn step(&mut self, message: &[u8]) -> Result<Step, Failure> {
-        match std::mem::replace(&mut self.state, State::Over) {
+        match std::mem::replace(&mut self.state, State::Finished) {
             State::First => self.first(message),
-            State::Told(Rejected(why)) => Err(Failure { told: Some(INVALID_TOKEN.to_owned()), ..Failure::hidden(why) }),
-            State::Over => Err(Failure::hidden("a message after the last one")),
+            State::ErrorSent(InvalidToken(reason)) => {
+                Err(Failure { client_message: Some(INVALID_TOKEN.to_owned()), ..Failure::hidden(reason) })
+            }
+            State::Finished => Err(Failure::hidden("unexpected message after the exchange ended")),
         }
     }
 
     fn first(&mut self, message: &[u8]) -> Result<Step, Failure> {
         let parsed = std::str::from_utf8(message).ok().and_then(read);
-        let (authzid, token) = parsed.ok_or_else(|| Failure::hidden("no client first message"))?;
+        let (authzid, token) = parsed.ok_or_else(|| Failure::hidden("malformed client-first message"))?;
         match self.issuers.check(token, (self.clock)(), &mut self.key) {
             Ok((user, _)) if authzid.as_ref().is_some_and(|authzid| authzid != user.name()) => {
-                Err(Failure::told(super::scram::OTHER_AUTHZID).of(user.name()))
+                Err(Failure::disclosed(super::scram::AUTHZID_MISMATCH).with_user(user.name()))
             }
             Ok((user, lifetime)) => Ok(Step::Done { last: Vec::new(), user, lifetime }),
             Err(rejected) => {
-                self.state = State::Told(rejected);
+                self.state = State::ErrorSent(rejected);
                 Ok(Step::Challenge(INVALID_TOKEN.as_bytes().to_vec()))
             }
         }

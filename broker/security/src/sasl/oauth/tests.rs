@@ -28,8 +28,8 @@ const ES256: &str = "eyJhbGciOiAiRVMyNTYiLCAia2lkIjogImUifQ.eyJpc3MiOiAiaHR0cHM6
     iwgIm90aGVyIl0sICJzdWIiOiAiYWxpY2UiLCAiaWF0IjogMTAwMDAwMDAwMCwgImV4cCI6IDEwMDAwMDM2MDB9.uIu-vgT7Dwww\
     DrlcLOsBnWTjldP26yYZxOgr5vfMHW49RiiKFNsvIe0wOpvP-aVjEXff0DJ46oyxFpumUAgJFA";
 
-fn rules(keys: Option<&str>) -> TokenRules {
-    TokenRules {
+fn rules(keys: Option<&str>) -> JwtValidator {
+    JwtValidator {
         keys: keys.map(|keys| KeySet::read(keys).unwrap()),
         issuer: None,
         audiences: keys.map(|_| "kafka".to_owned()).into_iter().collect(),
@@ -50,23 +50,29 @@ fn unsecured(claims: &str) -> String {
 fn signed_tokens_name_their_user() {
     let signed = rules(Some(KEYS));
     for token in [RS256, ES256] {
-        let holder = signed.check(token, at(600)).unwrap();
-        assert_eq!((holder.user.as_str(), holder.lifetime), ("alice", Duration::from_secs(3000)));
-        assert_eq!(signed.check(token, at(3631)), Err(Rejected("the token has expired")));
+        let claims = signed.check(token, at(600)).unwrap();
+        assert_eq!((claims.user.as_str(), claims.lifetime), ("alice", Duration::from_secs(3000)));
+        assert_eq!(signed.check(token, at(3631)), Err(InvalidToken("the token has expired")));
         assert!(signed.check(token, at(3629)).is_ok(), "clocks differ");
-        assert_eq!(signed.check(token, Duration::from_secs(ISSUED - 31)), Err(Rejected("the token is not valid yet")));
+        assert_eq!(
+            signed.check(token, Duration::from_secs(ISSUED - 31)),
+            Err(InvalidToken("the token is not valid yet"))
+        );
     }
 }
 
 #[test]
-fn whatever_was_changed_is_noticed() {
+fn tampered_tokens_are_rejected() {
     let signed = rules(Some(KEYS));
     let (head, signature) = RS256.rsplit_once('.').unwrap();
     let (header, _) = head.split_once('.').unwrap();
     let admin = URL_SAFE_NO_PAD.encode("{\"sub\":\"admin\",\"iat\":1000000000,\"exp\":1000003600}");
-    assert_eq!(signed.check(&format!("{header}.{admin}.{signature}"), at(1)), Err(Rejected("the signature is wrong")));
+    assert_eq!(
+        signed.check(&format!("{header}.{admin}.{signature}"), at(1)),
+        Err(InvalidToken("the signature is wrong"))
+    );
     let claims = "{\"sub\":\"admin\",\"iat\":1000000000,\"exp\":1000003600}";
-    assert_eq!(signed.check(&unsecured(claims), at(1)), Err(Rejected("the signature is wrong")));
+    assert_eq!(signed.check(&unsecured(claims), at(1)), Err(InvalidToken("the signature is wrong")));
     // The public key must not be accepted as an HMAC secret.
     let hs256 = URL_SAFE_NO_PAD.encode("{\"alg\":\"HS256\",\"kid\":\"e\"}");
     assert!(signed.check(&format!("{hs256}.{admin}.{signature}"), at(1)).is_err());
@@ -77,34 +83,34 @@ fn whatever_was_changed_is_noticed() {
 }
 
 #[test]
-fn issuer_and_audience_count_where_they_are_set() {
+fn issuer_and_audience_are_checked_if_configured() {
     let with = |issuer: &str, audience: &str| {
         let (issuer, audiences) = (Some(issuer.to_owned()), vec![audience.to_owned()]);
-        TokenRules { issuer, audiences, ..rules(Some(KEYS)) }.check(RS256, at(1)).is_ok()
+        JwtValidator { issuer, audiences, ..rules(Some(KEYS)) }.check(RS256, at(1)).is_ok()
     };
     assert!(with("https://idp.example", "kafka"));
     assert!(!with("https://idp.example/", "kafka") && !with("https://idp.example", "kafk"));
-    let named = TokenRules { user_claim: "iss".to_owned(), ..rules(Some(KEYS)) };
+    let named = JwtValidator { user_claim: "iss".to_owned(), ..rules(Some(KEYS)) };
     assert_eq!(named.check(RS256, at(1)).unwrap().user, "https://idp.example");
 }
 
 #[test]
 fn a_token_with_an_audience_needs_the_setting() {
-    let rejected = TokenRules { audiences: Vec::new(), ..rules(Some(KEYS)) }.check(RS256, at(1)).unwrap_err();
+    let rejected = JwtValidator { audiences: Vec::new(), ..rules(Some(KEYS)) }.check(RS256, at(1)).unwrap_err();
     assert!(rejected.0.contains("sasl.oauthbearer.expected.audience"));
 }
 
 #[test]
-fn a_key_verifies_only_if_its_operations_say_so() {
+fn key_ops_must_include_verify() {
     let with = |operations: &str| KeySet::read(&KEYS.replace("\"kty\"", &format!("\"key_ops\":{operations},\"kty\"")));
     assert!(with(r#"["sign","verify"]"#).is_ok());
     for operations in [r#"["encrypt"]"#, "[]", "null"] {
-        assert_eq!(with(operations).unwrap_err(), KeyError::Empty, "{operations}");
+        assert_eq!(with(operations).unwrap_err(), JwksError::Empty, "{operations}");
     }
 }
 
 #[test]
-fn unsecured_tokens_need_a_user_and_an_end() {
+fn unsecured_tokens_need_a_user_and_an_expiry() {
     let open = rules(None);
     assert_eq!(open.check(&unsecured("{\"sub\":\"bob\",\"exp\":1000000001.5}"), at(0)).unwrap().user, "bob");
     for claims in [
@@ -121,13 +127,13 @@ fn unsecured_tokens_need_a_user_and_an_end() {
 
 #[test]
 fn key_sets() {
-    assert!(matches!(KeySet::read("{}"), Err(KeyError::Malformed(_))));
-    assert_eq!(KeySet::read("{\"keys\":[{\"kty\":\"oct\",\"k\":\"AA\"}]}").err(), Some(KeyError::Empty));
+    assert!(matches!(KeySet::read("{}"), Err(JwksError::Malformed(_))));
+    assert_eq!(KeySet::read("{\"keys\":[{\"kty\":\"oct\",\"k\":\"AA\"}]}").err(), Some(JwksError::Empty));
     let keys = KeySet::read(KEYS).unwrap();
     assert!(keys.replace("nothing").is_err());
     let (sender, missed) = std::sync::mpsc::channel();
     keys.on_missing(move |id| sender.send(id.to_owned()).unwrap());
-    let rules = TokenRules { keys: Some(keys), ..rules(Some(KEYS)) };
+    let rules = JwtValidator { keys: Some(keys), ..rules(Some(KEYS)) };
     assert!(rules.check(RS256, at(1)).is_ok(), "the former keys stay");
     let other = URL_SAFE_NO_PAD.encode("{\"alg\":\"RS256\",\"kid\":\"new\"}");
     assert!(rules.check(&format!("{other}{}", &RS256[RS256.find('.').unwrap()..]), at(1)).is_err());
@@ -139,24 +145,24 @@ fn issuers() -> Issuers {
 }
 
 #[test]
-fn a_client_shows_its_token() {
+fn client_authenticates_with_a_bearer_token() {
     let credentials = Credentials { user: String::new(), password: Secret::new(ES256) };
-    for (now, let_in) in [((|| at(0)) as fn() -> Duration, true), (|| at(9999), false)] {
+    for (now, accepted) in [((|| at(0)) as fn() -> Duration, true), (|| at(9999), false)] {
         let mut client = Login::new(Mechanism::OauthBearer, credentials.clone(), String::new());
         let mut server = OauthServer::new(issuers(), now);
         let Ok(LoginStep::Send(token)) = client.step(b"") else { panic!("no token") };
         match server.step(&token).unwrap() {
-            Step::Done { last, .. } => assert!(let_in && client.step(&last) == Ok(LoginStep::Done)),
-            Step::Challenge(why) => {
-                let Ok(LoginStep::Send(answer)) = client.step(&why) else { panic!("no answer") };
-                assert!(!let_in && server.step(&answer).is_err());
+            Step::Done { last, .. } => assert!(accepted && client.step(&last) == Ok(LoginStep::Done)),
+            Step::Challenge(reason) => {
+                let Ok(LoginStep::Send(response)) = client.step(&reason) else { panic!("no response") };
+                assert!(!accepted && server.step(&response).is_err());
             }
         }
     }
 }
 
 #[test]
-fn the_exchange() {
+fn server_validates_messages_and_sends_the_error_challenge() {
     let server = |clock: fn() -> Duration| OauthServer::new(issuers(), clock);
     let message = |gs2: &str, token: &str| format!("{gs2}\u{1}auth=Bearer {token}\u{1}x=y\u{1}\u{1}").into_bytes();
     let done = Step::Done { last: vec![], user: Principal::user("alice"), lifetime: Some(Duration::from_secs(3600)) };
@@ -166,7 +172,7 @@ fn the_exchange() {
     let mut late = server(|| at(9999));
     assert_eq!(late.step(&message("n,,", RS256)), Ok(Step::Challenge(INVALID_TOKEN.as_bytes().to_vec())));
     let failure = late.step(b"\x01").unwrap_err();
-    assert_eq!((failure.told.as_deref(), failure.why), (Some(INVALID_TOKEN), "the token has expired"));
+    assert_eq!((failure.client_message.as_deref(), failure.reason), (Some(INVALID_TOKEN), "the token has expired"));
     assert!(late.step(&message("n,,", RS256)).is_err());
     for bad in ["", "n,,", "n,,\u{1}\u{1}", "n,,\u{1}auth=Basic x\u{1}\u{1}", "y,,\u{1}auth=Bearer x\u{1}\u{1}"] {
         assert!(server(|| at(0)).step(bad.as_bytes()).is_err(), "{bad:?}");
@@ -174,12 +180,12 @@ fn the_exchange() {
 }
 
 #[test]
-fn a_token_must_be_valid_when_it_is_shown() {
+fn expiry_is_checked_when_the_token_arrives() {
     static NOW: AtomicU64 = AtomicU64::new(0);
     let clock = || at(NOW.load(Ordering::Relaxed));
     let mut server = OauthServer::new(issuers(), clock);
     // The token was valid when the exchange began.
     NOW.store(9999, Ordering::Relaxed);
-    let told = server.step(format!("n,,\u{1}auth=Bearer {RS256}\u{1}\u{1}").as_bytes());
-    assert_eq!(told, Ok(Step::Challenge(INVALID_TOKEN.as_bytes().to_vec())));
+    let client_message = server.step(format!("n,,\u{1}auth=Bearer {RS256}\u{1}\u{1}").as_bytes());
+    assert_eq!(client_message, Ok(Step::Challenge(INVALID_TOKEN.as_bytes().to_vec())));
 }

@@ -7,40 +7,40 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use millrace_metadata::scram::{Decoy, MIN_ITERATIONS, ScramCredential, ScramMechanism, ScramUsers};
 
-use super::delegation_tokens::TokenDirectory;
+use super::delegation_tokens::DelegationTokenCache;
 use super::keys::{digest_bytes, hmac, text_of};
 
 /// Looks up SCRAM credentials.
-pub struct ScramDirectory {
+pub struct ScramCredentialCache {
     users: ArcSwap<ScramUsers>,
     /// Seeds decoys until the cluster has its first user.
-    own: Decoy,
-    pub(super) tokens: Arc<TokenDirectory>,
+    fallback_decoy: Decoy,
+    pub(super) tokens: Arc<DelegationTokenCache>,
 }
 
 /// A real or decoy credential.
-pub(super) struct Found {
+pub(super) struct Lookup {
     pub credential: Arc<ScramCredential>,
     /// False for a decoy, which never authenticates.
     pub real: bool,
 }
 
-impl fmt::Debug for ScramDirectory {
+impl fmt::Debug for ScramCredentialCache {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ScramDirectory").field("users", &self.users.load().len()).finish_non_exhaustive()
+        f.debug_struct("ScramCredentialCache").field("users", &self.users.load().len()).finish_non_exhaustive()
     }
 }
 
-impl ScramDirectory {
+impl ScramCredentialCache {
     /// Starts empty. `random` must be cryptographically secure.
     pub fn new(random: [u8; 32]) -> Self {
-        let tokens = Arc::new(TokenDirectory::new(None, Duration::default));
-        Self { users: ArcSwap::default(), own: Decoy(random), tokens }
+        let tokens = Arc::new(DelegationTokenCache::new(None, Duration::default));
+        Self { users: ArcSwap::default(), fallback_decoy: Decoy(random), tokens }
     }
 
     /// Enables authentication with delegation tokens.
     #[must_use]
-    pub fn with_tokens(self, tokens: Arc<TokenDirectory>) -> Self {
+    pub fn with_tokens(self, tokens: Arc<DelegationTokenCache>) -> Self {
         Self { tokens, ..self }
     }
 
@@ -50,12 +50,17 @@ impl ScramDirectory {
     }
 
     /// Returns the user's credential, or a decoy that a client cannot tell from a real one. Both take the same time.
-    pub(super) fn find(&self, name: &str, mechanism: ScramMechanism) -> Found {
+    pub(super) fn find(&self, name: &str, mechanism: ScramMechanism) -> Lookup {
         let users = self.users.load();
-        let made_up = made_up(users.decoy.unwrap_or(self.own), name, mechanism, common_iterations(&users, mechanism));
+        let decoy = decoy_credential(
+            users.decoy.unwrap_or(self.fallback_decoy),
+            name,
+            mechanism,
+            common_iterations(&users, mechanism),
+        );
         match users.credential(name, mechanism) {
-            Some(credential) => Found { credential: credential.clone(), real: true },
-            None => Found { credential: Arc::new(made_up), real: false },
+            Some(credential) => Lookup { credential: credential.clone(), real: true },
+            None => Lookup { credential: Arc::new(decoy), real: false },
         }
     }
 }
@@ -67,7 +72,7 @@ fn common_iterations(users: &ScramUsers, mechanism: ScramMechanism) -> i32 {
 }
 
 /// Identical on every attempt and every broker. The salt has the format that Kafka's tools generate.
-fn made_up(decoy: Decoy, name: &str, mechanism: ScramMechanism, iterations: i32) -> ScramCredential {
+fn decoy_credential(decoy: Decoy, name: &str, mechanism: ScramMechanism, iterations: i32) -> ScramCredential {
     let bytes = hmac(mechanism, &decoy.0, &[mechanism.name().as_bytes(), b"\0", name.as_bytes()]);
     let key = vec![0; digest_bytes(mechanism)];
     ScramCredential {
@@ -87,9 +92,9 @@ mod tests {
     const MECHANISM: ScramMechanism = ScramMechanism::Sha512;
 
     #[test]
-    fn strangers_have_a_salt_that_stays() {
-        let directory = ScramDirectory::new([1; 32]);
-        let salt = |name: &str| directory.find(name, MECHANISM).credential.salt.clone();
+    fn decoy_salts_are_stable() {
+        let cache = ScramCredentialCache::new([1; 32]);
+        let salt = |name: &str| cache.find(name, MECHANISM).credential.salt.clone();
         assert_eq!(salt("mallory"), salt("mallory"));
         assert_ne!(salt("mallory"), salt("eve"));
         let credential = ScramCredential {
@@ -101,13 +106,13 @@ mod tests {
         let mut users = ScramUsers::default();
         users.decoy = Some(Decoy([2; 32]));
         users.set(&ScramUser { name: "alice".into(), mechanism: MECHANISM, credential });
-        directory.follow(&users);
-        assert!(directory.find("alice", MECHANISM).real);
-        let stranger = directory.find("mallory", MECHANISM);
-        assert_eq!((stranger.real, stranger.credential.iterations), (false, 8192));
-        let restarted = ScramDirectory::new([3; 32]);
+        cache.follow(&users);
+        assert!(cache.find("alice", MECHANISM).real);
+        let unknown = cache.find("mallory", MECHANISM);
+        assert_eq!((unknown.real, unknown.credential.iterations), (false, 8192));
+        let restarted = ScramCredentialCache::new([3; 32]);
         restarted.follow(&users);
-        assert_eq!(restarted.find("mallory", MECHANISM).credential, stranger.credential);
-        assert!(!directory.find("alice", ScramMechanism::Sha256).real);
+        assert_eq!(restarted.find("mallory", MECHANISM).credential, unknown.credential);
+        assert!(!cache.find("alice", ScramMechanism::Sha256).real);
     }
 }

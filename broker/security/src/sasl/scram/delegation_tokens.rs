@@ -22,29 +22,29 @@ const HMAC_BYTES: usize = 64;
 type Hmac = [u8; HMAC_BYTES];
 
 /// The delegation tokens of the latest metadata image, with their HMACs.
-pub struct TokenDirectory {
+pub struct DelegationTokenCache {
     /// `None` disables delegation tokens.
     key: Option<hmac::Key>,
     /// Returns the time since the Unix epoch.
     clock: fn() -> Duration,
-    known: RwLock<Known>,
+    state: RwLock<State>,
 }
 
 #[derive(Default)]
-struct Known {
+struct State {
     tokens: Arc<DelegationTokens>,
-    proofs: BTreeMap<TokenId, Arc<Proof>>,
+    secrets: BTreeMap<TokenId, Arc<TokenSecret>>,
     ids: HashMap<Hmac, TokenId>,
 }
 
-struct Proof {
+struct TokenSecret {
     hmac: Hmac,
     /// One per mechanism. Derived on first use, because each takes milliseconds.
     credentials: [OnceLock<Arc<ScramCredential>>; ScramMechanism::ALL.len()],
 }
 
 /// What SCRAM needs to authenticate a delegation token.
-pub(super) struct Bearer {
+pub(super) struct TokenCredential {
     pub credential: Arc<ScramCredential>,
     /// The client authenticates as this user.
     pub owner: String,
@@ -52,17 +52,17 @@ pub(super) struct Bearer {
     pub lifetime: Duration,
 }
 
-impl fmt::Debug for TokenDirectory {
+impl fmt::Debug for DelegationTokenCache {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TokenDirectory").field("enabled", &self.is_enabled()).finish_non_exhaustive()
+        f.debug_struct("DelegationTokenCache").field("enabled", &self.is_enabled()).finish_non_exhaustive()
     }
 }
 
-impl TokenDirectory {
+impl DelegationTokenCache {
     /// Starts empty, and stays empty without a secret key.
     pub fn new(secret: Option<&Secret>, clock: fn() -> Duration) -> Self {
         let key = secret.map(|secret| hmac::Key::new(HMAC_SHA512, secret.expose().as_bytes()));
-        Self { key, clock, known: RwLock::default() }
+        Self { key, clock, state: RwLock::default() }
     }
 
     /// Whether the broker has a secret key.
@@ -85,20 +85,20 @@ impl TokenDirectory {
         if !self.is_enabled() {
             return;
         }
-        let mut known = self.known.write();
-        let Known { tokens: current, proofs, ids } = &mut *known;
-        proofs.retain(|id, proof| {
-            let stays = tokens.contains_key(id);
-            if !stays {
-                ids.remove(&proof.hmac);
+        let mut state = self.state.write();
+        let State { tokens: current, secrets, ids } = &mut *state;
+        secrets.retain(|id, secret| {
+            let retained = tokens.contains_key(id);
+            if !retained {
+                ids.remove(&secret.hmac);
             }
-            stays
+            retained
         });
         for id in tokens.keys() {
-            if !proofs.contains_key(id)
+            if !secrets.contains_key(id)
                 && let Some(hmac) = self.sign(*id)
             {
-                proofs.insert(*id, Arc::new(Proof { hmac, credentials: Default::default() }));
+                secrets.insert(*id, Arc::new(TokenSecret { hmac, credentials: Default::default() }));
                 ids.insert(hmac, *id);
             }
         }
@@ -108,25 +108,25 @@ impl TokenDirectory {
     /// Finds the token that has this HMAC.
     pub fn proved_by(&self, hmac: &[u8]) -> Option<TokenId> {
         let hmac: &Hmac = hmac.try_into().ok()?;
-        self.known.read().ids.get(hmac).copied()
+        self.state.read().ids.get(hmac).copied()
     }
 
     /// Looks up a token for authentication. Ids have 122 random bits and cannot be guessed, so rejecting an unknown id
     /// early reveals nothing.
-    pub(super) fn find(&self, id: &str, mechanism: ScramMechanism) -> Result<Bearer, &'static str> {
+    pub(super) fn find(&self, id: &str, mechanism: ScramMechanism) -> Result<TokenCredential, &'static str> {
         if !self.is_enabled() {
             return Err("delegation tokens need delegation.token.secret.key");
         }
         let found = || {
             let id: TokenId = id.parse().ok()?;
-            let known = self.known.read();
-            Some((known.tokens.get(&id)?.clone(), known.proofs.get(&id)?.clone()))
+            let state = self.state.read();
+            Some((state.tokens.get(&id)?.clone(), state.secrets.get(&id)?.clone()))
         };
-        let (token, proof) = found().ok_or("no such delegation token")?;
+        let (token, secret) = found().ok_or("no such delegation token")?;
         let now = (self.clock)();
         let lifetime = lifetime(&token, now).ok_or("the delegation token has expired")?;
         let owner = Principal::read(&token.owner).name().to_owned();
-        Ok(Bearer { credential: proof.credential(mechanism), owner, lifetime })
+        Ok(TokenCredential { credential: secret.credential(mechanism), owner, lifetime })
     }
 }
 
@@ -135,9 +135,9 @@ fn lifetime(token: &DelegationToken, now: Duration) -> Option<Duration> {
     Duration::from_millis(end_ms).checked_sub(now).filter(|left| !left.is_zero())
 }
 
-impl Proof {
+impl TokenSecret {
     fn credential(&self, mechanism: ScramMechanism) -> Arc<ScramCredential> {
-        let place = match mechanism {
+        let slot = match mechanism {
             ScramMechanism::Sha256 => &self.credentials[0],
             ScramMechanism::Sha512 => &self.credentials[1],
         };
@@ -147,7 +147,7 @@ impl Proof {
             let salted = salted_password(mechanism, &encoded(&self.hmac), &salt, MIN_ITERATIONS);
             Arc::new(credential(mechanism, &salted, &salt, MIN_ITERATIONS))
         };
-        place.get_or_init(compute).clone()
+        slot.get_or_init(compute).clone()
     }
 }
 
@@ -167,48 +167,48 @@ mod tests {
         }
     }
 
-    fn directory(secret: Option<&str>, tokens: &[DelegationToken]) -> TokenDirectory {
+    fn cache(secret: Option<&str>, tokens: &[DelegationToken]) -> DelegationTokenCache {
         let secret = secret.map(Secret::new);
-        let directory = TokenDirectory::new(secret.as_ref(), || Duration::from_millis(1000));
-        directory.follow(&Arc::new(tokens.iter().map(|token| (token.id, Arc::new(token.clone()))).collect()));
-        directory
+        let cache = DelegationTokenCache::new(secret.as_ref(), || Duration::from_millis(1000));
+        cache.follow(&Arc::new(tokens.iter().map(|token| (token.id, Arc::new(token.clone()))).collect()));
+        cache
     }
 
     #[test]
-    fn a_token_is_proved_as_in_kafka() {
-        let directory = directory(Some("secret"), &[token(0, 5000)]);
-        let hmac = directory.hmac(TokenId::ZERO).unwrap();
+    fn token_hmac_matches_kafka() {
+        let cache = cache(Some("secret"), &[token(0, 5000)]);
+        let hmac = cache.hmac(TokenId::ZERO).unwrap();
         // echo -n AAAAAAAAAAAAAAAAAAAAAA | openssl dgst -sha512 -hmac secret -binary | base64
         assert_eq!(
             encoded(&hmac),
             "SZCLlhU5wnQFKbKO9X4zYY70xDyZ50wlHVIW65PEYJom/pXVJBN5RsMAIXO1Mad0f3LcH+vqHFy93svY0VK91A=="
         );
-        assert_eq!(directory.proved_by(&hmac), Some(TokenId::ZERO));
-        assert_eq!(directory.proved_by(&hmac[1..]), None);
-        assert_eq!(directory.proved_by(&[0; 64]), None);
-        assert!(!format!("{directory:?}").contains("secret"));
+        assert_eq!(cache.proved_by(&hmac), Some(TokenId::ZERO));
+        assert_eq!(cache.proved_by(&hmac[1..]), None);
+        assert_eq!(cache.proved_by(&[0; 64]), None);
+        assert!(!format!("{cache:?}").contains("secret"));
     }
 
     #[test]
-    fn tokens_come_and_go() {
-        let directory = directory(Some("secret"), &[token(1, 1001), token(2, 1000), token(3, 20_000)]);
-        let find = |id: u8| directory.find(&TokenId([id; 16]).to_string(), ScramMechanism::Sha512);
+    fn expired_and_removed_tokens_are_rejected() {
+        let cache = cache(Some("secret"), &[token(1, 1001), token(2, 1000), token(3, 20_000)]);
+        let find = |id: u8| cache.find(&TokenId([id; 16]).to_string(), ScramMechanism::Sha512);
         assert_eq!(
             find(1).map(|bearer| (bearer.owner, bearer.lifetime)),
             Ok(("alice".to_owned(), Duration::from_millis(1)))
         );
         assert_eq!(find(2).err(), Some("the delegation token has expired"));
         assert_eq!(find(3).map(|bearer| bearer.lifetime), Ok(Duration::from_secs(9)));
-        let hmac = directory.hmac(TokenId([1; 16])).unwrap();
-        directory.follow(&Arc::default());
-        assert_eq!((find(1).err(), directory.proved_by(&hmac)), (Some("no such delegation token"), None));
-        assert_eq!(directory.find("alice", ScramMechanism::Sha256).err(), Some("no such delegation token"));
+        let hmac = cache.hmac(TokenId([1; 16])).unwrap();
+        cache.follow(&Arc::default());
+        assert_eq!((find(1).err(), cache.proved_by(&hmac)), (Some("no such delegation token"), None));
+        assert_eq!(cache.find("alice", ScramMechanism::Sha256).err(), Some("no such delegation token"));
     }
 
     #[test]
-    fn without_a_key_there_are_none() {
-        let directory = directory(None, &[token(1, 5000)]);
-        assert_eq!((directory.is_enabled(), directory.hmac(TokenId([1; 16]))), (false, None));
-        assert!(directory.find(&TokenId([1; 16]).to_string(), ScramMechanism::Sha256).is_err());
+    fn tokens_are_disabled_without_a_secret_key() {
+        let cache = cache(None, &[token(1, 5000)]);
+        assert_eq!((cache.is_enabled(), cache.hmac(TokenId([1; 16]))), (false, None));
+        assert!(cache.find(&TokenId([1; 16]).to_string(), ScramMechanism::Sha256).is_err());
     }
 }

@@ -8,8 +8,8 @@ mod server;
 #[cfg(test)]
 mod tests;
 
-pub use credential_cache::ScramDirectory;
-pub use delegation_tokens::TokenDirectory;
+pub use credential_cache::ScramCredentialCache;
+pub use delegation_tokens::DelegationTokenCache;
 pub use keys::{credential, random_text, salted_password};
 pub use server::ScramServer;
 
@@ -17,4 +17,4 @@ pub(super) use keys::ClientKeys;
 pub(super) use messages::{
     ServerFirst, auth_message, client_final_bare, client_first_bare, encoded, server_signature_of, unescaped,
 };
-pub(super) use server::OTHER_AUTHZID;
+pub(super) use server::AUTHZID_MISMATCH;

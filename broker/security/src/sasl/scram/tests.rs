@@ -13,7 +13,8 @@ use super::*;
 use crate::principal::Principal;
 use crate::sasl::step::{Failure, Step};
 use crate::sasl::{
-    Credentials, Login, LoginError, LoginStep, MAX_TOKEN_BYTES, Mechanism, ScramDirectory, Secret, TokenDirectory,
+    Credentials, DelegationTokenCache, Login, LoginError, LoginStep, MAX_TOKEN_BYTES, Mechanism, ScramCredentialCache,
+    Secret,
 };
 
 const NONCE: &str = "rOprNGfwEbeRWgbNEkqO";
@@ -47,14 +48,14 @@ fn scram_users(mechanism: ScramMechanism, salt: &[u8], users: &[(&str, &str)]) -
     all
 }
 
-fn directory(mechanism: ScramMechanism, salt: &[u8], users: &[(&str, &str)]) -> Arc<ScramDirectory> {
-    let directory = ScramDirectory::new([7; 32]);
-    directory.follow(&scram_users(mechanism, salt, users));
-    Arc::new(directory)
+fn cache(mechanism: ScramMechanism, salt: &[u8], users: &[(&str, &str)]) -> Arc<ScramCredentialCache> {
+    let cache = ScramCredentialCache::new([7; 32]);
+    cache.follow(&scram_users(mechanism, salt, users));
+    Arc::new(cache)
 }
 
 fn server(users: &[(&str, &str)]) -> ScramServer {
-    ScramServer::new(ScramMechanism::Sha256, directory(ScramMechanism::Sha256, b"salt", users), "server".into())
+    ScramServer::new(ScramMechanism::Sha256, cache(ScramMechanism::Sha256, b"salt", users), "server".into())
 }
 
 fn client(user: &str, password: &str) -> Login {
@@ -63,35 +64,35 @@ fn client(user: &str, password: &str) -> Login {
 }
 
 /// Runs the exchange until it succeeds or fails.
-fn talk(mut client: Login, mut server: ScramServer) -> Result<String, Failure> {
-    let mut answer = Vec::new();
-    let mut who = None;
-    while let LoginStep::Send(token) = client.step(&answer).unwrap() {
-        answer = match server.step(&token)? {
-            Step::Challenge(answer) => answer,
+fn authenticate(mut client: Login, mut server: ScramServer) -> Result<String, Failure> {
+    let mut response = Vec::new();
+    let mut principal = None;
+    while let LoginStep::Send(token) = client.step(&response).unwrap() {
+        response = match server.step(&token)? {
+            Step::Challenge(response) => response,
             Step::Done { last, user, .. } => {
-                who = Some(user.name().to_owned());
+                principal = Some(user.name().to_owned());
                 last
             }
         };
     }
-    Ok(who.unwrap())
+    Ok(principal.unwrap())
 }
 
 #[test]
 fn published_examples() {
-    for (mechanism, salt, ours, proof, signature) in EXAMPLES {
+    for (mechanism, salt, server_nonce, proof, signature) in EXAMPLES {
         let salt_bytes = base64::Engine::decode(&base64::engine::general_purpose::STANDARD, salt).unwrap();
-        let users = directory(mechanism, &salt_bytes, &[("user", "pencil")]);
-        let mut server = ScramServer::new(mechanism, users, ours.to_owned());
+        let users = cache(mechanism, &salt_bytes, &[("user", "pencil")]);
+        let mut server = ScramServer::new(mechanism, users, server_nonce.to_owned());
         let credentials = Credentials { user: "user".into(), password: Secret::new("pencil") };
         let mut client = Login::new(Mechanism::Scram(mechanism), credentials, NONCE.to_owned());
 
         let first = format!("n,,n=user,r={NONCE}").into_bytes();
         assert_eq!(client.step(b""), Ok(LoginStep::Send(first.clone())));
-        let challenge = format!("r={NONCE}{ours},s={salt},i=4096").into_bytes();
+        let challenge = format!("r={NONCE}{server_nonce},s={salt},i=4096").into_bytes();
         assert_eq!(server.step(&first), Ok(Step::Challenge(challenge.clone())));
-        let last = format!("c=biws,r={NONCE}{ours},p={proof}").into_bytes();
+        let last = format!("c=biws,r={NONCE}{server_nonce},p={proof}").into_bytes();
         assert_eq!(client.step(&challenge), Ok(LoginStep::Send(last.clone())));
         let done = format!("v={signature}").into_bytes();
         assert_eq!(
@@ -103,11 +104,11 @@ fn published_examples() {
 }
 
 #[test]
-fn strangers_and_wrong_passwords_look_alike() {
+fn unknown_user_fails_like_a_wrong_password() {
     let users = [("alice", "wonder")];
-    let wrong = talk(client("alice", "wrong"), server(&users)).unwrap_err();
-    let stranger = talk(client("mallory", "wonder"), server(&users)).unwrap_err();
-    assert_eq!((wrong.told, wrong.why), (stranger.told, stranger.why));
+    let wrong = authenticate(client("alice", "wrong"), server(&users)).unwrap_err();
+    let unknown = authenticate(client("mallory", "wonder"), server(&users)).unwrap_err();
+    assert_eq!((wrong.client_message, wrong.reason), (unknown.client_message, unknown.reason));
 }
 
 thread_local! {
@@ -124,7 +125,7 @@ pub fn count(bytes: usize) {
 fn work_for(user: &str) -> Vec<usize> {
     // Same length as the salts of Kafka's tools, and as decoy salts.
     let salt = b"6kxr2lyg0dpa2ov8thv2wv1s1p";
-    let users = directory(ScramMechanism::Sha256, salt, &[("alice", "wonder"), ("bobby", "builder")]);
+    let users = cache(ScramMechanism::Sha256, salt, &[("alice", "wonder"), ("bobby", "builder")]);
     let mut server = ScramServer::new(ScramMechanism::Sha256, users, "server".into());
     COMPUTED.take();
     let Ok(Step::Challenge(_)) = server.step(format!("n,,n={user},r=client").as_bytes()) else { panic!() };
@@ -135,7 +136,7 @@ fn work_for(user: &str) -> Vec<usize> {
 
 /// Counts digests, because measuring time would be flaky.
 #[test]
-fn strangers_and_wrong_passwords_cost_the_same() {
+fn unknown_user_costs_the_same_as_a_wrong_password() {
     let known = work_for("alice");
     assert!(known.len() > 3);
     assert_eq!(known, work_for("bobby"));
@@ -143,8 +144,8 @@ fn strangers_and_wrong_passwords_cost_the_same() {
 }
 
 #[test]
-fn a_password_that_changes_during_the_log_in_is_an_old_one() {
-    let users = directory(ScramMechanism::Sha256, b"salt", &[("alice", "old")]);
+fn password_changed_during_the_exchange_is_rejected() {
+    let users = cache(ScramMechanism::Sha256, b"salt", &[("alice", "old")]);
     for changed in [&[("alice", "new")][..], &[]] {
         let mut server = ScramServer::new(ScramMechanism::Sha256, users.clone(), "server".into());
         let mut client = client("alice", "old");
@@ -158,7 +159,7 @@ fn a_password_that_changes_during_the_log_in_is_an_old_one() {
 }
 
 #[test]
-fn a_token_login_is_no_login_of_the_user() {
+fn tokenauth_does_not_accept_a_user_name() {
     let mut server = server(&[("alice", "wonder")]);
     assert!(server.step(b"n,,n=alice,r=client,tokenauth=true").is_err());
 }
@@ -166,7 +167,7 @@ fn a_token_login_is_no_login_of_the_user() {
 /// Authenticates with a delegation token and returns the server's final step.
 fn with_token(mechanism: ScramMechanism, id: TokenId, password: &str) -> Result<Step, Failure> {
     let clock = || Duration::from_secs(5);
-    let tokens = TokenDirectory::new(Some(&Secret::new("key")), clock);
+    let tokens = DelegationTokenCache::new(Some(&Secret::new("key")), clock);
     let token = DelegationToken {
         id: TokenId([1; 16]),
         owner: "User:alice".into(),
@@ -178,8 +179,8 @@ fn with_token(mechanism: ScramMechanism, id: TokenId, password: &str) -> Result<
     };
     tokens.follow(&Arc::new([(token.id, Arc::new(token))].into()));
     let password = if password.is_empty() { encoded(&tokens.hmac(id).unwrap()) } else { password.to_owned() };
-    let directory = ScramDirectory::new([7; 32]).with_tokens(Arc::new(tokens));
-    let mut server = ScramServer::new(mechanism, Arc::new(directory), "server".into());
+    let cache = ScramCredentialCache::new([7; 32]).with_tokens(Arc::new(tokens));
+    let mut server = ScramServer::new(mechanism, Arc::new(cache), "server".into());
     let first = format!("n={id},r=client,tokenauth=true");
     let Step::Challenge(challenge) = server.step(format!("n,,{first}").as_bytes())? else { panic!() };
     assert!(server.is_by_token());
@@ -192,22 +193,22 @@ fn with_token(mechanism: ScramMechanism, id: TokenId, password: &str) -> Result<
 }
 
 #[test]
-fn who_has_a_token_is_its_owner_until_it_ends() {
+fn delegation_token_authenticates_as_its_owner_until_expiry() {
     for mechanism in ScramMechanism::ALL {
         let Ok(Step::Done { user, lifetime, .. }) = with_token(mechanism, TokenId([1; 16]), "") else { panic!() };
         assert_eq!((user.name(), lifetime), ("alice", Some(Duration::from_secs(3))));
         assert!(with_token(mechanism, TokenId([1; 16]), "guess").is_err());
         let unknown = with_token(mechanism, TokenId([2; 16]), "").unwrap_err();
-        assert_eq!((unknown.told, unknown.why), (None, "no such delegation token"));
+        assert_eq!((unknown.client_message, unknown.reason), (None, "no such delegation token"));
     }
 }
 
 #[test]
-fn whom_the_client_wants_to_be_is_who_it_is() {
+fn authzid_must_equal_the_user_name() {
     let users = [("a,b", "p")];
     assert!(server(&users).step(b"n,a=a=2Cb,n=a=2Cb,r=x").is_ok());
     let refused = server(&users).step(b"n,a=admin,n=a=2Cb,r=x").unwrap_err();
-    assert_eq!(refused.told.as_deref(), Some(OTHER_AUTHZID));
+    assert_eq!(refused.client_message.as_deref(), Some(AUTHZID_MISMATCH));
 }
 
 /// librdkafka before 2.10 does this.
@@ -223,7 +224,7 @@ fn a_client_may_send_its_part_of_the_nonce_twice() {
 }
 
 #[test]
-fn malformed_and_untimely_messages_are_the_end() {
+fn malformed_or_out_of_order_messages_end_the_exchange() {
     for first in [
         "",
         "n",
@@ -259,29 +260,29 @@ fn malformed_and_untimely_messages_are_the_end() {
 }
 
 #[test]
-fn a_false_server_is_noticed() {
+fn client_rejects_a_fake_server() {
     let begun = || {
         let mut client = client("alice", "wonder");
         client.step(b"").unwrap();
         client
     };
     let malformed = Err(LoginError::Malformed(Mechanism::Scram(ScramMechanism::Sha256)));
-    for answer in [
+    for response in [
         "r=client,s=AAAA,i=4096",
         "r=other,s=AAAA,i=4096",
         "r=client1,s=AAAA,i=1",
         "r=client1,s=AAAA,i=99999999",
         "e=x",
     ] {
-        assert_eq!(begun().step(answer.as_bytes()), malformed, "{answer}");
+        assert_eq!(begun().step(response.as_bytes()), malformed, "{response}");
     }
     let mut client = begun();
     assert!(client.step(b"r=client1,s=AAAA,i=4096").is_ok());
-    assert_eq!(client.step(b"v=AAAA"), Err(LoginError::Impostor));
+    assert_eq!(client.step(b"v=AAAA"), Err(LoginError::InvalidServerSignature));
 }
 
 #[test]
-fn texts_are_long_enough_and_simple() {
+fn random_text_is_130_bits_in_base_36() {
     assert_eq!(random_text([0; 32]), "");
     let text = random_text([0xff; 32]);
     assert!(text.len() == 26 && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit()), "{text}");
@@ -291,31 +292,31 @@ fn texts_are_long_enough_and_simple() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 4))]
     #[test]
-    fn whoever_knows_the_password_gets_in(name in "[^\0]{1,20}", password in "\\PC{1,20}", other in "\\PC{1,20}") {
+    fn only_the_correct_password_authenticates(name in "[^\0]{1,20}", password in "\\PC{1,20}", other in "\\PC{1,20}") {
         let users = [(name.as_str(), password.as_str())];
-        prop_assert_eq!(talk(client(&name, &password), server(&users)), Ok(name.clone()));
-        prop_assert_eq!(talk(client(&name, &other), server(&users)).is_ok(), other == password);
+        prop_assert_eq!(authenticate(client(&name, &password), server(&users)), Ok(name.clone()));
+        prop_assert_eq!(authenticate(client(&name, &other), server(&users)).is_ok(), other == password);
     }
 }
 
 proptest! {
     #[test]
-    fn names_come_back(name in "[^\0]{1,20}") {
+    fn escaped_names_round_trip(name in "[^\0]{1,20}") {
         let sent = escaped(&name);
         prop_assert!(!sent.contains(','));
         prop_assert_eq!(unescaped(&sent), Some(name));
     }
 
     #[test]
-    fn nothing_panics(bytes: Vec<u8>, text in "(n,,)?([a-z]=[^,]{0,5},?){0,5}") {
+    fn arbitrary_messages_never_panic(bytes: Vec<u8>, text in "(n,,)?([a-z]=[^,]{0,5},?){0,5}") {
         let _ = server(&[]).step(&bytes);
         let _ = (ClientFirst::read(&text), ClientFinal::read(&text), ServerFirst::read(&text), unescaped(&text));
     }
 }
 
 #[test]
-fn long_tokens_are_not_looked_at() {
+fn oversized_tokens_are_rejected() {
     let mut exchange = crate::sasl::Exchange::Scram(Box::new(server(&[("a", "p")])));
     let long = format!("n,,n=a,r={}", "x".repeat(MAX_TOKEN_BYTES));
-    assert_eq!(exchange.step(long.as_bytes()).unwrap_err().why, "the token is too long");
+    assert_eq!(exchange.step(long.as_bytes()).unwrap_err().reason, "the token is too long");
 }
