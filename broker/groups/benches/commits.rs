@@ -1,12 +1,13 @@
-//! What a commit costs: clients that commit one offset after the other, on one thread, into a log in memory.
-//! `cargo bench -p millrace-groups`, with the number of clients as an argument.
+//! Measures the cost of OffsetCommit: clients commit sequentially, on one thread, to an in-memory log.
+//!
+//! Run `cargo bench -p millrace-groups`; optional arguments are client counts.
 
 use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use millrace_groups::memory::MemoryLog;
-use millrace_groups::types::{Commit, CommitPartition, CommitTopic};
-use millrace_groups::{GroupCoordinator, GroupSettings, Now, Parts};
+use millrace_groups::types::{CommitPartition, CommitTopic, OffsetCommit};
+use millrace_groups::{Dependencies, GroupCoordinator, GroupSettings, Now};
 use millrace_metadata::{ErrorCode, TopicId};
 
 const PARTITIONS: i32 = 50;
@@ -17,8 +18,8 @@ fn now() -> Now {
     Now { wall_ms: ms, steady_ms: ms }
 }
 
-fn commit(client: usize, offset: i64) -> Commit {
-    Commit {
+fn commit(client: usize, offset: i64) -> OffsetCommit {
+    OffsetCommit {
         group_id: format!("group-{client}"),
         generation: -1,
         member_id: String::new(),
@@ -34,7 +35,7 @@ fn commit(client: usize, offset: i64) -> Commit {
 }
 
 async fn run(clients: usize) {
-    let groups = GroupCoordinator::start(Parts {
+    let groups = GroupCoordinator::start(Dependencies {
         settings: Arc::new(GroupSettings::default()),
         partitions: PARTITIONS,
         log: Arc::new(MemoryLog::default()),
@@ -43,7 +44,7 @@ async fn run(clients: usize) {
     });
     (0..PARTITIONS).for_each(|partition| groups.lead(partition, 0));
     groups.loaded().await;
-    let began = Instant::now();
+    let started_at = Instant::now();
     let each = COMMITS / clients;
     let tasks: Vec<_> = (0..clients)
         .map(|client| {
@@ -58,14 +59,14 @@ async fn run(clients: usize) {
     for task in tasks {
         assert!(task.await.is_ok());
     }
-    let took = began.elapsed();
-    let rate = (each * clients) as f64 / took.as_secs_f64();
+    let elapsed = started_at.elapsed();
+    let rate = (each * clients) as f64 / elapsed.as_secs_f64();
     println!("{clients} clients: {rate:.0} commits/s, {:.2} us each", 1e6 / rate);
 }
 
 fn main() {
-    let asked: Vec<usize> = std::env::args().filter_map(|arg| arg.parse().ok()).collect();
-    let counts = if asked.is_empty() { vec![1, 10, 100, 1_000] } else { asked };
+    let requested: Vec<usize> = std::env::args().filter_map(|arg| arg.parse().ok()).collect();
+    let counts = if requested.is_empty() { vec![1, 10, 100, 1_000] } else { requested };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     match runtime {
         Ok(runtime) => counts.into_iter().for_each(|clients| runtime.block_on(run(clients))),

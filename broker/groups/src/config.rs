@@ -1,6 +1,6 @@
-//! Settings of the group coordinator, named as Kafka names them (`GroupCoordinatorConfig.java`).
+//! Settings of the group coordinator, under Kafka's names (`GroupCoordinatorConfig.java`).
 
-/// All times in milliseconds, all sizes in bytes.
+/// Times are in milliseconds, sizes in bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupSettings {
     /// `group.min.session.timeout.ms`
@@ -9,17 +9,17 @@ pub struct GroupSettings {
     pub max_session_timeout_ms: i32,
     /// `group.initial.rebalance.delay.ms`
     pub initial_rebalance_delay_ms: i32,
-    /// `group.max.size`: members of a group
+    /// `group.max.size`, in members
     pub max_size: usize,
-    /// `offset.metadata.max.bytes`; above [`MAX_STRING`] that one counts.
+    /// `offset.metadata.max.bytes`, capped at [`MAX_STRING`]
     pub offset_metadata_max_bytes: usize,
     /// `offsets.retention.minutes`
     pub offsets_retention_ms: i64,
     /// `offsets.retention.check.interval.ms`
     pub retention_check_interval_ms: i64,
-    /// `offsets.commit.timeout.ms`: how long an answer waits for its records.
+    /// `offsets.commit.timeout.ms`: how long a response waits for its records to commit.
     pub commit_timeout_ms: u64,
-    /// What one batch of `__consumer_offsets` may hold; a larger group cannot be stored.
+    /// The largest batch that `__consumer_offsets` accepts. A group whose record is larger cannot be stored.
     pub max_batch_bytes: usize,
 }
 
@@ -39,18 +39,18 @@ impl Default for GroupSettings {
     }
 }
 
-/// Kafka's default of `message.max.bytes`, which is the limit of a batch of `__consumer_offsets` too.
+/// Kafka's default `message.max.bytes`, which also applies to `__consumer_offsets`.
 pub const DEFAULT_MAX_BATCH_BYTES: usize = 1_048_588;
 
-/// The longest string that the records of `__consumer_offsets` can hold.
+/// The longest string in a record of `__consumer_offsets`, in bytes.
 pub const MAX_STRING: usize = i16::MAX as usize;
 
-/// How long a member whose first JoinGroup waits is kept without a sign of life: it cannot send heartbeats before it
-/// has its id (`classicGroupNewMemberJoinTimeoutMs`).
+/// Replaces the session timeout while a member's first JoinGroup waits, because the member cannot send heartbeats
+/// before it has its id (`classicGroupNewMemberJoinTimeoutMs`).
 pub const NEW_MEMBER_JOIN_TIMEOUT_MS: i32 = 5 * 60 * 1000;
 
-/// A shard's partition is rewritten when it holds more than this and …
+/// A partition is rewritten only when it is larger than this.
 pub const REWRITE_MIN_BYTES: u64 = 16 << 20;
 
-/// … more than this many times what is live.
+/// A partition is rewritten only when it is more than this many times the size of its live records.
 pub const REWRITE_FACTOR: u64 = 4;

@@ -1,6 +1,6 @@
 //! What a transition asks the runtime to do.
 
-use crate::types::{JoinAnswer, SyncAnswer};
+use crate::types::{JoinResponse, SyncResponse};
 
 /// The two requests that wait inside a group. A waiter is moved into its answer, so that it gets one at most.
 pub trait Waiters {
@@ -20,8 +20,8 @@ pub enum Release {
 /// The outcome of a transition, to be performed in this order: records, then answers.
 pub struct Effects<W: Waiters> {
     pub records: Records,
-    pub joins: Vec<(W::Join, JoinAnswer, Release)>,
-    pub syncs: Vec<(W::Sync, SyncAnswer, Release)>,
+    pub joins: Vec<(W::Join, JoinResponse, Release)>,
+    pub syncs: Vec<(W::Sync, SyncResponse, Release)>,
 }
 
 impl<W: Waiters> Default for Effects<W> {

@@ -14,7 +14,11 @@ mod timers;
 pub mod types;
 
 pub use config::{DEFAULT_MAX_BATCH_BYTES, GroupSettings};
-pub use runtime::{Clock, GroupCoordinator, Parts, TOPIC, UuidFactory, java_string_hash};
+pub use runtime::{Clock, Dependencies, GroupCoordinator, OFFSETS_TOPIC, UuidFactory, java_string_hash};
 pub use shard::UuidSource;
 pub use storage::{Bounds, LogError, OffsetsLog};
 pub use timers::Now;
+
+// Former names.
+#[doc(hidden)]
+pub use self::{Dependencies as Parts, OFFSETS_TOPIC as TOPIC};

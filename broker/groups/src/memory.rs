@@ -31,7 +31,7 @@ pub struct MemoryLog {
     /// The next append fails with this, and nothing is kept.
     failure: Mutex<Option<LogError>>,
     /// Too few replicas are in sync.
-    lonely: AtomicBool,
+    under_min_isr: AtomicBool,
     /// Leader epochs, where they are known; appends at any other one fail.
     epochs: Mutex<BTreeMap<i32, i32>>,
 }
@@ -43,7 +43,7 @@ impl Default for MemoryLog {
             flowing: watch::Sender::new(true),
             committing: watch::Sender::new(true),
             failure: Mutex::default(),
-            lonely: AtomicBool::default(),
+            under_min_isr: AtomicBool::default(),
             epochs: Mutex::default(),
         }
     }
@@ -51,12 +51,12 @@ impl Default for MemoryLog {
 
 impl MemoryLog {
     /// Holds everything back from now on.
-    pub fn hold(&self) {
+    pub fn pause(&self) {
         self.flowing.send_replace(false);
     }
 
     /// Lets everything go on.
-    pub fn let_go(&self) {
+    pub fn resume(&self) {
         self.flowing.send_replace(true);
     }
 
@@ -71,8 +71,8 @@ impl MemoryLog {
     }
 
     /// Too few replicas are in sync, or enough.
-    pub fn set_lonely(&self, lonely: bool) {
-        self.lonely.store(lonely, Ordering::Relaxed);
+    pub fn set_under_min_isr(&self, under_min_isr: bool) {
+        self.under_min_isr.store(under_min_isr, Ordering::Relaxed);
     }
 
     /// Makes the next append fail.
@@ -102,7 +102,7 @@ impl OffsetsLog for MemoryLog {
         if self.epochs.lock().get(&partition).is_some_and(|current| *current != epoch) {
             return std::future::ready(Err(LogError::NotLeader)).boxed();
         }
-        let refused = self.lonely.load(Ordering::Relaxed).then_some(LogError::NotEnoughReplicas);
+        let refused = self.under_min_isr.load(Ordering::Relaxed).then_some(LogError::NotEnoughReplicas);
         if let Some(error) = refused.or_else(|| self.failure.lock().take()) {
             return async move {
                 flowing.await;
@@ -124,7 +124,7 @@ impl OffsetsLog for MemoryLog {
     }
 
     fn has_enough_in_sync(&self, _: i32) -> bool {
-        !self.lonely.load(Ordering::Relaxed)
+        !self.under_min_isr.load(Ordering::Relaxed)
     }
 
     fn committed(&self, _partition: i32, _offset: i64) -> BoxFuture<'static, Result<(), LogError>> {

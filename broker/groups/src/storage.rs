@@ -62,7 +62,7 @@ pub enum LogError {
 impl LogError {
     /// What a client is told (`CoordinatorOperationExceptionHelper.java`). All of them make it ask again for the
     /// coordinator, but for a batch that never fits.
-    pub fn answer(&self) -> ErrorCode {
+    pub fn error_code(&self) -> ErrorCode {
         match self {
             LogError::NotLeader | LogError::Storage(_) => ErrorCode::NotCoordinator,
             LogError::NotEnoughReplicas | LogError::Unknown(_) => ErrorCode::CoordinatorNotAvailable,

@@ -15,7 +15,7 @@ pub struct Now {
 
 /// What falls due. A key that no longer fits the group's state is ignored, so that deadlines may be left behind.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Due {
+pub enum TimerKey {
     /// A member, or a client that was given a member id, has shown no sign of life.
     Session { group: Arc<str>, member: Arc<str> },
     /// The wait for joining members is over.
@@ -33,15 +33,15 @@ pub struct TimerId {
 
 #[derive(Debug, Default)]
 pub struct Timers {
-    queue: BTreeMap<TimerId, Due>,
+    queue: BTreeMap<TimerId, TimerKey>,
     seq: u64,
 }
 
 impl Timers {
-    pub fn set(&mut self, at_ms: i64, due: Due) -> TimerId {
+    pub fn set(&mut self, at_ms: i64, key: TimerKey) -> TimerId {
         self.seq += 1;
         let id = TimerId { at_ms, seq: self.seq };
-        self.queue.insert(id, due);
+        self.queue.insert(id, key);
         id
     }
 
@@ -55,7 +55,7 @@ impl Timers {
     }
 
     /// Takes the earliest deadline that has passed.
-    pub fn pop(&mut self, now_ms: i64) -> Option<(TimerId, Due)> {
+    pub fn pop(&mut self, now_ms: i64) -> Option<(TimerId, TimerKey)> {
         let entry = self.queue.first_entry().filter(|entry| entry.key().at_ms <= now_ms)?;
         Some(entry.remove_entry())
     }
@@ -64,22 +64,22 @@ impl Timers {
 /// A deadline that moves later much more often than it falls due (a session): only the first one is queued, and when
 /// it comes up, it is put back at where the deadline has moved to meanwhile. A heartbeat is one store.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Moving {
+pub struct SlidingDeadline {
     deadline_ms: i64,
     queued: Option<TimerId>,
 }
 
-impl Moving {
+impl SlidingDeadline {
     /// Moves the deadline to `at_ms`.
-    pub fn move_to(&mut self, timers: &mut Timers, at_ms: i64, due: impl FnOnce() -> Due) {
+    pub fn reset(&mut self, timers: &mut Timers, at_ms: i64, key: impl FnOnce() -> TimerKey) {
         self.deadline_ms = at_ms;
         match self.queued {
             Some(queued) if queued.at_ms <= at_ms => {}
             Some(later) => {
                 timers.cancel(later);
-                self.queued = Some(timers.set(at_ms, due()));
+                self.queued = Some(timers.set(at_ms, key()));
             }
-            None => self.queued = Some(timers.set(at_ms, due())),
+            None => self.queued = Some(timers.set(at_ms, key())),
         }
     }
 
@@ -90,7 +90,7 @@ impl Moving {
     }
 
     /// `id` came up: true if the deadline has really passed. If it has moved on, it is queued again.
-    pub fn came_up(&mut self, timers: &mut Timers, id: TimerId, now_ms: i64, due: impl FnOnce() -> Due) -> bool {
+    pub fn fire(&mut self, timers: &mut Timers, id: TimerId, now_ms: i64, key: impl FnOnce() -> TimerKey) -> bool {
         if self.queued != Some(id) {
             return false;
         }
@@ -98,7 +98,7 @@ impl Moving {
         if self.deadline_ms <= now_ms {
             return true;
         }
-        self.queued = Some(timers.set(self.deadline_ms, due()));
+        self.queued = Some(timers.set(self.deadline_ms, key()));
         false
     }
 }

@@ -1,23 +1,23 @@
-//! What the coordinator is asked and what it answers: the handlers translate from and to the wire.
+//! Requests and responses of the group coordinator. The API handlers translate them from and to the wire format.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use millrace_metadata::{ErrorCode, TopicId};
 
-/// A protocol that a member supports, in its order of preference.
+/// A protocol that a member supports, such as a partition assignor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Protocol {
     pub name: String,
-    /// Opaque to the broker, but for the topics of a consumer's subscription.
+    /// Opaque to the broker, except for the topics of a consumer's subscription.
     pub metadata: Bytes,
 }
 
 /// JoinGroup.
 #[derive(Debug, Clone)]
-pub struct Join {
+pub struct JoinRequest {
     pub group_id: String,
-    /// Empty: a new member.
+    /// Empty for a new member.
     pub member_id: String,
     pub instance_id: Option<String>,
     pub client_id: String,
@@ -27,13 +27,13 @@ pub struct Join {
     pub protocol_type: String,
     pub protocols: Vec<Protocol>,
     pub reason: Option<String>,
-    /// From version 4 on a new dynamic member gets its id first and joins with it (KIP-394).
+    /// From version 4, a new dynamic member first receives its id and then rejoins with it (KIP-394).
     pub require_known_member_id: bool,
-    /// From version 9 on a static leader may be told to skip the assignment (KIP-814).
+    /// From version 9, the response may tell a static leader to skip the assignment (KIP-814).
     pub supports_skipping_assignment: bool,
 }
 
-/// A member as the leader sees it.
+/// A member as listed in the leader's JoinGroup response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoinedMember {
     pub member_id: String,
@@ -42,7 +42,7 @@ pub struct JoinedMember {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct JoinAnswer {
+pub struct JoinResponse {
     pub error: ErrorCode,
     pub generation: i32,
     pub protocol_type: Option<String>,
@@ -54,9 +54,9 @@ pub struct JoinAnswer {
     pub members: Vec<JoinedMember>,
 }
 
-impl JoinAnswer {
-    pub fn error(error: ErrorCode, member_id: impl Into<String>) -> JoinAnswer {
-        JoinAnswer {
+impl JoinResponse {
+    pub fn error(error: ErrorCode, member_id: impl Into<String>) -> JoinResponse {
+        JoinResponse {
             error,
             generation: -1,
             protocol_type: None,
@@ -71,29 +71,29 @@ impl JoinAnswer {
 
 /// SyncGroup.
 #[derive(Debug, Clone)]
-pub struct Sync {
+pub struct SyncRequest {
     pub group_id: String,
     pub generation: i32,
     pub member_id: String,
     pub instance_id: Option<String>,
-    /// From version 5 on.
+    /// Set from version 5.
     pub protocol_type: Option<String>,
     pub protocol: Option<String>,
-    /// Member id and assignment; only the leader's count.
+    /// Member id and assignment. Ignored unless the leader sends them.
     pub assignments: Vec<(String, Bytes)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SyncAnswer {
+pub struct SyncResponse {
     pub error: ErrorCode,
     pub protocol_type: Option<String>,
     pub protocol: Option<String>,
     pub assignment: Bytes,
 }
 
-impl SyncAnswer {
-    pub fn error(error: ErrorCode) -> SyncAnswer {
-        SyncAnswer { error, protocol_type: None, protocol: None, assignment: Bytes::new() }
+impl SyncResponse {
+    pub fn error(error: ErrorCode) -> SyncResponse {
+        SyncResponse { error, protocol_type: None, protocol: None, assignment: Bytes::new() }
     }
 }
 
@@ -106,9 +106,9 @@ pub struct Heartbeat {
     pub instance_id: Option<String>,
 }
 
-/// One member that leaves, or is made to leave by its instance id.
+/// A member in a LeaveGroup request. A static member may be identified by its instance id alone.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Leaver {
+pub struct LeavingMember {
     pub member_id: String,
     pub instance_id: Option<String>,
     pub reason: Option<String>,
@@ -123,15 +123,15 @@ pub struct LeftMember {
 
 /// OffsetCommit.
 #[derive(Debug, Clone)]
-pub struct Commit {
+pub struct OffsetCommit {
     pub group_id: String,
-    /// −1: a consumer outside of the group protocol, or a tool.
+    /// −1 for an admin tool or a consumer without group membership.
     pub generation: i32,
     pub member_id: String,
     pub instance_id: Option<String>,
-    /// The retention time that clients of versions 2–4 may ask for.
+    /// The retention time that versions 2–4 may request.
     pub retention_ms: Option<i64>,
-    /// What a missing group is called: from version 9 on GROUP_ID_NOT_FOUND, ILLEGAL_GENERATION before.
+    /// The error for an unknown group: GROUP_ID_NOT_FOUND from version 9, ILLEGAL_GENERATION before.
     pub missing_group: ErrorCode,
     pub topics: Vec<CommitTopic>,
 }
@@ -151,7 +151,7 @@ pub struct CommitPartition {
     pub metadata: String,
 }
 
-/// A topic with a result for each partition that was asked for.
+/// The error code of each requested partition of a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicResult {
     pub name: String,
@@ -160,16 +160,16 @@ pub struct TopicResult {
 
 /// OffsetFetch of one group.
 #[derive(Debug, Clone)]
-pub struct Fetch {
+pub struct OffsetFetch {
     pub group_id: String,
-    /// None: all offsets of the group.
+    /// `None` requests all offsets of the group.
     pub topics: Option<Vec<FetchTopic>>,
 }
 
 #[derive(Debug, Clone)]
 pub struct FetchTopic {
     pub name: String,
-    /// An offset committed for another incarnation of the topic does not count; zero: not known.
+    /// Offsets committed under another topic id are not returned. Zero if unknown.
     pub id: TopicId,
     pub partitions: Vec<i32>,
 }
@@ -183,65 +183,65 @@ pub struct FetchedTopic {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FetchedOffset {
     pub index: i32,
-    /// −1: nothing committed.
+    /// −1 if no offset is committed.
     pub offset: i64,
     pub leader_epoch: i32,
     pub metadata: String,
 }
 
-/// A line of ListGroups.
+/// An entry of a ListGroups response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Listed {
+pub struct GroupListing {
     pub group_id: String,
     pub protocol_type: String,
     pub state: &'static str,
     pub group_type: &'static str,
 }
 
-/// Which groups ListGroups shows; an empty list lets all pass. Compared without regard to case.
+/// The filters of ListGroups, matched case-insensitively. An empty list matches every group.
 #[derive(Debug, Clone, Default)]
 pub struct ListFilter {
     pub states: Vec<String>,
     pub types: Vec<String>,
 }
 
-/// A group as DescribeGroups shows it.
+/// An entry of a DescribeGroups response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Described {
+pub struct GroupDescription {
     pub group_id: String,
     pub state: &'static str,
     pub protocol_type: String,
     pub protocol: String,
-    pub members: Vec<DescribedMember>,
-    /// None: there was none since this broker coordinates the group.
+    pub members: Vec<MemberDescription>,
+    /// `None` if the group has not rebalanced since this broker became its coordinator.
     pub last_rebalance: Option<Rebalance>,
 }
 
-/// Longest reason of a client that is repeated, in characters; Kafka's clients send no longer ones.
-const MAX_REASON: usize = 255;
+/// Client-supplied text is truncated to this length. Kafka's clients send no longer reasons.
+const MAX_REASON_CHARS: usize = 255;
 
-/// What a client gave as its reason, to be put behind what it did (KIP-800).
-pub(crate) fn said(reason: Option<&str>) -> String {
-    let reason = plain(reason.unwrap_or_default());
+/// Formats the reason that a client gave for joining or leaving (KIP-800) as `: reason`, or as nothing.
+pub(crate) fn reason_suffix(reason: Option<&str>) -> String {
+    let reason = sanitize(reason.unwrap_or_default());
     if reason.is_empty() { reason } else { format!(": {reason}") }
 }
 
-/// A client's text as others may see it: not too long, and nothing that a terminal would obey.
-pub(crate) fn plain(text: &str) -> String {
-    text.chars().take(MAX_REASON).map(|c| if c.is_control() { ' ' } else { c }).collect()
+/// Truncates client-supplied text and replaces control characters, so that it is safe to print on a terminal.
+pub(crate) fn sanitize(text: &str) -> String {
+    text.chars().take(MAX_REASON_CHARS).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
-/// How a rebalance began.
+/// The start of a rebalance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rebalance {
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     pub at_ms: i64,
-    /// Who or what caused it, in words.
+    /// The cause, as text for operators.
     pub reason: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DescribedMember {
+pub struct MemberDescription {
     pub member_id: String,
     pub instance_id: Option<String>,
     pub client_id: String,
@@ -251,21 +251,29 @@ pub struct DescribedMember {
     pub assignment: Bytes,
 }
 
-/// A group as metrics tell of it.
+/// A group's state and offsets, for metrics.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupReport {
     pub group_id: Arc<str>,
-    /// Kafka's name.
+    /// Kafka's name of the state.
     pub state: &'static str,
     pub members: usize,
-    /// By name.
+    /// Sorted by name.
     pub topics: Vec<TopicReport>,
 }
 
-/// What a group has committed of a topic.
+/// A group's committed offsets for one topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicReport {
     pub topic: String,
-    /// Partition, the topic's id at the time of the commit (zero if that is not known), and offset.
+    /// Partition, topic id at the time of the commit (zero if unknown), and offset.
     pub offsets: Vec<(i32, TopicId, i64)>,
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{
+    GroupDescription as Described, GroupListing as Listed, JoinRequest as Join, JoinResponse as JoinAnswer,
+    LeavingMember as Leaver, MemberDescription as DescribedMember, OffsetCommit as Commit, OffsetFetch as Fetch,
+    SyncRequest as Sync, SyncResponse as SyncAnswer,
+};

@@ -1,4 +1,4 @@
-//! Producer ids. The transaction coordinator will live here.
+//! Producer id allocation. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod producer_ids;

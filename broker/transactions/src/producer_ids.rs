@@ -1,4 +1,4 @@
-//! Hands out producer ids from blocks that the controller reserves
+//! Allocates producer ids from blocks that the controller reserves
 //! (`transaction-coordinator/…/RPCProducerIdManager.java`, KIP-730).
 
 use std::ops::Range;
@@ -10,15 +10,13 @@ use millrace_metadata::error::ApiError;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// Where blocks come from. An id of a block is never in another block, even
-/// when the answer that named it was lost.
+/// Reserves blocks of producer ids. Blocks never overlap, even if a response was lost.
 pub trait BlockSource: Send + Sync + 'static {
-    /// Reserves the next block. Must end in bounded time.
+    /// Reserves the next block. Must complete in bounded time.
     fn reserve(&self) -> BoxFuture<'static, Result<ProducerIdBlock, ApiError>>;
 }
 
-/// Hands out producer ids, and asks for the next block when nine tenths of the
-/// current one are gone.
+/// Allocates producer ids. Prefetches the next block when 90% of the current one is used.
 #[derive(Clone)]
 pub struct ProducerIds {
     inner: Arc<Inner>,
@@ -34,7 +32,7 @@ struct Inner {
 struct State {
     current: Range<i64>,
     block_len: i64,
-    spare: Option<Range<i64>>,
+    prefetched: Option<Range<i64>>,
     reserving: bool,
     failure: Option<ApiError>,
 }
@@ -42,20 +40,19 @@ struct State {
 impl State {
     fn take(&mut self) -> Option<i64> {
         if self.current.is_empty() {
-            self.current = self.spare.take()?;
+            self.current = self.prefetched.take()?;
             self.block_len = self.current.end - self.current.start;
         }
         self.current.next()
     }
 
-    fn is_low(&self) -> bool {
-        self.spare.is_none() && (self.current.end - self.current.start) * 10 <= self.block_len
+    fn needs_prefetch(&self) -> bool {
+        self.prefetched.is_none() && (self.current.end - self.current.start) * 10 <= self.block_len
     }
 }
 
 impl ProducerIds {
-    /// Reserves nothing yet: a broker without idempotent producers asks for no
-    /// block.
+    /// Reserves no block until the first id is requested.
     pub fn new(source: impl BlockSource) -> Self {
         Self {
             inner: Arc::new(Inner {
@@ -66,8 +63,8 @@ impl ProducerIds {
         }
     }
 
-    /// An id that nobody else has or will get. Fails with what the controller
-    /// said when no block can be had; asking again is safe.
+    /// Returns a cluster-wide unique id. Fails with the controller's error if no block can be reserved; retrying is
+    /// safe.
     pub async fn next(&self) -> Result<i64, ApiError> {
         let mut waited = false;
         loop {
@@ -83,7 +80,7 @@ impl ProducerIds {
                 {
                     return Err(failure.clone());
                 }
-                if state.is_low() && !state.reserving {
+                if state.needs_prefetch() && !state.reserving {
                     state.reserving = true;
                     self.reserve();
                 }
@@ -96,7 +93,7 @@ impl ProducerIds {
         }
     }
 
-    /// Runs apart from the caller, which may go away while it waits.
+    /// Reserves a block in a separate task, because the caller may be cancelled.
     fn reserve(&self) {
         let inner = self.inner.clone();
         let reserved = inner.source.reserve();
@@ -107,7 +104,7 @@ impl ProducerIds {
             match outcome {
                 Ok(block) => {
                     state.failure = None;
-                    state.spare = Some(block.first..block.first + block.len);
+                    state.prefetched = Some(block.first..block.first + block.len);
                 }
                 Err(error) => state.failure = Some(error),
             }
@@ -133,7 +130,7 @@ mod tests {
     #[derive(Clone, Default)]
     struct Counter {
         blocks: Arc<AtomicI64>,
-        broken: Arc<AtomicBool>,
+        failing: Arc<AtomicBool>,
     }
 
     impl BlockSource for Counter {
@@ -141,7 +138,7 @@ mod tests {
             let this = self.clone();
             Box::pin(async move {
                 tokio::task::yield_now().await;
-                if this.broken.load(Ordering::SeqCst) {
+                if this.failing.load(Ordering::SeqCst) {
                     return Err(ApiError::new(ErrorCode::NotController, "no leader"));
                 }
                 let block = this.blocks.fetch_add(1, Ordering::SeqCst);
@@ -151,18 +148,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn many_callers_get_different_ids_without_gaps() {
+    async fn concurrent_callers_get_unique_ids_without_gaps() {
         let source = Counter::default();
         let ids = ProducerIds::new(source.clone());
         let tasks: Vec<_> = (0..50)
             .map(|_| {
                 let ids = ids.clone();
                 tokio::spawn(async move {
-                    let mut mine = Vec::new();
+                    let mut allocated = Vec::new();
                     for _ in 0..50 {
-                        mine.push(ids.next().await.unwrap());
+                        allocated.push(ids.next().await.unwrap());
                     }
-                    mine
+                    allocated
                 })
             })
             .collect();
@@ -175,7 +172,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_next_block_is_reserved_before_the_first_is_used_up() {
+    async fn next_block_is_prefetched() {
         let source = Counter::default();
         let ids = ProducerIds::new(source.clone());
         for _ in 0..890 {
@@ -192,12 +189,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_failure_is_told_and_the_next_call_tries_again() {
+    async fn failure_is_returned_and_the_next_call_retries() {
         let source = Counter::default();
         let ids = ProducerIds::new(source.clone());
-        source.broken.store(true, Ordering::SeqCst);
+        source.failing.store(true, Ordering::SeqCst);
         assert_eq!(ids.next().await.unwrap_err().code, ErrorCode::NotController);
-        source.broken.store(false, Ordering::SeqCst);
+        source.failing.store(false, Ordering::SeqCst);
         assert_eq!(ids.next().await.unwrap(), 0);
     }
 }

@@ -1,4 +1,4 @@
-//! The state of a classic group (`classic/ClassicGroup.java`). No decision is taken here that needs time or records.
+//! The state of a classic group (`classic/ClassicGroup.java`). Decisions that need timers or records are in `shard`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,19 +9,19 @@ use super::member::Member;
 use super::subscription::{CONSUMER, read_topics};
 use crate::effects::Waiters;
 use crate::records::{GroupMetadata, MemberMetadata};
-use crate::timers::{Moving, TimerId};
-use crate::types::{JoinedMember, Protocol, Rebalance, plain};
+use crate::timers::{SlidingDeadline, TimerId};
+use crate::types::{JoinedMember, Protocol, Rebalance, sanitize};
 
-/// Where the group stands.
+/// The states of a classic group.
 ///
 /// ```text
 /// Empty ──first member──▶ PreparingRebalance ◀──join, leave, failure──┐
-///   ▲                        │ all joined, or time is up               │
-///   └──── nobody left ───────┤                                         │
+///   ▲                        │ all joined, or timeout                  │
+///   └──── no members ────────┤                                         │
 ///                            ▼                                         │
 ///                    CompletingRebalance ──leader's assignment──▶ Stable
 /// ```
-/// Kafka's Dead state is a group that is no longer in the shard.
+/// Kafka's Dead state corresponds to a group that was removed from the shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
     Empty,
@@ -31,7 +31,7 @@ pub enum State {
 }
 
 impl State {
-    /// Kafka's name.
+    /// Kafka's name of the state.
     pub fn name(self) -> &'static str {
         match self {
             State::Empty => "Empty",
@@ -42,10 +42,10 @@ impl State {
     }
 }
 
-/// The wait for joining members that is under way.
+/// The join phase of the current rebalance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum JoinPhase {
-    /// The first members of an empty group: the wait is extended while more come, `remaining_ms` longer at most.
+    /// The initial delay of an empty group. New members extend it, by at most `remaining_ms`.
     Initial {
         delay_ms: i32,
         remaining_ms: i32,
@@ -66,29 +66,29 @@ impl JoinPhase {
 
 pub struct ClassicGroup<W: Waiters> {
     pub state: State,
-    /// The rebalance under way began with an empty group.
+    /// The current rebalance started in the Empty state.
     pub initial_rebalance: bool,
-    /// Unknown for a group written by a very old broker.
+    /// `None` for a group loaded from a record older than version 2.
     pub state_time_ms: Option<i64>,
-    /// None: no member ever joined; a "simple" group that only holds offsets.
+    /// `None` for a simple group, which no member ever joined and which only holds offsets.
     pub protocol_type: Option<String>,
     pub protocol: Option<String>,
     pub generation: i32,
     pub leader: Option<Arc<str>>,
     pub members: BTreeMap<Arc<str>, Member<W>>,
     pub static_members: BTreeMap<String, Arc<str>>,
-    /// Member ids that were handed out and have not joined yet.
-    pub pending_joins: BTreeMap<Arc<str>, Moving>,
+    /// Member ids that were issued but have not joined yet (KIP-394).
+    pub pending_joins: BTreeMap<Arc<str>, SlidingDeadline>,
     pub pending_syncs: BTreeSet<Arc<str>>,
     /// How many members support each protocol.
     pub supported: BTreeMap<String, usize>,
-    /// None: not known.
+    /// The subscribed topics; `None` if unknown.
     pub subscribed: Option<BTreeSet<String>>,
-    /// A member came while the initial wait ran.
+    /// A member joined during the initial delay.
     pub new_member_added: bool,
     pub join_phase: Option<JoinPhase>,
     pub sync_timer: Option<TimerId>,
-    /// Not stored: another coordinator does not know it.
+    /// Not persisted, so it is lost when the coordinator moves.
     pub last_rebalance: Option<Rebalance>,
     awaiting_joins: usize,
 }
@@ -117,7 +117,7 @@ impl<W: Waiters> ClassicGroup<W> {
         }
     }
 
-    /// The group as a stored generation describes it. Sessions are not running yet.
+    /// Rebuilds a group from its record. Session timers are not started.
     pub fn restore(stored: GroupMetadata) -> Self {
         let mut group = ClassicGroup::new(0);
         group.state = if stored.members.is_empty() { State::Empty } else { State::Stable };
@@ -138,7 +138,7 @@ impl<W: Waiters> ClassicGroup<W> {
                 is_new: false,
                 awaiting_join: None,
                 awaiting_sync: None,
-                session: Moving::default(),
+                session: SlidingDeadline::default(),
             });
         }
         group.protocol = stored.protocol;
@@ -147,7 +147,6 @@ impl<W: Waiters> ClassicGroup<W> {
         group
     }
 
-    /// The generation as it is stored.
     pub fn to_record(&self) -> GroupMetadata {
         let protocol = self.protocol.as_deref().unwrap_or_default();
         let member = |member: &Member<W>| MemberMetadata {
@@ -170,15 +169,15 @@ impl<W: Waiters> ClassicGroup<W> {
         }
     }
 
-    pub fn enter(&mut self, state: State, now_ms: i64) {
+    pub fn transition_to(&mut self, state: State, now_ms: i64) {
         self.initial_rebalance = self.state == State::Empty && state == State::PreparingRebalance;
         self.state = state;
         self.state_time_ms = Some(now_ms);
     }
 
-    /// What a person knows a member by.
-    pub fn who(&self, member: &str) -> String {
-        self.members.get(member).map_or_else(|| format!("member {}", plain(member)), Member::who)
+    /// Identifies a member in rebalance reasons.
+    pub fn label(&self, member: &str) -> String {
+        self.members.get(member).map_or_else(|| format!("member {}", sanitize(member)), Member::label)
     }
 
     pub fn is_leader(&self, member: &str) -> bool {
@@ -201,8 +200,8 @@ impl<W: Waiters> ClassicGroup<W> {
         self.protocol_type.as_deref() == Some(CONSUMER)
     }
 
-    /// Whether nobody would miss the group: no member, none on the way.
-    pub fn is_deserted(&self) -> bool {
+    /// Whether the group is empty and has no pending members.
+    pub fn has_no_members(&self) -> bool {
         self.state == State::Empty && self.pending_joins.is_empty()
     }
 
@@ -211,7 +210,7 @@ impl<W: Waiters> ClassicGroup<W> {
         self.members.values().map(|m| m.rebalance_timeout_ms).max().unwrap_or(0).max(0)
     }
 
-    /// Whether the sender is the member that it says it is: UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID if not.
+    /// Validates the sender's identity. Fails with UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID.
     pub fn check_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<(), ErrorCode> {
         if let Some(instance) = instance_id {
             match self.static_members.get(instance) {
@@ -225,7 +224,7 @@ impl<W: Waiters> ClassicGroup<W> {
         if self.members.contains_key(member_id) { Ok(()) } else { Err(ErrorCode::UnknownMemberId) }
     }
 
-    /// Whether a member with these protocols fits in.
+    /// Whether a member with these protocols is compatible with all current members.
     pub fn supports(&self, protocol_type: &str, protocols: &[Protocol]) -> bool {
         if self.state == State::Empty {
             return !protocol_type.is_empty() && !protocols.is_empty();
@@ -235,7 +234,7 @@ impl<W: Waiters> ClassicGroup<W> {
             && protocols.iter().any(|p| self.supported.get(&p.name).copied().unwrap_or(0) == all)
     }
 
-    /// Adds a member, which becomes the leader of a group without one.
+    /// Adds a member. It becomes the leader if the group has none.
     pub fn add(&mut self, member: Member<W>, protocol_type: &str) {
         if self.members.is_empty() {
             self.protocol_type = Some(protocol_type.to_owned());
@@ -256,7 +255,7 @@ impl<W: Waiters> ClassicGroup<W> {
         self.members.insert(member.id.clone(), member);
     }
 
-    /// Takes a member out; the first of the others becomes the leader if it was.
+    /// Removes a member. If it was the leader, the first remaining member by id succeeds it.
     pub fn remove(&mut self, member_id: &str) -> Option<Member<W>> {
         self.pending_joins.remove(member_id);
         self.pending_syncs.remove(member_id);
@@ -285,8 +284,8 @@ impl<W: Waiters> ClassicGroup<W> {
         }
     }
 
-    /// Gives a static member a new id in place of the old one, with its protocols, assignment and leadership. The
-    /// requests of the old one are handed back to be refused.
+    /// Moves a static member to a new id, keeping its protocols, assignment and leadership. Returns the parked requests
+    /// of the old id, which the caller must reject.
     pub fn replace_static(&mut self, old_id: &str, new_id: Arc<str>) -> Option<Parked<W>> {
         let mut member = self.members.remove(old_id)?;
         let join = member.awaiting_join.take();
@@ -302,13 +301,13 @@ impl<W: Waiters> ClassicGroup<W> {
             self.static_members.insert(instance.clone(), new_id.clone());
         }
         member.id = new_id.clone();
-        // Only whoever joins for the first time is dropped if that takes too long.
+        // The new-member timeout applies only to a first join.
         member.is_new = false;
         self.members.insert(new_id, member);
         Some(Parked { join, sync })
     }
 
-    /// Takes over what a member sent with a new JoinGroup.
+    /// Updates a member from a new JoinGroup.
     pub fn update(&mut self, member_id: &str, protocols: &[Protocol], timeouts: Timeouts) {
         let Some(mut member) = self.members.remove(member_id) else {
             return;
@@ -321,7 +320,7 @@ impl<W: Waiters> ClassicGroup<W> {
         self.members.insert(member.id.clone(), member);
     }
 
-    /// Parks a JoinGroup; returns the one that it takes the place of.
+    /// Parks a JoinGroup and returns the one it supersedes.
     pub fn park_join(&mut self, member_id: &str, waiter: W::Join) -> Option<W::Join> {
         let Some(member) = self.members.get_mut(member_id) else {
             return Some(waiter);
@@ -337,7 +336,7 @@ impl<W: Waiters> ClassicGroup<W> {
         waiter
     }
 
-    /// Makes sure that the leader is a member that has joined; false if none has.
+    /// Ensures that the leader is a member that has rejoined. Returns false if no member has.
     pub fn elect_joined_leader(&mut self) -> bool {
         let joined = |member: &Member<W>| member.awaiting_join.is_some();
         let leader = self.leader.as_ref().and_then(|id| self.members.get(id));
@@ -354,7 +353,7 @@ impl<W: Waiters> ClassicGroup<W> {
         }
     }
 
-    /// The protocol that most members prefer among those that all support; the first by name if votes are even.
+    /// Selects the protocol with the most votes among those that all members support. Ties go to the first by name.
     pub fn select_protocol(&self) -> Option<String> {
         let all = self.members.len();
         let common = |name: &str| self.supported.get(name) == Some(&all);
@@ -368,13 +367,13 @@ impl<W: Waiters> ClassicGroup<W> {
         votes.into_iter().find(|(_, count)| *count == most).map(|(name, _)| name.to_owned())
     }
 
-    /// Starts the next generation with the members that are there.
+    /// Starts the next generation with the current members.
     pub fn next_generation(&mut self, now_ms: i64) {
         self.generation = self.generation.checked_add(1).unwrap_or(1);
         self.protocol = self.select_protocol();
         self.subscribed = self.subscribed_topics();
         let empty = self.members.is_empty();
-        self.enter(if empty { State::Empty } else { State::CompletingRebalance }, now_ms);
+        self.transition_to(if empty { State::Empty } else { State::CompletingRebalance }, now_ms);
         self.pending_syncs.clear();
     }
 
@@ -393,7 +392,7 @@ impl<W: Waiters> ClassicGroup<W> {
         Some(topics)
     }
 
-    /// Whether a member reads the topic; a consumer group whose subscriptions cannot be read may read any.
+    /// Whether a member subscribes to the topic. True for a consumer group whose subscriptions cannot be decoded.
     pub fn is_subscribed(&self, topic: &str) -> bool {
         match &self.subscribed {
             Some(topics) => topics.contains(topic),
@@ -401,7 +400,7 @@ impl<W: Waiters> ClassicGroup<W> {
         }
     }
 
-    /// All members as the leader gets them.
+    /// The member list of the leader's JoinGroup response.
     pub fn joined_members(&self) -> Vec<JoinedMember> {
         let protocol = self.protocol.as_deref().unwrap_or_default();
         let joined = |member: &Member<W>| JoinedMember {
@@ -413,13 +412,13 @@ impl<W: Waiters> ClassicGroup<W> {
     }
 }
 
-/// The requests of a member that wait.
+/// A member's parked requests.
 pub struct Parked<W: Waiters> {
     pub join: Option<W::Join>,
     pub sync: Option<W::Sync>,
 }
 
-/// The timeouts that a member asks for, in milliseconds.
+/// The timeouts of a JoinGroup request.
 #[derive(Debug, Clone, Copy)]
 pub struct Timeouts {
     pub session_ms: i32,

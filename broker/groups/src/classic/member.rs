@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::effects::Waiters;
-use crate::timers::Moving;
-use crate::types::{Protocol, plain};
+use crate::timers::SlidingDeadline;
+use crate::types::{Protocol, sanitize};
 
 pub struct Member<W: Waiters> {
     pub id: Arc<str>,
@@ -18,30 +18,30 @@ pub struct Member<W: Waiters> {
     /// In the member's order of preference.
     pub protocols: Vec<Protocol>,
     pub assignment: Bytes,
-    /// It has not learnt its member id yet: it cannot send heartbeats, and may be given up while it waits.
+    /// The member has not received its id yet, so it cannot send heartbeats. It may expire while its JoinGroup waits.
     pub is_new: bool,
     pub awaiting_join: Option<W::Join>,
     pub awaiting_sync: Option<W::Sync>,
-    pub session: Moving,
+    pub session: SlidingDeadline,
 }
 
 impl<W: Waiters> Member<W> {
-    /// What a person knows it by.
-    pub fn who(&self) -> String {
-        format!("client {} at {}", plain(&self.client_id), self.client_host.trim_start_matches('/'))
+    /// Identifies the member in rebalance reasons.
+    pub fn label(&self) -> String {
+        format!("client {} at {}", sanitize(&self.client_id), self.client_host.trim_start_matches('/'))
     }
 
     pub fn is_static(&self) -> bool {
         self.instance_id.is_some()
     }
 
-    /// What the member sent with this protocol; empty for a protocol that it does not support.
+    /// The member's metadata for a protocol; empty if it does not support the protocol.
     pub fn metadata(&self, protocol: &str) -> Bytes {
         let found = self.protocols.iter().find(|p| p.name == protocol);
         found.map(|p| p.metadata.clone()).unwrap_or_default()
     }
 
-    /// A parked request is a sign of life, except for a member that may have lost the connection before it was told
+    /// A parked request counts as a heartbeat, except from a new member, which may have disconnected before receiving
     /// its id.
     pub fn has_satisfied_heartbeat(&self) -> bool {
         !self.is_new && (self.awaiting_join.is_some() || self.awaiting_sync.is_some())

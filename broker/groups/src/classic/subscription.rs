@@ -1,4 +1,4 @@
-//! The topics inside a consumer's subscription, the only part of a member's metadata that the broker reads
+//! Decodes the topics of a consumer's subscription, the only part of member metadata that the broker reads
 //! (`clients/src/main/resources/common/message/ConsumerProtocolSubscription.json`).
 
 use std::collections::BTreeSet;
@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn topics_are_read_whatever_follows() {
+    fn trailing_fields_are_ignored() {
         let metadata = Bytes::from_static(b"\x00\x03\x00\x00\x00\x02\x00\x01b\x00\x01a\xff\xff\xff\xff\x00\x00");
         let mut topics = BTreeSet::new();
         read_topics(&metadata, &mut topics).unwrap();
@@ -37,7 +37,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_an_error() {
+    fn malformed_subscriptions_are_errors() {
         let mut topics = BTreeSet::new();
         assert!(read_topics(&Bytes::from_static(b""), &mut topics).is_err());
         assert!(read_topics(&Bytes::from_static(b"\x00\x00\x7f\xff\xff\xff\x00\x01a"), &mut topics).is_err());

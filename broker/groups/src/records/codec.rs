@@ -1,23 +1,23 @@
-//! Kafka's primitive types, as far as the records of `__consumer_offsets` use them.
+//! The Kafka primitive types that the records of `__consumer_offsets` use.
 
 use bytes::{Buf, BufMut, Bytes};
 
 /// A key or value that does not follow its schema.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    #[error("the record ends inside a field")]
+    #[error("the record is truncated")]
     Truncated,
     #[error("a string is not UTF-8")]
     NotUtf8,
-    #[error("a length is negative where null is not allowed")]
+    #[error("a non-nullable field is null")]
     UnexpectedNull,
-    #[error("version {version} of {what} is unknown")]
+    #[error("unknown {what} version {version}")]
     UnknownVersion { what: &'static str, version: i16 },
 }
 
 type Result<T> = std::result::Result<T, DecodeError>;
 
-/// Reads fields one after the other; every length is checked against what is left before anything is taken.
+/// Reads fields in sequence. Checks every length against the remaining bytes before consuming them.
 pub struct Reader(Bytes);
 
 impl Reader {
@@ -77,20 +77,20 @@ impl Reader {
         self.nullable_string(flexible)?.ok_or(DecodeError::UnexpectedNull)
     }
 
-    /// A byte string, copied so that it does not keep the buffer that it came from.
+    /// Copies the bytes so that they do not keep the source buffer alive.
     pub fn bytes(&mut self, flexible: bool) -> Result<Bytes> {
         let len = if flexible { self.length(true)? } else { usize::try_from(self.i32()?).ok() };
         let raw = self.take(len.ok_or(DecodeError::UnexpectedNull)?)?;
         Ok(Bytes::copy_from_slice(&raw))
     }
 
-    /// The number of elements of an array; the caller reads them one by one, so that a false count costs nothing.
+    /// Reads the length of an array. Callers must not preallocate from it, because it is unverified.
     pub fn array(&mut self, flexible: bool) -> Result<usize> {
         let len = if flexible { self.length(true)? } else { usize::try_from(self.i32()?).ok() };
         len.ok_or(DecodeError::UnexpectedNull)
     }
 
-    /// The tagged fields that end a flexible structure; `known` gets each of them.
+    /// Reads the tagged fields at the end of a flexible structure and passes each to `known`.
     pub fn tagged(&mut self, mut known: impl FnMut(u32, Bytes) -> Result<()>) -> Result<()> {
         for _ in 0..self.uvarint()? {
             let tag = self.uvarint()?;
@@ -101,8 +101,8 @@ impl Reader {
     }
 }
 
-/// A non-compact string. Longer ones than 32,767 bytes cannot be written: requests carry the same limit, or the
-/// coordinator has checked the length before.
+/// Writes a non-compact string of at most 32,767 bytes. The request format or the coordinator has already enforced that
+/// limit.
 pub fn put_string(out: &mut impl BufMut, text: &str) {
     debug_assert!(text.len() <= i16::MAX as usize);
     out.put_i16(text.len() as i16);

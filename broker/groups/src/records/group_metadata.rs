@@ -7,11 +7,11 @@ use super::codec::{DecodeError, Reader, put_bytes, put_nullable_string, put_stri
 const CURRENT_VERSION: i16 = 3;
 const NEWEST_READABLE_VERSION: i16 = 4;
 
-/// A generation that became stable, or an empty one.
+/// A stable or empty generation.
 ///
 /// ```text
 /// 0+  protocol type string │ generation i32 │ protocol string? │ leader string?
-/// 2+  time of the state i64
+/// 2+  state timestamp i64
 /// 0+  members [ member id string │ 3+ instance id string? │ client id string │ client host string
 ///               │ 1+ rebalance timeout i32 │ session timeout i32 │ subscription bytes │ assignment bytes ]
 /// 4   compact strings, bytes and arrays, tags
@@ -27,14 +27,14 @@ pub struct GroupMetadata {
     pub members: Vec<MemberMetadata>,
 }
 
-/// A member of the generation, with what it subscribed to and what it was assigned: both opaque to the broker.
+/// A member with its subscription and assignment, both opaque to the broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberMetadata {
     pub member_id: String,
     pub instance_id: Option<String>,
     pub client_id: String,
     pub client_host: String,
-    /// None: written by a broker that did not know it; the session timeout stands in.
+    /// `None` in version 0; the session timeout applies instead.
     pub rebalance_timeout_ms: Option<i32>,
     pub session_timeout_ms: i32,
     pub subscription: Bytes,

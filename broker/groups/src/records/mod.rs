@@ -5,9 +5,10 @@
 //! key    version i16 = 0, 1 │ group string │ topic string │ partition i32        an offset
 //!        version i16 = 2    │ group string                                       a group
 //!        version i16 ≥ 3    │ …               the other group protocols, not read here
-//! value  version i16 │ …                      none: the key is deleted
+//! value  version i16 │ …                      null: a tombstone
 //! ```
-//! Written: offsets at version 4 (1 with an expiry time of their own), groups at version 3, as Kafka 4.3 does.
+//! Like Kafka 4.3, this module writes offsets at version 4 (version 1 if they have an expiry time) and groups at
+//! version 3.
 
 mod codec;
 mod group_metadata;
@@ -23,7 +24,7 @@ use codec::put_string;
 const OFFSET_KEY_VERSION: i16 = 1;
 const GROUP_KEY_VERSION: i16 = 2;
 
-/// What a record is about.
+/// A decoded record key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Key {
     Offset {
@@ -34,7 +35,7 @@ pub enum Key {
     Group {
         group: String,
     },
-    /// A record of a group protocol that this version does not know. It is kept, and not understood.
+    /// A record of an unknown group protocol. It stays in the log and is not interpreted.
     Unknown {
         version: i16,
     },
@@ -67,12 +68,12 @@ pub fn put_group_key(out: &mut impl BufMut, group: &str) {
     put_string(out, group);
 }
 
-/// Bytes of an offset's key.
+/// Encoded size of an offset key, in bytes.
 pub fn offset_key_len(group: &str, topic: &str) -> usize {
     2 + 2 + group.len() + 2 + topic.len() + 4
 }
 
-/// Bytes of a group's key.
+/// Encoded size of a group key, in bytes.
 pub fn group_key_len(group: &str) -> usize {
     2 + 2 + group.len()
 }

@@ -1,4 +1,4 @@
-//! `OffsetCommitValue`: what a group committed for one partition.
+//! `OffsetCommitValue`: a group's committed offset for one partition.
 
 use bytes::{Buf, BufMut, Bytes};
 use millrace_metadata::TopicId;
@@ -21,14 +21,14 @@ const EXPIRING_VERSION: i16 = 1;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetValue {
     pub offset: i64,
-    /// −1: not given by the client.
+    /// −1 if the client sent none.
     pub leader_epoch: i32,
     pub metadata: String,
     /// Milliseconds since the epoch.
     pub commit_time_ms: i64,
-    /// Set by clients of OffsetCommit 2–4 that ask for a retention time of their own.
+    /// Set when an OffsetCommit request of version 2–4 specifies a retention time.
     pub expire_time_ms: Option<i64>,
-    /// The topic's incarnation at the time of the commit; zero: not known.
+    /// The topic id at the time of the commit; zero if unknown.
     pub topic_id: TopicId,
 }
 

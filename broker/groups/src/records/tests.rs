@@ -1,4 +1,4 @@
-//! Against bytes that Apache Kafka 4.3.1's own generated classes wrote.
+//! Tests against bytes written by the generated classes of Apache Kafka 4.3.1.
 
 use bytes::{Bytes, BytesMut};
 use millrace_metadata::TopicId;
@@ -12,7 +12,7 @@ fn hex(text: &str) -> Bytes {
 }
 
 #[test]
-fn keys_are_kafkas() {
+fn keys_match_kafka() {
     let mut out = BytesMut::new();
     put_offset_key(&mut out, "g1", "orders", 7);
     assert_eq!(out.freeze(), hex("00010002673100066f726465727300000007"));
@@ -131,18 +131,18 @@ fn every_truncation_is_an_error() {
     for text in OFFSETS.iter().chain(&GROUPS) {
         let whole = hex(text);
         for len in 0..whole.len() {
-            let cut = whole.slice(..len);
+            let truncated = whole.slice(..len);
             if GROUPS.contains(text) {
-                assert!(GroupMetadata::decode(cut).is_err());
+                assert!(GroupMetadata::decode(truncated).is_err());
             } else {
-                assert!(OffsetValue::decode(cut).is_err());
+                assert!(OffsetValue::decode(truncated).is_err());
             }
         }
     }
 }
 
 #[test]
-fn unknown_versions_are_refused() {
+fn unknown_versions_are_rejected() {
     assert!(matches!(OffsetValue::decode(hex("0005")), Err(DecodeError::UnknownVersion { version: 5, .. })));
     assert!(matches!(GroupMetadata::decode(hex("ffff")), Err(DecodeError::UnknownVersion { version: -1, .. })));
 }

@@ -15,7 +15,7 @@ use crate::config::GroupSettings;
 use crate::effects::{Effects, Release};
 use crate::shard::Shard;
 use crate::timers::Now;
-use crate::types::{JoinAnswer, SyncAnswer};
+use crate::types::{JoinResponse, SyncResponse};
 
 /// No deadline.
 pub const NEVER: i64 = i64::MAX;
@@ -56,8 +56,8 @@ struct Inner {
 }
 
 enum Waiting {
-    Join(oneshot::Sender<JoinAnswer>, JoinAnswer),
-    Sync(oneshot::Sender<SyncAnswer>, SyncAnswer),
+    Join(oneshot::Sender<JoinResponse>, JoinResponse),
+    Sync(oneshot::Sender<SyncResponse>, SyncResponse),
     Commit(oneshot::Sender<Result<(), ErrorCode>>),
 }
 
@@ -65,10 +65,10 @@ impl Waiting {
     /// A receiver that has gone is a client that does not wait any more.
     fn release(self, result: Result<(), ErrorCode>) {
         match (self, result) {
-            (Waiting::Join(to, answer), Ok(())) => drop(to.send(answer)),
-            (Waiting::Join(to, answer), Err(error)) => drop(to.send(JoinAnswer::error(error, answer.member_id))),
-            (Waiting::Sync(to, answer), Ok(())) => drop(to.send(answer)),
-            (Waiting::Sync(to, _), Err(error)) => drop(to.send(SyncAnswer::error(error))),
+            (Waiting::Join(to, response), Ok(())) => drop(to.send(response)),
+            (Waiting::Join(to, response), Err(error)) => drop(to.send(JoinResponse::error(error, response.member_id))),
+            (Waiting::Sync(to, response), Ok(())) => drop(to.send(response)),
+            (Waiting::Sync(to, _), Err(error)) => drop(to.send(SyncResponse::error(error))),
             (Waiting::Commit(to), result) => drop(to.send(result)),
         }
     }
@@ -134,7 +134,7 @@ impl Cell {
             Phase::Doubtful | Phase::Closed => return Err(ErrorCode::NotCoordinator),
         };
         let result = transition(shard, now, &mut inner.effects);
-        let next_due_ms = shard.next_due().unwrap_or(NEVER);
+        let next_due_ms = shard.next_deadline().unwrap_or(NEVER);
         let max_batch = shared.settings.read().max_batch_bytes;
         let (ready, wrote) = inner.take_effects(now.wall_ms, max_batch);
         let gate = if gated { inner.gate() } else { Gate::Open };
@@ -216,7 +216,7 @@ impl Cell {
         self.loaded.send_replace(matches!(next, Phase::Closed));
         let mut effects = Effects::default();
         if let Phase::Active(mut shard) = std::mem::replace(&mut inner.phase, next) {
-            shard.refuse_all(ErrorCode::NotCoordinator, &mut effects);
+            shard.reject_all(ErrorCode::NotCoordinator, &mut effects);
         }
         inner.queue = Queue::default();
         inner.committed = inner.queued;
@@ -226,11 +226,11 @@ impl Cell {
         for (_, waiting) in waiting {
             waiting.release(Err(error));
         }
-        for (to, answer, _) in effects.joins {
-            Waiting::Join(to, answer).release(Ok(()));
+        for (to, response, _) in effects.joins {
+            Waiting::Join(to, response).release(Ok(()));
         }
-        for (to, answer, _) in effects.syncs {
-            Waiting::Sync(to, answer).release(Ok(()));
+        for (to, response, _) in effects.syncs {
+            Waiting::Sync(to, response).release(Ok(()));
         }
     }
 
@@ -306,11 +306,11 @@ impl Inner {
                 Release::Committed if !all_committed => later.push_back((number, waiting)),
                 Release::Now | Release::Committed => ready.push(waiting),
             };
-        for (to, answer, release) in self.effects.joins.drain(..) {
-            place(release, Waiting::Join(to, answer), &mut self.waiting, self.queued);
+        for (to, response, release) in self.effects.joins.drain(..) {
+            place(release, Waiting::Join(to, response), &mut self.waiting, self.queued);
         }
-        for (to, answer, release) in self.effects.syncs.drain(..) {
-            place(release, Waiting::Sync(to, answer), &mut self.waiting, self.queued);
+        for (to, response, release) in self.effects.syncs.drain(..) {
+            place(release, Waiting::Sync(to, response), &mut self.waiting, self.queued);
         }
         (ready, wrote)
     }

@@ -1,6 +1,6 @@
-//! Java's `String.hashCode`, which spreads groups over partitions.
+//! Java's `String.hashCode`, which maps groups to partitions.
 
-/// Over UTF-16 code units, with wrapping arithmetic.
+/// Hashes UTF-16 code units with wrapping arithmetic.
 pub fn java_string_hash(text: &str) -> i32 {
     let step = |hash: i32, unit: u16| hash.wrapping_mul(31).wrapping_add(i32::from(unit));
     text.encode_utf16().fold(0, step)
@@ -11,8 +11,8 @@ mod tests {
     use super::java_string_hash;
 
     #[test]
-    fn hashes_are_javas() {
-        // From `"…".hashCode()` of a JVM.
+    fn matches_java_hash_code() {
+        // Expected values come from `String.hashCode` on a JVM.
         for (text, hash) in [
             ("", 0),
             ("a", 97),

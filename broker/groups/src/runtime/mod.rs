@@ -35,12 +35,12 @@ use crate::effects::Waiters;
 use crate::shard::UuidSource;
 use crate::storage::OffsetsLog;
 use crate::timers::Now;
-use crate::types::{JoinAnswer, SyncAnswer};
+use crate::types::{JoinResponse, SyncResponse};
 use cell::Cell;
 use timers::TimerTask;
 
 /// The topic that holds all of it.
-pub const TOPIC: &str = "__consumer_offsets";
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// Tells the time.
 pub type Clock = Arc<dyn Fn() -> Now + Send + Sync>;
@@ -52,12 +52,12 @@ pub type UuidFactory = Box<dyn Fn() -> UuidSource + Send + Sync>;
 pub(crate) struct Live;
 
 impl Waiters for Live {
-    type Join = oneshot::Sender<JoinAnswer>;
-    type Sync = oneshot::Sender<SyncAnswer>;
+    type Join = oneshot::Sender<JoinResponse>;
+    type Sync = oneshot::Sender<SyncResponse>;
 }
 
 /// What the coordinator stands on.
-pub struct Parts {
+pub struct Dependencies {
     pub settings: Arc<GroupSettings>,
     /// `offsets.topic.num.partitions`, until the topic exists and says otherwise.
     pub partitions: i32,
@@ -104,7 +104,7 @@ impl std::fmt::Debug for GroupCoordinator {
 
 impl GroupCoordinator {
     /// Starts without any partition; must be called inside a tokio runtime.
-    pub fn start(parts: Parts) -> GroupCoordinator {
+    pub fn start(parts: Dependencies) -> GroupCoordinator {
         let shared = Arc::new(Shared {
             settings: RwLock::new(parts.settings),
             partitions: AtomicI32::new(parts.partitions.max(1)),

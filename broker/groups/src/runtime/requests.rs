@@ -35,43 +35,43 @@ impl GroupCoordinator {
     ) -> Result<Started<R>, ErrorCode> {
         let (result, gate) = cell.run(&self.shared, true, transition)?;
         let timeout = Duration::from_millis(self.shared.settings.read().commit_timeout_ms);
-        Ok(Started { answer: result?, gate, timeout })
+        Ok(Started { response: result?, gate, timeout })
     }
 
     /// JoinGroup.
-    pub fn join(&self, join: Join) -> impl Future<Output = JoinAnswer> + Send + 'static + use<> {
-        let (to, answer) = oneshot::channel();
+    pub fn join(&self, join: JoinRequest) -> impl Future<Output = JoinResponse> + Send + 'static + use<> {
+        let (to, response) = oneshot::channel();
         let member_id = join.member_id.clone();
         let started = self
             .cell_of(&join.group_id)
             .and_then(|cell| cell.run(&self.shared, false, |shard, now, out| shard.join(join, to, now, out)).map(drop));
         async move {
             match started {
-                Ok(()) => answer.await.unwrap_or_else(|_| JoinAnswer::error(ErrorCode::NotCoordinator, member_id)),
-                Err(error) => JoinAnswer::error(error, member_id),
+                Ok(()) => response.await.unwrap_or_else(|_| JoinResponse::error(ErrorCode::NotCoordinator, member_id)),
+                Err(error) => JoinResponse::error(error, member_id),
             }
         }
     }
 
     /// SyncGroup.
-    pub fn sync(&self, sync: Sync) -> impl Future<Output = SyncAnswer> + Send + 'static + use<> {
-        let (to, answer) = oneshot::channel();
+    pub fn sync(&self, sync: SyncRequest) -> impl Future<Output = SyncResponse> + Send + 'static + use<> {
+        let (to, response) = oneshot::channel();
         let started = self
             .cell_of(&sync.group_id)
             .and_then(|cell| self.writable(cell))
             .and_then(|cell| cell.run(&self.shared, false, |shard, now, out| shard.sync(sync, to, now, out)).map(drop));
         async move {
             match started {
-                Ok(()) => answer.await.unwrap_or_else(|_| SyncAnswer::error(ErrorCode::NotCoordinator)),
-                Err(error) => SyncAnswer::error(error),
+                Ok(()) => response.await.unwrap_or_else(|_| SyncResponse::error(ErrorCode::NotCoordinator)),
+                Err(error) => SyncResponse::error(error),
             }
         }
     }
 
     /// Heartbeat. While the group is loaded, members are taken to be alive.
-    pub fn heartbeat(&self, beat: &Heartbeat) -> ErrorCode {
-        let run = |cell: Arc<Cell>| cell.run(&self.shared, false, |shard, now, out| shard.heartbeat(beat, now, out));
-        match self.cell_of(&beat.group_id).and_then(run) {
+    pub fn heartbeat(&self, request: &Heartbeat) -> ErrorCode {
+        let run = |cell: Arc<Cell>| cell.run(&self.shared, false, |shard, now, out| shard.heartbeat(request, now, out));
+        match self.cell_of(&request.group_id).and_then(run) {
             Ok((Ok(()), _)) | Err(ErrorCode::CoordinatorLoadInProgress) => ErrorCode::None,
             Ok((Err(error), _)) | Err(error) => error,
         }
@@ -81,11 +81,11 @@ impl GroupCoordinator {
     pub fn leave(
         &self,
         group_id: &str,
-        leavers: Vec<Leaver>,
+        members: Vec<LeavingMember>,
     ) -> impl Future<Output = Result<Vec<LeftMember>, ErrorCode>> + Send + 'static + use<> {
         finish(
             self.cell_of(group_id)
-                .and_then(|cell| self.begin(&cell, |shard, now, out| shard.leave(group_id, leavers, now, out))),
+                .and_then(|cell| self.begin(&cell, |shard, now, out| shard.leave(group_id, members, now, out))),
         )
     }
 
@@ -100,7 +100,7 @@ impl GroupCoordinator {
     /// OffsetCommit.
     pub fn commit(
         &self,
-        commit: Commit,
+        commit: OffsetCommit,
     ) -> impl Future<Output = Result<Vec<TopicResult>, ErrorCode>> + Send + 'static + use<> {
         let cell = self.cell(&commit.group_id).and_then(|cell| self.writable(cell));
         finish(cell.and_then(|cell| self.begin(&cell, |shard, now, out| shard.commit(commit, now, out))))
@@ -110,12 +110,12 @@ impl GroupCoordinator {
     /// Otherwise that is shown first, by writing to the partition.
     pub fn fetch(
         &self,
-        fetch: &Fetch,
-        sure: bool,
+        fetch: &OffsetFetch,
+        has_lease: bool,
     ) -> impl Future<Output = Result<Vec<FetchedTopic>, ErrorCode>> + Send + 'static + use<> {
         let started = self.cell(&fetch.group_id).and_then(|cell| {
             let started = self.begin(&cell, |shard, _, _| Ok(shard.fetch(fetch)))?;
-            let proof = (!sure).then(|| prove(&self.shared, cell, started.timeout));
+            let proof = (!has_lease).then(|| prove(&self.shared, cell, started.timeout));
             Ok((started, proof))
         });
         async move {
@@ -151,13 +151,13 @@ impl GroupCoordinator {
     }
 
     /// DescribeGroups, for one group; None if there is no such group.
-    pub fn describe(&self, group_id: &str) -> Result<Option<Described>, ErrorCode> {
+    pub fn describe(&self, group_id: &str) -> Result<Option<GroupDescription>, ErrorCode> {
         let run = |cell: Arc<Cell>| cell.run(&self.shared, false, |shard, _, _| shard.describe(group_id));
         Ok(self.cell(group_id).and_then(run)?.0)
     }
 
     /// ListGroups: the groups of all partitions that this broker leads. Fails while one of them is loaded.
-    pub fn list(&self, filter: &ListFilter) -> Result<Vec<Listed>, ErrorCode> {
+    pub fn list(&self, filter: &ListFilter) -> Result<Vec<GroupListing>, ErrorCode> {
         let cells: Vec<Arc<Cell>> = self.shared.cells.read().values().cloned().collect();
         let mut groups = Vec::new();
         for cell in cells {
@@ -180,18 +180,18 @@ impl GroupCoordinator {
 
 /// An answer that waits for its records.
 struct Started<R> {
-    answer: R,
+    response: R,
     gate: Gate,
     timeout: Duration,
 }
 
 async fn finish<R>(started: Result<Started<R>, ErrorCode>) -> Result<R, ErrorCode> {
-    let Started { answer, gate, timeout } = started?;
+    let Started { response, gate, timeout } = started?;
     let Gate::Wait(gate) = gate else {
-        return Ok(answer);
+        return Ok(response);
     };
     match tokio::time::timeout(timeout, gate).await {
-        Ok(Ok(Ok(()))) => Ok(answer),
+        Ok(Ok(Ok(()))) => Ok(response),
         Ok(Ok(Err(error))) => Err(error),
         // The coordinator went away.
         Ok(Err(_)) => Err(ErrorCode::NotCoordinator),

@@ -1,4 +1,4 @@
-//! The running coordinator on a log in memory, in simulated time.
+//! Tests of the running coordinator on an in-memory log, in simulated time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,19 +9,20 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::*;
 use crate::memory::MemoryLog;
+use crate::shard::tests::{commit, join, sync};
 use crate::storage::LogError;
 use crate::types::*;
 
 const GROUP: &str = "g";
 
 fn start(log: &Arc<MemoryLog>) -> GroupCoordinator {
-    let began = Instant::now();
-    GroupCoordinator::start(Parts {
+    let started_at = Instant::now();
+    GroupCoordinator::start(Dependencies {
         settings: Arc::new(GroupSettings { initial_rebalance_delay_ms: 100, ..GroupSettings::default() }),
         partitions: 1,
         log: log.clone(),
         clock: Arc::new(move || {
-            let steady_ms = began.elapsed().as_millis() as i64;
+            let steady_ms = started_at.elapsed().as_millis() as i64;
             Now { wall_ms: 1_700_000_000_000 + steady_ms, steady_ms }
         }),
         uuids: Box::new(|| {
@@ -41,79 +42,47 @@ async fn started(log: &Arc<MemoryLog>) -> GroupCoordinator {
     groups
 }
 
-fn commit_of(topic: &str, offset: i64, metadata: &str) -> Commit {
-    Commit {
-        group_id: GROUP.into(),
-        generation: -1,
-        member_id: String::new(),
-        instance_id: None,
-        retention_ms: None,
-        missing_group: ErrorCode::IllegalGeneration,
-        topics: vec![CommitTopic {
-            name: topic.into(),
-            id: TopicId::ZERO,
-            partitions: vec![CommitPartition { index: 0, offset, leader_epoch: -1, metadata: metadata.into() }],
-        }],
-    }
+fn commit_of(topic: &str, offset: i64, metadata: &str) -> OffsetCommit {
+    let partitions = vec![CommitPartition { index: 0, offset, leader_epoch: -1, metadata: metadata.into() }];
+    let topics = vec![CommitTopic { name: topic.into(), id: TopicId::ZERO, partitions }];
+    OffsetCommit { topics, ..commit("", -1, offset) }
 }
 
 async fn fetched(groups: &GroupCoordinator, topic: &str) -> i64 {
     fetch(groups, topic, true).await.unwrap()
 }
 
-/// `sure`: whether nobody else can coordinate the group.
-async fn fetch(groups: &GroupCoordinator, topic: &str, sure: bool) -> Result<i64, ErrorCode> {
+async fn fetch(groups: &GroupCoordinator, topic: &str, has_lease: bool) -> Result<i64, ErrorCode> {
     let topics = vec![FetchTopic { name: topic.into(), id: TopicId::ZERO, partitions: vec![0] }];
-    let fetch = Fetch { group_id: GROUP.into(), topics: Some(topics) };
-    groups.fetch(&fetch, sure).await.map(|topics| topics[0].partitions[0].offset)
+    let fetch = OffsetFetch { group_id: GROUP.into(), topics: Some(topics) };
+    groups.fetch(&fetch, has_lease).await.map(|topics| topics[0].partitions[0].offset)
 }
 
-fn join_request() -> Join {
-    Join {
-        group_id: GROUP.into(),
-        member_id: String::new(),
-        instance_id: None,
-        client_id: "c".into(),
-        client_host: "/127.0.0.1".into(),
-        session_timeout_ms: 10_000,
-        rebalance_timeout_ms: 60_000,
-        protocol_type: "consumer".into(),
-        protocols: vec![Protocol { name: "range".into(), metadata: Default::default() }],
-        reason: None,
-        require_known_member_id: false,
-        supports_skipping_assignment: true,
-    }
+fn join_request() -> JoinRequest {
+    JoinRequest { protocols: vec![Protocol { name: "range".into(), metadata: Default::default() }], ..join("") }
 }
 
-fn sync_request(member: &str, generation: i32) -> Sync {
-    Sync {
-        group_id: GROUP.into(),
-        generation,
-        member_id: member.into(),
-        instance_id: None,
-        protocol_type: None,
-        protocol: None,
-        assignments: vec![(member.into(), "all".into())],
-    }
+fn sync_request(member: &str, generation: i32) -> SyncRequest {
+    SyncRequest { assignments: vec![(member.into(), "all".into())], ..sync(member, generation) }
 }
 
 fn heartbeat(groups: &GroupCoordinator, member: &str, generation: i32) -> ErrorCode {
     groups.heartbeat(&Heartbeat { group_id: GROUP.into(), generation, member_id: member.into(), instance_id: None })
 }
 
-/// Whether a future is still waiting after everything that could happen at once has happened.
-async fn waits<F: Future + Unpin>(future: &mut F) -> bool {
+/// Whether the future is still pending after all ready tasks have run.
+async fn is_pending<F: Future + Unpin>(future: &mut F) -> bool {
     timeout(Duration::from_millis(1), future).await.is_err()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_joins_syncs_and_is_lost() {
+async fn member_joins_syncs_and_expires() {
     let log = Arc::new(MemoryLog::default());
     let groups = started(&log).await;
-    let began = Instant::now();
+    let started_at = Instant::now();
     let joined = groups.join(join_request()).await;
     assert_eq!((joined.error, joined.generation), (ErrorCode::None, 1));
-    assert_eq!(began.elapsed().as_millis(), 100);
+    assert_eq!(started_at.elapsed().as_millis(), 100);
     let synced = groups.sync(sync_request(&joined.member_id, 1)).await;
     assert_eq!((synced.error, &synced.assignment[..]), (ErrorCode::None, &b"all"[..]));
     sleep(Duration::from_secs(9)).await;
@@ -129,35 +98,35 @@ async fn a_member_joins_syncs_and_is_lost() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn answers_wait_for_their_records_and_only_those() {
+async fn only_responses_that_depend_on_records_wait_for_the_commit() {
     let log = Arc::new(MemoryLog::default());
     let groups = started(&log).await;
     let joined = groups.join(join_request()).await;
-    log.hold();
+    log.pause();
     let mut synced = Box::pin(groups.sync(sync_request(&joined.member_id, 1)));
-    assert!(waits(&mut synced).await);
+    assert!(is_pending(&mut synced).await);
     assert_eq!(heartbeat(&groups, &joined.member_id, 1), ErrorCode::None);
-    let member = Commit { generation: 1, member_id: joined.member_id.clone(), ..commit_of("t", 7, "") };
+    let member = OffsetCommit { generation: 1, member_id: joined.member_id.clone(), ..commit_of("t", 7, "") };
     let mut committed = Box::pin(groups.commit(member));
-    assert!(waits(&mut committed).await);
-    // A reader must not see what a crash could take back.
+    assert!(is_pending(&mut committed).await);
+    // A fetch must not return an offset that a crash could lose.
     let mut read = Box::pin(fetched(&groups, "t"));
-    assert!(waits(&mut read).await);
-    log.let_go();
+    assert!(is_pending(&mut read).await);
+    log.resume();
     assert_eq!(synced.await.error, ErrorCode::None);
     assert_eq!(committed.await.unwrap()[0].partitions, [(0, ErrorCode::None)]);
     assert_eq!(read.await, 7);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_log_that_stands_still_does_not_hold_clients_for_ever() {
+async fn requests_time_out_when_the_log_stalls() {
     let log = Arc::new(MemoryLog::default());
     let groups = started(&log).await;
-    log.hold();
-    let began = Instant::now();
+    log.pause();
+    let started_at = Instant::now();
     assert_eq!(groups.commit(commit_of("t", 1, "")).await, Err(ErrorCode::CoordinatorNotAvailable));
-    assert_eq!(began.elapsed().as_secs(), 5);
-    // The same to a consumer that looks for its offset, in the only words that all versions of it try again after.
+    assert_eq!(started_at.elapsed().as_secs(), 5);
+    // OffsetFetch gets NOT_COORDINATOR, the only error that all consumer versions retry.
     assert_eq!(fetch(&groups, "t", true).await, Err(ErrorCode::NotCoordinator));
 }
 
@@ -165,12 +134,12 @@ async fn a_log_that_stands_still_does_not_hold_clients_for_ever() {
 async fn concurrent_commits_share_a_batch() {
     let log = Arc::new(MemoryLog::default());
     let groups = started(&log).await;
-    log.hold();
+    log.pause();
     let first = groups.commit(commit_of("first", 1, ""));
     tokio::task::yield_now().await;
     let rest: Vec<_> = (0..100).map(|i| groups.commit(commit_of(&format!("t{i}"), i, ""))).collect();
     sleep(Duration::from_millis(1)).await;
-    log.let_go();
+    log.resume();
     first.await.unwrap();
     for done in join_all(rest).await {
         done.unwrap();
@@ -180,11 +149,11 @@ async fn concurrent_commits_share_a_batch() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failed_append_takes_back_what_it_did() {
+async fn failed_append_reloads_the_committed_state() {
     let log = Arc::new(MemoryLog::default());
     let groups = started(&log).await;
     groups.commit(commit_of("t", 1, "")).await.unwrap();
-    let waiting = tokio::spawn(groups.join(Join { group_id: "other".into(), ..join_request() }));
+    let waiting = tokio::spawn(groups.join(JoinRequest { group_id: "other".into(), ..join_request() }));
     tokio::task::yield_now().await;
     for (error, code) in [
         (LogError::Storage("disk".into()), ErrorCode::NotCoordinator),
@@ -194,7 +163,7 @@ async fn a_failed_append_takes_back_what_it_did() {
         assert_eq!(groups.commit(commit_of("t", 2, "")).await, Err(code));
         assert_eq!(groups.list(&ListFilter::default()), Err(ErrorCode::CoordinatorLoadInProgress));
         assert_eq!(heartbeat(&groups, "m", 1), ErrorCode::None);
-        assert!(waits(&mut Box::pin(groups.loaded())).await);
+        assert!(is_pending(&mut Box::pin(groups.loaded())).await);
         sleep(Duration::from_secs(1)).await;
         groups.loaded().await;
         assert_eq!(fetched(&groups, "t").await, 1);
@@ -205,24 +174,24 @@ async fn a_failed_append_takes_back_what_it_did() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_coordinator_reads_the_log_and_says_so_meanwhile() {
+async fn new_coordinator_reports_load_in_progress_until_loaded() {
     let log = Arc::new(MemoryLog::default());
     let groups = started(&log).await;
     let joined = groups.join(join_request()).await;
     groups.sync(sync_request(&joined.member_id, 1)).await;
     for offset in 0..10 {
-        let member = Commit { generation: 1, member_id: joined.member_id.clone(), ..commit_of("t", offset, "") };
+        let member = OffsetCommit { generation: 1, member_id: joined.member_id.clone(), ..commit_of("t", offset, "") };
         groups.commit(member).await.unwrap();
     }
     groups.shutdown();
-    log.hold();
+    log.pause();
     let groups = start(&log);
     assert_eq!(groups.describe(GROUP), Err(ErrorCode::NotCoordinator));
     groups.lead(0, 0);
     sleep(Duration::from_millis(1)).await;
     assert_eq!(groups.describe(GROUP), Err(ErrorCode::CoordinatorLoadInProgress));
     assert_eq!(groups.join(join_request()).await.error, ErrorCode::CoordinatorLoadInProgress);
-    log.let_go();
+    log.resume();
     groups.loaded().await;
     assert_eq!(fetched(&groups, "t").await, 9);
     assert_eq!(heartbeat(&groups, &joined.member_id, 1), ErrorCode::None);
@@ -231,7 +200,7 @@ async fn a_new_coordinator_reads_the_log_and_says_so_meanwhile() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_partition_that_is_given_up_sends_its_clients_away() {
+async fn resignation_fails_requests_with_not_coordinator() {
     let log = Arc::new(MemoryLog::default());
     let groups = started(&log).await;
     let waiting = tokio::spawn(groups.join(join_request()));
@@ -246,24 +215,24 @@ async fn a_partition_that_is_given_up_sends_its_clients_away() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_partition_that_comes_back_is_read_after_what_was_under_way() {
+async fn reload_waits_for_in_flight_appends() {
     let log = Arc::new(MemoryLog::default());
     let groups = started(&log).await;
-    log.hold();
+    log.pause();
     let mut committed = Box::pin(groups.commit(commit_of("t", 1, "")));
-    assert!(waits(&mut committed).await);
+    assert!(is_pending(&mut committed).await);
     groups.resign(0);
     assert_eq!(committed.await, Err(ErrorCode::NotCoordinator));
     groups.lead(0, 0);
     sleep(Duration::from_millis(10)).await;
     assert_eq!(groups.describe(GROUP), Err(ErrorCode::CoordinatorLoadInProgress));
-    log.let_go();
+    log.resume();
     groups.loaded().await;
     assert_eq!(fetched(&groups, "t").await, 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_not_committed_yet_is_not_shown_by_a_new_coordinator() {
+async fn new_coordinator_waits_until_the_loaded_records_are_committed() {
     let log = Arc::new(MemoryLog::default());
     let groups = started(&log).await;
     groups.commit(commit_of("t", 1, "")).await.unwrap();
@@ -272,7 +241,7 @@ async fn what_is_not_committed_yet_is_not_shown_by_a_new_coordinator() {
     groups.lead(0, 1);
     sleep(Duration::from_secs(4)).await;
     assert_eq!(groups.describe(GROUP), Err(ErrorCode::CoordinatorLoadInProgress));
-    // Another broker may coordinate by now: clients are to look.
+    // Another broker may be the coordinator by now, so clients must rediscover it.
     sleep(Duration::from_secs(100)).await;
     assert_eq!(groups.describe(GROUP), Err(ErrorCode::NotCoordinator));
     log.commit(true);
@@ -281,14 +250,14 @@ async fn what_is_not_committed_yet_is_not_shown_by_a_new_coordinator() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deposed_coordinator_writes_nothing() {
+async fn fenced_coordinator_cannot_append() {
     let log = Arc::new(MemoryLog::default());
     log.set_epoch(0, 1);
     let groups = start(&log);
     groups.lead(0, 1);
     groups.loaded().await;
     groups.commit(commit_of("t", 1, "")).await.unwrap();
-    // Somebody else led meanwhile, and this one leads again without having been told.
+    // Leadership moved away and back, and the coordinator was not notified.
     log.set_epoch(0, 3);
     let batches = log.batches(0);
     assert_eq!(groups.commit(commit_of("t", 2, "")).await, Err(ErrorCode::NotCoordinator));
@@ -301,18 +270,18 @@ async fn a_deposed_coordinator_writes_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_coordinator_that_may_be_deposed_shows_offsets_only_if_it_can_still_write() {
+async fn fetch_without_a_lease_confirms_leadership_with_a_write() {
     let log = Arc::new(MemoryLog::default());
     let groups = started(&log).await;
     groups.commit(commit_of("t", 1, "")).await.unwrap();
     assert_eq!((fetch(&groups, "t", true).await, log.batches(0)), (Ok(1), 1));
     assert_eq!((fetch(&groups, "t", false).await, log.batches(0)), (Ok(1), 2));
-    log.hold();
-    let began = Instant::now();
+    log.pause();
+    let started_at = Instant::now();
     assert_eq!(fetch(&groups, "t", false).await, Err(ErrorCode::NotCoordinator));
-    assert_eq!(began.elapsed().as_secs(), 5);
-    log.let_go();
-    // Whoever reads takes nothing away from those who write.
+    assert_eq!(started_at.elapsed().as_secs(), 5);
+    log.resume();
+    // A failed leadership check does not unload the shard.
     log.fail_next(LogError::NotEnoughReplicas);
     assert_eq!(fetch(&groups, "t", false).await, Err(ErrorCode::NotCoordinator));
     assert_eq!(fetch(&groups, "t", true).await, Ok(1));
@@ -323,39 +292,39 @@ async fn a_coordinator_that_may_be_deposed_shows_offsets_only_if_it_can_still_wr
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_commit_that_too_few_replicas_would_take_costs_nobody_else_anything() {
+async fn writes_under_min_isr_fail_without_unloading_the_shard() {
     let log = Arc::new(MemoryLog::default());
     let groups = started(&log).await;
     groups.commit(commit_of("t", 1, "")).await.unwrap();
-    log.set_lonely(true);
+    log.set_under_min_isr(true);
     assert_eq!(groups.commit(commit_of("t", 2, "")).await, Err(ErrorCode::CoordinatorNotAvailable));
     assert_eq!(fetch(&groups, "t", true).await, Ok(1));
     let joined = groups.join(join_request()).await;
     let sync = || groups.sync(sync_request(&joined.member_id, 1));
     assert_eq!(sync().await.error, ErrorCode::CoordinatorNotAvailable);
     assert_eq!(fetch(&groups, "t", true).await, Ok(1));
-    log.set_lonely(false);
+    log.set_under_min_isr(false);
     assert_eq!(sync().await.error, ErrorCode::None);
-    let member = Commit { generation: 1, member_id: joined.member_id, ..commit_of("t", 3, "") };
+    let member = OffsetCommit { generation: 1, member_id: joined.member_id, ..commit_of("t", 3, "") };
     groups.commit(member).await.unwrap();
     assert_eq!(fetch(&groups, "t", true).await, Ok(3));
 }
 
 #[tokio::test(start_paused = true)]
-async fn settings_that_change_while_groups_are_read_count() {
+async fn settings_changed_during_a_load_apply() {
     let log = Arc::new(MemoryLog::default());
     let groups = start(&log);
-    log.hold();
+    log.pause();
     groups.lead(0, 1);
     tokio::task::yield_now().await;
     groups.configure(GroupSettings { min_session_timeout_ms: 1_000_000, ..GroupSettings::default() });
-    log.let_go();
+    log.resume();
     groups.loaded().await;
     assert_eq!(groups.join(join_request()).await.error, ErrorCode::InvalidSessionTimeout);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_stays_leader_reads_nothing_again() {
+async fn repeated_election_does_not_reload() {
     let log = Arc::new(MemoryLog::default());
     log.set_epoch(0, 1);
     let groups = start(&log);
@@ -366,12 +335,12 @@ async fn a_leader_that_stays_leader_reads_nothing_again() {
     groups.lead(0, 1);
     assert_eq!(heartbeat(&groups, &joined.member_id, 1), ErrorCode::None);
     assert_eq!(groups.led(), [(0, 1)]);
-    let member = Commit { generation: 1, member_id: joined.member_id.clone(), ..commit_of("t", 7, "") };
+    let member = OffsetCommit { generation: 1, member_id: joined.member_id.clone(), ..commit_of("t", 7, "") };
     groups.commit(member).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_partition_stays_small_however_often_is_committed() {
+async fn rewrites_bound_the_partition_size() {
     let log = Arc::new(MemoryLog::default());
     let groups = started(&log).await;
     let metadata = "x".repeat(4_000);
@@ -383,7 +352,7 @@ async fn a_partition_stays_small_however_often_is_committed() {
         }
         largest = largest.max(log.bounds(0).unwrap().bytes);
     }
-    // 60 MB were written; 16 MiB and a bit are held.
+    // 60 MB were written; the partition never holds much more than 16 MiB.
     assert!(largest > 15 << 20 && largest < 18 << 20, "{largest}");
     assert!(log.bounds(0).unwrap().start_offset > 0);
     groups.shutdown();
@@ -406,7 +375,7 @@ async fn offsets_expire_in_the_background() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn offsets_of_deleted_topics_go() {
+async fn offsets_of_deleted_topics_are_removed() {
     let log = Arc::new(MemoryLog::default());
     let groups = started(&log).await;
     groups.commit(commit_of("t", 1, "")).await.unwrap();
@@ -416,12 +385,15 @@ async fn offsets_of_deleted_topics_go() {
 }
 
 #[tokio::test]
-async fn groups_spread_as_java_has_it() {
+async fn groups_map_to_partitions_by_masked_java_hash() {
     let log = Arc::new(MemoryLog::default());
     let groups = start(&log);
     groups.set_partitions(50);
     // "my-group".hashCode() = -1906497762.
     assert_eq!(groups.partition_for("my-group"), (-1_906_497_762i32 & i32::MAX) % 50);
     assert_eq!(groups.partition_for("a"), 47);
-    assert_eq!(groups.join(Join { group_id: String::new(), ..join_request() }).await.error, ErrorCode::InvalidGroupId);
+    assert_eq!(
+        groups.join(JoinRequest { group_id: String::new(), ..join_request() }).await.error,
+        ErrorCode::InvalidGroupId
+    );
 }

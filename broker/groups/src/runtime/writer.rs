@@ -39,7 +39,7 @@ pub async fn run(shared: Weak<Shared>, cell: Arc<Cell>) {
             LogError::NotLeader => tracing::info!(partition, "the groups of a partition are no longer written here"),
             error => tracing::warn!(partition, %error, "the groups of a partition are read again"),
         }
-        cell.fail(error.answer());
+        cell.fail(error.error_code());
         tokio::time::sleep(retry).await;
         retry = (retry * 2).min(LAST_RETRY);
     }

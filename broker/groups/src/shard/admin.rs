@@ -4,25 +4,24 @@ use std::sync::Arc;
 
 use millrace_metadata::ErrorCode;
 
-use super::{Entry, Group, Shard};
-use crate::batch::RECORD_OVERHEAD;
+use super::{Entry, Group, Shard, group_record_size};
 use crate::classic::{ClassicGroup, Member, State};
 use crate::effects::{Effects, Records, Waiters};
-use crate::records::{group_key_len, put_group_key};
-use crate::types::{Described, DescribedMember, GroupReport, ListFilter, Listed};
+use crate::records::put_group_key;
+use crate::types::{GroupDescription, GroupListing, GroupReport, ListFilter, MemberDescription};
 
-/// ListGroups' name of classic groups.
+/// The type of classic groups in ListGroups.
 const CLASSIC: &str = "classic";
 
 impl<W: Waiters> Shard<W> {
-    /// The groups that pass the filter, by name.
-    pub fn list(&self, filter: &ListFilter) -> Vec<Listed> {
-        let passes = |wanted: &[String], name: &str| {
-            wanted.is_empty() || wanted.iter().any(|wanted| wanted.trim().eq_ignore_ascii_case(name))
+    /// The groups that match the filter, sorted by id.
+    pub fn list(&self, filter: &ListFilter) -> Vec<GroupListing> {
+        let matches = |allowed: &[String], name: &str| {
+            allowed.is_empty() || allowed.iter().any(|allowed| allowed.trim().eq_ignore_ascii_case(name))
         };
         let listed = |(id, entry): (&Arc<str>, &Entry<W>)| {
             let Group::Classic(group) = &entry.group;
-            (passes(&filter.states, group.state.name()) && passes(&filter.types, CLASSIC)).then(|| Listed {
+            (matches(&filter.states, group.state.name()) && matches(&filter.types, CLASSIC)).then(|| GroupListing {
                 group_id: id.to_string(),
                 protocol_type: group.protocol_type.clone().unwrap_or_default(),
                 state: group.state.name(),
@@ -32,11 +31,11 @@ impl<W: Waiters> Shard<W> {
         self.groups.iter().filter_map(listed).collect()
     }
 
-    /// A group and its members; None if there is no such group.
-    pub fn describe(&self, group_id: &str) -> Option<Described> {
+    /// `None` if the group does not exist.
+    pub fn describe(&self, group_id: &str) -> Option<GroupDescription> {
         let Group::Classic(group) = &self.groups.get(group_id)?.group;
         let protocol = group.protocol.as_deref().filter(|_| group.state == State::Stable);
-        Some(Described {
+        Some(GroupDescription {
             group_id: group_id.to_owned(),
             state: group.state.name(),
             protocol_type: group.protocol_type.clone().unwrap_or_default(),
@@ -46,7 +45,7 @@ impl<W: Waiters> Shard<W> {
         })
     }
 
-    /// All groups with what they have committed, by name.
+    /// All groups with their committed offsets, sorted by id.
     pub fn reports(&self) -> Vec<GroupReport> {
         let report = |(id, entry): (&Arc<str>, &Entry<W>)| {
             let Group::Classic(group) = &entry.group;
@@ -70,7 +69,7 @@ impl<W: Waiters> Shard<W> {
         Ok(())
     }
 
-    /// Forgets a group and writes the tombstones of all that was stored of it. Ids that were handed out lapse.
+    /// Removes a group and writes tombstones for all its records. Pending member ids become invalid.
     pub(super) fn delete_group(&mut self, group_id: &str, records: &mut Records) {
         let Some(entry) = self.groups.get(group_id) else {
             return;
@@ -86,7 +85,7 @@ impl<W: Waiters> Shard<W> {
         let Group::Classic(group) = entry.group;
         cancel_timers(group, &mut self.timers);
         if let Some(stored) = entry.stored {
-            self.live_bytes -= (group_key_len(group_id) + stored.len() + RECORD_OVERHEAD) as u64;
+            self.live_bytes -= group_record_size(group_id, &stored);
             records.delete(|buf| put_group_key(buf, group_id));
         }
     }
@@ -105,8 +104,8 @@ fn cancel_timers<W: Waiters>(mut group: ClassicGroup<W>, timers: &mut crate::tim
     }
 }
 
-fn describe_member<W: Waiters>(member: &Member<W>, protocol: Option<&str>) -> DescribedMember {
-    DescribedMember {
+fn describe_member<W: Waiters>(member: &Member<W>, protocol: Option<&str>) -> MemberDescription {
+    MemberDescription {
         member_id: member.id.to_string(),
         instance_id: member.instance_id.clone(),
         client_id: member.client_id.clone(),

@@ -1,14 +1,13 @@
-//! Reading a shard back from its partition, and writing all of it anew.
+//! Rebuilds a shard from its partition, and takes the snapshot for a rewrite.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Entry, Group, Shard};
-use crate::batch::RECORD_OVERHEAD;
+use super::{Entry, Group, Shard, group_record_size};
 use crate::classic::{ClassicGroup, State};
 use crate::effects::{Effects, Records, Waiters};
-use crate::records::{DecodeError, GroupMetadata, Key, OffsetValue, group_key_len, put_group_key, put_offset_key};
+use crate::records::{DecodeError, GroupMetadata, Key, OffsetValue, put_group_key, put_offset_key};
 use crate::timers::Now;
 
 /// A record that cannot be applied.
@@ -16,12 +15,12 @@ use crate::timers::Now;
 pub enum LoadError {
     #[error("a record has no key")]
     NoKey,
-    #[error("a record cannot be read: {0}")]
+    #[error("failed to decode a record: {0}")]
     Decode(#[from] DecodeError),
 }
 
 impl<W: Waiters> Shard<W> {
-    /// Applies a record of the log. A record in error changes nothing; the caller may go on.
+    /// Applies one record of the log. An invalid record changes no group, so the caller may continue.
     pub fn replay(&mut self, key: Option<Bytes>, value: Option<Bytes>, wall_ms: i64) -> Result<(), LoadError> {
         let key = Key::decode(key.ok_or(LoadError::NoKey)?);
         if key.is_err() {
@@ -38,7 +37,7 @@ impl<W: Waiters> Shard<W> {
             }
             (Key::Offset { group, topic, partition }, None) => {
                 self.remove_offset(&group, &topic, partition);
-                self.forget_if_unused(&group);
+                self.remove_if_unused(&group);
             }
             (Key::Group { group }, Some(value)) => self.replay_group(&group, value, wall_ms)?,
             (Key::Group { group }, None) => self.replay_group_tombstone(&group, wall_ms),
@@ -48,13 +47,13 @@ impl<W: Waiters> Shard<W> {
 
     fn replay_group(&mut self, id: &str, value: Bytes, wall_ms: i64) -> Result<(), LoadError> {
         let group = ClassicGroup::restore(GroupMetadata::decode(value.clone())?);
-        // Copied, so that it does not hold the whole batch that it came in.
+        // Copy the value so that it does not keep its whole batch alive.
         let value = Bytes::copy_from_slice(&value);
         let entry = self.groups.entry(Arc::from(id)).or_insert_with(|| Entry::new(wall_ms));
         entry.group = Group::Classic(group);
-        self.live_bytes += stored_cost(id, &value);
+        self.live_bytes += group_record_size(id, &value);
         if let Some(old) = entry.stored.replace(value) {
-            self.live_bytes -= stored_cost(id, &old);
+            self.live_bytes -= group_record_size(id, &old);
         }
         Ok(())
     }
@@ -65,34 +64,34 @@ impl<W: Waiters> Shard<W> {
         };
         entry.group = Group::Classic(ClassicGroup::new(wall_ms));
         if let Some(old) = entry.stored.take() {
-            self.live_bytes -= stored_cost(id, &old);
+            self.live_bytes -= group_record_size(id, &old);
         }
-        self.forget_if_unused(id);
+        self.remove_if_unused(id);
     }
 
-    /// All records are applied: sessions begin to run.
+    /// Starts the session timers after the last record was replayed.
     pub fn loaded(&mut self, now: Now, out: &mut Effects<W>) {
         let ids: Vec<Arc<str>> = self.groups.keys().cloned().collect();
         for id in ids {
-            let Some(mut turn) = self.turn(&id, now, out) else {
+            let Some(mut transition) = self.transition(&id, now, out) else {
                 continue;
             };
-            let members: Vec<Arc<str>> = turn.group.members.keys().cloned().collect();
+            let members: Vec<Arc<str>> = transition.group.members.keys().cloned().collect();
             for member in &members {
-                turn.restart_session(member, None);
+                transition.restart_session(member, None);
             }
-            if turn.group.state == State::Stable && members.len() > turn.settings.max_size {
-                turn.prepare_rebalance("the loaded group is larger than a group may be");
+            if transition.group.state == State::Stable && members.len() > transition.settings.max_size {
+                transition.prepare_rebalance("the loaded group exceeds group.max.size");
             }
         }
     }
 
-    /// Whether [`snapshot`](Self::snapshot) describes everything that the log holds.
+    /// Whether [`snapshot`](Self::snapshot) covers every live record of the log.
     pub fn can_be_rewritten(&self) -> bool {
         !self.has_unknown_records
     }
 
-    /// Records that bring an empty shard to what the log describes now.
+    /// Records whose replay yields the same state as a replay of the log.
     pub fn snapshot(&self) -> Records {
         let mut records = Records::default();
         for (id, entry) in &self.groups {
@@ -106,18 +105,14 @@ impl<W: Waiters> Shard<W> {
         records
     }
 
-    /// What [`live_bytes`](Self::live_bytes) should be; for tests.
+    /// Recomputes [`live_bytes`](Self::live_bytes) from scratch.
     #[cfg(test)]
     pub(super) fn counted_live_bytes(&self) -> u64 {
-        let entry_cost = |(id, entry): (&Arc<str>, &Entry<W>)| {
-            let stored = entry.stored.as_ref().map_or(0, |value| stored_cost(id, value));
-            let offset_cost = |(topic, _, value)| super::offsets::record_cost(id, topic, value);
-            stored + entry.offsets.iter().map(offset_cost).sum::<u64>()
+        let entry_size = |(id, entry): (&Arc<str>, &Entry<W>)| {
+            let stored = entry.stored.as_ref().map_or(0, |value| group_record_size(id, value));
+            let offset_size = |(topic, _, value)| super::offsets::offset_record_size(id, topic, value);
+            stored + entry.offsets.iter().map(offset_size).sum::<u64>()
         };
-        self.groups.iter().map(entry_cost).sum()
+        self.groups.iter().map(entry_size).sum()
     }
-}
-
-fn stored_cost(group: &str, value: &Bytes) -> u64 {
-    (group_key_len(group) + value.len() + RECORD_OVERHEAD) as u64
 }

@@ -5,111 +5,111 @@ use std::sync::Arc;
 use millrace_metadata::ErrorCode;
 
 use super::Shard;
-use super::rebalance::Turn;
+use super::rebalance::Transition;
 use crate::classic::State;
 use crate::effects::{Effects, Waiters};
 use crate::timers::Now;
-use crate::types::{Heartbeat, Leaver, LeftMember, said};
+use crate::types::{Heartbeat, LeavingMember, LeftMember, reason_suffix};
 
 impl<W: Waiters> Shard<W> {
-    /// A member is alive. REBALANCE_IN_PROGRESS tells it to join again.
-    pub fn heartbeat(&mut self, beat: &Heartbeat, now: Now, out: &mut Effects<W>) -> Result<(), ErrorCode> {
-        if beat.group_id.is_empty() {
+    /// Extends the member's session. REBALANCE_IN_PROGRESS asks the member to rejoin.
+    pub fn heartbeat(&mut self, request: &Heartbeat, now: Now, out: &mut Effects<W>) -> Result<(), ErrorCode> {
+        if request.group_id.is_empty() {
             return Err(ErrorCode::InvalidGroupId);
         }
-        let mut turn = self.turn(&beat.group_id, now, out).ok_or(ErrorCode::UnknownMemberId)?;
-        turn.group.check_member(&beat.member_id, beat.instance_id.as_deref())?;
-        if beat.generation != turn.group.generation {
+        let mut transition = self.transition(&request.group_id, now, out).ok_or(ErrorCode::UnknownMemberId)?;
+        transition.group.check_member(&request.member_id, request.instance_id.as_deref())?;
+        if request.generation != transition.group.generation {
             return Err(ErrorCode::IllegalGeneration);
         }
-        turn.restart_session(&beat.member_id, None);
-        match turn.group.state {
+        transition.restart_session(&request.member_id, None);
+        match transition.group.state {
             State::Empty => Err(ErrorCode::UnknownMemberId),
             State::PreparingRebalance => Err(ErrorCode::RebalanceInProgress),
             State::CompletingRebalance | State::Stable => Ok(()),
         }
     }
 
-    /// Members leave, or are made to leave by their instance ids. An error of the whole request stands for all of
-    /// them; a missing group is an unknown member for each.
+    /// Removes members by member id or instance id. A top-level error applies to all of them. For an unknown group,
+    /// each member gets UNKNOWN_MEMBER_ID.
     pub fn leave(
         &mut self,
         group_id: &str,
-        leavers: Vec<Leaver>,
+        members: Vec<LeavingMember>,
         now: Now,
         out: &mut Effects<W>,
     ) -> Result<Vec<LeftMember>, ErrorCode> {
         if group_id.is_empty() {
             return Err(ErrorCode::InvalidGroupId);
         }
-        let Some(mut turn) = self.turn(group_id, now, out) else {
-            return Ok(leavers.into_iter().map(|leaver| left(leaver, ErrorCode::UnknownMemberId)).collect());
+        let Some(mut transition) = self.transition(group_id, now, out) else {
+            return Ok(members.into_iter().map(|leaving| left(leaving, ErrorCode::UnknownMemberId)).collect());
         };
-        let mut answer = Vec::with_capacity(leavers.len());
-        let mut gone = None;
-        for leaver in leavers {
-            let error = match turn.let_go(&leaver) {
-                Ok(who) => {
-                    gone = Some(format!("{who} left{}", said(leaver.reason.as_deref())));
+        let mut response = Vec::with_capacity(members.len());
+        let mut rebalance_reason = None;
+        for leaving in members {
+            let error = match transition.remove_leaving(&leaving) {
+                Ok(label) => {
+                    rebalance_reason = Some(format!("{label} left{}", reason_suffix(leaving.reason.as_deref())));
                     ErrorCode::None
                 }
                 Err(error) => error,
             };
-            answer.push(left(leaver, error));
+            response.push(left(leaving, error));
         }
-        if let Some(reason) = gone {
-            match turn.group.state {
-                State::Stable | State::CompletingRebalance => turn.prepare_rebalance(reason),
-                State::PreparingRebalance => turn.maybe_complete_join(),
+        if let Some(reason) = rebalance_reason {
+            match transition.group.state {
+                State::Stable | State::CompletingRebalance => transition.prepare_rebalance(reason),
+                State::PreparingRebalance => transition.maybe_complete_join(),
                 State::Empty => {}
             }
         }
-        self.forget_if_unused(group_id);
-        Ok(answer)
+        self.remove_if_unused(group_id);
+        Ok(response)
     }
 }
 
-fn left(leaver: Leaver, error: ErrorCode) -> LeftMember {
-    LeftMember { member_id: leaver.member_id, instance_id: leaver.instance_id, error }
+fn left(leaving: LeavingMember, error: ErrorCode) -> LeftMember {
+    LeftMember { member_id: leaving.member_id, instance_id: leaving.instance_id, error }
 }
 
-impl<W: Waiters> Turn<'_, W> {
-    /// Who it was that left.
-    fn let_go(&mut self, leaver: &Leaver) -> Result<String, ErrorCode> {
-        let instance = leaver.instance_id.as_deref();
-        let id: Arc<str> = if leaver.member_id.is_empty() {
+impl<W: Waiters> Transition<'_, W> {
+    /// Removes the member and returns its label.
+    fn remove_leaving(&mut self, leaving: &LeavingMember) -> Result<String, ErrorCode> {
+        let instance = leaving.instance_id.as_deref();
+        let id: Arc<str> = if leaving.member_id.is_empty() {
             let member = instance.and_then(|instance| self.group.static_members.get(instance));
             member.cloned().ok_or(ErrorCode::UnknownMemberId)?
-        } else if let Some((id, _)) = self.group.pending_joins.get_key_value(&*leaver.member_id) {
+        } else if let Some((id, _)) = self.group.pending_joins.get_key_value(&*leaving.member_id) {
             id.clone()
         } else {
-            self.group.check_member(&leaver.member_id, instance)?;
-            Arc::from(&*leaver.member_id)
+            self.group.check_member(&leaving.member_id, instance)?;
+            Arc::from(&*leaving.member_id)
         };
-        let reason = leaver.reason.as_deref().unwrap_or("not provided");
-        tracing::debug!(group = &*self.id, member = &*id, reason, "leaves");
-        let who = self.group.who(&id);
-        self.dismiss(&id);
-        Ok(who)
+        let reason = leaving.reason.as_deref().unwrap_or("not provided");
+        tracing::debug!(group = &*self.id, member = &*id, reason, "member left the group");
+        let label = self.group.label(&id);
+        self.remove_member(&id);
+        Ok(label)
     }
 
-    /// A session ended without a sign of life.
+    /// Removes a member whose session timed out.
     pub fn expire_member(&mut self, id: &str) {
         tracing::debug!(group = &*self.id, member = id, "session expired");
-        let who = self.group.who(id);
-        self.dismiss(id);
+        let label = self.group.label(id);
+        self.remove_member(id);
         match self.group.state {
             State::Stable | State::CompletingRebalance => {
-                self.prepare_rebalance(format!("{who} was not heard of within its session.timeout.ms"));
+                self.prepare_rebalance(format!("{label} sent no heartbeat within session.timeout.ms"));
             }
             State::PreparingRebalance if self.group.has_all_members_joined() => self.complete_join(),
             State::PreparingRebalance | State::Empty => {}
         }
     }
 
-    /// A member id that was handed out was not used: nobody waits for it any longer.
+    /// Drops a member id that was issued but never used, so that the rebalance stops waiting for it.
     pub fn expire_pending(&mut self, id: &str) {
-        self.dismiss(id);
+        self.remove_member(id);
         if self.group.state == State::PreparingRebalance && self.group.has_all_members_joined() {
             self.complete_join();
         }

@@ -1,9 +1,5 @@
-//! The coordinator of the groups that hash to one partition of `__consumer_offsets`: a state machine without clock,
-//! randomness or IO. A transition takes the time as a parameter and returns what is to be done as [`Effects`].
-//!
-//! State changes at once, before the records behind it are committed. That is safe because everything which a later
-//! answer could depend on has an earlier place in the same log: an answer that must not be taken back is released
-//! when the records produced so far are committed, and if an append fails, the shard is dropped and read again.
+//! The state machine for the groups that hash to one partition of `__consumer_offsets`. It has no clock, randomness or
+//! I/O: a transition takes the time as an argument and returns [`Effects`].
 
 mod admin;
 mod join;
@@ -20,18 +16,20 @@ use std::sync::Arc;
 use bytes::Bytes;
 use millrace_metadata::ErrorCode;
 
+use crate::batch::RECORD_OVERHEAD;
 use crate::classic::ClassicGroup;
 use crate::config::{GroupSettings, MAX_STRING};
 use crate::effects::{Effects, Waiters};
+use crate::records::group_key_len;
 use crate::timers::{Now, Timers};
-use crate::types::{JoinAnswer, SyncAnswer};
+use crate::types::{JoinResponse, SyncResponse};
 use offsets::Offsets;
-use rebalance::Turn;
+use rebalance::Transition;
 
-/// Makes the random part of member ids.
+/// Generates the random part of member ids.
 pub type UuidSource = Box<dyn FnMut() -> [u8; 16] + Send>;
 
-/// A group of any protocol. Consumer (KIP-848) and share groups become variants of their own.
+/// A group of any protocol. Consumer (KIP-848) and share groups will be further variants.
 enum Group<W: Waiters> {
     Classic(ClassicGroup<W>),
 }
@@ -39,7 +37,8 @@ enum Group<W: Waiters> {
 struct Entry<W: Waiters> {
     group: Group<W>,
     offsets: Offsets,
-    /// The value of the group's latest record, for rewriting the log: the group itself may be ahead of it.
+    /// The value of the group's latest record. Rewrites use it because the group may be in a rebalance that is not
+    /// stored.
     stored: Option<Bytes>,
 }
 
@@ -48,24 +47,24 @@ impl<W: Waiters> Entry<W> {
         Entry { group: Group::Classic(ClassicGroup::new(wall_ms)), offsets: Offsets::default(), stored: None }
     }
 
-    /// Whether forgetting the entry loses nothing.
+    /// Whether the entry can be removed without losing state.
     fn is_unused(&self) -> bool {
         let Group::Classic(group) = &self.group;
-        group.is_deserted() && self.offsets.is_empty() && self.stored.is_none()
+        group.has_no_members() && self.offsets.is_empty() && self.stored.is_none()
     }
 }
 
-/// All groups of one partition. See the module.
+/// All groups of one partition.
 pub struct Shard<W: Waiters> {
     settings: Arc<GroupSettings>,
     uuids: UuidSource,
     groups: BTreeMap<Arc<str>, Entry<W>>,
     timers: Timers,
-    /// Estimated bytes of the records that describe the present state.
+    /// Estimated size of the records that describe the current state.
     live_bytes: u64,
-    /// What members said of themselves since this shard was loaded, in bytes, at least as far as it is still held.
+    /// Upper bound on the member metadata that was received since loading and is still in memory.
     metadata_bytes: usize,
-    /// The log holds records of protocols that this version does not know: it must not be rewritten.
+    /// The log holds records of unknown protocols, which a rewrite would lose.
     has_unknown_records: bool,
 }
 
@@ -82,17 +81,17 @@ impl<W: Waiters> Shard<W> {
         }
     }
 
-    /// New settings; they count from the next transition on.
+    /// The settings apply from the next transition.
     pub fn configure(&mut self, settings: Arc<GroupSettings>) {
         self.settings = settings;
     }
 
-    /// When [`tick`](Self::tick) has something to do, by the steady clock.
-    pub fn next_due(&self) -> Option<i64> {
+    /// When [`tick`](Self::tick) must run next, on the monotonic clock.
+    pub fn next_deadline(&self) -> Option<i64> {
         self.timers.next()
     }
 
-    /// Estimated bytes that a rewritten log would have.
+    /// Estimated size of the partition after a rewrite.
     pub fn live_bytes(&self) -> u64 {
         self.live_bytes
     }
@@ -101,30 +100,30 @@ impl<W: Waiters> Shard<W> {
         self.groups.len()
     }
 
-    /// Refuses every request that waits: the shard is about to be dropped.
-    pub fn refuse_all(&mut self, error: ErrorCode, out: &mut Effects<W>) {
+    /// Rejects every parked request before the shard is unloaded.
+    pub fn reject_all(&mut self, error: ErrorCode, out: &mut Effects<W>) {
         use crate::effects::Release::Now;
         for entry in self.groups.values_mut() {
             let Group::Classic(group) = &mut entry.group;
             let ids: Vec<Arc<str>> = group.members.keys().cloned().collect();
             for id in ids {
                 if let Some(waiter) = group.take_join(&id) {
-                    out.joins.push((waiter, JoinAnswer::error(error, &*id), Now));
+                    out.joins.push((waiter, JoinResponse::error(error, &*id), Now));
                 }
                 let sync = group.members.get_mut(&id).and_then(|m| m.awaiting_sync.take());
                 if let Some(waiter) = sync {
-                    out.syncs.push((waiter, SyncAnswer::error(error), Now));
+                    out.syncs.push((waiter, SyncResponse::error(error), Now));
                 }
             }
         }
     }
 
-    /// A transition of an existing group.
-    fn turn<'a>(&'a mut self, id: &str, now: Now, out: &'a mut Effects<W>) -> Option<Turn<'a, W>> {
+    /// Starts a transition of a group; `None` if the group does not exist.
+    fn transition<'a>(&'a mut self, id: &str, now: Now, out: &'a mut Effects<W>) -> Option<Transition<'a, W>> {
         let id = self.groups.get_key_value(id)?.0.clone();
         let entry = self.groups.get_mut(&id)?;
         let Group::Classic(group) = &mut entry.group;
-        Some(Turn {
+        Some(Transition {
             id,
             group,
             stored: &mut entry.stored,
@@ -136,18 +135,22 @@ impl<W: Waiters> Shard<W> {
         })
     }
 
-    /// Forgets a group that holds nothing.
-    fn forget_if_unused(&mut self, id: &str) {
+    fn remove_if_unused(&mut self, id: &str) {
         if self.groups.get(id).is_some_and(Entry::is_unused) {
             self.groups.remove(id);
         }
     }
 }
 
-/// Whether a string of a request can be stored.
+/// Estimated size of a group's record, in bytes.
+fn group_record_size(group: &str, value: &Bytes) -> u64 {
+    (group_key_len(group) + value.len() + RECORD_OVERHEAD) as u64
+}
+
+/// Whether a string fits into a record.
 fn storable(text: &str) -> bool {
     text.len() <= MAX_STRING
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -12,9 +12,11 @@ use crate::config::MAX_STRING;
 use crate::effects::{Effects, Records, Waiters};
 use crate::records::{OffsetValue, offset_key_len, put_offset_key};
 use crate::timers::Now;
-use crate::types::{Commit, CommitPartition, Fetch, FetchTopic, FetchedOffset, FetchedTopic, TopicReport, TopicResult};
+use crate::types::{
+    CommitPartition, FetchTopic, FetchedOffset, FetchedTopic, OffsetCommit, OffsetFetch, TopicReport, TopicResult,
+};
 
-/// What a group committed, by topic and partition.
+/// A group's committed offsets, by topic and partition.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(super) struct Offsets {
     topics: BTreeMap<String, BTreeMap<i32, OffsetValue>>,
@@ -53,7 +55,6 @@ impl Offsets {
         topics.flat_map(|(topic, partitions)| partitions.iter().map(move |(index, value)| (&**topic, *index, value)))
     }
 
-    /// What metrics need to know.
     pub fn reports(&self) -> Vec<TopicReport> {
         let report = |(topic, partitions): (&String, &BTreeMap<i32, OffsetValue>)| TopicReport {
             topic: topic.clone(),
@@ -68,25 +69,30 @@ impl Offsets {
     }
 }
 
-/// Estimated bytes of an offset's record.
-pub(super) fn record_cost(group: &str, topic: &str, value: &OffsetValue) -> u64 {
+/// Estimated size of an offset's record, in bytes.
+pub(super) fn offset_record_size(group: &str, topic: &str, value: &OffsetValue) -> u64 {
     (offset_key_len(group, topic) + value.encoded_len() + RECORD_OVERHEAD) as u64
 }
 
 impl<W: Waiters> Shard<W> {
-    /// Commits offsets. The answer may go out when the records are committed; it counts as a heartbeat.
-    pub fn commit(&mut self, commit: Commit, now: Now, out: &mut Effects<W>) -> Result<Vec<TopicResult>, ErrorCode> {
+    /// Handles OffsetCommit, which also counts as a heartbeat. The response must wait until the records are committed.
+    pub fn commit(
+        &mut self,
+        commit: OffsetCommit,
+        now: Now,
+        out: &mut Effects<W>,
+    ) -> Result<Vec<TopicResult>, ErrorCode> {
         self.check_commit(&commit, now, out)?;
         if !self.groups.contains_key(&*commit.group_id) {
             self.groups.insert(Arc::from(&*commit.group_id), Entry::new(now.wall_ms));
         }
-        // Kafka counts what Java calls characters.
+        // Kafka counts UTF-16 code units.
         let limit = self.settings.offset_metadata_max_bytes;
         let too_large =
             |text: &str| text.len() > MAX_STRING || text.len() > limit && text.encode_utf16().count() > limit;
         let expire_time_ms = commit.retention_ms.map(|retention| now.wall_ms.saturating_add(retention));
         let group = &*commit.group_id;
-        let mut answer = Vec::with_capacity(commit.topics.len());
+        let mut response = Vec::with_capacity(commit.topics.len());
         for topic in commit.topics {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for CommitPartition { index, offset, leader_epoch, metadata } in topic.partitions {
@@ -106,23 +112,23 @@ impl<W: Waiters> Shard<W> {
                 out.records.put(|buf| put_offset_key(buf, group, &topic.name, index), |buf| value.encode(buf));
                 self.put_offset(group, &topic.name, index, value);
             }
-            answer.push(TopicResult { name: topic.name, partitions });
+            response.push(TopicResult { name: topic.name, partitions });
         }
-        self.forget_if_unused(group);
-        Ok(answer)
+        self.remove_if_unused(group);
+        Ok(response)
     }
 
-    fn check_commit(&mut self, commit: &Commit, now: Now, out: &mut Effects<W>) -> Result<(), ErrorCode> {
+    fn check_commit(&mut self, commit: &OffsetCommit, now: Now, out: &mut Effects<W>) -> Result<(), ErrorCode> {
         if commit.group_id.len() > MAX_STRING {
             return Err(ErrorCode::InvalidGroupId);
         }
-        let Some(mut turn) = self.turn(&commit.group_id, now, out) else {
-            // A consumer without membership, or a tool: its commit makes the group.
+        let Some(mut transition) = self.transition(&commit.group_id, now, out) else {
+            // A commit from an admin tool or a consumer without membership creates the group.
             return if commit.generation < 0 { Ok(()) } else { Err(commit.missing_group) };
         };
-        check_commit(turn.group, commit)?;
-        if matches!(turn.group.state, State::Stable | State::PreparingRebalance) {
-            turn.restart_session(&commit.member_id, None);
+        check_commit(transition.group, commit)?;
+        if matches!(transition.group.state, State::Stable | State::PreparingRebalance) {
+            transition.restart_session(&commit.member_id, None);
         }
         Ok(())
     }
@@ -131,13 +137,13 @@ impl<W: Waiters> Shard<W> {
         let Some(entry) = self.groups.get_mut(group) else {
             return;
         };
-        self.live_bytes += record_cost(group, topic, &value);
+        self.live_bytes += offset_record_size(group, topic, &value);
         if let Some(old) = entry.offsets.insert(topic, partition, value) {
-            self.live_bytes -= record_cost(group, topic, &old);
+            self.live_bytes -= offset_record_size(group, topic, &old);
         }
     }
 
-    /// Forgets an offset and writes its tombstone; does nothing if there is none.
+    /// Removes an offset, if present, and writes its tombstone.
     pub(super) fn delete_offset(&mut self, group: &str, topic: &str, partition: i32, records: &mut Records) {
         if self.remove_offset(group, topic, partition) {
             records.delete(|buf| put_offset_key(buf, group, topic, partition));
@@ -151,13 +157,13 @@ impl<W: Waiters> Shard<W> {
         let Some(old) = entry.offsets.remove(topic, partition) else {
             return false;
         };
-        self.live_bytes -= record_cost(group, topic, &old);
+        self.live_bytes -= offset_record_size(group, topic, &old);
         true
     }
 
-    /// Committed offsets of a group; a missing group has none. The answer must wait until everything that it may
-    /// contain is committed.
-    pub fn fetch(&self, fetch: &Fetch) -> Vec<FetchedTopic> {
+    /// Handles OffsetFetch. An unknown group has no offsets. The response must wait until all earlier records are
+    /// committed.
+    pub fn fetch(&self, fetch: &OffsetFetch) -> Vec<FetchedTopic> {
         let offsets = self.groups.get(&*fetch.group_id).map(|entry| &entry.offsets);
         if let Some(topics) = &fetch.topics {
             return topics.iter().map(|topic| fetch_topic(offsets, topic)).collect();
@@ -174,7 +180,7 @@ impl<W: Waiters> Shard<W> {
         all
     }
 
-    /// Deletes offsets that no member reads (KIP-496).
+    /// Deletes offsets of topics that no member subscribes to (KIP-496).
     pub fn delete_offsets(
         &mut self,
         group_id: &str,
@@ -189,7 +195,7 @@ impl<W: Waiters> Shard<W> {
             return Err(ErrorCode::NonEmptyGroup);
         }
         let subscribed: Vec<bool> = topics.iter().map(|(topic, _)| group.is_subscribed(topic)).collect();
-        let mut answer = Vec::with_capacity(topics.len());
+        let mut response = Vec::with_capacity(topics.len());
         for ((name, indexes), subscribed) in topics.into_iter().zip(subscribed) {
             let error = if subscribed { ErrorCode::GroupSubscribedToTopic } else { ErrorCode::None };
             let mut partitions = Vec::with_capacity(indexes.len());
@@ -199,18 +205,18 @@ impl<W: Waiters> Shard<W> {
                 }
                 partitions.push((index, error));
             }
-            answer.push(TopicResult { name, partitions });
+            response.push(TopicResult { name, partitions });
         }
-        Ok(answer)
+        Ok(response)
     }
 
-    /// Removes the offsets of topics that were deleted; `topics` is sorted.
+    /// Removes the offsets of deleted topics. `topics` must be sorted.
     pub fn topics_deleted(&mut self, topics: &[String], out: &mut Effects<W>) {
         let deleted = |topic: &str| topics.binary_search_by(|name| name.as_str().cmp(topic)).is_ok();
         self.delete_where(&mut out.records, |_, topic, _| deleted(topic));
     }
 
-    /// Removes offsets that nobody has used for the retention time, then groups that hold nothing any more.
+    /// Removes expired offsets, then groups without members and offsets.
     pub fn expire(&mut self, now: Now, out: &mut Effects<W>) {
         let retention_ms = self.settings.offsets_retention_ms;
         self.delete_where(&mut out.records, |group, topic, value| {
@@ -222,7 +228,7 @@ impl<W: Waiters> Shard<W> {
                 continue;
             };
             let Group::Classic(group) = &entry.group;
-            if group.is_deserted() && entry.offsets.is_empty() {
+            if group.has_no_members() && entry.offsets.is_empty() {
                 self.delete_group(&id, &mut out.records);
             }
         }
@@ -233,20 +239,20 @@ impl<W: Waiters> Shard<W> {
         records: &mut Records,
         condition: impl Fn(&ClassicGroup<W>, &str, &OffsetValue) -> bool,
     ) {
-        let mut doomed = Vec::new();
+        let mut deletions = Vec::new();
         for (id, entry) in &self.groups {
             let Group::Classic(group) = &entry.group;
             let keys = entry.offsets.keys_where(|topic, value| condition(group, topic, value));
-            doomed.extend(keys.into_iter().map(|(topic, index)| (id.clone(), topic, index)));
+            deletions.extend(keys.into_iter().map(|(topic, index)| (id.clone(), topic, index)));
         }
-        for (id, topic, index) in doomed {
+        for (id, topic, index) in deletions {
             self.delete_offset(&id, &topic, index, records);
         }
     }
 }
 
-/// Whether the sender may commit (`ClassicGroup.validateOffsetCommit`).
-fn check_commit<W: Waiters>(group: &ClassicGroup<W>, commit: &Commit) -> Result<(), ErrorCode> {
+/// Checks that the sender may commit (`ClassicGroup.validateOffsetCommit`).
+fn check_commit<W: Waiters>(group: &ClassicGroup<W>, commit: &OffsetCommit) -> Result<(), ErrorCode> {
     if commit.generation < 0 && group.state == State::Empty {
         return Ok(());
     }
@@ -273,11 +279,11 @@ fn is_expired<W: Waiters>(
     retention_ms: i64,
 ) -> bool {
     let since_ms = match group.state {
-        // Simple consumers: each offset for itself.
+        // In a simple group, each offset expires independently.
         _ if group.protocol_type.is_none() => value.commit_time_ms,
-        // The group's members are gone since its state began.
+        // Retention counts from when the group became empty.
         State::Empty => group.state_time_ms.unwrap_or(value.commit_time_ms),
-        // Members are there: topics that none of them reads any more.
+        // In a stable consumer group, only offsets of unsubscribed topics expire.
         State::Stable if group.uses_consumer_protocol() && group.subscribed.is_some() => value.commit_time_ms,
         State::Stable | State::PreparingRebalance | State::CompletingRebalance => return false,
     };
@@ -299,9 +305,9 @@ fn fetch_topic(offsets: Option<&Offsets>, topic: &FetchTopic) -> FetchedTopic {
     FetchedTopic { name: topic.name.clone(), partitions }
 }
 
-/// An id that is not known fits every topic of the name.
-fn same_topic(stored: TopicId, asked: TopicId) -> bool {
-    stored.is_zero() || asked.is_zero() || stored == asked
+/// An unknown (zero) topic id matches any id.
+fn same_topic(stored: TopicId, requested: TopicId) -> bool {
+    stored.is_zero() || requested.is_zero() || stored == requested
 }
 
 fn fetched(index: i32, value: Option<&OffsetValue>) -> FetchedOffset {

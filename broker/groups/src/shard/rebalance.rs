@@ -5,22 +5,22 @@ use std::sync::Arc;
 use bytes::Bytes;
 use millrace_metadata::ErrorCode;
 
-use crate::batch::RECORD_OVERHEAD;
+use super::group_record_size;
 use crate::classic::{ClassicGroup, JoinPhase, State};
 use crate::config::GroupSettings;
 use crate::effects::{Effects, Release, Waiters};
-use crate::records::{group_key_len, put_group_key};
-use crate::timers::{Due, Now, Timers};
-use crate::types::{JoinAnswer, Rebalance, SyncAnswer};
+use crate::records::put_group_key;
+use crate::timers::{Now, TimerKey, Timers};
+use crate::types::{JoinResponse, Rebalance, SyncResponse};
 
-/// The least wait before a rebalance that nobody joined is tried again.
+/// Minimum delay before retrying a rebalance that no member joined.
 const MIN_RETRY_MS: i32 = 1_000;
 
-/// Room for the header of a batch and the framing of its only record.
+/// Bytes reserved for the batch header and the framing of its only record.
 const BATCH_OVERHEAD: usize = 128;
 
-/// One transition of one group.
-pub(super) struct Turn<'a, W: Waiters> {
+/// The context of one transition of one group.
+pub(super) struct Transition<'a, W: Waiters> {
     pub id: Arc<str>,
     pub group: &'a mut ClassicGroup<W>,
     pub stored: &'a mut Option<Bytes>,
@@ -31,28 +31,28 @@ pub(super) struct Turn<'a, W: Waiters> {
     pub out: &'a mut Effects<W>,
 }
 
-impl<W: Waiters> Turn<'_, W> {
-    pub fn answer_join(&mut self, waiter: W::Join, answer: JoinAnswer, release: Release) {
-        self.out.joins.push((waiter, answer, release));
+impl<W: Waiters> Transition<'_, W> {
+    pub fn respond_join(&mut self, waiter: W::Join, response: JoinResponse, release: Release) {
+        self.out.joins.push((waiter, response, release));
     }
 
-    pub fn answer_sync(&mut self, waiter: W::Sync, answer: SyncAnswer, release: Release) {
-        self.out.syncs.push((waiter, answer, release));
+    pub fn respond_sync(&mut self, waiter: W::Sync, response: SyncResponse, release: Release) {
+        self.out.syncs.push((waiter, response, release));
     }
 
-    /// The member's session, or its wait for the first answer, ends `timeout_ms` from now.
+    /// Restarts the member's session timer. `timeout_ms` overrides the member's session timeout.
     pub fn restart_session(&mut self, member_id: &str, timeout_ms: Option<i32>) {
         let Some(member) = self.group.members.get_mut(member_id) else {
             return;
         };
         let timeout_ms = timeout_ms.unwrap_or(member.session_timeout_ms);
         let at_ms = self.now.steady_ms + i64::from(timeout_ms.max(0));
-        let due = || Due::Session { group: self.id.clone(), member: member.id.clone() };
-        member.session.move_to(self.timers, at_ms, due);
+        let key = || TimerKey::Session { group: self.id.clone(), member: member.id.clone() };
+        member.session.reset(self.timers, at_ms, key);
     }
 
-    /// Takes a member out of the group; its parked requests learn that it is no member any more.
-    pub fn dismiss(&mut self, member_id: &str) {
+    /// Removes a member and rejects its parked requests with UNKNOWN_MEMBER_ID.
+    pub fn remove_member(&mut self, member_id: &str) {
         if let Some(mut pending) = self.group.pending_joins.get(member_id).copied() {
             pending.cancel(self.timers);
         }
@@ -61,14 +61,14 @@ impl<W: Waiters> Turn<'_, W> {
         };
         member.session.cancel(self.timers);
         if let Some(waiter) = member.awaiting_join {
-            self.answer_join(waiter, JoinAnswer::error(ErrorCode::UnknownMemberId, ""), Release::Now);
+            self.respond_join(waiter, JoinResponse::error(ErrorCode::UnknownMemberId, ""), Release::Now);
         }
         if let Some(waiter) = member.awaiting_sync {
-            self.answer_sync(waiter, SyncAnswer::error(ErrorCode::UnknownMemberId), Release::Now);
+            self.respond_sync(waiter, SyncResponse::error(ErrorCode::UnknownMemberId), Release::Now);
         }
     }
 
-    /// Starts a rebalance if the group is not in one, else sees whether it can go on.
+    /// Starts a rebalance, or tries to complete the join phase of the current one.
     pub fn rebalance_or_complete_join(&mut self, reason: String) {
         match self.group.state {
             State::PreparingRebalance => self.maybe_complete_join(),
@@ -76,7 +76,8 @@ impl<W: Waiters> Turn<'_, W> {
         }
     }
 
-    /// Goes on if everybody has joined. The initial wait is not cut short by that: more members may come.
+    /// Completes the join phase if all members have rejoined. The initial delay always runs to its end, because more
+    /// members may arrive.
     pub fn maybe_complete_join(&mut self) {
         let group = &*self.group;
         if group.state == State::PreparingRebalance && !group.initial_rebalance && group.has_all_members_joined() {
@@ -86,7 +87,7 @@ impl<W: Waiters> Turn<'_, W> {
 
     pub fn prepare_rebalance(&mut self, reason: impl Into<String>) {
         let reason = reason.into();
-        tracing::info!(group = &*self.id, generation = self.group.generation, reason, "rebalance");
+        tracing::info!(group = &*self.id, generation = self.group.generation, reason, "preparing to rebalance");
         self.group.last_rebalance = Some(Rebalance { at_ms: self.now.wall_ms, reason });
         if self.group.state == State::CompletingRebalance {
             self.cancel_syncs(ErrorCode::RebalanceInProgress);
@@ -94,7 +95,7 @@ impl<W: Waiters> Turn<'_, W> {
         self.group.pending_syncs.clear();
         self.cancel_sync_timer();
         let initial = self.group.state == State::Empty;
-        self.group.enter(State::PreparingRebalance, self.now.wall_ms);
+        self.group.transition_to(State::PreparingRebalance, self.now.wall_ms);
         if initial {
             let delay_ms = self.settings.initial_rebalance_delay_ms.max(0);
             let remaining_ms = (self.group.rebalance_timeout_ms() - delay_ms).max(0);
@@ -107,7 +108,7 @@ impl<W: Waiters> Turn<'_, W> {
         }
     }
 
-    /// Refuses the parked SyncGroups; nobody has an assignment of the generation that is given up.
+    /// Rejects the parked SyncGroup requests and clears the assignments of the abandoned generation.
     pub fn cancel_syncs(&mut self, error: ErrorCode) {
         let ids: Vec<Arc<str>> = self.group.members.keys().cloned().collect();
         for id in ids {
@@ -116,7 +117,7 @@ impl<W: Waiters> Turn<'_, W> {
             };
             member.assignment = Bytes::new();
             if let Some(waiter) = member.awaiting_sync.take() {
-                self.answer_sync(waiter, SyncAnswer::error(error), Release::Now);
+                self.respond_sync(waiter, SyncResponse::error(error), Release::Now);
                 self.restart_session(&id, None);
             }
         }
@@ -136,18 +137,20 @@ impl<W: Waiters> Turn<'_, W> {
 
     pub fn wait_for_initial_joins(&mut self, delay_ms: i32, remaining_ms: i32) {
         self.cancel_join_timer();
-        let timer = self.timers.set(self.now.steady_ms + i64::from(delay_ms), Due::Join { group: self.id.clone() });
+        let timer =
+            self.timers.set(self.now.steady_ms + i64::from(delay_ms), TimerKey::Join { group: self.id.clone() });
         self.group.join_phase = Some(JoinPhase::Initial { delay_ms, remaining_ms, timer });
     }
 
     fn wait_for_joins(&mut self, timeout_ms: i32) {
         self.cancel_join_timer();
-        let timer = self.timers.set(self.now.steady_ms + i64::from(timeout_ms), Due::Join { group: self.id.clone() });
+        let timer =
+            self.timers.set(self.now.steady_ms + i64::from(timeout_ms), TimerKey::Join { group: self.id.clone() });
         self.group.join_phase = Some(JoinPhase::Rebalance { timer });
     }
 
-    /// Ends the wait for members: those who did not come are out (static ones stay until their session ends), the
-    /// others get the next generation.
+    /// Ends the join phase and starts the next generation. Dynamic members that did not rejoin are removed; static
+    /// members stay until their session expires.
     pub fn complete_join(&mut self) {
         if self.group.state != State::PreparingRebalance {
             return;
@@ -156,30 +159,30 @@ impl<W: Waiters> Turn<'_, W> {
         let absent = |m: &&crate::classic::Member<W>| m.awaiting_join.is_none() && !m.is_static();
         let absent: Vec<Arc<str>> = self.group.members.values().filter(absent).map(|m| m.id.clone()).collect();
         for id in &absent {
-            self.dismiss(id);
+            self.remove_member(id);
         }
         if !self.group.members.is_empty() && !self.group.elect_joined_leader() {
-            tracing::debug!(group = &*self.id, "no member joined, waiting again");
+            tracing::debug!(group = &*self.id, "no member rejoined; extending the rebalance");
             self.wait_for_joins(self.group.rebalance_timeout_ms().max(MIN_RETRY_MS));
             return;
         }
         self.group.next_generation(self.now.wall_ms);
         if self.group.state == State::Empty {
-            // A crash before it is committed brings back the last generation, whose members then time out.
+            // A crash before the commit restores the previous generation, whose members then time out.
             if let Err(error) = self.store() {
-                tracing::warn!(group = &*self.id, %error, "an empty group could not be stored");
+                tracing::warn!(group = &*self.id, %error, "failed to store an empty group");
             }
         } else {
-            self.announce_generation();
+            self.send_join_responses();
         }
     }
 
-    fn announce_generation(&mut self) {
+    fn send_join_responses(&mut self) {
         let ids: Vec<Arc<str>> = self.group.members.keys().cloned().collect();
         for id in ids {
             if let Some(waiter) = self.group.take_join(&id) {
-                let answer = self.generation_for(&id);
-                self.answer_join(waiter, answer, Release::Now);
+                let response = self.generation_response(&id);
+                self.respond_join(waiter, response, Release::Now);
             }
             if let Some(member) = self.group.members.get_mut(&id) {
                 member.is_new = false;
@@ -189,13 +192,13 @@ impl<W: Waiters> Turn<'_, W> {
         }
         let at_ms = self.now.steady_ms + i64::from(self.group.rebalance_timeout_ms());
         self.cancel_sync_timer();
-        self.group.sync_timer = Some(self.timers.set(at_ms, Due::Sync { group: self.id.clone() }));
+        self.group.sync_timer = Some(self.timers.set(at_ms, TimerKey::Sync { group: self.id.clone() }));
     }
 
-    /// The present generation as a member of it learns it.
-    pub fn generation_for(&self, member_id: &str) -> JoinAnswer {
+    /// The JoinGroup response that describes the current generation to a member.
+    pub fn generation_response(&self, member_id: &str) -> JoinResponse {
         let group = &*self.group;
-        JoinAnswer {
+        JoinResponse {
             error: ErrorCode::None,
             generation: group.generation,
             protocol_type: group.protocol_type.clone(),
@@ -207,7 +210,7 @@ impl<W: Waiters> Turn<'_, W> {
         }
     }
 
-    /// Writes the group's record. Fails, without a change, if no batch could hold it.
+    /// Writes the group's record. Fails without any change if the record exceeds the maximum batch size.
     pub fn store(&mut self) -> Result<(), ErrorCode> {
         let mut value = Vec::new();
         self.group.to_record().encode(&mut value);
@@ -216,11 +219,10 @@ impl<W: Waiters> Turn<'_, W> {
         }
         let records = &mut self.out.records;
         records.put(|out| put_group_key(out, &self.id), |out| out.extend_from_slice(&value));
-        let cost = |value: &Bytes| (group_key_len(&self.id) + value.len() + RECORD_OVERHEAD) as u64;
         let value = Bytes::from(value);
-        *self.live_bytes += cost(&value);
+        *self.live_bytes += group_record_size(&self.id, &value);
         if let Some(old) = self.stored.replace(value) {
-            *self.live_bytes -= cost(&old);
+            *self.live_bytes -= group_record_size(&self.id, &old);
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! SyncGroup: the leader's assignment goes to everybody (`GroupMetadataManager.java`: classicGroupSync).
+//! SyncGroup: distributes the leader's assignment (`GroupMetadataManager.java`: classicGroupSync).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,31 +7,31 @@ use bytes::Bytes;
 use millrace_metadata::ErrorCode;
 
 use super::Shard;
-use super::rebalance::Turn;
+use super::rebalance::Transition;
 use crate::classic::State;
 use crate::effects::{Effects, Release, Waiters};
 use crate::timers::Now;
-use crate::types::{Sync, SyncAnswer};
+use crate::types::{SyncRequest, SyncResponse};
 
 impl<W: Waiters> Shard<W> {
-    /// A member asks for its assignment; the leader brings everybody's. The answer may come with a later transition.
-    pub fn sync(&mut self, sync: Sync, waiter: W::Sync, now: Now, out: &mut Effects<W>) {
-        let refusal = if sync.group_id.is_empty() {
+    /// Handles SyncGroup. A follower's response waits for the leader's request, which carries all assignments.
+    pub fn sync(&mut self, sync: SyncRequest, waiter: W::Sync, now: Now, out: &mut Effects<W>) {
+        let rejection = if sync.group_id.is_empty() {
             Some(ErrorCode::InvalidGroupId)
         } else {
-            self.turn(&sync.group_id, now, out)
-                .map_or(Some(ErrorCode::UnknownMemberId), |turn| turn.check_sync(&sync).err())
+            self.transition(&sync.group_id, now, out)
+                .map_or(Some(ErrorCode::UnknownMemberId), |transition| transition.check_sync(&sync).err())
         };
-        if let Some(error) = refusal {
-            out.syncs.push((waiter, SyncAnswer::error(error), Release::Now));
-        } else if let Some(mut turn) = self.turn(&sync.group_id, now, out) {
-            turn.sync(sync, waiter);
+        if let Some(error) = rejection {
+            out.syncs.push((waiter, SyncResponse::error(error), Release::Now));
+        } else if let Some(mut transition) = self.transition(&sync.group_id, now, out) {
+            transition.sync(sync, waiter);
         }
     }
 }
 
-impl<W: Waiters> Turn<'_, W> {
-    fn check_sync(&self, sync: &Sync) -> Result<(), ErrorCode> {
+impl<W: Waiters> Transition<'_, W> {
+    fn check_sync(&self, sync: &SyncRequest) -> Result<(), ErrorCode> {
         let group = &*self.group;
         if group.state == State::Empty {
             return Err(ErrorCode::UnknownMemberId);
@@ -50,28 +50,28 @@ impl<W: Waiters> Turn<'_, W> {
         Ok(())
     }
 
-    fn sync(&mut self, sync: Sync, waiter: W::Sync) {
+    fn sync(&mut self, sync: SyncRequest, waiter: W::Sync) {
         self.group.pending_syncs.remove(&*sync.member_id);
         if self.group.pending_syncs.is_empty() {
             self.cancel_sync_timer();
         }
         if self.group.state == State::Stable {
             let assignment = self.group.members.get(&*sync.member_id).map(|m| m.assignment.clone());
-            let answer = self.assignment(assignment.unwrap_or_default());
-            self.answer_sync(waiter, answer, Release::Committed);
+            let response = self.assignment(assignment.unwrap_or_default());
+            self.respond_sync(waiter, response, Release::Committed);
             return;
         }
         let member = self.group.members.get_mut(&*sync.member_id);
         if let Some(old) = member.and_then(|m| m.awaiting_sync.replace(waiter)) {
-            self.answer_sync(old, SyncAnswer::error(ErrorCode::RebalanceInProgress), Release::Now);
+            self.respond_sync(old, SyncResponse::error(ErrorCode::RebalanceInProgress), Release::Now);
         }
         if self.group.is_leader(&sync.member_id) {
             self.assign(sync.assignments);
         }
     }
 
-    fn assignment(&self, assignment: Bytes) -> SyncAnswer {
-        SyncAnswer {
+    fn assignment(&self, assignment: Bytes) -> SyncResponse {
+        SyncResponse {
             error: ErrorCode::None,
             protocol_type: self.group.protocol_type.clone(),
             protocol: self.group.protocol.clone(),
@@ -79,21 +79,21 @@ impl<W: Waiters> Turn<'_, W> {
         }
     }
 
-    /// Stores the leader's assignment and hands it out once it is committed. A member that the leader left out gets
-    /// an empty one; one that is no member is ignored.
+    /// Stores the leader's assignment and sends it once committed. Omitted members get an empty assignment; unknown
+    /// member ids are ignored.
     fn assign(&mut self, assignments: Vec<(String, Bytes)>) {
         let mut assignments: BTreeMap<String, Bytes> = assignments.into_iter().collect();
         for (id, member) in &mut self.group.members {
             member.assignment = assignments.remove(&**id).unwrap_or_default();
         }
         let before = self.group.state_time_ms;
-        self.group.enter(State::Stable, self.now.wall_ms);
+        self.group.transition_to(State::Stable, self.now.wall_ms);
         if let Err(error) = self.store() {
-            tracing::warn!(group = &*self.id, %error, "the group is too large to be stored");
+            tracing::warn!(group = &*self.id, %error, "the group metadata record exceeds max.message.bytes");
             self.group.state = State::CompletingRebalance;
             self.group.state_time_ms = before;
             self.cancel_syncs(error);
-            self.prepare_rebalance("the assignment could not be stored");
+            self.prepare_rebalance("failed to store the assignment");
             return;
         }
         let ids: Vec<Arc<str>> = self.group.members.keys().cloned().collect();
@@ -103,9 +103,9 @@ impl<W: Waiters> Turn<'_, W> {
             };
             let assignment = member.assignment.clone();
             if let Some(waiter) = member.awaiting_sync.take() {
-                let answer = self.assignment(assignment);
-                self.answer_sync(waiter, answer, Release::Committed);
-                // A session that ended while the member waited was let pass.
+                let response = self.assignment(assignment);
+                self.respond_sync(waiter, response, Release::Committed);
+                // A session timeout that fired while the request was parked was ignored.
                 self.restart_session(&id, None);
             }
         }

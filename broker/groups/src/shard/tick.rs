@@ -1,47 +1,47 @@
-//! Deadlines.
+//! Session, join and sync timeouts.
 
 use std::sync::Arc;
 
 use super::Shard;
-use super::rebalance::Turn;
+use super::rebalance::Transition;
 use crate::classic::{JoinPhase, State};
 use crate::effects::{Effects, Waiters};
-use crate::timers::{Due, Now, TimerId};
+use crate::timers::{Now, TimerId, TimerKey};
 
 impl<W: Waiters> Shard<W> {
-    /// Does what has fallen due.
+    /// Handles all expired timers.
     pub fn tick(&mut self, now: Now, out: &mut Effects<W>) {
-        while let Some((timer, due)) = self.timers.pop(now.steady_ms) {
-            let (Due::Session { group, .. } | Due::Join { group } | Due::Sync { group }) = &due;
+        while let Some((timer, key)) = self.timers.pop(now.steady_ms) {
+            let (TimerKey::Session { group, .. } | TimerKey::Join { group } | TimerKey::Sync { group }) = &key;
             let group = group.clone();
-            if let Some(mut turn) = self.turn(&group, now, out) {
-                match due {
-                    Due::Session { member, .. } => turn.session_due(timer, &member),
-                    Due::Join { .. } => turn.join_due(timer),
-                    Due::Sync { .. } => turn.sync_due(timer),
+            if let Some(mut transition) = self.transition(&group, now, out) {
+                match key {
+                    TimerKey::Session { member, .. } => transition.on_session_timeout(timer, &member),
+                    TimerKey::Join { .. } => transition.on_join_timeout(timer),
+                    TimerKey::Sync { .. } => transition.on_sync_timeout(timer),
                 }
             }
-            self.forget_if_unused(&group);
+            self.remove_if_unused(&group);
         }
     }
 }
 
-impl<W: Waiters> Turn<'_, W> {
-    fn session_due(&mut self, timer: TimerId, member: &Arc<str>) {
-        let again = || Due::Session { group: self.id.clone(), member: member.clone() };
+impl<W: Waiters> Transition<'_, W> {
+    fn on_session_timeout(&mut self, timer: TimerId, member: &Arc<str>) {
+        let again = || TimerKey::Session { group: self.id.clone(), member: member.clone() };
         if let Some(pending) = self.group.pending_joins.get_mut(member) {
-            if pending.came_up(self.timers, timer, self.now.steady_ms, again) {
+            if pending.fire(self.timers, timer, self.now.steady_ms, again) {
                 self.expire_pending(member);
             }
         } else if let Some(found) = self.group.members.get_mut(member)
-            && found.session.came_up(self.timers, timer, self.now.steady_ms, again)
+            && found.session.fire(self.timers, timer, self.now.steady_ms, again)
             && !found.has_satisfied_heartbeat()
         {
             self.expire_member(member);
         }
     }
 
-    fn join_due(&mut self, timer: TimerId) {
+    fn on_join_timeout(&mut self, timer: TimerId) {
         let Some(phase) = self.group.join_phase.filter(|phase| phase.timer() == timer) else {
             return;
         };
@@ -56,8 +56,8 @@ impl<W: Waiters> Turn<'_, W> {
         }
     }
 
-    /// Members that joined the generation and did not ask for their assignment in time are out.
-    fn sync_due(&mut self, timer: TimerId) {
+    /// Removes the members that joined the generation but sent no SyncGroup in time.
+    fn on_sync_timeout(&mut self, timer: TimerId) {
         if self.group.sync_timer != Some(timer) {
             return;
         }
@@ -67,11 +67,11 @@ impl<W: Waiters> Turn<'_, W> {
             return;
         }
         let absent = std::mem::take(&mut self.group.pending_syncs);
-        let first = absent.first().map(|id| self.group.who(id)).unwrap_or_default();
+        let first = absent.first().map(|id| self.group.label(id)).unwrap_or_default();
         for id in &absent {
-            self.dismiss(id);
+            self.remove_member(id);
         }
         let all = absent.len();
-        self.prepare_rebalance(format!("{all} member(s) did not ask for their assignment in time, {first} for one"));
+        self.prepare_rebalance(format!("{all} member(s) sent no SyncGroup in time, including {first}"));
     }
 }

@@ -1,4 +1,4 @@
-//! The state machine: inputs and what comes of them.
+//! Tests of the state machine, and their harness.
 
 mod classic;
 mod offsets;
@@ -15,21 +15,21 @@ use super::*;
 use crate::effects::Release;
 use crate::types::*;
 
-/// Requests are numbered; a number is the waiter.
-pub struct Numbered;
+/// Uses request ids as waiters.
+pub struct RequestIds;
 
-impl Waiters for Numbered {
+impl Waiters for RequestIds {
     type Join = u32;
     type Sync = u32;
 }
 
-/// A shard with its clock, the log that it wrote, and the answers that came out and were not looked at yet.
-pub struct Bench {
-    pub shard: Shard<Numbered>,
+/// A shard with its clock, the records it wrote, and the responses that the test has not taken yet.
+pub struct Harness {
+    pub shard: Shard<RequestIds>,
     pub now_ms: i64,
     pub log: Vec<(Bytes, Option<Bytes>)>,
-    pub joins: Vec<(u32, JoinAnswer, Release)>,
-    pub syncs: Vec<(u32, SyncAnswer, Release)>,
+    pub joins: Vec<(u32, JoinResponse, Release)>,
+    pub syncs: Vec<(u32, SyncResponse, Release)>,
     next: u32,
 }
 
@@ -37,12 +37,11 @@ pub fn settings() -> GroupSettings {
     GroupSettings { initial_rebalance_delay_ms: 3_000, ..GroupSettings::default() }
 }
 
-/// The time of day has nothing to do with deadlines: it is far from the steady clock, and moves with it here.
+/// Keeps the wall clock far from the monotonic clock, so that tests fail if the shard confuses them.
 pub fn at(ms: i64) -> Now {
     Now { wall_ms: ms, steady_ms: ms - 900_000 }
 }
 
-/// Ids that count up.
 pub fn counting_uuids() -> UuidSource {
     let mut count = 0u128;
     Box::new(move || {
@@ -67,9 +66,9 @@ pub fn protocols(names: &[&str]) -> Vec<Protocol> {
     names.iter().map(of).collect()
 }
 
-/// A JoinGroup of a consumer, from a client before version 4 so that no second request is needed.
-pub fn join(member: &str) -> Join {
-    Join {
+/// A consumer's JoinGroup before version 4, which needs no second request for the member id.
+pub fn join(member: &str) -> JoinRequest {
+    JoinRequest {
         group_id: "g".into(),
         member_id: member.into(),
         instance_id: None,
@@ -85,12 +84,12 @@ pub fn join(member: &str) -> Join {
     }
 }
 
-pub fn static_join(member: &str, instance: &str) -> Join {
-    Join { instance_id: Some(instance.into()), ..join(member) }
+pub fn static_join(member: &str, instance: &str) -> JoinRequest {
+    JoinRequest { instance_id: Some(instance.into()), ..join(member) }
 }
 
-pub fn sync(member: &str, generation: i32) -> Sync {
-    Sync {
+pub fn sync(member: &str, generation: i32) -> SyncRequest {
+    SyncRequest {
         group_id: "g".into(),
         generation,
         member_id: member.into(),
@@ -101,8 +100,8 @@ pub fn sync(member: &str, generation: i32) -> Sync {
     }
 }
 
-pub fn commit(member: &str, generation: i32, offset: i64) -> Commit {
-    Commit {
+pub fn commit(member: &str, generation: i32, offset: i64) -> OffsetCommit {
+    OffsetCommit {
         group_id: "g".into(),
         generation,
         member_id: member.into(),
@@ -117,13 +116,13 @@ pub fn commit(member: &str, generation: i32, offset: i64) -> Commit {
     }
 }
 
-impl Bench {
-    pub fn new() -> Bench {
-        Bench::with(settings())
+impl Harness {
+    pub fn new() -> Harness {
+        Harness::with(settings())
     }
 
-    pub fn with(settings: GroupSettings) -> Bench {
-        Bench {
+    pub fn with(settings: GroupSettings) -> Harness {
+        Harness {
             shard: Shard::new(Arc::new(settings), counting_uuids()),
             now_ms: 1_000_000,
             log: Vec::new(),
@@ -133,7 +132,10 @@ impl Bench {
         }
     }
 
-    pub fn collect<R>(&mut self, transition: impl FnOnce(&mut Shard<Numbered>, Now, &mut Effects<Numbered>) -> R) -> R {
+    pub fn collect<R>(
+        &mut self,
+        transition: impl FnOnce(&mut Shard<RequestIds>, Now, &mut Effects<RequestIds>) -> R,
+    ) -> R {
         let mut out = Effects::default();
         let result = transition(&mut self.shard, at(self.now_ms), &mut out);
         for (key, value) in out.records.iter() {
@@ -145,50 +147,51 @@ impl Bench {
         result
     }
 
-    /// Sends a JoinGroup; returns its number.
-    pub fn join(&mut self, join: Join) -> u32 {
+    /// Sends a JoinGroup and returns its request id.
+    pub fn join(&mut self, join: JoinRequest) -> u32 {
         self.next += 1;
-        let number = self.next;
-        self.collect(|shard, now, out| shard.join(join, number, now, out));
-        number
+        let req = self.next;
+        self.collect(|shard, now, out| shard.join(join, req, now, out));
+        req
     }
 
-    pub fn sync(&mut self, sync: Sync) -> u32 {
+    pub fn sync(&mut self, sync: SyncRequest) -> u32 {
         self.next += 1;
-        let number = self.next;
-        self.collect(|shard, now, out| shard.sync(sync, number, now, out));
-        number
+        let req = self.next;
+        self.collect(|shard, now, out| shard.sync(sync, req, now, out));
+        req
     }
 
     pub fn heartbeat(&mut self, member: &str, generation: i32) -> ErrorCode {
-        let beat = Heartbeat { group_id: "g".into(), generation, member_id: member.into(), instance_id: None };
-        let result = self.collect(|shard, now, out| shard.heartbeat(&beat, now, out));
+        let request = Heartbeat { group_id: "g".into(), generation, member_id: member.into(), instance_id: None };
+        let result = self.collect(|shard, now, out| shard.heartbeat(&request, now, out));
         result.err().unwrap_or(ErrorCode::None)
     }
 
     pub fn leave(&mut self, member: &str, instance: Option<&str>) -> ErrorCode {
-        let leaver = Leaver { member_id: member.into(), instance_id: instance.map(str::to_owned), reason: None };
-        let result = self.collect(|shard, now, out| shard.leave("g", vec![leaver], now, out));
+        let leaving =
+            LeavingMember { member_id: member.into(), instance_id: instance.map(str::to_owned), reason: None };
+        let result = self.collect(|shard, now, out| shard.leave("g", vec![leaving], now, out));
         result.unwrap()[0].error
     }
 
     /// The error of the request, or of its only partition.
-    pub fn commit(&mut self, commit: Commit) -> ErrorCode {
+    pub fn commit(&mut self, commit: OffsetCommit) -> ErrorCode {
         let result = self.collect(|shard, now, out| shard.commit(commit, now, out));
         result.map_or_else(|error| error, |topics| topics[0].partitions[0].1)
     }
 
     pub fn committed(&self, topic: &str) -> i64 {
         let topics = vec![FetchTopic { name: topic.into(), id: TopicId::ZERO, partitions: vec![0] }];
-        self.shard.fetch(&Fetch { group_id: "g".into(), topics: Some(topics) })[0].partitions[0].offset
+        self.shard.fetch(&OffsetFetch { group_id: "g".into(), topics: Some(topics) })[0].partitions[0].offset
     }
 
-    /// Lets time pass, with everything that falls due on the way.
-    pub fn pass(&mut self, ms: i64) {
+    /// Advances the clock and fires each timer at its deadline.
+    pub fn advance(&mut self, ms: i64) {
         let end = self.now_ms + ms;
         let until = at(end).steady_ms;
-        while let Some(due) = self.shard.next_due().filter(|due| *due <= until) {
-            self.now_ms += (due - at(self.now_ms).steady_ms).max(0);
+        while let Some(deadline) = self.shard.next_deadline().filter(|deadline| *deadline <= until) {
+            self.now_ms += (deadline - at(self.now_ms).steady_ms).max(0);
             self.collect(|shard, now, out| shard.tick(now, out));
         }
         self.now_ms = end;
@@ -198,14 +201,14 @@ impl Bench {
         self.collect(|shard, now, out| shard.expire(now, out));
     }
 
-    /// The answer to a JoinGroup; None while it waits.
-    pub fn join_answer(&mut self, number: u32) -> Option<JoinAnswer> {
-        let at = self.joins.iter().position(|(n, ..)| *n == number)?;
+    /// Takes the response to a JoinGroup; `None` while the request is parked.
+    pub fn join_response(&mut self, req: u32) -> Option<JoinResponse> {
+        let at = self.joins.iter().position(|(n, ..)| *n == req)?;
         Some(self.joins.remove(at).1)
     }
 
-    pub fn sync_answer(&mut self, number: u32) -> Option<SyncAnswer> {
-        let at = self.syncs.iter().position(|(n, ..)| *n == number)?;
+    pub fn sync_response(&mut self, req: u32) -> Option<SyncResponse> {
+        let at = self.syncs.iter().position(|(n, ..)| *n == req)?;
         Some(self.syncs.remove(at).1)
     }
 
@@ -213,30 +216,30 @@ impl Bench {
         self.shard.describe("g").map_or("Dead", |group| group.state)
     }
 
-    /// A stable group of `members` members; their ids, the leader first.
+    /// Creates a stable group and returns its member ids, the leader first.
     pub fn stable(&mut self, members: usize) -> Vec<String> {
-        let numbers: Vec<u32> = (0..members).map(|_| self.join(join(""))).collect();
-        self.pass(6_000);
-        let answers: Vec<JoinAnswer> = numbers.into_iter().map(|n| self.join_answer(n).unwrap()).collect();
-        let leader = answers[0].leader.clone();
-        let mut ids: Vec<String> = answers.iter().map(|a| a.member_id.clone()).collect();
+        let reqs: Vec<u32> = (0..members).map(|_| self.join(join(""))).collect();
+        self.advance(6_000);
+        let responses: Vec<JoinResponse> = reqs.into_iter().map(|n| self.join_response(n).unwrap()).collect();
+        let leader = responses[0].leader.clone();
+        let mut ids: Vec<String> = responses.iter().map(|a| a.member_id.clone()).collect();
         ids.sort_by_key(|id| *id != leader);
-        self.sync_all(&ids, answers[0].generation);
+        self.sync_all(&ids, responses[0].generation);
         ids
     }
 
-    /// Everybody asks for the assignment, the leader (the first) last.
+    /// Sends a SyncGroup for every member. The leader, `ids[0]`, sends last.
     pub fn sync_all(&mut self, ids: &[String], generation: i32) {
         let assignments = ids.iter().map(|id| (id.clone(), Bytes::from(format!("to {id}")))).collect();
-        let mut numbers = Vec::new();
+        let mut reqs = Vec::new();
         for id in &ids[1..] {
-            numbers.push((id, self.sync(sync(id, generation))));
+            reqs.push((id, self.sync(sync(id, generation))));
         }
-        let lead = Sync { assignments, ..sync(&ids[0], generation) };
-        numbers.push((&ids[0], self.sync(lead)));
-        for (id, number) in numbers {
-            let answer = self.sync_answer(number).unwrap();
-            assert_eq!((answer.error, answer.assignment), (ErrorCode::None, Bytes::from(format!("to {id}"))));
+        let lead = SyncRequest { assignments, ..sync(&ids[0], generation) };
+        reqs.push((&ids[0], self.sync(lead)));
+        for (id, req) in reqs {
+            let response = self.sync_response(req).unwrap();
+            assert_eq!((response.error, response.assignment), (ErrorCode::None, Bytes::from(format!("to {id}"))));
         }
         assert_eq!(self.state(), "Stable");
     }
