@@ -3,10 +3,10 @@
 
 mod admin;
 mod join;
-mod load;
 mod members;
 mod offsets;
 mod rebalance;
+mod replay;
 mod sync;
 mod tick;
 
