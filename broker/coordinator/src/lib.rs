@@ -1,6 +1,17 @@
 //! Runtime for a state machine that is replicated through an internal topic. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-pub mod batch;
+mod batch;
+mod effects;
 pub mod memory;
-pub mod storage;
+mod runtime;
+mod state_machine;
+mod storage;
+mod timers;
+
+pub use batch::RECORD_OVERHEAD;
+pub use effects::{DeferredResponse, Effects, Records, Release};
+pub use runtime::{PartitionHandle, Runtime, Uncommitted};
+pub use state_machine::{Event, ReplayRecord, RuntimeConfig, StateMachine};
+pub use storage::{Bounds, CoordinatorLog, LogError};
+pub use timers::{Clock, Now, SlidingDeadline, TimerId, Timers};

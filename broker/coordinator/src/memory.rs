@@ -1,4 +1,4 @@
-//! The log in memory: the twin of the real one for tests and benches. Appends can be held back and made to fail.
+//! An in-memory log for tests and benchmarks.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,9 +8,9 @@ use futures::future::{BoxFuture, FutureExt};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::storage::{Bounds, LogError, OffsetsLog};
+use crate::storage::{Bounds, CoordinatorLog, LogError};
 
-/// Where a batch's last offset delta stands.
+/// Position of the last offset delta in a batch header.
 const LAST_DELTA_AT: usize = 23;
 
 #[derive(Default)]
@@ -21,18 +21,17 @@ struct Partition {
     batches: BTreeMap<i64, Bytes>,
 }
 
-/// See the module.
+/// A [`CoordinatorLog`] whose operations can be paused or made to fail.
 pub struct MemoryLog {
     partitions: Mutex<BTreeMap<i32, Partition>>,
-    /// Appends resolve, and reads return, only while this is true.
-    flowing: watch::Sender<bool>,
-    /// What the log holds counts as committed only while this is true.
+    /// Appends and reads complete only while this is true.
+    running: watch::Sender<bool>,
+    /// [`CoordinatorLog::committed`] completes only while this is true.
     committing: watch::Sender<bool>,
-    /// The next append fails with this, and nothing is kept.
+    /// The next append fails with this error and writes nothing.
     failure: Mutex<Option<LogError>>,
-    /// Too few replicas are in sync.
     under_min_isr: AtomicBool,
-    /// Leader epochs, where they are known; appends at any other one fail.
+    /// The leader epoch of each partition for which a test set one.
     epochs: Mutex<BTreeMap<i32, i32>>,
 }
 
@@ -40,7 +39,7 @@ impl Default for MemoryLog {
     fn default() -> Self {
         MemoryLog {
             partitions: Mutex::default(),
-            flowing: watch::Sender::new(true),
+            running: watch::Sender::new(true),
             committing: watch::Sender::new(true),
             failure: Mutex::default(),
             under_min_isr: AtomicBool::default(),
@@ -50,27 +49,25 @@ impl Default for MemoryLog {
 }
 
 impl MemoryLog {
-    /// Holds everything back from now on.
+    /// Delays the completion of appends and reads until [`resume`](Self::resume).
     pub fn pause(&self) {
-        self.flowing.send_replace(false);
+        self.running.send_replace(false);
     }
 
-    /// Lets everything go on.
     pub fn resume(&self) {
-        self.flowing.send_replace(true);
+        self.running.send_replace(true);
     }
 
-    /// What is in the log is committed, or not yet.
+    /// Sets whether the high watermark has reached the log end offset.
     pub fn commit(&self, on: bool) {
         self.committing.send_replace(on);
     }
 
-    /// The partition is led at this epoch, and at no other.
+    /// Makes appends at any other leader epoch fail.
     pub fn set_epoch(&self, partition: i32, epoch: i32) {
         self.epochs.lock().insert(partition, epoch);
     }
 
-    /// Too few replicas are in sync, or enough.
     pub fn set_under_min_isr(&self, under_min_isr: bool) {
         self.under_min_isr.store(under_min_isr, Ordering::Relaxed);
     }
@@ -80,32 +77,32 @@ impl MemoryLog {
         *self.failure.lock() = Some(error);
     }
 
-    /// Batches that a partition holds.
+    /// The number of batches in a partition.
     pub fn batches(&self, partition: i32) -> usize {
         self.partitions.lock().get(&partition).map_or(0, |p| p.batches.len())
     }
 
-    fn flowing(&self) -> BoxFuture<'static, ()> {
-        open(&self.flowing)
+    fn running(&self) -> BoxFuture<'static, ()> {
+        wait_until_open(&self.running)
     }
 }
 
-fn open(gate: &watch::Sender<bool>) -> BoxFuture<'static, ()> {
+fn wait_until_open(gate: &watch::Sender<bool>) -> BoxFuture<'static, ()> {
     let mut gate = gate.subscribe();
-    // If the log is gone, nobody waits for it.
+    // Also resolves when the log is dropped.
     async move { drop(gate.wait_for(|open| *open).await) }.boxed()
 }
 
-impl OffsetsLog for MemoryLog {
+impl CoordinatorLog for MemoryLog {
     fn append(&self, partition: i32, epoch: i32, mut batch: BytesMut) -> BoxFuture<'static, Result<i64, LogError>> {
-        let flowing = self.flowing();
+        let running = self.running();
         if self.epochs.lock().get(&partition).is_some_and(|current| *current != epoch) {
             return std::future::ready(Err(LogError::NotLeader)).boxed();
         }
-        let refused = self.under_min_isr.load(Ordering::Relaxed).then_some(LogError::NotEnoughReplicas);
-        if let Some(error) = refused.or_else(|| self.failure.lock().take()) {
+        let rejected = self.under_min_isr.load(Ordering::Relaxed).then_some(LogError::NotEnoughReplicas);
+        if let Some(error) = rejected.or_else(|| self.failure.lock().take()) {
             return async move {
-                flowing.await;
+                running.await;
                 Err(error)
             }
             .boxed();
@@ -117,7 +114,7 @@ impl OffsetsLog for MemoryLog {
         (&mut batch[..]).put_i64(base);
         partition.batches.insert(base, batch.freeze());
         async move {
-            flowing.await;
+            running.await;
             Ok(base)
         }
         .boxed()
@@ -128,7 +125,7 @@ impl OffsetsLog for MemoryLog {
     }
 
     fn committed(&self, _partition: i32, _offset: i64) -> BoxFuture<'static, Result<(), LogError>> {
-        let committing = open(&self.committing);
+        let committing = wait_until_open(&self.committing);
         async move {
             committing.await;
             Ok(())
@@ -137,14 +134,14 @@ impl OffsetsLog for MemoryLog {
     }
 
     fn read(&self, partition: i32, offset: i64) -> BoxFuture<'static, Result<Vec<Bytes>, LogError>> {
-        let flowing = self.flowing();
+        let running = self.running();
         let partitions = self.partitions.lock();
         let batches = partitions.get(&partition).map_or(Vec::new(), |partition| {
             let first = partition.batches.range(..=offset).next_back().map_or(offset, |(base, _)| *base);
             partition.batches.range(first..).take(2).map(|(_, batch)| batch.clone()).collect()
         });
         async move {
-            flowing.await;
+            running.await;
             Ok(batches)
         }
         .boxed()

@@ -1,67 +1,65 @@
-//! What the coordinator needs of the log that holds `__consumer_offsets`.
+//! The runtime's interface to the partitions of an internal topic.
 
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
 use millrace_metadata::ErrorCode;
 
-/// The partitions of `__consumer_offsets`. Appends to one partition take effect in the order in which
-/// [`append`](Self::append) was called.
-pub trait OffsetsLog: Send + Sync + 'static {
-    /// Appends one record batch (format 2, offsets from 0) if this broker leads the partition without interruption since
-    /// `epoch`. The place in
-    /// the log is taken before the future is returned; it resolves, with the offset of the batch's first record, when
-    /// the batch is committed. Whoever was deposed meanwhile is told so, even if it leads again.
+/// The partitions of one internal topic on this broker. Appends to a partition take effect in call order.
+pub trait CoordinatorLog: Send + Sync + 'static {
+    /// Appends one record batch (format 2, offsets from 0) if this broker has led the partition continuously since
+    /// `epoch`. It fails if the broker lost leadership in between, even if it leads again.
+    ///
+    /// The batch gets its position in the log before this call returns. The future resolves to its base offset once it
+    /// is committed.
     fn append(&self, partition: i32, epoch: i32, batch: BytesMut) -> BoxFuture<'static, Result<i64, LogError>>;
 
-    /// Whether an append would find enough replicas in sync now (`min.insync.replicas`).
+    /// Whether the ISR currently satisfies `min.insync.replicas`.
     fn has_enough_in_sync(&self, partition: i32) -> bool;
 
-    /// Resolves when everything below `offset` is committed: what a new leader finds above the high watermark may
-    /// still be lost with it.
+    /// Resolves when the high watermark reaches `offset`. Records that a new leader finds above it can still be lost.
     fn committed(&self, partition: i32, offset: i64) -> BoxFuture<'static, Result<(), LogError>>;
 
-    /// Whole batches from `offset` on, at least one if there is one below the end of the log. They may begin before
-    /// `offset`.
+    /// Reads whole batches from `offset`; the first may start earlier. Returns at least one below the log end offset.
     fn read(&self, partition: i32, offset: i64) -> BoxFuture<'static, Result<Vec<Bytes>, LogError>>;
 
-    /// Where the partition begins and ends, and how much it holds.
     fn bounds(&self, partition: i32) -> Result<Bounds, LogError>;
 
-    /// Gives up what lies before `offset`.
+    /// Advances the log start offset to `offset`.
     fn delete_before(&self, partition: i32, offset: i64) -> BoxFuture<'static, Result<(), LogError>>;
 }
 
+/// The log start offset, log end offset and size of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
     pub start_offset: i64,
-    /// The offset that the next record gets.
+    /// The offset of the next record.
     pub end_offset: i64,
     pub bytes: u64,
 }
 
-/// Why the log did not do what was asked.
+/// A failed operation on the log.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LogError {
-    /// Nothing was written: another broker leads the partition, or nobody.
-    #[error("this broker does not lead the partition")]
+    /// Nothing was written.
+    #[error("this broker is not the leader of the partition")]
     NotLeader,
-    /// Nothing was written: too few replicas.
-    #[error("too few replicas are in sync")]
+    /// Nothing was written.
+    #[error("the ISR is smaller than min.insync.replicas")]
     NotEnoughReplicas,
-    /// Nothing was written: the batch is larger than the partition takes.
-    #[error("the batch is too large")]
+    /// Nothing was written.
+    #[error("the batch is larger than the topic accepts")]
     TooLarge,
-    /// It may or may not have been written.
-    #[error("the fate of the batch is not known: {0}")]
+    /// The batch may have been written.
+    #[error("the outcome of the log operation is unknown: {0}")]
     Unknown(String),
-    /// It may or may not have been written, and the storage is given up.
-    #[error("the storage failed: {0}")]
+    /// The batch may have been written, and the storage is offline.
+    #[error("storage failure: {0}")]
     Storage(String),
 }
 
 impl LogError {
-    /// What a client is told (`CoordinatorOperationExceptionHelper.java`). All of them make it ask again for the
-    /// coordinator, but for a batch that never fits.
+    /// The error for the client (`CoordinatorOperationExceptionHelper.java`). It makes the client rediscover the
+    /// coordinator, except for an oversized batch, which no retry can fix.
     pub fn error_code(&self) -> ErrorCode {
         match self {
             LogError::NotLeader | LogError::Storage(_) => ErrorCode::NotCoordinator,

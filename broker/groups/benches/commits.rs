@@ -5,9 +5,10 @@
 use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use millrace_groups::memory::MemoryLog;
+use millrace_coordinator::Now;
+use millrace_coordinator::memory::MemoryLog;
 use millrace_groups::types::{CommitPartition, CommitTopic, OffsetCommit};
-use millrace_groups::{Dependencies, GroupCoordinator, GroupSettings, Now};
+use millrace_groups::{Dependencies, GroupCoordinator, GroupSettings};
 use millrace_metadata::{ErrorCode, TopicId};
 
 const PARTITIONS: i32 = 50;

@@ -3,22 +3,18 @@
 
 mod classic;
 mod config;
+mod coordinator;
 mod effects;
 mod records;
-mod runtime;
 mod shard;
-mod timers;
 pub mod types;
 
-use millrace_coordinator::{batch, storage};
-
 pub use config::{DEFAULT_MAX_BATCH_BYTES, GroupSettings};
-pub use millrace_coordinator::memory;
-pub use runtime::{Clock, Dependencies, GroupCoordinator, OFFSETS_TOPIC, UuidFactory, java_string_hash};
+pub use coordinator::{Dependencies, GroupCoordinator, OFFSETS_TOPIC, UuidFactory, java_string_hash};
 pub use shard::UuidSource;
-pub use storage::{Bounds, LogError, OffsetsLog};
-pub use timers::Now;
 
-// Former names.
+// Former names and paths.
 #[doc(hidden)]
-pub use self::{Dependencies as Parts, OFFSETS_TOPIC as TOPIC};
+pub use coordinator::{Dependencies as Parts, OFFSETS_TOPIC as TOPIC};
+#[doc(hidden)]
+pub use millrace_coordinator::{Bounds, Clock, CoordinatorLog as OffsetsLog, LogError, Now, memory};

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use millrace_coordinator::{SlidingDeadline, TimerId};
 use millrace_metadata::ErrorCode;
 
 use super::member::Member;
 use super::subscription::{CONSUMER, read_topics};
 use crate::effects::Waiters;
 use crate::records::{GroupMetadata, MemberMetadata};
-use crate::timers::{SlidingDeadline, TimerId};
 use crate::types::{JoinedMember, Protocol, Rebalance, sanitize};
 
 /// The states of a classic group.

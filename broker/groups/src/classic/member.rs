@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millrace_coordinator::SlidingDeadline;
 
 use crate::effects::Waiters;
-use crate::timers::SlidingDeadline;
 use crate::types::{Protocol, sanitize};
 
 pub struct Member<W: Waiters> {

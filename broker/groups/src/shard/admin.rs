@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use millrace_coordinator::{Records, Timers};
 use millrace_metadata::ErrorCode;
 
-use super::{Entry, Group, Shard, group_record_size};
+use super::{Entry, Group, Shard, TimerKey, group_record_size};
 use crate::classic::{ClassicGroup, Member, State};
-use crate::effects::{Effects, Records, Waiters};
+use crate::effects::{Effects, Waiters};
 use crate::records::put_group_key;
 use crate::types::{GroupDescription, GroupListing, GroupReport, ListFilter, MemberDescription};
 
@@ -91,7 +92,7 @@ impl<W: Waiters> Shard<W> {
     }
 }
 
-fn cancel_timers<W: Waiters>(mut group: ClassicGroup<W>, timers: &mut crate::timers::Timers) {
+fn cancel_timers<W: Waiters>(mut group: ClassicGroup<W>, timers: &mut Timers<TimerKey>) {
     for pending in group.pending_joins.values_mut() {
         pending.cancel(timers);
     }

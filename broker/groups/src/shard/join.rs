@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use millrace_coordinator::{Now, Release, SlidingDeadline};
 use millrace_metadata::ErrorCode;
 
 use super::rebalance::Transition;
-use super::{Entry, Group, Shard, UuidSource, storable};
+use super::{Entry, Group, Shard, TimerKey, UuidSource, storable};
 use crate::classic::{Member, State, Timeouts};
 use crate::config::NEW_MEMBER_JOIN_TIMEOUT_MS;
-use crate::effects::{Effects, Release, Waiters};
-use crate::timers::{Now, SlidingDeadline, TimerKey};
+use crate::effects::{Effects, Response, Waiters};
 use crate::types::{JoinRequest, JoinResponse, Protocol, SyncResponse, reason_suffix};
 
 /// Limit on the member metadata of all groups in a shard. Metadata stays in memory until the member's session expires,
@@ -30,13 +30,13 @@ impl<W: Waiters> Shard<W> {
             checked = Err(ErrorCode::CoordinatorNotAvailable);
         }
         if let Err(error) = checked {
-            out.joins.push((waiter, JoinResponse::error(error, join.member_id), Release::Now));
+            out.responses.push((Response::Join(waiter, JoinResponse::error(error, join.member_id)), Release::Now));
             return;
         }
         if !self.groups.contains_key(&*join.group_id) {
             if !join.member_id.is_empty() {
                 let response = JoinResponse::error(ErrorCode::UnknownMemberId, join.member_id);
-                out.joins.push((waiter, response, Release::Now));
+                out.responses.push((Response::Join(waiter, response), Release::Now));
                 return;
             }
             self.groups.insert(Arc::from(&*join.group_id), Entry::new(now.wall_ms));

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use millrace_coordinator::Now;
 use millrace_metadata::ErrorCode;
 
 use super::Shard;
 use super::rebalance::Transition;
 use crate::classic::State;
 use crate::effects::{Effects, Waiters};
-use crate::timers::Now;
 use crate::types::{Heartbeat, LeavingMember, LeftMember, reason_suffix};
 
 impl<W: Waiters> Shard<W> {

@@ -14,20 +14,31 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millrace_coordinator::{Now, RECORD_OVERHEAD, Release, Timers};
 use millrace_metadata::ErrorCode;
 
-use crate::batch::RECORD_OVERHEAD;
+pub use replay::ReplayError;
+
 use crate::classic::ClassicGroup;
 use crate::config::{GroupSettings, MAX_STRING};
-use crate::effects::{Effects, Waiters};
+use crate::effects::{Effects, Response, Waiters};
 use crate::records::group_key_len;
-use crate::timers::{Now, Timers};
 use crate::types::{JoinResponse, SyncResponse};
 use offsets::Offsets;
 use rebalance::Transition;
 
 /// Generates the random part of member ids.
 pub type UuidSource = Box<dyn FnMut() -> [u8; 16] + Send>;
+
+/// What timed out. A timer that no longer matches the group's state is ignored, so cancelling it is optional.
+enum TimerKey {
+    /// The session of a member or of a pending member id.
+    Session { group: Arc<str>, member: Arc<str> },
+    /// The join phase of a rebalance.
+    Join { group: Arc<str> },
+    /// The wait for the members' SyncGroup requests.
+    Sync { group: Arc<str> },
+}
 
 /// A group of any protocol. Consumer (KIP-848) and share groups will be further variants.
 enum Group<W: Waiters> {
@@ -59,7 +70,7 @@ pub struct Shard<W: Waiters> {
     settings: Arc<GroupSettings>,
     uuids: UuidSource,
     groups: BTreeMap<Arc<str>, Entry<W>>,
-    timers: Timers,
+    timers: Timers<TimerKey>,
     /// Estimated size of the records that describe the current state.
     live_bytes: u64,
     /// Upper bound on the member metadata that was received since loading and is still in memory.
@@ -88,7 +99,7 @@ impl<W: Waiters> Shard<W> {
 
     /// When [`tick`](Self::tick) must run next, on the monotonic clock.
     pub fn next_deadline(&self) -> Option<i64> {
-        self.timers.next()
+        self.timers.next_deadline()
     }
 
     /// Estimated size of the partition after a rewrite.
@@ -102,17 +113,16 @@ impl<W: Waiters> Shard<W> {
 
     /// Rejects every parked request before the shard is unloaded.
     pub fn reject_all(&mut self, error: ErrorCode, out: &mut Effects<W>) {
-        use crate::effects::Release::Now;
         for entry in self.groups.values_mut() {
             let Group::Classic(group) = &mut entry.group;
             let ids: Vec<Arc<str>> = group.members.keys().cloned().collect();
             for id in ids {
                 if let Some(waiter) = group.take_join(&id) {
-                    out.joins.push((waiter, JoinResponse::error(error, &*id), Now));
+                    out.responses.push((Response::Join(waiter, JoinResponse::error(error, &*id)), Release::Now));
                 }
                 let sync = group.members.get_mut(&id).and_then(|m| m.awaiting_sync.take());
                 if let Some(waiter) = sync {
-                    out.syncs.push((waiter, SyncResponse::error(error), Now));
+                    out.responses.push((Response::Sync(waiter, SyncResponse::error(error)), Release::Now));
                 }
             }
         }

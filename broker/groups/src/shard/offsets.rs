@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use millrace_coordinator::{Now, RECORD_OVERHEAD, Records};
 use millrace_metadata::{ErrorCode, TopicId};
 
 use super::{Entry, Group, Shard};
-use crate::batch::RECORD_OVERHEAD;
 use crate::classic::{ClassicGroup, State};
 use crate::config::MAX_STRING;
-use crate::effects::{Effects, Records, Waiters};
+use crate::effects::{Effects, Waiters};
 use crate::records::{OffsetValue, offset_key_len, put_offset_key};
-use crate::timers::Now;
 use crate::types::{
     CommitPartition, FetchTopic, FetchedOffset, FetchedTopic, OffsetCommit, OffsetFetch, TopicReport, TopicResult,
 };

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millrace_coordinator::{Now, Release, Timers};
 use millrace_metadata::ErrorCode;
 
-use super::group_record_size;
+use super::{TimerKey, group_record_size};
 use crate::classic::{ClassicGroup, JoinPhase, State};
 use crate::config::GroupSettings;
-use crate::effects::{Effects, Release, Waiters};
+use crate::effects::{Effects, Response, Waiters};
 use crate::records::put_group_key;
-use crate::timers::{Now, TimerKey, Timers};
 use crate::types::{JoinResponse, Rebalance, SyncResponse};
 
 /// Minimum delay before retrying a rebalance that no member joined.
@@ -26,18 +26,18 @@ pub(super) struct Transition<'a, W: Waiters> {
     pub stored: &'a mut Option<Bytes>,
     pub live_bytes: &'a mut u64,
     pub settings: &'a GroupSettings,
-    pub timers: &'a mut Timers,
+    pub timers: &'a mut Timers<TimerKey>,
     pub now: Now,
     pub out: &'a mut Effects<W>,
 }
 
 impl<W: Waiters> Transition<'_, W> {
     pub fn respond_join(&mut self, waiter: W::Join, response: JoinResponse, release: Release) {
-        self.out.joins.push((waiter, response, release));
+        self.out.responses.push((Response::Join(waiter, response), release));
     }
 
     pub fn respond_sync(&mut self, waiter: W::Sync, response: SyncResponse, release: Release) {
-        self.out.syncs.push((waiter, response, release));
+        self.out.responses.push((Response::Sync(waiter, response), release));
     }
 
     /// Restarts the member's session timer. `timeout_ms` overrides the member's session timeout.

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millrace_coordinator::{Now, Records};
 
 use super::{Entry, Group, Shard, group_record_size};
 use crate::classic::{ClassicGroup, State};
-use crate::effects::{Effects, Records, Waiters};
+use crate::effects::{Effects, Waiters};
 use crate::records::{DecodeError, GroupMetadata, Key, OffsetValue, put_group_key, put_offset_key};
-use crate::timers::Now;
 
 /// A record that cannot be applied.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum LoadError {
+pub enum ReplayError {
     #[error("a record has no key")]
     NoKey,
     #[error("failed to decode a record: {0}")]
@@ -21,8 +21,8 @@ pub enum LoadError {
 
 impl<W: Waiters> Shard<W> {
     /// Applies one record of the log. An invalid record changes no group, so the caller may continue.
-    pub fn replay(&mut self, key: Option<Bytes>, value: Option<Bytes>, wall_ms: i64) -> Result<(), LoadError> {
-        let key = Key::decode(key.ok_or(LoadError::NoKey)?);
+    pub fn replay(&mut self, key: Option<Bytes>, value: Option<Bytes>, wall_ms: i64) -> Result<(), ReplayError> {
+        let key = Key::decode(key.ok_or(ReplayError::NoKey)?);
         if key.is_err() {
             self.has_unknown_records = true;
         }
@@ -45,7 +45,7 @@ impl<W: Waiters> Shard<W> {
         Ok(())
     }
 
-    fn replay_group(&mut self, id: &str, value: Bytes, wall_ms: i64) -> Result<(), LoadError> {
+    fn replay_group(&mut self, id: &str, value: Bytes, wall_ms: i64) -> Result<(), ReplayError> {
         let group = ClassicGroup::restore(GroupMetadata::decode(value.clone())?);
         // Copy the value so that it does not keep its whole batch alive.
         let value = Bytes::copy_from_slice(&value);

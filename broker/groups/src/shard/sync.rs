@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millrace_coordinator::{Now, Release};
 use millrace_metadata::ErrorCode;
 
 use super::Shard;
 use super::rebalance::Transition;
 use crate::classic::State;
-use crate::effects::{Effects, Release, Waiters};
-use crate::timers::Now;
+use crate::effects::{Effects, Response, Waiters};
 use crate::types::{SyncRequest, SyncResponse};
 
 impl<W: Waiters> Shard<W> {
@@ -23,7 +23,7 @@ impl<W: Waiters> Shard<W> {
                 .map_or(Some(ErrorCode::UnknownMemberId), |transition| transition.check_sync(&sync).err())
         };
         if let Some(error) = rejection {
-            out.syncs.push((waiter, SyncResponse::error(error), Release::Now));
+            out.responses.push((Response::Sync(waiter, SyncResponse::error(error)), Release::Now));
         } else if let Some(mut transition) = self.transition(&sync.group_id, now, out) {
             transition.sync(sync, waiter);
         }

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use super::Shard;
+use millrace_coordinator::{Now, TimerId};
+
 use super::rebalance::Transition;
+use super::{Shard, TimerKey};
 use crate::classic::{JoinPhase, State};
 use crate::effects::{Effects, Waiters};
-use crate::timers::{Now, TimerId, TimerKey};
 
 impl<W: Waiters> Shard<W> {
     /// Handles all expired timers.

@@ -12,7 +12,6 @@ use bytes::Bytes;
 use millrace_metadata::{ErrorCode, TopicId};
 
 use super::*;
-use crate::effects::Release;
 use crate::types::*;
 
 /// Uses request ids as waiters.
@@ -141,8 +140,12 @@ impl Harness {
         for (key, value) in out.records.iter() {
             self.log.push((Bytes::copy_from_slice(key), value.map(Bytes::copy_from_slice)));
         }
-        self.joins.append(&mut out.joins);
-        self.syncs.append(&mut out.syncs);
+        for (response, release) in out.responses {
+            match response {
+                Response::Join(req, response) => self.joins.push((req, response, release)),
+                Response::Sync(req, response) => self.syncs.push((req, response, release)),
+            }
+        }
         assert_eq!(self.shard.live_bytes(), self.shard.counted_live_bytes());
         result
     }

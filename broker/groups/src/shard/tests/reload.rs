@@ -95,7 +95,7 @@ fn oversized_group_rebalances_after_loading() {
 #[test]
 fn unknown_records_are_skipped_and_prevent_rewrites() {
     let mut shard = reload(&[], 0);
-    assert_eq!(shard.replay(None, None, 0), Err(replay::LoadError::NoKey));
+    assert_eq!(shard.replay(None, None, 0), Err(ReplayError::NoKey));
     assert!(shard.can_be_rewritten());
     shard.replay(Some(Bytes::from_static(&[0, 3, 0, 1, b'g'])), Some(Bytes::new()), 0).unwrap();
     assert!(!shard.can_be_rewritten());

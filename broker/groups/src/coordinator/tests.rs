@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use millrace_coordinator::memory::MemoryLog;
+use millrace_coordinator::{LogError, Now};
 use millrace_metadata::{ErrorCode, TopicId};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::*;
-use crate::memory::MemoryLog;
 use crate::shard::tests::{commit, join, sync};
-use crate::storage::LogError;
 use crate::types::*;
 
 const GROUP: &str = "g";

@@ -1,0 +1,91 @@
+//! The trait that a coordinator implements.
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::effects::{DeferredResponse, Effects, Records};
+use crate::storage::LogError;
+use crate::timers::Now;
+
+/// The state of one partition of an internal topic. It has no clock, randomness or I/O of its own.
+///
+/// Requests are not part of the trait: a coordinator passes them to a [`PartitionHandle`](crate::PartitionHandle) as
+/// closures. A transition changes the state immediately and writes records whose replay has the same effect. The runtime
+/// does not replay those records until the next load.
+pub trait StateMachine: Send + Sized + 'static {
+    /// Settings that may change while the coordinator runs.
+    type Config: PartialEq + Send + Sync + 'static;
+    type Response: DeferredResponse;
+    type ReplayError: Display;
+
+    /// The settings that concern the runtime. Called for every transition, so it must be cheap.
+    fn runtime_config(config: &Self::Config) -> RuntimeConfig;
+
+    /// Receives the current settings after loading and whenever they change.
+    fn configure(&mut self, config: Arc<Self::Config>);
+
+    /// Applies a record while loading. After an error the runtime reports the record and continues with the next.
+    fn replay(&mut self, record: ReplayRecord, now: Now) -> Result<(), Self::ReplayError>;
+
+    /// Runs once after the last replayed record is known to be committed. Starts timers and resumes unfinished work.
+    fn on_loaded(&mut self, now: Now, out: &mut Effects<Self::Response>);
+
+    /// Handles every timer that has expired at `now`.
+    fn tick(&mut self, now: Now, out: &mut Effects<Self::Response>);
+
+    /// When [`tick`](Self::tick) must run next, in milliseconds on the monotonic clock. Read after every transition.
+    fn next_deadline(&self) -> Option<i64>;
+
+    /// Removes state that is past its retention. Runs every [`RuntimeConfig::expiration_interval_ms`].
+    fn expire(&mut self, _now: Now, _out: &mut Effects<Self::Response>) {}
+
+    /// Runs before the state is dropped. Must reject every parked request with NOT_COORDINATOR. The runtime sends the
+    /// responses immediately and discards any records.
+    fn on_unload(&mut self, out: &mut Effects<Self::Response>);
+
+    /// Returns records that describe the whole state if they should replace the partition, which holds `log_bytes`.
+    /// Called after every append.
+    fn snapshot_for_rewrite(&self, _log_bytes: u64) -> Option<Records> {
+        None
+    }
+
+    /// Logs an event of the runtime. The runtime logs nothing itself, so each coordinator's logger covers its partitions.
+    fn log_event(partition: i32, event: Event<'_, Self>);
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct RuntimeConfig {
+    /// How long a request waits for its records to commit.
+    pub commit_timeout: Duration,
+    /// The largest batch that the topic accepts. The state machine must write no record that exceeds it.
+    pub max_batch_bytes: usize,
+    pub expiration_interval_ms: i64,
+}
+
+/// A data record that is read while loading. Key and value share the buffer of their batch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReplayRecord {
+    pub offset: i64,
+    pub key: Option<Bytes>,
+    /// `None` for a tombstone.
+    pub value: Option<Bytes>,
+}
+
+/// What the runtime reports about a partition.
+pub enum Event<'a, S: StateMachine> {
+    /// [`StateMachine::replay`] failed. Only the first ten failures of a load are reported.
+    RecordSkipped { offset: i64, error: &'a S::ReplayError },
+    /// A non-empty partition was loaded.
+    Loaded { state: &'a S, bytes: u64 },
+    /// A load or an append failed. The runtime loads the partition again after a backoff.
+    Failed(&'a LogError),
+    /// A snapshot of this size was appended.
+    Rewritten { bytes: u64 },
+    /// A snapshot has a record that exceeds the current maximum batch size, so the partition was not rewritten.
+    SnapshotTooLarge,
+    /// The records that a snapshot superseded could not be deleted.
+    DeleteFailed(&'a LogError),
+}

@@ -1,0 +1,112 @@
+//! The group coordinator that the broker uses: maps groups to partitions and runs their shards on the coordinator runtime.
+
+mod hash;
+mod requests;
+mod state_machine;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI32, Ordering};
+
+use millrace_coordinator::{Clock, CoordinatorLog, Runtime};
+
+pub use hash::java_string_hash;
+
+use crate::config::GroupSettings;
+use crate::shard::{Shard, UuidSource};
+use state_machine::GroupShard;
+
+/// The internal topic that stores groups and offsets.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// Creates the source of random member ids for one shard.
+pub type UuidFactory = Box<dyn Fn() -> UuidSource + Send + Sync>;
+
+/// The arguments of [`GroupCoordinator::start`].
+pub struct Dependencies {
+    pub settings: Arc<GroupSettings>,
+    /// `offsets.topic.num.partitions`. Once the topic exists, its partition count applies instead.
+    pub partitions: i32,
+    pub log: Arc<dyn CoordinatorLog>,
+    pub clock: Clock,
+    pub uuids: UuidFactory,
+}
+
+/// The group coordinator of this broker. Cheap to clone.
+#[derive(Clone)]
+pub struct GroupCoordinator {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    runtime: Runtime<GroupShard>,
+    partition_count: AtomicI32,
+}
+
+impl std::fmt::Debug for GroupCoordinator {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("GroupCoordinator").field("partitions", &self.led().len()).finish()
+    }
+}
+
+impl GroupCoordinator {
+    /// Starts without partitions. Needs a tokio runtime.
+    pub fn start(Dependencies { settings, partitions, log, clock, uuids }: Dependencies) -> GroupCoordinator {
+        let runtime = Runtime::start(settings, log, clock, move |settings| Shard::new(settings, uuids()));
+        GroupCoordinator { inner: Arc::new(Inner { runtime, partition_count: AtomicI32::new(partitions.max(1)) }) }
+    }
+
+    /// The partition of `__consumer_offsets` that stores a group. Stored offsets depend on this mapping.
+    ///
+    /// It masks the sign bit where Kafka takes the absolute value, so half of the groups map differently. Clients use
+    /// FindCoordinator and do not notice.
+    pub fn partition_for(&self, group_id: &str) -> i32 {
+        let partitions = self.inner.partition_count.load(Ordering::Relaxed);
+        (java_string_hash(group_id) & i32::MAX) % partitions
+    }
+
+    /// Sets the partition count of the topic.
+    pub fn set_partitions(&self, partitions: i32) {
+        self.inner.partition_count.store(partitions.max(1), Ordering::Relaxed);
+    }
+
+    /// See [`Runtime::configure`].
+    pub fn configure(&self, settings: GroupSettings) {
+        self.inner.runtime.configure(settings);
+    }
+
+    /// Loads the groups of a partition that this broker has led since `epoch`. See [`Runtime::load`].
+    pub fn lead(&self, partition: i32, epoch: i32) {
+        self.inner.runtime.load(partition, epoch);
+    }
+
+    /// Unloads the groups of a partition that this broker no longer leads. See [`Runtime::unload`].
+    pub fn resign(&self, partition: i32) {
+        self.inner.runtime.unload(partition);
+    }
+
+    /// The partitions that this broker leads, with their leader epochs.
+    pub fn led(&self) -> Vec<(i32, i32)> {
+        self.inner.runtime.leader_epochs()
+    }
+
+    /// Removes the offsets of deleted topics from the loaded partitions.
+    pub fn topics_deleted(&self, mut topics: Vec<String>) {
+        topics.sort_unstable();
+        for partition in self.inner.runtime.partitions() {
+            let _ = partition.run(|shard, _, out| shard.topics_deleted(&topics, out));
+        }
+    }
+
+    /// Resolves when every partition that this broker leads is loaded.
+    pub fn loaded(&self) -> impl Future<Output = ()> + Send + 'static {
+        self.inner.runtime.loaded()
+    }
+
+    /// See [`Runtime::shutdown`].
+    pub fn shutdown(&self) {
+        self.inner.runtime.shutdown();
+    }
+}
+
+#[cfg(test)]
+mod tests;
