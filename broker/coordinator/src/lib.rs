@@ -1,7 +1,6 @@
 //! Runtime for a state machine that is replicated through an internal topic. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod batch;
 mod effects;
 pub mod memory;
 mod runtime;
@@ -9,9 +8,8 @@ mod state_machine;
 mod storage;
 mod timers;
 
-pub use batch::RECORD_OVERHEAD;
 pub use effects::{DeferredResponse, Effects, Records, Release};
 pub use runtime::{PartitionHandle, Runtime, Uncommitted};
-pub use state_machine::{Event, ReplayRecord, RuntimeConfig, StateMachine};
+pub use state_machine::{Event, ReplayRecord, RuntimeConfig, StateMachine, TransactionMarker};
 pub use storage::{Bounds, CoordinatorLog, LogError};
 pub use timers::{Clock, Now, SlidingDeadline, TimerId, Timers};

@@ -3,15 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use futures::future::{BoxFuture, FutureExt};
+use millrace_records::BatchView;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::storage::{Bounds, CoordinatorLog, LogError};
-
-/// Position of the last offset delta in a batch header.
-const LAST_DELTA_AT: usize = 23;
 
 #[derive(Default)]
 struct Partition {
@@ -110,7 +108,7 @@ impl CoordinatorLog for MemoryLog {
         let mut partitions = self.partitions.lock();
         let partition = partitions.entry(partition).or_default();
         let base = partition.end;
-        partition.end += i64::from((&batch[LAST_DELTA_AT..]).get_i32()) + 1;
+        partition.end += BatchView::new(&batch).map_or(0, |view| i64::from(view.last_offset_delta()) + 1);
         (&mut batch[..]).put_i64(base);
         partition.batches.insert(base, batch.freeze());
         async move {

@@ -13,8 +13,8 @@ use crate::timers::Now;
 /// The state of one partition of an internal topic. It has no clock, randomness or I/O of its own.
 ///
 /// Requests are not part of the trait: a coordinator passes them to a [`PartitionHandle`](crate::PartitionHandle) as
-/// closures. A transition changes the state immediately and writes records whose replay has the same effect. The runtime
-/// does not replay those records until the next load.
+/// closures. A transition changes the state immediately and writes records whose replay has the same effect. The
+/// runtime does not replay those records until the next load.
 pub trait StateMachine: Send + Sized + 'static {
     /// Settings that may change while the coordinator runs.
     type Config: PartialEq + Send + Sync + 'static;
@@ -29,6 +29,9 @@ pub trait StateMachine: Send + Sized + 'static {
 
     /// Applies a record while loading. After an error the runtime reports the record and continues with the next.
     fn replay(&mut self, record: ReplayRecord, now: Now) -> Result<(), Self::ReplayError>;
+
+    /// Applies a transaction marker while loading. It ends the transaction of the earlier records with its producer id.
+    fn replay_marker(&mut self, marker: TransactionMarker);
 
     /// Runs once after the last replayed record is known to be committed. Starts timers and resumes unfinished work.
     fn on_loaded(&mut self, now: Now, out: &mut Effects<Self::Response>);
@@ -52,7 +55,7 @@ pub trait StateMachine: Send + Sized + 'static {
         None
     }
 
-    /// Logs an event of the runtime. The runtime logs nothing itself, so each coordinator's logger covers its partitions.
+    /// Logs an event of the runtime. Doing so here puts it under the coordinator's own logger.
     fn log_event(partition: i32, event: Event<'_, Self>);
 }
 
@@ -72,6 +75,17 @@ pub struct ReplayRecord {
     pub key: Option<Bytes>,
     /// `None` for a tombstone.
     pub value: Option<Bytes>,
+    /// The producer id, if the record is part of a transaction.
+    pub transactional_producer: Option<i64>,
+}
+
+/// The end of a transaction (KIP-98).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TransactionMarker {
+    pub producer_id: i64,
+    pub producer_epoch: i16,
+    /// False if the transaction was aborted.
+    pub committed: bool,
 }
 
 /// What the runtime reports about a partition.

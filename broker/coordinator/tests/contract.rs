@@ -11,6 +11,7 @@ use bytes::Bytes;
 use millrace_coordinator::memory::MemoryLog;
 use millrace_coordinator::*;
 use millrace_metadata::ErrorCode::{self, CoordinatorLoadInProgress, CoordinatorNotAvailable, NotCoordinator};
+use millrace_records::{BatchBuilder, BatchHeader, HEADER_LEN};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -46,6 +47,8 @@ struct Counters {
     values: BTreeMap<Bytes, u8>,
     /// Parked requests to increment a counter later.
     delayed: Timers<(&'static str, Waiter)>,
+    /// The writes of open transactions, by producer id.
+    open: BTreeMap<i64, BTreeMap<Bytes, u8>>,
     loaded: bool,
 }
 
@@ -78,12 +81,18 @@ impl StateMachine for Counters {
     fn replay(&mut self, record: ReplayRecord, _: Now) -> Result<(), &'static str> {
         assert!(!self.loaded);
         let name = record.key.ok_or("no key")?;
+        let values = record.transactional_producer.map_or(&mut self.values, |id| self.open.entry(id).or_default());
         match record.value.as_deref() {
-            Some(&[value]) => self.values.insert(name, value),
+            Some(&[value]) => values.insert(name, value),
             Some(_) => return Err("bad value"),
-            None => self.values.remove(&name),
+            None => values.remove(&name),
         };
         Ok(())
+    }
+
+    fn replay_marker(&mut self, marker: TransactionMarker) {
+        let writes = self.open.remove(&marker.producer_id).filter(|_| marker.committed);
+        self.values.extend(writes.unwrap_or_default());
     }
 
     fn on_loaded(&mut self, _: Now, _: &mut Effects<Response>) {
@@ -138,8 +147,13 @@ impl Fixture {
     async fn start(config: Config) -> Fixture {
         let (log, start) = (Arc::new(MemoryLog::default()), Instant::now());
         let clock = Arc::new(move || Now { wall_ms: 1_700_000_000_000, steady_ms: start.elapsed().as_millis() as i64 });
-        let new_state =
-            |config| Counters { config, values: BTreeMap::new(), delayed: Timers::default(), loaded: false };
+        let new_state = |config| Counters {
+            config,
+            values: BTreeMap::new(),
+            delayed: Timers::default(),
+            open: BTreeMap::new(),
+            loaded: false,
+        };
         let fixture = Fixture { runtime: Runtime::start(Arc::new(config), log.clone(), clock, new_state), log };
         fixture.reload(0).await;
         fixture
@@ -326,4 +340,28 @@ async fn replay_skips_invalid_records_and_records_below_the_log_start() {
     f.reload(1).await;
     assert_eq!((f.get("deleted").await, f.get("kept").await), (Ok(None), Ok(Some(1))));
     assert_eq!(EVENTS.take(), Vec::from_iter((1..=10).map(|offset| format!("{offset}: bad value"))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn transaction_markers_are_replayed_in_log_order() {
+    const TRANSACTIONAL: i16 = 0x10;
+    const CONTROL: i16 = 0x30;
+    let f = Fixture::start(CONFIG).await;
+    for (attributes, producer_id, key) in [
+        (TRANSACTIONAL, 1, &b"committed"[..]),
+        (TRANSACTIONAL, 2, b"aborted"),
+        (TRANSACTIONAL, 3, b"open"),
+        (CONTROL, 2, &[0, 0, 0, 0]),
+        (CONTROL, 1, &[0, 0, 0, 1]),
+        // Not a transaction marker.
+        (CONTROL, 3, &[0, 0, 0, 2]),
+    ] {
+        let mut records = BatchBuilder::new();
+        records.append(0, Some(key), Some(&[7]));
+        let header = BatchHeader { attributes, producer_id, ..BatchHeader::plain(1, 0) };
+        f.log.append(0, 0, header.batch(&records.finish()[HEADER_LEN..])).await.unwrap();
+    }
+    f.reload(1).await;
+    let state = f.partition().run(|state, _, _| (state.values.clone(), Vec::from_iter(state.open.keys().copied())));
+    assert_eq!(state, Ok((BTreeMap::from([("committed".into(), 7)]), vec![3])));
 }

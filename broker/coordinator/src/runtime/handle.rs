@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millrace_metadata::ErrorCode;
+use millrace_records::BatchBuilder;
 
 use super::Shared;
 use super::partition::{CommitReceiver, Partition};
-use crate::batch::BatchBuilder;
 use crate::effects::Effects;
 use crate::state_machine::StateMachine;
 use crate::timers::Now;
@@ -62,8 +62,8 @@ impl<'a, S: StateMachine> PartitionHandle<'a, S> {
     pub fn confirm_leadership(self, unused_key: &[u8]) -> impl Future<Output = Result<(), ErrorCode>> + Send + use<S> {
         let PartitionHandle { shared, partition } = self;
         let mut batch = BatchBuilder::new();
-        batch.add(shared.now().wall_ms, unused_key, None);
-        let batch = batch.finish().unwrap_or_default();
+        batch.append(shared.now().wall_ms, Some(unused_key), None);
+        let batch = batch.finish();
         let (bytes, timeout) = (batch.len() as u64, shared.runtime_config().commit_timeout);
         let append = shared.log.append(partition.index, partition.epoch, batch);
         async move {
@@ -88,8 +88,8 @@ impl<R> Uncommitted<R> {
     /// Waits for the commit.
     ///
     /// # Errors
-    /// COORDINATOR_NOT_AVAILABLE after the commit timeout, NOT_COORDINATOR if the partition is unloaded, or the code of a
-    /// failed append. The records may still commit.
+    /// COORDINATOR_NOT_AVAILABLE after the commit timeout, NOT_COORDINATOR if the partition is unloaded, or the code of
+    /// a failed append. The records may still commit.
     pub async fn wait(self) -> Result<R, ErrorCode> {
         let Some(commit) = self.commit else {
             return Ok(self.result);

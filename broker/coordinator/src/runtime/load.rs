@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::Shared;
+use super::decode::{Entry, decode};
 use super::partition::Partition;
-use crate::batch::for_each_record;
-use crate::state_machine::{Event, ReplayRecord, StateMachine};
+use crate::state_machine::{Event, StateMachine};
 use crate::storage::LogError;
 
 const MAX_REPORTED_RECORDS: usize = 10;
@@ -23,15 +23,16 @@ pub async fn load<S: StateMachine>(shared: &Shared<S>, partition: &Partition<S>)
     while offset < bounds.end_offset {
         let read_from = offset;
         for bytes in shared.log.read(partition.index, offset).await? {
-            let next = for_each_record(bytes, |record| {
-                let offset = record.offset;
+            let next = decode(bytes, |offset, entry| match entry {
                 // The first batch may start below the log start offset.
-                if offset >= bounds.start_offset
-                    && let Err(error) = state.replay(ReplayRecord { offset, key: record.key, value: record.value }, now)
-                {
-                    skipped += 1;
-                    if skipped <= MAX_REPORTED_RECORDS {
-                        S::log_event(partition.index, Event::RecordSkipped { offset, error: &error });
+                _ if offset < bounds.start_offset => {}
+                Entry::Marker(marker) => state.replay_marker(marker),
+                Entry::Record(record) => {
+                    if let Err(error) = state.replay(record, now) {
+                        skipped += 1;
+                        if skipped <= MAX_REPORTED_RECORDS {
+                            S::log_event(partition.index, Event::RecordSkipped { offset, error: &error });
+                        }
                     }
                 }
             });

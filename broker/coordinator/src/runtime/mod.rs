@@ -7,6 +7,7 @@
 //! ```
 //! Records that are queued during an append form the next batch.
 
+mod decode;
 mod handle;
 mod load;
 mod partition;

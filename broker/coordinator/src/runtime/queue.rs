@@ -1,8 +1,8 @@
 //! Packs records into batches until the writer appends them.
 
 use bytes::BytesMut;
+use millrace_records::{BatchBuilder, MAX_RECORD_OVERHEAD};
 
-use crate::batch::{BatchBuilder, RECORD_OVERHEAD};
 use crate::effects::Records;
 
 /// Writes are rejected while this much is queued, because the log is not keeping up.
@@ -31,17 +31,19 @@ impl Queue {
     /// Adds records, starting a new batch when the open one would exceed `max_batch` bytes.
     pub fn push(&mut self, records: &Records, now_ms: i64, max_batch: usize) {
         for (key, value) in records.iter() {
-            let size = key.len() + value.map_or(0, <[u8]>::len) + RECORD_OVERHEAD;
+            let size = key.len() + value.map_or(0, <[u8]>::len) + MAX_RECORD_OVERHEAD;
             if !self.open.is_empty() && self.open.len() + size + HEADER_RESERVE > max_batch {
                 self.seal();
             }
-            self.open.add(now_ms, key, value);
+            self.open.append(now_ms, Some(key), value);
             self.bytes += size;
         }
     }
 
     fn seal(&mut self) {
-        self.sealed.extend(std::mem::take(&mut self.open).finish());
+        if !self.open.is_empty() {
+            self.sealed.push(std::mem::take(&mut self.open).finish());
+        }
     }
 
     /// Removes and returns all batches, in order.
@@ -49,5 +51,29 @@ impl Queue {
         self.seal();
         self.bytes = 0;
         self.sealed.drain(..).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_batch_format_is_stable() {
+        let (mut queue, mut value, mut tombstone) = (Queue::default(), Records::default(), Records::default());
+        value.put(|key| key.push(b'k'), |value| value.push(b'v'));
+        tombstone.delete(|key| key.push(b'k'));
+        queue.push(&value, 5, 1_000);
+        queue.push(&tombstone, 9, 1_000);
+        let expected = concat!(
+            // Base offset, length, leader epoch, magic, CRC.
+            "000000000000000000000042ffffffff02f7e9cca2",
+            // Attributes, last offset delta, timestamps, no producer, record count.
+            "00000000000100000000000000050000000000000009ffffffffffffffffffffffffffff00000002",
+            "10000000026b027600",
+            "0e000802026b0100",
+        );
+        assert_eq!(Vec::from_iter(queue.take().iter().map(|batch| format!("{batch:x}"))), [expected]);
+        assert!(queue.take().is_empty());
     }
 }

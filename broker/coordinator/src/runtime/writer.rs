@@ -81,7 +81,7 @@ async fn rewrite<S: StateMachine>(
         Ok(Some(offset)) => offset,
         // The snapshot is empty, so no record is live.
         Ok(None) => shared.log.bounds(partition.index)?.end_offset,
-        // A record predates a reduction of `max.message.bytes`. Keep the log, and retry after it has grown as much again.
+        // A record predates a reduction of `max.message.bytes`. Retry once the log has grown as much again.
         Err(LogError::TooLarge) => {
             S::log_event(partition.index, Event::SnapshotTooLarge);
             partition.set_log_bytes(bytes);

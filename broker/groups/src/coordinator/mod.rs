@@ -1,4 +1,4 @@
-//! The group coordinator that the broker uses: maps groups to partitions and runs their shards on the coordinator runtime.
+//! The public coordinator: maps groups to partitions and runs their shards on the coordinator runtime.
 
 mod hash;
 mod requests;

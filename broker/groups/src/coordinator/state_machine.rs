@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millrace_coordinator::{
-    DeferredResponse, Event, LogError, Now, Records, ReplayRecord, RuntimeConfig, StateMachine,
+    DeferredResponse, Event, LogError, Now, Records, ReplayRecord, RuntimeConfig, StateMachine, TransactionMarker,
 };
 use millrace_metadata::ErrorCode;
 use tokio::sync::oneshot;
@@ -58,6 +58,9 @@ impl StateMachine for GroupShard {
     fn replay(&mut self, record: ReplayRecord, now: Now) -> Result<(), ReplayError> {
         Shard::replay(self, record.key, record.value, now.wall_ms)
     }
+
+    /// Offset commits are never transactional, because TxnOffsetCommit is not served.
+    fn replay_marker(&mut self, _: TransactionMarker) {}
 
     fn on_loaded(&mut self, now: Now, out: &mut Effects<Channels>) {
         self.loaded(now, out);

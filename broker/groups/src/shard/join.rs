@@ -8,7 +8,7 @@ use millrace_metadata::ErrorCode;
 use super::rebalance::Transition;
 use super::{Entry, Group, Shard, TimerKey, UuidSource, storable};
 use crate::classic::{Member, State, Timeouts};
-use crate::config::NEW_MEMBER_JOIN_TIMEOUT_MS;
+use crate::config::{MAX_STRING, NEW_MEMBER_JOIN_TIMEOUT_MS};
 use crate::effects::{Effects, Response, Waiters};
 use crate::types::{JoinRequest, JoinResponse, Protocol, SyncResponse, reason_suffix};
 
@@ -61,7 +61,7 @@ impl<W: Waiters> Shard<W> {
         // Reject strings that are too long for the group's record.
         let prefix = join.instance_id.as_ref().map_or(join.client_id.len(), String::len);
         let stored = [&join.member_id, &join.client_host, &join.protocol_type];
-        let fits = prefix + ID_SUFFIX_LEN <= crate::config::MAX_STRING
+        let fits = prefix + ID_SUFFIX_LEN <= MAX_STRING
             && storable(&join.client_id)
             && stored.into_iter().all(|text| storable(text))
             && join.protocols.iter().all(|p| storable(&p.name));

@@ -14,8 +14,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use millrace_coordinator::{Now, RECORD_OVERHEAD, Release, Timers};
+use millrace_coordinator::{Now, Release, Timers};
 use millrace_metadata::ErrorCode;
+use millrace_records::MAX_RECORD_OVERHEAD;
 
 pub use replay::ReplayError;
 
@@ -154,7 +155,7 @@ impl<W: Waiters> Shard<W> {
 
 /// Estimated size of a group's record, in bytes.
 fn group_record_size(group: &str, value: &Bytes) -> u64 {
-    (group_key_len(group) + value.len() + RECORD_OVERHEAD) as u64
+    (group_key_len(group) + value.len() + MAX_RECORD_OVERHEAD) as u64
 }
 
 /// Whether a string fits into a record.

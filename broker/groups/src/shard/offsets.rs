@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use millrace_coordinator::{Now, RECORD_OVERHEAD, Records};
+use millrace_coordinator::{Now, Records};
 use millrace_metadata::{ErrorCode, TopicId};
+use millrace_records::MAX_RECORD_OVERHEAD;
 
 use super::{Entry, Group, Shard};
 use crate::classic::{ClassicGroup, State};
@@ -70,7 +71,7 @@ impl Offsets {
 
 /// Estimated size of an offset's record, in bytes.
 pub(super) fn offset_record_size(group: &str, topic: &str, value: &OffsetValue) -> u64 {
-    (offset_key_len(group, topic) + value.encoded_len() + RECORD_OVERHEAD) as u64
+    (offset_key_len(group, topic) + value.encoded_len() + MAX_RECORD_OVERHEAD) as u64
 }
 
 impl<W: Waiters> Shard<W> {

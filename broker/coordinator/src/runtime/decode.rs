@@ -1,0 +1,82 @@
+//! Decodes stored batches into the records and markers that a state machine replays.
+
+use std::error::Error;
+
+use bytes::Bytes;
+use millrace_records::{Batches, OwnedRecord, decompression_limit};
+
+use crate::state_machine::{ReplayRecord, TransactionMarker};
+
+/// Control record types. The key of a control record is `version i16 │ type i16`.
+const ABORT: &[u8] = &[0, 0];
+const COMMIT: &[u8] = &[0, 1];
+
+pub enum Entry {
+    Record(ReplayRecord),
+    Marker(TransactionMarker),
+}
+
+/// Calls `each` with every entry of `bytes` and its offset, and returns the offset after the last batch. Skips control
+/// records that are not transaction markers.
+pub fn decode(bytes: Bytes, mut each: impl FnMut(i64, Entry)) -> Result<Option<i64>, Box<dyn Error + Send + Sync>> {
+    let mut batches = Batches::new(bytes);
+    let mut next_offset = None;
+    for batch in &mut batches {
+        let batch = batch?;
+        let view = batch.view();
+        let (producer_id, producer_epoch) = (view.producer_id(), view.producer_epoch());
+        let transactional_producer = view.is_transactional().then_some(producer_id);
+        for OwnedRecord { offset, key, value, .. } in batch.records(decompression_limit(view.payload().len(), 0))? {
+            if !view.is_control() {
+                each(offset, Entry::Record(ReplayRecord { offset, key, value, transactional_producer }));
+            } else if let Some(kind @ (ABORT | COMMIT)) = key.as_ref().and_then(|key| key.get(2..4)) {
+                each(
+                    offset,
+                    Entry::Marker(TransactionMarker { producer_id, producer_epoch, committed: kind == COMMIT }),
+                );
+            }
+        }
+        next_offset = Some(view.last_offset().saturating_add(1));
+    }
+    if batches.remaining() > 0 { Err("the last batch is truncated".into()) } else { Ok(next_offset) }
+}
+
+#[cfg(test)]
+mod tests {
+    use millrace_records::{BatchBuilder, BatchHeader};
+    use proptest::collection::vec;
+    use proptest::option;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn built_batches_round_trip(
+            records in vec((vec(any::<u8>(), 0..40), option::of(vec(any::<u8>(), 0..300)), 0i64..100_000), 1..30)
+        ) {
+            let mut builder = BatchBuilder::new();
+            let mut expected = Vec::new();
+            for ((key, value, timestamp), offset) in records.into_iter().zip(0..) {
+                builder.append(timestamp, Some(&key), value.as_deref());
+                let (key, value) = (Some(key.into()), value.map(Bytes::from));
+                expected.push(ReplayRecord { offset, key, value, transactional_producer: None });
+            }
+            let bytes = builder.finish().freeze();
+            prop_assert!(decode(bytes.slice(..bytes.len() - 1), |_, _| ()).is_err());
+            let mut decoded = Vec::new();
+            let next = decode(bytes, |_, entry| if let Entry::Record(record) = entry { decoded.push(record) });
+            prop_assert_eq!(next.unwrap(), Some(expected.len() as i64));
+            prop_assert_eq!(decoded, expected);
+        }
+
+        #[test]
+        fn corrupt_batches_do_not_panic(
+            payload in vec(any::<u8>(), 0..140), len in 1usize..400, attributes: i16, count: i32
+        ) {
+            let mut bytes = BatchHeader { attributes, count, ..BatchHeader::plain(1, 0) }.batch(&payload);
+            bytes.truncate(len);
+            let _ = decode(bytes.freeze(), |_, _| ());
+        }
+    }
+}
