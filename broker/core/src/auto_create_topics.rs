@@ -1,4 +1,4 @@
-//! Topics that are created because somebody asked for them (`auto.create.topics.enable`).
+//! Automatic topic creation (`auto.create.topics.enable`).
 
 use millrace_metadata::command::{Command, NewTopic, Reply};
 use millrace_metadata::error::ErrorCode;
@@ -6,8 +6,8 @@ use millrace_metadata::names::{is_internal, validate_topic_name};
 
 use crate::Broker;
 
-/// Creates the topics with the broker's defaults, and returns when this broker serves them. Topics that could not be
-/// created are returned with the error for the client; one that somebody else has just created is no error.
+/// Creates the topics with the broker's defaults and waits until this broker serves them. Returns the topics that
+/// failed, each with its error code. A topic that another request has just created counts as success.
 pub async fn create(broker: &Broker, names: Vec<String>) -> Vec<(String, ErrorCode)> {
     let mut errors = Vec::new();
     let mut topics = Vec::new();
@@ -15,7 +15,7 @@ pub async fn create(broker: &Broker, names: Vec<String>) -> Vec<(String, ErrorCo
         if validate_topic_name(&name).is_err() {
             errors.push((name, ErrorCode::InvalidTopicException));
         } else if is_internal(&name) {
-            // Coordinators create their own topics, with settings of their own.
+            // Coordinators create the internal topics, with their own configs.
             errors.push((name, ErrorCode::UnknownTopicOrPartition));
         } else {
             topics.push(NewTopic::new(name, -1, -1));
@@ -24,7 +24,7 @@ pub async fn create(broker: &Broker, names: Vec<String>) -> Vec<(String, ErrorCo
     if topics.is_empty() {
         return errors;
     }
-    let asked: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
+    let requested: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
     match broker.submit_and_serve(Command::CreateTopics { topics, validate_only: false }).await {
         Ok(Reply::CreateTopics(results)) => {
             for result in results {
@@ -35,8 +35,8 @@ pub async fn create(broker: &Broker, names: Vec<String>) -> Vec<(String, ErrorCo
                 }
             }
         }
-        // The controller did not answer in time or does not lead: the client asks again.
-        Ok(_) | Err(_) => errors.extend(asked.into_iter().map(|name| (name, ErrorCode::UnknownTopicOrPartition))),
+        // The controller timed out or is not active. The client retries.
+        Ok(_) | Err(_) => errors.extend(requested.into_iter().map(|name| (name, ErrorCode::UnknownTopicOrPartition))),
     }
     errors
 }

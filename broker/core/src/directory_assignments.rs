@@ -1,5 +1,5 @@
-//! Tells the controllers in which of this broker's directories its replicas are (KIP-858, `AssignmentsManager.java`),
-//! so that a directory that fails takes only its own replicas out; and empties those that are drained.
+//! Reports the log directory of each local replica to the controller (KIP-858, `AssignmentsManager.java`), so that a
+//! directory failure takes only its own replicas offline. Also moves replicas out of drained directories.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,17 +14,15 @@ use tokio::sync::watch;
 
 use crate::Broker;
 
-/// Replicas that one command reports.
-const BATCH: usize = 2000;
-/// What becomes known within this time is reported together.
-const GATHER: Duration = Duration::from_millis(100);
-/// Between two looks at several directories: a replica that moved, or whose directory failed, makes no new image.
-const LOOK: Duration = Duration::from_secs(1);
-/// Pause after a report that did not arrive.
-const RETRY: Duration = Duration::from_millis(500);
+const MAX_REPLICAS_PER_COMMAND: usize = 2000;
+/// Changes within this time share one command.
+const BATCH_DELAY: Duration = Duration::from_millis(100);
+/// With several directories, polling is needed: neither a replica move nor a directory failure produces a new image.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
-/// Where this broker's replicas are, and who is to know it.
-pub struct Directories {
+/// Keeps the directory assignments in the metadata in sync with the disks.
+pub struct DirectoryAssignments {
     node_id: NodeId,
     controller: Arc<ControllerLink>,
     replicas: Arc<ReplicaManager>,
@@ -32,11 +30,11 @@ pub struct Directories {
     epoch: watch::Receiver<i64>,
     /// Replicas that must not lead or be in the ISR. They are reported in [`DirId::LOST`].
     withdrawn: watch::Receiver<BTreeSet<PartitionKey>>,
-    /// Whether what leaves drained directories found room elsewhere when that was last looked at.
-    room: bool,
+    /// Whether the last drain attempt found enough space in the other directories.
+    had_space: bool,
 }
 
-impl Directories {
+impl DirectoryAssignments {
     pub fn of(broker: &Broker, withdrawn: watch::Receiver<BTreeSet<PartitionKey>>) -> Self {
         Self {
             withdrawn,
@@ -45,31 +43,31 @@ impl Directories {
             replicas: broker.replicas.clone(),
             images: broker.images.clone(),
             epoch: broker.epoch.clone(),
-            room: true,
+            had_space: true,
         }
     }
 
-    /// Reports until the broker is gone.
+    /// Runs until the broker shuts down.
     pub async fn run(mut self) {
         loop {
             let image = self.images.borrow_and_update().clone();
-            let unknown = self.unknown(&image);
-            if !unknown.is_empty() {
-                if !self.report(unknown).await {
-                    tokio::time::sleep(RETRY).await;
+            let unreported = self.unreported(&image);
+            if !unreported.is_empty() {
+                if !self.report(unreported).await {
+                    tokio::time::sleep(RETRY_BACKOFF).await;
                 }
-                // The answer may come before the image that shows it.
-                tokio::time::sleep(GATHER).await;
+                // The response may arrive before the image that contains the change.
+                tokio::time::sleep(BATCH_DELAY).await;
                 continue;
             }
             self.empty_drained().await;
-            let one = self.replicas.dirs().len() <= 1;
+            let single_dir = self.replicas.dirs().len() <= 1;
             tokio::select! {
                 changed = self.images.changed() => if changed.is_err() { return },
                 Ok(()) = self.withdrawn.changed() => continue,
-                () = tokio::time::sleep(LOOK), if !one => continue,
+                () = tokio::time::sleep(POLL_INTERVAL), if !single_dir => continue,
             }
-            tokio::time::sleep(GATHER).await;
+            tokio::time::sleep(BATCH_DELAY).await;
         }
     }
 
@@ -77,31 +75,34 @@ impl Directories {
         if !self.replicas.dirs().iter().any(|dir| dir.is_drained()) {
             return;
         }
-        let room = self.replicas.leave_drained().await;
-        if self.room && !room {
-            tracing::warn!("a directory cannot be drained: no other one of this broker has room for what is in it");
+        let has_space = self.replicas.leave_drained().await;
+        if self.had_space && !has_space {
+            tracing::warn!(
+                "cannot drain a log directory: the broker's other directories lack the space for its replicas"
+            );
         }
-        self.room = room;
+        self.had_space = has_space;
     }
 
-    /// Replicas that the metadata has in another directory than they are in, or in none.
-    fn unknown(&self, image: &Image) -> Vec<DirAssignment> {
-        let present = image.broker(self.node_id).is_some_and(|broker| broker.epoch == *self.epoch.borrow());
-        if !present {
+    /// Replicas whose directory in the metadata is wrong or unassigned.
+    fn unreported(&self, image: &Image) -> Vec<DirAssignment> {
+        let registered = image.broker(self.node_id).is_some_and(|broker| broker.epoch == *self.epoch.borrow());
+        if !registered {
             return Vec::new();
         }
         let mut dirs: BTreeMap<DirId, Vec<(TopicId, i32)>> = BTreeMap::new();
         let (mut count, withdrawn) = (0, self.withdrawn.borrow());
-        // One that failed by itself stays where it is known to be. With its directory it is told once more: that the directory
-        // failed takes out only the replicas that are known to be in it.
+        // A replica that failed on its own keeps its assignment. One in a failed directory is still reported, because
+        // the controller takes only the replicas assigned to that directory offline.
         let offline: BTreeSet<DirId> =
             self.replicas.dirs().iter().filter(|dir| dir.is_offline()).map(|dir| dir.id()).collect();
-        let told = |partition: &Arc<Partition>| partition.failure().is_none() || offline.contains(&partition.dir().0);
-        for partition in self.replicas.partitions().into_iter().filter(told) {
+        let reportable =
+            |partition: &Arc<Partition>| partition.failure().is_none() || offline.contains(&partition.dir().0);
+        for partition in self.replicas.partitions().into_iter().filter(reportable) {
             let key = (partition.topic_id(), partition.index());
-            let known = image.topic_by_id(&key.0).and_then(|topic| topic.partition(key.1)?.dir_of(self.node_id));
+            let assigned = image.topic_by_id(&key.0).and_then(|topic| topic.partition(key.1)?.dir_of(self.node_id));
             let dir = if withdrawn.contains(&key) { DirId::LOST } else { partition.dir().0 };
-            if known.is_some_and(|known| known != dir) && count < BATCH {
+            if assigned.is_some_and(|assigned| assigned != dir) && count < MAX_REPLICAS_PER_COMMAND {
                 dirs.entry(dir).or_default().push(key);
                 count += 1;
             }
@@ -109,17 +110,21 @@ impl Directories {
         dirs.into_iter().map(|(dir, partitions)| DirAssignment { dir, partitions }).collect()
     }
 
-    /// Whether it arrived. What was refused for a single replica is tried again when the image still lacks it.
+    /// Returns whether the controller accepted any assignment. Rejected ones are retried while the image lacks them.
     async fn report(&self, dirs: Vec<DirAssignment>) -> bool {
         let broker_epoch = *self.epoch.borrow();
         let command = Command::AssignReplicasToDirs { broker: self.node_id, broker_epoch, dirs };
         match self.controller.submit(command).await {
             Ok(Reply::AssignReplicasToDirs(Ok(results))) => results.iter().any(|(_, result)| result.is_ok()),
             Ok(Reply::AssignReplicasToDirs(Err(error))) | Err(error) => {
-                tracing::debug!(%error, "where replicas are could not be reported");
+                tracing::debug!(%error, "failed to report directory assignments");
                 false
             }
             Ok(_) => false,
         }
     }
 }
+
+// Former name.
+#[doc(hidden)]
+pub use DirectoryAssignments as Directories;

@@ -18,4 +18,8 @@ pub mod storage;
 pub mod suspect_leaders;
 pub mod throttle;
 
-pub use broker::{Agreed, Broker};
+pub use broker::{Broker, LeaderLease};
+
+// Former name.
+#[doc(hidden)]
+pub use LeaderLease as Agreed;

@@ -1,4 +1,4 @@
-//! Blocks of producer ids come from the controller.
+//! Allocates blocks of producer ids from the controller.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use millrace_metadata::{ApiError, ErrorCode, NodeId};
 use millrace_transactions::BlockSource;
 use tokio::sync::watch;
 
-/// Reserves blocks in the name of this incarnation of the broker.
+/// Requests blocks under the current broker epoch.
 pub struct ProducerIdBlocks {
     controller: Arc<ControllerLink>,
     broker: NodeId,

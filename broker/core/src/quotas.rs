@@ -1,5 +1,5 @@
-//! Requests counted against client quotas (`ClientQuotaManager`, `ClientRequestQuotaManager`,
-//! `ControllerMutationQuotaManager`; KIP-219). Answers leave at once; it is the connection that waits.
+//! Charges requests to client quotas (`ClientQuotaManager`, `ClientRequestQuotaManager`,
+//! `ControllerMutationQuotaManager`). As in KIP-219, the response is sent at once and the connection is muted.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use millrace_security::quota::{Meter, Meters};
 
 use crate::Broker;
 
-/// What one request is counted against. There is none for clients without quotas.
+/// The quotas that apply to one request.
 #[derive(Debug)]
 pub struct Charge {
     broker: Arc<Broker>,
@@ -21,7 +21,7 @@ pub struct Charge {
 }
 
 impl Charge {
-    /// What holds for a client that calls itself `client`.
+    /// Looks up the quotas of the connection's principal and the client id. `None` if there are none.
     #[inline]
     pub fn of(broker: &Arc<Broker>, conn: &Arc<Conn>, client: Option<&str>) -> Option<Arc<Self>> {
         let client = client.unwrap_or_default();
@@ -31,7 +31,7 @@ impl Charge {
         Some(Arc::new(Self { broker, conn, meters, waived: AtomicBool::new(false) }))
     }
 
-    /// Counts `units`; the connection waits for what is too much.
+    /// Charges `units`, and mutes the connection if they exceed the quota.
     pub fn count(&self, meter: Option<&Meter>, units: f64) {
         if let Some(meter) = meter {
             self.hold(meter.take(units, self.broker.clock.steady_ms()));
@@ -51,15 +51,14 @@ impl Charge {
         }
     }
 
-    /// Counts the bytes of a Produce request. That is done when it arrives, so that the next one is not read before
-    /// this one is paid for.
+    /// Charges a Produce request on arrival, so that the next request is not read before the throttle time has passed.
     pub fn produced(&self, bytes: usize) {
         self.count(self.meters.produced(), bytes as f64);
     }
 
-    /// Counts the time that a handler took, and returns how long the connection is not read from now on, in ms.
+    /// Charges the handler's time. Returns the connection's remaining throttle time in ms.
     pub fn settle(&self, spent: Duration, api_key: i16) -> i32 {
-        /// Of a second, in the unit of the quota.
+        /// The request quota is a percentage of each second.
         const PERCENT: f64 = 100.0;
         if !self.waived.load(Ordering::Relaxed) {
             self.count(self.meters.request_time(), spent.as_secs_f64() * PERCENT);
@@ -73,10 +72,10 @@ impl Charge {
 }
 
 impl Broker {
-    /// Counts a new connection from the address (KIP-612).
+    /// Charges a new connection to the connection rate quota of `ip` (KIP-612).
     ///
     /// # Errors
-    /// How long it is to be left waiting before it is closed.
+    /// The quota is exceeded: close the connection after this delay.
     pub fn count_connection(&self, ip: IpAddr) -> Result<(), Duration> {
         self.quotas.connect(ip, || self.clock.steady_ms()).map_err(Duration::from_millis)
     }

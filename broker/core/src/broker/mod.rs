@@ -1,5 +1,4 @@
-//! What a running broker consists of: the closed list of things that a handler
-//! may touch.
+//! The state of a running broker. Request handlers can reach nothing else.
 
 mod leader_lease;
 
@@ -23,80 +22,60 @@ use tokio::sync::{Semaphore, watch};
 use crate::clock::Clock;
 use crate::fetch_sessions::FetchSessions;
 use crate::logging::Loggers;
-use crate::metrics::{Meters, Metrics, Tracer};
+use crate::metrics::{Metrics, ReplicationMetrics, Tracer};
 use crate::storage::{Backups, StorageHealth};
-use crate::suspect_leaders::Suspects;
+use crate::suspect_leaders::SuspectLeaders;
 use crate::throttle::Throttles;
 
-pub use leader_lease::Agreed;
+pub use leader_lease::LeaderLease;
 
-/// One running broker.
 pub struct Broker {
-    /// This broker's id in the cluster.
     pub node_id: i32,
-    /// The cluster's id, 22 characters.
+    /// 22 characters.
     pub cluster_id: String,
-    /// Settings, static and dynamic.
+    /// Static and dynamic configuration.
     pub config: Arc<LiveConfig>,
-    /// This broker's epoch: another one after each registration.
+    /// The broker epoch, which changes with each registration.
     pub epoch: watch::Receiver<i64>,
-    /// The way to the controllers, which decide what the cluster's metadata becomes.
     pub controller: Arc<ControllerLink>,
-    /// The cluster's metadata as far as this broker serves it.
+    /// The cluster metadata that this broker serves.
     pub images: watch::Receiver<Arc<Image>>,
-    /// Index of the image that the replicas are in step with: what it says of partitions is served.
+    /// Index of the last image that was applied to the local replicas.
     pub served: watch::Receiver<u64>,
-    /// What the active controller last vouched for.
-    pub agreed: watch::Receiver<Agreed>,
-    /// The partitions that are here.
+    pub agreed: watch::Receiver<LeaderLease>,
     pub replicas: Arc<ReplicaManager>,
-    /// Consumer groups whose coordinator is here.
     pub groups: GroupCoordinator,
-    /// Producer ids for idempotent producers.
     pub producer_ids: ProducerIds,
-    /// Incremental fetch sessions.
     pub sessions: FetchSessions,
-    /// Time of day.
     pub clock: Clock,
-    /// Levels of the log output.
     pub loggers: Arc<Loggers>,
-    /// Decides who may do what.
     pub authorizer: Arc<Authorizer>,
-    /// Delegation tokens, and what proves them.
     pub tokens: Arc<TokenDirectory>,
-    /// What clients may use.
+    /// Delegation tokens and their credentials.
     pub quotas: Arc<Quotas>,
-    /// Counters of requests.
     pub metrics: Metrics,
-    /// Chooses requests of which traces tell.
     pub tracer: Arc<Tracer>,
-    /// Counters of replication.
-    pub meters: Arc<Meters>,
-    /// Rates of replication.
+    pub meters: Arc<ReplicationMetrics>,
     pub throttles: Arc<Throttles>,
-    /// Leaders that were just lost.
-    pub suspects: Arc<Suspects>,
-    /// Bytes of answers that wait for slow readers.
+    pub suspects: Arc<SuspectLeaders>,
     pub answers: AnswerMemory,
-    /// Turns for batches that take long to check, so that they leave time for everything else.
+    /// Accounts for response bytes that are queued for slow readers.
     pub long_checks: Arc<Semaphore>,
-    /// Faults of the data directories.
+    /// Limits concurrent validation of expensive batches, so that they cannot starve other requests.
     pub storage: Arc<StorageHealth>,
-    /// The snapshot of a running backup.
     pub backups: Backups,
-    /// Certificates of the listeners.
     pub tls: Arc<TlsListeners>,
 }
 
 impl Broker {
-    /// The newest image of the cluster's metadata.
+    /// The latest metadata image.
     #[inline]
     pub fn image(&self) -> Arc<Image> {
         self.images.borrow().clone()
     }
 
-    /// Has the controller decide the command, and returns when this broker serves what came of it: a client that asks
-    /// next sees it. Waits as long as `request.timeout.ms` says.
+    /// Submits a command to the controller and waits until this broker has applied the result, so that the client's
+    /// next request sees it. Times out after `request.timeout.ms`.
     ///
     /// # Errors
     /// See [`Broker::submit_within`].
@@ -104,15 +83,15 @@ impl Broker {
         self.submit_within(command, 0).await
     }
 
-    /// As [`Broker::submit_and_serve`], for a client that waits `timeout_ms`; 0 or less means `request.timeout.ms`.
+    /// Like [`Broker::submit_and_serve`], with the client's timeout. Zero or less selects `request.timeout.ms`.
     ///
     /// # Errors
-    /// See [`ControllerLink::submit`]. `REQUEST_TIMED_OUT` if it took too long: the command may be carried out later.
+    /// See [`ControllerLink::submit`]. After `REQUEST_TIMED_OUT` the command may still take effect.
     pub async fn submit_within(&self, command: Command, timeout_ms: i32) -> Result<Reply, ApiError> {
         let served = async {
             let reply = self.controller.submit(command).await?;
             let index = self.controller.images().borrow().index;
-            // The sender lives as long as the broker; without it there is nothing to wait for.
+            // The sender is dropped only when the broker shuts down.
             drop(self.served.clone().wait_for(|served| *served >= index).await);
             Ok(reply)
         };
@@ -124,23 +103,23 @@ impl Broker {
         }
     }
 
-    /// A producer id that nobody else has.
+    /// Allocates a producer id that is unique in the cluster.
     ///
     /// # Errors
-    /// A code that makes the client ask again.
+    /// `COORDINATOR_LOAD_IN_PROGRESS`, which clients retry.
     pub async fn next_producer_id(&self) -> Result<i64, ErrorCode> {
         self.producer_ids.next().await.map_err(|error| {
-            tracing::warn!(%error, "no producer ids could be had from the controller");
+            tracing::warn!(%error, "failed to allocate producer ids from the controller");
             ErrorCode::CoordinatorLoadInProgress
         })
     }
 
-    /// Whether `advertised.listeners` pins the address of this listener.
+    /// Whether `advertised.listeners` sets the address of this listener.
     pub fn is_address_pinned(&self, listener: &str) -> bool {
         self.config.current().advertised.iter().any(|pinned| pinned.name == listener)
     }
 
-    /// Whether `compression.type` of the topic is zstd.
+    /// Whether the topic's `compression.type` is zstd.
     pub fn compresses_with_zstd(&self, topic: &str) -> bool {
         self.config.topic_config(&self.image(), topic).compression_type == CompressionType::Zstd
     }
@@ -151,3 +130,7 @@ impl std::fmt::Debug for Broker {
         f.debug_struct("Broker").field("node_id", &self.node_id).finish_non_exhaustive()
     }
 }
+
+// Former name.
+#[doc(hidden)]
+pub use LeaderLease as Agreed;

@@ -1,43 +1,38 @@
-//! Compressed batches made plain, for coordinators that read their own records back: a topic whose `compression.type`
-//! was changed compresses what they wrote.
+//! Decompresses the batches that a coordinator loads. The log compresses them on append if the topic's
+//! `compression.type` was changed.
 
 use bytes::{Bytes, BytesMut};
 use millrace_groups::LogError;
-use millrace_log::BatchView;
-use millrace_log::batch::patch_codec;
-use millrace_log::compress::{decompress, expansion_budget};
+use millrace_records::batch::set_codec;
+use millrace_records::compression::decompress;
+use millrace_records::{BatchView, HEADER_LEN, LOG_OVERHEAD, decompression_limit};
 
-/// Bytes of a batch's header.
-const HEADER: usize = 61;
-/// Bytes before those that the length field counts.
-const LENGTH_PREFIX: usize = 12;
-
-/// The batches of a run one by one, none of them compressed. Plain ones are not copied.
+/// Splits `records` into batches and appends them to `out` uncompressed. Does not copy uncompressed batches.
 ///
 /// # Errors
-/// The run does not consist of whole batches, or one cannot be decompressed within its budget.
-pub fn plain(mut run: Bytes, out: &mut Vec<Bytes>) -> Result<(), LogError> {
+/// A batch is incomplete, fails to decompress, or exceeds the decompression limit.
+pub fn decompress_batches(mut records: Bytes, out: &mut Vec<Bytes>) -> Result<(), LogError> {
     let damaged = |what: &str| LogError::Unknown(format!("a stored batch is damaged: {what}"));
-    while !run.is_empty() {
-        let view = BatchView::new(&run).ok_or_else(|| damaged("no header"))?;
-        let length = usize::try_from(view.length_field()).map_err(|_| damaged("negative length"))? + LENGTH_PREFIX;
-        if length < HEADER || length > run.len() {
-            return Err(damaged("length"));
+    while !records.is_empty() {
+        let view = BatchView::new(&records).ok_or_else(|| damaged("no header"))?;
+        let length = usize::try_from(view.length_field()).map_err(|_| damaged("negative length"))? + LOG_OVERHEAD;
+        if length < HEADER_LEN || length > records.len() {
+            return Err(damaged("invalid length"));
         }
         let codec = view.codec();
-        let batch = run.split_to(length);
+        let batch = records.split_to(length);
         if codec == 0 {
             out.push(batch);
             continue;
         }
-        let payload = &batch[HEADER..];
-        let budget = expansion_budget(payload.len(), 0);
-        let payload = decompress(codec, payload, budget).map_err(|_| damaged("compression"))?;
-        let mut whole = BytesMut::with_capacity(HEADER + payload.len());
-        whole.extend_from_slice(&batch[..HEADER]);
-        whole.extend_from_slice(&payload);
-        patch_codec(&mut whole, 0);
-        out.push(whole.freeze());
+        let payload = &batch[HEADER_LEN..];
+        let limit = decompression_limit(payload.len(), 0);
+        let payload = decompress(codec, payload, limit).map_err(|_| damaged("decompression failed"))?;
+        let mut rebuilt = BytesMut::with_capacity(HEADER_LEN + payload.len());
+        rebuilt.extend_from_slice(&batch[..HEADER_LEN]);
+        rebuilt.extend_from_slice(&payload);
+        set_codec(&mut rebuilt, 0);
+        out.push(rebuilt.freeze());
     }
     Ok(())
 }
@@ -45,19 +40,19 @@ pub fn plain(mut run: Bytes, out: &mut Vec<Bytes>) -> Result<(), LogError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_log::Compression;
-    use millrace_log::compress::compress;
+    use millrace_records::Compression;
+    use millrace_records::compression::compress;
 
-    /// A batch whose payload is not looked at here.
+    /// A batch with an opaque payload.
     fn batch(payload: &[u8], codec: u8) -> BytesMut {
-        let mut bytes = BytesMut::zeroed(HEADER);
+        let mut bytes = BytesMut::zeroed(HEADER_LEN);
         bytes.extend_from_slice(payload);
-        patch_codec(&mut bytes, codec);
+        set_codec(&mut bytes, codec);
         bytes
     }
 
     #[test]
-    fn batches_of_all_codecs_come_out_plain() {
+    fn decompresses_every_codec() {
         let payload = b"many records, many records, many records".repeat(20);
         let codecs = [
             (0, Compression::None),
@@ -66,23 +61,23 @@ mod tests {
             (3, Compression::Lz4(9)),
             (4, Compression::Zstd(3)),
         ];
-        let mut run = BytesMut::new();
+        let mut records = BytesMut::new();
         for (codec, compression) in codecs {
-            run.extend_from_slice(&batch(&compress(compression, &payload).unwrap(), codec));
+            records.extend_from_slice(&batch(&compress(compression, &payload).unwrap(), codec));
         }
         let mut out = Vec::new();
-        plain(run.freeze(), &mut out).unwrap();
+        decompress_batches(records.freeze(), &mut out).unwrap();
         let expected = batch(&payload, 0).freeze();
         assert_eq!(out, vec![expected; 5]);
     }
 
     #[test]
-    fn damage_is_an_error() {
-        let whole = batch(b"not gzip", 1).freeze();
-        assert!(plain(whole, &mut Vec::new()).is_err());
-        let whole = batch(b"x", 0).freeze();
-        for len in 1..whole.len() {
-            assert!(plain(whole.slice(..len), &mut Vec::new()).is_err());
+    fn rejects_damaged_batches() {
+        let stored = batch(b"not gzip", 1).freeze();
+        assert!(decompress_batches(stored, &mut Vec::new()).is_err());
+        let stored = batch(b"x", 0).freeze();
+        for len in 1..stored.len() {
+            assert!(decompress_batches(stored.slice(..len), &mut Vec::new()).is_err());
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The group coordinator's log: partitions of `__consumer_offsets` on this broker.
+//! The group coordinator's log, backed by the local partitions of `__consumer_offsets`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,15 +12,15 @@ use millrace_replica::{
     PartitionError, ReadError, Reader, ReplicaManager,
 };
 
-use super::decompress::plain;
+use super::decompress::decompress_batches;
 use crate::clock::Clock;
 
-/// Longest wait for a batch to be committed; after that its fate is unknown, and groups are read again. A replica that fell
-/// silent is out of sync before that.
-const COMMIT_TIME: Duration = Duration::from_secs(120);
-/// Bytes that are read at once when a partition is loaded.
+/// After this timeout the outcome of an append is unknown and the coordinator reloads its groups. An unresponsive
+/// follower leaves the ISR sooner.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(120);
+/// Size of one read while a partition loads.
 const READ_BYTES: usize = 1 << 20;
-/// Not checked.
+/// Skips leader epoch validation.
 const ANY_EPOCH: i32 = -1;
 
 /// Reads and writes `__consumer_offsets`.
@@ -43,26 +43,26 @@ impl OffsetsPartitions {
 }
 
 impl OffsetsLog for OffsetsPartitions {
-    fn append(&self, partition: i32, since: i32, batch: BytesMut) -> BoxFuture<'static, Result<i64, LogError>> {
+    fn append(&self, partition: i32, led_since: i32, batch: BytesMut) -> BoxFuture<'static, Result<i64, LogError>> {
         let (origin, api_version, now_ms) = (Origin::Coordinator, i16::MAX, self.clock.now_ms());
         let cx = AppendCx { acks: -1, origin, api_version, now_ms, after_gap: false };
-        let append = |p: Arc<Partition>| p.append_at(Some(since), batch, cx).map_err(|error| refused(&error));
+        let append = |p: Arc<Partition>| p.append_at(Some(led_since), batch, cx).map_err(|error| append_error(&error));
         let accepted = self.partition(partition).and_then(append);
         async move {
             let Accepted { appended, ack } = accepted?;
-            ack.within(COMMIT_TIME).await.map(|()| appended.base_offset).map_err(uncommitted)
+            ack.within(COMMIT_TIMEOUT).await.map(|()| appended.base_offset).map_err(commit_error)
         }
         .boxed()
     }
 
     fn has_enough_in_sync(&self, partition: i32) -> bool {
-        // Whoever does not lead hears that from the append.
+        // On a follower, the append itself fails with `NotLeader`.
         self.partition(partition).is_ok_and(|partition| !partition.is_leader() || partition.has_enough_in_sync())
     }
 
     fn committed(&self, partition: i32, offset: i64) -> BoxFuture<'static, Result<(), LogError>> {
-        let committed = self.partition(partition).map(|p| p.committed(offset - 1, COMMIT_TIME));
-        async move { committed?.await.map_err(uncommitted) }.boxed()
+        let committed = self.partition(partition).map(|p| p.committed(offset - 1, COMMIT_TIMEOUT));
+        async move { committed?.await.map_err(commit_error) }.boxed()
     }
 
     fn read(&self, partition: i32, offset: i64) -> BoxFuture<'static, Result<Vec<Bytes>, LogError>> {
@@ -80,10 +80,10 @@ impl OffsetsLog for OffsetsPartitions {
             last_fetched_epoch: ANY_EPOCH,
         };
         async move {
-            let data = partition.read(spec).await.map_err(|error| unread(&error))?;
+            let data = partition.read(spec).await.map_err(|error| read_error(&error))?;
             let mut batches = Vec::with_capacity(data.batches.len());
-            for run in data.batches {
-                plain(run, &mut batches)?;
+            for records in data.batches {
+                decompress_batches(records, &mut batches)?;
             }
             Ok(batches)
         }
@@ -121,7 +121,7 @@ impl OffsetsLog for OffsetsPartitions {
     }
 }
 
-fn refused(error: &AppendError) -> LogError {
+fn append_error(error: &AppendError) -> LogError {
     use millrace_log::AppendError as Log;
     match error {
         AppendError::NotLeader => LogError::NotLeader,
@@ -131,7 +131,7 @@ fn refused(error: &AppendError) -> LogError {
     }
 }
 
-fn uncommitted(error: CommitError) -> LogError {
+fn commit_error(error: CommitError) -> LogError {
     match error {
         CommitError::TimedOut => LogError::Unknown(error.to_string()),
         CommitError::Storage => LogError::Storage(error.to_string()),
@@ -139,7 +139,7 @@ fn uncommitted(error: CommitError) -> LogError {
     }
 }
 
-fn unread(error: &ReadError) -> LogError {
+fn read_error(error: &ReadError) -> LogError {
     match error {
         ReadError::NotLeader
         | ReadError::FencedEpoch { .. }

@@ -1,4 +1,4 @@
-//! The topic of the group coordinator.
+//! Creates `__consumer_offsets` on first use.
 
 use millrace_config::BrokerConfig;
 use millrace_metadata::command::{Command, NewTopic, Reply};
@@ -7,10 +7,10 @@ use millrace_metadata::names::CONSUMER_OFFSETS;
 
 use crate::Broker;
 
-/// Creates `__consumer_offsets` with the settings that Kafka gives it, and returns when this broker serves it.
+/// Creates the topic with Kafka's configs if it is missing, and waits until this broker serves it.
 ///
 /// # Errors
-/// COORDINATOR_NOT_AVAILABLE: the client asks again.
+/// `COORDINATOR_NOT_AVAILABLE`, which clients retry.
 pub async fn ensure_topic(broker: &Broker) -> Result<(), ErrorCode> {
     if broker.image().topic(CONSUMER_OFFSETS).is_some() {
         return Ok(());
@@ -21,13 +21,13 @@ pub async fn ensure_topic(broker: &Broker) -> Result<(), ErrorCode> {
     let topic = offsets_topic(&config, active);
     let registered = image.brokers().count();
     if usize::try_from(topic.replication_factor).is_ok_and(|factor| factor > registered) {
-        // The controller would refuse it, and clients ask several times a second.
+        // The controller would reject the command, and clients retry several times a second.
         let factor = topic.replication_factor;
-        tracing::debug!(factor, registered, "too few brokers for the topic of committed offsets");
+        tracing::debug!(factor, registered, "too few brokers to create __consumer_offsets");
         return Err(ErrorCode::CoordinatorNotAvailable);
     }
     let command = Command::CreateTopics { topics: vec![topic], validate_only: false };
-    let refused = match broker.submit_and_serve(command).await {
+    let failure = match broker.submit_and_serve(command).await {
         Ok(Reply::CreateTopics(results)) => results.into_iter().find_map(|result| match result {
             Err((_, error)) if error.code != ErrorCode::TopicAlreadyExists => Some(error),
             Ok(_) | Err(_) => None,
@@ -35,24 +35,26 @@ pub async fn ensure_topic(broker: &Broker) -> Result<(), ErrorCode> {
         Ok(_) => None,
         Err(error) => Some(error),
     };
-    match refused {
+    match failure {
         None => Ok(()),
         Some(error) => {
-            tracing::warn!(%error, "the topic of committed offsets could not be created");
+            tracing::warn!(%error, "failed to create __consumer_offsets");
             Err(ErrorCode::CoordinatorNotAvailable)
         }
     }
 }
 
-/// In a cluster the topic gets as many replicas as `offsets.topic.replication.factor` says, or waits for brokers, as in
-/// Kafka: the first client of a cluster that is still starting would else leave it with a single replica for ever. A
-/// node that is a quorum of its own has as many as there are brokers, unless the setting is given.
+/// As in Kafka, a cluster waits for `offsets.topic.replication.factor` brokers. Otherwise the first client of a
+/// starting cluster would leave the topic with one replica permanently. A node that is the only controller caps the
+/// factor at the number of brokers, unless the factor is set explicitly.
 fn offsets_topic(config: &BrokerConfig, brokers: usize) -> NewTopic {
     let groups = &config.groups;
-    let wanted = groups.offsets_replication_factor;
+    let configured = groups.offsets_replication_factor;
     let possible = i16::try_from(brokers.max(1)).unwrap_or(i16::MAX);
-    let alone = config.roles.controller && config.quorum_voters.len() <= 1 && config.quorum_bootstrap.len() <= 1;
-    let factor = if groups.offsets_replication_pinned || !alone { wanted } else { wanted.min(possible) };
+    let sole_controller =
+        config.roles.controller && config.quorum_voters.len() <= 1 && config.quorum_bootstrap.len() <= 1;
+    let factor =
+        if groups.offsets_replication_pinned || !sole_controller { configured } else { configured.min(possible) };
     let mut topic = NewTopic::new(CONSUMER_OFFSETS.to_owned(), groups.offsets_partitions, factor);
     topic.configs = [
         ("cleanup.policy", "compact".to_owned()),

@@ -1,27 +1,29 @@
-//! The bounded cache of sessions, with Kafka's rules on who may push out whom.
+//! The bounded session cache, with Kafka's eviction rules.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
-use millrace_replica::Feed;
+use millrace_replica::ChangeFeed;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use super::partitions::Parts;
-use super::{Ask, Context, FINAL_EPOCH, Follower, INITIAL_EPOCH, NO_SESSION, Session, SessionError, State, next_epoch};
+use super::partitions::PartitionMap;
+use super::{
+    FINAL_EPOCH, FetchContext, Follower, INITIAL_EPOCH, NO_SESSION, Session, SessionError, SessionRequest, State,
+    next_epoch,
+};
 
-/// A session that was idle for longer may be pushed out by any new one, in milliseconds
-/// (Kafka's `min.incremental.fetch.session.eviction.ms`).
+/// Any new session may evict one that has been idle for longer (`min.incremental.fetch.session.eviction.ms` in Kafka).
 pub const EVICTION_MS: i64 = 120_000;
 
-/// How often a follower's partitions are all looked at, with news or without, in ms. The leader then hears from the
-/// follower's present incarnation where it is, as it does in Kafka with every fetch; in the shortest time in which a
-/// replica usually falls out of sync this happens several times.
-const LOOK_MS: i64 = 5_000;
+/// How often a follower's fetch reads all partitions, including unchanged ones. That gives the leader the position of
+/// the follower's current incarnation, which Kafka gets from every fetch. It happens several times within the usual
+/// `replica.lag.time.max.ms`.
+const FULL_SCAN_INTERVAL_MS: i64 = 5_000;
 
-/// Most partitions that all sessions together may remember; a session costs about 75 bytes for each.
+/// Limit across all sessions. A cached partition takes about 75 bytes.
 pub const MAX_CACHED_PARTITIONS: usize = 2_000_000;
 
 /// All fetch sessions of a broker.
@@ -36,11 +38,11 @@ struct Cache {
     rng: StdRng,
     sessions: HashMap<i32, Entry>,
     partitions: usize,
-    /// (last use, id).
-    by_use: BTreeSet<(i64, i32)>,
-    /// (privileged, partitions, id) of the sessions that are old enough to be pushed out by a bigger one.
+    /// (last use in ms, session id).
+    by_last_use: BTreeSet<(i64, i32)>,
+    /// (privileged, partition count, id) of the sessions that are old enough for a larger one to evict.
     evictable_by_all: BTreeSet<(bool, usize, i32)>,
-    /// The same, and besides them every consumer's session: what a follower may push out.
+    /// The sessions that a follower may evict: those above, plus all consumer sessions.
     evictable_by_privileged: BTreeSet<(bool, usize, i32)>,
 }
 
@@ -52,107 +54,116 @@ struct Entry {
 }
 
 impl FetchSessions {
-    /// An empty cache with the given number of slots (`max.incremental.fetch.session.cache.slots`); session ids are
-    /// drawn from a generator that starts at `seed`.
+    /// `slots` is `max.incremental.fetch.session.cache.slots`. `seed` seeds the generator of session ids.
     pub fn new(slots: usize, seed: u64) -> Self {
         let cache = Cache {
             slots,
             rng: StdRng::seed_from_u64(seed),
             sessions: HashMap::new(),
             partitions: 0,
-            by_use: BTreeSet::new(),
+            by_last_use: BTreeSet::new(),
             evictable_by_all: BTreeSet::new(),
             evictable_by_privileged: BTreeSet::new(),
         };
         Self { cache: Mutex::new(cache) }
     }
 
-    /// Finds out what a request is, and applies its changes to the session that it names.
-    pub fn open(&self, now_ms: i64, ask: Ask) -> Result<Context, SessionError> {
-        if ask.epoch == INITIAL_EPOCH || ask.epoch == FINAL_EPOCH {
-            if ask.id != NO_SESSION {
-                self.cache.lock().remove(ask.id);
+    /// Classifies a request, and applies its partition changes to its session.
+    pub fn open(&self, now_ms: i64, request: SessionRequest) -> Result<FetchContext, SessionError> {
+        if request.epoch == INITIAL_EPOCH || request.epoch == FINAL_EPOCH {
+            if request.id != NO_SESSION {
+                self.cache.lock().remove(request.id);
             }
-            let parts = collect(&ask);
-            return Ok(match ask.epoch {
-                FINAL_EPOCH => Context::Sessionless(parts),
-                _ => Context::Full { parts, by_topic_id: ask.by_topic_id, feed: ask.follower.map(feed) },
+            let partitions = requested_partitions(&request);
+            return Ok(match request.epoch {
+                FINAL_EPOCH => FetchContext::Sessionless(partitions),
+                _ => FetchContext::Full {
+                    partitions,
+                    by_topic_id: request.by_topic_id,
+                    feed: request.follower.map(new_feed),
+                },
             });
         }
-        self.cache.lock().open_incremental(now_ms, &ask)
+        self.cache.lock().open_incremental(now_ms, &request)
     }
 
-    /// Number of sessions and of the partitions that they remember.
+    /// The number of sessions and of cached partitions.
     pub fn usage(&self) -> (usize, usize) {
         let cache = self.cache.lock();
         (cache.sessions.len(), cache.partitions)
     }
 
-    /// Makes a session if there is room, or room can be made; else 0.
-    pub(super) fn create(&self, now_ms: i64, feed: Option<Arc<Feed>>, by_topic_id: bool, parts: Parts) -> i32 {
+    /// Creates a session, evicting another if necessary. Returns [`NO_SESSION`] if the cache stays full.
+    pub(super) fn create(
+        &self,
+        now_ms: i64,
+        feed: Option<Arc<ChangeFeed>>,
+        by_topic_id: bool,
+        partitions: PartitionMap,
+    ) -> i32 {
         let privileged = feed.is_some();
         let mut cache = self.cache.lock();
-        if parts.len() + cache.partitions > MAX_CACHED_PARTITIONS {
+        if partitions.len() + cache.partitions > MAX_CACHED_PARTITIONS {
             return NO_SESSION;
         }
-        if cache.sessions.len() >= cache.slots && !cache.evict_for(now_ms, privileged, parts.len()) {
+        if cache.sessions.len() >= cache.slots && !cache.evict_for(now_ms, privileged, partitions.len()) {
             return NO_SESSION;
         }
         let id = cache.new_id();
-        let state = Mutex::new(State { epoch: next_epoch(INITIAL_EPOCH), parts, looked_ms: now_ms });
+        let state = Mutex::new(State { epoch: next_epoch(INITIAL_EPOCH), partitions, last_full_scan_ms: now_ms });
         let session = Arc::new(Session { id, by_topic_id, feed, created_ms: now_ms, state });
         cache.sessions.insert(id, Entry { session, used_ms: now_ms, size: 0 });
-        cache.by_use.insert((now_ms, id));
+        cache.by_last_use.insert((now_ms, id));
         cache.touch(id, now_ms);
         id
     }
 }
 
 impl Cache {
-    fn open_incremental(&mut self, now_ms: i64, ask: &Ask) -> Result<Context, SessionError> {
-        let session = match self.sessions.get(&ask.id) {
+    fn open_incremental(&mut self, now_ms: i64, request: &SessionRequest) -> Result<FetchContext, SessionError> {
+        let session = match self.sessions.get(&request.id) {
             Some(entry) => entry.session.clone(),
             None => return Err(SessionError::NotFound),
         };
         let mut state = session.state.lock();
-        if state.epoch != ask.epoch {
+        if state.epoch != request.epoch {
             return Err(SessionError::InvalidEpoch);
         }
-        if session.by_topic_id != ask.by_topic_id {
+        if session.by_topic_id != request.by_topic_id {
             return Err(SessionError::TopicIdMismatch);
         }
-        if self.partitions + ask.wanted.len() > MAX_CACHED_PARTITIONS {
+        if self.partitions + request.wanted.len() > MAX_CACHED_PARTITIONS {
             drop(state);
-            self.remove(ask.id);
+            self.remove(request.id);
             return Err(SessionError::NotFound);
         }
-        let upsert = |(key, partition, wanted): &(_, i32, _)| state.parts.upsert(key, *partition, *wanted);
-        let mut due = ask.wanted.iter().map(upsert).collect();
-        state.parts.remove_all(ask.forgotten.iter().map(|(key, partition)| (key, *partition)));
-        if state.parts.is_empty() {
+        let upsert = |(key, partition, wanted): &(_, i32, _)| state.partitions.upsert(key, *partition, *wanted);
+        let mut due = request.wanted.iter().map(upsert).collect();
+        state.partitions.remove_all(request.forgotten.iter().map(|(key, partition)| (key, *partition)));
+        if state.partitions.is_empty() {
             drop(state);
-            self.remove(ask.id);
-            return Ok(Context::Sessionless(collect(ask)));
+            self.remove(request.id);
+            return Ok(FetchContext::Sessionless(requested_partitions(request)));
         }
         state.epoch = next_epoch(state.epoch);
         let epoch = state.epoch;
-        if session.feed.is_some() && now_ms - state.looked_ms >= LOOK_MS {
-            state.looked_ms = now_ms;
-            due = state.parts.slots();
+        if session.feed.is_some() && now_ms - state.last_full_scan_ms >= FULL_SCAN_INTERVAL_MS {
+            state.last_full_scan_ms = now_ms;
+            due = state.partitions.slots();
         }
         drop(state);
-        self.touch(ask.id, now_ms);
+        self.touch(request.id, now_ms);
         if let Some(feed) = &session.feed {
-            // An earlier request of the session that is still parked ends.
+            // Completes an earlier fetch of this session that is still waiting.
             feed.wake();
         }
-        Ok(Context::Incremental { session, epoch, due })
+        Ok(FetchContext::Incremental { session, epoch, due })
     }
 
-    /// A new session may push out one that is stale, or one that is worth less: a consumer's for a follower, or a
-    /// smaller one that is not young.
+    /// Evicts a stale session or a less valuable one: a consumer's in favour of a follower's, or a smaller one that is
+    /// older than [`EVICTION_MS`].
     fn evict_for(&mut self, now_ms: i64, privileged: bool, size: usize) -> bool {
-        let Some(&(used_ms, id)) = self.by_use.first() else {
+        let Some(&(used_ms, id)) = self.by_last_use.first() else {
             return false;
         };
         if now_ms - used_ms > EVICTION_MS {
@@ -171,7 +182,7 @@ impl Cache {
 
     fn remove(&mut self, id: i32) {
         if let Some(entry) = self.sessions.remove(&id) {
-            self.by_use.remove(&(entry.used_ms, id));
+            self.by_last_use.remove(&(entry.used_ms, id));
             let key = (entry.session.is_privileged(), entry.size, id);
             self.evictable_by_all.remove(&key);
             self.evictable_by_privileged.remove(&key);
@@ -184,14 +195,14 @@ impl Cache {
             return;
         };
         let privileged = entry.session.is_privileged();
-        let size = entry.session.state.lock().parts.len();
+        let size = entry.session.state.lock().partitions.len();
         if entry.used_ms != now_ms {
-            self.by_use.remove(&(entry.used_ms, id));
-            self.by_use.insert((now_ms, id));
+            self.by_last_use.remove(&(entry.used_ms, id));
+            self.by_last_use.insert((now_ms, id));
         }
         let old = (privileged, entry.size, id);
         self.partitions = self.partitions - entry.size + size;
-        let settled = now_ms - entry.session.created_ms > EVICTION_MS;
+        let old_enough = now_ms - entry.session.created_ms > EVICTION_MS;
         entry.used_ms = now_ms;
         entry.size = size;
         let new = (privileged, size, id);
@@ -199,10 +210,10 @@ impl Cache {
             self.evictable_by_all.remove(&old);
             self.evictable_by_privileged.remove(&old);
         }
-        if !privileged || settled {
+        if !privileged || old_enough {
             self.evictable_by_privileged.insert(new);
         }
-        if settled {
+        if old_enough {
             self.evictable_by_all.insert(new);
         }
     }
@@ -217,14 +228,14 @@ impl Cache {
     }
 }
 
-fn feed(follower: Follower) -> Arc<Feed> {
-    Feed::new(follower.fetcher, follower.connection, follower.eager)
+fn new_feed(follower: Follower) -> Arc<ChangeFeed> {
+    ChangeFeed::new(follower.fetcher, follower.connection, follower.eager)
 }
 
-fn collect(ask: &Ask) -> Parts {
-    let mut parts = Parts::default();
-    for (key, partition, wanted) in &ask.wanted {
-        parts.upsert(key, *partition, *wanted);
+fn requested_partitions(request: &SessionRequest) -> PartitionMap {
+    let mut partitions = PartitionMap::default();
+    for (key, partition, wanted) in &request.wanted {
+        partitions.upsert(key, *partition, *wanted);
     }
-    parts
+    partitions
 }

@@ -1,128 +1,119 @@
 //! Incremental fetch sessions (KIP-227; Kafka's `FetchSession`, `FetchContext`, `FetchSessionCacheShard`).
 //!
-//! A session remembers which partitions a client reads and what it was told last, so that a request names only
-//! changes and an answer only news. The cache has a fixed number of slots and a bound on all partitions together;
-//! a client that finds no room is answered with session id 0 and sends full requests.
+//! A session caches a client's partitions and the offsets last sent for them, so that requests and responses carry only
+//! changes. The cache limits both sessions and total partitions. When it is full, a client gets session id 0 and keeps
+//! sending full requests.
 //!
-//! Locks: the cache's lock may be held while a session's lock is taken, never the other way round, and neither is
-//! held while partitions are read.
+//! Lock order: cache, then session. Neither lock is held while partitions are read.
 
 mod cache;
 mod partitions;
 
 use std::sync::Arc;
 
-use millrace_replica::Feed;
+use millrace_replica::ChangeFeed;
 use parking_lot::Mutex;
 
 pub use cache::FetchSessions;
 use partitions::NOTHING_SENT;
-pub use partitions::{Parts, Target, TargetTopic, Targets, TopicKey, Wanted};
+pub use partitions::{PartitionMap, PartitionRequest, Target, TargetTopic, Targets, TopicKey};
 
-/// Epoch of a full request that asks for a session.
+/// Epoch of a full request that opens a session.
 pub const INITIAL_EPOCH: i32 = 0;
-/// Epoch of a full request that wants no session, or ends the one it names.
+/// Epoch of a full request without a session. It closes the session that it names.
 pub const FINAL_EPOCH: i32 = -1;
-/// Session id that means "none".
 pub const NO_SESSION: i32 = 0;
 
-/// The session part of a fetch request.
+/// The session fields of a Fetch request.
 #[derive(Debug)]
-pub struct Ask {
-    /// Session id, 0 for none.
+pub struct SessionRequest {
+    /// [`NO_SESSION`] or a session id.
     pub id: i32,
-    /// Session epoch.
     pub epoch: i32,
-    /// Whether topics are named by id (v13 and later).
+    /// Whether topics are identified by id (v13 and later).
     pub by_topic_id: bool,
-    /// Whether a follower asks; its session is not pushed out by a consumer's, and knows which partitions have news.
+    /// Set for a follower. Consumers cannot evict its session, which also tracks the changed partitions.
     pub follower: Option<Follower>,
-    /// Partitions that are named in the request, in its order; the last mention of a partition counts.
-    pub wanted: Vec<(TopicKey, i32, Wanted)>,
-    /// Partitions that the session shall forget.
+    /// The partitions in request order. The last of several duplicates wins.
+    pub wanted: Vec<(TopicKey, i32, PartitionRequest)>,
+    /// Partitions to remove from the session.
     pub forgotten: Vec<(TopicKey, i32)>,
 }
 
-/// A follower that asks.
+/// The follower that sent a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Follower {
-    /// Client id of the fetcher: it has one connection at a time.
+    /// The fetcher's client id. A fetcher has one connection at a time.
     pub fetcher: String,
-    /// Whether it is to hear at once of a high watermark that moved: consumers read from it (KIP-392).
+    /// Whether to send high watermark changes at once, because consumers fetch from this follower (KIP-392).
     pub eager: bool,
-    /// The connection that it asks on: later ones have larger numbers.
+    /// Connection id. Newer connections have higher ids.
     pub connection: u64,
 }
 
-/// Why a session could not be used. The client then falls back to a full request.
+/// After one of these errors the client falls back to a full request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SessionError {
-    /// No such session: FETCH_SESSION_ID_NOT_FOUND.
+    /// `FETCH_SESSION_ID_NOT_FOUND`.
     NotFound,
-    /// Not the next epoch: INVALID_FETCH_SESSION_EPOCH.
+    /// `INVALID_FETCH_SESSION_EPOCH`: the epoch is not the expected one.
     InvalidEpoch,
-    /// The session names topics in the other way: FETCH_SESSION_TOPIC_ID_ERROR.
+    /// `FETCH_SESSION_TOPIC_ID_ERROR`: the request switched between topic names and topic ids.
     TopicIdMismatch,
 }
 
-/// What a request turned out to be.
+/// How a request relates to a session.
 #[derive(Debug)]
-pub enum Context {
+pub enum FetchContext {
     /// A full request without a session.
-    Sessionless(Parts),
-    /// A full request that asks for a session; it is made when the answer is.
+    Sessionless(PartitionMap),
+    /// A full request that opens a session. [`FetchContext::finish`] creates it.
     Full {
-        /// The partitions of the request.
-        parts: Parts,
-        /// As in [`Ask`].
+        partitions: PartitionMap,
         by_topic_id: bool,
-        /// Of a follower: what has news.
-        feed: Option<Arc<Feed>>,
+        /// Set for a follower.
+        feed: Option<Arc<ChangeFeed>>,
     },
     /// A request within a session.
     Incremental {
-        /// The session.
         session: Arc<Session>,
-        /// The epoch that the session must still have when the answer is made.
+        /// The session must still have this epoch when the response is built.
         epoch: i32,
-        /// Slots of the partitions that a follower's request names, or of all when it is time for that.
+        /// Slots of the partitions in a follower's request, or all slots when a full scan is due.
         due: Vec<u32>,
     },
 }
 
-/// What was found for one partition of [`Targets`], as far as the session cares.
+/// The part of a partition's read result that the session needs.
 #[derive(Debug, Clone, Copy)]
 pub struct Outcome {
-    /// High watermark, -1 if unknown.
+    /// -1 if unknown.
     pub high_watermark: i64,
-    /// Log start offset, -1 if unknown.
+    /// -1 if unknown.
     pub log_start: i64,
-    /// Whether records are returned.
+    /// Whether the result has records.
     pub data: bool,
-    /// Whether an error is returned.
     pub error: bool,
-    /// Whether the partition must be answered for another reason: a diverging epoch or a preferred replica.
+    /// Forces the partition into the response: it has a diverging epoch or a preferred read replica.
     pub urgent: bool,
 }
 
-/// How to answer.
+/// The session fields of a Fetch response.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Verdict {
-    /// Session id for the answer.
+pub struct SessionResponse {
     pub session_id: i32,
-    /// Error for the whole answer, which then has no partitions.
+    /// A top-level error. The response then has no partitions.
     pub error: Option<SessionError>,
-    /// Which of the partitions to answer, in the order of [`Targets`]; `None` = all.
+    /// Which partitions to include, in the order of [`Targets`]. `None` includes all.
     pub answer: Option<Vec<bool>>,
 }
 
-/// One session.
 #[derive(Debug)]
 pub struct Session {
     id: i32,
     by_topic_id: bool,
-    /// Of a follower's session.
-    feed: Option<Arc<Feed>>,
+    /// Set for a follower.
+    feed: Option<Arc<ChangeFeed>>,
     created_ms: i64,
     state: Mutex<State>,
 }
@@ -130,12 +121,11 @@ pub struct Session {
 #[derive(Debug)]
 struct State {
     epoch: i32,
-    parts: Parts,
-    /// When all partitions were looked at for the last time, in ms.
-    looked_ms: i64,
+    partitions: PartitionMap,
+    last_full_scan_ms: i64,
 }
 
-/// The epoch of the request after one of the given epoch; 2³¹−1 is followed by 1.
+/// Wraps from `i32::MAX` to 1.
 fn next_epoch(epoch: i32) -> i32 {
     match epoch {
         i32::MAX => 1,
@@ -144,119 +134,140 @@ fn next_epoch(epoch: i32) -> i32 {
     }
 }
 
-impl Context {
-    /// Everything that is to be read, in reading order.
+impl FetchContext {
+    /// All partitions, in read order.
     pub fn targets(&self) -> Targets {
         match self {
-            Context::Sessionless(parts) | Context::Full { parts, .. } => parts.targets(),
-            Context::Incremental { session, .. } => session.state.lock().parts.targets(),
+            FetchContext::Sessionless(partitions) | FetchContext::Full { partitions, .. } => partitions.targets(),
+            FetchContext::Incremental { session, .. } => session.state.lock().partitions.targets(),
         }
     }
 
-    /// What tells of news in a follower's session; `None` for consumers, and for a follower without a session.
-    pub fn feed(&self) -> Option<Arc<Feed>> {
+    /// The change feed of a follower's session. `None` for consumers and sessionless followers.
+    pub fn feed(&self) -> Option<Arc<ChangeFeed>> {
         match self {
-            Context::Sessionless(_) => None,
-            Context::Full { feed, .. } => feed.clone(),
-            Context::Incremental { session, .. } => session.feed.clone(),
+            FetchContext::Sessionless(_) => None,
+            FetchContext::Full { feed, .. } => feed.clone(),
+            FetchContext::Incremental { session, .. } => session.feed.clone(),
         }
     }
 
-    /// Slots of the partitions that a follower's request is to look at, whatever has news besides.
+    /// The slots that a follower's request must read, in addition to those from the change feed.
     pub fn due(&self) -> Vec<u32> {
         match self {
-            Context::Sessionless(parts) | Context::Full { parts, .. } => parts.slots(),
-            Context::Incremental { due, .. } => due.clone(),
+            FetchContext::Sessionless(partitions) | FetchContext::Full { partitions, .. } => partitions.slots(),
+            FetchContext::Incremental { due, .. } => due.clone(),
         }
     }
 
-    /// What stands in the given slots, in their order.
+    /// The partitions in `slots`, in that order.
     pub fn targets_of(&self, slots: &[u32]) -> Targets {
         match self {
-            Context::Sessionless(parts) | Context::Full { parts, .. } => parts.targets_of(slots),
-            Context::Incremental { session, .. } => session.state.lock().parts.targets_of(slots),
+            FetchContext::Sessionless(partitions) | FetchContext::Full { partitions, .. } => {
+                partitions.targets_of(slots)
+            }
+            FetchContext::Incremental { session, .. } => session.state.lock().partitions.targets_of(slots),
         }
     }
 
-    /// Keeps the name that a topic id was resolved to.
+    /// Caches the name that a topic id resolved to.
     pub fn learn_name(&mut self, key: &TopicKey, name: &Arc<str>) {
         match self {
-            Context::Sessionless(_) => {}
-            Context::Full { parts, .. } => parts.learn_name(key, name),
-            Context::Incremental { session, .. } => session.state.lock().parts.learn_name(key, name),
+            FetchContext::Sessionless(_) => {}
+            FetchContext::Full { partitions, .. } => partitions.learn_name(key, name),
+            FetchContext::Incremental { session, .. } => session.state.lock().partitions.learn_name(key, name),
         }
     }
 
-    /// Answers with no partition at all, as a client gets it that has used up its quota. A session that it asks for is
-    /// not made (`FetchContext.getThrottledResponse`).
-    pub fn nothing(self) -> Verdict {
+    /// The empty response for a client over its quota. Creates no session (`FetchContext.getThrottledResponse`).
+    pub fn nothing(self) -> SessionResponse {
         match self {
-            Context::Sessionless(_) | Context::Full { .. } => {
-                Verdict { session_id: NO_SESSION, error: None, answer: Some(Vec::new()) }
+            FetchContext::Sessionless(_) | FetchContext::Full { .. } => {
+                SessionResponse { session_id: NO_SESSION, error: None, answer: Some(Vec::new()) }
             }
-            Context::Incremental { session, epoch, .. } => session.news(epoch, &Targets::default(), &[]),
+            FetchContext::Incremental { session, epoch, .. } => {
+                session.incremental_response(epoch, &Targets::default(), &[])
+            }
         }
     }
 
-    /// Decides what is answered, and remembers it. `outcomes` stand in the order of `targets`.
-    pub fn finish(self, sessions: &FetchSessions, now_ms: i64, targets: &Targets, outcomes: &[Outcome]) -> Verdict {
+    /// Selects the partitions for the response and caches what is sent. `outcomes` follows the order of `targets`.
+    pub fn finish(
+        self,
+        sessions: &FetchSessions,
+        now_ms: i64,
+        targets: &Targets,
+        outcomes: &[Outcome],
+    ) -> SessionResponse {
         match self {
-            Context::Sessionless(_) => Verdict { session_id: NO_SESSION, error: None, answer: None },
-            Context::Full { mut parts, by_topic_id, feed } => {
+            FetchContext::Sessionless(_) => SessionResponse { session_id: NO_SESSION, error: None, answer: None },
+            FetchContext::Full { mut partitions, by_topic_id, feed } => {
                 for (target, outcome) in targets.partitions.iter().zip(outcomes) {
-                    if let Some(sent) = parts.sent(target.slot) {
+                    if let Some(sent) = partitions.sent(target.slot) {
                         sent.high_watermark = outcome.high_watermark;
                         sent.log_start = outcome.log_start;
                     }
                 }
-                let session_id = sessions.create(now_ms, feed, by_topic_id, parts);
-                Verdict { session_id, error: None, answer: None }
+                let session_id = sessions.create(now_ms, feed, by_topic_id, partitions);
+                SessionResponse { session_id, error: None, answer: None }
             }
-            Context::Incremental { session, epoch, .. } => session.news(epoch, targets, outcomes),
+            FetchContext::Incremental { session, epoch, .. } => session.incremental_response(epoch, targets, outcomes),
         }
     }
 }
 
 impl Session {
-    /// Whether consumers cannot push it out.
+    /// Consumers cannot evict a privileged session.
     fn is_privileged(&self) -> bool {
         self.feed.is_some()
     }
 
-    fn news(&self, epoch: i32, targets: &Targets, outcomes: &[Outcome]) -> Verdict {
+    fn incremental_response(&self, epoch: i32, targets: &Targets, outcomes: &[Outcome]) -> SessionResponse {
         let mut state = self.state.lock();
         if state.epoch != epoch {
-            return Verdict { session_id: self.id, error: Some(SessionError::InvalidEpoch), answer: Some(Vec::new()) };
+            return SessionResponse {
+                session_id: self.id,
+                error: Some(SessionError::InvalidEpoch),
+                answer: Some(Vec::new()),
+            };
         }
-        let mut answer = Vec::with_capacity(outcomes.len());
+        let mut included = Vec::with_capacity(outcomes.len());
         let mut returned_data = Vec::new();
         for (at, (target, outcome)) in targets.partitions.iter().zip(outcomes).enumerate() {
-            answer.push(match state.parts.sent(target.slot) {
-                Some(sent) => is_news(sent, outcome),
+            included.push(match state.partitions.sent(target.slot) {
+                Some(sent) => update_sent(sent, outcome),
                 None => true,
             });
             if outcome.data {
                 returned_data.push(at);
             }
         }
-        // A follower's request does not go through the partitions in order.
+        // Followers are served from the change feed, so the read order does not apply to them.
         if self.feed.is_none() {
-            state.parts.move_to_end(&returned_data);
+            state.partitions.move_to_end(&returned_data);
         }
-        Verdict { session_id: self.id, error: None, answer: Some(answer) }
+        SessionResponse { session_id: self.id, error: None, answer: Some(included) }
     }
 }
 
-fn is_news(sent: &mut partitions::Sent, outcome: &Outcome) -> bool {
+/// Caches the offsets of `outcome`. Returns whether the response must include the partition.
+fn update_sent(sent: &mut partitions::Sent, outcome: &Outcome) -> bool {
     let moved = sent.high_watermark != outcome.high_watermark || sent.log_start != outcome.log_start;
     sent.high_watermark = outcome.high_watermark;
     sent.log_start = outcome.log_start;
     if outcome.error {
-        // The answer after the error must be sent, whatever it is.
+        // Forces the next result after an error into the response.
         sent.high_watermark = NOTHING_SENT.high_watermark;
     }
     moved || outcome.data || outcome.error || outcome.urgent
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{
+    FetchContext as Context, PartitionMap as Parts, PartitionRequest as Wanted, SessionRequest as Ask,
+    SessionResponse as Verdict,
+};
 
 #[cfg(test)]
 mod tests;

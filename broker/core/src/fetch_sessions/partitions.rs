@@ -1,8 +1,8 @@
-//! The partitions of one fetch, in the order in which they are read.
+//! The partitions of a fetch, in read order.
 //!
-//! Layout: rows stand in a slab, so that a slot number stays valid while the row lives; `order` lists the slots
-//! in reading order; `index` finds a slot by (topic, partition). A partition costs about 75 bytes, a topic's name
-//! is kept once. Moving the partitions that returned data to the end (KIP-74) is one stable pass over `order`.
+//! Rows live in a slab, so a slot number is stable for the life of its row. `order` lists the slots in read order, and
+//! `index` maps (topic, partition) to a slot. A partition takes about 75 bytes; a topic name is stored once. Moving the
+//! partitions that returned data to the end (KIP-74) takes one stable pass over `order`.
 
 use std::hash::BuildHasher;
 use std::sync::Arc;
@@ -11,31 +11,27 @@ use hashbrown::hash_table::Entry;
 use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
 use millrace_metadata::ids::TopicId;
 
-/// How a client names the topic: by name up to Fetch v12, by id from v13 on (KIP-516).
+/// A topic name up to Fetch v12, a topic id from v13 (KIP-516).
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum TopicKey {
-    /// The topic's name.
     Name(Arc<str>),
-    /// The topic's id.
     Id(TopicId),
 }
 
-/// What the client wants of one partition.
+/// The fetch parameters of one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Wanted {
-    /// First offset that is wanted.
+pub struct PartitionRequest {
     pub offset: i64,
-    /// Most bytes for this partition.
     pub max_bytes: i32,
-    /// Leader epoch that the client believes in, or -1.
+    /// The current leader epoch according to the client, or -1.
     pub leader_epoch: i32,
-    /// Epoch of the last record that the client has, or -1.
+    /// Epoch of the client's last record, or -1.
     pub last_fetched_epoch: i32,
-    /// Log start offset of a fetching follower, or -1.
+    /// The follower's log start offset, or -1.
     pub log_start: i64,
 }
 
-/// What was answered last for one partition of a session; -1 when nothing was.
+/// The offsets last sent for a partition, or -1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Sent {
     pub(crate) high_watermark: i64,
@@ -48,52 +44,47 @@ pub(crate) const NOTHING_SENT: Sent = Sent { high_watermark: -1, log_start: -1 }
 struct Row {
     topic: u32,
     partition: i32,
-    wanted: Wanted,
+    wanted: PartitionRequest,
     sent: Sent,
 }
 
 #[derive(Debug, Clone)]
 struct Topic {
     key: TopicKey,
-    /// The name that an id once stood for. It is kept when the topic goes away, so that the client is told that
-    /// the topic is gone or was made anew, and not that its id was never known.
+    /// The name that the id resolved to. It outlives the topic, so that the client gets the error for a deleted or
+    /// recreated topic instead of the one for an unknown id.
     name: Option<Arc<str>>,
     partitions: u32,
 }
 
-/// One partition to read: a copy of its row, taken while the session was locked.
+/// A partition to read. It is a copy of the row, so the read needs no session lock.
 #[derive(Debug, Clone, Copy)]
 pub struct Target {
     pub slot: u32,
     /// Index into [`Targets::topics`].
     pub topic: u32,
-    /// Partition index.
     pub partition: i32,
-    /// What the client asked for.
-    pub wanted: Wanted,
+    pub wanted: PartitionRequest,
 }
 
-/// A topic of [`Targets`].
 #[derive(Debug, Clone)]
 pub struct TargetTopic {
-    /// How the client named it.
     pub key: TopicKey,
-    /// For a topic named by id: the name that the id stood for when it was last resolved.
+    /// The cached name of a topic that is identified by id.
     pub known_name: Option<Arc<str>>,
 }
 
-/// All partitions of a fetch in reading order.
+/// The partitions of a fetch, in read order.
 #[derive(Debug, Default)]
 pub struct Targets {
-    /// The topics, each once.
+    /// Without duplicates.
     pub topics: Vec<TargetTopic>,
-    /// The partitions in reading order.
     pub partitions: Vec<Target>,
 }
 
-/// An ordered map of partitions; see the module's text.
+/// An ordered map of partitions.
 #[derive(Debug, Default)]
-pub struct Parts {
+pub struct PartitionMap {
     topics: Vec<Option<Topic>>,
     free_topics: Vec<u32>,
     topic_index: HashMap<TopicKey, u32>,
@@ -104,19 +95,17 @@ pub struct Parts {
     hasher: DefaultHashBuilder,
 }
 
-impl Parts {
-    /// Number of partitions.
+impl PartitionMap {
     pub fn len(&self) -> usize {
         self.order.len()
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.order.is_empty()
     }
 
-    /// Adds a partition at the end, or changes what is wanted of one that is there. Returns its slot.
-    pub fn upsert(&mut self, key: &TopicKey, partition: i32, wanted: Wanted) -> u32 {
+    /// Appends a partition, or updates its fetch parameters. Returns its slot.
+    pub fn upsert(&mut self, key: &TopicKey, partition: i32, wanted: PartitionRequest) -> u32 {
         let topic = self.topic_slot(key);
         let hash = self.hasher.hash_one((topic, partition));
         let (rows, hasher) = (&mut self.rows, &self.hasher);
@@ -130,13 +119,13 @@ impl Parts {
                 }
                 slot
             }
-            Entry::Vacant(place) => {
+            Entry::Vacant(vacant) => {
                 let new = Some(Row { topic, partition, wanted, sent: NOTHING_SENT });
                 let slot = match self.free_rows.pop() {
                     Some(slot) => slot,
                     None => rows.len() as u32,
                 };
-                place.insert(slot);
+                vacant.insert(slot);
                 match rows.get_mut(slot as usize) {
                     Some(free) => *free = new,
                     None => rows.push(new),
@@ -150,7 +139,7 @@ impl Parts {
         }
     }
 
-    /// Forgets the given partitions; one that is not there is ignored.
+    /// Ignores partitions that are not in the map.
     pub fn remove_all<'a>(&mut self, forgotten: impl Iterator<Item = (&'a TopicKey, i32)>) {
         let mut removed = false;
         for (key, partition) in forgotten {
@@ -159,7 +148,7 @@ impl Parts {
         if removed {
             let rows = &self.rows;
             self.order.retain(|slot| row(rows, *slot).is_some());
-            // Slots become free only now: until here each of them was still listed in `order`.
+            // Slots can be reused only now that `order` no longer lists them.
             self.free_rows.clear();
             for (slot, row) in self.rows.iter().enumerate() {
                 if row.is_none() {
@@ -169,7 +158,7 @@ impl Parts {
         }
     }
 
-    /// A copy of everything that is to be read, in reading order.
+    /// Copies all partitions, in read order.
     pub fn targets(&self) -> Targets {
         let mut renumbered = vec![u32::MAX; self.topics.len()];
         let mut topics = Vec::with_capacity(self.topic_index.len());
@@ -189,8 +178,8 @@ impl Parts {
         Targets { topics, partitions }
     }
 
-    /// A copy of what stands in the given slots, in their order; an empty slot is passed over. Costs nothing for the
-    /// partitions in other slots.
+    /// Copies the partitions in `slots`, in that order, and skips empty slots. The cost does not depend on the size of
+    /// the map.
     pub(crate) fn targets_of(&self, slots: &[u32]) -> Targets {
         let mut renumbered: HashMap<u32, u32> = HashMap::new();
         let mut targets = Targets::default();
@@ -206,12 +195,12 @@ impl Parts {
         targets
     }
 
-    /// Every slot in reading order.
+    /// All slots, in read order.
     pub(crate) fn slots(&self) -> Vec<u32> {
         self.order.clone()
     }
 
-    /// Keeps the name that an id stands for.
+    /// Caches the name that a topic id resolved to.
     pub fn learn_name(&mut self, key: &TopicKey, name: &Arc<str>) {
         if let Some(slot) = self.topic_index.get(key)
             && let Some(Some(topic)) = self.topics.get_mut(*slot as usize)
@@ -225,7 +214,7 @@ impl Parts {
         self.rows.get_mut(slot as usize)?.as_mut().map(|row| &mut row.sent)
     }
 
-    /// Moves the partitions at the given positions of the reading order to its end; positions must ascend.
+    /// Moves the partitions at `positions`, which must ascend, to the end of the read order.
     pub(crate) fn move_to_end(&mut self, positions: &[usize]) {
         if positions.is_empty() || positions.len() == self.order.len() {
             return;
@@ -302,16 +291,16 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn wanted(offset: i64) -> Wanted {
-        Wanted { offset, max_bytes: 1, leader_epoch: -1, last_fetched_epoch: -1, log_start: -1 }
+    fn at_offset(offset: i64) -> PartitionRequest {
+        PartitionRequest { offset, max_bytes: 1, leader_epoch: -1, last_fetched_epoch: -1, log_start: -1 }
     }
 
     fn key(n: u8) -> TopicKey {
         TopicKey::Name(format!("t{n}").into())
     }
 
-    fn listing(parts: &Parts) -> Vec<(TopicKey, i32, i64)> {
-        let targets = parts.targets();
+    fn listing(partitions: &PartitionMap) -> Vec<(TopicKey, i32, i64)> {
+        let targets = partitions.targets();
         let of = |t: &Target| (targets.topics[t.topic as usize].key.clone(), t.partition, t.wanted.offset);
         targets.partitions.iter().map(of).collect()
     }
@@ -332,28 +321,28 @@ mod tests {
     }
 
     proptest! {
-        /// Against a plain list that is searched from the front.
+        /// The model is a vector with linear search.
         #[test]
         fn behaves_like_a_list(ops in proptest::collection::vec(op(), 0..60)) {
-            let mut parts = Parts::default();
+            let mut partitions = PartitionMap::default();
             let mut model: Vec<(TopicKey, i32, i64)> = Vec::new();
             for op in ops {
                 match op {
                     Op::Upsert(t, p, o) => {
-                        parts.upsert(&key(t), p, wanted(o));
+                        partitions.upsert(&key(t), p, at_offset(o));
                         match model.iter_mut().find(|m| (&m.0, m.1) == (&key(t), p)) {
                             Some(found) => found.2 = o,
                             None => model.push((key(t), p, o)),
                         }
                     }
-                    Op::Remove(gone) => {
-                        let gone: Vec<_> = gone.into_iter().map(|(t, p)| (key(t), p)).collect();
-                        parts.remove_all(gone.iter().map(|(k, p)| (k, *p)));
-                        model.retain(|m| !gone.contains(&(m.0.clone(), m.1)));
+                    Op::Remove(removed) => {
+                        let removed: Vec<_> = removed.into_iter().map(|(t, p)| (key(t), p)).collect();
+                        partitions.remove_all(removed.iter().map(|(k, p)| (k, *p)));
+                        model.retain(|m| !removed.contains(&(m.0.clone(), m.1)));
                     }
                     Op::Move(mask) => {
                         let hits: Vec<usize> = (0..model.len()).filter(|i| mask[*i]).collect();
-                        parts.move_to_end(&hits);
+                        partitions.move_to_end(&hits);
                         let mut moved = Vec::new();
                         for i in hits.iter().rev() {
                             moved.push(model.remove(*i));
@@ -362,22 +351,23 @@ mod tests {
                         model.append(&mut moved);
                     }
                 }
-                prop_assert_eq!(listing(&parts), model.clone());
-                prop_assert_eq!(parts.len(), model.len());
+                prop_assert_eq!(listing(&partitions), model.clone());
+                prop_assert_eq!(partitions.len(), model.len());
             }
         }
     }
 
     #[test]
-    fn slots_are_listed_alone() {
-        let mut parts = Parts::default();
-        let slots: Vec<u32> = (0..4).map(|p| parts.upsert(&key(p % 2), i32::from(p), wanted(i64::from(p)))).collect();
-        parts.remove_all([(&key(0), 2)].into_iter());
-        let some = parts.targets_of(&[slots[3], slots[2], slots[0], 99]);
+    fn targets_of_returns_only_the_given_slots() {
+        let mut partitions = PartitionMap::default();
+        let slots: Vec<u32> =
+            (0..4).map(|p| partitions.upsert(&key(p % 2), i32::from(p), at_offset(i64::from(p)))).collect();
+        partitions.remove_all([(&key(0), 2)].into_iter());
+        let some = partitions.targets_of(&[slots[3], slots[2], slots[0], 99]);
         let of = |t: &Target| (some.topics[t.topic as usize].key.clone(), t.partition);
         let listed: Vec<_> = some.partitions.iter().map(of).collect();
         assert_eq!(listed, [(key(1), 3), (key(0), 0)]);
-        assert_eq!(parts.slots(), [slots[0], slots[1], slots[3]]);
+        assert_eq!(partitions.slots(), [slots[0], slots[1], slots[3]]);
     }
 
     #[test]

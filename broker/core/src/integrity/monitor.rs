@@ -15,8 +15,8 @@ use crate::Broker;
 use crate::storage::{Fault, FaultKind, layout, partition_list};
 
 const INTERVAL: Duration = Duration::from_millis(500);
-/// Writing the partition lists takes at most one part in this many of the time.
-const LIST_SHARE: u32 = 50;
+/// Writing the partition lists takes at most 1/50 of the time.
+const LIST_INTERVAL_FACTOR: u32 = 50;
 /// Partitions reported per kind of fault.
 const MAX_PARTITIONS: usize = 100;
 
@@ -24,7 +24,7 @@ pub struct StorageMonitor {
     broker: Arc<Broker>,
     /// Damaged directories that were replaced, until the operator deletes them.
     set_aside: Vec<PathBuf>,
-    /// The count of log changes that the partition lists show, and when they may be written again.
+    /// The log change count at the last write of the partition lists, and the earliest time of the next write.
     listed: Option<(u64, Instant)>,
 }
 
@@ -45,8 +45,8 @@ impl StorageMonitor {
             let (damaged, mut leaving) = repairs.assess(&broker, &found);
             leaving.extend(empty);
             let conflicts = broker.replicas.conflicts();
-            leaving.extend(conflicts.iter().filter(|one| one.side == Side::Leader).map(|one| one.partition));
-            faults.extend(conflicts.iter().take(MAX_PARTITIONS).filter_map(|one| diverged(&broker, one)));
+            leaving.extend(conflicts.iter().filter(|c| c.side == Side::Leader).map(|c| c.partition));
+            faults.extend(conflicts.iter().take(MAX_PARTITIONS).filter_map(|conflict| diverged(&broker, conflict)));
             faults.extend(damaged);
             broker.storage.report(faults);
             withdrawn.send_if_modified(|before| std::mem::replace(before, leaving.clone()) != leaving);
@@ -69,8 +69,8 @@ impl StorageMonitor {
             known.is_some_and(|p| !p.has_leader() && !p.isr.contains(&node) && !p.elr.contains(&node))
         };
         let partitions = self.broker.replicas.partitions().into_iter();
-        let empty = partitions.filter(|one| one.log_end_offset() == 0 && replaced.contains(&one.dir().0));
-        empty.map(|one| (one.topic_id(), one.index())).filter(awaits_election).collect()
+        let empty = partitions.filter(|p| p.log_end_offset() == 0 && replaced.contains(&p.dir().0));
+        empty.map(|p| (p.topic_id(), p.index())).filter(awaits_election).collect()
     }
 
     /// Blocks on the disk.
@@ -80,7 +80,7 @@ impl StorageMonitor {
         if self.listed.is_none_or(|(listed, due)| listed != changes && Instant::now() >= due) {
             let begin = Instant::now();
             write_partition_lists(&self.broker);
-            self.listed = Some((changes, begin + begin.elapsed() * LIST_SHARE));
+            self.listed = Some((changes, begin + begin.elapsed() * LIST_INTERVAL_FACTOR));
         }
         self.set_aside.retain(|path| path.exists());
         let remedy = "Check the disk. Delete this directory once no partition is under-replicated or offline.";

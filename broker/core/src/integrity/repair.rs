@@ -18,26 +18,26 @@ use crate::storage::{Fault, FaultKind};
 
 /// How long a repair waits for the leadership to move.
 const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(3);
-const RETRY_PAUSE: Duration = Duration::from_secs(3);
+const RETRY_BACKOFF: Duration = Duration::from_secs(3);
 
 /// A damaged extent of a partition.
-pub struct Found {
+pub struct DamagedExtent {
     dir: Arc<LogDir>,
     key: PartitionKey,
     damage: Damage,
 }
 
 /// The damage in all online directories. Blocks briefly.
-pub fn find(broker: &Broker) -> Vec<Found> {
+pub fn find(broker: &Broker) -> Vec<DamagedExtent> {
     let mut found = Vec::new();
     for dir in broker.replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
         let Some(files) = dir.files().filter(|files| !files.damage().is_empty()) else { continue };
-        let here = broker.replicas.logs().slots().into_iter().filter(|(_, slot)| Arc::ptr_eq(&slot.dir, dir));
-        let keys: BTreeMap<_, _> = here.map(|(key, slot)| (slot.plog, key)).collect();
+        let local = broker.replicas.logs().slots().into_iter().filter(|(_, slot)| Arc::ptr_eq(&slot.dir, dir));
+        let keys: BTreeMap<_, _> = local.map(|(key, slot)| (slot.plog, key)).collect();
         for damage in files.damage() {
             // This succeeds if the batches were deleted, or the failure was transient.
             if files.repair(&damage, &[]).is_err() {
-                found.extend(keys.get(&damage.log).map(|key| Found { dir: dir.clone(), key: *key, damage }));
+                found.extend(keys.get(&damage.log).map(|key| DamagedExtent { dir: dir.clone(), key: *key, damage }));
             }
         }
     }
@@ -61,18 +61,18 @@ pub struct Repairs(BTreeMap<PartitionKey, Attempts>);
 
 impl Repairs {
     /// Returns the faults, and the replicas that should leave the ISR because another member may be intact.
-    pub fn assess(&mut self, broker: &Broker, found: &[Found]) -> (Vec<Fault>, BTreeSet<PartitionKey>) {
+    pub fn assess(&mut self, broker: &Broker, found: &[DamagedExtent]) -> (Vec<Fault>, BTreeSet<PartitionKey>) {
         let (image, now) = (broker.image(), Instant::now());
-        self.0.retain(|key, _| found.iter().any(|one| one.key == *key));
+        self.0.retain(|key, _| found.iter().any(|extent| extent.key == *key));
         let (mut faults, mut withdrawn) = (Vec::new(), BTreeSet::new());
-        for Found { key, damage, .. } in found {
+        for DamagedExtent { key, damage, .. } in found {
             let attempts = self.0.entry(*key).or_insert(Attempts { first_seen: now, next: now, no_copy: false });
             let Some(known) = image.partition_by_id(*key) else { continue };
-            let hopeless = attempts.no_copy || known.replicas.len() == 1;
-            if !hopeless && known.isr.iter().any(|replica| *replica != broker.node_id) {
+            let unrepairable = attempts.no_copy || known.replicas.len() == 1;
+            if !unrepairable && known.isr.iter().any(|replica| *replica != broker.node_id) {
                 withdrawn.insert(*key);
             }
-            let remedy = match hopeless {
+            let remedy = match unrepairable {
                 false => {
                     "The broker copies these records from another replica as soon as one responds. Check the disk."
                 }
@@ -87,7 +87,7 @@ impl Repairs {
     }
 
     /// Attempts the repairs that are due.
-    pub async fn run(&mut self, broker: &Broker, found: &[Found], withdrawn: &BTreeSet<PartitionKey>) {
+    pub async fn run(&mut self, broker: &Broker, found: &[DamagedExtent], withdrawn: &BTreeSet<PartitionKey>) {
         let image = broker.image();
         for (key, attempts) in &mut self.0 {
             let Some(known) = image.partition_by_id(*key) else { continue };
@@ -98,14 +98,14 @@ impl Repairs {
             let mut sources: Vec<NodeId> = known.replicas.iter().copied().filter(|id| *id != broker.node_id).collect();
             sources.sort_by_key(|id| !known.isr.contains(id));
             attempts.no_copy = false;
-            for one in found.iter().filter(|one| one.key == *key) {
-                match repair(broker, one, &sources).await {
+            for extent in found.iter().filter(|extent| extent.key == *key) {
+                match repair(broker, extent, &sources).await {
                     Outcome::Repaired => {}
                     Outcome::NoCopy => attempts.no_copy = true,
                     Outcome::TryAgain => break,
                 }
             }
-            attempts.next = Instant::now() + RETRY_PAUSE;
+            attempts.next = Instant::now() + RETRY_BACKOFF;
         }
     }
 }
@@ -116,7 +116,7 @@ enum Outcome {
     TryAgain,
 }
 
-async fn repair(broker: &Broker, Found { dir, key, damage }: &Found, sources: &[NodeId]) -> Outcome {
+async fn repair(broker: &Broker, DamagedExtent { dir, key, damage }: &DamagedExtent, sources: &[NodeId]) -> Outcome {
     let (mut copies, mut outcome) = (Vec::<Bytes>::new(), Outcome::NoCopy);
     for source in sources {
         match fetch_copies(broker, *source, *key, &damage.batches).await {

@@ -20,21 +20,20 @@ use tracing_subscriber::{Layer, Registry, fmt, reload};
 
 use names::{BROKER, LOGGERS, ShowLogger};
 
-/// The logger that all others take their level from.
+/// The logger from which all others inherit their level.
 pub const ROOT: &str = "root";
 
-/// Between the name of a room and that of a part of it.
-const PART: &str = "::";
+/// Separates a crate from its module in a logger name.
+const SEPARATOR: &str = "::";
 
-/// Libraries that say too much at INFO, with the level that they have unless somebody asks for more. What openraft
-/// warns of is part of every election; what goes wrong, the controller says itself. What rustls warns of strangers can
-/// cause at will, with words of their own.
+/// Default levels of libraries that are too verbose at INFO. openraft warns during every election, and the controller
+/// logs real failures itself. Unauthenticated clients can trigger rustls warnings at will and choose their text.
 const QUIET: &[(&str, &str)] = &[("h2", "WARN"), ("openraft", "ERROR"), ("rustls", "ERROR"), ("tonic", "WARN")];
 
-/// Parts of openraft that call it an error when its core stops before them. Why it stops, the controller says itself.
-const NO_ERROR: [&str; 2] = ["openraft::core::heartbeat", "openraft::raft::raft_inner"];
+/// These openraft modules log an error when the Raft core stops before them. The controller logs the real cause.
+const SHUTDOWN_NOISE: [&str; 2] = ["openraft::core::heartbeat", "openraft::raft::raft_inner"];
 
-/// Levels that a client may set (`LogLevelConfig.java`).
+/// The levels that a client may set (`LogLevelConfig.java`).
 const LEVELS: &[(&str, LevelFilter)] = &[
     ("TRACE", LevelFilter::TRACE),
     ("DEBUG", LevelFilter::DEBUG),
@@ -44,8 +43,8 @@ const LEVELS: &[(&str, LevelFilter)] = &[
     ("FATAL", LevelFilter::ERROR),
 ];
 
-/// A line for standard output, as those of the log are.
-pub fn as_line(message: String, json: bool) -> String {
+/// Formats a message for standard output in the log's format.
+pub fn format_line(message: String, json: bool) -> String {
     if !json {
         return message;
     }
@@ -57,14 +56,13 @@ pub fn as_line(message: String, json: bool) -> String {
 fn escaped(out: &mut Writer<'_>, field: &Field, value: &dyn std::fmt::Debug) -> std::fmt::Result {
     match field.name() {
         "message" => {}
-        // Where a library's `log` call came from.
+        // Source location of a record from the `log` crate.
         name if name.starts_with("log.") => return Ok(()),
         name => write!(out, "{name}=")?,
     }
     out.write_str(&escape_controls(&format!("{value:?}")))
 }
 
-/// The level names that exist.
 pub fn level_names() -> impl Iterator<Item = &'static str> {
     LEVELS.iter().map(|(name, _)| *name)
 }
@@ -73,12 +71,12 @@ fn level(name: &str) -> Option<(&'static str, LevelFilter)> {
     LEVELS.iter().copied().find(|(known, _)| *known == name)
 }
 
-/// The known logger of this name.
+/// Looks up a logger by name.
 pub fn find(name: &str) -> Option<&'static str> {
     if name == ROOT { Some(ROOT) } else { LOGGERS.iter().map(|(known, _)| *known).find(|known| *known == name) }
 }
 
-/// The levels in force. Changes last until the process ends.
+/// The current log levels. Changes are not persisted.
 #[derive(Debug)]
 pub struct Loggers {
     set: Mutex<BTreeMap<&'static str, &'static str>>,
@@ -92,12 +90,13 @@ impl Default for Loggers {
 }
 
 impl Loggers {
-    /// Sends the program's log to standard error: readable, or each line as a JSON object. `levels` are those to begin
-    /// with, `logger=LEVEL` each; loggers and levels that do not exist, such as Kafka's classes, are passed over.
+    /// Logs to standard error, as text or as one JSON object per line. `levels` holds the initial `logger=LEVEL` pairs.
+    /// Ignores unknown levels and loggers, such as Kafka's class names.
     pub fn install<'a>(levels: impl Iterator<Item = &'a str>, json: bool) -> Loggers {
         let mut loggers = Loggers::default();
-        for (name, wanted) in levels.filter_map(|item| item.split_once('=')) {
-            if let (Some(logger), Some((level, _))) = (find(name.trim()), level(&wanted.trim().to_ascii_uppercase())) {
+        for (name, requested) in levels.filter_map(|item| item.split_once('=')) {
+            if let (Some(logger), Some((level, _))) = (find(name.trim()), level(&requested.trim().to_ascii_uppercase()))
+            {
                 loggers.set.get_mut().insert(logger, level);
             }
         }
@@ -115,7 +114,7 @@ impl Loggers {
                     .boxed()
             }
         };
-        // A second installation, as in tests, keeps the first one's output.
+        // A second call, as in tests, leaves the first subscriber installed.
         if tracing_subscriber::registry().with(filter).with(output).try_init().is_ok() {
             loggers.reload = Some(handle);
         }
@@ -132,13 +131,13 @@ impl Loggers {
         all
     }
 
-    /// Changes levels together: a level, or `None` to follow the room or the root logger again. Names and levels that do not exist
-    /// are passed over.
+    /// Applies the changes together. With `None`, a logger inherits from its crate or the root again. Ignores unknown
+    /// loggers and levels.
     pub fn change(&self, changes: &[(&'static str, Option<&str>)]) {
         {
             let mut set = self.set.lock();
-            for (logger, wanted) in changes {
-                match wanted.map(level) {
+            for (logger, requested) in changes {
+                match requested.map(level) {
                     Some(Some((name, _))) => drop(set.insert(logger, name)),
                     Some(None) => {}
                     None => drop(set.remove(logger)),
@@ -146,7 +145,7 @@ impl Loggers {
             }
         }
         if let Some(handle) = &self.reload {
-            // The subscriber lives as long as the process, so that this cannot fail.
+            // Cannot fail: the subscriber lives as long as the process.
             let _ = handle.reload(self.targets());
         }
     }
@@ -158,24 +157,28 @@ impl Loggers {
         let loggers = names::prefixes().map(|(name, prefix)| (prefix, filter(effective(&set, name, root))));
         let targets = Targets::new().with_default(filter(root)).with_targets(loggers);
         match effective(&set, "openraft", root) {
-            "ERROR" => targets.with_targets(NO_ERROR.map(|part| (part, LevelFilter::OFF))),
+            "ERROR" => targets.with_targets(SHUTDOWN_NOISE.map(|module| (module, LevelFilter::OFF))),
             _ => targets,
         }
     }
 }
 
 fn effective(set: &BTreeMap<&'static str, &'static str>, logger: &str, root: &'static str) -> &'static str {
-    let room = || logger.split_once(PART).and_then(|(room, _)| set.get(room).copied());
+    let parent = || logger.split_once(SEPARATOR).and_then(|(parent, _)| set.get(parent).copied());
     let quiet = || QUIET.iter().find(|(name, _)| *name == logger && root == "INFO").map(|(_, level)| *level);
-    set.get(logger).copied().or_else(room).or_else(quiet).unwrap_or(root)
+    set.get(logger).copied().or_else(parent).or_else(quiet).unwrap_or(root)
 }
+
+// Former name.
+#[doc(hidden)]
+pub use format_line as as_line;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn levels_follow_the_root_until_set() {
+    fn loggers_inherit_from_the_root_until_set() {
         let loggers = Loggers::default();
         let of = |name: &str| loggers.levels().into_iter().find(|(n, _)| *n == name).unwrap().1;
         assert_eq!((of("millrace_log"), of("openraft"), of(ROOT)), ("INFO", "ERROR", "INFO"));
@@ -186,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_follow_their_room_until_set() {
+    fn modules_inherit_from_their_crate_until_set() {
         let loggers = Loggers::default();
         let of = |name: &str| loggers.levels().into_iter().find(|(n, _)| *n == name).unwrap().1;
         loggers.change(&[("millrace_broker", Some("WARN")), ("millrace_broker::net", Some("TRACE"))]);

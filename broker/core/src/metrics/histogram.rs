@@ -1,100 +1,100 @@
-//! Histograms of durations that many threads add to: each has a copy of its own, and a scrape adds them up.
+//! Duration histograms, sharded by thread to avoid contention. A scrape sums the shards.
 
 use std::cell::Cell;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-/// Copies. Threads beyond that share them.
-const COPIES: usize = 16;
-/// Logarithm of the first border in µs.
-const FIRST: u32 = 6;
-/// Borders double from 64 µs to 33 s.
-const BORDERS: usize = 20;
+/// With more threads than this, some share a shard.
+const SHARDS: usize = 16;
+/// The first bucket ends at 2⁶ µs.
+const FIRST_BOUND_LOG2: u32 = 6;
+/// Bucket bounds double from 64 µs to 33 s.
+const BUCKETS: usize = 20;
 const MICROS: f64 = 1e6;
 
-/// A value for each of some threads.
+/// One lazily allocated value per shard.
 #[derive(Debug)]
 pub struct PerThread<T> {
-    copies: [OnceLock<Box<T>>; COPIES],
+    shards: [OnceLock<Box<T>>; SHARDS],
 }
 
 impl<T> Default for PerThread<T> {
     fn default() -> Self {
-        Self { copies: [const { OnceLock::new() }; COPIES] }
+        Self { shards: [const { OnceLock::new() }; SHARDS] }
     }
 }
 
 impl<T: Default> PerThread<T> {
-    /// That of this thread.
-    pub fn own(&self) -> &T {
+    /// The calling thread's shard.
+    pub fn local(&self) -> &T {
         static NEXT: AtomicUsize = AtomicUsize::new(0);
         thread_local! {
-            static PLACE: Cell<usize> = const { Cell::new(usize::MAX) };
+            static SHARD: Cell<usize> = const { Cell::new(usize::MAX) };
         }
-        let place = PLACE.with(|place| {
-            if place.get() == usize::MAX {
-                place.set(NEXT.fetch_add(1, Ordering::Relaxed) % COPIES);
+        let index = SHARD.with(|index| {
+            if index.get() == usize::MAX {
+                index.set(NEXT.fetch_add(1, Ordering::Relaxed) % SHARDS);
             }
-            place.get()
+            index.get()
         });
-        self.copies[place].get_or_init(Box::default)
+        self.shards[index].get_or_init(Box::default)
     }
 
-    /// Those that are in use.
+    /// The allocated shards.
     pub fn all(&self) -> impl Iterator<Item = &T> {
-        self.copies.iter().filter_map(|copy| copy.get().map(|copy| &**copy))
+        self.shards.iter().filter_map(|shard| shard.get().map(|shard| &**shard))
     }
 }
 
-/// Counts durations. Those of 0 are not written: whoever reads knows how many there were in all.
+/// Does not record zero durations. The reader derives their number from the total count.
 #[derive(Debug, Default)]
-pub struct Times {
-    counts: [AtomicU64; BORDERS + 1],
+pub struct Histogram {
+    counts: [AtomicU64; BUCKETS + 1],
     sum_us: AtomicU64,
 }
 
-impl Times {
+impl Histogram {
     #[inline]
     pub fn add(&self, us: u64) {
         if us > 0 {
-            let place = (u64::BITS - (us >> FIRST).leading_zeros()) as usize;
-            self.counts[place.min(BORDERS)].fetch_add(1, Ordering::Relaxed);
+            let index = (u64::BITS - (us >> FIRST_BOUND_LOG2).leading_zeros()) as usize;
+            self.counts[index.min(BUCKETS)].fetch_add(1, Ordering::Relaxed);
             self.sum_us.fetch_add(us, Ordering::Relaxed);
         }
     }
 }
 
-/// How often something took how long.
+/// The sum of a histogram's shards.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Spread {
-    /// Upper borders in seconds, and how often it took less than each but not less than the one before.
+pub struct HistogramSnapshot {
+    /// Exclusive upper bound in seconds, and count. Counts are not cumulative.
     pub buckets: Vec<(f64, u64)>,
-    /// How often it took longer than the last border.
+    /// Count of the durations beyond the last bound.
     pub above: u64,
     /// In seconds.
     pub sum: f64,
 }
 
-impl Spread {
+impl HistogramSnapshot {
     pub fn count(&self) -> u64 {
         self.buckets.iter().map(|(_, count)| count).sum::<u64>() + self.above
     }
 }
 
-/// Adds up the copies of a histogram that took `all` durations, those of 0 included; `None`: as many as it has.
-pub fn sum<'a>(copies: impl Iterator<Item = &'a Times>, all: Option<u64>) -> Spread {
-    let (mut counts, mut sum_us) = ([0; BORDERS + 1], 0);
-    for copy in copies {
-        for (sum, count) in counts.iter_mut().zip(&copy.counts) {
+/// Sums the shards. `total` is the number of durations including zeros; `None` means that there were no zeros.
+pub fn sum<'a>(shards: impl Iterator<Item = &'a Histogram>, total: Option<u64>) -> HistogramSnapshot {
+    let (mut counts, mut sum_us) = ([0; BUCKETS + 1], 0);
+    for shard in shards {
+        for (sum, count) in counts.iter_mut().zip(&shard.counts) {
             *sum += count.load(Ordering::Relaxed);
         }
-        sum_us += copy.sum_us.load(Ordering::Relaxed);
+        sum_us += shard.sum_us.load(Ordering::Relaxed);
     }
-    let written: u64 = counts.iter().sum();
-    counts[0] += all.unwrap_or(written).saturating_sub(written);
-    let border = |at: usize| (1u64 << (FIRST as usize + at)) as f64 / MICROS;
-    let buckets = counts[..BORDERS].iter().enumerate().map(|(at, count)| (border(at), *count)).collect();
-    Spread { buckets, above: counts[BORDERS], sum: sum_us as f64 / MICROS }
+    let recorded: u64 = counts.iter().sum();
+    counts[0] += total.unwrap_or(recorded).saturating_sub(recorded);
+    let bound = |at: usize| (1u64 << (FIRST_BOUND_LOG2 as usize + at)) as f64 / MICROS;
+    let buckets = counts[..BUCKETS].iter().enumerate().map(|(at, count)| (bound(at), *count)).collect();
+    HistogramSnapshot { buckets, above: counts[BUCKETS], sum: sum_us as f64 / MICROS }
 }
 
 #[cfg(test)]
@@ -102,23 +102,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_duration_is_below_its_border() {
-        let times = Times::default();
+    fn bucket_bounds_are_exclusive() {
+        let histogram = Histogram::default();
         for us in [0, 1, 63, 64, 127, 128, 33_554_431, 33_554_432, u64::from(u32::MAX)] {
-            times.add(us);
+            histogram.add(us);
         }
-        let spread = sum([&times].into_iter(), Some(9));
-        let count = |at: usize| (spread.buckets[at].0, spread.buckets[at].1);
+        let snapshot = sum([&histogram].into_iter(), Some(9));
+        let count = |at: usize| (snapshot.buckets[at].0, snapshot.buckets[at].1);
         assert_eq!((count(0), count(1), count(2)), ((0.000_064, 3), (0.000_128, 2), (0.000_256, 1)));
-        assert_eq!((count(BORDERS - 1), spread.above), ((33.554_432, 1), 2));
+        assert_eq!((count(BUCKETS - 1), snapshot.above), ((33.554_432, 1), 2));
     }
 
     #[test]
-    fn threads_count_apart_and_are_added_up() {
-        let times: PerThread<Times> = PerThread::default();
+    fn shards_of_all_threads_are_summed() {
+        let histogram: PerThread<Histogram> = PerThread::default();
         std::thread::scope(|scope| {
-            (0..4).for_each(|_| drop(scope.spawn(|| (0..1000).for_each(|_| times.own().add(100)))));
+            (0..4).for_each(|_| drop(scope.spawn(|| (0..1000).for_each(|_| histogram.local().add(100)))));
         });
-        assert_eq!(sum(times.all(), None).buckets[1].1, 4000);
+        assert_eq!(sum(histogram.all(), None).buckets[1].1, 4000);
     }
 }

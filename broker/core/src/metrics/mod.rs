@@ -7,41 +7,41 @@ mod traces;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub use histogram::Spread;
-pub use replication::Meters;
-pub use requests::Requests;
-pub use traces::{Traced, Tracer};
+pub use histogram::HistogramSnapshot;
+pub use replication::ReplicationMetrics;
+pub use requests::RequestMetrics;
+pub use traces::{TracedRequest, Tracer};
 
-/// What the broker counts of requests.
 #[derive(Debug, Default)]
 pub struct Metrics {
-    /// Where their time goes.
-    pub requests: Requests,
-    /// Of clients that log in with SASL.
-    pub logins: Logins,
-    /// Requests that could not be decoded or are not served.
+    pub requests: RequestMetrics,
+    pub logins: AuthenticationCounts,
+    /// Requests that failed to decode or are unsupported.
     pub malformed: AtomicU64,
     /// Requests that exceeded a quota.
     pub throttled: AtomicU64,
 }
 
 impl Metrics {
-    /// Counts a request that could not be decoded or is not served.
     pub fn count_malformed(&self) {
         self.malformed.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Counts a request after which its client has to wait.
     pub fn count_throttled(&self) {
         self.throttled.fetch_add(1, Ordering::Relaxed);
     }
 }
 
-/// Log-ins since the start.
+/// SASL authentications since startup.
 #[derive(Debug, Default)]
-pub struct Logins {
-    /// Clients that proved who they are.
+pub struct AuthenticationCounts {
     pub succeeded: AtomicU64,
-    /// Clients that were turned away.
     pub failed: AtomicU64,
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{
+    AuthenticationCounts as Logins, HistogramSnapshot as Spread, ReplicationMetrics as Meters,
+    RequestMetrics as Requests, TracedRequest as Traced,
+};

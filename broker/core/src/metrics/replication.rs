@@ -1,4 +1,4 @@
-//! Counters of replication, under the names of Kafka's meters.
+//! Replication counters, modelled on Kafka's meters.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -6,46 +6,45 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use millrace_metadata::NodeId;
 use parking_lot::Mutex;
 
-/// What replication did since the broker started.
+/// Totals since startup.
 #[derive(Debug, Default)]
-pub struct Meters {
+pub struct ReplicationMetrics {
     bytes_in: AtomicU64,
     bytes_out: AtomicU64,
     shrinks: AtomicU64,
     expands: AtomicU64,
     failed_updates: AtomicU64,
-    /// Of each fetcher: leader, number, and offsets that its farthest partition lacked in the last answer.
+    /// By leader and fetcher id: the largest partition lag in the last response, in offsets.
     lags: Mutex<BTreeMap<(NodeId, usize), i64>>,
 }
 
-impl Meters {
-    /// Bytes of records that were fetched from leaders.
+impl ReplicationMetrics {
+    /// Counts record bytes fetched from leaders.
     pub fn replicated_in(&self, bytes: usize) {
         self.bytes_in.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// Bytes of records that followers fetched here.
+    /// Counts record bytes sent to followers.
     pub fn replicated_out(&self, bytes: usize) {
         self.bytes_out.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// An in-sync set had `before` members and has `now`.
-    pub fn in_sync(&self, before: usize, now: usize) {
-        if now < before {
+    /// Counts an ISR shrink or expansion, given the old and new sizes.
+    pub fn count_isr_change(&self, before: usize, after: usize) {
+        if after < before {
             self.shrinks.fetch_add(1, Ordering::Relaxed);
-        } else if now > before {
+        } else if after > before {
             self.expands.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    /// The controller refused changes, or did not answer.
-    pub fn updates_failed(&self, changes: usize) {
+    /// Counts ISR changes that the controller rejected or did not respond to.
+    pub fn count_failed_isr_updates(&self, changes: usize) {
         self.failed_updates.fetch_add(changes as u64, Ordering::Relaxed);
     }
 
-    /// After an answer of `leader` to its fetcher `id`: offsets below the leader's high watermark that the farthest
-    /// partition lacks.
-    pub fn lag(&self, leader: NodeId, id: usize, offsets: i64) {
+    /// Sets how many offsets a fetcher's slowest partition is behind the leader's high watermark.
+    pub fn set_lag(&self, leader: NodeId, id: usize, offsets: i64) {
         self.lags.lock().insert((leader, id), offsets);
     }
 

@@ -1,7 +1,7 @@
-//! Where the time of requests goes (`RequestMetrics.scala`).
+//! Request latency by API and phase (`RequestMetrics.scala`).
 //!
 //! ```text
-//! last byte read ─queue─▶ handler begins ─local─▶ it waits or is done ─remote─▶ done ─response─▶ last byte written
+//! last byte read ─queue─▶ handler starts ─local─▶ waits or finishes ─remote─▶ finishes ─response─▶ last byte written
 //! ```
 
 use std::sync::OnceLock;
@@ -9,32 +9,32 @@ use std::sync::OnceLock;
 use millrace_net::Spent;
 use millrace_wire::own;
 
-use super::histogram::{PerThread, Spread, Times, sum};
+use super::histogram::{Histogram, HistogramSnapshot, PerThread, sum};
 
-/// Fetches of followers are told apart from those of consumers, at a number that no API has.
-pub const FOLLOWERS: usize = own::SLOTS;
+/// Follower fetches are counted apart from consumer fetches, in a slot that no API uses.
+pub const FOLLOWER_FETCH_SLOT: usize = own::SLOTS;
 pub const FETCH: i16 = 1;
 
-/// Where the times of an API are kept. Only APIs that are served are counted.
+/// The histogram slot of an API. Only supported APIs are counted.
 #[inline]
-pub fn place(api_key: i16) -> usize {
-    own::slot(api_key).unwrap_or(FOLLOWERS)
+pub fn api_slot(api_key: i16) -> usize {
+    own::slot(api_key).unwrap_or(FOLLOWER_FETCH_SLOT)
 }
 
 #[derive(Debug, Default)]
 pub struct Phases {
-    pub total: Times,
-    pub queue: Times,
-    pub local: Times,
-    pub remote: Times,
-    pub response: Times,
-    pub throttle: Times,
+    pub total: Histogram,
+    pub queue: Histogram,
+    pub local: Histogram,
+    pub remote: Histogram,
+    pub response: Histogram,
+    pub throttle: Histogram,
 }
 
-/// One of them.
-pub type Phase = fn(&Phases) -> &Times;
+/// Selects the histogram of one phase.
+pub type Phase = fn(&Phases) -> &Histogram;
 
-/// The phases of each API that was ever asked for.
+/// An API's histograms are allocated on its first request.
 #[derive(Debug)]
 struct ByApi([OnceLock<Box<Phases>>; own::SLOTS + 1]);
 
@@ -45,23 +45,23 @@ impl Default for ByApi {
 }
 
 impl ByApi {
-    fn of(&self, place: usize) -> &Phases {
-        self.0[place].get_or_init(Box::default)
+    fn of(&self, slot: usize) -> &Phases {
+        self.0[slot].get_or_init(Box::default)
     }
 }
 
-/// Times of requests since the start.
+/// Request latencies since startup.
 #[derive(Debug, Default)]
-pub struct Requests {
+pub struct RequestMetrics {
     threads: PerThread<ByApi>,
 }
 
-impl Requests {
-    /// A request is answered. `follows`: by a broker that follows this one.
-    pub fn served(&self, spent: &Spent, follows: bool) {
-        let place = if follows && spent.api_key == FETCH { FOLLOWERS } else { place(spent.api_key) };
-        let phases = self.threads.own().of(place);
-        // At least 1, so that it is counted: the others are told how many there were.
+impl RequestMetrics {
+    /// Records a completed request.
+    pub fn served(&self, spent: &Spent, from_follower: bool) {
+        let slot = if from_follower && spent.api_key == FETCH { FOLLOWER_FETCH_SLOT } else { api_slot(spent.api_key) };
+        let phases = self.threads.local().of(slot);
+        // Never zero: the count of `total` supplies the number of zeros in the other phases.
         phases.total.add(spent.total_us.max(1));
         phases.queue.add(spent.queue_us);
         phases.local.add(spent.local_us);
@@ -69,14 +69,18 @@ impl Requests {
         phases.response.add(spent.response_us);
     }
 
-    /// The client has to wait for its quota.
+    /// Records a quota throttle time.
     pub fn throttled(&self, api_key: i16, ms: i32) {
         let us = u64::try_from(ms).unwrap_or_default() * 1000;
-        self.threads.own().of(place(api_key)).throttle.add(us);
+        self.threads.local().of(api_slot(api_key)).throttle.add(us);
     }
 
-    pub fn sum(&self, place: usize, phase: Phase, all: Option<u64>) -> Spread {
-        let copies = self.threads.all().filter_map(|apis| apis.0[place].get());
-        sum(copies.map(|phases| phase(phases)), all)
+    pub fn sum(&self, slot: usize, phase: Phase, total: Option<u64>) -> HistogramSnapshot {
+        let shards = self.threads.all().filter_map(|apis| apis.0[slot].get());
+        sum(shards.map(|phases| phase(phases)), total)
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{FOLLOWER_FETCH_SLOT as FOLLOWERS, RequestMetrics as Requests, api_slot as place};

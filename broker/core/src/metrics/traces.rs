@@ -7,20 +7,19 @@ use std::time::SystemTime;
 use millrace_net::{Conn, Spent};
 use parking_lot::Mutex;
 
-/// Requests that wait to be sent. Further ones are not traced.
-const QUEUE: usize = 4096;
+/// Samples are dropped while the queue is full.
+const MAX_QUEUED: usize = 4096;
 
-/// Chooses requests, and keeps what is known of them until it is sent.
 #[derive(Debug, Default)]
 pub struct Tracer {
-    /// Requests are chosen by a random number up to this one; 0 for none.
-    border: AtomicU64,
-    queue: Mutex<Vec<Traced>>,
+    /// A request is sampled if a random number is at most this. 0 disables sampling.
+    threshold: AtomicU64,
+    queue: Mutex<Vec<TracedRequest>>,
 }
 
-/// A request that was answered.
+/// A completed request that was sampled.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Traced {
+pub struct TracedRequest {
     pub spent: Spent,
     /// Whether a follower sent it.
     pub follows: bool,
@@ -29,34 +28,34 @@ pub struct Traced {
 }
 
 impl Tracer {
-    /// This share of the requests from now on; what waits is dropped if it is none.
-    pub fn choose(&self, share: f64) {
-        // As a whole number, which ends at the largest.
-        self.border.store((share * u64::MAX as f64) as u64, Ordering::Relaxed);
-        if share == 0.0 {
+    /// Sets the fraction of requests to sample. Zero also discards the queue.
+    pub fn choose(&self, ratio: f64) {
+        // The cast saturates at `u64::MAX`.
+        self.threshold.store((ratio * u64::MAX as f64) as u64, Ordering::Relaxed);
+        if ratio == 0.0 {
             *self.queue.lock() = Vec::new();
         }
     }
 
-    /// A request is answered now. Costs next to nothing if it is not chosen.
+    /// Samples a request that has just completed. Nearly free if the request is not selected.
     #[inline]
     pub fn served(&self, conn: &Conn, spent: &Spent) {
-        let border = self.border.load(Ordering::Relaxed);
-        if border > 0 && rand::random::<u64>() <= border {
+        let threshold = self.threshold.load(Ordering::Relaxed);
+        if threshold > 0 && rand::random::<u64>() <= threshold {
             let follows = conn.follows();
-            self.keep(Traced { spent: *spent, follows, client: conn.peer_addr, ended: SystemTime::now() });
+            self.enqueue(TracedRequest { spent: *spent, follows, client: conn.peer_addr, ended: SystemTime::now() });
         }
     }
 
-    fn keep(&self, traced: Traced) {
+    fn enqueue(&self, traced: TracedRequest) {
         let mut queue = self.queue.lock();
-        if queue.len() < QUEUE {
+        if queue.len() < MAX_QUEUED {
             queue.push(traced);
         }
     }
 
-    /// What was chosen since the last time.
-    pub fn take(&self) -> Vec<Traced> {
+    /// Drains the queue.
+    pub fn take(&self) -> Vec<TracedRequest> {
         std::mem::take(&mut *self.queue.lock())
     }
 }
@@ -76,14 +75,14 @@ mod tests {
     }
 
     #[test]
-    fn as_many_are_traced_as_shall_be_and_as_fit() {
+    fn samples_at_the_ratio_up_to_the_queue_limit() {
         let tracer = Tracer::default();
         assert_eq!(serve(&tracer, 100), 0);
         tracer.choose(1.0);
-        assert_eq!((serve(&tracer, 100), serve(&tracer, QUEUE + 1)), (100, QUEUE));
+        assert_eq!((serve(&tracer, 100), serve(&tracer, MAX_QUEUED + 1)), (100, MAX_QUEUED));
         tracer.choose(0.1);
-        let some = serve(&tracer, 10_000);
-        assert!((800..1200).contains(&some), "{some}");
+        let sampled = serve(&tracer, 10_000);
+        assert!((800..1200).contains(&sampled), "{sampled}");
         tracer.choose(0.0);
         assert_eq!(serve(&tracer, 100), 0);
     }

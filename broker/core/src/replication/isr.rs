@@ -1,5 +1,5 @@
-//! Changes of the in-sync sets that this broker leads, proposed to the controller (Kafka's `AlterPartitionManager`):
-//! one command at a time, whose outcome, if it stays unknown, leaves the change pending.
+//! Sends the ISR changes of the partitions that this broker leads to the controller (Kafka's `AlterPartitionManager`).
+//! One command is in flight at a time. A change whose outcome is unknown stays pending.
 
 use std::time::Duration;
 
@@ -8,63 +8,70 @@ use tokio::time::sleep;
 
 use super::Replication;
 
-/// Pause before a command is repeated that had no answer, or not the last one.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// Delay before a retry, after no response or a retriable error.
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Proposes changes as they come up until the future is dropped.
-pub async fn keep(parts: Replication) {
+/// Proposes ISR changes until the future is dropped.
+pub async fn run(replication: Replication) {
     loop {
-        parts.replicas.isr_wanted().await;
+        replication.replicas.isr_wanted().await;
         loop {
-            let changes = parts.replicas.isr_changes(parts.clock.steady_ms());
+            let changes = replication.replicas.isr_changes(replication.clock.steady_ms());
             if changes.is_empty() {
                 break;
             }
-            let answer = propose(&parts, &changes).await;
-            if parts.replicas.isr_answered(changes, answer) {
-                sleep(RETRY_PAUSE).await;
+            let response = propose(&replication, &changes).await;
+            if replication.replicas.isr_answered(changes, response) {
+                sleep(RETRY_BACKOFF).await;
             }
         }
     }
 }
 
-/// `None` if nothing was decided, or nobody knows whether it was.
-async fn propose(parts: &Replication, changes: &[IsrChange]) -> Option<PerPartition<IsrState>> {
-    let before: Vec<usize> = changes.iter().map(|change| in_sync(parts, change)).collect();
+/// Returns `None` if the command failed or its outcome is unknown.
+async fn propose(replication: &Replication, changes: &[IsrChange]) -> Option<PerPartition<IsrState>> {
+    let before: Vec<usize> = changes.iter().map(|change| isr_size(replication, change)).collect();
     let command = Command::AlterPartition {
-        broker: parts.node_id,
-        broker_epoch: *parts.epoch.borrow(),
+        broker: replication.node_id,
+        broker_epoch: *replication.epoch.borrow(),
         changes: changes.to_vec(),
     };
-    match parts.controller.submit(command).await {
-        Ok(Reply::AlterPartition(Ok(answers))) => {
-            // What else the same decision changed, like the number of replicas that are needed, comes first.
-            let index = parts.controller.images().borrow().index;
-            drop(parts.served.clone().wait_for(|served| *served >= index).await);
-            count(parts, changes, &before, &answers);
-            Some(answers)
+    match replication.controller.submit(command).await {
+        Ok(Reply::AlterPartition(Ok(results))) => {
+            // First apply whatever else changed with this decision, such as the minimum ISR size.
+            let index = replication.controller.images().borrow().index;
+            drop(replication.served.clone().wait_for(|served| *served >= index).await);
+            update_metrics(replication, changes, &before, &results);
+            Some(results)
         }
         Ok(Reply::AlterPartition(Err(error))) | Err(error) => {
-            parts.meters.updates_failed(changes.len());
-            tracing::info!(%error, changes = changes.len(), "in-sync sets were not changed; trying again");
+            replication.meters.count_failed_isr_updates(changes.len());
+            tracing::info!(%error, changes = changes.len(), "failed to update ISRs; retrying");
             None
         }
         Ok(_) => None,
     }
 }
 
-fn in_sync(parts: &Replication, change: &IsrChange) -> usize {
-    let partition = parts.replicas.partition_by_id(&change.topic, change.partition);
+fn isr_size(replication: &Replication, change: &IsrChange) -> usize {
+    let partition = replication.replicas.partition_by_id(&change.topic, change.partition);
     partition.map_or(0, |partition| partition.state().isr.len())
 }
 
-/// Answers stand in the order of the changes.
-fn count(parts: &Replication, changes: &[IsrChange], before: &[usize], answers: &PerPartition<IsrState>) {
-    for ((change, before), (key, answer)) in changes.iter().zip(before).zip(answers) {
-        match answer {
-            Ok(state) if *key == (change.topic, change.partition) => parts.meters.in_sync(*before, state.isr.len()),
+/// `results` follows the order of `changes`.
+fn update_metrics(
+    replication: &Replication,
+    changes: &[IsrChange],
+    before: &[usize],
+    results: &PerPartition<IsrState>,
+) {
+    for ((change, before), (key, result)) in changes.iter().zip(before).zip(results) {
+        match result {
+            Ok(state) if *key == (change.topic, change.partition) => {
+                replication.meters.count_isr_change(*before, state.isr.len())
+            }
             Ok(_) => {}
-            Err(_) => parts.meters.updates_failed(1),
+            Err(_) => replication.meters.count_failed_isr_updates(1),
         }
     }
 }

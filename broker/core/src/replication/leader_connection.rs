@@ -1,5 +1,5 @@
-//! A follower's connection to a leader: one Fetch at a time, answers read into a buffer of their own, from which the
-//! record batches are cut.
+//! A follower's connection to a leader, with one Fetch in flight. Each response gets its own buffer, and record batches
+//! are slices of it.
 
 use std::io;
 use std::sync::Arc;
@@ -20,27 +20,26 @@ use tokio::time::Instant;
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
-/// Longest answer accepted, in bytes: more than any batch and any response limit together.
-const MAX_ANSWER_BYTES: usize = i32::MAX as usize;
-/// Bytes that are reserved at once for an answer, however long it announces itself.
-const READ_AHEAD_BYTES: usize = 16 << 20;
-/// Longest wait for a connection to come about. A host that does not answer at all costs as much as one that refuses
-/// when its partitions are led elsewhere by then.
-const CONNECT_TIME: Duration = Duration::from_secs(2);
-/// Longest wait for the TLS handshake: a leader that starts has those of all its clients at the same time.
-const HANDSHAKE_TIME: Duration = Duration::from_secs(10);
+/// Larger than any batch plus any configured response limit.
+const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
+/// Limit on one buffer reservation, whatever size the response declares.
+const MAX_RESERVE_BYTES: usize = 16 << 20;
+/// Short, so that an unreachable host costs no more than a refused connection: its partitions have new leaders by then.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Long, because a starting leader does the TLS handshakes of all its clients at once.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Where a leader is, and how to talk to it.
+/// One incarnation of a broker, at its inter-broker endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address {
     pub host: String,
     pub port: u16,
-    /// Of the broker's registration: after a restart another process is at the same place.
+    /// Distinguishes a restarted broker at the same host and port.
     pub broker_epoch: i64,
 }
 
 impl Address {
-    /// That of a broker on the listener between brokers, if it has one.
+    /// `None` if the broker is not registered or lacks the listener.
     pub fn of(image: &Image, node: NodeId, listener: &str) -> Option<Address> {
         let broker = image.broker(node)?;
         let endpoint = broker.endpoint(listener)?;
@@ -48,51 +47,50 @@ impl Address {
     }
 }
 
-/// How connections to leaders are made (`replica.socket.*`).
+/// Options for connections to leaders (`replica.socket.*`).
 #[derive(Debug, Clone)]
 pub struct SocketOptions {
-    /// Longest silence beyond the time that the leader may hold a fetch.
+    /// Longest silence allowed, on top of the fetch's maximum wait.
     pub timeout: Duration,
-    /// Bytes; `None` leaves it to the system.
+    /// In bytes. `None` keeps the OS default.
     pub receive_buffer: Option<usize>,
-    /// The listener's certificates, if it uses TLS.
+    /// Set if the inter-broker listener uses TLS.
     pub tls: Option<Arc<ListenerTls>>,
-    /// Who this broker is to the leader, where the listener asks.
-    pub login: Option<(Mechanism, Credentials)>,
+    /// Set if the inter-broker listener uses SASL.
+    pub sasl: Option<(Mechanism, Credentials)>,
 }
 
 impl SocketOptions {
-    /// As this broker's settings have it.
     pub fn of(config: &BrokerConfig, tls: &TlsListeners) -> SocketOptions {
         SocketOptions {
             timeout: Duration::from_millis(config.replication.socket_timeout_ms.into()),
             receive_buffer: config.replication.receive_buffer,
             tls: tls.get(&config.inter_broker_listener).cloned(),
-            login: config.sasl.between_brokers.clone(),
+            sasl: config.sasl.between_brokers.clone(),
         }
     }
 }
 
-/// Why a fetch had no answer. The connection is of no use any more.
+/// The connection is unusable after any of these errors.
 #[derive(Debug, thiserror::Error)]
-pub enum LinkError {
+pub enum ConnectionError {
     #[error("{0}")]
     Io(#[from] io::Error),
-    #[error("no answer within {0:?}")]
+    #[error("timed out after {0:?}")]
     Timeout(Duration),
     #[error("{0}")]
     Codec(#[from] CodecError),
-    #[error("the answer is one to another request")]
+    #[error("the response has the wrong correlation id")]
     Correlation,
     #[error("{0}")]
-    Refused(ConnectError),
+    Handshake(ConnectError),
 }
 
-impl From<ConnectError> for LinkError {
+impl From<ConnectError> for ConnectionError {
     fn from(error: ConnectError) -> Self {
         match error {
-            ConnectError::Io(error) => LinkError::Io(error),
-            error => LinkError::Refused(error),
+            ConnectError::Io(error) => ConnectionError::Io(error),
+            error => ConnectionError::Handshake(error),
         }
     }
 }
@@ -100,80 +98,82 @@ impl From<ConnectError> for LinkError {
 type Stream = Either<TcpStream, Box<SecureStream>>;
 type SecureStream = TlsStream<Ahead<TcpStream>>;
 
-/// Shows this broker's certificate to the leader and checks that of the leader.
-async fn secured(tls: &ListenerTls, host: &str, stream: TcpStream) -> Result<SecureStream, LinkError> {
+/// Presents this broker's certificate and verifies the leader's.
+async fn tls_handshake(tls: &ListenerTls, host: &str, stream: TcpStream) -> Result<SecureStream, ConnectionError> {
     let context = tls.context();
     let config = context.client().ok_or_else(|| {
-        let why = "there is nothing to check its certificate against; set ssl.truststore.location on this broker";
-        ConnectError::Tls(why.to_owned())
+        let reason = "no CA to verify the leader's certificate; set ssl.truststore.location on this broker";
+        ConnectError::Tls(reason.to_owned())
     })?;
-    let secured = tokio::time::timeout(HANDSHAKE_TIME, secure(config, host, Ahead::new(stream))).await;
-    Ok(secured.map_err(|_| LinkError::Timeout(HANDSHAKE_TIME))??)
+    let handshake = tokio::time::timeout(HANDSHAKE_TIMEOUT, secure(config, host, Ahead::new(stream))).await;
+    Ok(handshake.map_err(|_| ConnectionError::Timeout(HANDSHAKE_TIMEOUT))??)
 }
 
-/// A connection to one leader.
 #[derive(Debug)]
-pub struct FetchLink {
+pub struct LeaderConnection {
     stream: Stream,
     client_id: String,
     correlation_id: i32,
     timeout: Duration,
-    /// What has arrived of the answer under way.
-    arrived: BytesMut,
-    /// Its size, as soon as it is known.
+    /// The received part of the current response.
+    buffer: BytesMut,
+    /// Size of the current response, once its prefix is read.
     size: Option<usize>,
-    login: Option<(Mechanism, Credentials)>,
-    /// When to log in again.
-    renew_at: Option<Instant>,
+    sasl: Option<(Mechanism, Credentials)>,
+    reauthenticate_at: Option<Instant>,
 }
 
-impl FetchLink {
-    /// Connects to `address`; leaders see `client_id` in their requests.
+impl LeaderConnection {
+    /// Connects and authenticates.
     ///
     /// # Errors
-    /// `Io` and `Timeout`; `Refused` if the leader does not take this broker for who it is.
-    pub async fn connect(address: &Address, client_id: String, options: SocketOptions) -> Result<FetchLink, LinkError> {
+    /// `Io` or `Timeout`; `Handshake` if TLS or SASL fails.
+    pub async fn connect(
+        address: &Address,
+        client_id: String,
+        options: SocketOptions,
+    ) -> Result<LeaderConnection, ConnectionError> {
         let connecting = TcpStream::connect((address.host.as_str(), address.port));
-        let stream = tokio::time::timeout(CONNECT_TIME, connecting).await;
-        let stream = stream.map_err(|_| LinkError::Timeout(CONNECT_TIME))??;
+        let stream = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await;
+        let stream = stream.map_err(|_| ConnectionError::Timeout(CONNECT_TIMEOUT))??;
         stream.set_nodelay(true)?;
         if let Some(bytes) = options.receive_buffer {
             SockRef::from(&stream).set_recv_buffer_size(bytes)?;
         }
         let stream = match &options.tls {
             None => Either::Left(stream),
-            Some(tls) => Either::Right(Box::new(secured(tls, &address.host, stream).await?)),
+            Some(tls) => Either::Right(Box::new(tls_handshake(tls, &address.host, stream).await?)),
         };
-        let mut link = FetchLink {
+        let mut connection = LeaderConnection {
             stream,
             client_id,
             correlation_id: 0,
             timeout: options.timeout,
-            arrived: BytesMut::new(),
+            buffer: BytesMut::new(),
             size: None,
-            login: options.login,
-            renew_at: None,
+            sasl: options.sasl,
+            reauthenticate_at: None,
         };
-        link.log_in().await?;
-        Ok(link)
+        connection.authenticate().await?;
+        Ok(connection)
     }
 
-    async fn log_in(&mut self) -> Result<(), LinkError> {
-        if let Some(login) = &self.login {
-            let done = tokio::time::timeout(self.timeout, log_in(&mut self.stream, &self.client_id, login)).await;
-            let lifetime = done.map_err(|_| LinkError::Timeout(self.timeout))??;
-            self.renew_at = lifetime.map(|lifetime| Instant::now() + lifetime);
+    async fn authenticate(&mut self) -> Result<(), ConnectionError> {
+        if let Some(sasl) = &self.sasl {
+            let done = tokio::time::timeout(self.timeout, log_in(&mut self.stream, &self.client_id, sasl)).await;
+            let lifetime = done.map_err(|_| ConnectionError::Timeout(self.timeout))??;
+            self.reauthenticate_at = lifetime.map(|lifetime| Instant::now() + lifetime);
         }
         Ok(())
     }
 
-    /// Sends a request.
+    /// Sends a request, after re-authenticating if that is due.
     ///
     /// # Errors
-    /// After one the connection cannot be used.
-    pub async fn send(&mut self, request: &FollowerFetch<'_>) -> Result<(), LinkError> {
-        if self.renew_at.is_some_and(|at| Instant::now() >= at) {
-            self.log_in().await?;
+    /// Any error makes the connection unusable.
+    pub async fn send(&mut self, request: &FollowerFetch<'_>) -> Result<(), ConnectionError> {
+        if self.reauthenticate_at.is_some_and(|at| Instant::now() >= at) {
+            self.authenticate().await?;
         }
         self.correlation_id = self.correlation_id.wrapping_add(1);
         let frame = request.encode_frame(LAST_VERSION, self.correlation_id, &self.client_id)?;
@@ -181,48 +181,48 @@ impl FetchLink {
             self.stream.write_all(&frame).await?;
             self.stream.flush().await
         };
-        tokio::time::timeout(self.timeout, sending).await.map_err(|_| LinkError::Timeout(self.timeout))??;
+        tokio::time::timeout(self.timeout, sending).await.map_err(|_| ConnectionError::Timeout(self.timeout))??;
         Ok(())
     }
 
-    /// The answer to the request that was sent last, which the leader may hold for `max_wait`. May be dropped and
-    /// called again: what has arrived is kept.
+    /// Receives the response to the last request, which the leader may delay by `max_wait`. Cancel safe: a later call
+    /// continues with the bytes received so far.
     ///
     /// # Errors
-    /// After one the connection cannot be used.
-    pub async fn receive(&mut self, max_wait: Duration) -> Result<FollowerFetched, LinkError> {
-        let frame = self.frame(self.timeout + max_wait).await?;
-        let (correlation_id, answer) = FollowerFetched::decode_frame(frame)?;
+    /// Any error makes the connection unusable.
+    pub async fn receive(&mut self, max_wait: Duration) -> Result<FollowerFetched, ConnectionError> {
+        let frame = self.read_frame(self.timeout + max_wait).await?;
+        let (correlation_id, response) = FollowerFetched::decode_frame(frame)?;
         if correlation_id != self.correlation_id {
-            return Err(LinkError::Correlation);
+            return Err(ConnectionError::Correlation);
         }
-        Ok(answer)
+        Ok(response)
     }
 
-    /// Whether the leader has begun to answer.
-    pub fn is_answering(&self) -> bool {
-        self.size.is_some() || !self.arrived.is_empty()
+    /// Whether part of a response has arrived.
+    pub fn is_receiving(&self) -> bool {
+        self.size.is_some() || !self.buffer.is_empty()
     }
 
-    /// Waits for `patience` each time, so that a long answer over a slow way arrives.
-    async fn frame(&mut self, patience: Duration) -> Result<Bytes, LinkError> {
+    /// The timeout applies to each read, so that a large response can complete over a slow network.
+    async fn read_frame(&mut self, read_timeout: Duration) -> Result<Bytes, ConnectionError> {
         loop {
             if self.size.is_none() {
-                self.size = take_frame_size(&mut self.arrived, MAX_ANSWER_BYTES)?;
+                self.size = take_frame_size(&mut self.buffer, MAX_RESPONSE_BYTES)?;
             }
-            let wanted = match self.size {
-                None => 4 - self.arrived.len(),
-                Some(size) if self.arrived.len() == size => {
+            let missing = match self.size {
+                None => 4 - self.buffer.len(),
+                Some(size) if self.buffer.len() == size => {
                     self.size = None;
-                    return Ok(std::mem::take(&mut self.arrived).freeze());
+                    return Ok(std::mem::take(&mut self.buffer).freeze());
                 }
-                Some(size) => size - self.arrived.len(),
+                Some(size) => size - self.buffer.len(),
             };
-            self.arrived.reserve(wanted.min(READ_AHEAD_BYTES));
-            let mut room = (&mut self.arrived).limit(wanted);
-            let reading = tokio::time::timeout(patience, self.stream.read_buf(&mut room)).await;
-            if reading.map_err(|_| LinkError::Timeout(patience))?? == 0 {
-                return Err(LinkError::Io(io::ErrorKind::UnexpectedEof.into()));
+            self.buffer.reserve(missing.min(MAX_RESERVE_BYTES));
+            let mut spare = (&mut self.buffer).limit(missing);
+            let reading = tokio::time::timeout(read_timeout, self.stream.read_buf(&mut spare)).await;
+            if reading.map_err(|_| ConnectionError::Timeout(read_timeout))?? == 0 {
+                return Err(ConnectionError::Io(io::ErrorKind::UnexpectedEof.into()));
             }
         }
     }

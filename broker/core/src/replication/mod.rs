@@ -1,5 +1,5 @@
-//! Replication at work: connections to the leaders that this broker follows, and changes of the in-sync sets that it
-//! leads. What to ask and what to make of answers is decided in `millrace_replica`; here is what waits and sends.
+//! The I/O of replication: fetching from leaders, and proposing ISR changes. `millrace_replica` builds the requests and
+//! interprets the responses.
 
 mod fetch_session;
 mod fetcher;
@@ -23,17 +23,17 @@ use tokio::time::sleep;
 
 use crate::Broker;
 use crate::clock::Clock;
-use crate::metrics::Meters;
-use crate::suspect_leaders::Suspects;
+use crate::metrics::ReplicationMetrics;
+use crate::suspect_leaders::SuspectLeaders;
 use crate::throttle::Throttles;
 
-pub use remote_offsets::{Afar, Sight, Wanted};
+pub use remote_offsets::{OffsetInfo, OffsetLookup, RemoteOffsets};
 pub use repair_fetch::fetch_copies;
 
-/// Shortest time between two looks for replicas that lag, in ms.
+/// Lower bound on the interval between checks for lagging followers.
 const MIN_TICK_MS: u64 = 100;
 
-/// What replication needs of the broker.
+/// The parts of the broker that replication uses.
 #[derive(Clone)]
 pub struct Replication {
     pub node_id: NodeId,
@@ -41,18 +41,18 @@ pub struct Replication {
     pub replicas: Arc<ReplicaManager>,
     pub controller: Arc<ControllerLink>,
     pub images: watch::Receiver<Arc<Image>>,
-    /// Index of the image that the partitions are in step with.
+    /// Index of the last image that was applied to the local replicas.
     pub served: watch::Receiver<u64>,
-    /// This broker's epoch.
+    /// The broker epoch.
     pub epoch: watch::Receiver<i64>,
     pub clock: Clock,
-    pub meters: Arc<Meters>,
+    pub meters: Arc<ReplicationMetrics>,
     pub throttles: Arc<Throttles>,
-    pub suspects: Arc<Suspects>,
+    pub suspects: Arc<SuspectLeaders>,
     pub tls: Arc<TlsListeners>,
 }
 
-/// Hands the settings of replication to the partitions.
+/// Applies the replication configs to the replica manager.
 pub fn configure(replicas: &ReplicaManager, config: &BrokerConfig) {
     let settings = &config.replication;
     replicas.set_replication(ReplicationSettings {
@@ -66,7 +66,6 @@ pub fn configure(replicas: &ReplicaManager, config: &BrokerConfig) {
 }
 
 impl Replication {
-    /// That of a broker.
     pub fn of(broker: &Broker) -> Replication {
         Replication {
             node_id: broker.node_id,
@@ -84,17 +83,17 @@ impl Replication {
         }
     }
 
-    /// Fetches, and keeps the in-sync sets up to date, until the future is dropped.
+    /// Runs the fetchers and maintains the ISRs until the future is dropped.
     pub async fn run(self) {
         let mut tasks = JoinSet::new();
-        tasks.spawn(isr::keep(self.clone()));
-        tasks.spawn(watch_lag(self.clone()));
-        tasks.spawn(follow_settings(self.clone()));
-        let mut begun = BTreeSet::new();
+        tasks.spawn(isr::run(self.clone()));
+        tasks.spawn(check_follower_lag(self.clone()));
+        tasks.spawn(apply_config_changes(self.clone()));
+        let mut started = BTreeSet::new();
         loop {
-            // They come sorted: a new one may stand before those that run already.
+            // The list is sorted, so a new fetcher may precede running ones.
             for fetcher in self.replicas.fetchers().all() {
-                if begun.insert((fetcher.leader(), fetcher.id())) {
+                if started.insert((fetcher.leader(), fetcher.id())) {
                     tasks.spawn(fetcher::run(self.clone(), fetcher));
                 }
             }
@@ -107,24 +106,28 @@ impl Replication {
     }
 }
 
-/// Looks for replicas that lag, twice in `replica.lag.time.max.ms`.
-async fn watch_lag(parts: Replication) {
+/// Checks for lagging followers twice per `replica.lag.time.max.ms`.
+async fn check_follower_lag(replication: Replication) {
     loop {
-        let lag_ms = parts.settings().replication.lag_time_max_ms.max(0) as u64;
+        let lag_ms = replication.settings().replication.lag_time_max_ms.max(0) as u64;
         sleep(Duration::from_millis((lag_ms / 2).max(MIN_TICK_MS))).await;
-        parts.replicas.tick(parts.clock.steady_ms());
+        replication.replicas.tick(replication.clock.steady_ms());
     }
 }
 
-/// Passes changed settings on; what a connection is made with counts from the next one on.
-async fn follow_settings(parts: Replication) {
-    let mut changes = parts.config.subscribe();
-    // What was set for the cluster before this broker started counts as well.
+/// Applies dynamic config changes. Socket options take effect with the next connection.
+async fn apply_config_changes(replication: Replication) {
+    let mut changes = replication.config.subscribe();
+    // Also apply cluster-wide configs that were set before this broker started.
     changes.mark_changed();
     while changes.changed().await.is_ok() {
         let config = changes.borrow_and_update().clone();
-        let replicas = parts.replicas.clone();
-        // It may wait for the disk. A panic has been reported by the thread itself.
+        let replicas = replication.replicas.clone();
+        // This may block on the disk. The panic hook has already reported any panic.
         drop(tokio::task::spawn_blocking(move || configure(&replicas, &config)).await);
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{OffsetInfo as Sight, OffsetLookup as Wanted, RemoteOffsets as Afar};

@@ -1,131 +1,132 @@
-//! Partitions that have no replica here, as their leaders show them to a consumer: how far they reach, and when a record
-//! was written.
+//! Looks up high watermarks and record timestamps of partitions without a local replica, for the consumer lag metrics.
+//! It fetches from their leaders as a consumer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
-use millrace_log::BatchView;
 use millrace_metadata::{NodeId, TopicId};
+use millrace_records::BatchView;
 use millrace_wire::follow::{FetchedPartition, FollowedPartition, FollowerFetch};
 use tokio::time::timeout;
 
-use super::leader_connection::{Address, FetchLink, LinkError, SocketOptions};
+use super::leader_connection::{Address, ConnectionError, LeaderConnection, SocketOptions};
 use crate::Broker;
 
-/// Longest wait for all answers of a leader.
-const PATIENCE: Duration = Duration::from_millis(500);
-/// Requests to a leader in one go. Each brings one batch of records, which tells its time.
-const REQUESTS: usize = 8;
-/// Of somebody who is no replica, and knows no epochs.
+/// Covers all requests to one leader.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
+/// Limit per leader and lookup. Each response has one batch, and so yields one timestamp.
+const MAX_REQUESTS: usize = 8;
+/// A consumer has no replica id, and this one sends no epochs.
 const NONE: i32 = -1;
 
-/// What is to be looked at.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Wanted {
+pub struct OffsetLookup {
     pub topic: TopicId,
     pub index: i32,
-    /// The record whose time is of interest.
+    /// The record whose timestamp is needed.
     pub offset: i64,
 }
 
-/// What a leader showed of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Sight {
+pub struct OffsetInfo {
     pub high_watermark: i64,
-    /// Largest timestamp of the batch with the record, ms since 1970; `None` if it was not looked at.
+    /// Largest timestamp of the record's batch, in Unix milliseconds. `None` if the batch was not fetched.
     pub ms: Option<i64>,
 }
 
-type Link = (Address, FetchLink);
+type CachedConnection = (Address, LeaderConnection);
 
-/// Connections to leaders that are asked now and then.
+/// Keeps connections to leaders open between lookups.
 #[derive(Debug, Default)]
-pub struct Afar {
-    links: BTreeMap<NodeId, Link>,
+pub struct RemoteOffsets {
+    connections: BTreeMap<NodeId, CachedConnection>,
 }
 
-impl Afar {
-    /// Asks the leaders of the partitions, each of which is named once. What cannot be had is left out.
-    pub async fn look(&mut self, broker: &Broker, wanted: &[Wanted]) -> Vec<(Wanted, Sight)> {
+impl RemoteOffsets {
+    /// Queries the leaders. `lookups` must name each partition at most once. Failed lookups are omitted.
+    pub async fn look(&mut self, broker: &Broker, lookups: &[OffsetLookup]) -> Vec<(OffsetLookup, OffsetInfo)> {
         let image = broker.image();
-        let mut leaders: BTreeMap<NodeId, Vec<Wanted>> = BTreeMap::new();
-        for one in wanted {
-            let partition = image.topic_by_id(&one.topic).and_then(|topic| topic.partition(one.index));
+        let mut leaders: BTreeMap<NodeId, Vec<OffsetLookup>> = BTreeMap::new();
+        for lookup in lookups {
+            let partition = image.topic_by_id(&lookup.topic).and_then(|topic| topic.partition(lookup.index));
             if let Some(partition) = partition.filter(|partition| partition.has_leader()) {
-                leaders.entry(partition.leader).or_default().push(*one);
+                leaders.entry(partition.leader).or_default().push(*lookup);
             }
         }
-        let asked = leaders.into_iter().map(|(leader, wanted)| {
-            let link = self.links.remove(&leader);
-            async move { (leader, timeout(PATIENCE, ask(broker, leader, link, wanted)).await) }
+        let queries = leaders.into_iter().map(|(leader, lookups)| {
+            let connection = self.connections.remove(&leader);
+            async move { (leader, timeout(LOOKUP_TIMEOUT, query_leader(broker, leader, connection, lookups)).await) }
         });
-        let mut seen = Vec::new();
-        for (leader, answer) in join_all(asked).await {
-            match answer {
-                Ok(Ok((link, sights))) => {
-                    self.links.insert(leader, link);
-                    seen.extend(sights);
+        let mut found = Vec::new();
+        for (leader, response) in join_all(queries).await {
+            match response {
+                Ok(Ok((connection, infos))) => {
+                    self.connections.insert(leader, connection);
+                    found.extend(infos);
                 }
-                Ok(Err(error)) => tracing::debug!(leader, %error, "a leader does not tell how far groups are behind"),
-                Err(_) => tracing::debug!(leader, "a leader takes too long to tell how far groups are behind"),
+                Ok(Err(error)) => tracing::debug!(leader, %error, "offset lookup for consumer lag failed"),
+                Err(_) => tracing::debug!(leader, "offset lookup for consumer lag timed out"),
             }
         }
-        seen
+        found
     }
 }
 
-async fn ask(
+async fn query_leader(
     broker: &Broker,
     leader: NodeId,
-    link: Option<Link>,
-    wanted: Vec<Wanted>,
-) -> Result<(Link, Vec<(Wanted, Sight)>), LinkError> {
+    connection: Option<CachedConnection>,
+    lookups: Vec<OffsetLookup>,
+) -> Result<(CachedConnection, Vec<(OffsetLookup, OffsetInfo)>), ConnectionError> {
     let config = broker.config.current();
     let address = Address::of(&broker.image(), leader, &config.inter_broker_listener);
-    let address = address.ok_or_else(|| std::io::Error::other("it has no address for brokers"))?;
-    let mut link = match link {
-        Some((at, link)) if at == address => link,
+    let address = address.ok_or_else(|| std::io::Error::other("the leader has no inter-broker listener"))?;
+    let mut connection = match connection {
+        Some((at, connection)) if at == address => connection,
         _ => {
             let options = SocketOptions::of(&config, &broker.tls);
-            FetchLink::connect(&address, format!("broker-{}-lag", broker.node_id), options).await?
+            LeaderConnection::connect(&address, format!("broker-{}-lag", broker.node_id), options).await?
         }
     };
-    let mut seen: BTreeMap<Wanted, Sight> = BTreeMap::new();
-    let mut left = wanted;
-    for _ in 0..REQUESTS {
-        left.sort_unstable();
-        for (one, sight) in fetch(&mut link, &left).await? {
-            // Who is at the end has nothing to wait for.
-            if sight.ms.is_some() || sight.high_watermark <= one.offset {
-                left.retain(|other| *other != one);
+    let mut found: BTreeMap<OffsetLookup, OffsetInfo> = BTreeMap::new();
+    let mut pending = lookups;
+    for _ in 0..MAX_REQUESTS {
+        pending.sort_unstable();
+        for (lookup, info) in fetch(&mut connection, &pending).await? {
+            // At the high watermark there is no record to fetch.
+            if info.ms.is_some() || info.high_watermark <= lookup.offset {
+                pending.retain(|other| *other != lookup);
             }
-            seen.insert(one, sight);
+            found.insert(lookup, info);
         }
-        left.retain(|one| seen.contains_key(one));
-        if left.is_empty() {
+        pending.retain(|lookup| found.contains_key(lookup));
+        if pending.is_empty() {
             break;
         }
     }
-    Ok(((address, link), seen.into_iter().collect()))
+    Ok(((address, connection), found.into_iter().collect()))
 }
 
-async fn fetch(link: &mut FetchLink, wanted: &[Wanted]) -> Result<Vec<(Wanted, Sight)>, LinkError> {
-    let partition = |one: &Wanted| FollowedPartition {
-        topic_id: one.topic.0,
-        index: one.index,
+async fn fetch(
+    connection: &mut LeaderConnection,
+    lookups: &[OffsetLookup],
+) -> Result<Vec<(OffsetLookup, OffsetInfo)>, ConnectionError> {
+    let partition = |lookup: &OffsetLookup| FollowedPartition {
+        topic_id: lookup.topic.0,
+        index: lookup.index,
         leader_epoch: NONE,
-        offset: one.offset,
+        offset: lookup.offset,
         last_fetched_epoch: NONE,
         log_start: NONE.into(),
         max_bytes: 1,
         high_watermark: None,
     };
-    let partitions: Vec<FollowedPartition> = wanted.iter().map(partition).collect();
+    let partitions: Vec<FollowedPartition> = lookups.iter().map(partition).collect();
     let request = FollowerFetch {
         max_wait_ms: 0,
         min_bytes: 0,
-        // The first batch comes all the same.
+        // The leader returns the first batch regardless of this limit.
         max_bytes: 1,
         session_id: 0,
         session_epoch: NONE,
@@ -134,12 +135,13 @@ async fn fetch(link: &mut FetchLink, wanted: &[Wanted]) -> Result<Vec<(Wanted, S
         partitions: &partitions,
         forgotten: &[],
     };
-    link.send(&request).await?;
-    let answer = link.receive(Duration::ZERO).await?;
-    let sight = |told: FetchedPartition| {
-        let asked = wanted.iter().find(|one| (one.topic.0, one.index) == (told.topic_id, told.index))?;
-        let ms = BatchView::new(&told.records).map(|batch| batch.max_timestamp());
-        (told.high_watermark >= 0).then_some((*asked, Sight { high_watermark: told.high_watermark, ms }))
+    connection.send(&request).await?;
+    let response = connection.receive(Duration::ZERO).await?;
+    let to_info = |fetched: FetchedPartition| {
+        let lookup =
+            lookups.iter().find(|lookup| (lookup.topic.0, lookup.index) == (fetched.topic_id, fetched.index))?;
+        let ms = BatchView::new(&fetched.records).map(|batch| batch.max_timestamp());
+        (fetched.high_watermark >= 0).then_some((*lookup, OffsetInfo { high_watermark: fetched.high_watermark, ms }))
     };
-    Ok(answer.partitions.into_iter().filter_map(sight).collect())
+    Ok(response.partitions.into_iter().filter_map(to_info).collect())
 }

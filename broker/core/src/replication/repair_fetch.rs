@@ -3,18 +3,18 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use millrace_log::batch::LENGTH_PREFIX;
-use millrace_log::{BatchView, PartitionKey};
+use millrace_log::PartitionKey;
 use millrace_metadata::NodeId;
+use millrace_records::{BatchView, LOG_OVERHEAD};
 use millrace_store::BatchMeta;
 use millrace_wire::follow::{FollowedPartition, FollowerFetch, REPAIR_REPLICA_ID};
 
-use super::leader_connection::{Address, FetchLink, LinkError, SocketOptions};
+use super::leader_connection::{Address, ConnectionError, LeaderConnection, SocketOptions};
 use crate::Broker;
 
 const MAX_BYTES: i32 = 1 << 20;
 
-/// Those of `wanted` that broker `source` can serve, with verified checksums.
+/// Fetches the copies of `damaged` that broker `source` can serve, and verifies their checksums.
 ///
 /// # Errors
 /// The broker did not respond.
@@ -22,15 +22,16 @@ pub async fn fetch_copies(
     broker: &Broker,
     source: NodeId,
     (topic, index): PartitionKey,
-    wanted: &[BatchMeta],
-) -> Result<Vec<Bytes>, LinkError> {
+    damaged: &[BatchMeta],
+) -> Result<Vec<Bytes>, ConnectionError> {
     let config = broker.config.current();
     let address = Address::of(&broker.image(), source, &config.inter_broker_listener);
-    let address = address.ok_or_else(|| std::io::Error::other("it has no inter-broker listener"))?;
+    let address = address.ok_or_else(|| std::io::Error::other("the broker has no inter-broker listener"))?;
     let options = SocketOptions::of(&config, &broker.tls);
-    let mut link = FetchLink::connect(&address, format!("broker-{}-repair", broker.node_id), options).await?;
+    let mut connection =
+        LeaderConnection::connect(&address, format!("broker-{}-repair", broker.node_id), options).await?;
     let (mut copies, mut next_offset) = (Vec::new(), 0);
-    for batch in wanted {
+    for batch in damaged {
         if batch.last_offset < next_offset {
             continue;
         }
@@ -56,11 +57,12 @@ pub async fn fetch_copies(
             partitions: &[partition],
             forgotten: &[],
         };
-        link.send(&request).await?;
-        let mut records = link.receive(Duration::ZERO).await?.partitions.pop().map(|p| p.records).unwrap_or_default();
+        connection.send(&request).await?;
+        let mut records =
+            connection.receive(Duration::ZERO).await?.partitions.pop().map(|p| p.records).unwrap_or_default();
         while let Some((copy, last_offset)) = split_batch(&mut records) {
             next_offset = last_offset + 1;
-            copies.extend(wanted.iter().any(|batch| batch.last_offset == last_offset).then_some(copy));
+            copies.extend(damaged.iter().any(|batch| batch.last_offset == last_offset).then_some(copy));
         }
     }
     Ok(copies)
@@ -68,7 +70,7 @@ pub async fn fetch_copies(
 
 /// The next whole batch with a valid checksum, and its last offset.
 fn split_batch(records: &mut Bytes) -> Option<(Bytes, i64)> {
-    let size = usize::try_from(BatchView::new(records)?.length_field()).ok()? + LENGTH_PREFIX;
+    let size = usize::try_from(BatchView::new(records)?.length_field()).ok()? + LOG_OVERHEAD;
     let last_offset = BatchView::new(records.get(..size)?).filter(BatchView::crc_matches)?.last_offset();
     Some((records.split_to(size), last_offset))
 }

@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 pub struct ControllerAuthorizer {
     tls: Option<Arc<ListenerTls>>,
     authorizer: Authorizer,
-    /// The ACLs that `authorizer` has.
+    /// The ACLs last loaded into `authorizer`.
     acls: Mutex<Arc<AclSet>>,
 }
 
@@ -35,7 +35,7 @@ impl ControllerAuthorizer {
         match (caller.user, &self.tls) {
             (Some(user), _) => Ok(Principal::user(user)),
             (None, Some(tls)) => {
-                tls.context().principal(caller.certificate.map(std::slice::from_ref)).map_err(|why| why.to_string())
+                tls.context().principal(caller.certificate.map(std::slice::from_ref)).map_err(|error| error.to_string())
             }
             (None, None) => Ok(Principal::anonymous()),
         }
@@ -68,14 +68,14 @@ impl NodeAuthorizer for ControllerAuthorizer {
 pub struct ControllerLogin {
     config: ControllerSasl,
     /// This node's own credentials, which a user of the same name in the metadata cannot lock out.
-    own: Option<ScramUser>,
+    own_user: Option<ScramUser>,
     /// From `--add-scram`; valid until this controller has metadata.
-    first_users: Vec<ScramUser>,
+    bootstrap_users: Vec<ScramUser>,
 }
 
 impl ControllerLogin {
-    pub fn new(config: ControllerSasl, first_users: Vec<ScramUser>) -> ControllerLogin {
-        let own = match config.mechanism {
+    pub fn new(config: ControllerSasl, bootstrap_users: Vec<ScramUser>) -> ControllerLogin {
+        let own_user = match config.mechanism {
             Mechanism::Scram(mechanism) => {
                 let salt = random_text(rand::random()).into_bytes();
                 let salted = salted_password(mechanism, config.credentials.password.expose(), &salt, MIN_ITERATIONS);
@@ -84,7 +84,7 @@ impl ControllerLogin {
             }
             Mechanism::Plain | Mechanism::OauthBearer | Mechanism::AwsMskIam => None,
         };
-        ControllerLogin { config, own, first_users }
+        ControllerLogin { config, own_user, bootstrap_users }
     }
 }
 
@@ -100,12 +100,12 @@ impl NodeSasl for ControllerLogin {
             return Err("it does not use SASL; give all nodes the same protocol for the controller listener".to_owned());
         }
         let mut users = image.scram().clone();
-        for user in self.first_users.iter().filter(|_| image.cluster_id.is_empty()) {
+        for user in self.bootstrap_users.iter().filter(|_| image.cluster_id.is_empty()) {
             if users.credential(&user.name, user.mechanism).is_none() {
                 users.set(user);
             }
         }
-        self.own.iter().for_each(|own| users.set(own));
+        self.own_user.iter().for_each(|own_user| users.set(own_user));
         let scram = Arc::new(ScramDirectory::new(rand::random()));
         scram.follow(&users);
         let mut session = Session::new(Arc::new(Entrance {
@@ -117,9 +117,7 @@ impl NodeSasl for ControllerLogin {
             access_keys: None,
             clock: Duration::default,
         }));
-        session
-            .handshake(mechanism, true, Instant::now(), random_text(rand::random()))
-            .map_err(|refusal| refusal.why)?;
+        session.handshake(mechanism, true, Instant::now(), random_text(rand::random())).map_err(|error| error.why)?;
         Ok(Box::new(Server(session)))
     }
 }
@@ -140,10 +138,10 @@ struct Server(Session);
 impl SaslExchange for Server {
     fn step(&mut self, token: &[u8]) -> Result<SaslStep, String> {
         // The peer sees this text too, so it must not say whether the user exists.
-        let welcome = self.0.token(token, Instant::now()).map_err(|refusal| refusal.told)?;
-        Ok(match welcome.user {
-            None => SaslStep::Continue(welcome.token),
-            Some(user) => SaslStep::Done { token: welcome.token, user: user.name().to_owned() },
+        let progress = self.0.token(token, Instant::now()).map_err(|error| error.told)?;
+        Ok(match progress.user {
+            None => SaslStep::Continue(progress.token),
+            Some(user) => SaslStep::Done { token: progress.token, user: user.name().to_owned() },
         })
     }
 }

@@ -1,4 +1,4 @@
-//! TLS on the way to and between controllers: the certificates of their listener, and who may be a node.
+//! TLS on the controller listener: its certificates, and the check that a peer is a cluster node.
 
 use std::io;
 use std::sync::Arc;
@@ -9,14 +9,12 @@ use millrace_metadata::Image;
 use millrace_net::tls::ListenerTls;
 use tokio_rustls::rustls::{ClientConfig, ServerConfig};
 
-/// What the controllers' listener shows and asks for.
 #[derive(Debug)]
 pub struct NodeCertificates {
     tls: Arc<ListenerTls>,
 }
 
 impl NodeCertificates {
-    /// With the certificates of this listener.
     pub fn new(tls: Arc<ListenerTls>) -> Self {
         Self { tls }
     }
@@ -32,7 +30,7 @@ impl NodeTls for NodeCertificates {
     }
 
     fn admit(&self, caller: &Caller<'_>, _: &Image) -> Result<(), String> {
-        self.tls.context().check_node(caller.certificate, caller.node, caller.hosts).map_err(|why| why.to_string())
+        self.tls.context().check_node(caller.certificate, caller.node, caller.hosts).map_err(|error| error.to_string())
     }
 
     fn explain(&self, error: &io::Error) -> String {

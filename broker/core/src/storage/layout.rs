@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use millrace_metadata::DirId;
 
-/// The node's and the directory's ids.
+/// Holds the node id and the directory id.
 pub const IDENTITY: &str = "millrace.properties";
-/// The logs.
+/// Holds the partition logs.
 pub const STORE: &str = "store";
 /// The metadata log.
 pub const METADATA: &str = "__cluster_metadata";
@@ -15,7 +15,7 @@ pub const METADATA: &str = "__cluster_metadata";
 pub const RESTORED_METADATA: &str = "restored-metadata";
 const BROKER_MARK: &str = ".broker";
 const FORMER_IDS: &str = ".former-ids";
-/// Inside a store that began empty in place of a damaged one.
+/// Marks a store that was created empty to replace a damaged one.
 const REPLACEMENT_MARK: &str = "REPLACEMENT";
 const DAMAGED: &str = "damaged-";
 
@@ -34,9 +34,9 @@ pub fn set_aside_in(dir: &Path) -> Vec<PathBuf> {
 }
 
 /// Records that `dir` is a broker's, so that the offline tools can tell a missing store from a controller's directory.
-pub fn note_store(dir: &Path) {
+pub fn mark_broker_dir(dir: &Path) {
     if !had_store(dir) {
-        // Without the mark, `millrace storage verify` does not report a missing store; a start still does.
+        // Without the mark, `millrace storage verify` does not report a missing store, but startup still does.
         drop(std::fs::write(dir.join(BROKER_MARK), ""));
     }
 }
@@ -64,3 +64,7 @@ pub fn add_former_id(dir: &Path, id: DirId) -> std::io::Result<()> {
 pub fn former_ids(dir: &Path) -> Vec<String> {
     std::fs::read_to_string(dir.join(FORMER_IDS)).unwrap_or_default().lines().map(str::to_owned).collect()
 }
+
+// Former name.
+#[doc(hidden)]
+pub use mark_broker_dir as note_store;

@@ -1,5 +1,5 @@
-//! How fast replicas that catch up are fed while producers write: a node that comes back with gigabytes to fetch would
-//! otherwise take the disk and the processor from them.
+//! Limits catch-up replication while producers write. A returning node with gigabytes to fetch would otherwise take
+//! disk and CPU from them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -7,52 +7,56 @@ use parking_lot::Mutex;
 
 use super::Throttle;
 
-/// Bytes per second that catching up may always take from a leader: 1 Gbit/s.
-const LEAST: u64 = 128 << 20;
-/// Catching up may take this many times what producers write. It must be more than they write, or it would never end;
-/// twice as much makes up for an hour's absence in an hour.
-const GAIN: u64 = 2;
-/// For so long an allowance is saved up, in ms.
+/// Bytes per second that a leader always allows for catch-up: 1 Gbit/s.
+const MIN_RATE: u64 = 128 << 20;
+/// The catch-up rate as a multiple of the produce rate. It must exceed 1, or a replica would never catch up. At 2, an
+/// hour of downtime takes an hour to recover.
+const RATE_FACTOR: u64 = 2;
+/// Unused allowance accumulates for at most this long.
 const BURST_MS: i64 = 1000;
-/// Over how long the rate of producers is measured, in ms.
+/// Window over which the produce rate is measured.
 const WINDOW_MS: i64 = 500;
 
-/// Paces what a leader sends to replicas that are not in sync.
+/// Throttles what a leader sends to replicas outside the ISR.
 #[derive(Debug)]
-pub struct Pace {
+pub struct CatchUpThrottle {
     throttle: Throttle,
     written: AtomicU64,
-    producers: Mutex<Producers>,
+    sample: Mutex<ProduceSample>,
 }
 
-impl Default for Pace {
-    fn default() -> Pace {
-        Pace { throttle: Throttle::saving(BURST_MS), written: AtomicU64::new(0), producers: Mutex::default() }
+impl Default for CatchUpThrottle {
+    fn default() -> CatchUpThrottle {
+        CatchUpThrottle {
+            throttle: Throttle::with_burst(BURST_MS),
+            written: AtomicU64::new(0),
+            sample: Mutex::default(),
+        }
     }
 }
 
-/// What producers wrote at the last look.
+/// The last sample of the produced bytes counter.
 #[derive(Debug, Default)]
-struct Producers {
+struct ProduceSample {
     at_ms: i64,
     written: u64,
-    /// Bytes per second between the last two looks.
+    /// Bytes per second between the last two samples.
     rate: u64,
 }
 
-impl Pace {
-    /// Counts `bytes` that a producer wrote.
+impl CatchUpThrottle {
+    /// Counts produced bytes.
     #[inline]
     pub fn written(&self, bytes: usize) {
         self.written.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// Milliseconds until a replica may be sent more, 0 for now. Nobody waits while nobody writes.
+    /// Milliseconds until more may be sent. Always 0 while no producer writes.
     pub fn wait_ms(&self, now_ms: i64) -> u64 {
         self.rate(now_ms).map_or(0, |rate| self.throttle.wait_ms(rate, now_ms))
     }
 
-    /// Counts `bytes` that went to replicas out of sync.
+    /// Counts bytes sent to replicas outside the ISR.
     pub fn sent(&self, bytes: usize, now_ms: i64) {
         if let Some(rate) = self.rate(now_ms) {
             self.throttle.record(bytes, rate, now_ms);
@@ -60,14 +64,14 @@ impl Pace {
     }
 
     fn rate(&self, now_ms: i64) -> Option<u64> {
-        let mut producers = self.producers.lock();
-        let passed = now_ms - producers.at_ms;
-        if passed >= WINDOW_MS {
+        let mut sample = self.sample.lock();
+        let elapsed_ms = now_ms - sample.at_ms;
+        if elapsed_ms >= WINDOW_MS {
             let written = self.written.load(Ordering::Relaxed);
-            producers.rate = (written - producers.written).saturating_mul(1000) / passed.unsigned_abs();
-            (producers.written, producers.at_ms) = (written, now_ms);
+            sample.rate = (written - sample.written).saturating_mul(1000) / elapsed_ms.unsigned_abs();
+            (sample.written, sample.at_ms) = (written, now_ms);
         }
-        (producers.rate > 0).then(|| LEAST.max(producers.rate.saturating_mul(GAIN)))
+        (sample.rate > 0).then(|| MIN_RATE.max(sample.rate.saturating_mul(RATE_FACTOR)))
     }
 }
 
@@ -78,13 +82,13 @@ mod tests {
     const START: i64 = 1 << 40;
     const MIB: usize = 1 << 20;
 
-    /// MiB that a replica gets in ten seconds while producers write `each_ms` bytes each millisecond.
-    fn caught_up(each_ms: usize) -> usize {
-        let (pace, mut sent) = (Pace::default(), 0);
+    /// The MiB that a replica receives in ten seconds while producers write `bytes_per_ms`.
+    fn caught_up(bytes_per_ms: usize) -> usize {
+        let (throttle, mut sent) = (CatchUpThrottle::default(), 0);
         for now_ms in START..START + 10_000 {
-            pace.written(each_ms);
-            if pace.wait_ms(now_ms) == 0 {
-                pace.sent(MIB, now_ms);
+            throttle.written(bytes_per_ms);
+            if throttle.wait_ms(now_ms) == 0 {
+                throttle.sent(MIB, now_ms);
                 sent += 1;
             }
         }
@@ -92,18 +96,18 @@ mod tests {
     }
 
     #[test]
-    fn catching_up_goes_twice_as_fast_as_producers_write() {
+    fn catch_up_rate_is_twice_the_produce_rate() {
         let written = 200 * MIB / 1000;
         assert!((3_900..4_900).contains(&caught_up(written)), "{}", caught_up(written));
     }
 
     #[test]
-    fn slow_producers_leave_a_gigabit() {
+    fn catch_up_rate_is_at_least_a_gigabit() {
         assert!((1_270..2_000).contains(&caught_up(1)), "{}", caught_up(1));
     }
 
     #[test]
-    fn without_producers_nothing_is_held_back() {
+    fn catch_up_is_unthrottled_without_producers() {
         assert_eq!(caught_up(0), 10_000);
     }
 }

@@ -1,5 +1,5 @@
-//! Throttles of replication (KIP-73; Kafka's `ReplicationQuotaManager`): replicas that a topic lists move no faster
-//! than a rate of the broker allows. Replicas in sync are never held back.
+//! Replication throttles (KIP-73; Kafka's `ReplicationQuotaManager`). The replicas listed in a topic's config are
+//! limited to the broker's rate. ISR members are never throttled.
 
 mod catch_up;
 
@@ -7,23 +7,21 @@ use millrace_metadata::config::list_items;
 use millrace_metadata::image::Image;
 use parking_lot::Mutex;
 
-pub use catch_up::Pace;
+pub use catch_up::CatchUpThrottle;
 
-/// Topic setting that lists the leaders' side.
 pub const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
-/// Topic setting that lists the followers' side.
 pub const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
-/// All replicas of the topic.
+/// Wildcard for all replicas of the topic.
 const ALL: &str = "*";
-/// What is worth an answer, in bytes.
-const LEAST_SLICE: i64 = 64 << 10;
-/// For so long an allowance is saved up, in ms: what comes at once is felt by whoever writes meanwhile.
+/// A smaller response is not worth a round trip.
+const MIN_RESPONSE_BYTES: i64 = 64 << 10;
+/// Unused allowance accumulates for at most this long. Larger bursts would delay concurrent producers.
 const BURST_MS: i64 = 20;
-/// Allowances are counted in parts of a byte, so that nothing is lost at low rates.
-const PARTS: i64 = 1000;
+/// Allowances are counted in thousandths of a byte, so that low rates lose nothing to rounding.
+const UNITS_PER_BYTE: i64 = 1000;
 
-/// Whether `setting` of the topic lists the replica of `partition` on `broker`.
-pub fn lists(image: &Image, topic: &str, setting: &str, partition: i32, broker: i32) -> bool {
+/// Whether the topic config `setting` lists the replica of `partition` on `broker`.
+pub fn is_throttled_replica(image: &Image, topic: &str, setting: &str, partition: i32, broker: i32) -> bool {
     let Some(value) = image.topic_config(topic).and_then(|config| config.get(setting)) else {
         return false;
     };
@@ -33,18 +31,17 @@ pub fn lists(image: &Image, topic: &str, setting: &str, partition: i32, broker: 
     })
 }
 
-/// What holds replication back on a broker.
 #[derive(Debug, Default)]
 pub struct Throttles {
-    /// What followers fetch here (`leader.replication.throttled.rate`).
+    /// Bytes sent to followers (`leader.replication.throttled.rate`).
     pub leader: Throttle,
-    /// What is fetched from leaders (`follower.replication.throttled.rate`).
+    /// Bytes fetched from leaders (`follower.replication.throttled.rate`).
     pub follower: Throttle,
-    /// What replicas that catch up fetch here while producers write.
-    pub catch_up: Pace,
+    /// Bytes sent to replicas outside the ISR while producers write.
+    pub catch_up: CatchUpThrottle,
 }
 
-/// Counts bytes against a rate. What was too much is paid off before more goes.
+/// A token bucket that can go into debt. Nothing more is sent until the debt is repaid.
 #[derive(Debug)]
 pub struct Throttle {
     burst_ms: i64,
@@ -53,61 +50,66 @@ pub struct Throttle {
 
 impl Default for Throttle {
     fn default() -> Throttle {
-        Throttle::saving(BURST_MS)
+        Throttle::with_burst(BURST_MS)
     }
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// What may go at once, in parts of a byte; below 0 when more went than was allowed.
+    /// In thousandths of a byte. Negative while in debt.
     allowance: i64,
-    /// Steady time of the last look, in ms.
-    at_ms: i64,
+    /// Monotonic time of the last refill.
+    refilled_ms: i64,
 }
 
 impl Throttle {
-    /// One whose allowance is saved up for this long, in ms.
-    pub fn saving(burst_ms: i64) -> Throttle {
+    /// Unused allowance accumulates for at most `burst_ms`.
+    pub fn with_burst(burst_ms: i64) -> Throttle {
         Throttle { burst_ms, state: Mutex::default() }
     }
 
-    /// Milliseconds until something may go at `rate` bytes per second, 0 for now.
+    /// Milliseconds until more may be sent at `rate` bytes per second.
     pub fn wait_ms(&self, rate: u64, now_ms: i64) -> u64 {
         let mut state = self.state.lock();
         let rate = state.refill(rate, now_ms, self.burst_ms);
         if state.allowance > 0 {
             return 0;
         }
-        // Rounded up, so that there is an allowance when the time is over.
+        // Rounds up, so that the allowance is positive after the wait.
         ((1 - state.allowance) / rate + 1).unsigned_abs()
     }
 
-    /// Bytes that one answer may bring when something may go: what was saved up since the last one.
+    /// Byte limit of the next response: the allowance accumulated since the last one.
     pub fn slice(&self, rate: u64, now_ms: i64) -> usize {
         let mut state = self.state.lock();
         state.refill(rate, now_ms, self.burst_ms);
-        usize::try_from((state.allowance / PARTS).max(LEAST_SLICE)).unwrap_or(usize::MAX)
+        usize::try_from((state.allowance / UNITS_PER_BYTE).max(MIN_RESPONSE_BYTES)).unwrap_or(usize::MAX)
     }
 
-    /// Counts `bytes` that went.
+    /// Charges transferred bytes.
     pub fn record(&self, bytes: usize, rate: u64, now_ms: i64) {
         let mut state = self.state.lock();
         state.refill(rate, now_ms, self.burst_ms);
-        let parts = i64::try_from(bytes).unwrap_or(i64::MAX).saturating_mul(PARTS);
-        state.allowance = state.allowance.saturating_sub(parts);
+        let units = i64::try_from(bytes).unwrap_or(i64::MAX).saturating_mul(UNITS_PER_BYTE);
+        state.allowance = state.allowance.saturating_sub(units);
     }
 }
 
 impl State {
     fn refill(&mut self, rate: u64, now_ms: i64, burst_ms: i64) -> i64 {
         let rate = i64::try_from(rate).unwrap_or(i64::MAX).max(1);
-        let passed = (now_ms - self.at_ms).max(0);
-        self.at_ms = self.at_ms.max(now_ms);
-        // Bytes per second are parts per ms.
-        self.allowance = self.allowance.saturating_add(rate.saturating_mul(passed)).min(rate.saturating_mul(burst_ms));
+        let elapsed_ms = (now_ms - self.refilled_ms).max(0);
+        self.refilled_ms = self.refilled_ms.max(now_ms);
+        // A rate in bytes per second equals thousandths of a byte per millisecond.
+        self.allowance =
+            self.allowance.saturating_add(rate.saturating_mul(elapsed_ms)).min(rate.saturating_mul(burst_ms));
         rate
     }
 }
+
+// Former names.
+#[doc(hidden)]
+pub use self::{CatchUpThrottle as Pace, is_throttled_replica as lists};
 
 #[cfg(test)]
 mod tests {
@@ -115,8 +117,8 @@ mod tests {
     use millrace_metadata::record::{ConfigResource, Record};
 
     #[test]
-    fn bytes_go_at_the_rate() {
-        let throttle = Throttle::saving(1000);
+    fn wait_time_follows_the_rate() {
+        let throttle = Throttle::with_burst(1000);
         let start = 1_000_000;
         assert_eq!(throttle.wait_ms(1_000, start), 0);
         throttle.record(1_000, 1_000, start);
@@ -148,25 +150,25 @@ mod tests {
     }
 
     #[test]
-    fn no_more_than_a_second_is_saved_up() {
-        let throttle = Throttle::saving(1000);
+    fn allowance_is_capped_at_the_burst() {
+        let throttle = Throttle::with_burst(1000);
         throttle.wait_ms(1_000, 1_000_000);
         throttle.record(2_000, 1_000, 9_000_000);
         assert!(throttle.wait_ms(1_000, 9_000_000) > 900);
     }
 
     #[test]
-    fn replicas_are_listed_one_by_one_or_all() {
+    fn throttled_replicas_match_by_pair_or_wildcard() {
         let mut image = Image::default();
         let mut set = |value: &str| {
             image.apply(&Record::config(ConfigResource::topic("t"), LEADER_REPLICAS, Some(value.to_owned())));
             image.clone()
         };
         let one = set("0:1, 2:3");
-        assert!(lists(&one, "t", LEADER_REPLICAS, 2, 3));
-        assert!(!lists(&one, "t", LEADER_REPLICAS, 2, 1));
-        assert!(!lists(&one, "t", FOLLOWER_REPLICAS, 2, 3));
-        assert!(!lists(&one, "other", LEADER_REPLICAS, 2, 3));
-        assert!(lists(&set("*"), "t", LEADER_REPLICAS, 7, 7));
+        assert!(is_throttled_replica(&one, "t", LEADER_REPLICAS, 2, 3));
+        assert!(!is_throttled_replica(&one, "t", LEADER_REPLICAS, 2, 1));
+        assert!(!is_throttled_replica(&one, "t", FOLLOWER_REPLICAS, 2, 3));
+        assert!(!is_throttled_replica(&one, "other", LEADER_REPLICAS, 2, 3));
+        assert!(is_throttled_replica(&set("*"), "t", LEADER_REPLICAS, 7, 7));
     }
 }

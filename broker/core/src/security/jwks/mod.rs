@@ -1,4 +1,4 @@
-//! Keys that sign the tokens of OAUTHBEARER: read from a file or a server at the start, and again while the broker runs
+//! Loads the keys that verify OAUTHBEARER tokens from a file or a JWKS endpoint at startup, and refreshes them
 //! (`RefreshingHttpsJwks.java`).
 
 mod fetch;
@@ -16,46 +16,46 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-use unknown_keys::Missing;
+use unknown_keys::UnknownKeyIds;
 
-/// How long a start waits for keys that a server does not give at once; Kafka tries it four times.
-const START_PATIENCE: Duration = Duration::from_secs(2);
-/// Shortest time between two looks at the same keys, however many tokens name others.
-const LEAST_PAUSE: Duration = Duration::from_secs(1);
+/// How long startup retries a failing endpoint. Kafka makes four attempts.
+const STARTUP_RETRY_TIME: Duration = Duration::from_secs(2);
+/// Applies however many tokens carry unknown key ids.
+const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What each listener with OAUTHBEARER asks of tokens, and what keeps their keys fresh.
+/// The token validation rules of each OAUTHBEARER listener, and the refreshers of their keys.
 #[derive(Debug, Default)]
 pub struct TokenKeys {
     rules: BTreeMap<String, Arc<TokenRules>>,
-    watched: Vec<Watched>,
+    refreshers: Vec<Refresher>,
 }
 
 #[derive(Debug)]
-struct Watched {
+struct Refresher {
     source: KeySource,
     rules: Arc<TokenRules>,
-    /// Told when a token names a key that is not there.
-    wanted: Arc<Notify>,
+    /// Notified when a token carries an unknown key id.
+    unknown_key: Arc<Notify>,
 }
 
 impl TokenKeys {
-    /// Reads the keys of these listeners.
+    /// Loads the keys of the given listeners.
     ///
     /// # Errors
-    /// Where some cannot be had, and why. Kafka does not start without them either.
+    /// Names the key source that failed, and the cause. Kafka also fails to start without its keys.
     pub async fn load(listeners: impl Iterator<Item = (&String, &TokenConfig)>) -> Result<Self, String> {
         let mut all = Self::default();
         for (listener, config) in listeners {
             let keys = match &config.keys {
-                Some(source) => Some(first(source).await?),
+                Some(source) => Some(load_initial(source).await?),
                 None => None,
             };
-            let wanted = Arc::new(Notify::new());
+            let unknown_key = Arc::new(Notify::new());
             if let Some(keys) = &keys {
-                let (missing, wanted) = (Mutex::new(Missing::default()), wanted.clone());
+                let (unknown, unknown_key) = (Mutex::new(UnknownKeyIds::default()), unknown_key.clone());
                 keys.on_missing(move |id| {
-                    if missing.lock().is_news(id, std::time::Instant::now()) {
-                        wanted.notify_one();
+                    if unknown.lock().should_refresh(id, std::time::Instant::now()) {
+                        unknown_key.notify_one();
                     }
                 });
             }
@@ -67,80 +67,80 @@ impl TokenKeys {
                 skew: Duration::from_secs(config.skew_seconds),
             });
             let source = config.keys.clone();
-            all.watched.extend(source.map(|source| Watched { source, rules: rules.clone(), wanted }));
+            all.refreshers.extend(source.map(|source| Refresher { source, rules: rules.clone(), unknown_key }));
             all.rules.insert(listener.clone(), rules);
         }
         Ok(all)
     }
 
-    /// What the listener asks of tokens; `None` if it takes none.
+    /// `None` if the listener does not accept tokens.
     pub fn rules(&self, listener: &str) -> Option<Arc<TokenRules>> {
         self.rules.get(listener).cloned()
     }
 
-    /// Reads the keys again and again, until the future is dropped. Where there are none any more, the former ones stay.
+    /// Refreshes the keys until the future is dropped. A failed refresh keeps the previous keys.
     pub async fn refresh(self) {
-        join_all(self.watched.into_iter().map(Watched::refresh)).await;
+        join_all(self.refreshers.into_iter().map(Refresher::refresh)).await;
     }
 }
 
-async fn first(source: &KeySource) -> Result<KeySet, String> {
-    let patience = match &source.place {
+async fn load_initial(source: &KeySource) -> Result<KeySet, String> {
+    let retry_for = match &source.place {
         KeyPlace::File(_) => Duration::ZERO,
         KeyPlace::Server(server) => {
             if server.url.scheme_str() == Some("http") && !server.url.host().is_some_and(is_this_machine) {
                 tracing::warn!(
                     url = %server.url,
-                    "the keys of tokens come over a connection that nothing protects: who is on the way can let anybody in; set an https address"
+                    "the JWKS endpoint does not use TLS, so an attacker on the network path can authenticate as any user; use an https URL"
                 );
             }
-            source.patience.min(START_PATIENCE)
+            source.patience.min(STARTUP_RETRY_TIME)
         }
     };
-    read(source, patience, KeySet::read).await.map_err(|why| {
-        format!("{source}: {why}; correct sasl.oauthbearer.jwks.endpoint.url, or what is there, and start again")
+    read(source, retry_for, KeySet::read).await.map_err(|why| {
+        format!("{source}: {why}; fix sasl.oauthbearer.jwks.endpoint.url or the key set it points to, and restart")
     })
 }
 
-/// Reads the text and has it taken. Failures are borne for so long, with growing pauses (`Retry.java`).
+/// Reads and parses the key set. Retries with exponential backoff for `retry_for` (`Retry.java`).
 async fn read<T>(
     source: &KeySource,
-    patience: Duration,
-    take: impl Fn(&str) -> Result<T, KeyError>,
+    retry_for: Duration,
+    parse: impl Fn(&str) -> Result<T, KeyError>,
 ) -> Result<T, String> {
-    let end = Instant::now() + patience;
-    let mut pause = source.backoff;
+    let deadline = Instant::now() + retry_for;
+    let mut backoff = source.backoff;
     loop {
         let text = match &source.place {
             KeyPlace::File(path) => tokio::fs::read_to_string(path).await.map_err(|error| error.to_string()),
             KeyPlace::Server(server) => fetch::fetch(server).await,
         };
-        let why = match text.and_then(|text| take(&text).map_err(|error| error.to_string())) {
-            Ok(taken) => return Ok(taken),
+        let why = match text.and_then(|text| parse(&text).map_err(|error| error.to_string())) {
+            Ok(parsed) => return Ok(parsed),
             Err(why) => why,
         };
-        let left = end.saturating_duration_since(Instant::now());
+        let left = deadline.saturating_duration_since(Instant::now());
         if left.is_zero() {
             return Err(why);
         }
-        sleep(pause.min(left)).await;
-        pause *= 2;
+        sleep(backoff.min(left)).await;
+        backoff *= 2;
     }
 }
 
-impl Watched {
+impl Refresher {
     async fn refresh(self) {
         let Some(keys) = &self.rules.keys else { return };
         loop {
-            sleep(LEAST_PAUSE).await;
+            sleep(MIN_REFRESH_INTERVAL).await;
             tokio::select! {
-                () = sleep(self.source.refresh.saturating_sub(LEAST_PAUSE)) => {}
-                () = self.wanted.notified() => {}
+                () = sleep(self.source.refresh.saturating_sub(MIN_REFRESH_INTERVAL)) => {}
+                () = self.unknown_key.notified() => {}
             }
             match read(&self.source, self.source.patience, |text| keys.replace(text)).await {
-                Ok(()) => tracing::debug!(from = %self.source, "the keys of tokens were read again"),
+                Ok(()) => tracing::debug!(from = %self.source, "refreshed the JWKS"),
                 Err(why) => {
-                    tracing::warn!(from = %self.source, why, "the keys of tokens cannot be read again; the former ones stay");
+                    tracing::warn!(from = %self.source, why, "failed to refresh the JWKS; keeping the previous keys");
                 }
             }
         }

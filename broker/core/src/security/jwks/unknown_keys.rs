@@ -1,28 +1,25 @@
-//! Keys that tokens name and that are not there: one may be new, and strangers can name as many as they like
-//! (`RefreshingHttpsJwks.maybeExpediteRefresh`).
+//! Limits the refreshes that unknown key ids trigger (`RefreshingHttpsJwks.maybeExpediteRefresh`). Such an id may
+//! belong to a new key, but unauthenticated clients can send any number of them.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// Ids that are kept.
-const MOST: usize = 16;
-/// Longest id that may be one, in bytes.
-const LONGEST: usize = 1000;
-/// How long an id that was looked for is not looked for again.
-const PAUSE: Duration = Duration::from_secs(60);
+const MAX_IDS: usize = 16;
+const MAX_ID_BYTES: usize = 1000;
+/// An id triggers at most one refresh in this time.
+const COOLDOWN: Duration = Duration::from_secs(60);
 
-/// The ids that were looked for last.
+/// The ids that triggered the latest refreshes.
 #[derive(Debug, Default)]
-pub struct Missing(VecDeque<(String, Instant)>);
+pub struct UnknownKeyIds(VecDeque<(String, Instant)>);
 
-impl Missing {
-    /// Whether it is worth looking for this key now.
-    pub fn is_news(&mut self, id: &str, now: Instant) -> bool {
-        self.0.retain(|(_, at)| now < *at + PAUSE);
-        if id.len() > LONGEST || self.0.iter().any(|(known, _)| known == id) {
+impl UnknownKeyIds {
+    pub fn should_refresh(&mut self, id: &str, now: Instant) -> bool {
+        self.0.retain(|(_, at)| now < *at + COOLDOWN);
+        if id.len() > MAX_ID_BYTES || self.0.iter().any(|(known, _)| known == id) {
             return false;
         }
-        if self.0.len() == MOST {
+        if self.0.len() == MAX_IDS {
             self.0.pop_front();
         }
         self.0.push_back((id.to_owned(), now));
@@ -35,14 +32,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_looked_for_once_a_minute_and_few_are_kept() {
-        let (mut missing, now) = (Missing::default(), Instant::now());
-        assert!(missing.is_news("a", now) && !missing.is_news("a", now + PAUSE / 2));
-        assert!(missing.is_news("a", now + PAUSE));
-        assert!(!missing.is_news(&"x".repeat(LONGEST + 1), now));
+    fn an_id_triggers_one_refresh_a_minute_and_the_list_is_bounded() {
+        let (mut unknown, now) = (UnknownKeyIds::default(), Instant::now());
+        assert!(unknown.should_refresh("a", now) && !unknown.should_refresh("a", now + COOLDOWN / 2));
+        assert!(unknown.should_refresh("a", now + COOLDOWN));
+        assert!(!unknown.should_refresh(&"x".repeat(MAX_ID_BYTES + 1), now));
         for n in 0..1000 {
-            assert!(missing.is_news(&n.to_string(), now));
+            assert!(unknown.should_refresh(&n.to_string(), now));
         }
-        assert_eq!(missing.0.len(), MOST);
+        assert_eq!(unknown.0.len(), MAX_IDS);
     }
 }
