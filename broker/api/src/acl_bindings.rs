@@ -1,48 +1,48 @@
-//! Access rules and filters from the numbers and texts that clients send (`AclBinding`, `AclBindingFilter`).
+//! Converts wire codes and strings to ACLs and ACL filters (`AclBinding`, `AclBindingFilter`).
 
 use millrace_metadata::acl::{Acl, AclFilter, Operation, Pattern, PatternFilter, Permission, ResourceKind};
 
-/// Any kind, pattern, operation or permission.
+/// Matches any resource type, pattern type, operation or permission type.
 const ANY: i8 = 1;
-/// A pattern of filters alone: every rule that applies to the resource.
+/// A pattern type valid only in filters: matches every ACL that applies to the resource.
 const MATCH: i8 = 2;
 
-/// Kafka's words where no authorizer is set.
+/// Kafka's error message when no authorizer is configured.
 pub const NO_AUTHORIZER: &str = "No Authorizer is configured.";
-/// Of numbers that nobody knows.
-pub const UNKNOWN: &str =
-    "The request has a resource type, pattern type, operation or permission type that is not known.";
+/// Error message for an unrecognized code.
+pub const UNKNOWN_ELEMENT: &str =
+    "The request has an unknown resource type, pattern type, operation or permission type.";
 
-/// The numbers of a rule or filter, in the order of the wire.
+/// The codes of an ACL binding or filter, in wire order.
 #[derive(Debug, Clone, Copy)]
-pub struct Codes {
+pub struct AclCodes {
     pub kind: i8,
     pub pattern: i8,
     pub operation: i8,
     pub permission: i8,
 }
 
-impl Codes {
-    /// Whether a number is Kafka's own for "unknown": it takes such a request for malformed (`CreateAclsRequest.validate`).
-    pub fn are_malformed(self) -> bool {
+impl AclCodes {
+    /// Whether any code is `UNKNOWN` (0). Kafka treats such a request as malformed (`CreateAclsRequest.validate`).
+    pub fn has_unknown(self) -> bool {
         [self.kind, self.pattern, self.operation, self.permission].contains(&0)
     }
 }
 
-/// A part of a filter: `Some(None)` means any, `None` that there is no such number.
-fn part<T>(code: i8, from: fn(i8) -> Option<T>) -> Option<Option<T>> {
+/// Parses one filter field. `Some(None)` matches anything; `None` means that the code is unrecognized.
+fn filter_field<T>(code: i8, from: fn(i8) -> Option<T>) -> Option<Option<T>> {
     if code == ANY { Some(None) } else { from(code).map(Some) }
 }
 
-/// The filter for these names, principals and hosts; `None` if Kafka knows one of the numbers not at all.
+/// Builds a filter. Returns `None` if any code is unrecognized.
 pub fn filter(
-    codes: Codes,
+    codes: AclCodes,
     name: Option<String>,
     principal: Option<String>,
     host: Option<String>,
 ) -> Option<AclFilter> {
     Some(AclFilter {
-        kind: part(codes.kind, ResourceKind::from_code)?,
+        kind: filter_field(codes.kind, ResourceKind::from_code)?,
         pattern: match codes.pattern {
             ANY => PatternFilter::Any,
             MATCH => PatternFilter::Match,
@@ -51,51 +51,55 @@ pub fn filter(
         name,
         principal,
         host,
-        operation: part(codes.operation, Operation::from_code)?,
-        permission: part(codes.permission, Permission::from_code)?,
+        operation: filter_field(codes.operation, Operation::from_code)?,
+        permission: filter_field(codes.permission, Permission::from_code)?,
     })
 }
 
-/// Why numbers make no rule.
+/// Why the codes do not form an ACL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum NoRule {
-    /// Nobody knows what a number means.
+pub enum InvalidBinding {
+    /// A code is unrecognized.
     Unknown,
-    /// A number has a meaning in filters alone.
-    ForFilters,
+    /// A code is `ANY` or `MATCH`, which only filters may use.
+    FilterOnly,
 }
 
-/// The rule for this name, principal and host.
-pub fn rule(codes: Codes, name: String, principal: String, host: String) -> Result<Acl, NoRule> {
-    let found = filter(codes, None, None, None).ok_or(NoRule::Unknown)?;
+/// Builds an ACL from a binding.
+pub fn binding(codes: AclCodes, name: String, principal: String, host: String) -> Result<Acl, InvalidBinding> {
+    let parsed = filter(codes, None, None, None).ok_or(InvalidBinding::Unknown)?;
     let (Some(kind), PatternFilter::Only(pattern), Some(operation), Some(permission)) =
-        (found.kind, found.pattern, found.operation, found.permission)
+        (parsed.kind, parsed.pattern, parsed.operation, parsed.permission)
     else {
-        return Err(NoRule::ForFilters);
+        return Err(InvalidBinding::FilterOnly);
     };
     Ok(Acl { kind, pattern, name, principal, host, operation, permission })
 }
+
+// Names from the 0.1 API.
+#[doc(hidden)]
+pub use self::{AclCodes as Codes, InvalidBinding as NoRule, UNKNOWN_ELEMENT as UNKNOWN, binding as rule};
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn read(kind: i8, pattern: i8, operation: i8, permission: i8) -> Result<Acl, NoRule> {
-        let codes = Codes { kind, pattern, operation, permission };
-        rule(codes, "orders".to_owned(), "User:alice".to_owned(), "*".to_owned())
+    fn read(kind: i8, pattern: i8, operation: i8, permission: i8) -> Result<Acl, InvalidBinding> {
+        let codes = AclCodes { kind, pattern, operation, permission };
+        binding(codes, "orders".to_owned(), "User:alice".to_owned(), "*".to_owned())
     }
 
     #[test]
-    fn what_filters_may_say_is_no_rule() {
+    fn filter_only_and_unknown_codes_are_invalid_in_bindings() {
         let acl = read(2, 3, 2, 3).unwrap();
         assert_eq!((acl.kind, acl.operation), (ResourceKind::Topic, Operation::All));
         for (kind, pattern, operation, permission) in
             [(1, 3, 2, 3), (2, 1, 2, 3), (2, 2, 2, 3), (2, 3, 1, 3), (2, 3, 2, 1)]
         {
-            assert_eq!(read(kind, pattern, operation, permission), Err(NoRule::ForFilters));
+            assert_eq!(read(kind, pattern, operation, permission), Err(InvalidBinding::FilterOnly));
         }
         for (kind, pattern, operation, permission) in [(0, 3, 2, 3), (2, 0, 2, 3), (2, 3, 99, 3), (2, 3, 2, -1)] {
-            assert_eq!(read(kind, pattern, operation, permission), Err(NoRule::Unknown));
+            assert_eq!(read(kind, pattern, operation, permission), Err(InvalidBinding::Unknown));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What a request means to the SASL session of its connection, and how long a client that is turned away has to wait.
+//! Feeds requests to the connection's SASL session, and delays failed authentication.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -9,14 +9,14 @@ use millrace_net::{Conn, Outcome};
 use millrace_security::sasl::{Admission, Call, Refusal, Session, Welcome, random_text};
 use millrace_wire::Frame;
 
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// The APIs that a log-in consists of.
+/// The API keys that take part in authentication.
 const HANDSHAKE: i16 = 17;
 const VERSIONS: i16 = 18;
 const AUTHENTICATE: i16 = 36;
 
-/// Whether the API is served to the client now.
+/// Whether the session's current state admits this API.
 pub fn admission(conn: &Conn, api_key: i16) -> Admission {
     let Some(session) = conn.login() else { return Admission::Served };
     let call = match api_key {
@@ -28,74 +28,79 @@ pub fn admission(conn: &Conn, api_key: i16) -> Admission {
     session.lock().admits(call, Instant::now())
 }
 
-/// Runs `ask` on the connection's session.
+/// Runs `action` on the connection's SASL session.
 ///
 /// # Errors
-/// Those of `ask`; `ILLEGAL_SASL_STATE` on a listener where nobody logs in.
+/// Those of `action`, or `ILLEGAL_SASL_STATE` on a listener without SASL.
 fn with_session<T>(
     conn: &Conn,
     request: &str,
-    ask: impl FnOnce(&mut Session) -> Result<T, Refusal>,
+    action: impl FnOnce(&mut Session) -> Result<T, Refusal>,
 ) -> Result<T, Refusal> {
     match conn.login() {
-        Some(session) => ask(&mut session.lock()),
+        Some(session) => action(&mut session.lock()),
         None => Err(Refusal::late(request)),
     }
 }
 
-/// SaslHandshake.
+/// Handles SaslHandshake.
 ///
 /// # Errors
 /// See [`Session::handshake`].
-pub fn shake_hands(conn: &Conn, mechanism: &str, framed: bool) -> Result<(), Refusal> {
+pub fn handshake(conn: &Conn, mechanism: &str, framed: bool) -> Result<(), Refusal> {
     let nonce = random_text(rand::random());
     with_session(conn, "SaslHandshake", |session| session.handshake(mechanism, framed, Instant::now(), nonce))
 }
 
-/// A client's token. With the last one the connection is the user's.
+/// Processes a client's SASL token. The final token sets the connection's principal.
 ///
 /// # Errors
 /// See [`Session::token`].
-pub fn take_token(broker: &Broker, conn: &Conn, token: &[u8]) -> Result<Welcome, Refusal> {
-    let welcome = with_session(conn, "SaslAuthenticate", |session| session.token(token, Instant::now()))?;
-    if let Some(user) = &welcome.user {
+pub fn authenticate(broker: &Broker, conn: &Conn, token: &[u8]) -> Result<Welcome, Refusal> {
+    let step = with_session(conn, "SaslAuthenticate", |session| session.token(token, Instant::now()))?;
+    if let Some(user) = &step.user {
         conn.authenticated(user.clone());
         broker.metrics.logins.succeeded.fetch_add(1, Ordering::Relaxed);
         tracing::debug!(conn = conn.id, peer = %conn.peer_addr, %user, "authenticated");
     }
-    Ok(welcome)
+    Ok(step)
 }
 
-/// Counts a failure and lets time pass, so that guessing is slow (`connection.failed.authentication.delay.ms`).
-async fn linger(broker: &Broker) {
+/// Counts a failure and sleeps for `connection.failed.authentication.delay.ms` to slow down password guessing.
+async fn delay_failure(broker: &Broker) {
     broker.metrics.logins.failed.fetch_add(1, Ordering::Relaxed);
     tokio::time::sleep(Duration::from_millis(broker.config.current().sasl.failure_delay_ms)).await;
 }
 
-/// Answers a client that is turned away, and hangs up where that is due.
-pub async fn turn_away<T>(cx: Cx, response: T, refusal: Refusal) -> Answer<T> {
+/// Sends the error response. A fatal error also delays it and closes the connection.
+pub async fn reject<T>(cx: Cx, response: T, refusal: Refusal) -> Response<T> {
     if refusal.stays {
-        return Answer::Send(response);
+        return Response::Send(response);
     }
-    linger(&cx.broker).await;
-    Answer::Last(response, refusal.why)
+    delay_failure(&cx.broker).await;
+    Response::SendAndClose(response, refusal.why)
 }
 
-/// A token without a header, as clients from before SaslAuthenticate send it. Who fails is told nothing, as in Kafka.
+/// Handles a token without a request header, as sent by clients that predate SaslAuthenticate. As in Kafka, a failure
+/// closes the connection without a response.
 pub async fn raw_token(broker: &Broker, conn: &Conn, token: &[u8]) -> Outcome {
-    match take_token(broker, conn, token) {
-        Ok(welcome) => Outcome::Send(sized(&welcome.token)),
+    match authenticate(broker, conn, token) {
+        Ok(step) => Outcome::Send(length_prefixed(&step.token)),
         Err(refusal) => {
-            linger(broker).await;
+            delay_failure(broker).await;
             Outcome::Close(refusal.why)
         }
     }
 }
 
-fn sized(token: &[u8]) -> Frame {
+fn length_prefixed(token: &[u8]) -> Frame {
     let mut frame = BytesMut::with_capacity(token.len() + 4);
-    // Tokens of ours are short.
+    // Server tokens are short, so the length fits.
     frame.put_i32(token.len() as i32);
     frame.put_slice(token);
     Frame::single(Bytes::from(frame))
 }
+
+// Names from the 0.1 API.
+#[doc(hidden)]
+pub use self::{authenticate as take_token, handshake as shake_hands, reject as turn_away};

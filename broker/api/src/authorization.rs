@@ -1,4 +1,4 @@
-//! Questions to the authorizer that several handlers ask, and the way to the partitions and groups of which it said yes.
+//! ACL checks shared by the handlers, and access to partitions and groups once a check has passed.
 
 use std::sync::Arc;
 
@@ -12,115 +12,111 @@ use millrace_security::{CLUSTER_NAME, Granted, Operation, OperationSet, Resource
 use crate::{Cx, error_codes};
 
 impl Cx {
-    /// The topic, if the client may do `operation` on it.
+    /// Authorizes `operation` on the topic.
     ///
     /// # Errors
     /// `TOPIC_AUTHORIZATION_FAILED`
-    pub fn topic<'a>(&self, operation: Operation, topic: &'a str) -> Result<Granted<&'a str>, ErrorCode> {
+    pub fn authorize_topic<'a>(&self, operation: Operation, topic: &'a str) -> Result<Granted<&'a str>, ErrorCode> {
         let granted = self.broker.authorizer.grant_topic(self.subject(), operation, topic, &self.conn.allowed);
         granted.map_err(|_| ErrorCode::TopicAuthorizationFailed)
     }
 
-    /// The cluster, if the client may do `operation` on it.
-    pub fn cluster(&self, operation: Operation) -> Option<Granted<&'static str>> {
+    /// Authorizes `operation` on the cluster.
+    pub fn authorize_cluster(&self, operation: Operation) -> Option<Granted<&'static str>> {
         self.broker.authorizer.grant(self.subject(), operation, ResourceKind::Cluster, CLUSTER_NAME).ok()
     }
 
-    /// The cluster, if the client may do `operation` on it, and so on each of its resources. Without it, the right to the
-    /// single resource decides.
-    pub fn everywhere(&self, operation: Operation) -> Option<Granted<&'static str>> {
+    /// Checks for a cluster permission that covers every resource. `None` is not a denial: the caller then checks the
+    /// individual resource.
+    pub fn cluster_wide_grant(&self, operation: Operation) -> Option<Granted<&'static str>> {
         self.broker.authorizer.would_grant(self.subject(), operation, ResourceKind::Cluster, CLUSTER_NAME)
     }
 
-    /// A partition on this broker. Handlers get to it in no other way.
+    /// Looks up a local partition. Handlers reach partitions only through a [`Granted`] topic.
     ///
     /// # Errors
-    /// It is not here, or its directory has failed.
+    /// The partition is not on this broker, or its log directory is offline.
     pub fn partition(&self, topic: &Granted<&str>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
         self.broker.replicas.partition(topic, index).map_err(|error| error_codes::lookup(&error))
     }
 
-    /// As [`Cx::partition`], of just this topic and not of one that has its name now.
+    /// Like [`Cx::partition`], but by topic id, so that a recreated topic of the same name does not match.
     ///
     /// # Errors
-    /// See there.
-    pub fn partition_of(&self, topic: &Granted<&TopicImage>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
+    /// See [`Cx::partition`].
+    pub fn partition_by_id(&self, topic: &Granted<&TopicImage>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
         self.broker.replicas.partition_by_id(&topic.id, index).map_err(|error| error_codes::lookup(&error))
     }
 
-    /// The coordinator of groups, if the client may do `operation` on this group. Handlers get to groups in no other way.
+    /// Authorizes `operation` on the group and returns the coordinator. Handlers have no other access to groups.
     ///
     /// # Errors
     /// `GROUP_AUTHORIZATION_FAILED`
-    pub fn group(&self, operation: Operation, group: &str) -> Result<Granted<&GroupCoordinator>, ErrorCode> {
+    pub fn authorize_group(&self, operation: Operation, group: &str) -> Result<Granted<&GroupCoordinator>, ErrorCode> {
         let granted = self.broker.authorizer.grant(self.subject(), operation, ResourceKind::Group, group);
         granted.map(|group| group.map(|_| &self.broker.groups)).map_err(|_| ErrorCode::GroupAuthorizationFailed)
     }
 
-    /// The groups that this broker coordinates, without those that the client may not see.
+    /// The groups that this broker coordinates and the client may describe.
     ///
     /// # Errors
-    /// They are not known yet.
+    /// The coordinator has not loaded its groups yet.
     pub fn visible_groups(&self, filter: &ListFilter) -> Result<Vec<Listed>, ErrorCode> {
         let mut groups = self.broker.groups.list(filter)?;
-        if !self.may_everywhere(Operation::Describe) {
-            groups.retain(|group| self.sees_group(&group.group_id));
+        if !self.allows_cluster_wide(Operation::Describe) {
+            groups.retain(|group| self.is_group_visible(&group.group_id));
         }
         Ok(groups)
     }
 
-    /// Whether the client may do `operation` on the topic.
-    pub fn may_topic(&self, operation: Operation, topic: &str) -> bool {
-        self.topic(operation, topic).is_ok()
+    pub fn allows_topic(&self, operation: Operation, topic: &str) -> bool {
+        self.authorize_topic(operation, topic).is_ok()
     }
 
-    /// Whether the client may do `operation` on the cluster.
-    pub fn may_cluster(&self, operation: Operation) -> bool {
-        self.cluster(operation).is_some()
+    pub fn allows_cluster(&self, operation: Operation) -> bool {
+        self.authorize_cluster(operation).is_some()
     }
 
-    /// Whether the client may do `operation` on the group.
-    pub fn may_group(&self, operation: Operation, group: &str) -> bool {
-        self.group(operation, group).is_ok()
+    pub fn allows_group(&self, operation: Operation, group: &str) -> bool {
+        self.authorize_group(operation, group).is_ok()
     }
 
-    /// Whether the client may write under the transactional id.
-    pub fn may_transactional_id(&self, operation: Operation, id: &str) -> bool {
+    pub fn allows_transactional_id(&self, operation: Operation, id: &str) -> bool {
         self.broker.authorizer.allows(self.subject(), operation, ResourceKind::TransactionalId, id)
     }
 
-    /// Whether the client may see the topic. One that it may not see is left out of an answer, and nobody is told.
-    pub fn sees_topic(&self, topic: &str) -> bool {
+    /// Whether the client may describe the topic. Used to filter responses, so a denial is not reported.
+    pub fn is_topic_visible(&self, topic: &str) -> bool {
         self.broker.authorizer.would_allow(self.subject(), Operation::Describe, ResourceKind::Topic, topic)
     }
 
-    fn sees_group(&self, group: &str) -> bool {
+    fn is_group_visible(&self, group: &str) -> bool {
         self.broker.authorizer.would_allow(self.subject(), Operation::Describe, ResourceKind::Group, group)
     }
 
-    /// Whether the client may do `operation` on each resource, as [`Cx::everywhere`] has it.
-    pub fn may_everywhere(&self, operation: Operation) -> bool {
-        self.everywhere(operation).is_some()
+    /// See [`Cx::cluster_wide_grant`].
+    pub fn allows_cluster_wide(&self, operation: Operation) -> bool {
+        self.cluster_wide_grant(operation).is_some()
     }
 
-    /// Whether the client may write to some topic.
-    pub fn may_write_somewhere(&self) -> bool {
+    /// Whether the client may write to at least one topic.
+    pub fn allows_any_topic_write(&self) -> bool {
         self.broker.authorizer.allows_any(self.subject(), Operation::Write, ResourceKind::Topic)
     }
 
-    /// What the client may do with the topic, as KIP-430 has it.
+    /// The client's authorized operations on the topic, as a bit field (KIP-430).
     pub fn topic_operations(&self, topic: &str) -> i32 {
         self.operations(ResourceKind::Topic, topic).bits()
     }
 
-    /// What the client may do with the group.
+    /// The client's authorized operations on the group.
     pub fn group_operations(&self, group: &str) -> i32 {
         self.operations(ResourceKind::Group, group).bits()
     }
 
-    /// What the client may do with the cluster: 0 for one that may not even see it.
+    /// The client's authorized operations on the cluster; 0 without Describe permission.
     pub fn cluster_operations(&self) -> i32 {
-        if self.may_everywhere(Operation::Describe) {
+        if self.allows_cluster_wide(Operation::Describe) {
             self.operations(ResourceKind::Cluster, CLUSTER_NAME).bits()
         } else {
             OperationSet::default().bits()

@@ -1,4 +1,4 @@
-//! Carries out changes of configurations that clients ask for, one result for each resource.
+//! Applies the changes of AlterConfigs and IncrementalAlterConfigs, with one result per resource.
 
 use millrace_config::alter::{Plan, Requested, plan, repeated};
 use millrace_core::logging::{ROOT, find, level_names};
@@ -8,19 +8,19 @@ use millrace_security::Operation;
 
 use crate::Cx;
 
-/// Changes each resource as a whole or not at all; results are in the order of the request.
+/// Alters each resource atomically. Results are in request order.
 pub async fn alter(cx: &Cx, requested: Vec<Requested>, validate_only: bool) -> Vec<Result<(), ApiError>> {
-    let twice = repeated(&requested);
+    let duplicates = repeated(&requested);
     let image = cx.broker.image();
     let mut results: Vec<Option<Result<(), ApiError>>> = Vec::with_capacity(requested.len());
     let mut changes: Vec<ConfigChange> = Vec::new();
     for resource in &requested {
-        let decided = if twice.contains(&(resource.kind, resource.name.clone())) {
+        let planned = if duplicates.contains(&(resource.kind, resource.name.clone())) {
             Err(ApiError::new(ErrorCode::InvalidRequest, "The request names this resource more than once."))
         } else {
-            allowed(cx, resource).and_then(|()| plan(resource, cx.broker.node_id, &image, &cx.broker.config))
+            authorize(cx, resource).and_then(|()| plan(resource, cx.broker.node_id, &image, &cx.broker.config))
         };
-        results.push(match decided {
+        results.push(match planned {
             Ok(Plan::Submit(change)) => {
                 changes.push(change);
                 None
@@ -35,20 +35,20 @@ pub async fn alter(cx: &Cx, requested: Vec<Requested>, validate_only: bool) -> V
     results.into_iter().map(|result| result.or_else(|| submitted.next()).unwrap_or_else(missing)).collect()
 }
 
-fn allowed(cx: &Cx, resource: &Requested) -> Result<(), ApiError> {
+fn authorize(cx: &Cx, resource: &Requested) -> Result<(), ApiError> {
     let operation = Operation::AlterConfigs;
-    let (may, code) = match ResourceKind::from_code(resource.kind) {
-        Some(ResourceKind::Topic) => (cx.may_topic(operation, &resource.name), ErrorCode::TopicAuthorizationFailed),
-        Some(ResourceKind::Group) => (cx.may_group(operation, &resource.name), ErrorCode::GroupAuthorizationFailed),
+    let (allowed, code) = match ResourceKind::from_code(resource.kind) {
+        Some(ResourceKind::Topic) => (cx.allows_topic(operation, &resource.name), ErrorCode::TopicAuthorizationFailed),
+        Some(ResourceKind::Group) => (cx.allows_group(operation, &resource.name), ErrorCode::GroupAuthorizationFailed),
         Some(ResourceKind::Broker | ResourceKind::BrokerLogger | ResourceKind::ClientMetrics) => {
-            (cx.may_cluster(operation), ErrorCode::ClusterAuthorizationFailed)
+            (cx.allows_cluster(operation), ErrorCode::ClusterAuthorizationFailed)
         }
         None => (true, ErrorCode::None),
     };
-    if may { Ok(()) } else { Err(code.into()) }
+    if allowed { Ok(()) } else { Err(code.into()) }
 }
 
-/// The controller answers the changes in their order, since no resource is named twice.
+/// The controller returns results in the order of `changes`, because no resource appears twice.
 async fn submit(cx: &Cx, changes: Vec<ConfigChange>, validate_only: bool) -> Vec<Result<(), ApiError>> {
     let count = changes.len();
     if count == 0 {
@@ -61,21 +61,21 @@ async fn submit(cx: &Cx, changes: Vec<ConfigChange>, validate_only: bool) -> Vec
     }
 }
 
-/// Checks all levels before any of them changes (`RuntimeLoggerManager.java`).
+/// Validates all levels before changing any (`RuntimeLoggerManager.java`).
 fn set_levels(cx: &Cx, levels: &[(String, Option<String>)], validate_only: bool) -> Result<(), ApiError> {
     let mut changes = Vec::with_capacity(levels.len());
     for (name, level) in levels {
         let Some(logger) = find(name) else {
-            return Err(ApiError::new(ErrorCode::InvalidConfig, format!("There is no logger {name}.")));
+            return Err(ApiError::new(ErrorCode::InvalidConfig, format!("Logger {name} does not exist.")));
         };
         match level {
             Some(level) if !level_names().any(|known| known == level) => {
                 let known: Vec<&str> = level_names().collect();
-                let text = format!("{level} is no level of logger {name}: it is one of {}.", known.join(", "));
+                let text = format!("Invalid level {level} for logger {name}. Valid levels are {}.", known.join(", "));
                 return Err(ApiError::new(ErrorCode::InvalidConfig, text));
             }
             None if logger == ROOT => {
-                let text = "The level of the root logger cannot be taken away.";
+                let text = "The level of the root logger cannot be removed.";
                 return Err(ApiError::new(ErrorCode::InvalidRequest, text));
             }
             _ => changes.push((logger, level.as_deref())),

@@ -1,4 +1,4 @@
-//! Reading many partitions for one fetch: within the byte limits, and waiting while there is too little
+//! Reads the partitions of one fetch within its byte limits, and waits until `min_bytes` are available
 //! (`ReplicaManager.fetchMessages`, `DelayedFetch`).
 
 use std::sync::Arc;
@@ -8,164 +8,160 @@ use bytes::Bytes;
 use millrace_core::fetch_sessions::Wanted;
 use millrace_metadata::error::ErrorCode;
 use millrace_net::AnswerMemory;
-use millrace_replica::{Feed, FetchData, FetchSpec, Isolation, Partition, ReadError, Reader, Subscriber, Waiter};
+use millrace_replica::{
+    ChangeFeed, DelayedFetch, FetchData, FetchSpec, Isolation, Partition, ReadError, Reader, Subscriber,
+};
 use tokio::time::Instant;
 
 use crate::error_codes;
 
-/// Bounds of one fetch.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Most bytes of records in the answer; the first batch comes even if it is larger.
+    /// Maximum record bytes in the response. The first batch is returned even if it is larger.
     pub max_bytes: usize,
-    /// Most bytes of those that are throttled; one batch comes even if it is larger.
+    /// Maximum record bytes from throttled partitions. One batch is returned even if it is larger.
     pub throttled_bytes: usize,
-    /// Fewer bytes than this are worth waiting for more.
+    /// The fetch waits while fewer bytes are available.
     pub min_bytes: usize,
-    /// Longest wait.
     pub max_wait: Duration,
-    /// What the reader may see.
     pub isolation: Isolation,
-    pub who: Who,
+    pub requester: Requester,
 }
 
-/// Who reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Who {
-    /// A consumer that reads from leaders only.
+pub enum Requester {
+    /// A consumer that reads only from leaders.
     Consumer,
-    /// A consumer that followers may serve as well (KIP-392).
+    /// A consumer that can also fetch from followers (KIP-392).
     ConsumerAnywhere,
-    /// A replica that follows.
+    /// A follower.
     Replica {
         id: i32,
-        /// Of its registration, -1 if it does not say.
+        /// The follower's broker epoch, or -1 if the request has none.
         broker_epoch: i64,
-        /// Steady time, in ms.
+        /// Monotonic time in ms.
         now_ms: i64,
     },
 }
 
-impl Who {
-    fn reader<'a>(self, wanted: &Wanted, subscriber: Option<Subscriber<'a>>) -> Reader<'a> {
+impl Requester {
+    fn reader<'a>(self, params: &Wanted, subscriber: Option<Subscriber<'a>>) -> Reader<'a> {
         match self {
-            Who::Consumer => Reader::Consumer,
-            Who::ConsumerAnywhere => Reader::ConsumerAnywhere,
-            Who::Replica { id, broker_epoch, now_ms } => {
-                Reader::Replica { id, broker_epoch, log_start: wanted.log_start, now_ms, subscriber }
+            Requester::Consumer => Reader::Consumer,
+            Requester::ConsumerAnywhere => Reader::ConsumerAnywhere,
+            Requester::Replica { id, broker_epoch, now_ms } => {
+                Reader::Replica { id, broker_epoch, log_start: params.log_start, now_ms, subscriber }
             }
         }
     }
 }
 
-/// A partition to read, or why it cannot be.
+/// A partition to read, or the error to return for it.
 #[derive(Debug)]
-pub struct Item {
+pub struct PartitionRead {
     partition: Result<Arc<Partition>, ErrorCode>,
-    wanted: Wanted,
-    /// Whether the partition was looked for at all; only then Kafka leaves the list of aborted transactions out.
+    params: Wanted,
+    /// Whether the replica lookup was attempted. Only then does Kafka return a null list of aborted transactions.
     looked_up: bool,
-    /// Whether its records are not to be read now, for a follower that is throttled.
-    held: bool,
-    /// Whether its records count against what throttled ones may bring.
+    /// Whether to return no records because the follower is throttled.
+    paused: bool,
+    /// Whether the records count against [`Limits::throttled_bytes`].
     throttled: bool,
-    /// The replica that the consumer should read from instead.
-    elsewhere: Option<i32>,
-    /// The follower's feed, and the partition's slot in it.
-    feed: Option<(Arc<Feed>, u32)>,
+    /// The preferred read replica (KIP-392).
+    preferred_replica: Option<i32>,
+    /// The follower's change feed, and the partition's slot in it.
+    feed: Option<(Arc<ChangeFeed>, u32)>,
 }
 
-impl Item {
-    /// A partition that is here.
-    pub fn new(partition: Arc<Partition>, wanted: Wanted) -> Self {
-        Self { partition: Ok(partition), ..Self::failed(ErrorCode::None, wanted) }
+impl PartitionRead {
+    /// A local partition.
+    pub fn new(partition: Arc<Partition>, params: Wanted) -> Self {
+        Self { partition: Ok(partition), ..Self::failed(ErrorCode::None, params) }
     }
 
-    /// The same, with what to tell of news from then on.
+    /// Subscribes the feed to later changes of the partition.
     #[must_use]
-    pub fn feeding(self, feed: Option<(Arc<Feed>, u32)>) -> Self {
+    pub fn with_feed(self, feed: Option<(Arc<ChangeFeed>, u32)>) -> Self {
         Self { feed, ..self }
     }
 
-    /// The same, with its records left where they are: only where its log begins and ends is told.
+    /// If set, returns only the log's offsets and no records.
     #[must_use]
-    pub fn held(self, held: bool) -> Self {
-        Self { held, ..self }
+    pub fn paused(self, paused: bool) -> Self {
+        Self { paused, ..self }
     }
 
-    /// The same, with its records counted as throttled.
+    /// If set, counts the records as throttled.
     #[must_use]
     pub fn throttled(self, throttled: bool) -> Self {
         Self { throttled, ..self }
     }
 
-    /// The same, with the replica that the consumer should read from instead: nothing is read then.
+    /// Redirects the consumer to another replica and reads no records.
     #[must_use]
-    pub fn elsewhere(self, elsewhere: Option<i32>) -> Self {
-        Self { elsewhere, ..self }
+    pub fn preferred_replica(self, preferred_replica: Option<i32>) -> Self {
+        Self { preferred_replica, ..self }
     }
 
-    /// A partition that the client may not read, or that does not exist.
-    pub fn unreadable(error: ErrorCode, wanted: Wanted) -> Self {
-        Self { looked_up: false, ..Self::failed(error, wanted) }
+    /// A partition that does not exist or that the client is not authorized to read.
+    pub fn unreadable(error: ErrorCode, params: Wanted) -> Self {
+        Self { looked_up: false, ..Self::failed(error, params) }
     }
 
-    /// A partition that exists, and cannot be read here.
-    pub fn failed(error: ErrorCode, wanted: Wanted) -> Self {
+    /// A partition that exists but cannot be read on this broker.
+    pub fn failed(error: ErrorCode, params: Wanted) -> Self {
         Self {
             partition: Err(error),
-            wanted,
+            params,
             looked_up: true,
-            held: false,
+            paused: false,
             throttled: false,
-            elsewhere: None,
+            preferred_replica: None,
             feed: None,
         }
     }
 }
 
-/// What was found in one partition.
+/// The result of reading one partition.
 #[derive(Debug)]
-pub struct Found {
-    /// `None` (the code) if it was read.
+pub struct ReadResult {
+    /// [`ErrorCode::None`] on success.
     pub error: ErrorCode,
-    /// −1 with an error.
+    /// This and the next two offsets are -1 on error.
     pub high_watermark: i64,
-    /// −1 with an error.
     pub last_stable_offset: i64,
-    /// −1 with an error.
     pub log_start_offset: i64,
-    /// Epoch and end offset where the client's log leaves this one.
+    /// The epoch and end offset at which the client's log diverges from this one.
     pub diverging: Option<(i32, i64)>,
-    /// Whether the answer has a list of aborted transactions. There are no transactions, so it is empty.
-    pub lists_aborted: bool,
-    /// Whole batches.
+    /// Whether the list of aborted transactions is empty rather than null. Transactions are not supported.
+    pub has_aborted_list: bool,
+    /// Complete record batches.
     pub batches: Vec<Bytes>,
-    /// Their length.
+    /// Total size of `batches`.
     pub bytes: usize,
-    /// The replica to read from instead, from which nothing was read here.
-    pub elsewhere: Option<i32>,
-    /// A consumer is told that its position is not in the log: above its end, or of an epoch that it does not have. So it
-    /// is if this broker still leads, and only then.
-    pub denied: bool,
-    /// Nothing was read, and the bounds of the whole fetch may be the reason.
+    /// The preferred read replica. If set, no records were read.
+    pub preferred_replica: Option<i32>,
+    /// The consumer's position is beyond the log end or in an unknown epoch. The broker may report this only after it
+    /// has confirmed that it is still the leader.
+    pub needs_leader_check: bool,
+    /// Nothing was read, possibly because the fetch had reached its byte limit.
     pub starved: bool,
     seen: u64,
 }
 
-impl Found {
-    fn failed(error: ErrorCode, lists_aborted: bool) -> Self {
+impl ReadResult {
+    fn failed(error: ErrorCode, has_aborted_list: bool) -> Self {
         Self {
             error,
             high_watermark: -1,
             last_stable_offset: -1,
             log_start_offset: -1,
             diverging: None,
-            lists_aborted,
+            has_aborted_list,
             batches: Vec::new(),
             bytes: 0,
-            elsewhere: None,
-            denied: false,
+            preferred_replica: None,
+            needs_leader_check: false,
             starved: false,
             seen: 0,
         }
@@ -178,132 +174,141 @@ impl Found {
             last_stable_offset: data.last_stable_offset,
             log_start_offset: data.log_start_offset,
             diverging: data.diverging.map(|end| (end.epoch, end.end)),
-            lists_aborted: isolation == Isolation::ReadCommitted,
+            has_aborted_list: isolation == Isolation::ReadCommitted,
             batches: data.batches,
             bytes: data.bytes,
-            elsewhere: None,
-            denied: false,
+            preferred_replica: None,
+            needs_leader_check: false,
             starved: false,
             seen: data.seen,
         }
     }
 
-    /// Sends the consumer to the leader instead.
-    pub fn ask_leader(&mut self) {
+    /// Replaces the result with `NOT_LEADER_OR_FOLLOWER`.
+    pub fn redirect_to_leader(&mut self) {
         *self = Self::failed(ErrorCode::NotLeaderOrFollower, false);
     }
 
-    /// Whether the client must hear of it without delay.
+    /// Whether the result completes the fetch regardless of `min_bytes`.
     pub fn is_urgent(&self) -> bool {
-        self.error != ErrorCode::None || self.diverging.is_some() || self.elsewhere.is_some()
+        self.error != ErrorCode::None || self.diverging.is_some() || self.preferred_replica.is_some()
     }
 }
 
-/// Reads all partitions in order. While they have too little together, waits once, until there is enough, something
-/// happens to one of them, or time is up; then reads once more.
-pub async fn read(items: &[Item], limits: Limits, answers: &AnswerMemory) -> Vec<Found> {
+/// Reads all partitions in order. If they return less than `min_bytes` in total, waits once for enough data, a
+/// partition state change or the timeout, and reads again.
+pub async fn read(items: &[PartitionRead], limits: Limits, memory: &AnswerMemory) -> Vec<ReadResult> {
     let deadline = Instant::now() + limits.max_wait;
-    let found = read_once(items, limits, answers).await;
-    let bytes: usize = found.iter().map(|found| found.bytes).sum();
-    if items.is_empty() || limits.max_wait.is_zero() || is_enough(&found, limits) {
-        return found;
+    let results = read_once(items, limits, memory).await;
+    let bytes: usize = results.iter().map(|result| result.bytes).sum();
+    if items.is_empty() || limits.max_wait.is_zero() || is_enough(&results, limits) {
+        return results;
     }
-    let waiter = Waiter::new(limits.min_bytes - bytes);
-    for (item, found) in items.iter().zip(&found) {
+    let delayed = DelayedFetch::new(limits.min_bytes - bytes);
+    for (item, result) in items.iter().zip(&results) {
         if let Ok(partition) = &item.partition {
-            partition.watch(&waiter, found.seen);
+            partition.watch(&delayed, result.seen);
         }
     }
-    drop(found);
-    let _ = tokio::time::timeout_at(deadline, waiter.woken()).await;
-    drop(waiter);
-    read_once(items, limits, answers).await
+    drop(results);
+    let _ = tokio::time::timeout_at(deadline, delayed.woken()).await;
+    drop(delayed);
+    read_once(items, limits, memory).await
 }
 
-/// Counts what a consumer is sent, and what could not be read.
-pub fn count(items: &[Item], found: &[Found]) {
-    for (item, found) in items.iter().zip(found) {
+/// Records fetched bytes and failed fetches in the partitions' metrics.
+pub fn record_metrics(items: &[PartitionRead], results: &[ReadResult]) {
+    for (item, result) in items.iter().zip(results) {
         let Ok(partition) = &item.partition else { continue };
-        partition.count_fetch(found.bytes);
-        if found.error == ErrorCode::KafkaStorageError {
+        partition.count_fetch(result.bytes);
+        if result.error == ErrorCode::KafkaStorageError {
             partition.count_failed_fetch();
         }
     }
 }
 
-/// Whether what was found is worth an answer without further delay.
-pub fn is_enough(found: &[Found], limits: Limits) -> bool {
-    let bytes: usize = found.iter().map(|found| found.bytes).sum();
-    bytes >= limits.min_bytes || found.iter().any(Found::is_urgent)
+/// Whether the fetch can complete without waiting.
+pub fn is_enough(results: &[ReadResult], limits: Limits) -> bool {
+    let bytes: usize = results.iter().map(|result| result.bytes).sum();
+    bytes >= limits.min_bytes || results.iter().any(ReadResult::is_urgent)
 }
 
-/// Reads all partitions in order.
-pub async fn read_once(items: &[Item], limits: Limits, answers: &AnswerMemory) -> Vec<Found> {
-    let wanted = |item: &Item| usize::try_from(item.wanted.max_bytes).unwrap_or(0);
-    let most = items.iter().map(wanted).fold(0, usize::saturating_add);
-    let room = answers.hold(most.min(limits.max_bytes));
-    let mut left = room.bytes();
-    let mut throttled_left = limits.throttled_bytes;
+/// Reads all partitions in order, without waiting for new data.
+pub async fn read_once(items: &[PartitionRead], limits: Limits, memory: &AnswerMemory) -> Vec<ReadResult> {
+    let max_bytes = |item: &PartitionRead| usize::try_from(item.params.max_bytes).unwrap_or(0);
+    let requested_bytes = items.iter().map(max_bytes).fold(0, usize::saturating_add);
+    let reservation = memory.hold(requested_bytes.min(limits.max_bytes));
+    let mut remaining = reservation.bytes();
+    let mut throttled_remaining = limits.throttled_bytes;
     let mut at_least_one = true;
     let mut all = Vec::with_capacity(items.len());
     for item in items {
-        let found = match item.throttled {
+        let result = match item.throttled {
             true => {
-                let first = left > 0 && throttled_left == limits.throttled_bytes;
-                read_one(item, limits, left.min(throttled_left), at_least_one || first).await
+                let first = remaining > 0 && throttled_remaining == limits.throttled_bytes;
+                read_one(item, limits, remaining.min(throttled_remaining), at_least_one || first).await
             }
-            false => read_one(item, limits, left, at_least_one).await,
+            false => read_one(item, limits, remaining, at_least_one).await,
         };
         if item.throttled {
-            throttled_left = throttled_left.saturating_sub(found.bytes);
+            throttled_remaining = throttled_remaining.saturating_sub(result.bytes);
         }
-        left = left.saturating_sub(found.bytes);
-        at_least_one &= found.bytes == 0;
-        all.push(found);
+        remaining = remaining.saturating_sub(result.bytes);
+        at_least_one &= result.bytes == 0;
+        all.push(result);
     }
     all
 }
 
-async fn read_one(item: &Item, limits: Limits, left: usize, at_least_one: bool) -> Found {
+async fn read_one(item: &PartitionRead, limits: Limits, remaining: usize, at_least_one: bool) -> ReadResult {
     let partition = match &item.partition {
         Ok(partition) => partition,
-        Err(error) => return Found::failed(*error, !item.looked_up),
+        Err(error) => return ReadResult::failed(*error, !item.looked_up),
     };
-    let wanted = usize::try_from(item.wanted.max_bytes).unwrap_or(0);
-    let (left, at_least_one) = match item.held || item.elsewhere.is_some() {
+    let max_bytes = usize::try_from(item.params.max_bytes).unwrap_or(0);
+    let (remaining, at_least_one) = match item.paused || item.preferred_replica.is_some() {
         true => (0, false),
-        false => (left, at_least_one),
+        false => (remaining, at_least_one),
     };
     let subscriber = item.feed.as_ref().map(|(feed, slot)| Subscriber { feed, slot: *slot });
     let spec = FetchSpec {
-        offset: item.wanted.offset,
-        max_bytes: wanted.min(left),
+        offset: item.params.offset,
+        max_bytes: max_bytes.min(remaining),
         at_least_one,
-        reader: limits.who.reader(&item.wanted, subscriber),
+        reader: limits.requester.reader(&item.params, subscriber),
         isolation: limits.isolation,
-        // Fetch takes every negative epoch for none, unlike the other requests.
-        current_leader_epoch: item.wanted.leader_epoch.max(-1),
-        last_fetched_epoch: item.wanted.last_fetched_epoch,
+        // Unlike other APIs, Fetch treats every negative epoch as absent.
+        current_leader_epoch: item.params.leader_epoch.max(-1),
+        last_fetched_epoch: item.params.last_fetched_epoch,
     };
-    let consumes = !matches!(limits.who, Who::Replica { .. });
+    let is_consumer = !matches!(limits.requester, Requester::Replica { .. });
     match partition.read(spec).await {
         Ok(data) => {
-            // There was no room, or not for the next batch as a whole.
-            let more = left < wanted || partition.log_end_offset() > item.wanted.offset;
+            // The remaining bytes were zero or less than the next batch.
+            let more = remaining < max_bytes || partition.log_end_offset() > item.params.offset;
             let starved = data.bytes == 0 && !at_least_one && more;
-            let denied = consumes && data.diverging.is_some();
-            Found { starved, denied, elsewhere: item.elsewhere, ..Found::data(data, limits.isolation) }
+            let needs_leader_check = is_consumer && data.diverging.is_some();
+            ReadResult {
+                starved,
+                needs_leader_check,
+                preferred_replica: item.preferred_replica,
+                ..ReadResult::data(data, limits.isolation)
+            }
         }
         Err(error) => {
-            let mut found = Found::failed(error_codes::read(&error), false);
+            let mut result = ReadResult::failed(error_codes::read(&error), false);
             if let ReadError::OutOfRange { offset, log_start, .. } = error {
-                match consumes {
-                    true => found.denied = offset >= log_start,
-                    // A follower that fell behind the log's start begins again there.
-                    false => found.log_start_offset = log_start,
+                match is_consumer {
+                    true => result.needs_leader_check = offset >= log_start,
+                    // A follower behind the log start offset restarts from it.
+                    false => result.log_start_offset = log_start,
                 }
             }
-            found
+            result
         }
     }
 }
+
+// Names from the 0.1 API.
+#[doc(hidden)]
+pub use self::{PartitionRead as Item, ReadResult as Found, Requester as Who, record_metrics as count};

@@ -1,69 +1,71 @@
-//! Who may ask for delegation tokens (KIP-48, KIP-373), and the way to the controller, which decides about them. What
-//! proves a token stays between brokers and clients.
+//! Authorizes delegation token requests (KIP-48, KIP-373) and forwards them to the controller. Token HMACs pass only
+//! between brokers and clients.
 
-use millrace_metadata::delegation::{DelegationToken, TokenCommand, TokenWish, supported};
+use millrace_metadata::delegation_token::{DelegationToken, TokenAction, TokenCommand};
+use millrace_metadata::features::require_delegation_tokens;
 use millrace_metadata::{ApiError, Command, ErrorCode, Reply, TokenId};
 use millrace_security::{Operation, Principal, ResourceKind};
 
 use crate::Cx;
 
-/// Kafka's time of what did not happen, where a client is refused before the controller is asked.
-pub const NEVER_MS: i64 = -1;
+/// Kafka's timestamp in responses to requests that are rejected before they reach the controller.
+pub const ERROR_TIMESTAMP: i64 = -1;
 
 impl Cx {
-    /// Whether the client showed who it is, and not by a token (`KafkaApis.allowTokenRequests`): tokens would live forever
-    /// if they could make others.
-    pub fn may_use_tokens(&self) -> bool {
+    /// Whether the client authenticated by other means than a token (`KafkaApis.allowTokenRequests`). A token that
+    /// could create tokens would never expire.
+    pub fn allows_token_requests(&self) -> bool {
         match self.conn.login() {
             Some(session) => !session.lock().is_by_token(),
             None => *self.conn.principal() != Principal::anonymous(),
         }
     }
 
-    /// Whether the client may have tokens that are another one's.
-    pub fn may_create_tokens_of(&self, owner: &str) -> bool {
+    /// Whether the client may create tokens for another principal.
+    pub fn allows_creating_tokens_for(&self, owner: &str) -> bool {
         self.broker.authorizer.allows(self.subject(), Operation::CreateTokens, ResourceKind::User, owner)
     }
 
-    /// Whether the client may see the token (`DelegationTokenManager.filterToken`).
-    pub fn sees_token(&self, token: &DelegationToken) -> bool {
-        let may =
+    /// Whether the client may describe the token (`DelegationTokenManager.filterToken`).
+    pub fn is_token_visible(&self, token: &DelegationToken) -> bool {
+        let allows =
             |operation, kind, name: &str| self.broker.authorizer.would_allow(self.subject(), operation, kind, name);
         token.concerns(&self.conn.principal().to_string())
-            || may(Operation::Describe, ResourceKind::DelegationToken, &token.id.to_string())
-            || may(Operation::DescribeTokens, ResourceKind::User, &token.owner)
+            || allows(Operation::Describe, ResourceKind::DelegationToken, &token.id.to_string())
+            || allows(Operation::DescribeTokens, ResourceKind::User, &token.owner)
     }
 
-    /// Whether there can be tokens at all. Nothing is sent to an active controller that may not know what it means.
-    fn has_tokens(&self) -> Result<(), ApiError> {
+    /// Checks that tokens are enabled. The feature level check keeps token commands from a controller that may not
+    /// understand them.
+    fn require_tokens(&self) -> Result<(), ApiError> {
         if !self.broker.tokens.is_enabled() {
             return Err(ErrorCode::DelegationTokenAuthDisabled.into());
         }
-        supported(&self.broker.image())
+        require_delegation_tokens(&self.broker.image())
     }
 
-    /// Has the controller do what the client wants of a token, and returns it.
+    /// Submits a token action to the controller and returns the resulting token.
     ///
     /// # Errors
-    /// `DELEGATION_TOKEN_AUTH_DISABLED` without a secret key; those of the controller.
-    pub async fn change_token(&self, wish: TokenWish) -> Result<DelegationToken, ApiError> {
-        self.has_tokens()?;
+    /// `DELEGATION_TOKEN_AUTH_DISABLED` if no secret key is configured, or the controller's error.
+    pub async fn change_token(&self, action: TokenAction) -> Result<DelegationToken, ApiError> {
+        self.require_tokens()?;
         let requester = self.conn.principal().to_string();
-        match self.broker.submit_and_serve(Command::DelegationToken(TokenCommand { requester, wish })).await? {
+        match self.broker.submit_and_serve(Command::DelegationToken(TokenCommand { requester, wish: action })).await? {
             Reply::DelegationToken(result) => result,
             _ => Err(ErrorCode::UnknownServerError.into()),
         }
     }
 
-    /// Changes the token that the client proves: error code, and when the token ends.
-    pub async fn change_proved_token(&self, hmac: &[u8], wish: impl FnOnce(TokenId) -> TokenWish) -> (i16, i64) {
-        if !self.may_use_tokens() {
-            return (ErrorCode::DelegationTokenRequestNotAllowed.code(), NEVER_MS);
+    /// Changes the token identified by `hmac`. Returns the error code and the expiry timestamp.
+    pub async fn change_token_by_hmac(&self, hmac: &[u8], action: impl FnOnce(TokenId) -> TokenAction) -> (i16, i64) {
+        if !self.allows_token_requests() {
+            return (ErrorCode::DelegationTokenRequestNotAllowed.code(), ERROR_TIMESTAMP);
         }
         let changed = async {
-            self.has_tokens()?;
+            self.require_tokens()?;
             let id = self.broker.tokens.proved_by(hmac).ok_or(ErrorCode::DelegationTokenNotFound)?;
-            self.change_token(wish(id)).await
+            self.change_token(action(id)).await
         };
         match changed.await {
             Ok(token) => (ErrorCode::None.code(), token.expires_ms),
@@ -71,3 +73,7 @@ impl Cx {
         }
     }
 }
+
+// Names from the 0.1 API.
+#[doc(hidden)]
+pub use ERROR_TIMESTAMP as NEVER_MS;

@@ -1,4 +1,5 @@
-//! From a frame to a running handler: header, row, gates, decode, handle.
+//! Takes a frame to its handler: parses the header, finds the API's row, checks authentication and ACLs, decodes the
+//! body.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use millrace_wire::RequestHeader;
 use crate::table::{self, Access, Load, Quota, Row, Rule, api_versions};
 use crate::{Cx, authentication};
 
-/// Serves the API table to the network layer.
+/// Exposes the API table to the network layer.
 #[derive(Debug)]
 pub struct Dispatcher(pub Arc<Broker>);
 
@@ -30,7 +31,7 @@ impl Service for Dispatcher {
     fn frame_rule(&self, api_key: i16) -> FrameRule {
         match table::row(api_key) {
             Some(row) => FrameRule { max_frame: row.load.max_frame, overlaps: row.load.overlaps },
-            // Refused by dispatch, which names the API: nothing large is read.
+            // Dispatch rejects the request and logs its API key. Until then, only a small frame is read.
             None => FrameRule { max_frame: Load::LIGHT.max_frame, overlaps: false },
         }
     }
@@ -40,9 +41,9 @@ impl Service for Dispatcher {
     }
 
     #[inline]
-    fn served(&self, conn: &Conn, spent: &Spent) {
-        self.0.metrics.requests.served(spent, conn.follows());
-        self.0.tracer.served(conn, spent);
+    fn served(&self, conn: &Conn, timing: &Spent) {
+        self.0.metrics.requests.served(timing, conn.follows());
+        self.0.tracer.served(conn, timing);
     }
 
     fn dispatch(self: &Arc<Self>, conn: &Arc<Conn>, frame: BytesMut) -> Dispatched {
@@ -54,13 +55,13 @@ impl Service for Dispatcher {
     }
 }
 
-/// Takes one frame (without its size field) to its handler.
+/// Dispatches one frame, given without its size prefix.
 pub fn dispatch(broker: &Arc<Broker>, conn: &Arc<Conn>, mut frame: BytesMut) -> Dispatched {
     if conn.login().is_some_and(|session| session.lock().takes_raw_token()) {
         let (broker, conn) = (broker.clone(), conn.clone());
         return Dispatched::Running(Box::pin(async move { authentication::raw_token(&broker, &conn, &frame).await }));
     }
-    let (header, body_at) = match RequestHeader::parse(&frame) {
+    let (header, body_offset) = match RequestHeader::parse(&frame) {
         Ok(parsed) => parsed,
         Err(error) => return close(format!("malformed request header: {error}")),
     };
@@ -74,25 +75,25 @@ pub fn dispatch(broker: &Arc<Broker>, conn: &Arc<Conn>, mut frame: BytesMut) -> 
         return close(format!("{} version {} is not served", row.name, header.api_version));
     }
     let admission = authentication::admission(conn, header.api_key);
-    if let Admission::Closed(why) = admission {
-        return close(format!("{}: {why}", row.name));
+    if let Admission::Closed(reason) = admission {
+        return close(format!("{}: {reason}", row.name));
     }
-    let refused = admission == Admission::Refused;
-    if row.access == Access::Authenticated && !conn.is_authenticated() && !refused {
+    let rejected = admission == Admission::Refused;
+    if row.access == Access::Authenticated && !conn.is_authenticated() && !rejected {
         return close(format!("{} before authentication", row.name));
     }
-    // Nobody pays for what is not done.
-    let charge = if refused { None } else { charge(broker, conn, &header, (row.load.quota, frame.len())) };
-    // The header is cut off, so that the body's owner can mutate what it holds.
-    let body = frame.split_off(body_at);
+    // Rejected requests do not count against quotas.
+    let charge = if rejected { None } else { charge(broker, conn, &header, (row.load.quota, frame.len())) };
+    // Split off the header so that the handler owns the body and can mutate it.
+    let body = frame.split_off(body_offset);
     let cx = Cx { broker: broker.clone(), conn: conn.clone(), api: row.name, header, charge };
-    if refused {
+    if rejected {
         return match (row.refuse)(&cx, body, ErrorCode::IllegalSaslState) {
             Ok(frame) => Dispatched::Done(Outcome::Last(frame, format!("{} during authentication", row.name))),
             Err(error) => close(format!("{}: {error}", row.name)),
         };
     }
-    if let Some(error) = forbidden(row, &cx) {
+    if let Some(error) = check_cluster_acl(row, &cx) {
         return match (row.refuse)(&cx, body, error) {
             Ok(frame) => Dispatched::Done(Outcome::Send(frame)),
             Err(error) => close(format!("{}: {error}", row.name)),
@@ -104,7 +105,7 @@ pub fn dispatch(broker: &Arc<Broker>, conn: &Arc<Conn>, mut frame: BytesMut) -> 
     }
 }
 
-/// What the request is counted against. Its bytes are counted at once.
+/// Finds the quotas that apply to the request. Produce bytes are recorded immediately.
 fn charge(
     broker: &Arc<Broker>,
     conn: &Arc<Conn>,
@@ -125,7 +126,7 @@ fn close(reason: String) -> Dispatched {
     Dispatched::Done(Outcome::Close(reason))
 }
 
-fn forbidden(row: &Row, cx: &Cx) -> Option<ErrorCode> {
+fn check_cluster_acl(row: &Row, cx: &Cx) -> Option<ErrorCode> {
     let Rule::Cluster(operation) = row.rule else {
         return None;
     };

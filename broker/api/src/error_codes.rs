@@ -1,36 +1,39 @@
-//! Every mapping from an error of a room below to Kafka's error code. Each is
-//! exhaustive, so that a new error cannot be forgotten here.
+//! Maps the errors of lower crates to Kafka error codes. Every match is exhaustive, so a new error must be mapped here.
 
 use millrace_core::fetch_sessions::SessionError;
 use millrace_log::AppendError as LogAppendError;
 use millrace_metadata::error::ErrorCode;
 use millrace_replica::{AppendError, CommitError, DeleteRecordsError, MoveError, PartitionError, ReadError};
 
-/// Why a batch was not appended, as a producer is told.
+/// The error returned to a producer for a batch that was not appended.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
-    /// The code.
+pub struct ProduceError {
     pub code: ErrorCode,
-    /// A sentence, where Kafka has one.
+    /// Set only where Kafka sets a message.
     pub message: Option<String>,
-    /// Records that are at fault: place in the batch and why.
+    /// The invalid records: index in the batch, and reason.
     pub records: Vec<(i32, &'static str)>,
-    /// Whether the batch got as far as being compared with the partition's state; the log's start is told then.
-    pub judged: bool,
+    /// Whether the batch was validated against the partition's state. Only then does the response include the log start
+    /// offset.
+    pub validated: bool,
 }
 
-impl Refusal {
-    /// A refusal that says nothing but its code.
-    pub fn plain(code: ErrorCode) -> Self {
-        Self { code, message: None, records: Vec::new(), judged: false }
+// Names from the 0.1 API.
+#[doc(hidden)]
+pub use self::{ProduceError as Refusal, invalid_batch as not_one_batch};
+
+impl ProduceError {
+    /// An error with only a code.
+    pub fn new(code: ErrorCode) -> Self {
+        Self { code, message: None, records: Vec::new(), validated: false }
     }
 
-    fn judged(code: ErrorCode) -> Self {
-        Self { judged: true, ..Self::plain(code) }
+    fn validated(code: ErrorCode) -> Self {
+        Self { validated: true, ..Self::new(code) }
     }
 }
 
-/// A partition that is not here.
+/// Maps a failed partition lookup.
 pub fn lookup(error: &PartitionError) -> ErrorCode {
     match error {
         PartitionError::Unknown => ErrorCode::UnknownTopicOrPartition,
@@ -39,53 +42,55 @@ pub fn lookup(error: &PartitionError) -> ErrorCode {
     }
 }
 
-/// An append that was refused; nothing was kept.
-pub fn append(error: &AppendError) -> Refusal {
+/// Maps a rejected append. No records were written.
+pub fn append(error: &AppendError) -> ProduceError {
     match error {
-        AppendError::NotLeader => Refusal::plain(ErrorCode::NotLeaderOrFollower),
-        AppendError::NotEnoughReplicas { .. } => Refusal::judged(ErrorCode::NotEnoughReplicas),
+        AppendError::NotLeader => ProduceError::new(ErrorCode::NotLeaderOrFollower),
+        AppendError::NotEnoughReplicas { .. } => ProduceError::validated(ErrorCode::NotEnoughReplicas),
         AppendError::Log(error) => log_append(error),
     }
 }
 
-/// Records that are not the one batch that they should be; the partition was not looked at. Kafka has a message where
-/// it cannot even tell batches apart.
-pub fn not_one_batch(error: &LogAppendError) -> Refusal {
-    let mut refusal = log_append(error);
-    refusal.judged = false;
-    refusal.message = (refusal.code == ErrorCode::CorruptMessage).then(|| error.to_string());
-    refusal
+/// Maps a failure to find exactly one batch in the records, before the partition is accessed. Kafka sets a message only
+/// if it cannot parse the batch boundaries.
+pub fn invalid_batch(error: &LogAppendError) -> ProduceError {
+    let mut failure = log_append(error);
+    failure.validated = false;
+    failure.message = (failure.code == ErrorCode::CorruptMessage).then(|| error.to_string());
+    failure
 }
 
-fn log_append(error: &LogAppendError) -> Refusal {
+fn log_append(error: &LogAppendError) -> ProduceError {
     match error {
-        LogAppendError::Corrupt(_) => Refusal::plain(ErrorCode::CorruptMessage),
+        LogAppendError::Corrupt(_) => ProduceError::new(ErrorCode::CorruptMessage),
         LogAppendError::InvalidRecord { records, .. } => with_records(ErrorCode::InvalidRecord, error, records),
         LogAppendError::InvalidTimestamp { records } => with_records(ErrorCode::InvalidTimestamp, error, records),
-        LogAppendError::TooLarge { .. } | LogAppendError::ExpandsTooFar => Refusal::plain(ErrorCode::MessageTooLarge),
-        LogAppendError::LargerThanSegment { .. } => Refusal::plain(ErrorCode::RecordListTooLarge),
-        LogAppendError::UnsupportedCompression => Refusal::plain(ErrorCode::UnsupportedCompressionType),
-        LogAppendError::OutOfOrderSequence { .. } => Refusal::judged(ErrorCode::OutOfOrderSequenceNumber),
-        LogAppendError::InvalidProducerEpoch { .. } => Refusal::judged(ErrorCode::InvalidProducerEpoch),
-        LogAppendError::InvalidTxnState { .. } => Refusal::judged(ErrorCode::InvalidTxnState),
-        // Only followers see the one, and Produce tries again after the other.
-        LogAppendError::UnexpectedOffset { .. } | LogAppendError::TakesLong(_) => {
-            Refusal::plain(ErrorCode::UnknownServerError)
+        LogAppendError::TooLarge { .. } | LogAppendError::ExpandsTooFar => {
+            ProduceError::new(ErrorCode::MessageTooLarge)
         }
-        LogAppendError::Storage(_) => Refusal::plain(ErrorCode::KafkaStorageError),
+        LogAppendError::LargerThanSegment { .. } => ProduceError::new(ErrorCode::RecordListTooLarge),
+        LogAppendError::UnsupportedCompression => ProduceError::new(ErrorCode::UnsupportedCompressionType),
+        LogAppendError::OutOfOrderSequence { .. } => ProduceError::validated(ErrorCode::OutOfOrderSequenceNumber),
+        LogAppendError::InvalidProducerEpoch { .. } => ProduceError::validated(ErrorCode::InvalidProducerEpoch),
+        LogAppendError::InvalidTxnState { .. } => ProduceError::validated(ErrorCode::InvalidTxnState),
+        // Only followers get `UnexpectedOffset`, and Produce retries after `TakesLong`.
+        LogAppendError::UnexpectedOffset { .. } | LogAppendError::TakesLong(_) => {
+            ProduceError::new(ErrorCode::UnknownServerError)
+        }
+        LogAppendError::Storage(_) => ProduceError::new(ErrorCode::KafkaStorageError),
     }
 }
 
-/// Kafka has a message where it has a list of records, and only there.
-fn with_records(code: ErrorCode, error: &LogAppendError, records: &[millrace_log::RecordError]) -> Refusal {
-    Refusal {
+/// Kafka sets a message only if there are record errors.
+fn with_records(code: ErrorCode, error: &LogAppendError, records: &[millrace_log::RecordError]) -> ProduceError {
+    ProduceError {
         message: (!records.is_empty()).then(|| error.to_string()),
         records: records.iter().map(|r| (r.index, r.message)).collect(),
-        ..Refusal::judged(code)
+        ..ProduceError::validated(code)
     }
 }
 
-/// An append whose fate is not known. None of these codes promises that the records were not kept.
+/// Maps an append with an unknown outcome. After any of these codes the records may have been written.
 pub fn commit(error: &CommitError) -> ErrorCode {
     match error {
         CommitError::TimedOut => ErrorCode::RequestTimedOut,
@@ -94,7 +99,7 @@ pub fn commit(error: &CommitError) -> ErrorCode {
     }
 }
 
-/// A read or an offset lookup that failed.
+/// Maps a failed read or offset lookup.
 pub fn read(error: &ReadError) -> ErrorCode {
     match error {
         ReadError::NotLeader => ErrorCode::NotLeaderOrFollower,
@@ -106,7 +111,6 @@ pub fn read(error: &ReadError) -> ErrorCode {
     }
 }
 
-/// Records that were not deleted.
 pub fn delete_records(error: &DeleteRecordsError) -> ErrorCode {
     match error {
         DeleteRecordsError::NotLeader => ErrorCode::NotLeaderOrFollower,
@@ -116,18 +120,17 @@ pub fn delete_records(error: &DeleteRecordsError) -> ErrorCode {
     }
 }
 
-/// A replica that does not move to another directory.
+/// Maps a failed move of a replica to another log directory.
 pub fn move_dir(error: &MoveError) -> ErrorCode {
     match error {
         MoveError::NoSuchDir => ErrorCode::LogDirNotFound,
         MoveError::Unknown => ErrorCode::UnknownTopicOrPartition,
-        // Kafka keeps this code for the sake of old clients.
+        // Kafka keeps this code for compatibility with old clients.
         MoveError::NotHere => ErrorCode::ReplicaNotAvailable,
         MoveError::Storage(_) => ErrorCode::KafkaStorageError,
     }
 }
 
-/// A fetch session that could not be used.
 pub fn fetch_session(error: SessionError) -> ErrorCode {
     match error {
         SessionError::NotFound => ErrorCode::FetchSessionIdNotFound,

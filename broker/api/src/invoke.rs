@@ -11,77 +11,76 @@ use millrace_metadata::error::ErrorCode;
 use millrace_net::{Outcome, Pending};
 use millrace_wire::{CodecError, Frame, WireRequest, WireResponse};
 
-use crate::throttle_time::Throttled;
-use crate::{Answer, Cx};
+use crate::throttle_time::SetThrottleTime;
+use crate::{Cx, Response};
 
-/// Decodes a body and starts its handler; the answer is encoded when the
-/// handler is done.
+/// Decodes the body and starts its handler. The returned future encodes the response.
 pub(super) fn start<R, S, F>(cx: Cx, body: BytesMut, handle: impl FnOnce(Cx, R) -> F) -> Result<Pending, CodecError>
 where
     R: WireRequest,
-    S: WireResponse + Throttled,
-    F: Future<Output = Answer<S>> + Send + 'static,
+    S: WireResponse + SetThrottleTime,
+    F: Future<Output = Response<S>> + Send + 'static,
 {
     let (version, correlation_id) = (cx.header.api_version, cx.header.correlation_id);
-    let mut clock = cx.charge.clone().map(Stopwatch::start);
+    let mut timer = cx.charge.clone().map(Stopwatch::start);
     let request = decode::<R>(&cx, body)?;
-    let answer = handle(cx, request);
-    clock.as_mut().map(Stopwatch::pause);
+    let handled = handle(cx, request);
+    timer.as_mut().map(Stopwatch::pause);
     Ok(Box::pin(async move {
-        let mut answer = pin!(answer);
-        let answer = poll_fn(|cx| match &mut clock {
-            None => answer.as_mut().poll(cx),
-            Some(clock) => clock.during(|| answer.as_mut().poll(cx)),
+        let mut handled = pin!(handled);
+        let handled = poll_fn(|cx| match &mut timer {
+            None => handled.as_mut().poll(cx),
+            Some(timer) => timer.measure(|| handled.as_mut().poll(cx)),
         });
-        let mut answer = answer.await;
-        // Kafka takes no time from clients that want no answer.
-        if let (Some(clock), Answer::Send(response)) = (clock, &mut answer) {
-            response.throttle(clock.settle(R::KEY));
+        let mut handled = handled.await;
+        // Kafka does not charge request time when it sends no response.
+        if let (Some(timer), Response::Send(response)) = (timer, &mut handled) {
+            response.set_throttle_time(timer.settle(R::KEY));
         }
-        let (response, last) = match answer {
-            Answer::Send(response) => (response, None),
-            Answer::Last(response, why) => (response, Some(why)),
-            Answer::Silent => return Outcome::Silent,
-            Answer::Close(reason) => return Outcome::Close(reason),
+        let (response, close_reason) = match handled {
+            Response::Send(response) => (response, None),
+            Response::SendAndClose(response, reason) => (response, Some(reason)),
+            Response::NoResponse => return Outcome::Silent,
+            Response::Close(reason) => return Outcome::Close(reason),
         };
-        match (response.encode_frame(R::KEY, version, correlation_id), last) {
+        match (response.encode_frame(R::KEY, version, correlation_id), close_reason) {
             (Ok(frame), None) => Outcome::Send(frame),
-            (Ok(frame), Some(why)) => Outcome::Last(frame, why),
+            (Ok(frame), Some(reason)) => Outcome::Last(frame, reason),
             (Err(error), _) => Outcome::Close(error.to_string()),
         }
     }))
 }
 
-/// Measures what a handler costs a client that has quotas.
+/// Measures handler time for the request quota.
 struct Stopwatch {
     charge: Arc<Charge>,
-    began: Instant,
-    spent: Duration,
+    started: Instant,
+    elapsed: Duration,
 }
 
 impl Stopwatch {
     fn start(charge: Arc<Charge>) -> Self {
-        Self { charge, began: Instant::now(), spent: Duration::ZERO }
+        Self { charge, started: Instant::now(), elapsed: Duration::ZERO }
     }
 
     fn pause(&mut self) {
-        self.spent += self.began.elapsed();
+        self.elapsed += self.started.elapsed();
     }
 
-    fn during<T>(&mut self, work: impl FnOnce() -> T) -> T {
-        self.began = Instant::now();
-        let done = work();
+    fn measure<T>(&mut self, work: impl FnOnce() -> T) -> T {
+        self.started = Instant::now();
+        let output = work();
         self.pause();
-        done
+        output
     }
 
-    /// Counts it, and returns what the client is told.
+    /// Records the time against the quota and returns the throttle time in ms.
     fn settle(self, api_key: i16) -> i32 {
-        self.charge.settle(self.spent, api_key)
+        self.charge.settle(self.elapsed, api_key)
     }
 }
 
-/// Decodes a body and answers it with an error.
+/// Decodes the body and encodes an error response for it.
 pub(super) fn refuse_with<R, S>(
     cx: &Cx,
     body: BytesMut,
@@ -105,7 +104,7 @@ fn decode<R: WireRequest>(cx: &Cx, body: BytesMut) -> Result<R, CodecError> {
             api_key = cx.header.api_key,
             api_version = cx.header.api_version,
             trailing,
-            "bytes follow the request and are ignored"
+            "ignoring trailing bytes after the request"
         );
     }
     Ok(request)

@@ -20,4 +20,8 @@ pub mod table;
 mod throttle_time;
 pub mod topic_metadata;
 
-pub use context::{Answer, Cx};
+pub use context::{Cx, Response};
+
+// Names from the 0.1 API.
+#[doc(hidden)]
+pub use context::Response as Answer;

@@ -1,16 +1,16 @@
-//! Whether a client is the node of the cluster that it says it is.
+//! Verifies that a client that fetches as a follower is the node it claims to be.
 
 use millrace_security::tls::NotTheNode;
 
 use crate::Cx;
 
 impl Cx {
-    /// Where the listener asks for certificates, a node must show its own: one for the address at which it is reached
-    /// through the same listener. Looked at once for each connection. Elsewhere `ClusterAction` alone decides, as in
-    /// Kafka; a negative id is a consumer's.
+    /// On a listener that requests client certificates, a node must present a certificate for its own registered host
+    /// on that listener. The check runs once per connection. On other listeners `ClusterAction` alone decides, as in
+    /// Kafka. A negative id denotes a consumer.
     ///
     /// # Errors
-    /// Why this is not the node, for the log.
+    /// The reason for the mismatch, for the log.
     pub fn check_node(&self, node: i32) -> Result<(), String> {
         if node < 0 {
             return Ok(());
@@ -22,7 +22,7 @@ impl Cx {
             let hosts: Vec<&str> = endpoint.iter().map(|endpoint| endpoint.host.as_str()).collect();
             tls.context().check_node(certificate, node, &hosts)
         };
-        let refused = |why: NotTheNode| format!("it fetches as node {node}: {why}");
-        self.conn.is_node(node, check).map_err(refused)
+        let describe = |reason: NotTheNode| format!("it fetches as node {node}: {reason}");
+        self.conn.is_node(node, check).map_err(describe)
     }
 }

@@ -1,33 +1,32 @@
-//! Where answers tell how long the connection is not read (`throttle_time_ms`, KIP-219).
+//! Sets `throttle_time_ms` in responses: the time for which the connection is muted (KIP-219).
 
 use millrace_wire::fetch::FetchResponse;
 use millrace_wire::kp::messages::*;
 use millrace_wire::own::*;
 
-/// An answer that can tell it.
-#[diagnostic::on_unimplemented(message = "add {Self} to one of the lists in api/throttled.rs")]
-pub trait Throttled {
-    /// Says that nothing is read for so many ms. Versions without the field leave it out.
-    fn throttle(&mut self, ms: i32);
+#[diagnostic::on_unimplemented(message = "add {Self} to one of the lists in broker/api/src/throttle_time.rs")]
+pub trait SetThrottleTime {
+    /// Versions without the field do not encode it.
+    fn set_throttle_time(&mut self, ms: i32);
 }
 
-impl Throttled for FetchResponse {
-    fn throttle(&mut self, ms: i32) {
+impl SetThrottleTime for FetchResponse {
+    fn set_throttle_time(&mut self, ms: i32) {
         self.throttle_ms = ms;
     }
 }
 
-macro_rules! throttled {
+macro_rules! with_throttle_time {
     ($($response:ident),* $(,)?) => {
-        $(impl Throttled for $response {
-            fn throttle(&mut self, ms: i32) {
+        $(impl SetThrottleTime for $response {
+            fn set_throttle_time(&mut self, ms: i32) {
                 self.throttle_time_ms = ms;
             }
         })*
     };
 }
 
-throttled!(
+with_throttle_time!(
     AddRaftVoterResponse,
     AlterClientQuotasResponse,
     AlterConfigsResponse,
@@ -83,13 +82,13 @@ throttled!(
     UpdateFeaturesResponse,
 );
 
-/// Answers that have no such field in any version, or come before there is anybody to hold back.
-macro_rules! silent {
+/// Responses that have the field in no version, or that precede authentication.
+macro_rules! without_throttle_time {
     ($($response:ident),* $(,)?) => {
-        $(impl Throttled for $response {
-            fn throttle(&mut self, _ms: i32) {}
+        $(impl SetThrottleTime for $response {
+            fn set_throttle_time(&mut self, _ms: i32) {}
         })*
     };
 }
 
-silent!(DescribeQuorumResponse, SaslAuthenticateResponse, SaslHandshakeResponse);
+without_throttle_time!(DescribeQuorumResponse, SaslAuthenticateResponse, SaslHandshakeResponse);

@@ -1,4 +1,4 @@
-//! Topics in the image as clients of one listener see them: leaders, offline replicas, and errors.
+//! Topic metadata as seen from one listener: leaders, offline replicas and errors.
 
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::ids::{DirId, NodeId};
@@ -6,7 +6,7 @@ use millrace_metadata::image::{BrokerImage, Image, PartitionImage};
 use millrace_metadata::names::validate_topic_name;
 use millrace_metadata::record::Nodes;
 
-/// The error for a topic that does not exist: names that cannot exist are told apart.
+/// The error for a missing topic, which depends on whether its name is valid.
 pub fn missing_topic_error(name: &str) -> ErrorCode {
     match validate_topic_name(name) {
         Ok(()) => ErrorCode::UnknownTopicOrPartition,
@@ -14,30 +14,31 @@ pub fn missing_topic_error(name: &str) -> ErrorCode {
     }
 }
 
-/// Looks up brokers for one listener; Metadata asks for every replica of every partition.
-pub struct Reachable<'a> {
+/// Looks up brokers for one listener. Metadata does so for every replica of every partition.
+pub struct ListenerView<'a> {
     image: &'a Image,
     listener: &'a str,
 }
 
-/// Whether a partition's leader can be named.
+// Names from the 0.1 API.
+#[doc(hidden)]
+pub use ListenerView as Reachable;
+
+/// Whether a response can name a partition's leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Leader {
-    /// Yes.
     Known(NodeId),
-    /// The leader is no registered broker, or there is none.
+    /// There is no leader, or it is not a registered broker.
     Missing,
-    /// The leader is registered, but fenced or without the client's listener.
+    /// The leader is registered but lacks the client's listener.
     NoListener,
 }
 
-impl<'a> Reachable<'a> {
-    /// A view for clients of `listener`.
+impl<'a> ListenerView<'a> {
     pub fn new(image: &'a Image, listener: &'a str) -> Self {
         Self { image, listener }
     }
 
-    /// The partition's leader.
     pub fn leader(&self, partition: &PartitionImage) -> Leader {
         match self.image.broker(partition.leader) {
             None => Leader::Missing,
@@ -46,11 +47,11 @@ impl<'a> Reachable<'a> {
         }
     }
 
-    /// Replicas that cannot be reached: broker gone, fenced, without the listener, or with the directory offline.
+    /// Replicas whose broker is unregistered, fenced or without the listener, or whose log directory is offline.
     pub fn offline_replicas(&self, partition: &PartitionImage) -> Nodes {
         let mut offline = Nodes::new();
-        for (at, id) in partition.replicas.iter().enumerate() {
-            let dir = partition.dirs.get(at).copied().unwrap_or(DirId::UNASSIGNED);
+        for (index, id) in partition.replicas.iter().enumerate() {
+            let dir = partition.dirs.get(index).copied().unwrap_or(DirId::UNASSIGNED);
             if !self.image.broker(*id).is_some_and(|broker| self.serves(broker) && has_dir(broker, dir)) {
                 offline.push(*id);
             }
@@ -58,7 +59,7 @@ impl<'a> Reachable<'a> {
         offline
     }
 
-    /// Those of the nodes that are alive and have the listener (what Metadata v0 shows).
+    /// Keeps the nodes that are unfenced and have the listener, as Metadata v0 does.
     pub fn alive(&self, nodes: &Nodes) -> Nodes {
         nodes.iter().copied().filter(|id| self.image.broker(*id).is_some_and(|b| self.serves(b))).collect()
     }
@@ -68,7 +69,7 @@ impl<'a> Reachable<'a> {
     }
 }
 
-/// A replica whose directory is not settled yet counts as online (`BrokerRegistration.hasOnlineDir`).
+/// A replica without an assigned directory counts as online (`BrokerRegistration.hasOnlineDir`).
 fn has_dir(broker: &BrokerImage, dir: DirId) -> bool {
     dir != DirId::LOST && (dir == DirId::UNASSIGNED || broker.dirs.is_empty() || broker.dirs.contains(&dir))
 }
@@ -121,10 +122,10 @@ mod tests {
     }
 
     #[test]
-    fn leaders_are_named_if_they_have_the_listener() {
+    fn leader_is_known_only_if_it_has_the_listener() {
         let image = image();
-        let reachable = Reachable::new(&image, "PLAINTEXT");
-        let leader = |id| reachable.leader(&partition(id, &[1, 2, 3], DIR));
+        let view = ListenerView::new(&image, "PLAINTEXT");
+        let leader = |id| view.leader(&partition(id, &[1, 2, 3], DIR));
         assert_eq!(leader(1), Leader::Known(1));
         assert_eq!(leader(2), Leader::NoListener);
         assert_eq!(leader(4), Leader::Missing);
@@ -132,18 +133,18 @@ mod tests {
     }
 
     #[test]
-    fn replicas_are_offline_for_many_reasons() {
+    fn unreachable_replicas_and_lost_directories_are_offline() {
         let image = image();
-        let reachable = Reachable::new(&image, "PLAINTEXT");
-        let offline = |dir| reachable.offline_replicas(&partition(1, &[1, 2, 3, 4], dir)).to_vec();
+        let view = ListenerView::new(&image, "PLAINTEXT");
+        let offline = |dir| view.offline_replicas(&partition(1, &[1, 2, 3, 4], dir)).to_vec();
         assert_eq!(offline(DIR), [2, 3, 4]);
         assert_eq!(offline(DirId::UNASSIGNED), [2, 3, 4]);
         assert_eq!(offline(DirId::LOST), [1, 2, 3, 4]);
-        assert_eq!(reachable.alive(&Nodes::from_slice(&[3, 1, 9])).to_vec(), [1]);
+        assert_eq!(view.alive(&Nodes::from_slice(&[3, 1, 9])).to_vec(), [1]);
     }
 
     #[test]
-    fn impossible_names_are_told_apart() {
+    fn invalid_and_unknown_topic_names_get_different_errors() {
         assert_eq!(missing_topic_error("t"), ErrorCode::UnknownTopicOrPartition);
         assert_eq!(missing_topic_error("a b"), ErrorCode::InvalidTopicException);
     }

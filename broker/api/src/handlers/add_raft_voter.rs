@@ -1,4 +1,4 @@
-//! AddRaftVoter (KIP-853; `KafkaRaftClient.handleAddVoterRequest`). Any broker takes it and asks the active controller.
+//! AddRaftVoter (KIP-853; `KafkaRaftClient.handleAddVoterRequest`). Any broker forwards it to the active controller.
 
 use std::future::Future;
 
@@ -8,26 +8,28 @@ use millrace_metadata::ids::DirId;
 use millrace_wire::kp::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
 
 use crate::convert::{error_fields, text};
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// Makes a controller a voter; answers when the quorum has agreed.
+/// Adds a voter and responds once the quorum has committed the change.
 pub fn handle(
     cx: Cx,
     request: AddRaftVoterRequest,
-) -> impl Future<Output = Answer<AddRaftVoterResponse>> + Send + 'static {
-    async move { Answer::Send(answer(&add(&cx, &request).await)) }
+) -> impl Future<Output = Response<AddRaftVoterResponse>> + Send + 'static {
+    async move { Response::Send(response(&add(&cx, &request).await)) }
 }
 
 async fn add(cx: &Cx, request: &AddRaftVoterRequest) -> Result<(), ApiError> {
     cx.check_cluster_id(request.cluster_id.as_deref())?;
-    let invalid = |why: &str| Err(ApiError::new(ErrorCode::InvalidRequest, why));
+    let invalid = |reason: &str| Err(ApiError::new(ErrorCode::InvalidRequest, reason));
     if request.voter_id < 0 || request.voter_directory_id.is_nil() {
         return invalid("Add voter request didn't include a valid voter");
     }
-    // Controllers talk to each other through one listener; the others are for clients that this quorum does not serve.
+    // Controllers connect to each other on one listener. The others are for clients, which the quorum does not serve.
     let config = cx.broker.config.current();
-    let ours = |name: &str| config.controller_listener().is_none_or(|listener| listener.name == name);
-    let Some(listener) = request.listeners.iter().find(|l| ours(&l.name)).or_else(|| request.listeners.first()) else {
+    let is_controller_listener = |name: &str| config.controller_listener().is_none_or(|listener| listener.name == name);
+    let Some(listener) =
+        request.listeners.iter().find(|l| is_controller_listener(&l.name)).or_else(|| request.listeners.first())
+    else {
         return invalid("Add voter request didn't include the endpoint of the controller's listener");
     };
     let voter = NewVoter {
@@ -36,16 +38,15 @@ async fn add(cx: &Cx, request: &AddRaftVoterRequest) -> Result<(), ApiError> {
         host: listener.host.to_string(),
         port: listener.port,
     };
-    cx.broker.controller.add_voter(voter, cx.limit(request.timeout_ms)).await
+    cx.broker.controller.add_voter(voter, cx.timeout(request.timeout_ms)).await
 }
 
-fn answer(result: &Result<(), ApiError>) -> AddRaftVoterResponse {
+fn response(result: &Result<(), ApiError>) -> AddRaftVoterResponse {
     let mut response = AddRaftVoterResponse::default();
     (response.error_code, response.error_message) = error_fields(result);
     response
 }
 
-/// Answers with the error.
 pub fn refuse(_request: &AddRaftVoterRequest, _version: i16, error: ErrorCode) -> AddRaftVoterResponse {
     let mut response = AddRaftVoterResponse::default();
     response.error_code = error.code();

@@ -12,18 +12,18 @@ use millrace_wire::kp::messages::{AlterClientQuotasRequest, AlterClientQuotasRes
 use millrace_wire::kp::protocol::StrBytes;
 
 use crate::convert::{error_fields, owned};
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// Has the controller change what is valid, and answers for each entity.
+/// Submits the valid changes to the controller and returns one result per entity.
 pub fn handle(
     cx: Cx,
     request: AlterClientQuotasRequest,
-) -> impl Future<Output = Answer<AlterClientQuotasResponse>> + Send + 'static {
+) -> impl Future<Output = Response<AlterClientQuotasResponse>> + Send + 'static {
     async move {
         let mut seen = BTreeSet::new();
-        let read: Vec<_> = request.entries.iter().map(|entry| change(entry, &mut seen)).collect();
-        let changes: Vec<QuotaChange> = read.iter().filter_map(|change| change.clone().ok()).collect();
-        let mut done = if changes.is_empty() {
+        let parsed: Vec<_> = request.entries.iter().map(|entry| change(entry, &mut seen)).collect();
+        let changes: Vec<QuotaChange> = parsed.iter().filter_map(|change| change.clone().ok()).collect();
+        let mut replies = if changes.is_empty() {
             Vec::new()
         } else {
             let (count, validate_only) = (changes.len(), request.validate_only);
@@ -34,37 +34,38 @@ pub fn handle(
             }
         }
         .into_iter();
-        // One answer for each entity, as in Kafka: what it says of an entity that is named again is the last word.
+        // As in Kafka, the last result for a duplicated entity wins.
         let mut results = BTreeMap::new();
-        for (entry, read) in request.entries.iter().zip(read) {
-            let decided = read.and_then(|_| done.next().unwrap_or_else(|| Err(ErrorCode::UnknownServerError.into())));
-            results.insert(parts(entry), decided);
+        for (entry, parsed) in request.entries.iter().zip(parsed) {
+            let outcome =
+                parsed.and_then(|_| replies.next().unwrap_or_else(|| Err(ErrorCode::UnknownServerError.into())));
+            results.insert(parts(entry), outcome);
         }
         let mut response = AlterClientQuotasResponse::default();
-        response.entries = results.into_iter().map(|(parts, decided)| result(parts, &decided)).collect();
-        Answer::Send(response)
+        response.entries = results.into_iter().map(|(parts, outcome)| result(parts, &outcome)).collect();
+        Response::Send(response)
     }
 }
 
-/// Names by entity type.
+/// Entity names by entity type.
 type Parts = BTreeMap<StrBytes, Option<StrBytes>>;
 
 fn parts(entry: &EntryData) -> Parts {
     entry.entity.iter().map(|part| (part.entity_type.clone(), part.entity_name.clone())).collect()
 }
 
-/// The change that is asked for. An entity, and a quota of one, may be named once.
+/// Parses one entry. Rejects duplicate entities and duplicate quota keys.
 fn change(entry: &EntryData, seen: &mut BTreeSet<QuotaEntity>) -> Result<QuotaChange, ApiError> {
-    let invalid = |why: String| ApiError::new(ErrorCode::InvalidRequest, why);
+    let invalid = |reason: String| ApiError::new(ErrorCode::InvalidRequest, reason);
     let parts = entry.entity.iter().map(|part| (part.entity_type.to_string(), owned(&part.entity_name)));
     let entity = QuotaEntity::from_parts(parts).map_err(invalid)?;
     if !seen.insert(entity.clone()) {
-        return Err(invalid("The request has this entity twice; the first one counts.".to_owned()));
+        return Err(invalid("Duplicate entity in the request; only the first entry is applied.".to_owned()));
     }
     let (mut limits, mut keys) = (Vec::with_capacity(entry.ops.len()), BTreeSet::new());
     for op in &entry.ops {
         if !keys.insert(&*op.key) {
-            return Err(invalid(format!("The request changes {} of this entity twice.", &*op.key)));
+            return Err(invalid(format!("Duplicate quota key {} for this entity.", &*op.key)));
         }
         let key = QuotaKey::of(&entity, &op.key).map_err(invalid)?;
         let value = if op.remove { None } else { Some(key.value(op.value).map_err(invalid)?) };
@@ -85,7 +86,6 @@ fn result(parts: Parts, result: &Result<(), ApiError>) -> EntryResult {
     out
 }
 
-/// Answers every entity of the request with the error.
 pub fn refuse(request: &AlterClientQuotasRequest, _version: i16, error: ErrorCode) -> AlterClientQuotasResponse {
     let mut response = AlterClientQuotasResponse::default();
     response.entries = request.entries.iter().map(|entry| result(parts(entry), &Err(error.into()))).collect();

@@ -1,4 +1,4 @@
-//! AlterConfigs (KIP-133): the values named replace all that were set for the resource.
+//! AlterConfigs (KIP-133): replaces all dynamic configs of a resource.
 
 use std::future::Future;
 
@@ -10,16 +10,16 @@ use millrace_wire::kp::messages::{AlterConfigsRequest, AlterConfigsResponse};
 
 use crate::config_changes::alter;
 use crate::convert::{error_fields, text};
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// The only operation that this request knows: set.
+/// The only config operation in this API.
 const SET: i8 = 0;
 
-/// Sets the values named and takes back all others.
+/// Sets the given configs and deletes all others.
 pub fn handle(
     cx: Cx,
     request: AlterConfigsRequest,
-) -> impl Future<Output = Answer<AlterConfigsResponse>> + Send + 'static {
+) -> impl Future<Output = Response<AlterConfigsResponse>> + Send + 'static {
     async move {
         let requested = request.resources.iter().map(requested).collect();
         let results = alter(&cx, requested, request.validate_only).await;
@@ -31,7 +31,7 @@ pub fn handle(
             out.resource_name = resource.resource_name.clone();
             response.responses.push(out);
         }
-        Answer::Send(response)
+        Response::Send(response)
     }
 }
 
@@ -49,7 +49,6 @@ fn requested(resource: &AlterConfigsResource) -> Requested {
     }
 }
 
-/// Answers every resource of the request with the error.
 pub fn refuse(request: &AlterConfigsRequest, _version: i16, error: ErrorCode) -> AlterConfigsResponse {
     let mut response = AlterConfigsResponse::default();
     for resource in &request.resources {

@@ -1,23 +1,23 @@
-//! AlterConfigurations, an API of Millrace's own: makes, revises and deletes configurations of the cluster.
+//! AlterConfigurations (Millrace extension): creates, revises and deletes named cluster configurations.
 
 use std::future::Future;
 
 use millrace_metadata::command::{Command, Reply};
 use millrace_metadata::config::revision;
-use millrace_metadata::configuration::ConfigurationCommand;
 use millrace_metadata::error::{ApiError, ErrorCode};
+use millrace_metadata::named_config::ConfigurationCommand;
 use millrace_wire::own::{AlterConfigurationsRequest, AlterConfigurationsResponse, configuration_action};
 
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// Has the controller decide. This broker looks first whether it could run with the settings: how they go together is known
-/// to brokers alone.
+/// Checks that this broker could run with the settings, then submits the command. Only brokers know the constraints
+/// between settings.
 pub fn handle(
     cx: Cx,
     request: AlterConfigurationsRequest,
-) -> impl Future<Output = Answer<AlterConfigurationsResponse>> + Send + 'static {
+) -> impl Future<Output = Response<AlterConfigurationsResponse>> + Send + 'static {
     async move {
-        Answer::Send(match alter(&cx, request).await {
+        Response::Send(match alter(&cx, request).await {
             Ok(revision) => AlterConfigurationsResponse { revision, ..Default::default() },
             Err(error) => failed(error.code, error.message),
         })
@@ -28,14 +28,14 @@ async fn alter(cx: &Cx, request: AlterConfigurationsRequest) -> Result<i32, ApiE
     let AlterConfigurationsRequest { action, name, description, properties, validate_only } = request;
     if matches!(action, configuration_action::CREATE | configuration_action::REVISE) {
         revision::check(&properties)?;
-        let tried = cx.broker.config.try_revision(&properties);
-        tried.map_err(|why| ApiError::new(ErrorCode::InvalidConfig, why.to_string()))?;
+        let validated = cx.broker.config.try_revision(&properties);
+        validated.map_err(|reason| ApiError::new(ErrorCode::InvalidConfig, reason.to_string()))?;
     }
     let command = match action {
         configuration_action::CREATE => ConfigurationCommand::Create { name, description, properties },
         configuration_action::REVISE => ConfigurationCommand::Revise { name, description, properties },
         configuration_action::DELETE => ConfigurationCommand::Delete { name },
-        other => return Err(ApiError::new(ErrorCode::InvalidRequest, format!("There is no action {other}."))),
+        other => return Err(ApiError::new(ErrorCode::InvalidRequest, format!("Unknown action {other}."))),
     };
     match cx.broker.submit_and_serve(Command::Configuration { command, validate_only }).await? {
         Reply::Configuration(result) => result,
@@ -47,7 +47,6 @@ fn failed(error: ErrorCode, message: String) -> AlterConfigurationsResponse {
     AlterConfigurationsResponse { error_code: error.code(), error_message: Some(message), ..Default::default() }
 }
 
-/// Answers with the error.
 pub fn refuse(_: &AlterConfigurationsRequest, _: i16, error: ErrorCode) -> AlterConfigurationsResponse {
     failed(error, error.default_message().to_owned())
 }

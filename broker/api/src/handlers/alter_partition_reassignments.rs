@@ -11,27 +11,27 @@ use millrace_wire::kp::messages::{AlterPartitionReassignmentsRequest, AlterParti
 use millrace_wire::kp::protocol::StrBytes;
 
 use crate::convert::error_fields;
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// First version that echoes whether the replication factor may change.
+/// First version that echoes `allow_replication_factor_change`.
 const ALLOW_RF_CHANGE: i16 = 1;
 
-/// Starts, changes or cancels reassignments; every partition has its own result.
+/// Starts, changes or cancels reassignments, with one result per partition.
 pub fn handle(
     cx: Cx,
     request: AlterPartitionReassignmentsRequest,
-) -> impl Future<Output = Answer<AlterPartitionReassignmentsResponse>> + Send + 'static {
+) -> impl Future<Output = Response<AlterPartitionReassignmentsResponse>> + Send + 'static {
     async move {
         let version = cx.version();
         if request.topics.is_empty() {
-            // The controller is not even asked; the message then is empty rather than missing, as in Kafka.
+            // Skip the controller. As in Kafka, the message is then empty rather than null.
             let mut response = response(&request, version, &[]);
             response.error_message = Some(StrBytes::default());
-            return Answer::Send(response);
+            return Response::Send(response);
         }
         let allow_rf_change = request.allow_replication_factor_change;
-        let command = Command::AlterPartitionReassignments { partitions: wishes(&request), allow_rf_change };
-        Answer::Send(match cx.broker.submit_within(command, request.timeout_ms).await {
+        let command = Command::AlterPartitionReassignments { partitions: reassignments(&request), allow_rf_change };
+        Response::Send(match cx.broker.submit_within(command, request.timeout_ms).await {
             Ok(Reply::AlterPartitionReassignments(results)) => response(&request, version, &results),
             Ok(_) => refuse(&request, version, ErrorCode::UnknownServerError),
             Err(error) => refuse(&request, version, error.code),
@@ -39,21 +39,21 @@ pub fn handle(
     }
 }
 
-fn wishes(request: &AlterPartitionReassignmentsRequest) -> Vec<Reassignment> {
-    let mut wishes = Vec::new();
+fn reassignments(request: &AlterPartitionReassignmentsRequest) -> Vec<Reassignment> {
+    let mut reassignments = Vec::new();
     for topic in &request.topics {
         for partition in &topic.partitions {
-            wishes.push(Reassignment {
+            reassignments.push(Reassignment {
                 topic: topic.name.to_string(),
                 partition: partition.partition_index,
                 replicas: partition.replicas.as_ref().map(|nodes| nodes.iter().map(|id| id.0).collect()),
             });
         }
     }
-    wishes
+    reassignments
 }
 
-/// The results stand in the order of the request.
+/// `results` is in request order.
 fn response(
     request: &AlterPartitionReassignmentsRequest,
     version: i16,
@@ -66,9 +66,9 @@ fn response(
     for topic in &request.topics {
         let mut out = ReassignableTopicResponse::default();
         out.name = topic.name.clone();
-        for wish in &topic.partitions {
+        for requested in &topic.partitions {
             let result = results.next().map_or(&Ok(()), |(_, result)| result);
-            out.partitions.push(partition(wish.partition_index, result));
+            out.partitions.push(partition(requested.partition_index, result));
         }
         response.responses.push(out);
     }
@@ -82,7 +82,7 @@ fn partition(index: i32, result: &Result<(), ApiError>) -> ReassignablePartition
     out
 }
 
-/// Answers the whole and every partition of the request with the error.
+/// Sets the error at the top level and on every partition.
 pub fn refuse(
     request: &AlterPartitionReassignmentsRequest,
     _version: i16,

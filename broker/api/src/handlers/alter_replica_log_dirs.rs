@@ -1,5 +1,5 @@
-//! AlterReplicaLogDirs (KIP-113; `ReplicaManager.alterReplicaLogDirs`): moves replicas between the directories of
-//! this broker. The answer goes out when the moves have begun.
+//! AlterReplicaLogDirs (KIP-113; `ReplicaManager.alterReplicaLogDirs`): moves replicas between this broker's log
+//! directories. Responds once the moves have started.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -12,19 +12,19 @@ use millrace_wire::kp::messages::alter_replica_log_dirs_response::{
 use millrace_wire::kp::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
 
 use crate::convert::topic_name;
-use crate::{Answer, Cx, error_codes};
+use crate::{Cx, Response, error_codes};
 
-/// What Kafka adds to topic and partition in the name of a copy's directory, `.<id>-future` with an id of 32 characters.
-/// Names that do not leave room for it are refused here too, so that they fit everywhere.
+/// Length that Kafka adds to topic and partition in a future replica's directory name: `-` and `.<id>-future`, with a
+/// 32-character id. Names too long for it are rejected here too, so that they work on both systems.
 const SUFFIX: usize = "-".len() + ".".len() + 32 + "-future".len();
-/// Longest name of a file or directory.
+/// Maximum length of a file name.
 const FILE_NAME_MAX: usize = 255;
 
-/// Starts the moves; a partition that is named twice goes where it was named last.
+/// For a duplicated partition, the last directory in the request wins.
 pub fn handle(
     cx: Cx,
     request: AlterReplicaLogDirsRequest,
-) -> impl Future<Output = Answer<AlterReplicaLogDirsResponse>> + Send + 'static {
+) -> impl Future<Output = Response<AlterReplicaLogDirsResponse>> + Send + 'static {
     async move {
         let mut moves: BTreeMap<(String, i32), String> = BTreeMap::new();
         for dir in &request.dirs {
@@ -40,7 +40,7 @@ pub fn handle(
             let error = start(&cx, &image, &topic, index, &path).await.err().unwrap_or(ErrorCode::None);
             results.entry(topic).or_default().push(result(index, error));
         }
-        Answer::Send(response(results))
+        Response::Send(response(results))
     }
 }
 
@@ -74,7 +74,6 @@ fn response(results: BTreeMap<String, Vec<AlterReplicaLogDirPartitionResult>>) -
     response
 }
 
-/// Answers every partition of the request with the error.
 pub fn refuse(request: &AlterReplicaLogDirsRequest, _version: i16, error: ErrorCode) -> AlterReplicaLogDirsResponse {
     let mut results: BTreeMap<String, Vec<AlterReplicaLogDirPartitionResult>> = BTreeMap::new();
     for topic in request.dirs.iter().flat_map(|dir| &dir.topics) {

@@ -1,4 +1,4 @@
-//! Backup, an API of Millrace's own: reads a snapshot of this broker's data and of the cluster's metadata.
+//! Backup (Millrace extension): reads a snapshot of this broker's data and of the cluster metadata.
 
 use std::future::Future;
 
@@ -7,24 +7,24 @@ use millrace_core::Broker;
 use millrace_metadata::{ApiError, Command, ErrorCode};
 use millrace_wire::own::{BackupFile, BackupRequest, BackupResponse, backup_action};
 
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
 /// Needs `ClusterAction`, because a snapshot holds every record and every credential.
-pub fn handle(cx: Cx, request: BackupRequest) -> impl Future<Output = Answer<BackupResponse>> + Send + 'static {
-    async move { Answer::Send(step(&cx, request).await.unwrap_or_else(|error| failed(error.code, error.message))) }
+pub fn handle(cx: Cx, request: BackupRequest) -> impl Future<Output = Response<BackupResponse>> + Send + 'static {
+    async move { Response::Send(run(&cx, request).await.unwrap_or_else(|error| failed(error.code, error.message))) }
 }
 
-async fn step(cx: &Cx, request: BackupRequest) -> Result<BackupResponse, ApiError> {
+async fn run(cx: &Cx, request: BackupRequest) -> Result<BackupResponse, ApiError> {
     if request.action == backup_action::ADD_METADATA {
         // The metadata must be at least as new as every broker's snapshot.
         cx.broker.submit_and_serve(Command::BARRIER).await?;
     }
     let broker = cx.broker.clone();
-    let done = tokio::task::spawn_blocking(move || act(&broker, &request)).await;
-    done.map_err(|_| ErrorCode::UnknownServerError)?
+    let result = tokio::task::spawn_blocking(move || run_blocking(&broker, &request)).await;
+    result.map_err(|_| ErrorCode::UnknownServerError)?
 }
 
-fn act(broker: &Broker, request: &BackupRequest) -> Result<BackupResponse, ApiError> {
+fn run_blocking(broker: &Broker, request: &BackupRequest) -> Result<BackupResponse, ApiError> {
     let mut response = BackupResponse { snapshot: request.snapshot, ..Default::default() };
     let mut files = Vec::new();
     match request.action {
@@ -40,7 +40,7 @@ fn act(broker: &Broker, request: &BackupRequest) -> Result<BackupResponse, ApiEr
             response.data = broker.backups.read(request.snapshot, &request.file, request.position.cast_unsigned())?;
         }
         backup_action::END => broker.backups.end(request.snapshot),
-        other => return Err(ApiError::new(ErrorCode::InvalidRequest, format!("There is no action {other}."))),
+        other => return Err(ApiError::new(ErrorCode::InvalidRequest, format!("Unknown action {other}."))),
     }
     response.files = files.into_iter().map(|(name, size)| BackupFile { name, size: size.cast_signed() }).collect();
     Ok(response)
@@ -50,7 +50,6 @@ fn failed(error: ErrorCode, message: String) -> BackupResponse {
     BackupResponse { error_code: error.code(), error_message: Some(message), ..Default::default() }
 }
 
-/// Responds with the error.
 pub fn refuse(_: &BackupRequest, _: i16, error: ErrorCode) -> BackupResponse {
     failed(error, error.default_message().to_owned())
 }

@@ -9,37 +9,40 @@ use millrace_wire::kp::messages::create_acls_request::AclCreation;
 use millrace_wire::kp::messages::create_acls_response::AclCreationResult;
 use millrace_wire::kp::messages::{CreateAclsRequest, CreateAclsResponse};
 
-use crate::acl_bindings::{Codes, NO_AUTHORIZER, NoRule, UNKNOWN, rule};
+use crate::acl_bindings::{AclCodes, InvalidBinding, NO_AUTHORIZER, UNKNOWN_ELEMENT, binding};
 use crate::convert::error_fields;
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// Has the controller add the rules, and answers for each one.
-pub fn handle(cx: Cx, request: CreateAclsRequest) -> impl Future<Output = Answer<CreateAclsResponse>> + Send + 'static {
+/// Submits the valid ACLs to the controller and returns one result per creation.
+pub fn handle(
+    cx: Cx,
+    request: CreateAclsRequest,
+) -> impl Future<Output = Response<CreateAclsResponse>> + Send + 'static {
     async move {
-        if request.creations.iter().any(|creation| codes(creation).are_malformed()) {
-            return Answer::Close("CreateAcls for something unknown".to_owned());
+        if request.creations.iter().any(|creation| codes(creation).has_unknown()) {
+            return Response::Close("CreateAcls request contains UNKNOWN elements".to_owned());
         }
         if !cx.broker.authorizer.has_rules() {
             let error = ApiError::new(ErrorCode::SecurityDisabled, NO_AUTHORIZER);
-            return Answer::Send(answer(request.creations.iter().map(|_| Err(error.clone()))));
+            return Response::Send(response(request.creations.iter().map(|_| Err(error.clone()))));
         }
-        let rules: Vec<Result<Acl, NoRule>> = request.creations.iter().map(read).collect();
-        let acls: Vec<Acl> = rules.iter().flatten().cloned().collect();
+        let bindings: Vec<Result<Acl, InvalidBinding>> = request.creations.iter().map(parse).collect();
+        let acls: Vec<Acl> = bindings.iter().flatten().cloned().collect();
         let mut created = create(&cx, acls).await.into_iter();
-        let results = rules.into_iter().map(|rule| match rule {
+        let results = bindings.into_iter().map(|binding| match binding {
             Ok(_) => created.next().unwrap_or_else(|| Err(ErrorCode::UnknownServerError.into())),
-            Err(NoRule::Unknown) => Err(ApiError::new(ErrorCode::InvalidRequest, UNKNOWN)),
-            Err(NoRule::ForFilters) => {
-                let why = "ANY and MATCH are for filters; a rule names one kind, pattern, operation and permission.";
-                Err(ApiError::new(ErrorCode::InvalidRequest, why))
+            Err(InvalidBinding::Unknown) => Err(ApiError::new(ErrorCode::InvalidRequest, UNKNOWN_ELEMENT)),
+            Err(InvalidBinding::FilterOnly) => {
+                let reason = "ANY and MATCH are valid only in filters; an ACL must use concrete values.";
+                Err(ApiError::new(ErrorCode::InvalidRequest, reason))
             }
         });
-        Answer::Send(answer(results))
+        Response::Send(response(results))
     }
 }
 
-fn codes(creation: &AclCreation) -> Codes {
-    Codes {
+fn codes(creation: &AclCreation) -> AclCodes {
+    AclCodes {
         kind: creation.resource_type,
         pattern: creation.resource_pattern_type,
         operation: creation.operation,
@@ -47,8 +50,13 @@ fn codes(creation: &AclCreation) -> Codes {
     }
 }
 
-fn read(creation: &AclCreation) -> Result<Acl, NoRule> {
-    rule(codes(creation), creation.resource_name.to_string(), creation.principal.to_string(), creation.host.to_string())
+fn parse(creation: &AclCreation) -> Result<Acl, InvalidBinding> {
+    binding(
+        codes(creation),
+        creation.resource_name.to_string(),
+        creation.principal.to_string(),
+        creation.host.to_string(),
+    )
 }
 
 async fn create(cx: &Cx, acls: Vec<Acl>) -> Vec<Result<(), ApiError>> {
@@ -63,18 +71,17 @@ async fn create(cx: &Cx, acls: Vec<Acl>) -> Vec<Result<(), ApiError>> {
     }
 }
 
-fn answer(results: impl Iterator<Item = Result<(), ApiError>>) -> CreateAclsResponse {
-    let one = |result| {
+fn response(results: impl Iterator<Item = Result<(), ApiError>>) -> CreateAclsResponse {
+    let to_result = |result| {
         let mut out = AclCreationResult::default();
         (out.error_code, out.error_message) = error_fields(&result);
         out
     };
     let mut response = CreateAclsResponse::default();
-    response.results = results.map(one).collect();
+    response.results = results.map(to_result).collect();
     response
 }
 
-/// Answers with the error for each rule.
 pub fn refuse(request: &CreateAclsRequest, _version: i16, error: ErrorCode) -> CreateAclsResponse {
-    answer(request.creations.iter().map(|_| Err(error.into())))
+    response(request.creations.iter().map(|_| Err(error.into())))
 }

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::future::Future;
 
-use millrace_metadata::command::{Command, MorePartitions, Reply};
+use millrace_metadata::command::{Command, NewPartitions, Reply};
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_security::Operation;
 use millrace_wire::kp::messages::create_partitions_request::CreatePartitionsTopic;
@@ -11,35 +11,34 @@ use millrace_wire::kp::messages::create_partitions_response::CreatePartitionsTop
 use millrace_wire::kp::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 
 use crate::convert::{specific_message, topic_name};
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// First version that is refused what is beyond the quota (KIP-599).
+/// First version that is rejected, rather than only throttled, when it exceeds the mutation quota (KIP-599).
 const STRICT_QUOTA: i16 = 3;
 
-/// Adds partitions; every topic has its own result.
 pub fn handle(
     cx: Cx,
     request: CreatePartitionsRequest,
-) -> impl Future<Output = Answer<CreatePartitionsResponse>> + Send + 'static {
+) -> impl Future<Output = Response<CreatePartitionsResponse>> + Send + 'static {
     async move {
-        let (mut results, mut wanted) = sort_out(&cx, &request);
-        wanted.retain(|topic| match cx.mutate(new_partitions(&cx, topic), STRICT_QUOTA) {
+        let (mut results, mut accepted) = validate(&cx, &request);
+        accepted.retain(|topic| match cx.try_record_mutations(added_partitions(&cx, topic), STRICT_QUOTA) {
             Ok(()) => true,
             Err(error) => {
                 results.push(result(&topic.name, &error));
                 false
             }
         });
-        if !wanted.is_empty() {
-            let names: Vec<String> = wanted.iter().map(|topic| topic.name.clone()).collect();
-            let command = Command::CreatePartitions { topics: wanted, validate_only: request.validate_only };
-            let done = ApiError::new(ErrorCode::None, "");
+        if !accepted.is_empty() {
+            let names: Vec<String> = accepted.iter().map(|topic| topic.name.clone()).collect();
+            let command = Command::CreatePartitions { topics: accepted, validate_only: request.validate_only };
+            let success = ApiError::new(ErrorCode::None, "");
             let fail_all = |error: ApiError| names.iter().map(|name| result(name, &error)).collect::<Vec<_>>();
             results.extend(match cx.broker.submit_within(command, request.timeout_ms).await {
                 Ok(Reply::CreatePartitions(replies)) => replies
                     .into_iter()
                     .map(|reply| match reply {
-                        Ok(name) => result(&name, &done),
+                        Ok(name) => result(&name, &success),
                         Err((name, error)) => result(&name, &error),
                     })
                     .collect(),
@@ -49,40 +48,40 @@ pub fn handle(
         }
         let mut response = CreatePartitionsResponse::default();
         response.results = results;
-        Answer::Send(response)
+        Response::Send(response)
     }
 }
 
-fn sort_out(cx: &Cx, request: &CreatePartitionsRequest) -> (Vec<CreatePartitionsTopicResult>, Vec<MorePartitions>) {
+fn validate(cx: &Cx, request: &CreatePartitionsRequest) -> (Vec<CreatePartitionsTopicResult>, Vec<NewPartitions>) {
     let mut seen = HashSet::new();
-    let twice: HashSet<&str> =
+    let duplicates: HashSet<&str> =
         request.topics.iter().map(|topic| &**topic.name).filter(|name| !seen.insert(*name)).collect();
     let duplicate = ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic name.");
     let denied = ApiError::new(ErrorCode::TopicAuthorizationFailed, "");
-    let mut results: Vec<_> = twice.iter().map(|name| result(name, &duplicate)).collect();
-    let mut wanted = Vec::new();
-    for topic in request.topics.iter().filter(|topic| !twice.contains(&**topic.name)) {
-        if cx.may_topic(Operation::Alter, &topic.name) {
-            wanted.push(more(topic));
+    let mut results: Vec<_> = duplicates.iter().map(|name| result(name, &duplicate)).collect();
+    let mut accepted = Vec::new();
+    for topic in request.topics.iter().filter(|topic| !duplicates.contains(&**topic.name)) {
+        if cx.allows_topic(Operation::Alter, &topic.name) {
+            accepted.push(to_command(topic));
         } else {
             results.push(result(&topic.name, &denied));
         }
     }
-    (results, wanted)
+    (results, accepted)
 }
 
-/// Partitions that are added; none where the controller will refuse it.
-fn new_partitions(cx: &Cx, topic: &MorePartitions) -> usize {
-    let present = cx.broker.image().topic(&topic.name).map(|known| known.partitions.len());
-    usize::try_from(topic.count).unwrap_or(0).saturating_sub(present.unwrap_or(usize::MAX))
+/// The number of partitions to add; 0 if the controller will reject the request.
+fn added_partitions(cx: &Cx, topic: &NewPartitions) -> usize {
+    let existing = cx.broker.image().topic(&topic.name).map(|known| known.partitions.len());
+    usize::try_from(topic.count).unwrap_or(0).saturating_sub(existing.unwrap_or(usize::MAX))
 }
 
-fn more(topic: &CreatePartitionsTopic) -> MorePartitions {
+fn to_command(topic: &CreatePartitionsTopic) -> NewPartitions {
     let assignments = topic
         .assignments
         .as_ref()
         .map(|assignments| assignments.iter().map(|a| a.broker_ids.iter().map(|id| id.0).collect()).collect());
-    MorePartitions { name: topic.name.to_string(), count: topic.count, assignments }
+    NewPartitions { name: topic.name.to_string(), count: topic.count, assignments }
 }
 
 fn result(name: &str, error: &ApiError) -> CreatePartitionsTopicResult {
@@ -93,7 +92,6 @@ fn result(name: &str, error: &ApiError) -> CreatePartitionsTopicResult {
     result
 }
 
-/// Answers every topic of the request with the error.
 pub fn refuse(request: &CreatePartitionsRequest, _version: i16, error: ErrorCode) -> CreatePartitionsResponse {
     let error = ApiError::new(error, "");
     let mut response = CreatePartitionsResponse::default();

@@ -1,5 +1,5 @@
-//! CreateTopics: the controller decides; the answer goes out when this broker serves the new partitions, so that the
-//! client's next request finds them (`ControllerApis.createTopics`, `ReplicationControlManager.createTopics`).
+//! CreateTopics (`ControllerApis.createTopics`, `ReplicationControlManager.createTopics`). Responds once this broker
+//! serves the new partitions, so that the client's next request finds them.
 
 use std::collections::HashSet;
 use std::future::Future;
@@ -13,32 +13,31 @@ use millrace_wire::kp::messages::create_topics_response::{CreatableTopicConfigs,
 use millrace_wire::kp::messages::{CreateTopicsRequest, CreateTopicsResponse};
 
 use crate::convert::{message_field, topic_name, uuid};
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// The controllers' own log, which no client may create.
+/// The metadata log's topic name, which clients may not create.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
-/// First version that is refused what is beyond the quota (KIP-599).
+/// First version that is rejected, rather than only throttled, when it exceeds the mutation quota (KIP-599).
 const STRICT_QUOTA: i16 = 6;
-/// First version that answers with the topic's size and configuration.
+/// First version that returns the partition count, replication factor and configs.
 const CONFIGS: i16 = 5;
 
-/// Creates what may be created; every topic has its own result.
 pub fn handle(
     cx: Cx,
     request: CreateTopicsRequest,
-) -> impl Future<Output = Answer<CreateTopicsResponse>> + Send + 'static {
+) -> impl Future<Output = Response<CreateTopicsResponse>> + Send + 'static {
     async move {
-        let (mut results, mut wanted) = sort_out(&cx, &request);
-        wanted.retain(|topic| match cx.mutate(new_partitions(&cx, topic), STRICT_QUOTA) {
+        let (mut results, mut accepted) = validate(&cx, &request);
+        accepted.retain(|topic| match cx.try_record_mutations(new_partitions(&cx, topic), STRICT_QUOTA) {
             Ok(()) => true,
             Err(error) => {
                 results.push(failed(&topic.name, &error));
                 false
             }
         });
-        if !wanted.is_empty() {
-            let names: Vec<String> = wanted.iter().map(|topic| topic.name.clone()).collect();
-            let command = Command::CreateTopics { topics: wanted, validate_only: request.validate_only };
+        if !accepted.is_empty() {
+            let names: Vec<String> = accepted.iter().map(|topic| topic.name.clone()).collect();
+            let command = Command::CreateTopics { topics: accepted, validate_only: request.validate_only };
             match cx.broker.submit_within(command, request.timeout_ms).await {
                 Ok(Reply::CreateTopics(created)) => {
                     for result in created {
@@ -54,40 +53,40 @@ pub fn handle(
         }
         let mut response = CreateTopicsResponse::default();
         response.topics = results;
-        Answer::Send(response)
+        Response::Send(response)
     }
 }
 
-/// Refuses what need not be asked of the controller, and keeps the rest.
-fn sort_out(cx: &Cx, request: &CreateTopicsRequest) -> (Vec<CreatableTopicResult>, Vec<NewTopic>) {
+/// Returns the results of topics rejected locally, and the topics to submit to the controller.
+fn validate(cx: &Cx, request: &CreateTopicsRequest) -> (Vec<CreatableTopicResult>, Vec<NewTopic>) {
     let mut seen = HashSet::new();
-    let twice: HashSet<&str> =
+    let duplicates: HashSet<&str> =
         request.topics.iter().map(|topic| &**topic.name).filter(|name| !seen.insert(*name)).collect();
-    let (mut results, mut wanted, mut told) = (Vec::new(), Vec::new(), HashSet::new());
-    let everything = cx.may_everywhere(Operation::Create);
+    let (mut results, mut accepted, mut reported) = (Vec::new(), Vec::new(), HashSet::new());
+    let cluster_wide = cx.allows_cluster_wide(Operation::Create);
     for topic in &request.topics {
         let name: &str = &topic.name;
-        let refused = if twice.contains(name) {
+        let rejection = if duplicates.contains(name) {
             Some(ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic name."))
         } else if name == CLUSTER_METADATA {
             let message = format!("Creation of internal topic {CLUSTER_METADATA} is prohibited.");
             Some(ApiError::new(ErrorCode::InvalidRequest, message))
-        } else if !everything && !cx.may_topic(Operation::Create, name) {
+        } else if !cluster_wide && !cx.allows_topic(Operation::Create, name) {
             Some(ApiError::new(ErrorCode::TopicAuthorizationFailed, "Authorization failed."))
         } else {
             let mut set = topic.configs.iter().filter_map(|config| Some((&config.name, config.value.as_ref()?)));
             set.find_map(|(key, value)| cx.broker.config.check_topic(key, value).err())
         };
-        match refused {
-            None => wanted.push(new_topic(topic)),
-            Some(error) if told.insert(name) => results.push(failed(name, &error)),
+        match rejection {
+            None => accepted.push(new_topic(topic)),
+            Some(error) if reported.insert(name) => results.push(failed(name, &error)),
             Some(_) => {}
         }
     }
-    (results, wanted)
+    (results, accepted)
 }
 
-/// Partitions that the topic brings; none if it exists, because then it is not created.
+/// The number of partitions to create; 0 if the topic exists.
 fn new_partitions(cx: &Cx, topic: &NewTopic) -> usize {
     if cx.broker.image().topic(&topic.name).is_some() {
         return 0;
@@ -125,7 +124,7 @@ fn succeeded(cx: &Cx, topic: CreatedTopic) -> CreatableTopicResult {
     if cx.version() < CONFIGS {
         return result;
     }
-    if !cx.may_topic(Operation::DescribeConfigs, &topic.name) {
+    if !cx.allows_topic(Operation::DescribeConfigs, &topic.name) {
         result.topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();
         return result;
     }
@@ -157,7 +156,6 @@ fn fail_all(results: &mut Vec<CreatableTopicResult>, names: &[String], error: &A
     results.extend(names.iter().map(|name| failed(name, error)));
 }
 
-/// Answers every topic of the request with the error.
 pub fn refuse(request: &CreateTopicsRequest, _version: i16, error: ErrorCode) -> CreateTopicsResponse {
     let error = ApiError::new(error, "");
     let mut response = CreateTopicsResponse::default();

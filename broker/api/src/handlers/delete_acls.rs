@@ -1,4 +1,4 @@
-//! DeleteAcls (`AclApis.handleDeleteAcls`): each filter's rules are removed, and named in the answer.
+//! DeleteAcls (`AclApis.handleDeleteAcls`): deletes and returns the ACLs that match each filter.
 
 use std::future::Future;
 
@@ -9,25 +9,27 @@ use millrace_wire::kp::messages::delete_acls_request::DeleteAclsFilter;
 use millrace_wire::kp::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
 use millrace_wire::kp::messages::{DeleteAclsRequest, DeleteAclsResponse};
 
-use crate::acl_bindings::{Codes, NO_AUTHORIZER, UNKNOWN, filter};
+use crate::acl_bindings::{AclCodes, NO_AUTHORIZER, UNKNOWN_ELEMENT, filter};
 use crate::convert::{error_fields, owned, text};
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// Has the controller remove the rules.
-pub fn handle(cx: Cx, request: DeleteAclsRequest) -> impl Future<Output = Answer<DeleteAclsResponse>> + Send + 'static {
+pub fn handle(
+    cx: Cx,
+    request: DeleteAclsRequest,
+) -> impl Future<Output = Response<DeleteAclsResponse>> + Send + 'static {
     async move {
-        if request.filters.iter().any(|filter| codes(filter).are_malformed()) {
-            return Answer::Close("DeleteAcls for something unknown".to_owned());
+        if request.filters.iter().any(|filter| codes(filter).has_unknown()) {
+            return Response::Close("DeleteAcls request contains UNKNOWN elements".to_owned());
         }
         let count = request.filters.len();
-        let failed = |code, why| Answer::Send(answer(vec![Err(ApiError::new(code, why)); count]));
+        let failed = |code, reason| Response::Send(response(vec![Err(ApiError::new(code, reason)); count]));
         if !cx.broker.authorizer.has_rules() {
             return failed(ErrorCode::SecurityDisabled, NO_AUTHORIZER);
         }
-        let Some(filters) = request.filters.iter().map(read).collect::<Option<Vec<AclFilter>>>() else {
-            return failed(ErrorCode::InvalidRequest, UNKNOWN);
+        let Some(filters) = request.filters.iter().map(parse).collect::<Option<Vec<AclFilter>>>() else {
+            return failed(ErrorCode::InvalidRequest, UNKNOWN_ELEMENT);
         };
-        Answer::Send(answer(match cx.broker.submit_and_serve(Command::DeleteAcls { filters }).await {
+        Response::Send(response(match cx.broker.submit_and_serve(Command::DeleteAcls { filters }).await {
             Ok(Reply::DeleteAcls(results)) => results,
             Ok(_) => vec![Err(ErrorCode::UnknownServerError.into()); count],
             Err(error) => vec![Err(error); count],
@@ -35,28 +37,33 @@ pub fn handle(cx: Cx, request: DeleteAclsRequest) -> impl Future<Output = Answer
     }
 }
 
-fn codes(asked: &DeleteAclsFilter) -> Codes {
-    Codes {
-        kind: asked.resource_type_filter,
-        pattern: asked.pattern_type_filter,
-        operation: asked.operation,
-        permission: asked.permission_type,
+fn codes(requested: &DeleteAclsFilter) -> AclCodes {
+    AclCodes {
+        kind: requested.resource_type_filter,
+        pattern: requested.pattern_type_filter,
+        operation: requested.operation,
+        permission: requested.permission_type,
     }
 }
 
-fn read(asked: &DeleteAclsFilter) -> Option<AclFilter> {
-    filter(codes(asked), owned(&asked.resource_name_filter), owned(&asked.principal_filter), owned(&asked.host_filter))
+fn parse(requested: &DeleteAclsFilter) -> Option<AclFilter> {
+    filter(
+        codes(requested),
+        owned(&requested.resource_name_filter),
+        owned(&requested.principal_filter),
+        owned(&requested.host_filter),
+    )
 }
 
-fn answer(results: Vec<Result<Vec<Acl>, ApiError>>) -> DeleteAclsResponse {
-    let one = |result: Result<Vec<Acl>, ApiError>| {
+fn response(results: Vec<Result<Vec<Acl>, ApiError>>) -> DeleteAclsResponse {
+    let to_result = |result: Result<Vec<Acl>, ApiError>| {
         let mut out = DeleteAclsFilterResult::default();
         out.matching_acls = result.iter().flatten().map(removed).collect();
         (out.error_code, out.error_message) = error_fields(&result.map(|_| ()));
         out
     };
     let mut response = DeleteAclsResponse::default();
-    response.filter_results = results.into_iter().map(one).collect();
+    response.filter_results = results.into_iter().map(to_result).collect();
     response
 }
 
@@ -72,7 +79,6 @@ fn removed(acl: &Acl) -> DeleteAclsMatchingAcl {
     out
 }
 
-/// Answers with the error for each filter.
 pub fn refuse(request: &DeleteAclsRequest, _version: i16, error: ErrorCode) -> DeleteAclsResponse {
-    answer(request.filters.iter().map(|_| Err(error.into())).collect())
+    response(request.filters.iter().map(|_| Err(error.into())).collect())
 }

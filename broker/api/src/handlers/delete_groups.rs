@@ -9,18 +9,18 @@ use millrace_security::Operation;
 use millrace_wire::kp::messages::delete_groups_response::DeletableGroupResult;
 use millrace_wire::kp::messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId};
 
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// Deletes at once; the answer waits until it is stored.
+/// Deletes in arrival order and responds once the deletion is committed.
 pub fn handle(
     cx: Cx,
     request: DeleteGroupsRequest,
-) -> impl Future<Output = Answer<DeleteGroupsResponse>> + Send + 'static {
+) -> impl Future<Output = Response<DeleteGroupsResponse>> + Send + 'static {
     let mut seen = BTreeSet::new();
     let distinct = request.groups_names.into_iter().filter(|id| seen.insert(id.clone()));
     let deletions: Vec<_> = distinct
         .map(|id| {
-            let deleted = cx.group(Operation::Delete, &id).map(|groups| groups.delete_group(&id));
+            let deleted = cx.authorize_group(Operation::Delete, &id).map(|groups| groups.delete_group(&id));
             async move {
                 let error = match deleted {
                     Ok(deleted) => deleted.await.err().unwrap_or(ErrorCode::None),
@@ -30,10 +30,9 @@ pub fn handle(
             }
         })
         .collect();
-    async move { Answer::Send(DeleteGroupsResponse::default().with_results(join_all(deletions).await)) }
+    async move { Response::Send(DeleteGroupsResponse::default().with_results(join_all(deletions).await)) }
 }
 
-/// Answers with the error, for each group.
 pub fn refuse(request: &DeleteGroupsRequest, _version: i16, error: ErrorCode) -> DeleteGroupsResponse {
     let results = request.groups_names.iter().map(|id| result(id.clone(), error));
     DeleteGroupsResponse::default().with_results(results.collect())

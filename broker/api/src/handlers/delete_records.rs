@@ -1,4 +1,4 @@
-//! DeleteRecords (KIP-107; `ReplicaManager.deleteRecords`): moves log starts up.
+//! DeleteRecords (KIP-107; `ReplicaManager.deleteRecords`): advances log start offsets.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -14,48 +14,47 @@ use millrace_wire::kp::messages::delete_records_response::{DeleteRecordsPartitio
 use millrace_wire::kp::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 
 use crate::convert::topic_name;
-use crate::{Answer, Cx, error_codes};
+use crate::{Cx, Response, error_codes};
 
-/// Moves the log starts of all partitions, then waits until their live replicas have followed
-/// (`DelayedDeleteRecords.scala`), at the most for the time that the request gives.
+/// Advances the log start offset of every partition, then waits up to the request timeout for the live replicas to
+/// follow (`DelayedDeleteRecords.scala`).
 pub fn handle(
     cx: Cx,
     request: DeleteRecordsRequest,
-) -> impl Future<Output = Answer<DeleteRecordsResponse>> + Send + 'static {
+) -> impl Future<Output = Response<DeleteRecordsResponse>> + Send + 'static {
     async move {
         let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
         let image = cx.broker.image();
-        let mut begun = Vec::new();
+        let mut pending = Vec::new();
         for (name, partitions) in distinct(&request) {
-            let granted = cx.topic(Operation::Delete, name);
-            let mut trimmed = Vec::with_capacity(partitions.len());
+            let granted = cx.authorize_topic(Operation::Delete, name);
+            let mut advanced = Vec::with_capacity(partitions.len());
             for (index, offset) in partitions {
-                let done = match &granted {
-                    Ok(topic) => trim(&cx, &image, topic, (index, offset)).await,
+                let outcome = match &granted {
+                    Ok(topic) => advance_log_start(&cx, &image, topic, (index, offset)).await,
                     Err(error) => Err(*error),
                 };
-                trimmed.push((index, done));
+                advanced.push((index, outcome));
             }
-            begun.push((name, trimmed));
+            pending.push((name, advanced));
         }
         let mut response = DeleteRecordsResponse::default();
-        for (name, trimmed) in begun {
+        for (name, advanced) in pending {
             let mut out = DeleteRecordsTopicResult::default();
             out.name = topic_name(name);
-            for (index, done) in trimmed {
-                out.partitions.push(match done {
-                    Ok((partition, start)) => followed(index, &partition, start, deadline).await,
+            for (index, outcome) in advanced {
+                out.partitions.push(match outcome {
+                    Ok((partition, start)) => await_replicas(index, &partition, start, deadline).await,
                     Err(error) => result(index, Err(error), -1),
                 });
             }
             response.topics.push(out);
         }
-        Answer::Send(response)
+        Response::Send(response)
     }
 }
 
-/// Each partition once, with the offset that is named last for it. A topic without partitions is not answered, as in
-/// Kafka.
+/// Deduplicates partitions; the last offset wins. As in Kafka, the response omits topics without partitions.
 fn distinct(request: &DeleteRecordsRequest) -> BTreeMap<&str, BTreeMap<i32, i64>> {
     let mut topics: BTreeMap<&str, BTreeMap<i32, i64>> = BTreeMap::new();
     for topic in request.topics.iter().filter(|topic| !topic.partitions.is_empty()) {
@@ -65,8 +64,8 @@ fn distinct(request: &DeleteRecordsRequest) -> BTreeMap<&str, BTreeMap<i32, i64>
     topics
 }
 
-/// Returns the partition and its new log start.
-async fn trim(
+/// Returns the partition and its new log start offset.
+async fn advance_log_start(
     cx: &Cx,
     image: &Image,
     topic: &Granted<&str>,
@@ -81,21 +80,25 @@ async fn trim(
     Ok((partition, start))
 }
 
-/// Waits until the live replicas have followed.
-async fn followed(index: i32, partition: &Partition, start: i64, deadline: Instant) -> DeleteRecordsPartitionResult {
-    let done = partition.trimmed_everywhere(start, deadline.saturating_duration_since(Instant::now())).await;
-    result(index, done.map_err(|error| error_codes::commit(&error)), partition.low_watermark())
+/// Waits until all live replicas have reached the new log start offset.
+async fn await_replicas(
+    index: i32,
+    partition: &Partition,
+    start: i64,
+    deadline: Instant,
+) -> DeleteRecordsPartitionResult {
+    let outcome = partition.trimmed_everywhere(start, deadline.saturating_duration_since(Instant::now())).await;
+    result(index, outcome.map_err(|error| error_codes::commit(&error)), partition.low_watermark())
 }
 
-fn result(index: i32, done: Result<(), ErrorCode>, low_watermark: i64) -> DeleteRecordsPartitionResult {
+fn result(index: i32, outcome: Result<(), ErrorCode>, low_watermark: i64) -> DeleteRecordsPartitionResult {
     let mut out = DeleteRecordsPartitionResult::default();
     out.partition_index = index;
     out.low_watermark = low_watermark;
-    out.error_code = done.err().map_or(0, |error| error.code());
+    out.error_code = outcome.err().map_or(0, |error| error.code());
     out
 }
 
-/// Answers every partition of the request with the error.
 pub fn refuse(request: &DeleteRecordsRequest, _version: i16, error: ErrorCode) -> DeleteRecordsResponse {
     let mut response = DeleteRecordsResponse::default();
     for topic in &request.topics {

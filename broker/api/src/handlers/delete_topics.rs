@@ -12,55 +12,54 @@ use millrace_wire::kp::messages::delete_topics_response::DeletableTopicResult;
 use millrace_wire::kp::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 
 use crate::convert::{message_field, topic_id, topic_name, uuid};
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// First version that knows TOPIC_DELETION_DISABLED.
+/// First version with TOPIC_DELETION_DISABLED.
 const DELETION_DISABLED: i16 = 3;
-/// First version that is refused what is beyond the quota (KIP-599).
+/// First version that is rejected, rather than only throttled, when it exceeds the mutation quota (KIP-599).
 const STRICT_QUOTA: i16 = 5;
-/// First version that names topics by id as well.
+/// First version with topic ids.
 const TOPIC_IDS: i16 = 6;
 
-/// Deletes what may be deleted; every topic has its own result.
 pub fn handle(
     cx: Cx,
     request: DeleteTopicsRequest,
-) -> impl Future<Output = Answer<DeleteTopicsResponse>> + Send + 'static {
+) -> impl Future<Output = Response<DeleteTopicsResponse>> + Send + 'static {
     async move {
         if !cx.broker.config.current().topics.delete_enable {
             let error = match cx.version() {
                 old if old < DELETION_DISABLED => ErrorCode::InvalidRequest,
                 _ => ErrorCode::TopicDeletionDisabled,
             };
-            return Answer::Send(refuse(&request, cx.version(), error));
+            return Response::Send(refuse(&request, cx.version(), error));
         }
         let mut results = Vec::new();
         let image = cx.broker.image();
-        let mut victims = resolve(&cx, &image, named(&request, &mut results), &mut results);
-        victims.retain(|id, name| {
+        let mut to_delete = resolve(&cx, &image, requested_topics(&request, &mut results), &mut results);
+        to_delete.retain(|id, name| {
             let partitions = image.topic_by_id(id).map_or(0, |topic| topic.partitions.len());
-            let admitted = cx.mutate(partitions, STRICT_QUOTA);
+            let admitted = cx.try_record_mutations(partitions, STRICT_QUOTA);
             results.extend(admitted.as_ref().err().map(|error| result(Some(name), *id, error)));
             admitted.is_ok()
         });
-        if !victims.is_empty() {
-            delete(&cx, victims, request.timeout_ms, &mut results).await;
+        if !to_delete.is_empty() {
+            delete(&cx, to_delete, request.timeout_ms, &mut results).await;
         }
         let mut response = DeleteTopicsResponse::default();
         response.responses = results;
-        Answer::Send(response)
+        Response::Send(response)
     }
 }
 
-/// Names and ids that the request gives exactly once.
-struct Named {
+/// The names and ids that appear exactly once in the request.
+struct RequestedTopics {
     names: BTreeSet<String>,
     ids: BTreeSet<TopicId>,
-    /// Given more than once: they are refused, and so is a name that stands for one of them.
-    twice: BTreeSet<TopicId>,
+    /// Ids that appear more than once. They are rejected, as is any name that resolves to one of them.
+    duplicates: BTreeSet<TopicId>,
 }
 
-fn named(request: &DeleteTopicsRequest, results: &mut Vec<DeletableTopicResult>) -> Named {
+fn requested_topics(request: &DeleteTopicsRequest, results: &mut Vec<DeletableTopicResult>) -> RequestedTopics {
     let mut names: BTreeMap<String, usize> = BTreeMap::new();
     let mut ids: BTreeMap<TopicId, usize> = BTreeMap::new();
     for name in &request.topic_names {
@@ -68,18 +67,18 @@ fn named(request: &DeleteTopicsRequest, results: &mut Vec<DeletableTopicResult>)
     }
     for topic in &request.topics {
         let id = topic_id(topic.topic_id);
-        let wrong = |message| ApiError::new(ErrorCode::InvalidRequest, message);
+        let invalid = |message| ApiError::new(ErrorCode::InvalidRequest, message);
         match (&topic.name, id.is_zero()) {
-            (None, true) => results.push(result(None, id, &wrong("Neither topic name nor id were specified."))),
+            (None, true) => results.push(result(None, id, &invalid("Neither topic name nor id were specified."))),
             (None, false) => *ids.entry(id).or_default() += 1,
             (Some(name), true) => *names.entry(name.to_string()).or_default() += 1,
             (Some(name), false) => {
-                let error = wrong("You may not specify both topic name and topic id.");
+                let error = invalid("You may not specify both topic name and topic id.");
                 results.push(result(Some(name), id, &error));
             }
         }
     }
-    let mut out = Named { names: BTreeSet::new(), ids: BTreeSet::new(), twice: BTreeSet::new() };
+    let mut out = RequestedTopics { names: BTreeSet::new(), ids: BTreeSet::new(), duplicates: BTreeSet::new() };
     for (name, count) in names {
         if count == 1 {
             out.names.insert(name);
@@ -92,37 +91,37 @@ fn named(request: &DeleteTopicsRequest, results: &mut Vec<DeletableTopicResult>)
         if count == 1 {
             out.ids.insert(id);
         } else {
-            out.twice.insert(id);
+            out.duplicates.insert(id);
             results.push(result(None, id, &ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic id.")));
         }
     }
     out
 }
 
-/// Finds the topics, and answers for those that are missing or forbidden.
+/// Resolves the topics to delete, and adds error results for unknown and unauthorized ones.
 fn resolve(
     cx: &Cx,
     image: &Image,
-    mut named: Named,
+    mut requested_topics: RequestedTopics,
     results: &mut Vec<DeletableTopicResult>,
 ) -> BTreeMap<TopicId, String> {
-    let everything = cx.may_everywhere(Operation::Delete);
-    let may = |operation, name: &str| everything || cx.may_topic(operation, name);
+    let cluster_wide = cx.allows_cluster_wide(Operation::Delete);
+    let allows = |operation, name: &str| cluster_wide || cx.allows_topic(operation, name);
     let denied = ApiError::from(ErrorCode::TopicAuthorizationFailed);
-    let mut victims = BTreeMap::new();
-    for id in named.ids {
+    let mut to_delete = BTreeMap::new();
+    for id in requested_topics.ids {
         match image.topic_name(&id) {
             None => results.push(result(None, id, &ErrorCode::UnknownTopicId.into())),
-            Some(name) if may(Operation::Delete, name) => {
-                victims.insert(id, name.to_owned());
+            Some(name) if allows(Operation::Delete, name) => {
+                to_delete.insert(id, name.to_owned());
             }
-            // An id is no secret, the name behind it is.
-            Some(name) if may(Operation::Describe, name) => results.push(result(Some(name), id, &denied)),
+            // Topic ids are not confidential, but names require Describe permission.
+            Some(name) if allows(Operation::Describe, name) => results.push(result(Some(name), id, &denied)),
             Some(_) => results.push(result(None, id, &denied)),
         }
     }
-    for name in named.names {
-        if !may(Operation::Describe, &name) {
+    for name in requested_topics.names {
+        if !allows(Operation::Describe, &name) {
             results.push(result(Some(&name), TopicId::ZERO, &denied));
             continue;
         }
@@ -131,31 +130,36 @@ fn resolve(
             results.push(result(Some(&name), TopicId::ZERO, &error));
             continue;
         };
-        if !may(Operation::Delete, &name) {
+        if !allows(Operation::Delete, &name) {
             results.push(result(Some(&name), TopicId::ZERO, &denied));
-        } else if named.twice.contains(&id) || victims.contains_key(&id) {
-            victims.remove(&id);
-            named.twice.insert(id);
+        } else if requested_topics.duplicates.contains(&id) || to_delete.contains_key(&id) {
+            to_delete.remove(&id);
+            requested_topics.duplicates.insert(id);
             let message = "The provided topic name maps to an ID that was already supplied.";
             results.push(result(Some(&name), id, &ApiError::new(ErrorCode::InvalidRequest, message)));
         } else {
-            victims.insert(id, name);
+            to_delete.insert(id, name);
         }
     }
-    victims
+    to_delete
 }
 
-async fn delete(cx: &Cx, victims: BTreeMap<TopicId, String>, timeout_ms: i32, results: &mut Vec<DeletableTopicResult>) {
-    let topics = victims.keys().map(|id| TopicRef::Id(*id)).collect();
+async fn delete(
+    cx: &Cx,
+    to_delete: BTreeMap<TopicId, String>,
+    timeout_ms: i32,
+    results: &mut Vec<DeletableTopicResult>,
+) {
+    let topics = to_delete.keys().map(|id| TopicRef::Id(*id)).collect();
     let fail_all = |results: &mut Vec<DeletableTopicResult>, error: &ApiError| {
-        results.extend(victims.iter().map(|(id, name)| result(Some(name), *id, error)));
+        results.extend(to_delete.iter().map(|(id, name)| result(Some(name), *id, error)));
     };
     match cx.broker.submit_within(Command::DeleteTopics { topics }, timeout_ms).await {
         Ok(Reply::DeleteTopics(replies)) => {
             for reply in replies {
                 results.push(match reply {
                     Ok(topic) => result(Some(&topic.name), topic.id, &ApiError::new(ErrorCode::None, "")),
-                    Err((TopicRef::Id(id), error)) => result(victims.get(&id).map(String::as_str), id, &error),
+                    Err((TopicRef::Id(id), error)) => result(to_delete.get(&id).map(String::as_str), id, &error),
                     Err((TopicRef::Name(name), error)) => result(Some(&name), TopicId::ZERO, &error),
                 });
             }
@@ -174,16 +178,18 @@ fn result(name: Option<&str>, id: TopicId, error: &ApiError) -> DeletableTopicRe
     result
 }
 
-/// Answers every topic of the request with the error.
 pub fn refuse(request: &DeleteTopicsRequest, version: i16, error: ErrorCode) -> DeleteTopicsResponse {
     let error = ApiError::new(error, "");
     let mut response = DeleteTopicsResponse::default();
     if version < TOPIC_IDS {
         response.responses = request.topic_names.iter().map(|name| result(Some(name), TopicId::ZERO, &error)).collect();
     } else {
-        let one = |name: Option<&str>, id| result(name, topic_id(id), &error);
-        response.responses =
-            request.topics.iter().map(|topic| one(topic.name.as_ref().map(|name| &***name), topic.topic_id)).collect();
+        let to_result = |name: Option<&str>, id| result(name, topic_id(id), &error);
+        response.responses = request
+            .topics
+            .iter()
+            .map(|topic| to_result(topic.name.as_ref().map(|name| &***name), topic.topic_id))
+            .collect();
     }
     response
 }
@@ -214,10 +220,10 @@ mod tests {
             state(Some("c"), 3),
         ];
         let mut results = Vec::new();
-        let named = named(&request, &mut results);
-        assert_eq!(named.names, BTreeSet::from(["a".to_owned()]));
-        assert_eq!(named.ids, BTreeSet::from([TopicId([1; 16])]));
-        assert_eq!(named.twice, BTreeSet::from([TopicId([2; 16])]));
+        let requested_topics = requested_topics(&request, &mut results);
+        assert_eq!(requested_topics.names, BTreeSet::from(["a".to_owned()]));
+        assert_eq!(requested_topics.ids, BTreeSet::from([TopicId([1; 16])]));
+        assert_eq!(requested_topics.duplicates, BTreeSet::from([TopicId([2; 16])]));
         assert_eq!(results.len(), 4);
         assert!(results.iter().all(|r| r.error_code == ErrorCode::InvalidRequest.code()));
     }

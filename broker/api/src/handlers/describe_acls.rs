@@ -1,4 +1,4 @@
-//! DescribeAcls (`AclApis.handleDescribeAcls`): the access rules that a filter matches, by resource.
+//! DescribeAcls (`AclApis.handleDescribeAcls`): the ACLs that match a filter, grouped by resource.
 
 use std::future::{Future, ready};
 
@@ -7,16 +7,15 @@ use millrace_metadata::error::ErrorCode;
 use millrace_wire::kp::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use millrace_wire::kp::messages::{DescribeAclsRequest, DescribeAclsResponse};
 
-use crate::acl_bindings::{Codes, UNKNOWN, filter};
+use crate::acl_bindings::{AclCodes, UNKNOWN_ELEMENT, filter};
 use crate::convert::{owned, text};
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// Answers at once.
 pub fn handle(
     cx: Cx,
     request: DescribeAclsRequest,
-) -> impl Future<Output = Answer<DescribeAclsResponse>> + Send + 'static {
-    let codes = Codes {
+) -> impl Future<Output = Response<DescribeAclsResponse>> + Send + 'static {
+    let codes = AclCodes {
         kind: request.resource_type_filter,
         pattern: request.pattern_type_filter,
         operation: request.operation,
@@ -24,14 +23,14 @@ pub fn handle(
     };
     let names = [&request.resource_name_filter, &request.principal_filter, &request.host_filter].map(owned);
     let [name, principal, host] = names;
-    if codes.are_malformed() {
-        return ready(Answer::Close("DescribeAcls for something unknown".to_owned()));
+    if codes.has_unknown() {
+        return ready(Response::Close("DescribeAcls request contains UNKNOWN elements".to_owned()));
     }
-    ready(Answer::Send(match filter(codes, name, principal, host) {
+    ready(Response::Send(match filter(codes, name, principal, host) {
         _ if !cx.broker.authorizer.has_rules() => {
             failed(ErrorCode::SecurityDisabled, "No Authorizer is configured on the broker")
         }
-        None => failed(ErrorCode::InvalidRequest, UNKNOWN),
+        None => failed(ErrorCode::InvalidRequest, UNKNOWN_ELEMENT),
         Some(filter) => {
             let image = cx.broker.image();
             describe(image.acls().iter().map(|acl| &**acl).filter(|acl| filter.matches(acl)))
@@ -39,7 +38,7 @@ pub fn handle(
     }))
 }
 
-/// The rules come sorted, so that those of one resource follow on each other.
+/// `acls` is sorted, so the ACLs of one resource are adjacent.
 fn describe<'a>(acls: impl Iterator<Item = &'a Acl>) -> DescribeAclsResponse {
     let mut response = DescribeAclsResponse::default();
     let mut last = None;
@@ -65,14 +64,13 @@ fn describe<'a>(acls: impl Iterator<Item = &'a Acl>) -> DescribeAclsResponse {
     response
 }
 
-/// Answers with the error.
 pub fn refuse(_request: &DescribeAclsRequest, _version: i16, error: ErrorCode) -> DescribeAclsResponse {
     failed(error, error.default_message())
 }
 
-fn failed(error: ErrorCode, why: &str) -> DescribeAclsResponse {
+fn failed(error: ErrorCode, reason: &str) -> DescribeAclsResponse {
     let mut response = DescribeAclsResponse::default();
     response.error_code = error.code();
-    response.error_message = Some(text(why));
+    response.error_message = Some(text(reason));
     response
 }

@@ -4,24 +4,24 @@ use std::collections::BTreeMap;
 use std::future::{Future, ready};
 
 use millrace_metadata::ErrorCode;
-use millrace_metadata::quota::{CLIENT_ID, IP, QuotaEntity, QuotaLimits, USER, Who};
+use millrace_metadata::quota::{CLIENT_ID, EntityName, IP, QuotaEntity, QuotaLimits, USER};
 use millrace_wire::kp::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use millrace_wire::kp::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 
 use crate::convert::{owned, text};
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// Ways to match a name.
+/// Match types.
 const EXACT: i8 = 0;
 const DEFAULT: i8 = 1;
 const ANY: i8 = 2;
 
-/// Answers with the quotas of all entities that the filter matches.
+/// Returns the quotas of all entities that match the filter.
 pub fn handle(
     cx: Cx,
     request: DescribeClientQuotasRequest,
-) -> impl Future<Output = Answer<DescribeClientQuotasResponse>> + Send + 'static {
-    let response = match Filter::read(&request) {
+) -> impl Future<Output = Response<DescribeClientQuotasResponse>> + Send + 'static {
+    let response = match Filter::parse(&request) {
         Ok(filter) => {
             let image = cx.broker.image();
             let matching = image.quotas().iter().filter(|(entity, _)| filter.matches(entity));
@@ -29,23 +29,22 @@ pub fn handle(
             response.entries = Some(matching.map(|(entity, limits)| entry(entity, limits)).collect());
             response
         }
-        Err((code, why)) => failed(code, &why),
+        Err((code, reason)) => failed(code, &reason),
     };
-    ready(Answer::Send(response))
+    ready(Response::Send(response))
 }
 
-/// Which entities are asked for.
 #[derive(Debug)]
 struct Filter {
-    /// Kinds that an entity must have, with the name if it matters.
-    components: BTreeMap<String, Option<Who>>,
-    /// Whether it may have no other kind.
+    /// The entity types that must be present, each with an optional name to match.
+    components: BTreeMap<String, Option<EntityName>>,
+    /// Whether to exclude entities that have other types too.
     strict: bool,
 }
 
 impl Filter {
-    fn read(request: &DescribeClientQuotasRequest) -> Result<Filter, (ErrorCode, String)> {
-        let invalid = |why: String| Err((ErrorCode::InvalidRequest, why));
+    fn parse(request: &DescribeClientQuotasRequest) -> Result<Filter, (ErrorCode, String)> {
+        let invalid = |reason: String| Err((ErrorCode::InvalidRequest, reason));
         let mut components = BTreeMap::new();
         for component in &request.components {
             let kind: &str = &component.entity_type;
@@ -56,7 +55,7 @@ impl Filter {
                 return invalid(format!("The filter names {kind} twice."));
             }
             if ![USER, CLIENT_ID, IP].contains(&kind) {
-                return Err((ErrorCode::UnsupportedVersion, format!("There are no quotas for {kind}.")));
+                return Err((ErrorCode::UnsupportedVersion, format!("Unsupported entity type {kind}.")));
             }
             let name = match (component.match_type, owned(&component._match)) {
                 (EXACT, Some(name)) => Some(Some(name)),
@@ -64,20 +63,22 @@ impl Filter {
                 (ANY, None) => None,
                 (EXACT, None) => return invalid(format!("The filter for {kind} needs a name.")),
                 (DEFAULT | ANY, Some(_)) => return invalid(format!("The filter for {kind} must not have a name.")),
-                (other, _) => return invalid(format!("There is no match type {other}.")),
+                (other, _) => return invalid(format!("Unknown match type {other}.")),
             };
             components.insert(kind.to_owned(), name);
         }
         if components.contains_key(IP) && components.len() > 1 {
-            return invalid("An address cannot be combined with a user or a client id.".to_owned());
+            return invalid("An IP address cannot be combined with a user or a client id.".to_owned());
         }
         Ok(Filter { components, strict: request.strict })
     }
 
     fn matches(&self, entity: &QuotaEntity) -> bool {
         let parts = entity.parts();
-        let has = |(kind, name): (&String, &Option<Who>)| {
-            parts.iter().any(|(of, is)| of == kind && name.as_ref().is_none_or(|name| name == *is))
+        let has = |(kind, name): (&String, &Option<EntityName>)| {
+            parts
+                .iter()
+                .any(|(part_kind, part_name)| part_kind == kind && name.as_ref().is_none_or(|name| name == *part_name))
         };
         (!self.strict || parts.len() == self.components.len()) && self.components.iter().all(has)
     }
@@ -85,7 +86,7 @@ impl Filter {
 
 fn entry(entity: &QuotaEntity, limits: &QuotaLimits) -> EntryData {
     let mut entry = EntryData::default();
-    let part = |(kind, name): (&str, &Who)| {
+    let part = |(kind, name): (&str, &EntityName)| {
         let mut part = EntityData::default();
         part.entity_type = text(kind);
         part.entity_name = name.as_deref().map(text);
@@ -104,15 +105,14 @@ fn entry(entity: &QuotaEntity, limits: &QuotaLimits) -> EntryData {
     entry
 }
 
-fn failed(code: ErrorCode, why: &str) -> DescribeClientQuotasResponse {
+fn failed(code: ErrorCode, reason: &str) -> DescribeClientQuotasResponse {
     let mut response = DescribeClientQuotasResponse::default();
     response.error_code = code.code();
-    response.error_message = Some(text(why));
+    response.error_message = Some(text(reason));
     response.entries = None;
     response
 }
 
-/// Answers with the error alone.
 pub fn refuse(_request: &DescribeClientQuotasRequest, _version: i16, error: ErrorCode) -> DescribeClientQuotasResponse {
     failed(error, error.default_message())
 }
@@ -127,19 +127,19 @@ mod tests {
         request.strict = strict;
         request.components = components
             .iter()
-            .map(|(kind, how, name)| {
+            .map(|(kind, match_type, name)| {
                 let mut component = ComponentData::default();
                 component.entity_type = text(kind);
-                component.match_type = *how;
+                component.match_type = *match_type;
                 component._match = name.map(text);
                 component
             })
             .collect();
-        Filter::read(&request).map_err(|(code, _)| code)
+        Filter::parse(&request).map_err(|(code, _)| code)
     }
 
     #[test]
-    fn filters_match_as_kafkas() {
+    fn filters_match_as_in_kafka() {
         let alice = || Some("alice".to_owned());
         let entities = [
             QuotaEntity::User(alice()),
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn filters_that_make_no_sense_are_refused() {
+    fn invalid_filters_are_rejected() {
         let code = |components: &[_]| filter(components, false).unwrap_err();
         for bad in [("", ANY, None), (USER, EXACT, None), (USER, DEFAULT, Some("a")), (USER, ANY, Some("a"))] {
             assert_eq!(code(&[bad]), ErrorCode::InvalidRequest, "{bad:?}");

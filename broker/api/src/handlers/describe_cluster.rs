@@ -1,4 +1,4 @@
-//! DescribeCluster (KIP-700, KIP-919): the brokers as clients of this listener reach them.
+//! DescribeCluster (KIP-700, KIP-919): the brokers' endpoints on the client's listener.
 
 use std::future::{Future, ready};
 
@@ -8,21 +8,20 @@ use millrace_wire::kp::messages::describe_cluster_response::DescribeClusterBroke
 use millrace_wire::kp::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 
 use crate::convert::text;
-use crate::{Answer, Cx, broker_endpoints};
+use crate::{Cx, Response, broker_endpoints};
 
-/// Endpoint type of brokers; 2 would be controllers.
+/// Endpoint types.
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
-/// Answers with the brokers, their addresses and who is taken for the controller.
 pub fn handle(
     cx: Cx,
     request: DescribeClusterRequest,
-) -> impl Future<Output = Answer<DescribeClusterResponse>> + Send + 'static {
-    ready(Answer::Send(answer(&cx, &request)))
+) -> impl Future<Output = Response<DescribeClusterResponse>> + Send + 'static {
+    ready(Response::Send(response(&cx, &request)))
 }
 
-fn answer(cx: &Cx, request: &DescribeClusterRequest) -> DescribeClusterResponse {
+fn response(cx: &Cx, request: &DescribeClusterRequest) -> DescribeClusterResponse {
     if request.endpoint_type != BROKERS {
         return wrong_endpoint(cx.version(), request.endpoint_type);
     }
@@ -31,7 +30,7 @@ fn answer(cx: &Cx, request: &DescribeClusterRequest) -> DescribeClusterResponse 
         true => broker_endpoints::registered(cx, &image),
         false => broker_endpoints::live(cx, &image),
     };
-    // Any live broker takes requests for the controller.
+    // Every live broker forwards requests to the controller, so any of them can be reported as the controller.
     let controller = nodes.iter().find(|node| !node.fenced).map_or(-1, |node| node.id);
     let brokers = nodes.into_iter().map(|node| {
         let mut broker = DescribeClusterBroker::default();
@@ -62,8 +61,8 @@ fn wrong_endpoint(version: i16, endpoint_type: i8) -> DescribeClusterResponse {
         (_, false) => ErrorCode::UnsupportedEndpointType,
     };
     let message = match known {
-        true => "Controllers were asked for at an endpoint of brokers".to_owned(),
-        false => format!("There is no endpoint type {endpoint_type}"),
+        true => "The request asks for controller endpoints but was sent to a broker endpoint".to_owned(),
+        false => format!("Unknown endpoint type {endpoint_type}"),
     };
     let mut response = DescribeClusterResponse::default();
     response.error_code = code.code();
@@ -71,7 +70,6 @@ fn wrong_endpoint(version: i16, endpoint_type: i8) -> DescribeClusterResponse {
     response
 }
 
-/// Answers with an error.
 pub fn refuse(_request: &DescribeClusterRequest, _version: i16, error: ErrorCode) -> DescribeClusterResponse {
     let mut response = DescribeClusterResponse::default();
     response.error_code = error.code();

@@ -16,26 +16,26 @@ use millrace_wire::kp::messages::{DescribeConfigsRequest, DescribeConfigsRespons
 use millrace_wire::own::{SettingOrigin, Tagged};
 
 use crate::convert::text;
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// Tells the settings of topics, brokers, groups and loggers.
+/// Describes the configs of topics, brokers, groups and loggers.
 pub fn handle(
     cx: Cx,
     request: DescribeConfigsRequest,
-) -> impl Future<Output = Answer<DescribeConfigsResponse>> + Send + 'static {
-    // A kind of resource that does not exist spoils the whole request.
+) -> impl Future<Output = Response<DescribeConfigsResponse>> + Send + 'static {
+    // An unknown resource type fails the whole request.
     if request.resources.iter().any(|r| ResourceKind::from_code(r.resource_type).is_none()) {
-        return ready(Answer::Send(refuse(&request, cx.version(), ErrorCode::InvalidRequest)));
+        return ready(Response::Send(refuse(&request, cx.version(), ErrorCode::InvalidRequest)));
     }
     let mut response = DescribeConfigsResponse::default();
     for resource in &request.resources {
         response.results.push(describe(&cx, &request, resource));
     }
-    ready(Answer::Send(response))
+    ready(Response::Send(response))
 }
 
 fn describe(cx: &Cx, request: &DescribeConfigsRequest, resource: &DescribeConfigsResource) -> DescribeConfigsResult {
-    let entries = match allowed(cx, resource) {
+    let entries = match authorize(cx, resource) {
         Ok(()) => entries(cx, resource),
         Err(code) => Err(code.into()),
     };
@@ -45,12 +45,12 @@ fn describe(cx: &Cx, request: &DescribeConfigsRequest, resource: &DescribeConfig
     match entries {
         Ok(entries) => {
             let keys = resource.configuration_keys.as_deref().unwrap_or_default();
-            let wanted = |entry: &Entry| keys.is_empty() || keys.iter().any(|key| **key == *entry.name);
-            result.configs = entries.into_iter().filter(wanted).map(|entry| config(request, entry)).collect();
+            let is_requested = |entry: &Entry| keys.is_empty() || keys.iter().any(|key| **key == *entry.name);
+            result.configs = entries.into_iter().filter(is_requested).map(|entry| config(request, entry)).collect();
         }
         Err(error) => {
             result.error_code = error.code.code();
-            // Kafka answers an unknown topic without a word.
+            // Kafka returns no message for an unknown topic.
             if error.code != ErrorCode::UnknownTopicOrPartition {
                 result.error_message = Some(text(&error.message));
             }
@@ -59,17 +59,17 @@ fn describe(cx: &Cx, request: &DescribeConfigsRequest, resource: &DescribeConfig
     result
 }
 
-fn allowed(cx: &Cx, resource: &DescribeConfigsResource) -> Result<(), ErrorCode> {
+fn authorize(cx: &Cx, resource: &DescribeConfigsResource) -> Result<(), ErrorCode> {
     let operation = Operation::DescribeConfigs;
     match ResourceKind::from_code(resource.resource_type) {
-        Some(ResourceKind::Topic) if !cx.may_topic(operation, &resource.resource_name) => {
+        Some(ResourceKind::Topic) if !cx.allows_topic(operation, &resource.resource_name) => {
             Err(ErrorCode::TopicAuthorizationFailed)
         }
-        Some(ResourceKind::Group) if !cx.may_group(operation, &resource.resource_name) => {
+        Some(ResourceKind::Group) if !cx.allows_group(operation, &resource.resource_name) => {
             Err(ErrorCode::GroupAuthorizationFailed)
         }
         Some(ResourceKind::Broker | ResourceKind::BrokerLogger | ResourceKind::ClientMetrics)
-            if !cx.may_cluster(operation) =>
+            if !cx.allows_cluster(operation) =>
         {
             Err(ErrorCode::ClusterAuthorizationFailed)
         }
@@ -84,8 +84,9 @@ fn entries(cx: &Cx, resource: &DescribeConfigsResource) -> Result<Vec<Entry>, Ap
         return Err(ErrorCode::InvalidRequest.into());
     };
     let image = cx.broker.image();
-    let own = image.config(&ConfigResource::new(kind, name)).map(|own| (**own).clone()).unwrap_or_default();
-    let named = |what: &str| match name.is_empty() {
+    let overrides =
+        image.config(&ConfigResource::new(kind, name)).map(|overrides| (**overrides).clone()).unwrap_or_default();
+    let require_name = |what: &str| match name.is_empty() {
         true => Err(ApiError::new(ErrorCode::InvalidRequest, format!("{what} must not be empty."))),
         false => Ok(()),
     };
@@ -93,7 +94,7 @@ fn entries(cx: &Cx, resource: &DescribeConfigsResource) -> Result<Vec<Entry>, Ap
         ResourceKind::Topic => {
             validate_topic_name(name)?;
             match image.topic(name) {
-                Some(_) => Ok(describe::topic(config, &own)),
+                Some(_) => Ok(describe::topic(config, &overrides)),
                 None => Err(ErrorCode::UnknownTopicOrPartition.into()),
             }
         }
@@ -103,7 +104,7 @@ fn entries(cx: &Cx, resource: &DescribeConfigsResource) -> Result<Vec<Entry>, Ap
             Ok(describe::broker(config))
         }
         ResourceKind::BrokerLogger => {
-            named("The broker id")?;
+            require_name("The broker id")?;
             check_this_node(name, cx.broker.node_id)?;
             Ok(cx
                 .broker
@@ -114,19 +115,19 @@ fn entries(cx: &Cx, resource: &DescribeConfigsResource) -> Result<Vec<Entry>, Ap
                 .collect())
         }
         ResourceKind::Group => {
-            named("The group id")?;
-            Ok(describe::group(config, &own))
+            require_name("The group id")?;
+            Ok(describe::group(config, &overrides))
         }
         ResourceKind::ClientMetrics => {
-            named("The subscription name")?;
-            Ok(metrics(own))
+            require_name("The subscription name")?;
+            Ok(metrics(overrides))
         }
     }
 }
 
-/// Subscriptions are not kept, so that there is nothing to tell about any of them.
-fn metrics(own: BTreeMap<String, String>) -> Vec<Entry> {
-    own.iter().map(|(key, value)| plain(key, value, Origin::Default)).collect()
+/// Client metrics subscriptions are not stored, so there is nothing to describe.
+fn metrics(overrides: BTreeMap<String, String>) -> Vec<Entry> {
+    overrides.iter().map(|(key, value)| plain(key, value, Origin::Default)).collect()
 }
 
 fn plain(name: &str, value: &str, origin: Origin) -> Entry {
@@ -153,27 +154,26 @@ fn config(request: &DescribeConfigsRequest, entry: Entry) -> DescribeConfigsReso
         result.synonyms = entry.synonyms.into_iter().map(|one| synonym(one, entry.sensitive)).collect();
     }
     result.config_type = entry.kind.map_or(0, |kind| kind.wire());
-    // The levels of loggers have an empty text, asked for or not.
-    let told = request.include_documentation || entry.doc == Some("");
-    result.documentation = entry.doc.filter(|_| told).map(text);
+    // Logger levels always have empty documentation, even if none was requested.
+    let included = request.include_documentation || entry.doc == Some("");
+    result.documentation = entry.doc.filter(|_| included).map(text);
     result
 }
 
-/// Of a setting that Kafka takes for a secret, the value is told where no client of Kafka's looks.
+/// The value of a config that Kafka considers sensitive goes in a tagged field, which Kafka clients ignore.
 fn synonym(synonym: Synonym, sensitive: bool) -> DescribeConfigsSynonym {
     let Synonym { name, value, origin, place } = synonym;
-    let (value, besides) = if sensitive { (None, value) } else { (value, None) };
+    let (value, tagged_value) = if sensitive { (None, value) } else { (value, None) };
     let mut out = DescribeConfigsSynonym::default();
     out.name = text(&name);
     out.value = value.as_deref().map(text);
     out.source = origin as i8;
-    if place.is_some() || besides.is_some() {
-        out.unknown_tagged_fields = SettingOrigin { place, value: besides }.tagged();
+    if place.is_some() || tagged_value.is_some() {
+        out.unknown_tagged_fields = SettingOrigin { place, value: tagged_value }.tagged();
     }
     out
 }
 
-/// Answers every resource of the request with the error.
 pub fn refuse(request: &DescribeConfigsRequest, _version: i16, error: ErrorCode) -> DescribeConfigsResponse {
     let mut response = DescribeConfigsResponse::default();
     for resource in &request.resources {
@@ -192,14 +192,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kafkas_field_shows_no_secret() {
-        let told = |sensitive| {
+    fn sensitive_values_appear_only_in_the_tagged_field() {
+        let values = |sensitive| {
             let (name, value) = ("super.users".to_owned(), Some("User:admin".to_owned()));
-            let told = synonym(Synonym { name, value, origin: Origin::Static, place: None }, sensitive);
-            let besides = SettingOrigin::among(&told.unknown_tagged_fields).and_then(|origin| origin.value);
-            (told.value.map(|value| value.to_string()), besides)
+            let out = synonym(Synonym { name, value, origin: Origin::Static, place: None }, sensitive);
+            let tagged_value = SettingOrigin::among(&out.unknown_tagged_fields).and_then(|origin| origin.value);
+            (out.value.map(|value| value.to_string()), tagged_value)
         };
-        assert_eq!(told(true), (None, Some("User:admin".to_owned())));
-        assert_eq!(told(false), (Some("User:admin".to_owned()), None));
+        assert_eq!(values(true), (None, Some("User:admin".to_owned())));
+        assert_eq!(values(false), (Some("User:admin".to_owned()), None));
     }
 }

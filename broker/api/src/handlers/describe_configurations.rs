@@ -1,42 +1,42 @@
-//! DescribeConfigurations, an API of Millrace's own: configurations of the cluster, their revisions, and which one every
-//! broker runs.
+//! DescribeConfigurations (Millrace extension): the named cluster configurations, their revisions, and the revision
+//! that each broker runs.
 
 use std::future::{Future, ready};
 
 use millrace_metadata::Image;
-use millrace_metadata::configuration::{RevisionId, supported};
 use millrace_metadata::error::{ApiError, ErrorCode};
+use millrace_metadata::features::require_configurations;
+use millrace_metadata::named_config::RevisionId;
 use millrace_wire::own::{
     BrokerRevision, Configuration, ConfigurationRevision, DescribeConfigurationsRequest, DescribeConfigurationsResponse,
 };
 
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// Answers from the image.
 pub fn handle(
     cx: Cx,
     request: DescribeConfigurationsRequest,
-) -> impl Future<Output = Answer<DescribeConfigurationsResponse>> + Send + 'static {
+) -> impl Future<Output = Response<DescribeConfigurationsResponse>> + Send + 'static {
     let described = describe(&cx.broker.image(), request.name.as_deref());
-    ready(Answer::Send(described.unwrap_or_else(|error| failed(error.code, error.message))))
+    ready(Response::Send(described.unwrap_or_else(|error| failed(error.code, error.message))))
 }
 
 fn describe(image: &Image, name: Option<&str>) -> Result<DescribeConfigurationsResponse, ApiError> {
-    supported(image)?;
+    require_configurations(image)?;
     let all = image.configurations();
     if let Some(name) = name.filter(|name| all.revisions(name).is_none()) {
-        let why = format!("There is no configuration '{name}'.");
-        return Err(ApiError::new(ErrorCode::ResourceNotFound, why));
+        let reason = format!("There is no configuration '{name}'.");
+        return Err(ApiError::new(ErrorCode::ResourceNotFound, reason));
     }
-    let chosen = all.iter().filter(|(own, _)| name.is_none_or(|name| name == **own));
-    let configurations = chosen.map(|(own, revisions)| {
+    let selected = all.iter().filter(|(key, _)| name.is_none_or(|name| name == **key));
+    let configurations = selected.map(|(key, revisions)| {
         let revisions = revisions.iter().map(|(number, revision)| ConfigurationRevision {
             number: *number,
             created_ms: revision.created_ms,
             description: revision.description.clone(),
             properties: name.map(|_| revision.properties.clone()),
         });
-        Configuration { name: own.clone(), revisions: revisions.collect() }
+        Configuration { name: key.clone(), revisions: revisions.collect() }
     });
     let text = |id: Option<&RevisionId>| id.map(RevisionId::to_string);
     let brokers = image.brokers().map(|broker| {
@@ -47,7 +47,7 @@ fn describe(image: &Image, name: Option<&str>) -> Result<DescribeConfigurationsR
             wanted: text(image.revision_for(broker.id)),
             runs: text(report.and_then(|report| report.runs.as_ref())),
             refused: refused.and_then(|(id, _)| text(id.as_ref())),
-            reason: refused.map(|(_, why)| why.clone()),
+            reason: refused.map(|(_, reason)| reason.clone()),
         }
     });
     Ok(DescribeConfigurationsResponse {
@@ -63,7 +63,6 @@ fn failed(error: ErrorCode, message: String) -> DescribeConfigurationsResponse {
     DescribeConfigurationsResponse { error_code: error.code(), error_message: Some(message), ..Default::default() }
 }
 
-/// Answers with the error.
 pub fn refuse(_: &DescribeConfigurationsRequest, _: i16, error: ErrorCode) -> DescribeConfigurationsResponse {
     failed(error, error.default_message().to_owned())
 }

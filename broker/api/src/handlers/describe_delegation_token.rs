@@ -1,8 +1,8 @@
-//! DescribeDelegationToken (KIP-48, KIP-373): the client's own tokens, and those that it may see.
+//! DescribeDelegationToken (KIP-48, KIP-373): the caller's own tokens and those that it may describe.
 
 use std::future::{Future, ready};
 
-use millrace_metadata::delegation::DelegationToken;
+use millrace_metadata::delegation_token::DelegationToken;
 use millrace_metadata::error::ErrorCode;
 use millrace_security::Principal;
 use millrace_wire::kp::messages::describe_delegation_token_request::DescribeDelegationTokenOwner;
@@ -12,31 +12,32 @@ use millrace_wire::kp::messages::describe_delegation_token_response::{
 use millrace_wire::kp::messages::{DescribeDelegationTokenRequest, DescribeDelegationTokenResponse};
 
 use crate::convert::text;
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// First version that tells who asked for a token.
+/// First version with the token's requester.
 const WITH_REQUESTER: i16 = 3;
 
-/// Answers from the metadata; without a list of owners, with the tokens of all.
+/// A null owner list selects the tokens of all owners.
 pub fn handle(
     cx: Cx,
     request: DescribeDelegationTokenRequest,
-) -> impl Future<Output = Answer<DescribeDelegationTokenResponse>> + Send + 'static {
-    let response = if !cx.may_use_tokens() {
+) -> impl Future<Output = Response<DescribeDelegationTokenResponse>> + Send + 'static {
+    let response = if !cx.allows_token_requests() {
         refuse(&request, cx.version(), ErrorCode::DelegationTokenRequestNotAllowed)
     } else if !cx.broker.tokens.is_enabled() {
         refuse(&request, cx.version(), ErrorCode::DelegationTokenAuthDisabled)
     } else {
-        let named =
+        let principal =
             |owner: &DescribeDelegationTokenOwner| format!("{}:{}", &*owner.principal_type, &*owner.principal_name);
-        let owners: Option<Vec<String>> = request.owners.as_ref().map(|owners| owners.iter().map(named).collect());
-        let asked =
+        let owners: Option<Vec<String>> = request.owners.as_ref().map(|owners| owners.iter().map(principal).collect());
+        let is_requested =
             |token: &DelegationToken| owners.as_ref().is_none_or(|o| o.iter().any(|owner| token.concerns(owner)));
         let image = cx.broker.image();
-        let seen = image.delegation_tokens().values().filter(|token| asked(token) && cx.sees_token(token));
-        DescribeDelegationTokenResponse::default().with_tokens(seen.map(|token| described(&cx, token)).collect())
+        let visible =
+            image.delegation_tokens().values().filter(|token| is_requested(token) && cx.is_token_visible(token));
+        DescribeDelegationTokenResponse::default().with_tokens(visible.map(|token| described(&cx, token)).collect())
     };
-    ready(Answer::Send(response))
+    ready(Response::Send(response))
 }
 
 fn described(cx: &Cx, token: &DelegationToken) -> DescribedDelegationToken {
@@ -47,7 +48,7 @@ fn described(cx: &Cx, token: &DelegationToken) -> DescribedDelegationToken {
             .with_principal_name(text(renewer.name()))
     };
     let owner = Principal::read(&token.owner);
-    let shown = DescribedDelegationToken::default()
+    let out = DescribedDelegationToken::default()
         .with_principal_type(text(owner.kind()))
         .with_principal_name(text(owner.name()))
         .with_issue_timestamp(token.issued_ms)
@@ -57,15 +58,13 @@ fn described(cx: &Cx, token: &DelegationToken) -> DescribedDelegationToken {
         .with_hmac(cx.broker.tokens.hmac(token.id).unwrap_or_default().into())
         .with_renewers(token.renewers.iter().map(renewer).collect());
     if cx.version() < WITH_REQUESTER {
-        return shown;
+        return out;
     }
     let requester = Principal::read(&token.requester);
-    shown
-        .with_token_requester_principal_type(text(requester.kind()))
+    out.with_token_requester_principal_type(text(requester.kind()))
         .with_token_requester_principal_name(text(requester.name()))
 }
 
-/// Answers with the error alone.
 pub fn refuse(_: &DescribeDelegationTokenRequest, _: i16, error: ErrorCode) -> DescribeDelegationTokenResponse {
     DescribeDelegationTokenResponse::default().with_error_code(error.code())
 }

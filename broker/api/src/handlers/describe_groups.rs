@@ -11,42 +11,39 @@ use millrace_wire::kp::protocol::StrBytes;
 use millrace_wire::own::{GroupRebalance, Tagged};
 
 use crate::convert::text;
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
 /// First version with authorized operations (KIP-430).
 const OPERATIONS: i16 = 3;
 /// First version with instance ids.
 const INSTANCE_IDS: i16 = 4;
-/// First version that says that a group does not exist (KIP-1043); before it, such a group is "Dead".
+/// First version that returns GROUP_ID_NOT_FOUND (KIP-1043). Older versions report a missing group as "Dead".
 const NOT_FOUND: i16 = 6;
-/// Kafka's state of a group that is not there.
 const DEAD: &str = "Dead";
 
-/// Answers at once.
 pub fn handle(
     cx: Cx,
     request: DescribeGroupsRequest,
-) -> impl Future<Output = Answer<DescribeGroupsResponse>> + Send + 'static {
+) -> impl Future<Output = Response<DescribeGroupsResponse>> + Send + 'static {
     let version = cx.version();
     let groups = request.groups.iter().map(|id| {
         let mut group = describe(&cx, id);
-        let shown = group.error_code == ErrorCode::None.code();
-        if version >= OPERATIONS && request.include_authorized_operations && shown {
+        let succeeded = group.error_code == ErrorCode::None.code();
+        if version >= OPERATIONS && request.include_authorized_operations && succeeded {
             group.authorized_operations = cx.group_operations(id);
         }
         group
     });
-    ready(Answer::Send(DescribeGroupsResponse::default().with_groups(groups.collect())))
+    ready(Response::Send(DescribeGroupsResponse::default().with_groups(groups.collect())))
 }
 
-/// Answers with the error, for each group.
 pub fn refuse(request: &DescribeGroupsRequest, _version: i16, error: ErrorCode) -> DescribeGroupsResponse {
     let groups = request.groups.iter().map(|id| failed(id, error));
     DescribeGroupsResponse::default().with_groups(groups.collect())
 }
 
 fn describe(cx: &Cx, id: &GroupId) -> DescribedGroup {
-    match cx.group(Operation::Describe, id).and_then(|groups| groups.describe(id)) {
+    match cx.authorize_group(Operation::Describe, id).and_then(|groups| groups.describe(id)) {
         Ok(Some(group)) => described(id, group, cx.version()),
         Ok(None) => missing(id, cx.version()),
         Err(error) => failed(id, error),

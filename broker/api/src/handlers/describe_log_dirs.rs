@@ -1,4 +1,4 @@
-//! DescribeLogDirs (KIP-113, KIP-827; `ReplicaManager.describeLogDirs`): where replicas lie and how large they are.
+//! DescribeLogDirs (KIP-113, KIP-827; `ReplicaManager.describeLogDirs`): the location and size of each replica.
 
 use std::collections::{BTreeMap, HashSet};
 use std::future::Future;
@@ -12,20 +12,20 @@ use millrace_wire::kp::messages::{DescribeLogDirsRequest, DescribeLogDirsRespons
 use millrace_wire::own::{BrokerClock, BrokerFault, BrokerFaults, Tagged};
 
 use crate::convert::{text, topic_name};
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// First version with an error for the whole answer.
+/// First version with a top-level error code.
 const TOP_LEVEL_ERROR: i16 = 3;
-/// First version with the size of the disk.
+/// First version with total and usable bytes.
 const DISK_SIZES: i16 = 4;
 
-/// Reports every directory, also one without any of the partitions asked for.
+/// Reports every log directory, even one that holds none of the requested partitions.
 pub fn handle(
     cx: Cx,
     request: DescribeLogDirsRequest,
-) -> impl Future<Output = Answer<DescribeLogDirsResponse>> + Send + 'static {
+) -> impl Future<Output = Response<DescribeLogDirsResponse>> + Send + 'static {
     async move {
-        let wanted = wanted(&request);
+        let requested = requested(&request);
         let clock = BrokerClock { now_ms: cx.broker.clock.now_ms() };
         let mut response = DescribeLogDirsResponse::default().with_unknown_tagged_fields(clock.tagged());
         let faults = faults(&cx);
@@ -33,9 +33,9 @@ pub fn handle(
             response.unknown_tagged_fields.extend(BrokerFaults { faults }.tagged());
         }
         for dir in cx.broker.replicas.describe_dirs().await {
-            response.results.push(report(cx.version(), &dir, wanted.as_ref()));
+            response.results.push(report(cx.version(), &dir, requested.as_ref()));
         }
-        Answer::Send(response)
+        Response::Send(response)
     }
 }
 
@@ -46,19 +46,19 @@ fn faults(cx: &Cx) -> Vec<BrokerFault> {
     storage.chain(security).map(|(is_problem, what, remedy)| BrokerFault { is_problem, what, remedy }).collect()
 }
 
-/// Partitions that were asked for by name, `None` for all.
 type Partitions = HashSet<(String, i32)>;
 
-fn wanted(request: &DescribeLogDirsRequest) -> Option<Partitions> {
+/// The requested partitions; `None` selects all.
+fn requested(request: &DescribeLogDirsRequest) -> Option<Partitions> {
     let topics = request.topics.as_ref()?;
-    let mut wanted = Partitions::new();
+    let mut requested = Partitions::new();
     for topic in topics {
-        wanted.extend(topic.partitions.iter().map(|index| (topic.topic.to_string(), *index)));
+        requested.extend(topic.partitions.iter().map(|index| (topic.topic.to_string(), *index)));
     }
-    Some(wanted)
+    Some(requested)
 }
 
-fn report(version: i16, dir: &DirReport, wanted: Option<&Partitions>) -> DescribeLogDirsResult {
+fn report(version: i16, dir: &DirReport, requested: Option<&Partitions>) -> DescribeLogDirsResult {
     let mut out = DescribeLogDirsResult::default();
     out.log_dir = text(&absolute(&dir.path));
     if dir.offline {
@@ -71,8 +71,8 @@ fn report(version: i16, dir: &DirReport, wanted: Option<&Partitions>) -> Describ
     }
     let mut topics: BTreeMap<&str, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     for replica in &dir.replicas {
-        let is_wanted = |wanted: &Partitions| wanted.contains(&(replica.topic.to_string(), replica.partition));
-        if wanted.is_none_or(is_wanted) {
+        let is_requested = |requested: &Partitions| requested.contains(&(replica.topic.to_string(), replica.partition));
+        if requested.is_none_or(is_requested) {
             topics.entry(&replica.topic).or_default().push(describe(replica));
         }
     }
@@ -99,7 +99,7 @@ fn absolute(path: &str) -> String {
     absolute.map_or_else(|_| path.to_owned(), |absolute| absolute.display().to_string())
 }
 
-/// Answers with the error, which old versions can only tell by saying nothing.
+/// Versions without a top-level error code get an empty response.
 pub fn refuse(_request: &DescribeLogDirsRequest, version: i16, error: ErrorCode) -> DescribeLogDirsResponse {
     let mut response = DescribeLogDirsResponse::default();
     if version >= TOP_LEVEL_ERROR {

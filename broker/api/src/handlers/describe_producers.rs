@@ -1,4 +1,4 @@
-//! DescribeProducers (KIP-664; `Partition.activeProducerState`): who writes to a partition.
+//! DescribeProducers (KIP-664; `Partition.activeProducerState`): the active producers of partitions.
 
 use std::future::Future;
 
@@ -11,13 +11,13 @@ use millrace_wire::kp::messages::describe_producers_response::{PartitionResponse
 use millrace_wire::kp::messages::{DescribeProducersRequest, DescribeProducersResponse, ProducerId};
 
 use crate::convert::message_field;
-use crate::{Answer, Cx, error_codes};
+use crate::{Cx, Response, error_codes};
 
-/// Lists the producers, one partition after the other.
+/// Queries the partitions sequentially.
 pub fn handle(
     cx: Cx,
     request: DescribeProducersRequest,
-) -> impl Future<Output = Answer<DescribeProducersResponse>> + Send + 'static {
+) -> impl Future<Output = Response<DescribeProducersResponse>> + Send + 'static {
     async move {
         let image = cx.broker.image();
         let mut response = DescribeProducersResponse::default();
@@ -29,20 +29,20 @@ pub fn handle(
                 out.partitions.push(match &granted {
                     Err(error) => failed(*index, error),
                     Ok(topic) => match list(&cx, &image, topic, *index).await {
-                        Ok(producers) => found(*index, &producers),
+                        Ok(producers) => succeeded(*index, &producers),
                         Err(error) => failed(*index, &ApiError::new(error, "")),
                     },
                 });
             }
             response.topics.push(out);
         }
-        Answer::Send(response)
+        Response::Send(response)
     }
 }
 
 fn granted<'a>(cx: &Cx, image: &Image, topic: &'a str) -> Result<Granted<&'a str>, ApiError> {
     validate_topic_name(topic)?;
-    let granted = cx.topic(Operation::Read, topic)?;
+    let granted = cx.authorize_topic(Operation::Read, topic)?;
     image.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     Ok(granted)
 }
@@ -53,7 +53,7 @@ async fn list(cx: &Cx, image: &Image, topic: &Granted<&str>, index: i32) -> Resu
     partition.producers().await.map_err(|error| error_codes::read(&error))
 }
 
-fn found(index: i32, producers: &[ProducerInfo]) -> PartitionResponse {
+fn succeeded(index: i32, producers: &[ProducerInfo]) -> PartitionResponse {
     let mut out = PartitionResponse::default();
     out.partition_index = index;
     out.active_producers = producers
@@ -80,7 +80,6 @@ fn failed(index: i32, error: &ApiError) -> PartitionResponse {
     out
 }
 
-/// Answers every partition of the request with the error.
 pub fn refuse(request: &DescribeProducersRequest, _version: i16, error: ErrorCode) -> DescribeProducersResponse {
     let error = ApiError::new(error, "");
     let mut response = DescribeProducersResponse::default();

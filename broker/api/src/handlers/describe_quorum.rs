@@ -12,9 +12,9 @@ use millrace_wire::kp::messages::{BrokerId, DescribeQuorumRequest, DescribeQuoru
 use uuid::Uuid;
 
 use crate::convert::{text, topic_name};
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// The topic under which the controllers' log is known.
+/// The metadata log's topic name.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
 /// First version with error messages.
 const MESSAGES: i16 = 2;
@@ -23,24 +23,24 @@ const NODES: i16 = 2;
 /// First version with directory ids.
 const DIRECTORIES: i16 = 2;
 
-/// Answers with the active controller's view of the quorum.
+/// Returns the active controller's view of the quorum.
 pub fn handle(
     cx: Cx,
     request: DescribeQuorumRequest,
-) -> impl Future<Output = Answer<DescribeQuorumResponse>> + Send + 'static {
+) -> impl Future<Output = Response<DescribeQuorumResponse>> + Send + 'static {
     async move {
-        if !asks_for_metadata(&request) {
-            return Answer::Send(unknown(&request, cx.version()));
+        if !is_for_metadata_partition(&request) {
+            return Response::Send(unknown_partitions(&request, cx.version()));
         }
-        Answer::Send(match cx.broker.controller.quorum().await {
+        Response::Send(match cx.broker.controller.quorum().await {
             Ok(quorum) => describe(&cx, &quorum),
             Err(error) => refuse(&request, cx.version(), error.code),
         })
     }
 }
 
-/// The only question that can be answered names exactly the one partition.
-fn asks_for_metadata(request: &DescribeQuorumRequest) -> bool {
+/// A valid request names the metadata partition and nothing else.
+fn is_for_metadata_partition(request: &DescribeQuorumRequest) -> bool {
     match request.topics.as_slice() {
         [topic] => {
             &**topic.topic_name == CLUSTER_METADATA
@@ -50,7 +50,7 @@ fn asks_for_metadata(request: &DescribeQuorumRequest) -> bool {
     }
 }
 
-fn unknown(request: &DescribeQuorumRequest, version: i16) -> DescribeQuorumResponse {
+fn unknown_partitions(request: &DescribeQuorumRequest, version: i16) -> DescribeQuorumResponse {
     let error = ErrorCode::UnknownTopicOrPartition;
     let mut response = DescribeQuorumResponse::default();
     for topic in &request.topics {
@@ -89,7 +89,7 @@ fn describe(cx: &Cx, quorum: &QuorumInfo) -> DescribeQuorumResponse {
     response
 }
 
-/// Brokers take requests for the controller, so that a voter is reached at its broker's listeners.
+/// Brokers forward requests to the controller, so a voter is reported with its broker's listeners.
 fn node(broker: &BrokerImage) -> Node {
     let mut out = Node::default();
     out.node_id = BrokerId(broker.id);
@@ -115,7 +115,6 @@ fn state(version: i16, replica: &Voter) -> ReplicaState {
     out
 }
 
-/// Answers with the error.
 pub fn refuse(_request: &DescribeQuorumRequest, version: i16, error: ErrorCode) -> DescribeQuorumResponse {
     let mut response = DescribeQuorumResponse::default();
     response.error_code = error.code();

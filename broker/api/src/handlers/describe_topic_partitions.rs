@@ -1,5 +1,5 @@
-//! DescribeTopicPartitions (KIP-966): topics page by page, with eligible leader replicas
-//! (`DescribeTopicPartitionsRequestHandler`).
+//! DescribeTopicPartitions (KIP-966; `DescribeTopicPartitionsRequestHandler`): paginated topic metadata, including
+//! eligible leader replicas.
 
 use std::collections::BTreeSet;
 use std::future::{Future, ready};
@@ -15,21 +15,21 @@ use millrace_wire::kp::messages::describe_topic_partitions_response::{
 use millrace_wire::kp::messages::{BrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
 
 use crate::convert::{broker_ids, topic_name, uuid};
-use crate::topic_metadata::{Leader, Reachable, missing_topic_error};
-use crate::{Answer, Cx};
+use crate::topic_metadata::{Leader, ListenerView, missing_topic_error};
+use crate::{Cx, Response};
 
-/// Answers one page; the cursor says where the next begins.
+/// Returns one page, with a cursor to the next.
 pub fn handle(
     cx: Cx,
     request: DescribeTopicPartitionsRequest,
-) -> impl Future<Output = Answer<DescribeTopicPartitionsResponse>> + Send + 'static {
-    ready(Answer::Send(match start(&request) {
+) -> impl Future<Output = Response<DescribeTopicPartitionsResponse>> + Send + 'static {
+    ready(Response::Send(match start(&request) {
         Ok(start) => page(&cx, &request, start),
         Err(error) => refuse(&request, cx.version(), error),
     }))
 }
 
-/// Where the page begins: the first name, and the first partition if that very topic exists.
+/// The start of a page. `partition` applies only if a topic of exactly this name exists.
 struct Start<'a> {
     topic: &'a str,
     partition: i32,
@@ -50,14 +50,14 @@ fn page(cx: &Cx, request: &DescribeTopicPartitionsRequest, start: Start<'_>) -> 
     let image = cx.broker.image();
     let limit = request.response_partition_limit.min(cx.broker.config.current().request_partition_limit).max(1);
     let mut page =
-        Page { cx, image: &image, room: limit as usize, response: DescribeTopicPartitionsResponse::default() };
+        Page { cx, image: &image, remaining: limit as usize, response: DescribeTopicPartitionsResponse::default() };
     let first = |name: &str| {
         if name == start.topic { start.partition } else { 0 }
     };
     let mut denied = Vec::new();
     if request.topics.is_empty() {
         for topic in image.topics_from(start.topic) {
-            if cx.sees_topic(&topic.name) && !page.topic(topic, first(&topic.name)) {
+            if cx.is_topic_visible(&topic.name) && !page.topic(topic, first(&topic.name)) {
                 break;
             }
         }
@@ -65,7 +65,7 @@ fn page(cx: &Cx, request: &DescribeTopicPartitionsRequest, start: Start<'_>) -> 
         let names: BTreeSet<&str> = request.topics.iter().map(|topic| &**topic.name).collect();
         let mut full = false;
         for name in names.range::<str, _>((Bound::Included(start.topic), Bound::Unbounded)) {
-            if !cx.may_topic(Operation::Describe, name) {
+            if !cx.allows_topic(Operation::Describe, name) {
                 denied.push(failed(name, ErrorCode::TopicAuthorizationFailed));
             } else if !full {
                 full = !match image.topic(name) {
@@ -85,36 +85,36 @@ fn page(cx: &Cx, request: &DescribeTopicPartitionsRequest, start: Start<'_>) -> 
     response
 }
 
-/// A page that fills up. Its methods say whether more may follow.
+/// A page being filled. Its methods return whether to continue.
 struct Page<'a> {
     cx: &'a Cx,
     image: &'a Image,
-    room: usize,
+    remaining: usize,
     response: DescribeTopicPartitionsResponse,
 }
 
 impl Page<'_> {
     fn topic(&mut self, topic: &TopicImage, first: i32) -> bool {
-        if self.room == 0 {
+        if self.remaining == 0 {
             return self.stop(&topic.name, 0);
         }
-        let reachable = Reachable::new(self.image, &self.cx.conn.listener);
+        let view = ListenerView::new(self.image, &self.cx.conn.listener);
         let mut out = DescribeTopicPartitionsResponseTopic::default();
         out.name = Some(topic_name(&topic.name));
         out.topic_id = uuid(topic.id);
         out.is_internal = is_internal(&topic.name);
         let first = (first.max(0) as usize).min(topic.partitions.len());
-        let last = topic.partitions.len().min(first + self.room);
-        for (at, partition) in topic.partitions[first..last].iter().enumerate() {
-            out.partitions.push(describe(&reachable, (first + at) as i32, partition));
+        let last = topic.partitions.len().min(first + self.remaining);
+        for (offset, partition) in topic.partitions[first..last].iter().enumerate() {
+            out.partitions.push(describe(&view, (first + offset) as i32, partition));
         }
-        self.room -= last - first;
+        self.remaining -= last - first;
         self.response.topics.push(out);
         last == topic.partitions.len() || self.stop(&topic.name, last as i32)
     }
 
     fn missing(&mut self, name: &str) -> bool {
-        if self.room == 0 {
+        if self.remaining == 0 {
             return self.stop(name, 0);
         }
         let mut out = failed(name, missing_topic_error(name));
@@ -133,20 +133,20 @@ impl Page<'_> {
 }
 
 fn describe(
-    reachable: &Reachable<'_>,
+    view: &ListenerView<'_>,
     index: i32,
     partition: &PartitionImage,
 ) -> DescribeTopicPartitionsResponsePartition {
     let mut out = DescribeTopicPartitionsResponsePartition::default();
     out.partition_index = index;
-    out.leader_id = BrokerId(match reachable.leader(partition) {
+    out.leader_id = BrokerId(match view.leader(partition) {
         Leader::Known(leader) => leader,
         Leader::Missing | Leader::NoListener => -1,
     });
     out.leader_epoch = partition.leader_epoch;
     out.replica_nodes = broker_ids(&partition.replicas);
     out.isr_nodes = broker_ids(&partition.isr);
-    out.offline_replicas = broker_ids(&reachable.offline_replicas(partition));
+    out.offline_replicas = broker_ids(&view.offline_replicas(partition));
     out.eligible_leader_replicas = Some(broker_ids(&partition.elr));
     out.last_known_elr = Some(broker_ids(&partition.last_known_elr));
     out
@@ -159,7 +159,6 @@ fn failed(name: &str, error: ErrorCode) -> DescribeTopicPartitionsResponseTopic 
     topic
 }
 
-/// Answers every topic of the request with the error.
 pub fn refuse(
     request: &DescribeTopicPartitionsRequest,
     _version: i16,

@@ -1,61 +1,61 @@
-//! DescribeUserScramCredentials (KIP-554, `ScramImage.describe`): which mechanisms users have, and nothing secret.
+//! DescribeUserScramCredentials (KIP-554, `ScramImage.describe`): each user's mechanisms and iterations, without
+//! secrets.
 
 use std::collections::BTreeMap;
 use std::future::{Future, ready};
 
 use millrace_metadata::error::ErrorCode;
-use millrace_metadata::scram::{CredentialsOfUser, ScramUsers};
+use millrace_metadata::scram::{ScramUsers, UserCredentials};
 use millrace_wire::kp::messages::describe_user_scram_credentials_response::{
     CredentialInfo, DescribeUserScramCredentialsResult,
 };
 use millrace_wire::kp::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
 
 use crate::convert::text;
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-const TWICE: &str = "Cannot describe SCRAM credentials for the same user twice in a single request: ";
-const UNKNOWN: &str = "Attempt to describe a user credential that does not exist: ";
+const DUPLICATE_USER: &str = "Cannot describe SCRAM credentials for the same user twice in a single request: ";
+const UNKNOWN_USER: &str = "Attempt to describe a user credential that does not exist: ";
 
-/// Answers from the metadata; without names, for every user.
+/// An empty or null user list selects all users.
 pub fn handle(
     cx: Cx,
     request: DescribeUserScramCredentialsRequest,
-) -> impl Future<Output = Answer<DescribeUserScramCredentialsResponse>> + Send + 'static {
+) -> impl Future<Output = Response<DescribeUserScramCredentialsResponse>> + Send + 'static {
     let image = cx.broker.image();
-    let mut asked: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut requested: BTreeMap<&str, usize> = BTreeMap::new();
     for user in request.users.iter().flatten() {
-        *asked.entry(&user.name).or_default() += 1;
+        *requested.entry(&user.name).or_default() += 1;
     }
-    let results = if asked.is_empty() {
-        image.scram().iter().map(|(name, credentials)| known(name, credentials)).collect()
+    let results = if requested.is_empty() {
+        image.scram().iter().map(|(name, credentials)| succeeded(name, credentials)).collect()
     } else {
-        asked.into_iter().map(|(name, times)| one(image.scram(), name, times)).collect()
+        requested.into_iter().map(|(name, count)| describe_user(image.scram(), name, count)).collect()
     };
-    ready(Answer::Send(DescribeUserScramCredentialsResponse::default().with_results(results)))
+    ready(Response::Send(DescribeUserScramCredentialsResponse::default().with_results(results)))
 }
 
-fn one(users: &ScramUsers, name: &str, times: usize) -> DescribeUserScramCredentialsResult {
-    let failed = |code: ErrorCode, why: &str| {
+fn describe_user(users: &ScramUsers, name: &str, count: usize) -> DescribeUserScramCredentialsResult {
+    let failed = |code: ErrorCode, reason: &str| {
         DescribeUserScramCredentialsResult::default()
             .with_user(text(name))
             .with_error_code(code.code())
-            .with_error_message(Some(text(&format!("{why}{name}"))))
+            .with_error_message(Some(text(&format!("{reason}{name}"))))
     };
     match users.of(name) {
-        _ if times > 1 => failed(ErrorCode::DuplicateResource, TWICE),
-        Some(credentials) => known(name, credentials),
-        None => failed(ErrorCode::ResourceNotFound, UNKNOWN),
+        _ if count > 1 => failed(ErrorCode::DuplicateResource, DUPLICATE_USER),
+        Some(credentials) => succeeded(name, credentials),
+        None => failed(ErrorCode::ResourceNotFound, UNKNOWN_USER),
     }
 }
 
-fn known(name: &str, credentials: &CredentialsOfUser) -> DescribeUserScramCredentialsResult {
+fn succeeded(name: &str, credentials: &UserCredentials) -> DescribeUserScramCredentialsResult {
     let info = credentials.iter().map(|(mechanism, credential)| {
         CredentialInfo::default().with_mechanism(mechanism.code()).with_iterations(credential.iterations)
     });
     DescribeUserScramCredentialsResult::default().with_user(text(name)).with_credential_infos(info.collect())
 }
 
-/// Answers with the error alone.
 pub fn refuse(
     _: &DescribeUserScramCredentialsRequest,
     _: i16,

@@ -9,25 +9,24 @@ use millrace_wire::kp::messages::elect_leaders_response::{PartitionResult, Repli
 use millrace_wire::kp::messages::{ElectLeadersRequest, ElectLeadersResponse};
 
 use crate::convert::{message_field, topic_name};
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// Election types; version 0 knows only the first.
+/// Election types. Version 0 supports only preferred elections.
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
-/// First version with an error code for the whole answer.
+/// First version with a top-level error code.
 const TOP_LEVEL_ERROR: i16 = 1;
 
-/// Asks the controller for elections; every partition has its own result.
 pub fn handle(
     cx: Cx,
     request: ElectLeadersRequest,
-) -> impl Future<Output = Answer<ElectLeadersResponse>> + Send + 'static {
+) -> impl Future<Output = Response<ElectLeadersResponse>> + Send + 'static {
     async move {
         let version = cx.version();
         if !matches!(request.election_type, PREFERRED | UNCLEAN) {
-            let message = format!("There is no election type {}", request.election_type);
+            let message = format!("Unknown election type {}", request.election_type);
             let error = ApiError::new(ErrorCode::InvalidRequest, message);
-            return Answer::Send(refuse_with(&request, version, error));
+            return Response::Send(refuse_with(&request, version, error));
         }
         let partitions = request
             .topic_partitions
@@ -35,7 +34,7 @@ pub fn handle(
             .map(|topics| topics.iter().map(|topic| (topic.topic.to_string(), topic.partitions.clone())).collect());
         let unclean = request.election_type == UNCLEAN;
         let reply = cx.broker.submit_within(Command::ElectLeaders { unclean, partitions }, request.timeout_ms).await;
-        Answer::Send(match reply {
+        Response::Send(match reply {
             Ok(Reply::ElectLeaders(results)) => response(&cx, &request, &results),
             Ok(_) => refuse(&request, version, ErrorCode::UnknownServerError),
             Err(error) => refuse(&request, version, error.code),
@@ -61,7 +60,7 @@ fn response(
                 response.replica_election_results.push(out);
             }
         }
-        // Every topic is named, also one without a partition that needed an election.
+        // The response lists every topic, even if none of its partitions needed an election.
         None => {
             for topic in cx.broker.image().topics() {
                 let mut out = ReplicaElectionResult::default();
@@ -79,7 +78,7 @@ fn response(
 fn partition(index: i32, result: &Result<(), ApiError>) -> PartitionResult {
     let mut out = PartitionResult::default();
     out.partition_id = index;
-    // The message is told even when it is the code's own, as in Kafka.
+    // As in Kafka, the message is included even if it is the code's default.
     (out.error_code, out.error_message) = match result {
         Ok(()) => (ErrorCode::None.code(), None),
         Err(error) => (error.code.code(), message_field(error)),
@@ -87,7 +86,7 @@ fn partition(index: i32, result: &Result<(), ApiError>) -> PartitionResult {
     out
 }
 
-/// Answers every partition of the request with the error, and the whole too where the version can say it.
+/// Sets the error on every partition, and at the top level if the version allows it.
 pub fn refuse(request: &ElectLeadersRequest, version: i16, error: ErrorCode) -> ElectLeadersResponse {
     refuse_with(request, version, ApiError::new(error, ""))
 }

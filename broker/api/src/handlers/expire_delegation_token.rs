@@ -1,29 +1,28 @@
-//! ExpireDelegationToken (KIP-48): a token ends at another time, or at once.
+//! ExpireDelegationToken (KIP-48): changes a token's expiry time or expires it immediately.
 
 use std::future::Future;
 
-use millrace_metadata::delegation::TokenWish;
+use millrace_metadata::delegation_token::TokenAction;
 use millrace_metadata::error::ErrorCode;
 use millrace_wire::kp::messages::{ExpireDelegationTokenRequest, ExpireDelegationTokenResponse};
 
-use crate::delegation_tokens::NEVER_MS;
-use crate::{Answer, Cx};
+use crate::delegation_tokens::ERROR_TIMESTAMP;
+use crate::{Cx, Response};
 
-/// Answers with when the token ends now.
+/// Returns the new expiry timestamp.
 pub fn handle(
     cx: Cx,
     request: ExpireDelegationTokenRequest,
-) -> impl Future<Output = Answer<ExpireDelegationTokenResponse>> + Send + 'static {
+) -> impl Future<Output = Response<ExpireDelegationTokenResponse>> + Send + 'static {
     async move {
-        let wish = |id| TokenWish::Expire { id, period_ms: request.expiry_time_period_ms };
-        let (error, expires_ms) = cx.change_proved_token(&request.hmac, wish).await;
-        Answer::Send(
+        let action = |id| TokenAction::Expire { id, period_ms: request.expiry_time_period_ms };
+        let (error, expires_ms) = cx.change_token_by_hmac(&request.hmac, action).await;
+        Response::Send(
             ExpireDelegationTokenResponse::default().with_error_code(error).with_expiry_timestamp_ms(expires_ms),
         )
     }
 }
 
-/// Answers with the error.
 pub fn refuse(_: &ExpireDelegationTokenRequest, _: i16, error: ErrorCode) -> ExpireDelegationTokenResponse {
-    ExpireDelegationTokenResponse::default().with_error_code(error.code()).with_expiry_timestamp_ms(NEVER_MS)
+    ExpireDelegationTokenResponse::default().with_error_code(error.code()).with_expiry_timestamp_ms(ERROR_TIMESTAMP)
 }

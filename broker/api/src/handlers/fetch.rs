@@ -1,5 +1,5 @@
-//! Fetch (`KafkaApis.handleFetchRequest`): what the session and the client's rights make of a request, and the answer
-//! in the form of its version. Reading and waiting are in [`crate::reads`].
+//! Fetch (`KafkaApis.handleFetchRequest`): fetch sessions, authorization, replication throttles and the response.
+//! [`crate::delayed_fetch`] reads and waits.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use millrace_core::fetch_sessions::{
 use millrace_core::throttle;
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::{Image, TopicImage};
-use millrace_replica::{Feed, Isolation, Partition};
+use millrace_replica::{ChangeFeed, Isolation, Partition};
 use millrace_security::{Granted, Operation};
 use millrace_wire::fetch::{EpochEnd, FetchPartition, FetchResponse, FetchTopic, Leader, NodeEndpoint};
 use millrace_wire::follow::REPAIR_REPLICA_ID;
@@ -19,57 +19,59 @@ use millrace_wire::kp::messages::FetchRequest;
 use tokio::time::Instant;
 
 use crate::convert::topic_id;
-use crate::delayed_fetch::{self, Found, Item, Limits, Who};
-use crate::{Answer, Cx, broker_endpoints, error_codes};
+use crate::delayed_fetch::{self, Limits, PartitionRead, ReadResult, Requester};
+use crate::{Cx, Response, broker_endpoints, error_codes};
 
-/// First version that names topics by id.
+/// First version with topic ids.
 const TOPIC_IDS: i16 = 13;
-/// First version that can name the leader that was missed (KIP-951).
+/// First version with leader hints (KIP-951).
 const LEADER_HINTS: i16 = 16;
-/// First version whose clients know zstd.
+/// First version whose clients support zstd.
 const ZSTD: i16 = 10;
-/// Last version whose clients do not know KAFKA_STORAGE_ERROR.
+/// Last version whose clients do not support KAFKA_STORAGE_ERROR.
 const NO_STORAGE_ERROR: i16 = 5;
-/// First version whose consumers say where they are, and may be served by followers (KIP-392).
+/// First version with the consumer's rack, which allows fetching from followers (KIP-392).
 const RACKS: i16 = 11;
-/// First version with the follower's id in a structure of its own.
+/// First version with the replica id in `ReplicaState`.
 const REPLICA_STATE: i16 = 15;
 /// Replica id of a consumer.
 const CONSUMER: i32 = -1;
-/// `isolation_level` of a consumer that wants only what is committed.
+/// The `isolation_level` value for `read_committed`.
 const READ_COMMITTED: i8 = 1;
 
-/// The session is settled in arrival order; reading and waiting follow.
-pub fn handle(cx: Cx, request: FetchRequest) -> impl Future<Output = Answer<FetchResponse>> + Send + 'static {
+/// Updates the fetch session in arrival order. The future reads and waits.
+pub fn handle(cx: Cx, request: FetchRequest) -> impl Future<Output = Response<FetchResponse>> + Send + 'static {
     let replica = replica_id(&cx, &request);
-    // Everybody can call himself a follower; only brokers push out the sessions of others, and pay nothing.
-    let is_broker = replica >= 0 && cx.may_everywhere(Operation::ClusterAction);
-    let opened = open(&cx, &request, replica, is_broker);
-    let how = How {
+    // Any client can claim a replica id. Only authorized brokers may evict other sessions and bypass quotas.
+    let is_broker = replica >= 0 && cx.allows_cluster_wide(Operation::ClusterAction);
+    let opened = open_session(&cx, &request, replica, is_broker);
+    let params = FetchParams {
         replica,
         leader: cx.broker.node_id,
         limits: limits(&cx, &request, replica),
-        turn: request.session_epoch,
-        hold: Hold::default(),
+        rotation: request.session_epoch,
+        throttle: ReplicationThrottle::default(),
         rack: rack(&cx, &request, replica),
     };
     if is_broker && opened.is_ok() {
-        note_committed(&cx, &request);
+        record_follower_high_watermarks(&cx, &request);
     }
     drop(request);
     if is_broker {
-        cx.waive();
+        cx.exempt_from_quotas();
     }
-    let starved = replica < 0 && cx.must_not_consume();
+    let over_quota = replica < 0 && cx.is_fetch_throttled();
     async move {
         match opened {
-            Ok(context) if starved => Answer::Send(respond(&cx, context.nothing(), Targets::default(), Vec::new())),
-            Ok(context) => Answer::Send(fetch(&cx, context, how).await),
-            Err((error, why)) => {
+            Ok(context) if over_quota => {
+                Response::Send(respond(&cx, context.nothing(), Targets::default(), Vec::new()))
+            }
+            Ok(context) => Response::Send(fetch(&cx, context, params).await),
+            Err((error, reason)) => {
                 let response = FetchResponse { error: error.code(), ..FetchResponse::default() };
-                match why {
-                    None => Answer::Send(response),
-                    Some(why) => Answer::Last(response, why),
+                match reason {
+                    None => Response::Send(response),
+                    Some(reason) => Response::SendAndClose(response, reason),
                 }
             }
         }
@@ -77,80 +79,80 @@ pub fn handle(cx: Cx, request: FetchRequest) -> impl Future<Output = Answer<Fetc
 }
 
 /// A follower sends its high watermark only if this leader lacks records below it.
-fn note_committed(cx: &Cx, request: &FetchRequest) {
+fn record_follower_high_watermarks(cx: &Cx, request: &FetchRequest) {
     for topic in &request.topics {
-        for told in topic.partitions.iter().filter(|told| (0..i64::MAX).contains(&told.high_watermark)) {
+        for reported in topic.partitions.iter().filter(|reported| (0..i64::MAX).contains(&reported.high_watermark)) {
             let image = cx.broker.image();
-            let granted = image.topic_by_id(&topic_id(topic.topic_id)).zip(cx.cluster(Operation::ClusterAction));
-            let found = granted.map(|(topic, right)| cx.partition_of(&right.map(|_| &**topic), told.partition));
+            let granted =
+                image.topic_by_id(&topic_id(topic.topic_id)).zip(cx.authorize_cluster(Operation::ClusterAction));
+            let found = granted.map(|(topic, grant)| cx.partition_by_id(&grant.map(|_| &**topic), reported.partition));
             if let Some(Ok(partition)) = found {
                 partition.follower_has_committed(
-                    told.current_leader_epoch,
-                    told.last_fetched_epoch,
-                    told.high_watermark,
+                    reported.current_leader_epoch,
+                    reported.last_fetched_epoch,
+                    reported.high_watermark,
                 );
             }
         }
     }
 }
 
-/// The session of the request; or an error, and why the connection is closed, if it is. Who fetches as a node moves the
-/// high watermark.
-fn open(
+/// Opens the request's fetch session. An error with a reason closes the connection. The node's identity is verified
+/// first, because a follower's fetch advances the high watermark.
+fn open_session(
     cx: &Cx,
     request: &FetchRequest,
     replica: i32,
     is_broker: bool,
 ) -> Result<Context, (ErrorCode, Option<String>)> {
-    cx.check_node(replica).map_err(|why| (ErrorCode::ClusterAuthorizationFailed, Some(why)))?;
-    let opened = cx.broker.sessions.open(cx.broker.clock.steady_ms(), ask(cx, request, is_broker));
+    cx.check_node(replica).map_err(|reason| (ErrorCode::ClusterAuthorizationFailed, Some(reason)))?;
+    let opened = cx.broker.sessions.open(cx.broker.clock.steady_ms(), session_request(cx, request, is_broker));
     opened.map_err(|error| (error_codes::fetch_session(error), None))
 }
 
-/// How a request wants its partitions read.
-struct How {
-    /// The follower that asks, negative for a consumer.
+struct FetchParams {
+    /// The follower's id; negative for a consumer.
     replica: i32,
-    /// This broker, whom it asks.
+    /// This broker's id.
     leader: i32,
     limits: Limits,
-    /// A number that is another one for each request of a session.
-    turn: i32,
-    hold: Hold,
-    /// Rack of a consumer that is to be sent to a replica near to it.
+    /// Differs for each request of a session, and rotates the partition order.
+    rotation: i32,
+    throttle: ReplicationThrottle,
+    /// The consumer's rack, if it should be redirected to a replica there.
     rack: Option<String>,
 }
 
-impl How {
-    /// Whether the follower lacks records that others have acknowledged: only such a one is ever held back.
-    fn is_behind(&self, topic: &TopicImage, target: &Target) -> bool {
+impl FetchParams {
+    /// Whether the requester is a follower outside the ISR. Only such followers are throttled.
+    fn is_out_of_sync(&self, topic: &TopicImage, target: &Target) -> bool {
         self.replica >= 0 && topic.partition(target.partition).is_some_and(|p| !p.isr.contains(&self.replica))
     }
 
-    /// Whether the follower is to get no records of the partition now.
-    fn holds(&self, image: &Image, topic: &TopicImage, target: &Target) -> bool {
-        let held = self.hold.catching_up.is_some() && self.is_behind(topic, target);
-        held || (self.hold.throttled.is_some() && self.is_throttled(image, topic, target))
+    /// Whether the follower gets no records from the partition for now.
+    fn is_paused(&self, image: &Image, topic: &TopicImage, target: &Target) -> bool {
+        let paused = self.throttle.catching_up.is_some() && self.is_out_of_sync(topic, target);
+        paused || (self.throttle.throttled.is_some() && self.is_throttled(image, topic, target))
     }
 
-    /// Whether the follower gets the partition's records at a limited rate.
+    /// Whether the leader replication quota applies to this follower and partition.
     fn is_throttled(&self, image: &Image, topic: &TopicImage, target: &Target) -> bool {
-        self.is_behind(topic, target) && throttles(image, &topic.name, target.partition, self.leader)
+        self.is_out_of_sync(topic, target) && is_leader_throttled(image, &topic.name, target.partition, self.leader)
     }
 }
 
-/// How long replicas that are not in sync get nothing.
+/// How long out-of-sync replicas must wait for records.
 #[derive(Clone, Copy, Default)]
-struct Hold {
-    /// Those that a topic lists as throttled (KIP-73).
+struct ReplicationThrottle {
+    /// The delay for replicas that a topic lists as throttled (KIP-73).
     throttled: Option<Duration>,
-    /// What one answer may bring to those, in bytes; none without a limit.
+    /// Maximum bytes per response for those replicas; `None` if no rate is set.
     slice: Option<usize>,
-    /// All of them, so that producers are not starved.
+    /// The delay for all out-of-sync replicas, which keeps them from starving producers.
     catching_up: Option<Duration>,
 }
 
-impl Hold {
+impl ReplicationThrottle {
     fn now(cx: &Cx) -> Self {
         let (throttles, now_ms) = (&cx.broker.throttles, cx.broker.clock.steady_ms());
         let wait = |ms: u64| (ms > 0).then(|| Duration::from_millis(ms));
@@ -162,14 +164,14 @@ impl Hold {
         }
     }
 
-    /// Until it is worth to look again.
+    /// The time until the first delay ends.
     fn shortest(self) -> Option<Duration> {
         self.throttled.into_iter().chain(self.catching_up).min()
     }
 }
 
-/// Whether what followers get of the partition is throttled: the list names the leader's own replica.
-fn throttles(image: &Image, topic: &str, partition: i32, leader: i32) -> bool {
+/// Whether the topic lists the leader's own replica of the partition as throttled.
+fn is_leader_throttled(image: &Image, topic: &str, partition: i32, leader: i32) -> bool {
     throttle::lists(image, topic, throttle::LEADER_REPLICAS, partition, leader)
 }
 
@@ -180,32 +182,32 @@ fn replica_id(cx: &Cx, request: &FetchRequest) -> i32 {
     }
 }
 
-/// Only if the broker sends consumers elsewhere, and this one is not where they are.
+/// The consumer's rack, if rack-aware replica selection is enabled and this broker is in a different rack.
 fn rack(cx: &Cx, request: &FetchRequest, replica: i32) -> Option<String> {
     let config = cx.broker.config.current();
-    let asks = replica == CONSUMER && cx.version() >= RACKS && config.replication.rack_aware;
-    let elsewhere = asks && !request.rack_id.is_empty() && config.rack.as_deref() != Some(&*request.rack_id);
-    elsewhere.then(|| request.rack_id.to_string())
+    let eligible = replica == CONSUMER && cx.version() >= RACKS && config.replication.rack_aware;
+    let other_rack = eligible && !request.rack_id.is_empty() && config.rack.as_deref() != Some(&*request.rack_id);
+    other_rack.then(|| request.rack_id.to_string())
 }
 
 fn limits(cx: &Cx, request: &FetchRequest, replica: i32) -> Limits {
-    let who = match replica {
+    let requester = match replica {
         id @ 0.. => {
             let broker_epoch = request.replica_state.replica_epoch;
-            Who::Replica { id, broker_epoch, now_ms: cx.broker.clock.steady_ms() }
+            Requester::Replica { id, broker_epoch, now_ms: cx.broker.clock.steady_ms() }
         }
-        CONSUMER | REPAIR_REPLICA_ID if cx.version() >= RACKS => Who::ConsumerAnywhere,
-        _ => Who::Consumer,
+        CONSUMER | REPAIR_REPLICA_ID if cx.version() >= RACKS => Requester::ConsumerAnywhere,
+        _ => Requester::Consumer,
     };
     let max_bytes = request.max_bytes.max(0).min(cx.broker.config.current().fetch_max_bytes) as usize;
-    let max_bytes = if replica < 0 { cx.consumable(max_bytes) } else { max_bytes };
+    let max_bytes = if replica < 0 { cx.cap_fetch_bytes(max_bytes) } else { max_bytes };
     let max_bytes = cx.broker.answers.allowance(max_bytes);
     Limits {
         max_bytes,
         throttled_bytes: usize::MAX,
         min_bytes: (request.min_bytes.max(0) as usize).min(max_bytes),
         max_wait: Duration::from_millis(request.max_wait_ms.max(0) as u64),
-        who,
+        requester,
         isolation: match (replica, request.isolation_level) {
             (0.., _) => Isolation::LogEnd,
             (_, READ_COMMITTED) => Isolation::ReadCommitted,
@@ -214,7 +216,7 @@ fn limits(cx: &Cx, request: &FetchRequest, replica: i32) -> Limits {
     }
 }
 
-fn ask(cx: &Cx, request: &FetchRequest, is_broker: bool) -> Ask {
+fn session_request(cx: &Cx, request: &FetchRequest, is_broker: bool) -> Ask {
     let by_topic_id = cx.version() >= TOPIC_IDS;
     let key = |name: &str, id| match by_topic_id {
         true => TopicKey::Id(topic_id(id)),
@@ -224,14 +226,14 @@ fn ask(cx: &Cx, request: &FetchRequest, is_broker: bool) -> Ask {
     for topic in &request.topics {
         let key = key(&topic.topic, topic.topic_id);
         for partition in &topic.partitions {
-            let want = Wanted {
+            let position = Wanted {
                 offset: partition.fetch_offset,
                 max_bytes: partition.partition_max_bytes,
                 leader_epoch: partition.current_leader_epoch,
                 last_fetched_epoch: partition.last_fetched_epoch,
                 log_start: partition.log_start_offset,
             };
-            wanted.push((key.clone(), partition.partition, want));
+            wanted.push((key.clone(), partition.partition, position));
         }
     }
     let mut forgotten = Vec::new();
@@ -245,54 +247,64 @@ fn ask(cx: &Cx, request: &FetchRequest, is_broker: bool) -> Ask {
     Ask { id: request.session_id, epoch: request.session_epoch, by_topic_id, follower, wanted, forgotten }
 }
 
-async fn fetch(cx: &Cx, mut context: Context, how: How) -> FetchResponse {
+async fn fetch(cx: &Cx, mut context: Context, params: FetchParams) -> FetchResponse {
     if let Some(feed) = context.feed() {
-        return feed_follower(cx, context, &feed, how).await;
+        return fetch_for_follower(cx, context, &feed, params).await;
     }
     let targets = context.targets();
-    let turn = cx.broker.authorizer.turn();
-    let mut wanted = items(cx, &mut context, &targets, &how);
-    let mut found = delayed_fetch::read(&wanted, how.limits, &cx.broker.answers).await;
-    if cx.broker.authorizer.turn() != turn {
-        // A right that was taken away while the client waited is none.
-        wanted = items(cx, &mut context, &targets, &how);
-        found = delayed_fetch::read_once(&wanted, how.limits, &cx.broker.answers).await;
+    let acl_version = cx.broker.authorizer.turn();
+    let mut reads = items(cx, &mut context, &targets, &params);
+    let mut found = delayed_fetch::read(&reads, params.limits, &cx.broker.answers).await;
+    if cx.broker.authorizer.turn() != acl_version {
+        // ACLs changed during the wait. Authorize again, so that a revoked permission takes effect.
+        reads = items(cx, &mut context, &targets, &params);
+        found = delayed_fetch::read_once(&reads, params.limits, &cx.broker.answers).await;
     }
-    if found.iter().any(|found| found.denied) {
-        found = make_sure(cx, &wanted, &how, found).await;
+    if found.iter().any(|found| found.needs_leader_check) {
+        found = confirm_leadership(cx, &reads, &params, found).await;
     }
-    cx.consumed(found.iter().map(|found| found.bytes).sum());
-    delayed_fetch::count(&wanted, &found);
+    cx.record_fetch_bytes(found.iter().map(|found| found.bytes).sum());
+    delayed_fetch::record_metrics(&reads, &found);
     let outcomes: Vec<Outcome> = found.iter().map(outcome).collect();
     let verdict = context.finish(&cx.broker.sessions, cx.broker.clock.steady_ms(), &targets, &outcomes);
     respond(cx, verdict, targets, found)
 }
 
-/// A position that is not in the log is what a consumer has that heard of it from a newer leader than this one: it would
-/// begin anew where `auto.offset.reset` says, and commit that. So it is told only by a broker that still leads.
-async fn make_sure(cx: &Cx, items: &[Item], how: &How, mut found: Vec<Found>) -> Vec<Found> {
+/// A consumer whose position is not in the log may have obtained it from a newer leader. An error would make it apply
+/// `auto.offset.reset` and commit the result, so the broker first confirms that it is still the leader.
+async fn confirm_leadership(
+    cx: &Cx,
+    items: &[PartitionRead],
+    params: &FetchParams,
+    mut found: Vec<ReadResult>,
+) -> Vec<ReadResult> {
     if cx.broker.is_current().await {
-        return delayed_fetch::read_once(items, how.limits, &cx.broker.answers).await;
+        return delayed_fetch::read_once(items, params.limits, &cx.broker.answers).await;
     }
-    found.iter_mut().filter(|found| found.denied).for_each(Found::ask_leader);
+    found.iter_mut().filter(|found| found.needs_leader_check).for_each(ReadResult::redirect_to_leader);
     found
 }
 
-/// Answers a follower within its session. Looked at are the partitions that the request names, and those that have news
-/// of themselves: with thousands of them, the idle ones cost next to nothing.
-async fn feed_follower(cx: &Cx, mut context: Context, feed: &Arc<Feed>, mut how: How) -> FetchResponse {
-    let deadline = Instant::now() + how.limits.max_wait;
-    how.hold = Hold::now(cx);
+/// Serves a follower's session. Reads only the partitions in the request and those reported by the change feed, so
+/// thousands of idle partitions cost almost nothing.
+async fn fetch_for_follower(
+    cx: &Cx,
+    mut context: Context,
+    feed: &Arc<ChangeFeed>,
+    mut params: FetchParams,
+) -> FetchResponse {
+    let deadline = Instant::now() + params.limits.max_wait;
+    params.throttle = ReplicationThrottle::now(cx);
     let mut slots = context.due();
-    merge(&mut slots, feed.take(), how.turn);
-    let mut read = read_slots(cx, &mut context, &slots, &how).await;
-    if !how.limits.max_wait.is_zero() && !delayed_fetch::is_enough(&read.1, how.limits) {
-        let until = how.hold.shortest().map_or(deadline, |hold| deadline.min(Instant::now() + hold));
-        // Woken or not, what is there by now is the answer.
+    merge(&mut slots, feed.take(), params.rotation);
+    let mut read = read_slots(cx, &mut context, &slots, &params).await;
+    if !params.limits.max_wait.is_zero() && !delayed_fetch::is_enough(&read.1, params.limits) {
+        let until = params.throttle.shortest().map_or(deadline, |delay| deadline.min(Instant::now() + delay));
+        // After a wake-up or a timeout alike, respond with whatever is available.
         let _ = tokio::time::timeout_at(until, feed.woken()).await;
-        how.hold = Hold::now(cx);
-        merge(&mut slots, feed.take(), how.turn);
-        read = read_slots(cx, &mut context, &slots, &how).await;
+        params.throttle = ReplicationThrottle::now(cx);
+        merge(&mut slots, feed.take(), params.rotation);
+        read = read_slots(cx, &mut context, &slots, &params).await;
     }
     let (targets, found) = read;
     let outcomes: Vec<Outcome> = found.iter().map(outcome).collect();
@@ -302,12 +314,12 @@ async fn feed_follower(cx: &Cx, mut context: Context, feed: &Arc<Feed>, mut how:
             feed.put_back(target.slot);
         }
     }
-    count_bytes(cx, &targets, &found, &how);
+    record_replicated_bytes(cx, &targets, &found, &params);
     respond(cx, verdict, targets, found)
 }
 
-/// Counts what the follower gets, and apart from it what is held back once it is too much: replicas in sync pay nothing.
-fn count_bytes(cx: &Cx, targets: &Targets, found: &[Found], how: &How) {
+/// Records replicated bytes. Only bytes sent to out-of-sync replicas count against the throttles.
+fn record_replicated_bytes(cx: &Cx, targets: &Targets, found: &[ReadResult], params: &FetchParams) {
     let rate = cx.broker.config.current().replication.leader_rate;
     let image = cx.broker.image();
     let (mut all, mut behind, mut throttled) = (0, 0, 0);
@@ -318,10 +330,10 @@ fn count_bytes(cx: &Cx, targets: &Targets, found: &[Found], how: &How) {
             TopicKey::Id(id) => image.topic_by_id(id),
         };
         let Some(topic) = topic else { continue };
-        if how.is_behind(topic, target) {
+        if params.is_out_of_sync(topic, target) {
             behind += found.bytes;
         }
-        if rate.is_some() && how.is_throttled(&image, topic, target) {
+        if rate.is_some() && params.is_throttled(&image, topic, target) {
             throttled += found.bytes;
         }
     }
@@ -333,55 +345,55 @@ fn count_bytes(cx: &Cx, targets: &Targets, found: &[Found], how: &How) {
     }
 }
 
-async fn read_slots(cx: &Cx, context: &mut Context, slots: &[u32], how: &How) -> (Targets, Vec<Found>) {
+async fn read_slots(cx: &Cx, context: &mut Context, slots: &[u32], params: &FetchParams) -> (Targets, Vec<ReadResult>) {
     let targets = context.targets_of(slots);
-    let items = items(cx, context, &targets, how);
-    let limits = Limits { throttled_bytes: how.hold.slice.unwrap_or(usize::MAX), ..how.limits };
+    let items = items(cx, context, &targets, params);
+    let limits = Limits { throttled_bytes: params.throttle.slice.unwrap_or(usize::MAX), ..params.limits };
     let found = delayed_fetch::read_once(&items, limits, &cx.broker.answers).await;
     (targets, found)
 }
 
-/// Adds slots, each of which is to be listed once. The order turns from request to request, so that every partition
-/// gets its share of bounded answers.
-fn merge(slots: &mut Vec<u32>, news: Vec<u32>, turn: i32) {
-    slots.extend(news);
+/// Adds slots without duplicates. Rotates their order on each request, so that every partition gets a share of
+/// size-limited responses.
+fn merge(slots: &mut Vec<u32>, changed: Vec<u32>, rotation: i32) {
+    slots.extend(changed);
     slots.sort_unstable();
     slots.dedup();
     if !slots.is_empty() {
-        let by = turn.unsigned_abs() as usize % slots.len();
-        slots.rotate_left(by);
+        let shift = rotation.unsigned_abs() as usize % slots.len();
+        slots.rotate_left(shift);
     }
 }
 
-fn outcome(found: &Found) -> Outcome {
+fn outcome(found: &ReadResult) -> Outcome {
     Outcome {
         high_watermark: found.high_watermark,
         log_start: found.log_start_offset,
         data: !found.batches.is_empty(),
         error: found.error != ErrorCode::None,
-        urgent: found.diverging.is_some() || found.elsewhere.is_some(),
+        urgent: found.diverging.is_some() || found.preferred_replica.is_some(),
     }
 }
 
-/// Finds the partition of every target, or why it cannot be read.
-fn items(cx: &Cx, context: &mut Context, targets: &Targets, how: &How) -> Vec<Item> {
+/// Resolves each target to a partition or an error.
+fn items(cx: &Cx, context: &mut Context, targets: &Targets, params: &FetchParams) -> Vec<PartitionRead> {
     let image = cx.broker.image();
-    let topics: Vec<_> = targets.topics.iter().map(|topic| resolve(cx, &image, context, topic, how)).collect();
+    let topics: Vec<_> = targets.topics.iter().map(|topic| resolve(cx, &image, context, topic, params)).collect();
     let feed = context.feed();
-    // Nobody is throttled where there is no limit.
+    // Without a configured rate, no partition is throttled.
     let throttled = |target: &Target| {
         let topic = topics[target.topic as usize].as_ref();
-        how.hold.slice.is_some() && topic.is_ok_and(|topic| how.is_throttled(&image, topic, target))
+        params.throttle.slice.is_some() && topic.is_ok_and(|topic| params.is_throttled(&image, topic, target))
     };
     targets
         .partitions
         .iter()
         .map(|target| match &topics[target.topic as usize] {
-            Err(error) => Item::unreadable(*error, target.wanted),
-            Ok(topic) => item(cx, topic, target, how)
-                .held(how.holds(&image, topic, target))
+            Err(error) => PartitionRead::unreadable(*error, target.wanted),
+            Ok(topic) => item(cx, topic, target, params)
+                .paused(params.is_paused(&image, topic, target))
                 .throttled(throttled(target))
-                .feeding(feed.clone().map(|feed| (feed, target.slot))),
+                .with_feed(feed.clone().map(|feed| (feed, target.slot))),
         })
         .collect()
 }
@@ -391,7 +403,7 @@ fn resolve<'a>(
     image: &'a Image,
     context: &mut Context,
     topic: &TargetTopic,
-    how: &How,
+    params: &FetchParams,
 ) -> Result<Granted<&'a TopicImage>, ErrorCode> {
     let (name, id): (&str, _) = match (&topic.key, &topic.known_name) {
         (TopicKey::Name(name), _) => (name, None),
@@ -402,9 +414,9 @@ fn resolve<'a>(
             (&known.name, Some(*id))
         }
     };
-    let granted = match how.replica {
-        consumer if consumer < 0 && consumer != REPAIR_REPLICA_ID => cx.topic(Operation::Read, name)?,
-        _ => cx.cluster(Operation::ClusterAction).ok_or(ErrorCode::TopicAuthorizationFailed)?.map(|_| name),
+    let granted = match params.replica {
+        consumer if consumer < 0 && consumer != REPAIR_REPLICA_ID => cx.authorize_topic(Operation::Read, name)?,
+        _ => cx.authorize_cluster(Operation::ClusterAction).ok_or(ErrorCode::TopicAuthorizationFailed)?.map(|_| name),
     };
     let known = image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     if id.is_some_and(|id| id != known.id) {
@@ -416,38 +428,42 @@ fn resolve<'a>(
     Ok(granted.map(|_| &**known))
 }
 
-fn item(cx: &Cx, topic: &Granted<&TopicImage>, target: &Target, how: &How) -> Item {
+fn item(cx: &Cx, topic: &Granted<&TopicImage>, target: &Target, params: &FetchParams) -> PartitionRead {
     let Some(partition) = topic.partition(target.partition) else {
-        return Item::unreadable(ErrorCode::UnknownTopicOrPartition, target.wanted);
+        return PartitionRead::unreadable(ErrorCode::UnknownTopicOrPartition, target.wanted);
     };
-    if how.replica >= 0 && (how.replica == cx.broker.node_id || !partition.replicas.contains(&how.replica)) {
-        // A replica that is not ours to feed; one that names an epoch may be ahead of us, and is told to try again.
+    if params.replica >= 0 && (params.replica == cx.broker.node_id || !partition.replicas.contains(&params.replica)) {
+        // The requester is not a follower of this partition. If it sent an epoch, its metadata may be newer, so it
+        // retries.
         let error = match target.wanted.leader_epoch {
             -1 => ErrorCode::NotLeaderOrFollower,
             older if older < partition.leader_epoch => ErrorCode::FencedLeaderEpoch,
             _ => ErrorCode::UnknownLeaderEpoch,
         };
-        return Item::failed(error, target.wanted);
+        return PartitionRead::failed(error, target.wanted);
     }
-    match cx.partition_of(topic, target.partition) {
+    match cx.partition_by_id(topic, target.partition) {
         Ok(partition) => {
-            let elsewhere = how.rack.as_ref().and_then(|rack| nearest(cx, &partition, target.wanted.offset, rack));
-            Item::new(partition, target.wanted).elsewhere(elsewhere)
+            let preferred_replica = params
+                .rack
+                .as_ref()
+                .and_then(|rack| preferred_read_replica(cx, &partition, target.wanted.offset, rack));
+            PartitionRead::new(partition, target.wanted).preferred_replica(preferred_replica)
         }
-        Err(error) => Item::failed(error, target.wanted),
+        Err(error) => PartitionRead::failed(error, target.wanted),
     }
 }
 
-/// The replica in the consumer's rack that has come farthest, among those in sync that have the offset
-/// (`RackAwareReplicaSelector`).
-fn nearest(cx: &Cx, partition: &Partition, offset: i64, rack: &str) -> Option<i32> {
+/// The most advanced in-sync replica in the consumer's rack that has the offset (`RackAwareReplicaSelector`).
+fn preferred_read_replica(cx: &Cx, partition: &Partition, offset: i64, rack: &str) -> Option<i32> {
     let image = cx.broker.image();
-    let near = |id| broker_endpoints::live_one(cx, &image, id).is_some_and(|node| node.rack.as_deref() == Some(rack));
-    let holders = partition.holders(offset).into_iter().filter(|holder| near(holder.id));
-    holders.max_by_key(|holder| (holder.end, holder.caught_up_ms, holder.id)).map(|holder| holder.id)
+    let in_rack =
+        |id| broker_endpoints::live_one(cx, &image, id).is_some_and(|node| node.rack.as_deref() == Some(rack));
+    let candidates = partition.holders(offset).into_iter().filter(|replica| in_rack(replica.id));
+    candidates.max_by_key(|replica| (replica.end, replica.caught_up_ms, replica.id)).map(|replica| replica.id)
 }
 
-fn respond(cx: &Cx, verdict: Verdict, targets: Targets, found: Vec<Found>) -> FetchResponse {
+fn respond(cx: &Cx, verdict: Verdict, targets: Targets, found: Vec<ReadResult>) -> FetchResponse {
     let mut response = FetchResponse {
         error: verdict.error.map_or(ErrorCode::None, error_codes::fetch_session).code(),
         session_id: verdict.session_id,
@@ -456,10 +472,10 @@ fn respond(cx: &Cx, verdict: Verdict, targets: Targets, found: Vec<Found>) -> Fe
     if verdict.error.is_some() {
         return response;
     }
-    let mut hints = Hints { cx, image: None, nodes: Vec::new() };
+    let mut hints = LeaderHints { cx, image: None, nodes: Vec::new() };
     let mut last_topic = None;
-    for (at, (target, found)) in targets.partitions.iter().zip(found).enumerate() {
-        if verdict.answer.as_ref().is_some_and(|answer| !answer[at]) {
+    for (index, (target, found)) in targets.partitions.iter().zip(found).enumerate() {
+        if verdict.answer.as_ref().is_some_and(|answer| !answer[index]) {
             continue;
         }
         let topic = &targets.topics[target.topic as usize];
@@ -484,7 +500,7 @@ fn empty_topic(topic: &TargetTopic) -> FetchTopic {
     }
 }
 
-fn partition(version: i16, index: i32, found: Found, current_leader: Option<Leader>) -> FetchPartition {
+fn partition(version: i16, index: i32, found: ReadResult, current_leader: Option<Leader>) -> FetchPartition {
     let error = match found.error {
         ErrorCode::KafkaStorageError if version <= NO_STORAGE_ERROR => ErrorCode::NotLeaderOrFollower,
         error => error,
@@ -497,23 +513,23 @@ fn partition(version: i16, index: i32, found: Found, current_leader: Option<Lead
         log_start_offset: found.log_start_offset,
         diverging: found.diverging.map(|(epoch, end_offset)| EpochEnd { epoch, end_offset }),
         current_leader,
-        aborted: found.lists_aborted.then(Vec::new),
-        preferred_read_replica: found.elsewhere.unwrap_or(-1),
+        aborted: found.has_aborted_list.then(Vec::new),
+        preferred_read_replica: found.preferred_replica.unwrap_or(-1),
         records: found.batches,
     }
 }
 
-/// Tells clients where the leader is that they missed.
-struct Hints<'a> {
+/// Collects the current leaders for clients that fetched from the wrong broker (KIP-951).
+struct LeaderHints<'a> {
     cx: &'a Cx,
     image: Option<Arc<Image>>,
     nodes: Vec<NodeEndpoint>,
 }
 
-impl Hints<'_> {
+impl LeaderHints<'_> {
     fn leader(&mut self, topic: &TargetTopic, index: i32, error: ErrorCode) -> Option<Leader> {
-        let missed = matches!(error, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch);
-        if !missed || self.cx.version() < LEADER_HINTS {
+        let wrong_leader = matches!(error, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch);
+        if !wrong_leader || self.cx.version() < LEADER_HINTS {
             return None;
         }
         let image = self.image.get_or_insert_with(|| self.cx.broker.image());
@@ -533,7 +549,7 @@ impl Hints<'_> {
     }
 }
 
-/// Answers with the error; clients up to version 12 are told for every partition as well.
+/// Up to version 12, also sets the error on every partition.
 pub fn refuse(request: &FetchRequest, version: i16, error: ErrorCode) -> FetchResponse {
     let mut response =
         FetchResponse { error: error.code(), session_id: request.session_id, ..FetchResponse::default() };

@@ -1,4 +1,4 @@
-//! Heartbeat: a member is alive, and learns whether it has to join again (`KafkaApis.handleHeartbeatRequest`).
+//! Heartbeat (`KafkaApis.handleHeartbeatRequest`): keeps a member's session alive and signals rebalances.
 
 use std::future::{Future, ready};
 
@@ -8,11 +8,10 @@ use millrace_security::Operation;
 use millrace_wire::kp::messages::{HeartbeatRequest, HeartbeatResponse};
 
 use crate::convert::owned;
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// Answers at once.
-pub fn handle(cx: Cx, request: HeartbeatRequest) -> impl Future<Output = Answer<HeartbeatResponse>> + Send + 'static {
-    let error = match cx.group(Operation::Read, &request.group_id) {
+pub fn handle(cx: Cx, request: HeartbeatRequest) -> impl Future<Output = Response<HeartbeatResponse>> + Send + 'static {
+    let error = match cx.authorize_group(Operation::Read, &request.group_id) {
         Ok(groups) => groups.heartbeat(&Heartbeat {
             group_id: request.group_id.to_string(),
             generation: request.generation_id,
@@ -21,10 +20,9 @@ pub fn handle(cx: Cx, request: HeartbeatRequest) -> impl Future<Output = Answer<
         }),
         Err(error) => error,
     };
-    ready(Answer::Send(refuse(&request, cx.version(), error)))
+    ready(Response::Send(refuse(&request, cx.version(), error)))
 }
 
-/// Answers with the error.
 pub fn refuse(_request: &HeartbeatRequest, _version: i16, error: ErrorCode) -> HeartbeatResponse {
     HeartbeatResponse::default().with_error_code(error.code())
 }

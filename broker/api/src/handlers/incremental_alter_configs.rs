@@ -10,13 +10,13 @@ use millrace_wire::kp::messages::{IncrementalAlterConfigsRequest, IncrementalAlt
 
 use crate::config_changes::alter;
 use crate::convert::{error_fields, text};
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
 /// Sets, deletes, appends and subtracts values.
 pub fn handle(
     cx: Cx,
     request: IncrementalAlterConfigsRequest,
-) -> impl Future<Output = Answer<IncrementalAlterConfigsResponse>> + Send + 'static {
+) -> impl Future<Output = Response<IncrementalAlterConfigsResponse>> + Send + 'static {
     async move {
         let requested = request.resources.iter().map(requested).collect();
         let results = alter(&cx, requested, request.validate_only).await;
@@ -28,7 +28,7 @@ pub fn handle(
             out.resource_name = resource.resource_name.clone();
             response.responses.push(out);
         }
-        Answer::Send(response)
+        Response::Send(response)
     }
 }
 
@@ -46,7 +46,6 @@ fn requested(resource: &AlterConfigsResource) -> Requested {
     }
 }
 
-/// Answers every resource of the request with the error.
 pub fn refuse(
     request: &IncrementalAlterConfigsRequest,
     _version: i16,

@@ -6,21 +6,21 @@ use millrace_metadata::error::ErrorCode;
 use millrace_security::Operation;
 use millrace_wire::kp::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId};
 
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// Stands for "none" in producer ids and epochs.
+/// The value of an absent producer id or epoch.
 const NONE: i16 = -1;
 
-/// Hands out the next producer id.
+/// Allocates the next producer id.
 pub fn handle(
     cx: Cx,
     request: InitProducerIdRequest,
-) -> impl Future<Output = Answer<InitProducerIdResponse>> + Send + 'static {
+) -> impl Future<Output = Response<InitProducerIdResponse>> + Send + 'static {
     async move {
-        if let Some(error) = refused(&cx, &request) {
-            return Answer::Send(refuse(&request, cx.version(), error));
+        if let Some(error) = validate(&cx, &request) {
+            return Response::Send(refuse(&request, cx.version(), error));
         }
-        Answer::Send(match cx.broker.next_producer_id().await {
+        Response::Send(match cx.broker.next_producer_id().await {
             Ok(id) => {
                 let mut response = InitProducerIdResponse::default();
                 response.producer_id = ProducerId(id);
@@ -32,12 +32,12 @@ pub fn handle(
     }
 }
 
-fn refused(cx: &Cx, request: &InitProducerIdRequest) -> Option<ErrorCode> {
+fn validate(cx: &Cx, request: &InitProducerIdRequest) -> Option<ErrorCode> {
     match &request.transactional_id {
-        Some(id) if !cx.may_transactional_id(Operation::Write, id) => {
+        Some(id) if !cx.allows_transactional_id(Operation::Write, id) => {
             return Some(ErrorCode::TransactionalIdAuthorizationFailed);
         }
-        None if !cx.may_write_somewhere() && !cx.may_cluster(Operation::IdempotentWrite) => {
+        None if !cx.allows_any_topic_write() && !cx.allows_cluster(Operation::IdempotentWrite) => {
             return Some(ErrorCode::ClusterAuthorizationFailed);
         }
         Some(_) | None => {}
@@ -48,12 +48,11 @@ fn refused(cx: &Cx, request: &InitProducerIdRequest) -> Option<ErrorCode> {
     match &request.transactional_id {
         None => None,
         Some(id) if id.is_empty() => Some(ErrorCode::InvalidRequest),
-        // No transactions here: nobody may use a transactional id. Clients take this one as final and do not retry.
+        // Transactions are not supported. Clients treat this error as fatal and do not retry.
         Some(_) => Some(ErrorCode::TransactionalIdAuthorizationFailed),
     }
 }
 
-/// Answers with the error.
 pub fn refuse(_request: &InitProducerIdRequest, _version: i16, error: ErrorCode) -> InitProducerIdResponse {
     let mut response = InitProducerIdResponse::default();
     response.error_code = error.code();

@@ -1,4 +1,4 @@
-//! JoinGroup: a member asks for a part in the next generation (`KafkaApis.handleJoinGroupRequest`).
+//! JoinGroup (`KafkaApis.handleJoinGroupRequest`): adds a member to the group's next generation.
 
 use std::future::Future;
 
@@ -12,31 +12,30 @@ use millrace_wire::kp::messages::{JoinGroupRequest, JoinGroupResponse};
 use millrace_wire::kp::protocol::StrBytes;
 
 use crate::convert::{owned, text};
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// First version with a rebalance timeout of its own.
+/// First version with a separate rebalance timeout.
 const REBALANCE_TIMEOUT: i16 = 1;
 /// First version in which a new member gets its id before it joins (KIP-394).
 const KNOWN_MEMBER_ID: i16 = 4;
 /// First version with instance ids (KIP-345).
 const INSTANCE_IDS: i16 = 5;
-/// First version with the protocol's type, and in which its name may be null.
+/// First version with the protocol type and a nullable protocol name in the response.
 const PROTOCOL_TYPE: i16 = 7;
-/// First version in which a leader may be told to skip the assignment (KIP-814).
+/// First version in which the leader can be told to skip assignment (KIP-814).
 const SKIP_ASSIGNMENT: i16 = 9;
 
-/// Joins at once, so that requests of one connection take effect in their order; the answer comes with the generation.
-pub fn handle(cx: Cx, request: JoinGroupRequest) -> impl Future<Output = Answer<JoinGroupResponse>> + Send + 'static {
+/// Joins in arrival order and responds when the generation is formed.
+pub fn handle(cx: Cx, request: JoinGroupRequest) -> impl Future<Output = Response<JoinGroupResponse>> + Send + 'static {
     let version = cx.version();
-    let groups = match cx.group(Operation::Read, &request.group_id) {
+    let groups = match cx.authorize_group(Operation::Read, &request.group_id) {
         Ok(groups) => groups,
-        Err(error) => return Either::Left(ready(Answer::Send(refuse(&request, version, error)))),
+        Err(error) => return Either::Left(ready(Response::Send(refuse(&request, version, error)))),
     };
     let joined = groups.join(join(&cx, request));
-    Either::Right(async move { Answer::Send(response(joined.await, version)) })
+    Either::Right(async move { Response::Send(response(joined.await, version)) })
 }
 
-/// Answers with the error.
 pub fn refuse(request: &JoinGroupRequest, version: i16, error: ErrorCode) -> JoinGroupResponse {
     response(JoinAnswer::error(error, &*request.member_id), version)
 }
@@ -45,7 +44,7 @@ fn join(cx: &Cx, request: JoinGroupRequest) -> Join {
     let version = cx.version();
     let protocols = request.protocols.iter().map(|protocol| Protocol {
         name: protocol.name.to_string(),
-        // Copied: it outlives the request's buffer by hours.
+        // Copy, because the metadata outlives the request buffer by hours.
         metadata: Bytes::copy_from_slice(&protocol.metadata),
     });
     Join {
@@ -53,7 +52,7 @@ fn join(cx: &Cx, request: JoinGroupRequest) -> Join {
         member_id: request.member_id.to_string(),
         instance_id: owned(&request.group_instance_id),
         client_id: cx.header.client_id.clone().unwrap_or_default(),
-        // As Java prints an address without a name.
+        // Java's format for an address without a host name.
         client_host: format!("/{}", cx.conn.peer_addr.ip().to_canonical()),
         session_timeout_ms: request.session_timeout_ms,
         rebalance_timeout_ms: if version < REBALANCE_TIMEOUT {
@@ -69,20 +68,20 @@ fn join(cx: &Cx, request: JoinGroupRequest) -> Join {
     }
 }
 
-fn response(answer: JoinAnswer, version: i16) -> JoinGroupResponse {
+fn response(result: JoinAnswer, version: i16) -> JoinGroupResponse {
     let mut response = JoinGroupResponse::default()
-        .with_error_code(answer.error.code())
-        .with_generation_id(answer.generation)
-        .with_protocol_name(protocol_name(answer.protocol, version))
-        .with_leader(StrBytes::from_string(answer.leader))
-        .with_member_id(StrBytes::from_string(answer.member_id));
+        .with_error_code(result.error.code())
+        .with_generation_id(result.generation)
+        .with_protocol_name(protocol_name(result.protocol, version))
+        .with_leader(StrBytes::from_string(result.leader))
+        .with_member_id(StrBytes::from_string(result.member_id));
     if version >= PROTOCOL_TYPE {
-        response.protocol_type = answer.protocol_type.as_deref().map(text);
+        response.protocol_type = result.protocol_type.as_deref().map(text);
     }
     if version >= SKIP_ASSIGNMENT {
-        response.skip_assignment = answer.skip_assignment;
+        response.skip_assignment = result.skip_assignment;
     }
-    response.members = answer
+    response.members = result
         .members
         .into_iter()
         .map(|member| {
@@ -96,7 +95,7 @@ fn response(answer: JoinAnswer, version: i16) -> JoinGroupResponse {
     response
 }
 
-/// Older versions cannot say null, newer ones do not say "" (`JoinGroupResponse.java`).
+/// A missing name is "" in older versions and null in newer ones (`JoinGroupResponse.java`).
 fn protocol_name(name: Option<String>, version: i16) -> Option<StrBytes> {
     if version < PROTOCOL_TYPE {
         Some(StrBytes::from_string(name.unwrap_or_default()))

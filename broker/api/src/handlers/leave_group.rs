@@ -1,4 +1,4 @@
-//! LeaveGroup: members leave, or are made to leave by their instance ids (`KafkaApis.handleLeaveGroupRequest`).
+//! LeaveGroup (`KafkaApis.handleLeaveGroupRequest`): removes members by member id or instance id.
 
 use std::future::Future;
 
@@ -11,23 +11,25 @@ use millrace_wire::kp::messages::{LeaveGroupRequest, LeaveGroupResponse};
 use millrace_wire::kp::protocol::StrBytes;
 
 use crate::convert::owned;
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
 /// First version with a list of members (KIP-345).
 const MEMBERS: i16 = 3;
 
-/// Takes the members out at once; the answer waits until what that changes is stored.
-pub fn handle(cx: Cx, request: LeaveGroupRequest) -> impl Future<Output = Answer<LeaveGroupResponse>> + Send + 'static {
+/// Removes the members in arrival order and responds once the change is committed.
+pub fn handle(
+    cx: Cx,
+    request: LeaveGroupRequest,
+) -> impl Future<Output = Response<LeaveGroupResponse>> + Send + 'static {
     let version = cx.version();
-    let groups = match cx.group(Operation::Read, &request.group_id) {
+    let groups = match cx.authorize_group(Operation::Read, &request.group_id) {
         Ok(groups) => groups,
-        Err(error) => return Either::Left(ready(Answer::Send(refuse(&request, version, error)))),
+        Err(error) => return Either::Left(ready(Response::Send(refuse(&request, version, error)))),
     };
     let left = groups.leave(&request.group_id, leavers(&request, version));
-    Either::Right(async move { Answer::Send(response(left.await, version)) })
+    Either::Right(async move { Response::Send(response(left.await, version)) })
 }
 
-/// Answers with the error.
 pub fn refuse(_request: &LeaveGroupRequest, _version: i16, error: ErrorCode) -> LeaveGroupResponse {
     LeaveGroupResponse::default().with_error_code(error.code())
 }
@@ -44,7 +46,7 @@ fn leavers(request: &LeaveGroupRequest, version: i16) -> Vec<Leaver> {
     members.collect()
 }
 
-/// Before version 3 the only member's error is the answer's.
+/// Before version 3, the single member's error is the top-level error.
 fn response(left: Result<Vec<LeftMember>, ErrorCode>, version: i16) -> LeaveGroupResponse {
     let members = match left {
         Ok(members) => members,

@@ -7,12 +7,12 @@ use millrace_wire::kp::messages::list_config_resources_response::ConfigResource;
 use millrace_wire::kp::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 
 use crate::convert::text;
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
 /// First version that lists more than client metrics.
 const ALL_KINDS: i16 = 1;
 
-/// Every kind, in the order of their numbers.
+/// All resource types, by ascending code.
 const KINDS: [ResourceKind; 5] = [
     ResourceKind::Topic,
     ResourceKind::Broker,
@@ -21,31 +21,31 @@ const KINDS: [ResourceKind; 5] = [
     ResourceKind::Group,
 ];
 
-/// Names what can be configured: of the kinds asked for, or of all kinds.
+/// Lists the config resources of the requested types, or of all types if none is given.
 pub fn handle(
     cx: Cx,
     request: ListConfigResourcesRequest,
-) -> impl Future<Output = Answer<ListConfigResourcesResponse>> + Send + 'static {
+) -> impl Future<Output = Response<ListConfigResourcesResponse>> + Send + 'static {
     let mut response = ListConfigResourcesResponse::default();
-    let wanted: Result<Vec<ResourceKind>, i8> = if cx.version() < ALL_KINDS {
+    let requested: Result<Vec<ResourceKind>, i8> = if cx.version() < ALL_KINDS {
         Ok(vec![ResourceKind::ClientMetrics])
     } else if request.resource_types.is_empty() {
         Ok(KINDS.to_vec())
     } else {
         request.resource_types.iter().map(|code| ResourceKind::from_code(*code).ok_or(*code)).collect()
     };
-    match wanted {
-        Ok(wanted) => {
-            for kind in KINDS.into_iter().filter(|kind| wanted.contains(kind)) {
+    match requested {
+        Ok(requested) => {
+            for kind in KINDS.into_iter().filter(|kind| requested.contains(kind)) {
                 response.config_resources.extend(names(&cx, kind).iter().map(|name| resource(kind, name)));
             }
         }
         Err(_) => response.error_code = ErrorCode::UnsupportedVersion.code(),
     }
-    ready(Answer::Send(response))
+    ready(Response::Send(response))
 }
 
-/// Topics and brokers all have a configuration; the other things only if one was set.
+/// Every topic and broker is a config resource. Other resources are listed only if they have a config.
 fn names(cx: &Cx, kind: ResourceKind) -> Vec<String> {
     let image = cx.broker.image();
     match kind {
@@ -68,7 +68,6 @@ fn resource(kind: ResourceKind, name: &str) -> ConfigResource {
     out
 }
 
-/// Answers with the error alone.
 pub fn refuse(_request: &ListConfigResourcesRequest, _version: i16, error: ErrorCode) -> ListConfigResourcesResponse {
     let mut response = ListConfigResourcesResponse::default();
     response.error_code = error.code();

@@ -9,18 +9,20 @@ use millrace_wire::kp::messages::{GroupId, ListGroupsRequest, ListGroupsResponse
 use millrace_wire::kp::protocol::StrBytes;
 
 use crate::convert::text;
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
 /// First version with the groups' states (KIP-518).
 const STATES: i16 = 4;
 /// First version with the groups' types (KIP-848).
 const TYPES: i16 = 5;
 
-/// Answers at once.
-pub fn handle(cx: Cx, request: ListGroupsRequest) -> impl Future<Output = Answer<ListGroupsResponse>> + Send + 'static {
+pub fn handle(
+    cx: Cx,
+    request: ListGroupsRequest,
+) -> impl Future<Output = Response<ListGroupsResponse>> + Send + 'static {
     let strings = |texts: &[StrBytes]| texts.iter().map(|text| text.to_string()).collect();
     let filter = ListFilter { states: strings(&request.states_filter), types: strings(&request.types_filter) };
-    ready(Answer::Send(match cx.visible_groups(&filter) {
+    ready(Response::Send(match cx.visible_groups(&filter) {
         Ok(groups) => {
             let version = cx.version();
             let groups = groups.into_iter().map(|group| listed(group, version));
@@ -30,7 +32,6 @@ pub fn handle(cx: Cx, request: ListGroupsRequest) -> impl Future<Output = Answer
     }))
 }
 
-/// Answers with the error.
 pub fn refuse(_request: &ListGroupsRequest, _version: i16, error: ErrorCode) -> ListGroupsResponse {
     ListGroupsResponse::default().with_error_code(error.code())
 }

@@ -12,25 +12,25 @@ use millrace_wire::kp::messages::list_offsets_response::{ListOffsetsPartitionRes
 use millrace_wire::kp::messages::{ListOffsetsRequest, ListOffsetsResponse};
 
 use crate::convert::topic_name;
-use crate::{Answer, Cx, error_codes};
+use crate::{Cx, Response, error_codes};
 
-/// Replica ids of those that ask: a consumer, and a tool that may ask any replica.
+/// The replica ids of a consumer, and of a debugging tool that may query any replica.
 const CONSUMER: i32 = -1;
 const DEBUGGING: i32 = -2;
-/// First version with the leader epoch of the offset found.
+/// First version that returns the offset's leader epoch.
 const LEADER_EPOCH: i16 = 4;
-/// First version that knows OFFSET_NOT_AVAILABLE.
+/// First version with OFFSET_NOT_AVAILABLE.
 const OFFSET_NOT_AVAILABLE: i16 = 5;
 const READ_COMMITTED: i8 = 1;
 
-/// Looks the offsets up, one partition after the other.
+/// Queries the partitions sequentially.
 pub fn handle(
     cx: Cx,
     request: ListOffsetsRequest,
-) -> impl Future<Output = Answer<ListOffsetsResponse>> + Send + 'static {
+) -> impl Future<Output = Response<ListOffsetsResponse>> + Send + 'static {
     async move {
         let image = cx.broker.image();
-        let how = How {
+        let options = ReadOptions {
             isolation: match (request.replica_id.0, request.isolation_level) {
                 (CONSUMER, READ_COMMITTED) => Isolation::ReadCommitted,
                 (CONSUMER, _) => Isolation::ReadUncommitted,
@@ -43,47 +43,47 @@ pub fn handle(
             let mut out = ListOffsetsTopicResponse::default();
             out.name = topic_name(name);
             out.partitions = Vec::with_capacity(partitions.len());
-            let granted = cx.topic(Operation::Describe, name);
-            for (index, asked) in partitions {
-                let found = match (&granted, asked) {
+            let granted = cx.authorize_topic(Operation::Describe, name);
+            for (index, requested) in partitions {
+                let found = match (&granted, requested) {
                     (Err(error), _) => Err(*error),
-                    (Ok(_), Asked::Twice) => Err(ErrorCode::InvalidRequest),
-                    (Ok(topic), Asked::Once(asked)) => find(&cx, &image, &how, topic, asked).await,
+                    (Ok(_), Requested::Duplicate) => Err(ErrorCode::InvalidRequest),
+                    (Ok(topic), Requested::Once(requested)) => find(&cx, &image, &options, topic, requested).await,
                 };
                 out.partitions.push(result(cx.version(), index, found));
             }
             response.topics.push(out);
         }
-        Answer::Send(response)
+        Response::Send(response)
     }
 }
 
-struct How {
+struct ReadOptions {
     isolation: Isolation,
     any_replica: bool,
 }
 
-/// What is asked of a partition; one that is named twice is refused.
-enum Asked<'a> {
+/// The request for one partition. Duplicates are rejected.
+enum Requested<'a> {
     Once(&'a ListOffsetsPartition),
-    Twice,
+    Duplicate,
 }
 
-/// Each partition once. A topic without partitions is not answered, as in Kafka.
-fn distinct(request: &ListOffsetsRequest) -> BTreeMap<&str, BTreeMap<i32, Asked<'_>>> {
-    let mut topics: BTreeMap<&str, BTreeMap<i32, Asked<'_>>> = BTreeMap::new();
+/// Deduplicates partitions. As in Kafka, the response omits topics without partitions.
+fn distinct(request: &ListOffsetsRequest) -> BTreeMap<&str, BTreeMap<i32, Requested<'_>>> {
+    let mut topics: BTreeMap<&str, BTreeMap<i32, Requested<'_>>> = BTreeMap::new();
     for topic in request.topics.iter().filter(|topic| !topic.partitions.is_empty()) {
         let partitions = topics.entry(&topic.name).or_default();
-        for asked in &topic.partitions {
-            let one = partitions.entry(asked.partition_index);
-            one.and_modify(|seen| *seen = Asked::Twice).or_insert(Asked::Once(asked));
+        for requested in &topic.partitions {
+            let entry = partitions.entry(requested.partition_index);
+            entry.and_modify(|seen| *seen = Requested::Duplicate).or_insert(Requested::Once(requested));
         }
     }
     topics
 }
 
-/// What a timestamp asks for, if the version knows it.
-fn meaning(timestamp: i64, version: i16) -> Option<OffsetSpec> {
+/// Interprets a timestamp. Returns `None` if the version does not support it.
+fn offset_spec(timestamp: i64, version: i16) -> Option<OffsetSpec> {
     let (spec, since) = match timestamp {
         -1 => (OffsetSpec::Latest, 1),
         -2 => (OffsetSpec::Earliest, 1),
@@ -96,25 +96,25 @@ fn meaning(timestamp: i64, version: i16) -> Option<OffsetSpec> {
     (version >= since).then_some(spec)
 }
 
-/// Offset, timestamp and leader epoch; −1 where there is none.
-type Found = (i64, i64, i32);
+/// Offset, timestamp and leader epoch; -1 where absent.
+type OffsetResult = (i64, i64, i32);
 
 async fn find(
     cx: &Cx,
     image: &Image,
-    how: &How,
+    options: &ReadOptions,
     topic: &Granted<&str>,
-    asked: &ListOffsetsPartition,
-) -> Result<Found, ErrorCode> {
-    let index = asked.partition_index;
-    let spec = meaning(asked.timestamp, cx.version()).ok_or(ErrorCode::UnsupportedVersion)?;
+    requested: &ListOffsetsPartition,
+) -> Result<OffsetResult, ErrorCode> {
+    let index = requested.partition_index;
+    let spec = offset_spec(requested.timestamp, cx.version()).ok_or(ErrorCode::UnsupportedVersion)?;
     image.partition(topic, index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let partition = cx.partition(topic, index)?;
     let query = OffsetQuery {
         spec,
-        isolation: how.isolation,
-        current_leader_epoch: asked.current_leader_epoch,
-        any_replica: how.any_replica,
+        isolation: options.isolation,
+        current_leader_epoch: requested.current_leader_epoch,
+        any_replica: options.any_replica,
     };
     match partition.list_offset(query).await {
         Ok(Some(found)) => Ok((found.offset, found.timestamp, found.leader_epoch)),
@@ -126,7 +126,7 @@ async fn find(
     }
 }
 
-fn result(version: i16, index: i32, found: Result<Found, ErrorCode>) -> ListOffsetsPartitionResponse {
+fn result(version: i16, index: i32, found: Result<OffsetResult, ErrorCode>) -> ListOffsetsPartitionResponse {
     let mut out = ListOffsetsPartitionResponse::default();
     out.partition_index = index;
     match found {
@@ -142,7 +142,6 @@ fn result(version: i16, index: i32, found: Result<Found, ErrorCode>) -> ListOffs
     out
 }
 
-/// Answers every partition of the request with the error.
 pub fn refuse(request: &ListOffsetsRequest, version: i16, error: ErrorCode) -> ListOffsetsResponse {
     let mut response = ListOffsetsResponse::default();
     for topic in &request.topics {
@@ -161,15 +160,15 @@ mod tests {
     use millrace_wire::kp::messages::list_offsets_request::ListOffsetsTopic;
 
     #[test]
-    fn meanings_begin_with_their_versions() {
-        let first = |timestamp| (0..=11).find(|version| meaning(timestamp, *version).is_some());
+    fn special_timestamps_require_their_versions() {
+        let first = |timestamp| (0..=11).find(|version| offset_spec(timestamp, *version).is_some());
         assert_eq!([0, -1, -2].map(first), [Some(1); 3]);
         assert_eq!([-3, -4, -5].map(first), [Some(7), Some(8), Some(9)]);
         assert_eq!([-6, i64::MIN].map(first), [None; 2]);
     }
 
     #[test]
-    fn each_partition_once() {
+    fn duplicate_partitions_are_detected() {
         let partition = |index| {
             let mut partition = ListOffsetsPartition::default();
             partition.partition_index = index;
@@ -186,7 +185,7 @@ mod tests {
             vec![topic("a", vec![partition(1), partition(0)]), topic("b", Vec::new()), topic("a", vec![partition(1)])];
         let distinct = distinct(&request);
         assert_eq!(distinct.keys().collect::<Vec<_>>(), [&"a"]);
-        assert!(matches!(distinct["a"][&0], Asked::Once(_)));
-        assert!(matches!(distinct["a"][&1], Asked::Twice));
+        assert!(matches!(distinct["a"][&0], Requested::Once(_)));
+        assert!(matches!(distinct["a"][&1], Requested::Duplicate));
     }
 }

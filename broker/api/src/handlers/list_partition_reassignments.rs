@@ -10,13 +10,13 @@ use millrace_wire::kp::messages::list_partition_reassignments_response::{
 use millrace_wire::kp::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 
 use crate::convert::{broker_ids, topic_name};
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// Lists the reassignments under way; partitions that have none, or do not exist, are left out.
+/// Lists ongoing reassignments. Omits unknown partitions and those that are not being reassigned.
 pub fn handle(
     cx: Cx,
     request: ListPartitionReassignmentsRequest,
-) -> impl Future<Output = Answer<ListPartitionReassignmentsResponse>> + Send + 'static {
+) -> impl Future<Output = Response<ListPartitionReassignmentsResponse>> + Send + 'static {
     let image = cx.broker.image();
     let mut response = ListPartitionReassignmentsResponse::default();
     response.error_message = None;
@@ -26,12 +26,13 @@ pub fn handle(
                 image.topics().filter_map(|topic| ongoing(topic, 0..topic.partitions.len() as i32)).collect();
         }
         Some(topics) => {
-            let known = topics.iter().filter_map(|asked| Some((image.topic(&asked.name)?, asked)));
-            response.topics =
-                known.filter_map(|(topic, asked)| ongoing(topic, asked.partition_indexes.iter().copied())).collect();
+            let known = topics.iter().filter_map(|requested| Some((image.topic(&requested.name)?, requested)));
+            response.topics = known
+                .filter_map(|(topic, requested)| ongoing(topic, requested.partition_indexes.iter().copied()))
+                .collect();
         }
     }
-    ready(Answer::Send(response))
+    ready(Response::Send(response))
 }
 
 fn ongoing(topic: &TopicImage, indexes: impl Iterator<Item = i32>) -> Option<OngoingTopicReassignment> {
@@ -54,7 +55,7 @@ fn reassignment(index: i32, partition: &PartitionImage) -> OngoingPartitionReass
     out
 }
 
-/// Answers with the error; the topics that were asked for are named without replicas.
+/// Sets the top-level error and echoes the requested partitions without replicas.
 pub fn refuse(
     request: &ListPartitionReassignmentsRequest,
     _version: i16,

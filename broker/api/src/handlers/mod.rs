@@ -1,18 +1,18 @@
-//! The protocol's APIs: one file each, one row each in the API table.
-//! ApiVersions returns that table, so its handler is `table/api_versions.rs`.
+//! The API handlers, with one file and one table row each. The ApiVersions handler returns that table, so it is in
+//! `table/api_versions.rs`.
 //!
-//! A handler file holds two functions:
+//! Each file defines two functions:
 //!
 //! ```text
-//! pub fn handle(cx: Cx, request: XRequest) -> impl Future<Output = Answer<XResponse>> + Send + 'static
+//! pub fn handle(cx: Cx, request: XRequest) -> impl Future<Output = Response<XResponse>> + Send + 'static
 //! pub fn refuse(request: &XRequest, version: i16, error: ErrorCode) -> XResponse
 //! ```
 //!
-//! `handle` is not `async`: what it does before it returns its future runs in
-//! the order in which requests arrived (Produce enqueues there), and what the
-//! future does may overlap with later requests of the same connection.
+//! `handle` is not `async`. Its body runs in request arrival order (Produce appends there), while its future may
+//! overlap with later requests of the same connection. `refuse` builds the API's error response, with the error on
+//! every topic, partition or other item where the response has such fields.
 
-// The signature is one for all handlers, also for those that do all their work in the future.
+// All handlers share one signature, including those that do all their work in the future.
 #![allow(clippy::manual_async_fn)]
 
 pub mod add_raft_voter;

@@ -11,27 +11,27 @@ use millrace_wire::kp::messages::offset_commit_response::{OffsetCommitResponsePa
 use millrace_wire::kp::messages::{OffsetCommitRequest, OffsetCommitResponse, TopicName};
 
 use crate::convert::owned;
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// First version that tells a missing group from a wrong generation.
+/// First version that distinguishes a missing group from an illegal generation.
 const GROUP_ID_NOT_FOUND: i16 = 9;
-/// The broker's retention time.
+/// Selects the broker's default retention time.
 const DEFAULT_RETENTION: i64 = -1;
 
-/// Commits at once; the answer waits until it is stored.
+/// Applies the commit in arrival order and responds once it is stored.
 pub fn handle(
     cx: Cx,
     request: OffsetCommitRequest,
-) -> impl Future<Output = Answer<OffsetCommitResponse>> + Send + 'static {
+) -> impl Future<Output = Response<OffsetCommitResponse>> + Send + 'static {
     let version = cx.version();
-    let groups = match cx.group(Operation::Read, &request.group_id) {
+    let groups = match cx.authorize_group(Operation::Read, &request.group_id) {
         Ok(groups) => groups,
-        Err(error) => return Either::Left(ready(Answer::Send(refuse(&request, version, error)))),
+        Err(error) => return Either::Left(ready(Response::Send(refuse(&request, version, error)))),
     };
     let plan = Plan::of(&cx, &cx.broker.image(), &request);
     let topics = plan.commits(&request);
     if topics.is_empty() {
-        return Either::Left(ready(Answer::Send(plan.response(Ok(Vec::new())))));
+        return Either::Left(ready(Response::Send(plan.response(Ok(Vec::new())))));
     }
     let committed = groups.commit(Commit {
         group_id: request.group_id.to_string(),
@@ -46,10 +46,9 @@ pub fn handle(
         },
         topics,
     });
-    Either::Right(async move { Answer::Send(plan.response(committed.await)) })
+    Either::Right(async move { Response::Send(plan.response(committed.await)) })
 }
 
-/// Answers with the error, for each partition.
 pub fn refuse(request: &OffsetCommitRequest, _version: i16, error: ErrorCode) -> OffsetCommitResponse {
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| partition_response(partition.partition_index, error));
@@ -58,7 +57,7 @@ pub fn refuse(request: &OffsetCommitRequest, _version: i16, error: ErrorCode) ->
     OffsetCommitResponse::default().with_topics(topics.collect())
 }
 
-/// What becomes of each partition: an error that is known already, or the coordinator's word.
+/// The request's partitions, each with a local error or `None` if the coordinator decides.
 struct Plan {
     topics: Vec<PlannedTopic>,
 }
@@ -72,14 +71,14 @@ struct PlannedTopic {
 impl Plan {
     fn of(cx: &Cx, image: &Image, request: &OffsetCommitRequest) -> Self {
         let topics = request.topics.iter().map(|topic| {
-            let allowed = cx.may_topic(Operation::Read, &topic.name);
+            let allowed = cx.allows_topic(Operation::Read, &topic.name);
             let known = image.topic(&topic.name).filter(|_| allowed);
-            let judge = |index: i32| match known {
+            let check = |index: i32| match known {
                 _ if !allowed => Some(ErrorCode::TopicAuthorizationFailed),
                 Some(known) if known.partition(index).is_some() => None,
                 Some(_) | None => Some(ErrorCode::UnknownTopicOrPartition),
             };
-            let partitions = topic.partitions.iter().map(|p| (p.partition_index, judge(p.partition_index)));
+            let partitions = topic.partitions.iter().map(|p| (p.partition_index, check(p.partition_index)));
             PlannedTopic {
                 name: topic.name.clone(),
                 id: known.map(|known| known.id).unwrap_or_default(),
@@ -89,12 +88,12 @@ impl Plan {
         Self { topics: topics.collect() }
     }
 
-    /// What the coordinator is to commit.
+    /// The offsets to send to the coordinator.
     fn commits(&self, request: &OffsetCommitRequest) -> Vec<CommitTopic> {
         let mut commits = Vec::with_capacity(self.topics.len());
         for (planned, topic) in self.topics.iter().zip(&request.topics) {
-            let chosen = planned.partitions.iter().zip(&topic.partitions).filter(|((_, error), _)| error.is_none());
-            let partitions: Vec<CommitPartition> = chosen
+            let accepted = planned.partitions.iter().zip(&topic.partitions).filter(|((_, error), _)| error.is_none());
+            let partitions: Vec<CommitPartition> = accepted
                 .map(|(_, partition)| CommitPartition {
                     index: partition.partition_index,
                     offset: partition.committed_offset,
@@ -109,7 +108,7 @@ impl Plan {
         commits
     }
 
-    /// The answer in the order of the request. The coordinator's results are in the order of what it was sent.
+    /// Builds the response in request order. The coordinator's results are in the order of [`Plan::commits`].
     fn response(self, committed: Result<Vec<TopicResult>, ErrorCode>) -> OffsetCommitResponse {
         let mut results = match &committed {
             Ok(topics) => topics.iter().flat_map(|topic| &topic.partitions).map(|(_, error)| *error).collect(),

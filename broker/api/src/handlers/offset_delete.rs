@@ -10,21 +10,21 @@ use millrace_wire::kp::messages::offset_delete_response::{OffsetDeleteResponsePa
 use millrace_wire::kp::messages::{OffsetDeleteRequest, OffsetDeleteResponse, TopicName};
 use millrace_wire::kp::protocol::StrBytes;
 
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// Deletes at once; the answer waits until it is stored.
+/// Deletes in arrival order and responds once the deletion is committed.
 pub fn handle(
     cx: Cx,
     request: OffsetDeleteRequest,
-) -> impl Future<Output = Answer<OffsetDeleteResponse>> + Send + 'static {
-    let groups = match cx.group(Operation::Delete, &request.group_id) {
+) -> impl Future<Output = Response<OffsetDeleteResponse>> + Send + 'static {
+    let groups = match cx.authorize_group(Operation::Delete, &request.group_id) {
         Ok(groups) => groups,
-        Err(error) => return Either::Left(ready(Answer::Send(refuse(&request, cx.version(), error)))),
+        Err(error) => return Either::Left(ready(Response::Send(refuse(&request, cx.version(), error)))),
     };
     let (mut topics, deletions) = split(&cx, &cx.broker.image(), &request);
     let deleted = groups.delete_offsets(&request.group_id, deletions);
     Either::Right(async move {
-        Answer::Send(match deleted.await {
+        Response::Send(match deleted.await {
             Ok(results) => {
                 for result in results {
                     let name = TopicName(StrBytes::from_string(result.name));
@@ -39,36 +39,35 @@ pub fn handle(
     })
 }
 
-/// Answers with the error.
 pub fn refuse(_request: &OffsetDeleteRequest, _version: i16, error: ErrorCode) -> OffsetDeleteResponse {
     OffsetDeleteResponse::default().with_error_code(error.code())
 }
 
 type Deletions = Vec<(String, Vec<i32>)>;
 
-/// What cannot be deleted, as it is answered, and what can.
+/// Splits the request into error results and the offsets to delete.
 fn split(cx: &Cx, image: &Image, request: &OffsetDeleteRequest) -> (Vec<OffsetDeleteResponseTopic>, Deletions) {
-    let mut refused = Vec::new();
+    let mut rejected = Vec::new();
     let mut deletions = Vec::new();
     for topic in &request.topics {
-        let allowed = cx.may_topic(Operation::Read, &topic.name);
+        let allowed = cx.allows_topic(Operation::Read, &topic.name);
         let known = image.topic(&topic.name);
         let mut indexes = Vec::new();
         for index in topic.partitions.iter().map(|partition| partition.partition_index) {
             match known {
-                _ if !allowed => add(&mut refused, &topic.name, index, ErrorCode::TopicAuthorizationFailed),
+                _ if !allowed => add(&mut rejected, &topic.name, index, ErrorCode::TopicAuthorizationFailed),
                 Some(known) if known.partition(index).is_some() => indexes.push(index),
-                Some(_) | None => add(&mut refused, &topic.name, index, ErrorCode::UnknownTopicOrPartition),
+                Some(_) | None => add(&mut rejected, &topic.name, index, ErrorCode::UnknownTopicOrPartition),
             }
         }
         if !indexes.is_empty() {
             deletions.push((topic.name.to_string(), indexes));
         }
     }
-    (refused, deletions)
+    (rejected, deletions)
 }
 
-/// Adds a partition to its topic, which is among the last ones if it is there.
+/// Adds a partition result to its topic. Searches backwards, because the topic is usually among the last.
 fn add(topics: &mut Vec<OffsetDeleteResponseTopic>, name: &TopicName, index: i32, error: ErrorCode) {
     let partition = OffsetDeleteResponsePartition::default().with_partition_index(index).with_error_code(error.code());
     match topics.iter_mut().rev().find(|topic| topic.name == *name) {

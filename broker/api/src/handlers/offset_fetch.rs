@@ -1,6 +1,6 @@
-//! OffsetFetch (`KafkaApis.handleOffsetFetchRequest`). Committed offsets are always stable here: the answer waits for
-//! what is under way, whether `require_stable` is set or not. Kafka's coordinator answers also when it was replaced and
-//! does not know; this one then finds out first.
+//! OffsetFetch (`KafkaApis.handleOffsetFetchRequest`). Offsets are always stable: the response waits for pending
+//! commits regardless of `require_stable`. Unlike Kafka's, a coordinator that may have been replaced confirms its
+//! leadership before it responds.
 
 use std::future::Future;
 
@@ -13,48 +13,47 @@ use millrace_wire::kp::messages::offset_fetch_response::*;
 use millrace_wire::kp::messages::{GroupId, OffsetFetchRequest, OffsetFetchResponse, TopicName};
 use millrace_wire::kp::protocol::StrBytes;
 
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// First version with an error for the whole group.
+/// First version with a group-level error code.
 const GROUP_ERROR: i16 = 2;
-/// First version that asks for many groups.
+/// First version with multiple groups.
 const GROUPS: i16 = 8;
 
-/// Looks all groups up at once; the answer waits until what it shows is stored.
+/// Looks up all groups in arrival order and responds once the offsets it returns are stored.
 pub fn handle(
     cx: Cx,
     request: OffsetFetchRequest,
-) -> impl Future<Output = Answer<OffsetFetchResponse>> + Send + 'static {
+) -> impl Future<Output = Response<OffsetFetchResponse>> + Send + 'static {
     let version = cx.version();
     let image = cx.broker.image();
-    let sure = cx.broker.is_trusted();
-    let lookups: Vec<_> = wanted(&request, version)
+    let trusted = cx.broker.is_trusted();
+    let lookups: Vec<_> = requested(&request, version)
         .into_iter()
-        .map(|wanted| {
-            let groups = cx.group(Operation::Describe, &wanted.group_id);
-            let fetched = groups.map(|groups| groups.fetch(&wanted.fetch(&cx, &image), sure));
+        .map(|requested| {
+            let groups = cx.authorize_group(Operation::Describe, &requested.group_id);
+            let fetched = groups.map(|groups| groups.fetch(&requested.fetch(&cx, &image), trusted));
             async move {
                 let result = match fetched {
                     Ok(fetched) => fetched.await,
                     Err(error) => Err(error),
                 };
-                (wanted, result)
+                (requested, result)
             }
         })
         .collect();
     async move {
-        let groups = join_all(lookups).await.into_iter().map(|(wanted, result)| match result {
-            Ok(topics) => wanted.found(&cx, topics),
-            Err(error) => wanted.failed(asked_again(&cx, error), version),
+        let groups = join_all(lookups).await.into_iter().map(|(requested, result)| match result {
+            Ok(topics) => requested.succeeded(&cx, topics),
+            Err(error) => requested.failed(librdkafka_workaround(&cx, error), version),
         });
-        Answer::Send(response(groups.collect(), version))
+        Response::Send(response(groups.collect(), version))
     }
 }
 
-/// librdkafka never reads a partition whose committed offset it asked of a broker that was the coordinator before: told
-/// NOT_COORDINATOR it looks for the new one, but does not ask that one (confluentinc/librdkafka#5586). After this error it
-/// does both.
-fn asked_again(cx: &Cx, error: ErrorCode) -> ErrorCode {
+/// On NOT_COORDINATOR, librdkafka finds the new coordinator but does not resend OffsetFetch, so it never consumes the
+/// partition (confluentinc/librdkafka#5586). On KAFKA_STORAGE_ERROR it does both.
+fn librdkafka_workaround(cx: &Cx, error: ErrorCode) -> ErrorCode {
     match cx.conn.software() {
         Some(software) if error == ErrorCode::NotCoordinator && software.is_librdkafka() => {
             ErrorCode::KafkaStorageError
@@ -63,42 +62,41 @@ fn asked_again(cx: &Cx, error: ErrorCode) -> ErrorCode {
     }
 }
 
-/// Answers with the error, for each group.
 pub fn refuse(request: &OffsetFetchRequest, version: i16, error: ErrorCode) -> OffsetFetchResponse {
-    let groups = wanted(request, version).into_iter().map(|wanted| wanted.failed(error, version));
+    let groups = requested(request, version).into_iter().map(|requested| requested.failed(error, version));
     response(groups.collect(), version)
 }
 
-/// One group of the request, whatever its version.
-struct Wanted {
+/// One group of the request, independent of the version.
+struct RequestedGroup {
     group_id: GroupId,
-    /// None: all.
+    /// `None` selects all topics.
     topics: Option<Vec<(TopicName, Vec<i32>)>>,
 }
 
-fn wanted(request: &OffsetFetchRequest, version: i16) -> Vec<Wanted> {
+fn requested(request: &OffsetFetchRequest, version: i16) -> Vec<RequestedGroup> {
     if version < GROUPS {
         let topics = request
             .topics
             .as_ref()
             .map(|topics| topics.iter().map(|topic| (topic.name.clone(), topic.partition_indexes.clone())).collect());
-        return vec![Wanted { group_id: request.group_id.clone(), topics }];
+        return vec![RequestedGroup { group_id: request.group_id.clone(), topics }];
     }
     let groups = request.groups.iter().map(|group| {
         let topics = group
             .topics
             .as_ref()
             .map(|topics| topics.iter().map(|topic| (topic.name.clone(), topic.partition_indexes.clone())).collect());
-        Wanted { group_id: group.group_id.clone(), topics }
+        RequestedGroup { group_id: group.group_id.clone(), topics }
     });
     groups.collect()
 }
 
-impl Wanted {
-    /// What the coordinator is asked: topics that the client may see.
+impl RequestedGroup {
+    /// The coordinator query, restricted to topics that the client may describe.
     fn fetch(&self, cx: &Cx, image: &Image) -> Fetch {
         let topics = self.topics.as_ref().map(|topics| {
-            let visible = topics.iter().filter(|(name, _)| cx.sees_topic(name));
+            let visible = topics.iter().filter(|(name, _)| cx.is_topic_visible(name));
             let fetch = |(name, partitions): &(TopicName, Vec<i32>)| FetchTopic {
                 name: name.to_string(),
                 id: image.topic_id(name).unwrap_or_default(),
@@ -109,11 +107,11 @@ impl Wanted {
         Fetch { group_id: self.group_id.to_string(), topics }
     }
 
-    /// The coordinator's answer, and behind it the topics that the client may not see.
-    fn found(self, cx: &Cx, fetched: Vec<FetchedTopic>) -> OffsetFetchResponseGroup {
-        let hidden = |name: &str| !cx.may_topic(Operation::Describe, name);
+    /// The coordinator's results, followed by errors for the unauthorized topics.
+    fn succeeded(self, cx: &Cx, fetched: Vec<FetchedTopic>) -> OffsetFetchResponseGroup {
+        let hidden = |name: &str| !cx.allows_topic(Operation::Describe, name);
         let mut topics: Vec<OffsetFetchResponseTopics> =
-            fetched.into_iter().filter(|topic| !hidden(&topic.name)).map(found_topic).collect();
+            fetched.into_iter().filter(|topic| !hidden(&topic.name)).map(fetched_topic).collect();
         for (name, indexes) in self.topics.unwrap_or_default() {
             if hidden(&name) {
                 topics.push(failed_topic(name, &indexes, ErrorCode::TopicAuthorizationFailed));
@@ -122,7 +120,7 @@ impl Wanted {
         OffsetFetchResponseGroup::default().with_group_id(self.group_id).with_topics(topics)
     }
 
-    /// The error of the group; of each partition where the version has no other place for it.
+    /// Sets the group-level error, or per-partition errors in versions without one.
     fn failed(self, error: ErrorCode, version: i16) -> OffsetFetchResponseGroup {
         let group = OffsetFetchResponseGroup::default().with_group_id(self.group_id).with_error_code(error.code());
         if version >= GROUP_ERROR {
@@ -133,7 +131,7 @@ impl Wanted {
     }
 }
 
-fn found_topic(topic: FetchedTopic) -> OffsetFetchResponseTopics {
+fn fetched_topic(topic: FetchedTopic) -> OffsetFetchResponseTopics {
     let partition = |offset: FetchedOffset| {
         OffsetFetchResponsePartitions::default()
             .with_partition_index(offset.index)

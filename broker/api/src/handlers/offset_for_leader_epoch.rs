@@ -1,5 +1,5 @@
-//! OffsetForLeaderEpoch (KIP-101, KIP-320; `ReplicaManager.lastOffsetForLeaderEpoch`): where an epoch ends, so that
-//! the asker finds out whether its own log was truncated.
+//! OffsetForLeaderEpoch (KIP-101, KIP-320; `ReplicaManager.lastOffsetForLeaderEpoch`): the end offset of an epoch,
+//! which lets the client detect log truncation.
 
 use std::future::Future;
 
@@ -10,75 +10,76 @@ use millrace_wire::kp::messages::offset_for_leader_epoch_request::OffsetForLeade
 use millrace_wire::kp::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
 use millrace_wire::kp::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 
-use crate::{Answer, Cx, error_codes};
+use crate::{Cx, Response, error_codes};
 
-/// What is answered of an epoch that is not known.
-const UNKNOWN: (i32, i64) = (-1, -1);
+/// The epoch and end offset returned for an unknown epoch.
+const UNDEFINED: (i32, i64) = (-1, -1);
 
-/// Looks the ends up, one partition after the other.
+/// Queries the partitions sequentially.
 pub fn handle(
     cx: Cx,
     request: OffsetForLeaderEpochRequest,
-) -> impl Future<Output = Answer<OffsetForLeaderEpochResponse>> + Send + 'static {
+) -> impl Future<Output = Response<OffsetForLeaderEpochResponse>> + Send + 'static {
     async move {
         let image = cx.broker.image();
-        let everything = cx.everywhere(Operation::ClusterAction);
+        let cluster_wide = cx.cluster_wide_grant(Operation::ClusterAction);
         let mut response = OffsetForLeaderEpochResponse::default();
-        let mut current = None;
+        let mut is_current = None;
         for topic in &request.topics {
             let mut out = OffsetForLeaderTopicResult::default();
             out.topic = topic.topic.clone();
             let name: &str = &topic.topic;
-            let granted = match everything {
+            let granted = match cluster_wide {
                 Some(cluster) => Ok(cluster.map(|_| name)),
-                None => cx.topic(Operation::Describe, name),
+                None => cx.authorize_topic(Operation::Describe, name),
             };
-            for asked in &topic.partitions {
+            for requested in &topic.partitions {
                 let found = match &granted {
-                    Ok(topic) => sure(&cx, &image, (topic, asked), &mut current).await,
+                    Ok(topic) => find_confirmed(&cx, &image, (topic, requested), &mut is_current).await,
                     Err(error) => Err(*error),
                 };
-                out.partitions.push(result(asked.partition, found));
+                out.partitions.push(result(requested.partition, found));
             }
             response.topics.push(out);
         }
-        Answer::Send(response)
+        Response::Send(response)
     }
 }
 
-/// An epoch above the leader's is what a client has that heard of it from a newer leader; told that it is not known,
-/// the client would take its records for lost. So it is told only by a broker that still leads; `current` is whether
-/// this one is known to, once anybody had to ask.
-async fn sure(
+/// A client with an epoch above the leader's may have obtained it from a newer leader. An undefined result would make
+/// it assume data loss, so the broker first confirms that it is still the leader. `is_current` caches that check for
+/// the request.
+async fn find_confirmed(
     cx: &Cx,
     image: &Image,
-    (topic, asked): (&Granted<&str>, &OffsetForLeaderPartition),
-    current: &mut Option<bool>,
+    (topic, requested): (&Granted<&str>, &OffsetForLeaderPartition),
+    is_current: &mut Option<bool>,
 ) -> Result<(i32, i64), ErrorCode> {
-    let found = find(cx, image, topic, asked).await?;
-    if found != UNKNOWN || asked.leader_epoch <= image.partition(topic, asked.partition).map_or(-1, |p| p.leader_epoch)
+    let found = find(cx, image, topic, requested).await?;
+    if found != UNDEFINED
+        || requested.leader_epoch <= image.partition(topic, requested.partition).map_or(-1, |p| p.leader_epoch)
     {
         return Ok(found);
     }
-    if current.is_none() {
-        *current = Some(cx.broker.is_current().await);
+    if is_current.is_none() {
+        *is_current = Some(cx.broker.is_current().await);
     }
-    match current {
-        Some(true) => find(cx, &cx.broker.image(), topic, asked).await,
+    match is_current {
+        Some(true) => find(cx, &cx.broker.image(), topic, requested).await,
         _ => Err(ErrorCode::NotLeaderOrFollower),
     }
 }
 
-/// Epoch and end offset, −1 each when the epoch is not known.
+/// Returns the epoch and its end offset, or [`UNDEFINED`].
 async fn find(
     cx: &Cx,
     image: &Image,
     topic: &Granted<&str>,
-    asked: &OffsetForLeaderPartition,
+    requested: &OffsetForLeaderPartition,
 ) -> Result<(i32, i64), ErrorCode> {
-    image.partition(topic, asked.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    let partition = cx.partition(topic, asked.partition)?;
-    let end = partition.end_offset_for_epoch(asked.current_leader_epoch, asked.leader_epoch).await;
+    image.partition(topic, requested.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let partition = cx.partition(topic, requested.partition)?;
+    let end = partition.end_offset_for_epoch(requested.current_leader_epoch, requested.leader_epoch).await;
     end.map(|end| (end.epoch, end.end)).map_err(|error| error_codes::read(&error))
 }
 
@@ -92,7 +93,6 @@ fn result(index: i32, found: Result<(i32, i64), ErrorCode>) -> EpochEndOffset {
     out
 }
 
-/// Answers every partition of the request with the error.
 pub fn refuse(request: &OffsetForLeaderEpochRequest, _version: i16, error: ErrorCode) -> OffsetForLeaderEpochResponse {
     let mut response = OffsetForLeaderEpochResponse::default();
     for topic in &request.topics {

@@ -1,4 +1,4 @@
-//! RemoveRaftVoter (KIP-853; `KafkaRaftClient.handleRemoveVoterRequest`). Any broker takes it and asks the active
+//! RemoveRaftVoter (KIP-853; `KafkaRaftClient.handleRemoveVoterRequest`). Any broker forwards it to the active
 //! controller.
 
 use std::future::Future;
@@ -9,14 +9,14 @@ use millrace_metadata::ids::DirId;
 use millrace_wire::kp::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 
 use crate::convert::{error_fields, text};
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// Takes a voter's vote away; answers when the quorum has agreed.
+/// Removes a voter and responds once the quorum has committed the change.
 pub fn handle(
     cx: Cx,
     request: RemoveRaftVoterRequest,
-) -> impl Future<Output = Answer<RemoveRaftVoterResponse>> + Send + 'static {
-    async move { Answer::Send(answer(&remove(&cx, &request).await)) }
+) -> impl Future<Output = Response<RemoveRaftVoterResponse>> + Send + 'static {
+    async move { Response::Send(response(&remove(&cx, &request).await)) }
 }
 
 async fn remove(cx: &Cx, request: &RemoveRaftVoterRequest) -> Result<(), ApiError> {
@@ -25,16 +25,15 @@ async fn remove(cx: &Cx, request: &RemoveRaftVoterRequest) -> Result<(), ApiErro
         return Err(ApiError::new(ErrorCode::InvalidRequest, "Remove voter request didn't include a valid voter"));
     }
     let voter = VoterId { id: request.voter_id, dir: DirId(*request.voter_directory_id.as_bytes()) };
-    cx.broker.controller.remove_voter(voter, cx.limit(0)).await
+    cx.broker.controller.remove_voter(voter, cx.timeout(0)).await
 }
 
-fn answer(result: &Result<(), ApiError>) -> RemoveRaftVoterResponse {
+fn response(result: &Result<(), ApiError>) -> RemoveRaftVoterResponse {
     let mut response = RemoveRaftVoterResponse::default();
     (response.error_code, response.error_message) = error_fields(result);
     response
 }
 
-/// Answers with the error.
 pub fn refuse(_request: &RemoveRaftVoterRequest, _version: i16, error: ErrorCode) -> RemoveRaftVoterResponse {
     let mut response = RemoveRaftVoterResponse::default();
     response.error_code = error.code();

@@ -1,4 +1,5 @@
-//! SyncGroup: the leader hands in the assignment, everybody gets theirs (`KafkaApis.handleSyncGroupRequest`).
+//! SyncGroup (`KafkaApis.handleSyncGroupRequest`): the leader submits the assignment, and each member receives its
+//! part.
 
 use std::future::Future;
 
@@ -11,25 +12,25 @@ use millrace_wire::kp::messages::{SyncGroupRequest, SyncGroupResponse};
 use millrace_wire::kp::protocol::StrBytes;
 
 use crate::convert::owned;
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// First version with protocol type and name, which are mandatory then (KIP-559).
+/// First version with the protocol type and name, both mandatory (KIP-559).
 const PROTOCOL: i16 = 5;
 
-/// Syncs at once; the answer comes with the assignment.
-pub fn handle(cx: Cx, request: SyncGroupRequest) -> impl Future<Output = Answer<SyncGroupResponse>> + Send + 'static {
+/// Syncs in arrival order and responds when the assignment is available.
+pub fn handle(cx: Cx, request: SyncGroupRequest) -> impl Future<Output = Response<SyncGroupResponse>> + Send + 'static {
     let version = cx.version();
     let unnamed = request.protocol_type.is_none() || request.protocol_name.is_none();
     let groups = match version >= PROTOCOL && unnamed {
         true => Err(ErrorCode::InconsistentGroupProtocol),
-        false => cx.group(Operation::Read, &request.group_id),
+        false => cx.authorize_group(Operation::Read, &request.group_id),
     };
     let groups = match groups {
         Ok(groups) => groups,
-        Err(error) => return Either::Left(ready(Answer::Send(refuse(&request, version, error)))),
+        Err(error) => return Either::Left(ready(Response::Send(refuse(&request, version, error)))),
     };
     let assignments = request.assignments.iter().map(|assignment| {
-        // Copied: it outlives the request's buffer by hours.
+        // Copy, because the assignment outlives the request buffer by hours.
         (assignment.member_id.to_string(), Bytes::copy_from_slice(&assignment.assignment))
     });
     let synced = groups.sync(Sync {
@@ -41,20 +42,19 @@ pub fn handle(cx: Cx, request: SyncGroupRequest) -> impl Future<Output = Answer<
         protocol: owned(&request.protocol_name),
         assignments: assignments.collect(),
     });
-    Either::Right(async move { Answer::Send(response(synced.await, version)) })
+    Either::Right(async move { Response::Send(response(synced.await, version)) })
 }
 
-/// Answers with the error.
 pub fn refuse(_request: &SyncGroupRequest, version: i16, error: ErrorCode) -> SyncGroupResponse {
     response(SyncAnswer::error(error), version)
 }
 
-fn response(answer: SyncAnswer, version: i16) -> SyncGroupResponse {
+fn response(result: SyncAnswer, version: i16) -> SyncGroupResponse {
     let mut response =
-        SyncGroupResponse::default().with_error_code(answer.error.code()).with_assignment(answer.assignment);
+        SyncGroupResponse::default().with_error_code(result.error.code()).with_assignment(result.assignment);
     if version >= PROTOCOL {
-        response.protocol_type = answer.protocol_type.map(StrBytes::from_string);
-        response.protocol_name = answer.protocol.map(StrBytes::from_string);
+        response.protocol_type = result.protocol_type.map(StrBytes::from_string);
+        response.protocol_name = result.protocol.map(StrBytes::from_string);
     }
     response
 }

@@ -1,4 +1,4 @@
-//! Every refusal can be encoded in every version that is served: no field is set that a version lacks.
+//! Every error response encodes in every served version: it sets no field that the version lacks.
 
 use millrace_metadata::error::ErrorCode;
 use millrace_wire::kp::messages::*;
@@ -27,7 +27,7 @@ macro_rules! with {
 }
 
 #[test]
-fn of_data() {
+fn data_api_errors_encode() {
     let records = Some(bytes::BytesMut::from(&b"x"[..]));
     let topic = ProduceTopic {
         name: "t".to_owned(),
@@ -70,7 +70,7 @@ fn of_data() {
 }
 
 #[test]
-fn of_topics() {
+fn topic_api_errors_encode() {
     let topic = with!(metadata_request::MetadataRequestTopic::default(), name = Some(topic_name("t")));
     check(&with!(MetadataRequest::default(), topics = Some(vec![topic])), metadata::refuse);
     let topic = with!(create_topics_request::CreatableTopic::default(), name = topic_name("t"));
@@ -86,7 +86,7 @@ fn of_topics() {
 }
 
 #[test]
-fn of_the_cluster() {
+fn cluster_api_errors_encode() {
     check(&DescribeClusterRequest::default(), describe_cluster::refuse);
     check(&DescribeQuorumRequest::default(), describe_quorum::refuse);
     check(&AddRaftVoterRequest::default(), add_raft_voter::refuse);
@@ -128,7 +128,7 @@ fn of_the_cluster() {
 }
 
 #[test]
-fn of_operations() {
+fn extension_api_errors_encode() {
     check(&DescribeConfigurationsRequest::default(), describe_configurations::refuse);
     check(&AlterConfigurationsRequest::default(), alter_configurations::refuse);
     check(&DescribeOperationsRequest::default(), describe_operations::refuse);
@@ -137,7 +137,7 @@ fn of_operations() {
 }
 
 #[test]
-fn of_users() {
+fn authentication_api_errors_encode() {
     check(&SaslHandshakeRequest::default(), sasl_handshake::refuse);
     check(&SaslAuthenticateRequest::default(), sasl_authenticate::refuse);
     check(&DescribeUserScramCredentialsRequest::default(), describe_user_scram_credentials::refuse);

@@ -1,4 +1,5 @@
-//! UnregisterBroker (`ReplicationControlManager.unregisterBroker`): a broker that does not come back is forgotten.
+//! UnregisterBroker (`ReplicationControlManager.unregisterBroker`): removes the registration of a decommissioned
+//! broker.
 
 use std::future::Future;
 
@@ -7,13 +8,13 @@ use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_wire::kp::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
 use crate::convert::{error_fields, text};
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// Takes a broker's registration away. One that runs registers again by itself.
+/// A broker that is still running registers again automatically.
 pub fn handle(
     cx: Cx,
     request: UnregisterBrokerRequest,
-) -> impl Future<Output = Answer<UnregisterBrokerResponse>> + Send + 'static {
+) -> impl Future<Output = Response<UnregisterBrokerResponse>> + Send + 'static {
     async move {
         let command = Command::UnregisterBroker { broker: request.broker_id.0 };
         let result = match cx.broker.submit_and_serve(command).await {
@@ -21,17 +22,16 @@ pub fn handle(
             Ok(_) => Err(ErrorCode::UnknownServerError.into()),
             Err(error) => Err(error),
         };
-        Answer::Send(answer(&result))
+        Response::Send(response(&result))
     }
 }
 
-fn answer(result: &Result<(), ApiError>) -> UnregisterBrokerResponse {
+fn response(result: &Result<(), ApiError>) -> UnregisterBrokerResponse {
     let mut response = UnregisterBrokerResponse::default();
     (response.error_code, response.error_message) = error_fields(result);
     response
 }
 
-/// Answers with the error.
 pub fn refuse(_request: &UnregisterBrokerRequest, _version: i16, error: ErrorCode) -> UnregisterBrokerResponse {
     let mut response = UnregisterBrokerResponse::default();
     response.error_code = error.code();

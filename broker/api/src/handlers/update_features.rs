@@ -9,20 +9,20 @@ use millrace_wire::kp::messages::update_features_response::UpdatableFeatureResul
 use millrace_wire::kp::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
 use crate::convert::text;
-use crate::{Answer, Cx};
+use crate::{Cx, Response};
 
-/// Last version that answers each feature by itself.
+/// Last version with per-feature results.
 const RESULT_PER_FEATURE: i16 = 1;
 
-/// Sets the finalised levels of features, all of them or none.
+/// Updates the finalized feature levels atomically.
 pub fn handle(
     cx: Cx,
     request: UpdateFeaturesRequest,
-) -> impl Future<Output = Answer<UpdateFeaturesResponse>> + Send + 'static {
+) -> impl Future<Output = Response<UpdateFeaturesResponse>> + Send + 'static {
     async move {
         let result = update(&cx, &request).await;
-        Answer::Send(match result {
-            Ok(()) => done(&request, cx.version()),
+        Response::Send(match result {
+            Ok(()) => succeeded(&request, cx.version()),
             Err(error) => failed(&error),
         })
     }
@@ -43,14 +43,14 @@ fn change(update: &FeatureUpdateKey) -> Result<FeatureChange, ApiError> {
         2 => FeatureChangeKind::SafeDowngrade,
         3 => FeatureChangeKind::UnsafeDowngrade,
         other => {
-            let text = format!("There is no upgrade type {other} for feature {}.", &*update.feature);
+            let text = format!("Unknown upgrade type {other} for feature {}.", &*update.feature);
             return Err(ApiError::new(ErrorCode::InvalidUpdateVersion, text));
         }
     };
     Ok(FeatureChange { name: update.feature.to_string(), level: update.max_version_level, kind })
 }
 
-fn done(request: &UpdateFeaturesRequest, version: i16) -> UpdateFeaturesResponse {
+fn succeeded(request: &UpdateFeaturesRequest, version: i16) -> UpdateFeaturesResponse {
     let mut response = UpdateFeaturesResponse::default();
     response.error_message = None;
     if version <= RESULT_PER_FEATURE {
@@ -75,7 +75,6 @@ fn failed(error: &ApiError) -> UpdateFeaturesResponse {
     response
 }
 
-/// Answers with the error alone.
 pub fn refuse(_request: &UpdateFeaturesRequest, _version: i16, error: ErrorCode) -> UpdateFeaturesResponse {
     failed(&error.into())
 }

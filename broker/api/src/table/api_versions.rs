@@ -1,5 +1,4 @@
-//! ApiVersions: what this broker serves (KIP-35, KIP-511, KIP-584;
-//! `clients/…/requests/ApiVersionsResponse.java`).
+//! ApiVersions: the supported API versions and features (KIP-35, KIP-511, KIP-584; `ApiVersionsResponse.java`).
 
 use std::future::{Future, ready};
 
@@ -12,50 +11,46 @@ use millrace_wire::kp::messages::{ApiKey, ApiVersionsRequest, ApiVersionsRespons
 use millrace_wire::kp::protocol::StrBytes;
 
 use super::Row;
-use crate::{Answer, Cx, table};
+use crate::{Cx, Response, table};
 
-/// The API's number.
 pub const KEY: i16 = ApiKey::ApiVersions as i16;
 
-/// First version in which a client names its software.
+/// First version with the client's software name and version.
 const FIRST_WITH_SOFTWARE: i16 = 3;
 
-/// First version whose readers understand a feature that may be off: older ones
-/// fail on a lowest level of 0 (KAFKA-17492).
+/// First version whose clients accept a minimum feature level of 0. Older ones fail on it (KAFKA-17492).
 const FIRST_WITH_LEVEL_ZERO: i16 = 4;
 
-/// Longest software name and version kept, in bytes.
+/// Maximum length of the software name and of its version, in bytes.
 const MAX_SOFTWARE_NAME: usize = 255;
 
-/// Answers with the table of served versions.
 pub fn handle(
     cx: Cx,
     request: ApiVersionsRequest,
-) -> impl Future<Output = Answer<ApiVersionsResponse>> + Send + 'static {
-    ready(Answer::Send(answer(&cx, &request)))
+) -> impl Future<Output = Response<ApiVersionsResponse>> + Send + 'static {
+    ready(Response::Send(response(&cx, &request)))
 }
 
-/// The answer that carries only an error.
 pub fn refuse(_: &ApiVersionsRequest, _: i16, error: ErrorCode) -> ApiVersionsResponse {
     ApiVersionsResponse::default().with_error_code(error.code())
 }
 
-/// A request in a version from the future is answered in version 0, which every
-/// client can read, with nothing but the versions of this API (KIP-511).
+/// The response to an unsupported version. It uses version 0, which every client can read, and lists only the versions
+/// of ApiVersions itself (KIP-511).
 pub fn unsupported_version(correlation_id: i32) -> Outcome {
-    let own = table::row(KEY).map(version_range).into_iter().collect();
+    let api_keys = table::row(KEY).map(version_range).into_iter().collect();
     let response =
-        ApiVersionsResponse::default().with_error_code(ErrorCode::UnsupportedVersion.code()).with_api_keys(own);
+        ApiVersionsResponse::default().with_error_code(ErrorCode::UnsupportedVersion.code()).with_api_keys(api_keys);
     match encode_response(KEY, 0, correlation_id, &response) {
         Ok(frame) => Outcome::Send(frame),
         Err(error) => Outcome::Close(error.to_string()),
     }
 }
 
-fn answer(cx: &Cx, request: &ApiVersionsRequest) -> ApiVersionsResponse {
+fn response(cx: &Cx, request: &ApiVersionsRequest) -> ApiVersionsResponse {
     if cx.version() >= FIRST_WITH_SOFTWARE {
         let (name, version) = (&*request.client_software_name, &*request.client_software_version);
-        if !is_software_word(name) || !is_software_word(version) {
+        if !is_valid_software_field(name) || !is_valid_software_field(version) {
             return refuse(request, cx.version(), ErrorCode::InvalidRequest);
         }
         cx.conn.set_software(Software { name: name.to_owned(), version: version.to_owned() });
@@ -81,7 +76,7 @@ fn supported_features(version: i16) -> Vec<SupportedFeatureKey> {
         .collect()
 }
 
-/// Features that are on, with the level at which the cluster runs.
+/// The enabled features and their finalized levels.
 fn finalized_features(image: &Image) -> Vec<FinalizedFeatureKey> {
     image
         .features
@@ -100,14 +95,13 @@ fn version_range(row: &Row) -> ApiVersion {
     ApiVersion::default().with_api_key(row.key).with_min_version(row.advertised_min()).with_max_version(row.max)
 }
 
-/// Letters and digits, with `-` and `.` inside only, as in
-/// `clients/…/requests/ApiVersionsRequest.java`.
-fn is_software_word(word: &str) -> bool {
-    let bytes = word.as_bytes();
+/// ASCII letters and digits, plus `-` and `.` except at either end (`ApiVersionsRequest.java`).
+fn is_valid_software_field(field: &str) -> bool {
+    let bytes = field.as_bytes();
     let (Some(first), Some(last)) = (bytes.first(), bytes.last()) else {
         return false;
     };
-    word.len() <= MAX_SOFTWARE_NAME
+    field.len() <= MAX_SOFTWARE_NAME
         && first.is_ascii_alphanumeric()
         && last.is_ascii_alphanumeric()
         && bytes.iter().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.'))
@@ -118,12 +112,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn software_words_follow_kafkas_pattern() {
+    fn software_fields_follow_kafkas_pattern() {
         for good in ["librdkafka", "apache-kafka-java", "4.3.1", "a", "v2.4.0-rc1"] {
-            assert!(is_software_word(good), "{good}");
+            assert!(is_valid_software_field(good), "{good}");
         }
         for bad in ["", "-a", "a.", "a b", "a_b", "é"] {
-            assert!(!is_software_word(bad), "{bad}");
+            assert!(!is_valid_software_field(bad), "{bad}");
         }
     }
 }

@@ -1,8 +1,8 @@
-//! One row per API. From this table, and from nowhere else, come ApiVersions,
-//! dispatch, the authentication and access gates, and the metric series.
+//! The API table, with one row per API. It is the only source for ApiVersions, dispatch, the authentication and cluster
+//! ACL checks, and the request metrics.
 //!
-//! To serve an API, write its handler file and add one line to [`rows!`]:
-//! `RequestType => module, first..=last, access, rule, load;`
+//! To add an API, write its handler and add one line to `rows!`: `RequestType => module, first..=last, access, rule,
+//! load;`
 
 pub mod api_versions;
 
@@ -20,27 +20,25 @@ use crate::Cx;
 use crate::handlers::*;
 use crate::invoke::{refuse_with, start};
 
-/// Bytes in a kibibyte, for the limits below.
 const KIB: usize = 1024;
 
-/// When a connection may use an API.
+/// Whether an API requires authentication.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
-    /// At any time, before authentication too.
+    /// Allowed before authentication.
     Open,
-    /// Only once the connection is authenticated (or needs no authentication).
+    /// Requires an authenticated connection, or a listener without authentication.
     Authenticated,
 }
 
-/// The access rule that holds for a request as a whole.
+/// The ACLs that an API requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rule {
-    /// Anyone may ask.
+    /// No ACL is required.
     Anyone,
-    /// The handler asks the authorizer for each resource that is named: for these operations on these kinds, as the
-    /// request has it.
+    /// The handler authorizes each resource in the request, using those of these pairs that apply.
     Each(&'static [(Operation, ResourceKind)]),
-    /// The operation must be allowed on the cluster.
+    /// Dispatch requires this operation on the cluster.
     Cluster(Operation),
 }
 
@@ -49,7 +47,7 @@ pub enum Rule {
 pub enum Quota {
     /// Never throttled.
     Exempt,
-    /// Time of handler threads.
+    /// Request handler time.
     Request,
     /// Bytes produced.
     Produce,
@@ -59,31 +57,28 @@ pub enum Quota {
     Mutation,
 }
 
-/// How heavy a request may be and how it is scheduled.
+/// A request's size limit, scheduling and quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Load {
-    /// Longest frame in bytes; `socket.request.max.bytes` applies as well.
+    /// Maximum frame size in bytes. `socket.request.max.bytes` also applies.
     pub max_frame: usize,
-    /// Whether a request may start while an earlier one of the same connection
-    /// that may overlap too is still unanswered. All others wait their turn, as
-    /// in Kafka, where a connection has one request at a time.
+    /// Whether the request may start while an earlier overlapping request of the same connection is in flight. All
+    /// other requests run one at a time per connection, as in Kafka.
     pub overlaps: bool,
-    /// The quota that it counts against.
     pub quota: Quota,
 }
 
 impl Load {
-    /// Requests whose size is a few names.
+    /// Requests that contain only a few names.
     pub const LIGHT: Self = Self::of(512 * KIB, Quota::Request);
     /// Requests that list many topics or partitions, or carry member metadata.
     pub const LISTS: Self = Self::of(16 * 1024 * KIB, Quota::Request);
     /// Requests that create or delete partitions.
     pub const MUTATION: Self = Self::of(8 * 1024 * KIB, Quota::Mutation);
-    /// Produce: as large as the socket allows.
+    /// Limited only by `socket.request.max.bytes`.
     pub const PRODUCE: Self = Self { max_frame: usize::MAX, overlaps: true, quota: Quota::Produce };
-    /// Fetch: many partitions.
     pub const FETCH: Self = Self::of(16 * 1024 * KIB, Quota::Fetch);
-    /// Requests that keep a client alive and must not be throttled.
+    /// Requests that keep a client's session alive and must not be throttled.
     pub const EXEMPT: Self = Self::of(512 * KIB, Quota::Exempt);
 
     const fn of(max_frame: usize, quota: Quota) -> Self {
@@ -91,39 +86,34 @@ impl Load {
     }
 }
 
-/// What the broker knows about one API.
+/// The definition of one API.
 #[derive(Debug, Clone, Copy)]
 pub struct Row {
-    /// The API's number.
     pub key: i16,
-    /// Its name, for metrics and logs.
+    /// The API name in metrics and logs.
     pub name: &'static str,
     /// Lowest version served.
     pub min: i16,
     /// Highest version served.
     pub max: i16,
-    /// First and last version that can be read and answered at all.
-    pub possible: (i16, i16),
-    /// When a connection may use it.
+    /// The lowest and highest version that the codec supports.
+    pub codec_versions: (i16, i16),
     pub access: Access,
-    /// Who may use it.
     pub rule: Rule,
-    /// How heavy it may be.
     pub load: Load,
     /// Decodes a body and starts its handler.
     pub start: fn(Cx, BytesMut) -> Result<Pending, CodecError>,
-    /// Decodes a body and answers it with an error.
+    /// Decodes a body and encodes an error response for it.
     pub refuse: fn(&Cx, BytesMut, ErrorCode) -> Result<Frame, CodecError>,
 }
 
 impl Row {
-    /// Whether `version` is served.
     pub fn serves(&self, version: i16) -> bool {
         (self.min..=self.max).contains(&version)
     }
 
-    /// Lowest version that ApiVersions tells. librdkafka takes a broker whose
-    /// Produce does not start at 0 for one that cannot compress (KAFKA-18659).
+    /// The lowest version that ApiVersions advertises. librdkafka disables compression unless Produce starts at version
+    /// 0 (KAFKA-18659).
     pub fn advertised_min(&self) -> i16 {
         if self.key == ApiKey::Produce as i16 { 0 } else { self.min }
     }
@@ -131,13 +121,13 @@ impl Row {
 
 macro_rules! rows {
     ($($request:ty => $module:ident, $min:literal..=$max:literal, $access:ident, $rule:expr, $load:ident;)*) => {
-        /// Every API that is served, by ascending number.
+        /// All served APIs, by ascending key.
         pub static ROWS: &[Row] = &[$(Row {
             key: <$request as WireRequest>::KEY,
             name: api_name(stringify!($request)),
             min: $min,
             max: $max,
-            possible: <$request as WireRequest>::VERSIONS,
+            codec_versions: <$request as WireRequest>::VERSIONS,
             access: Access::$access,
             rule: $rule,
             load: Load::$load,
@@ -207,12 +197,12 @@ rows! {
     BackupRequest => backup, 0..=0, Authenticated, Rule::Cluster(Operation::ClusterAction), LIGHT;
 }
 
-/// `MetadataRequest` without its last seven letters.
+/// Strips the `Request` suffix.
 const fn api_name(request: &'static str) -> &'static str {
     request.split_at(request.len() - "Request".len()).0
 }
 
-/// Position in [`ROWS`] for each place that an API can have ([`own::slot`]).
+/// The rows, indexed by [`own::slot`].
 static INDEX: [Option<&'static Row>; own::SLOTS] = index();
 
 const fn index() -> [Option<&'static Row>; own::SLOTS] {
@@ -227,7 +217,7 @@ const fn index() -> [Option<&'static Row>; own::SLOTS] {
     index
 }
 
-/// The row of an API, `None` when it is not served.
+/// The row of an API, or `None` if it is not served.
 pub fn row(api_key: i16) -> Option<&'static Row> {
     INDEX[own::slot(api_key)?]
 }
@@ -246,7 +236,7 @@ mod tests {
         assert!(row(i16::MAX).is_none());
     }
 
-    /// An API whose requests cannot be walked over would refuse them all.
+    /// Without a schema in the decode guard, every request of the API would be rejected.
     #[test]
     fn every_request_can_be_checked_before_it_is_decoded() {
         for r in ROWS {
@@ -256,9 +246,9 @@ mod tests {
     }
 
     #[test]
-    fn only_versions_that_can_be_read_and_answered_are_served() {
+    fn served_versions_are_supported_by_the_codec() {
         for r in ROWS {
-            let (min, max) = r.possible;
+            let (min, max) = r.codec_versions;
             assert!(min <= r.min && r.min <= r.max && r.max <= max, "{}", r.name);
         }
     }
