@@ -1,6 +1,6 @@
 //! Decodes a request, runs its handler and encodes the response.
 
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,7 +1,5 @@
 //! AddRaftVoter (KIP-853; `KafkaRaftClient.handleAddVoterRequest`). Any broker forwards it to the active controller.
 
-use std::future::Future;
-
 use millrace_controller::NewVoter;
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_metadata::ids::DirId;

@@ -1,7 +1,6 @@
 //! AlterClientQuotas (KIP-546; `ControllerApis.handleAlterClientQuotas`, `ClientQuotaControlManager`).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
 
 use millrace_metadata::command::{Command, Reply};
 use millrace_metadata::error::{ApiError, ErrorCode};

@@ -1,7 +1,5 @@
 //! AlterConfigs (KIP-133): replaces all dynamic configs of a resource.
 
-use std::future::Future;
-
 use millrace_config::alter::{Requested, RequestedOp};
 use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::alter_configs_request::AlterConfigsResource;

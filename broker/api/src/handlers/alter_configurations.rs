@@ -1,7 +1,5 @@
 //! AlterConfigurations (Millrace extension): creates, revises and deletes named cluster configurations.
 
-use std::future::Future;
-
 use millrace_metadata::command::{Command, Reply};
 use millrace_metadata::config::revision;
 use millrace_metadata::error::{ApiError, ErrorCode};

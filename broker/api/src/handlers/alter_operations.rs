@@ -1,6 +1,5 @@
 //! AlterOperations (Millrace extension): starts, pauses, resumes or cancels a long-running cluster operation.
 
-use std::future::Future;
 use std::path::Path;
 
 use millrace_metadata::command::{Command, Reply};

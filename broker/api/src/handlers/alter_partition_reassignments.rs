@@ -1,7 +1,5 @@
 //! AlterPartitionReassignments (KIP-455; `ReplicationControlManager.alterPartitionReassignments`).
 
-use std::future::Future;
-
 use millrace_metadata::command::{Command, PartitionKey, Reassignment, Reply};
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_wire::kp::messages::alter_partition_reassignments_response::{

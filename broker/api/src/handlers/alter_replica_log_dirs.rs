@@ -2,7 +2,6 @@
 //! directories. Responds once the moves have started.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::Image;

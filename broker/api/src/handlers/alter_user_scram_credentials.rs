@@ -2,7 +2,6 @@
 //! never reaches the controller.
 
 use std::collections::BTreeSet;
-use std::future::Future;
 
 use millrace_metadata::command::{Command, Reply, ScramDeletion, ScramUpsertion};
 use millrace_metadata::error::{ApiError, ErrorCode};

@@ -1,7 +1,5 @@
 //! Backup (Millrace extension): reads a snapshot of this broker's data and of the cluster metadata.
 
-use std::future::Future;
-
 use millrace_controller::export_metadata;
 use millrace_core::Broker;
 use millrace_metadata::{ApiError, Command, ErrorCode};

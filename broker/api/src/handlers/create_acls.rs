@@ -1,7 +1,5 @@
 //! CreateAcls (`AclApis.handleCreateAcls`).
 
-use std::future::Future;
-
 use millrace_metadata::acl::Acl;
 use millrace_metadata::command::{Command, Reply};
 use millrace_metadata::error::{ApiError, ErrorCode};

@@ -1,7 +1,5 @@
 //! CreateDelegationToken (KIP-48, KIP-373): creates a token for the caller or, if an ACL allows it, for another user.
 
-use std::future::Future;
-
 use millrace_metadata::delegation_token::TokenAction;
 use millrace_metadata::error::ErrorCode;
 use millrace_security::Principal;

@@ -1,7 +1,6 @@
 //! CreatePartitions (`ControllerApis.createPartitions`, `ReplicationControlManager.createPartitions`).
 
 use std::collections::HashSet;
-use std::future::Future;
 
 use millrace_metadata::command::{Command, NewPartitions, Reply};
 use millrace_metadata::error::{ApiError, ErrorCode};

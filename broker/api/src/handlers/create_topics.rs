@@ -2,7 +2,6 @@
 //! serves the new partitions, so that the client's next request finds them.
 
 use std::collections::HashSet;
-use std::future::Future;
 
 use millrace_config::topic_configs::{self, TopicSetting};
 use millrace_metadata::command::{Command, CreatedTopic, NewTopic, Reply};

@@ -1,7 +1,5 @@
 //! DeleteAcls (`AclApis.handleDeleteAcls`): deletes and returns the ACLs that match each filter.
 
-use std::future::Future;
-
 use millrace_metadata::acl::{Acl, AclFilter};
 use millrace_metadata::command::{Command, Reply};
 use millrace_metadata::error::{ApiError, ErrorCode};

@@ -1,7 +1,6 @@
 //! DeleteGroups (`KafkaApis.handleDeleteGroupsRequest`).
 
 use std::collections::BTreeSet;
-use std::future::Future;
 
 use futures::future::join_all;
 use millrace_metadata::error::ErrorCode;

@@ -1,7 +1,6 @@
 //! DeleteRecords (KIP-107; `ReplicaManager.deleteRecords`): advances log start offsets.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -1,7 +1,6 @@
 //! DeleteTopics, by name or id (`ControllerApis.deleteTopics`).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
 
 use millrace_metadata::command::{Command, Reply, TopicRef};
 use millrace_metadata::error::{ApiError, ErrorCode};

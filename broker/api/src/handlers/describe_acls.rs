@@ -1,6 +1,6 @@
 //! DescribeAcls (`AclApis.handleDescribeAcls`): the ACLs that match a filter, grouped by resource.
 
-use std::future::{Future, ready};
+use std::future::ready;
 
 use millrace_metadata::acl::Acl;
 use millrace_metadata::error::ErrorCode;

@@ -1,7 +1,7 @@
 //! DescribeClientQuotas (KIP-546; `ClientQuotasImage.describe`).
 
 use std::collections::BTreeMap;
-use std::future::{Future, ready};
+use std::future::ready;
 
 use millrace_metadata::ErrorCode;
 use millrace_metadata::quota::{CLIENT_ID, EntityName, IP, QuotaEntity, QuotaLimits, USER};

@@ -1,6 +1,6 @@
 //! DescribeCluster (KIP-700, KIP-919): the brokers' endpoints on the client's listener.
 
-use std::future::{Future, ready};
+use std::future::ready;
 
 use millrace_metadata::error::ErrorCode;
 use millrace_security::OperationSet;

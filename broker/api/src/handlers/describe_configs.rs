@@ -1,7 +1,7 @@
 //! DescribeConfigs (KIP-133, KIP-226, KIP-569; `ConfigHelper.scala`).
 
 use std::collections::BTreeMap;
-use std::future::{Future, ready};
+use std::future::ready;
 
 use millrace_config::alter::check_this_node;
 use millrace_config::describe::{self, Entry, Origin, Synonym};

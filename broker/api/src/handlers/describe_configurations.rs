@@ -1,7 +1,7 @@
 //! DescribeConfigurations (Millrace extension): the named cluster configurations, their revisions, and the revision
 //! that each broker runs.
 
-use std::future::{Future, ready};
+use std::future::ready;
 
 use millrace_metadata::Image;
 use millrace_metadata::error::{ApiError, ErrorCode};

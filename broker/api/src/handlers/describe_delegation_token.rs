@@ -1,6 +1,6 @@
 //! DescribeDelegationToken (KIP-48, KIP-373): the caller's own tokens and those that it may describe.
 
-use std::future::{Future, ready};
+use std::future::ready;
 
 use millrace_metadata::delegation_token::DelegationToken;
 use millrace_metadata::error::ErrorCode;

@@ -1,6 +1,6 @@
 //! DescribeGroups: members and state of classic groups (`KafkaApis.handleDescribeGroupsRequest`).
 
-use std::future::{Future, ready};
+use std::future::ready;
 
 use millrace_groups::types::{Described, DescribedMember};
 use millrace_metadata::error::ErrorCode;

@@ -1,7 +1,6 @@
 //! DescribeLogDirs (KIP-113, KIP-827; `ReplicaManager.describeLogDirs`): the location and size of each replica.
 
 use std::collections::{BTreeMap, HashSet};
-use std::future::Future;
 
 use millrace_metadata::error::ErrorCode;
 use millrace_replica::{DirReport, ReplicaReport};

@@ -1,7 +1,7 @@
 //! DescribeOperations (Millrace extension): long-running cluster operations, their progress, and what blocks them.
 
 use std::collections::BTreeMap;
-use std::future::{Future, ready};
+use std::future::ready;
 
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_metadata::features::require_configurations;

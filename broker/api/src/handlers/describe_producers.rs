@@ -1,7 +1,5 @@
 //! DescribeProducers (KIP-664; `Partition.activeProducerState`): the active producers of partitions.
 
-use std::future::Future;
-
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_metadata::image::Image;
 use millrace_metadata::names::validate_topic_name;

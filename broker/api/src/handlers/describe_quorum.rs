@@ -1,8 +1,6 @@
 //! DescribeQuorum (KIP-595): the controllers' Raft state, shown as the partition `__cluster_metadata-0`
 //! (`KafkaRaftClient.handleDescribeQuorumRequest`).
 
-use std::future::Future;
-
 use millrace_controller::{QuorumInfo, Voter};
 use millrace_metadata::NO_NODE;
 use millrace_metadata::error::ErrorCode;

@@ -2,7 +2,7 @@
 //! eligible leader replicas.
 
 use std::collections::BTreeSet;
-use std::future::{Future, ready};
+use std::future::ready;
 use std::ops::Bound;
 
 use millrace_metadata::error::ErrorCode;

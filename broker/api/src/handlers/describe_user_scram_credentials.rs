@@ -2,7 +2,7 @@
 //! secrets.
 
 use std::collections::BTreeMap;
-use std::future::{Future, ready};
+use std::future::ready;
 
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::scram::{ScramUsers, UserCredentials};

@@ -1,7 +1,6 @@
 //! ElectLeaders (KIP-183, KIP-460; `ReplicationControlManager.electLeaders`).
 
 use std::collections::BTreeMap;
-use std::future::Future;
 
 use millrace_metadata::command::{Command, PartitionKey, Reply};
 use millrace_metadata::error::{ApiError, ErrorCode};

@@ -1,7 +1,5 @@
 //! ExpireDelegationToken (KIP-48): changes a token's expiry time or expires it immediately.
 
-use std::future::Future;
-
 use millrace_metadata::delegation_token::TokenAction;
 use millrace_metadata::error::ErrorCode;
 use millrace_wire::kp::messages::{ExpireDelegationTokenRequest, ExpireDelegationTokenResponse};

@@ -1,7 +1,6 @@
 //! Fetch (`KafkaApis.handleFetchRequest`): fetch sessions, authorization, replication throttles and the response.
 //! [`crate::delayed_fetch`] reads and waits.
 
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -3,8 +3,6 @@
 //!
 //! Unlike Kafka, the handler waits if it has to create that topic, and returns the coordinator without a client retry.
 
-use std::future::Future;
-
 use millrace_core::coordinator;
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::names::CONSUMER_OFFSETS;

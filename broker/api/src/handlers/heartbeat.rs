@@ -1,6 +1,6 @@
 //! Heartbeat (`KafkaApis.handleHeartbeatRequest`): keeps a member's session alive and signals rebalances.
 
-use std::future::{Future, ready};
+use std::future::ready;
 
 use millrace_groups::types::Heartbeat;
 use millrace_metadata::error::ErrorCode;

@@ -1,7 +1,5 @@
 //! IncrementalAlterConfigs (KIP-339, KIP-412; `ConfigAdminManager.scala`).
 
-use std::future::Future;
-
 use millrace_config::alter::{Requested, RequestedOp};
 use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::incremental_alter_configs_request::AlterConfigsResource;

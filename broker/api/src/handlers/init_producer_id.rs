@@ -1,7 +1,5 @@
 //! InitProducerId: a producer id for an idempotent producer (KIP-98; `KafkaApis.handleInitProducerIdRequest`).
 
-use std::future::Future;
-
 use millrace_metadata::error::ErrorCode;
 use millrace_security::Operation;
 use millrace_wire::kp::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId};

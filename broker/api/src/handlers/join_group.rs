@@ -1,7 +1,5 @@
 //! JoinGroup (`KafkaApis.handleJoinGroupRequest`): adds a member to the group's next generation.
 
-use std::future::Future;
-
 use bytes::Bytes;
 use futures::future::{Either, ready};
 use millrace_groups::types::{Join, JoinAnswer, Protocol};

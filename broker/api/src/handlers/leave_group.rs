@@ -1,7 +1,5 @@
 //! LeaveGroup (`KafkaApis.handleLeaveGroupRequest`): removes members by member id or instance id.
 
-use std::future::Future;
-
 use futures::future::{Either, ready};
 use millrace_groups::types::{Leaver, LeftMember};
 use millrace_metadata::error::ErrorCode;

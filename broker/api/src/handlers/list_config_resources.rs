@@ -1,6 +1,6 @@
 //! ListConfigResources (KIP-1142; version 0 was ListClientMetricsResources of KIP-714).
 
-use std::future::{Future, ready};
+use std::future::ready;
 
 use millrace_metadata::{ErrorCode, ResourceKind};
 use millrace_wire::kp::messages::list_config_resources_response::ConfigResource;

@@ -1,6 +1,6 @@
 //! ListGroups: the groups that this broker coordinates (`KafkaApis.handleListGroupsRequest`).
 
-use std::future::{Future, ready};
+use std::future::ready;
 
 use millrace_groups::types::{ListFilter, Listed};
 use millrace_metadata::error::ErrorCode;

@@ -1,7 +1,6 @@
 //! ListOffsets (`ReplicaManager.fetchOffset`, `Partition.fetchOffsetForTimestamp`).
 
 use std::collections::BTreeMap;
-use std::future::Future;
 
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::Image;

@@ -1,6 +1,6 @@
 //! ListPartitionReassignments (KIP-455; `ReplicationControlManager.listPartitionReassignments`).
 
-use std::future::{Future, ready};
+use std::future::ready;
 
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::{PartitionImage, TopicImage};

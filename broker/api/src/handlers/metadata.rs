@@ -4,7 +4,6 @@
 //! applies it before responding, so the client has no error to retry.
 
 use std::collections::BTreeSet;
-use std::future::Future;
 use std::sync::Arc;
 
 use millrace_core::auto_create_topics;

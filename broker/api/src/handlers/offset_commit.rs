@@ -1,7 +1,5 @@
 //! OffsetCommit (`KafkaApis.handleOffsetCommitRequest`).
 
-use std::future::Future;
-
 use futures::future::{Either, ready};
 use millrace_groups::types::{Commit, CommitPartition, CommitTopic, TopicResult};
 use millrace_metadata::error::ErrorCode;

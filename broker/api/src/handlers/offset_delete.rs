@@ -1,7 +1,5 @@
 //! OffsetDelete (KIP-496; `KafkaApis.handleOffsetDeleteRequest`).
 
-use std::future::Future;
-
 use futures::future::{Either, ready};
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::Image;

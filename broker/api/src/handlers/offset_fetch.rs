@@ -2,8 +2,6 @@
 //! commits regardless of `require_stable`. Unlike Kafka's, a coordinator that may have been replaced confirms its
 //! leadership before it responds.
 
-use std::future::Future;
-
 use futures::future::join_all;
 use millrace_groups::types::{Fetch, FetchTopic, FetchedOffset, FetchedTopic};
 use millrace_metadata::error::ErrorCode;

@@ -1,8 +1,6 @@
 //! OffsetForLeaderEpoch (KIP-101, KIP-320; `ReplicaManager.lastOffsetForLeaderEpoch`): the end offset of an epoch,
 //! which lets the client detect log truncation.
 
-use std::future::Future;
-
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::Image;
 use millrace_security::{Granted, Operation};

@@ -3,7 +3,6 @@
 //! Batches are appended before `handle` returns, so pipelined requests of a connection are appended in arrival order.
 //! The future waits until they are committed.
 
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,8 +1,6 @@
 //! RemoveRaftVoter (KIP-853; `KafkaRaftClient.handleRemoveVoterRequest`). Any broker forwards it to the active
 //! controller.
 
-use std::future::Future;
-
 use millrace_controller::VoterId;
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_metadata::ids::DirId;

@@ -1,7 +1,5 @@
 //! RenewDelegationToken (KIP-48): extends a token's lifetime.
 
-use std::future::Future;
-
 use millrace_metadata::delegation_token::TokenAction;
 use millrace_metadata::error::ErrorCode;
 use millrace_wire::kp::messages::{RenewDelegationTokenRequest, RenewDelegationTokenResponse};

@@ -1,7 +1,5 @@
 //! SaslAuthenticate (KIP-152, KIP-368): exchanges SASL tokens.
 
-use std::future::Future;
-
 use millrace_metadata::error::ErrorCode;
 use millrace_wire::kp::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 

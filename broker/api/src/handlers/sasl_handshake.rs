@@ -1,7 +1,5 @@
 //! SaslHandshake (KIP-43, KIP-152): selects the SASL mechanism.
 
-use std::future::Future;
-
 use millrace_metadata::error::ErrorCode;
 use millrace_wire::kp::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
 

@@ -1,8 +1,6 @@
 //! SyncGroup (`KafkaApis.handleSyncGroupRequest`): the leader submits the assignment, and each member receives its
 //! part.
 
-use std::future::Future;
-
 use bytes::Bytes;
 use futures::future::{Either, ready};
 use millrace_groups::types::{Sync, SyncAnswer};

@@ -1,8 +1,6 @@
 //! UnregisterBroker (`ReplicationControlManager.unregisterBroker`): removes the registration of a decommissioned
 //! broker.
 
-use std::future::Future;
-
 use millrace_metadata::command::{Command, Reply};
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_wire::kp::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};

@@ -1,7 +1,5 @@
 //! UpdateFeatures (KIP-584, KIP-1022; `FeatureControlManager.java`).
 
-use std::future::Future;
-
 use millrace_metadata::command::{Command, FeatureChange, FeatureChangeKind, Reply};
 use millrace_metadata::{ApiError, ErrorCode};
 use millrace_wire::kp::messages::update_features_request::FeatureUpdateKey;

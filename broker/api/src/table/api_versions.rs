@@ -1,6 +1,6 @@
 //! ApiVersions: the supported API versions and features (KIP-35, KIP-511, KIP-584; `ApiVersionsResponse.java`).
 
-use std::future::{Future, ready};
+use std::future::ready;
 
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::{Image, features};
