@@ -1,10 +1,10 @@
-//! Why the broker does not start: one line each that names the setting or path, and the remedy.
+//! Startup errors. Each is one line that names the setting or path, and the remedy.
 
 use std::path::{Path, PathBuf};
 
 use millrace_config::ConfigError;
 
-use crate::http::Taken;
+use crate::http::HttpBindError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
@@ -15,8 +15,8 @@ pub enum StartError {
     #[error("listener {listener}: {why}")]
     Listener { listener: String, why: String },
     #[error("listener {0}")]
-    Http(#[from] Taken),
-    /// Anything else that keeps a part from starting.
+    Http(#[from] HttpBindError),
+    /// Any other component failure.
     #[error("{part}: {why}")]
     Part { part: &'static str, why: String },
 }

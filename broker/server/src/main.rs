@@ -1,4 +1,4 @@
-//! `millrace-broker`: a broker, a controller or both, as process.roles says.
+//! `millrace-broker`: a broker, a controller or both, according to `process.roles`.
 
 use millrace_broker::run::program::{Program, main as run};
 

@@ -4,7 +4,7 @@
 use std::fmt::Write;
 use std::path::PathBuf;
 
-use millrace_broker::api::table::ROWS;
+use millrace_api::table::ROWS;
 
 const BEGIN: &str = "<!-- apis -->\n";
 const END: &str = "<!-- /apis -->\n";

@@ -1,4 +1,4 @@
-//! A whole broker that leads, and a second one that consists of its partitions and its fetchers only.
+//! Replication from a complete leader broker to a follower that has only replicas and fetchers.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,12 +9,14 @@ use millrace_config::{LiveConfig, Settings};
 use millrace_core::Broker;
 use millrace_core::logging::Loggers;
 use millrace_core::replication::{Replication, configure};
-use millrace_log::batch::HeaderFields;
-use millrace_log::record::{Record, put_record};
 use millrace_metadata::command::{Heartbeat, NewTopic};
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::record::{BrokerRegistration, Endpoint};
-use millrace_metadata::{Command, DirId, Image, IncarnationId, NodeId, PartitionImage, Record as Fact, Reply, TopicId};
+use millrace_metadata::{
+    Command, DirId, Image, IncarnationId, NodeId, PartitionImage, Record as MetadataRecord, Reply, TopicId,
+};
+use millrace_records::BatchHeader;
+use millrace_records::record::{Record, put_record};
 use millrace_replica::{AppendCx, DirSetup, LogDerive, Origin, Partition, ReplicaManager, ReplicaOptions};
 use millrace_store::{MemoryDisk, MemoryStore};
 use tokio::sync::watch;
@@ -23,7 +25,7 @@ use tokio::time::sleep;
 
 const FOLLOWER: NodeId = 2;
 const LONG: Duration = Duration::from_secs(30);
-/// Of a leader that misses its follower soon, and of one that waits for it, however slow the machine is.
+/// A `replica.lag.time.max.ms` that shrinks the ISR quickly. With `LONG`, it does not shrink even on a slow machine.
 const SHORT_LAG: Duration = Duration::from_millis(600);
 const TOPIC: &str = "t";
 
@@ -48,7 +50,7 @@ async fn pair(partitions: i32, lag: Duration) -> Pair {
     let running = start(live, None, Arc::new(Loggers::default())).await.unwrap();
     let broker = running.broker().clone();
     let epoch = join(&broker).await;
-    let (follower, following) = second(&broker, epoch);
+    let (follower, following) = start_follower(&broker, epoch);
     let mut topic = NewTopic::new(TOPIC, -1, -1);
     topic.assignments = (0..partitions).map(|index| (index, vec![broker.node_id, FOLLOWER])).collect();
     let command = Command::CreateTopics { topics: vec![topic], validate_only: false };
@@ -57,7 +59,7 @@ async fn pair(partitions: i32, lag: Duration) -> Pair {
     Pair { running, broker, follower, _dir: dir, _following: following }
 }
 
-/// Registers the second broker; it never has to say again that it lives.
+/// Registers the follower. The long session timeout makes further heartbeats unnecessary.
 async fn join(broker: &Broker) -> i64 {
     let endpoint =
         Endpoint { listener: "PLAINTEXT".to_owned(), host: "127.0.0.1".to_owned(), port: 1, security_protocol: 0 };
@@ -80,8 +82,8 @@ async fn join(broker: &Broker) -> i64 {
     registered.epoch
 }
 
-/// The second broker's partitions, which follow the same metadata.
-fn second(broker: &Broker, epoch: i64) -> (Replication, JoinHandle<()>) {
+/// Starts the follower's replicas, which apply the leader's metadata.
+fn start_follower(broker: &Broker, epoch: i64) -> (Replication, JoinHandle<()>) {
     let store = MemoryStore::open(&MemoryDisk::new(), Arc::new(LogDerive)).unwrap();
     let dir = DirSetup { path: "/second".into(), id: DirId([9; 16]), store: Ok(Arc::new(store)) };
     let replicas = Arc::new(ReplicaManager::start(ReplicaOptions { node_id: FOLLOWER, dirs: vec![dir] }));
@@ -121,7 +123,7 @@ impl Pair {
         let mut payload = Vec::new();
         let value = vec![7; bytes];
         put_record(&mut payload, Record { timestamp_delta: 0, offset_delta: 0, key: None, value: Some(&value) }, &[]);
-        let batch = HeaderFields::plain(1, 1_000).batch(&payload);
+        let batch = BatchHeader::plain(1, 1_000).batch(&payload);
         let cx = AppendCx { acks: -1, origin: Origin::Client, api_version: 9, now_ms: 1_000, after_gap: false };
         self.leader(index).append_as_leader(batch, cx).unwrap().appended.last_offset + 1
     }
@@ -149,7 +151,7 @@ async fn records_are_acknowledged_when_the_follower_has_them() {
     let pair = pair(3, LONG).await;
     let waiting = pair.produce(0, 1_000);
     let early = pair.leader(0).committed(waiting - 1, Duration::from_millis(50)).await;
-    assert!(early.is_err(), "nobody else has it");
+    assert!(early.is_err(), "the follower has not fetched it");
     let fetching = tokio::spawn(pair.follower.clone().run());
     pair.committed(0, waiting).await;
     for round in 0..20 {
@@ -167,7 +169,7 @@ async fn records_are_acknowledged_when_the_follower_has_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_silent_follower_leaves_the_in_sync_set_and_comes_back() {
+async fn a_stalled_follower_leaves_and_rejoins_the_isr() {
     let pair = pair(2, SHORT_LAG).await;
     let fetching = tokio::spawn(pair.follower.clone().run());
     let end = pair.produce(0, 100);
@@ -192,7 +194,7 @@ async fn a_silent_follower_leaves_the_in_sync_set_and_comes_back() {
     pair.stop().await;
 }
 
-/// Resolves when every fetcher has tried its leader, which has no address, and pauses.
+/// Waits until `count` fetchers have failed to reach their leader, which has no address, and are backing off.
 async fn all_tried(replicas: &ReplicaManager, count: usize) {
     let mut tried = BTreeSet::new();
     let tries = async {
@@ -206,20 +208,20 @@ async fn all_tried(replicas: &ReplicaManager, count: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_leader_is_asked_whichever_comes_first() {
+async fn a_fetcher_starts_for_each_leader_in_any_order() {
     let pair = pair(1, LONG).await;
     let store = MemoryStore::open(&MemoryDisk::new(), Arc::new(LogDerive)).unwrap();
     let dir = DirSetup { path: "/third".into(), id: DirId([8; 16]), store: Ok(Arc::new(store)) };
     let replicas = Arc::new(ReplicaManager::start(ReplicaOptions { node_id: FOLLOWER, dirs: vec![dir] }));
     let topic = TopicId([1; 16]);
     let mut image = Image::at(1, 1);
-    image.apply(&Fact::Topic { name: TOPIC.to_owned(), id: topic });
+    image.apply(&MetadataRecord::Topic { name: TOPIC.to_owned(), id: topic });
     let images = watch::channel(Arc::new(image.clone()));
     let third = Replication { replicas: replicas.clone(), images: images.1, ..pair.follower.clone() };
     let fetching = tokio::spawn(third.run());
     for (index, leader) in (0..).zip([7, 5, 6]) {
         let partition = PartitionImage::new(&[leader, FOLLOWER], &[DirId::ZERO; 2]);
-        image.apply(&Fact::Partition { topic, index, partition: Box::new(partition) });
+        image.apply(&MetadataRecord::Partition { topic, index, partition: Box::new(partition) });
         replicas.apply(&Arc::new(image.clone()), &|_| Arc::new(TopicConfig::default()));
         all_tried(&replicas, index as usize + 1).await;
     }
@@ -228,7 +230,7 @@ async fn each_leader_is_asked_whichever_comes_first() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_large_backlog_is_fetched_in_bounded_answers() {
+async fn a_large_backlog_is_fetched_in_bounded_responses() {
     let pair = pair(4, LONG).await;
     for _ in 0..30 {
         for index in 0..4 {

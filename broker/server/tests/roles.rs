@@ -1,4 +1,4 @@
-//! Runs several programs as one cluster: each of the roles alone, who is refused, and how they wait and stop.
+//! Runs broker-only and controller-only processes as a cluster: waiting, fencing, rejected registrations and shutdown.
 
 use std::io::{BufRead, BufReader};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use socket2::{Domain, Socket, Type};
 
-/// Longest wait for anything, on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Generous, for a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// A session that outlasts every wait in these tests.
 const LONG_SESSION: &str = "broker.session.timeout.ms=3600000";
 
-/// Ports that nobody else gets as long as this lives: their sockets are bound, and do not listen.
+/// Ports reserved until dropped, by sockets that are bound but not listening.
 struct Ports<const N: usize> {
     numbers: [u16; N],
     _sockets: [Socket; N],
@@ -23,7 +23,7 @@ impl<const N: usize> Ports<N> {
     fn reserve() -> Ports<N> {
         let sockets = [(); N].map(|()| {
             let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
-            // As listeners have it: two such sockets may share a port until one of them listens.
+            // As on the listeners. Two such sockets may share a port until one of them listens.
             socket.set_reuse_address(true).unwrap();
             socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into()).unwrap();
             socket
@@ -51,15 +51,15 @@ impl Node {
         Node { child: command.spawn().unwrap(), out }
     }
 
-    fn says(&self, what: &str) -> bool {
+    fn logged(&self, what: &str) -> bool {
         let log = BufReader::new(std::fs::File::open(&self.out).unwrap());
         log.lines().any(|line| line.is_ok_and(|line| line.contains(what)))
     }
 
     fn wait_for(&mut self, what: &str) {
         let since = Instant::now();
-        while !self.says(what) {
-            assert!(since.elapsed() < PATIENCE, "{what:?} is not in\n{}", self.log());
+        while !self.logged(what) {
+            assert!(since.elapsed() < TIMEOUT, "{what:?} is not in\n{}", self.log());
             std::thread::sleep(Duration::from_millis(5));
         }
     }
@@ -73,26 +73,26 @@ impl Node {
     }
 
     /// Waits for the process to exit and returns whether it succeeded.
-    fn ended(&mut self) -> bool {
+    fn wait_for_exit(&mut self) -> bool {
         let since = Instant::now();
         loop {
             if let Some(status) = self.child.try_wait().unwrap() {
                 return status.success();
             }
-            assert!(since.elapsed() < PATIENCE, "it does not end:\n{}", self.log());
+            assert!(since.elapsed() < TIMEOUT, "the process did not exit:\n{}", self.log());
             std::thread::sleep(Duration::from_millis(5));
         }
     }
 
     fn stop(&mut self) {
         self.signal(rustix::process::Signal::TERM);
-        assert!(self.ended(), "{}", self.log());
+        assert!(self.wait_for_exit(), "{}", self.log());
     }
 }
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // It may have ended.
+        // The process may have exited already.
         self.child.kill().ok();
         self.child.wait().ok();
     }
@@ -119,19 +119,19 @@ fn controller(id: i32, port: u16) -> Vec<String> {
 }
 
 #[test]
-fn a_broker_waits_for_its_controllers_and_says_so() {
+fn a_broker_logs_that_it_waits_for_its_controllers() {
     let dir = tempfile::tempdir().unwrap();
     let ports = Ports::reserve();
     let [port, other, control] = ports.numbers;
     let mut waiting = Node::spawn(dir.path(), "b1", &broker(1, port, control));
     waiting.wait_for(&format!("waiting for a controller: 127.0.0.1:{control}"));
-    assert!(!waiting.says("ready"), "{}", waiting.log());
+    assert!(!waiting.logged("ready"), "{}", waiting.log());
     // SIGTERM must interrupt the wait: the registration timeout outlasts the test.
     let limit = lines(&["initial.broker.registration.timeout.ms=3600000"]);
-    let mut gives_up = Node::spawn(dir.path(), "b2", &[broker(2, other, control), limit].concat());
-    gives_up.wait_for("waiting for a controller");
-    gives_up.stop();
-    // The controller comes at last.
+    let mut interrupted = Node::spawn(dir.path(), "b2", &[broker(2, other, control), limit].concat());
+    interrupted.wait_for("waiting for a controller");
+    interrupted.stop();
+    // Start the controller only now.
     let mut controller = Node::spawn(dir.path(), "c", &controller(9, control));
     controller.wait_for("ready");
     waiting.wait_for("ready: 127.0.0.1");
@@ -143,25 +143,25 @@ fn a_broker_waits_for_its_controllers_and_says_so() {
 }
 
 #[test]
-fn a_broker_gives_up_when_its_registration_may_take_no_longer() {
+fn a_broker_exits_after_the_registration_timeout() {
     let dir = tempfile::tempdir().unwrap();
     let ports = Ports::reserve();
     let [port, control] = ports.numbers;
     let limit = lines(&["initial.broker.registration.timeout.ms=700"]);
-    let begun = Instant::now();
-    let mut lonely = Node::spawn(dir.path(), "b", &[broker(1, port, control), limit].concat());
-    assert!(!lonely.ended() && begun.elapsed() >= Duration::from_millis(700), "{}", lonely.log());
-    assert!(lonely.says("not registered within 700 ms"), "{}", lonely.log());
-    assert!(lonely.says("initial.broker.registration.timeout.ms"), "{}", lonely.log());
+    let started = Instant::now();
+    let mut node = Node::spawn(dir.path(), "b", &[broker(1, port, control), limit].concat());
+    assert!(!node.wait_for_exit() && started.elapsed() >= Duration::from_millis(700), "{}", node.log());
+    assert!(node.logged("not registered within 700 ms"), "{}", node.log());
+    assert!(node.logged("initial.broker.registration.timeout.ms"), "{}", node.log());
 }
 
 #[test]
-fn a_dead_broker_is_missed_at_once_and_comes_back_at_once() {
+fn a_killed_broker_is_fenced_and_rejoins_without_a_session_timeout() {
     let dir = tempfile::tempdir().unwrap();
     let ports = Ports::reserve();
     let [one, two, three, control] = ports.numbers;
-    let patient = [controller(9, control), lines(&[LONG_SESSION])].concat();
-    let mut controller = Node::spawn(dir.path(), "c", &patient);
+    let long_session = [controller(9, control), lines(&[LONG_SESSION])].concat();
+    let mut controller = Node::spawn(dir.path(), "c", &long_session);
     let mut first = Node::spawn(dir.path(), "b1", &broker(1, one, control));
     let mut second = Node::spawn(dir.path(), "b2", &broker(2, two, control));
     first.wait_for("ready: 127.0.0.1");
@@ -169,7 +169,7 @@ fn a_dead_broker_is_missed_at_once_and_comes_back_at_once() {
     second.signal(rustix::process::Signal::KILL);
     // Neither fencing nor the new registration waits for the session to expire.
     controller.wait_for("the broker is fenced broker=2");
-    assert!(controller.says("its connection broke"), "{}", controller.log());
+    assert!(controller.logged("its connection broke"), "{}", controller.log());
     let mut second = Node::spawn(dir.path(), "b2", &broker(2, two, control));
     second.wait_for("2 brokers");
     // Brokers reconnect to a restarted controller. A paused broker shows when the initial sessions have expired.
@@ -177,36 +177,36 @@ fn a_dead_broker_is_missed_at_once_and_comes_back_at_once() {
     paused.wait_for("ready: 127.0.0.1");
     controller.stop();
     paused.signal(rustix::process::Signal::STOP);
-    let brief = [self::controller(9, control), lines(&["broker.session.timeout.ms=9000"])].concat();
-    let mut controller = Node::spawn(dir.path(), "c", &brief);
+    let short_session = [self::controller(9, control), lines(&["broker.session.timeout.ms=9000"])].concat();
+    let mut controller = Node::spawn(dir.path(), "c", &short_session);
     controller.wait_for("the broker is fenced broker=3");
-    assert!(controller.says("its session ran out"), "{}", controller.log());
+    assert!(controller.logged("its session expired"), "{}", controller.log());
     assert_eq!(controller.log().matches("is fenced").count(), 1, "{}", controller.log());
     first.stop();
     second.stop();
-    assert!(first.says("what this broker led is led elsewhere"), "{}", first.log());
+    assert!(first.logged("controlled shutdown finished"), "{}", first.log());
 }
 
 #[test]
-fn strangers_and_doubles_are_refused_with_a_remedy() {
+fn duplicate_ids_and_foreign_brokers_are_rejected_with_a_remedy() {
     let dir = tempfile::tempdir().unwrap();
     let ports = Ports::reserve();
-    let [one, two, three, home, abroad] = ports.numbers;
-    let mut here = Node::spawn(dir.path(), "c1", &[controller(9, home), lines(&[LONG_SESSION])].concat());
-    let mut there = Node::spawn(dir.path(), "c2", &controller(9, abroad));
-    here.wait_for("ready");
-    there.wait_for("ready");
-    let mut first = Node::spawn(dir.path(), "b1", &broker(1, one, home));
+    let [one, two, three, own_port, other_port] = ports.numbers;
+    let mut own_cluster = Node::spawn(dir.path(), "c1", &[controller(9, own_port), lines(&[LONG_SESSION])].concat());
+    let mut other_cluster = Node::spawn(dir.path(), "c2", &controller(9, other_port));
+    own_cluster.wait_for("ready");
+    other_cluster.wait_for("ready");
+    let mut first = Node::spawn(dir.path(), "b1", &broker(1, one, own_port));
     first.wait_for("ready: 127.0.0.1");
-    let mut double = Node::spawn(dir.path(), "other", &broker(1, two, home));
-    assert!(!double.ended());
+    let mut duplicate = Node::spawn(dir.path(), "other", &broker(1, two, own_port));
+    assert!(!duplicate.wait_for_exit());
     assert!(
-        double.says("Another broker with id 1 is alive. Stop the other broker, or give this one"),
+        duplicate.logged("Another broker with id 1 is alive. Stop the other broker, or give this one"),
         "{}",
-        double.log()
+        duplicate.log()
     );
     first.stop();
-    let mut moved = Node::spawn(dir.path(), "b1", &broker(1, three, abroad));
-    assert!(!moved.ended());
-    assert!(moved.says("controller.quorum.bootstrap.servers"), "{}", moved.log());
+    let mut moved = Node::spawn(dir.path(), "b1", &broker(1, three, other_port));
+    assert!(!moved.wait_for_exit());
+    assert!(moved.logged("controller.quorum.bootstrap.servers"), "{}", moved.log());
 }

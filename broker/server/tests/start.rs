@@ -1,4 +1,4 @@
-//! Runs the program: every way in which it may refuse to start, and the way in which it starts and stops.
+//! Runs the binary: startup errors, a normal start and shutdown.
 
 use std::io::{BufRead, BufReader, Read};
 use std::net::TcpListener;
@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-/// Longest wait for the program to be ready or to end, on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Generous, for a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn program() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_millrace-broker"));
@@ -37,26 +37,26 @@ fn in_dir(dir: &Path, overrides: &[&str]) -> Command {
     command
 }
 
-/// Runs to the end and returns the only line on standard error.
-fn refusal(mut command: Command) -> String {
+/// Expects a failed start, and returns the only line on standard error.
+fn startup_error(mut command: Command) -> String {
     let Output { status, stdout, stderr } = command.output().unwrap();
     let text = String::from_utf8(stderr).unwrap();
     assert!(!status.success(), "it started: {}", String::from_utf8_lossy(&stdout));
-    assert_eq!(stdout, b"", "nothing is ready");
+    assert_eq!(stdout, b"", "a failed start prints no ready line");
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(lines.len(), 1, "{text}");
     assert!(lines[0].starts_with("millrace-broker: "), "{text}");
     lines[0].to_owned()
 }
 
-fn refuses(command: Command, words: &[&str]) {
-    let line = refusal(command);
+fn assert_fails(command: Command, words: &[&str]) {
+    let line = startup_error(command);
     for word in words {
         assert!(line.contains(word), "{word:?} is not in {line:?}");
     }
 }
 
-/// A broker that is ready, with the line that said so.
+/// A running broker and its `ready` line.
 struct Broker {
     child: Child,
     line: String,
@@ -78,12 +78,12 @@ impl Broker {
     fn stop(mut self) {
         let pid = rustix::process::Pid::from_child(&self.child);
         rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
-        let asked = Instant::now();
+        let signalled = Instant::now();
         let status = loop {
             if let Some(status) = self.child.try_wait().unwrap() {
                 break status;
             }
-            assert!(asked.elapsed() < PATIENCE, "it does not stop");
+            assert!(signalled.elapsed() < TIMEOUT, "the broker did not stop");
             std::thread::sleep(Duration::from_millis(5));
         };
         assert!(status.success(), "{status}");
@@ -99,31 +99,34 @@ impl Drop for Broker {
 
 #[test]
 fn bad_settings_are_named() {
-    refuses(
+    assert_fails(
         with(&["log.retention.hour=1"]),
         &["log.retention.hour", "--override", "did you mean log.retention.hours?"],
     );
-    refuses(with(&["num.partitions=0"]), &["num.partitions=0", "at least 1"]);
-    refuses(with(&["num.partitions=many"]), &["num.partitions=many", "not a 32-bit integer"]);
-    refuses(with(&["node.id=1", "broker.id=2"]), &["node.id=1", "broker.id=2"]);
-    refuses(with(&["listeners=SSL://localhost:9093"]), &["listener SSL", "ssl.keystore.location", "PEM"]);
-    refuses(with(&["controller.quorum.voters=1@a:1,2@b:1"]), &["controller.listener.names", "CONTROLLER://:9093"]);
-    refuses(with(&["process.roles=controller"]), &["process.roles=controller", "remove listener PLAINTEXT"]);
-    refuses(with(&["log.cleanup.policy=compact"]), &["log.cleanup.policy=compact", "delete"]);
-    refuses(
+    assert_fails(with(&["num.partitions=0"]), &["num.partitions=0", "at least 1"]);
+    assert_fails(with(&["num.partitions=many"]), &["num.partitions=many", "not a 32-bit integer"]);
+    assert_fails(with(&["node.id=1", "broker.id=2"]), &["node.id=1", "broker.id=2"]);
+    assert_fails(with(&["listeners=SSL://localhost:9093"]), &["listener SSL", "ssl.keystore.location", "PEM"]);
+    assert_fails(with(&["controller.quorum.voters=1@a:1,2@b:1"]), &["controller.listener.names", "CONTROLLER://:9093"]);
+    assert_fails(with(&["process.roles=controller"]), &["process.roles=controller", "remove listener PLAINTEXT"]);
+    assert_fails(with(&["log.cleanup.policy=compact"]), &["log.cleanup.policy=compact", "delete"]);
+    assert_fails(
         with(&["authorizer.class.name=com.example.Mine"]),
         &["authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"],
     );
-    refuses(with(&["super.users=User:admin;broker"]), &["super.users", "broker is not a principal", "User:broker"]);
-    refuses(with(&["super.users=User:*"]), &["super.users", "everybody"]);
-    refuses(with(&["principal.builder.class=com.example.Mine"]), &["principal.builder.class", "remove it"]);
-    refuses(
+    assert_fails(
+        with(&["super.users=User:admin;broker"]),
+        &["super.users", "broker is not a principal", "User:broker"],
+    );
+    assert_fails(with(&["super.users=User:*"]), &["super.users", "everybody"]);
+    assert_fails(with(&["principal.builder.class=com.example.Mine"]), &["principal.builder.class", "remove it"]);
+    assert_fails(
         with(&["sasl.oauthbearer.jwt.validator.class=Mine"]),
         &["sasl.oauthbearer.jwt.validator.class", "remove it"],
     );
     let mut command = program();
     command.env("KAFKA_NUM_PARTITIONS", "0");
-    refuses(command, &["num.partitions=0", "environment variable KAFKA_NUM_PARTITIONS"]);
+    assert_fails(command, &["num.partitions=0", "environment variable KAFKA_NUM_PARTITIONS"]);
 }
 
 #[test]
@@ -135,9 +138,9 @@ fn bad_files_are_named() {
         command.arg(&file);
         command
     };
-    refuses(command(), &["server.properties", "cannot be read"]);
+    assert_fails(command(), &["server.properties", "cannot be read"]);
     std::fs::write(&file, "node.id=1\nnum.partitions=-3\n").unwrap();
-    refuses(command(), &["num.partitions=-3", "server.properties line 2", "at least 1"]);
+    assert_fails(command(), &["num.partitions=-3", "server.properties line 2", "at least 1"]);
 }
 
 #[test]
@@ -147,63 +150,66 @@ fn a_busy_port_is_found_before_anything_is_written() {
     let busy = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = busy.local_addr().unwrap().port();
     let listeners = format!("listeners=PLAINTEXT://127.0.0.1:{port}");
-    refuses(in_dir(&data, &[&listeners]), &["PLAINTEXT", &format!("127.0.0.1:{port}"), "in use", "listeners"]);
+    assert_fails(in_dir(&data, &[&listeners]), &["PLAINTEXT", &format!("127.0.0.1:{port}"), "in use", "listeners"]);
     assert!(!data.exists());
     let http = format!("http.listeners=127.0.0.1:{port}");
-    refuses(in_dir(&data, &[&http]), &[&format!("127.0.0.1:{port}"), "in use", "http.listeners"]);
+    assert_fails(in_dir(&data, &[&http]), &[&format!("127.0.0.1:{port}"), "in use", "http.listeners"]);
     assert!(!data.exists());
-    refuses(in_dir(&data, &["listeners=PLAINTEXT://no-such-host.invalid:0"]), &["no-such-host.invalid", "listeners"]);
+    assert_fails(
+        in_dir(&data, &["listeners=PLAINTEXT://no-such-host.invalid:0"]),
+        &["no-such-host.invalid", "listeners"],
+    );
 }
 
 #[test]
-fn passwords_cross_the_network_only_where_somebody_wants_it_so() {
+fn sasl_plaintext_off_loopback_needs_an_opt_in() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
-    let logins = |address: &str, more: &[&str]| {
+    let sasl = |address: &str, more: &[&str]| {
         let listeners = format!("listeners=SASL_PLAINTEXT://{address}:0");
         in_dir(&data, &[&[&*listeners, "sasl.enabled.mechanisms=SCRAM-SHA-512"], more].concat())
     };
-    refuses(logins("0.0.0.0", &[]), &["listener SASL_PLAINTEXT", "SASL_SSL", "allow.sasl.without.tls=true"]);
+    assert_fails(sasl("0.0.0.0", &[]), &["listener SASL_PLAINTEXT", "SASL_SSL", "allow.sasl.without.tls=true"]);
     assert!(!data.exists());
-    Broker::start(logins("127.0.0.1", &[])).stop();
-    Broker::start(logins("0.0.0.0", &["allow.sasl.without.tls=true"])).stop();
+    Broker::start(sasl("127.0.0.1", &[])).stop();
+    Broker::start(sasl("0.0.0.0", &["allow.sasl.without.tls=true"])).stop();
 }
 
 #[test]
-fn directories_of_others_are_refused_and_left_alone() {
+fn foreign_directories_are_rejected_and_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let first = Broker::start(in_dir(&data, &[]));
-    refuses(in_dir(&data, &[]), &["data", "another broker", "log.dirs"]);
+    assert_fails(in_dir(&data, &[]), &["data", "another broker", "log.dirs"]);
     first.stop();
-    refuses(in_dir(&data, &["node.id=2"]), &["belongs to node 1", "set node.id=1"]);
+    assert_fails(in_dir(&data, &["node.id=2"]), &["belongs to node 1", "set node.id=1"]);
     let mut command = in_dir(&data, &[]);
     command.args(["--cluster-id", "5L6g3nShT-eMCtK--X86sw"]);
-    refuses(command, &["belongs to cluster", "5L6g3nShT-eMCtK--X86sw", "log.dirs"]);
+    assert_fails(command, &["belongs to cluster", "5L6g3nShT-eMCtK--X86sw", "log.dirs"]);
     let identity = data.join("millrace.properties");
     let text = std::fs::read_to_string(&identity).unwrap();
     std::fs::write(&identity, text.replace("version=1", "version=2")).unwrap();
-    refuses(in_dir(&data, &[]), &["format 2", "newer version"]);
+    assert_fails(in_dir(&data, &[]), &["format 2", "newer version"]);
     std::fs::write(&identity, text).unwrap();
     Broker::start(in_dir(&data, &[])).stop();
 }
 
 #[test]
-fn unusable_directories_are_refused() {
+fn unusable_directories_are_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let kafka = dir.path().join("kafka");
     std::fs::create_dir(&kafka).unwrap();
     std::fs::write(kafka.join("meta.properties"), "version=1\n").unwrap();
-    refuses(in_dir(&kafka, &[]), &["kafka", "Apache Kafka", "log.dirs"]);
+    assert_fails(in_dir(&kafka, &[]), &["kafka", "Apache Kafka", "log.dirs"]);
     let file = dir.path().join("file");
     std::fs::write(&file, "").unwrap();
-    refuses(in_dir(&file, &[]), &["file", "in the way", "log.dirs"]);
-    refuses(in_dir(Path::new("/proc/millrace"), &[]), &["/proc/millrace", "log.dirs"]);
-    let apart = format!("metadata.log.dir={}", file.display());
-    refuses(in_dir(&dir.path().join("data"), &[&apart]), &["file", "in the way", "metadata.log.dir"]);
+    assert_fails(in_dir(&file, &[]), &["file", "regular file", "log.dirs"]);
+    assert_fails(in_dir(Path::new("/proc/millrace"), &[]), &["/proc/millrace", "log.dirs"]);
+    let separate = format!("metadata.log.dir={}", file.display());
+    assert_fails(in_dir(&dir.path().join("data"), &[&separate]), &["file", "regular file", "metadata.log.dir"]);
 }
 
-/// The files below `dir` and what is in them, sorted.
+/// The files under `dir` with their contents, sorted.
 fn contents(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut found = Vec::new();
     let mut open = vec![dir.to_owned()];
@@ -225,16 +231,16 @@ fn set_mode(path: &Path, mode: u32) {
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
 }
 
-/// The program as a user who owns nothing; `home` gets a copy of it, as the build may lie where only root may look.
-/// Whoever is not root runs it as he is.
+/// Under root, runs the binary as `nobody`, from a copy in `home` because the build directory may be private. Other
+/// users run it as themselves.
 fn as_nobody(home: &Path, data: &Path) -> Command {
     const NOBODY: u32 = 65534;
     let mut command = Command::new(env!("CARGO_BIN_EXE_millrace-broker"));
     if rustix::process::geteuid().is_root() {
         set_mode(home, 0o755);
         let copy = home.join("millrace-broker");
-        // Not by this process: a child that another test forks meanwhile would have the copy open for writing, and
-        // nobody may run a file that is written.
+        // Copy in a child process. If this one did, a child forked by another test could inherit the open file, and
+        // executing it would fail with ETXTBSY.
         let copied = Command::new("cp").arg(env!("CARGO_BIN_EXE_millrace-broker")).arg(&copy).status();
         assert!(copied.unwrap().success());
         set_mode(&copy, 0o755);
@@ -248,11 +254,11 @@ fn as_nobody(home: &Path, data: &Path) -> Command {
 }
 
 #[test]
-fn a_directory_without_the_right_to_write_is_refused_and_left_alone() {
+fn an_unwritable_directory_is_rejected_and_unchanged() {
     let home = tempfile::tempdir().unwrap();
-    let remedy = ["Permission denied", "right to write", "log.dirs"];
-    let says = |data: &Path| {
-        let line = refusal(as_nobody(home.path(), data));
+    let remedy = ["Permission denied", "write permission", "log.dirs"];
+    let assert_denied = |data: &Path| {
+        let line = startup_error(as_nobody(home.path(), data));
         assert!(line.contains(&data.display().to_string()), "{line}");
         remedy.iter().for_each(|word| assert!(line.contains(word), "{word:?} is not in {line:?}"));
     };
@@ -262,11 +268,11 @@ fn a_directory_without_the_right_to_write_is_refused_and_left_alone() {
     let before = contents(&used);
     set_mode(&empty, 0o555);
     set_mode(&used, 0o555);
-    // Root's file is not writable for others; who runs this as the owner gets the same by its mode.
+    // Under root the file is already unwritable for `nobody`; this mode makes it so for an ordinary owner.
     set_mode(&used.join(".lock"), 0o444);
-    says(&empty);
-    says(&empty.join("below"));
-    says(&used);
+    assert_denied(&empty);
+    assert_denied(&empty.join("below"));
+    assert_denied(&used);
     assert_eq!(contents(&used), before);
     assert_eq!(contents(&empty), []);
     set_mode(&used.join(".lock"), 0o644);
@@ -294,15 +300,16 @@ fn it_prints_its_address_and_keeps_its_cluster_id_across_restarts() {
 }
 
 #[test]
-fn it_tells_about_itself() {
-    let say = |args: &[&str]| {
+fn version_help_and_print_config_work() {
+    let stdout_of = |args: &[&str]| {
         let output = program().args(args).output().unwrap();
         assert!(output.status.success());
         String::from_utf8(output.stdout).unwrap()
     };
-    assert!(say(&["--version"]).starts_with("millrace-broker 0."));
-    assert!(say(&["--help"]).contains("--override <KEY=VALUE>"));
-    let printed = say(&["--print-config", "--override", "num.partitions=4", "--override", "ssl.key.password=hunter2"]);
+    assert!(stdout_of(&["--version"]).starts_with("millrace-broker 0."));
+    assert!(stdout_of(&["--help"]).contains("--override <KEY=VALUE>"));
+    let printed =
+        stdout_of(&["--print-config", "--override", "num.partitions=4", "--override", "ssl.key.password=hunter2"]);
     assert!(printed.contains("num.partitions=4    # --override"));
     assert!(printed.contains("ssl.key.password=[hidden]"));
     assert!(!printed.contains("hunter2"));

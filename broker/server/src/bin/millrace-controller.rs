@@ -1,4 +1,4 @@
-//! `millrace-controller`: a controller alone.
+//! `millrace-controller`: a controller-only node.
 
 use millrace_broker::run::program::{Program, main as run};
 

@@ -1,5 +1,4 @@
-//! `/debug/…`: what the program is doing, for whoever wants to know why it is slow or large. Only programs on the same
-//! machine are answered.
+//! `/debug/…`: CPU, memory and task diagnostics, served only to local clients.
 
 use std::fmt::Write;
 use std::net::IpAddr;
@@ -14,37 +13,41 @@ use axum::routing::get;
 use tikv_jemalloc_ctl::{epoch, stats};
 use tokio::runtime::Handle;
 
-use super::{Caller, Shown, loggers, profile};
+use super::{HttpState, PeerAddr, loggers, profile};
 
 const NANOS: f64 = 1e9;
 
-pub fn routes() -> Router<Shown> {
+pub fn routes() -> Router<HttpState> {
     Router::new()
         .route("/debug/heap", get(heap))
         .route("/debug/tasks", get(tasks))
         .merge(loggers::routes())
         .merge(profile::routes())
-        .layer(middleware::from_fn(neighbours_only))
+        .layer(middleware::from_fn(require_local_client))
 }
 
-async fn neighbours_only(ConnectInfo(Caller(peer)): ConnectInfo<Caller>, request: Request, next: Next) -> Response {
-    if is_here(peer.ip()) && is_direct(request.headers()) {
+async fn require_local_client(
+    ConnectInfo(PeerAddr(peer)): ConnectInfo<PeerAddr>,
+    request: Request,
+    next: Next,
+) -> Response {
+    if is_local(peer.ip()) && is_direct(request.headers()) {
         next.run(request).await
     } else {
         (StatusCode::FORBIDDEN, "only for direct requests to localhost from the broker's own machine\n").into_response()
     }
 }
 
-fn is_here(peer: IpAddr) -> bool {
+fn is_local(peer: IpAddr) -> bool {
     peer.to_canonical().is_loopback()
 }
 
-/// Local proxies, and browsers that show a foreign page, also connect from loopback. Their headers give them away.
+/// Local proxies, and browsers running another site's page, also connect from loopback. Their headers identify them.
 fn is_direct(headers: &HeaderMap) -> bool {
     let is_loopback = |host: &HeaderValue| {
         let Ok(authority) = Authority::try_from(host.as_bytes()) else { return false };
         let host = authority.host().trim_matches(['[', ']']);
-        host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(is_here)
+        host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(is_local)
     };
     let is_relayed =
         |name: &str| name.starts_with("x-forwarded-") || ["forwarded", "origin", "via", "x-real-ip"].contains(&name);
@@ -53,39 +56,39 @@ fn is_direct(headers: &HeaderMap) -> bool {
         && headers.get("sec-fetch-site").is_none_or(|site| site == "none" || site == "same-origin")
 }
 
-/// What the allocator holds, in bytes.
+/// Allocator statistics, in bytes.
 async fn heap() -> Response {
-    match held() {
+    match heap_stats() {
         Ok(page) => page.into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
     }
 }
 
-fn held() -> tikv_jemalloc_ctl::Result<String> {
-    // The numbers are those of the last epoch.
+fn heap_stats() -> tikv_jemalloc_ctl::Result<String> {
+    // jemalloc refreshes its statistics only when the epoch advances.
     epoch::advance()?;
     let rows = [
         ("in use by the program", stats::allocated::read()?),
-        ("in pages with something in use", stats::active::read()?),
-        ("of the allocator itself", stats::metadata::read()?),
-        ("in memory", stats::resident::read()?),
+        ("in active pages", stats::active::read()?),
+        ("allocator metadata", stats::metadata::read()?),
+        ("resident", stats::resident::read()?),
         ("mapped", stats::mapped::read()?),
-        ("given back, addresses kept", stats::retained::read()?),
+        ("released to the OS, address space retained", stats::retained::read()?),
     ];
     Ok(rows.iter().map(|(what, bytes)| format!("{bytes:>14}  {what}\n")).collect())
 }
 
-/// Tasks, the threads that run them, and all other threads.
+/// Runtime task and worker statistics, and the CPU time of every thread.
 async fn tasks() -> String {
     let metrics = Handle::current().metrics();
     let mut page = format!(
-        "tasks: {}\nthat wait for a thread: {}\n\nworker  busy s    slept\n",
+        "tasks: {}\nin the global queue: {}\n\nworker  busy s    parks\n",
         metrics.num_alive_tasks(),
         metrics.global_queue_depth()
     );
     for worker in 0..metrics.num_workers() {
         let busy = metrics.worker_total_busy_duration(worker).as_secs_f64();
-        // Writing into a string does not fail.
+        // Writing to a string cannot fail.
         let _ = writeln!(page, "{worker:<6}{busy:>8.1}{:>9}", metrics.worker_park_count(worker));
     }
     page += "\nthread            state     CPU s\n";
@@ -97,21 +100,21 @@ async fn tasks() -> String {
 
 struct Thread {
     name: String,
-    /// As in `ps`: R runs, S sleeps, D waits for the disk.
+    /// As in `ps`: R running, S sleeping, D waiting for disk I/O.
     state: char,
     cpu_s: f64,
 }
 
-/// The threads of this process, the busiest first; those that end meanwhile are left out.
+/// The process's threads, busiest first. Skips threads that exit during the scan.
 fn threads() -> Vec<Thread> {
-    let look = |dir: std::path::PathBuf| {
+    let read_thread = |dir: std::path::PathBuf| {
         let read = |file: &str| std::fs::read_to_string(dir.join(file)).ok();
         let state = read("stat")?.rsplit_once(") ")?.1.chars().next()?;
         let nanos: f64 = read("schedstat")?.split(' ').next()?.parse().ok()?;
         Some(Thread { name: read("comm")?.trim_end().to_owned(), state, cpu_s: nanos / NANOS })
     };
     let all = std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
-    let mut threads: Vec<Thread> = all.filter_map(|entry| look(entry.path())).collect();
+    let mut threads: Vec<Thread> = all.filter_map(|entry| read_thread(entry.path())).collect();
     threads.sort_by(|a, b| b.cpu_s.total_cmp(&a.cpu_s));
     threads
 }
@@ -121,9 +124,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn strangers_are_not_answered() {
-        let here = |ip: &str| is_here(ip.parse().unwrap());
-        assert!(here("127.0.0.1") && here("127.9.0.1") && here("::1") && here("::ffff:127.0.0.1"));
-        assert!(!here("10.0.0.1") && !here("::ffff:10.0.0.1") && !here("fe80::1") && !here("0.0.0.0"));
+    fn only_loopback_addresses_are_local() {
+        let local = |ip: &str| is_local(ip.parse().unwrap());
+        assert!(local("127.0.0.1") && local("127.9.0.1") && local("::1") && local("::ffff:127.0.0.1"));
+        assert!(!local("10.0.0.1") && !local("::ffff:10.0.0.1") && !local("fe80::1") && !local("0.0.0.0"));
     }
 }

@@ -1,4 +1,5 @@
-//! The way in to the pages. Strangers may reach this port: what they hold open must not take what clients of Kafka need.
+//! The HTTP listener. Its clients are unauthenticated, so connections are limited to protect the resources of Kafka
+//! clients.
 
 use std::collections::HashMap;
 use std::io;
@@ -18,47 +19,46 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep, sleep};
 
-/// Connections at a time; others wait.
-const ROOM: usize = 64;
-/// And those from one address; more are closed. Health checks come from others than whoever holds these.
-const FROM_ONE: usize = 16;
-/// A connection on which nobody asks anything for so long is closed. A profile takes less.
-const SILENCE: Duration = Duration::from_secs(300);
-/// Pause after an attempt that failed, for want of file descriptors most likely.
-const RETRY: Duration = Duration::from_millis(500);
+/// Further connections wait in the backlog.
+const MAX_CONNECTIONS: usize = 64;
+/// Further connections from the address are closed, so that one client cannot lock out health checks.
+const MAX_CONNECTIONS_PER_IP: usize = 16;
+/// Longer than the longest CPU profile.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+/// Backoff after a failed `accept`, most likely from a lack of file descriptors.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(500);
 
-/// Where somebody connects from.
 #[derive(Debug, Clone, Copy)]
-pub struct Caller(pub SocketAddr);
+pub struct PeerAddr(pub SocketAddr);
 
-pub struct Door {
+pub struct LimitedListener {
     listener: TcpListener,
-    room: Arc<Semaphore>,
-    callers: Arc<Mutex<HashMap<IpAddr, usize>>>,
+    permits: Arc<Semaphore>,
+    per_ip: Arc<Mutex<HashMap<IpAddr, usize>>>,
 }
 
-/// A connection's place.
-struct Place {
+/// Counts one connection against both limits until dropped.
+struct Slot {
     address: IpAddr,
-    callers: Arc<Mutex<HashMap<IpAddr, usize>>>,
-    _room: OwnedSemaphorePermit,
+    per_ip: Arc<Mutex<HashMap<IpAddr, usize>>>,
+    _permit: OwnedSemaphorePermit,
 }
 
-impl Drop for Place {
+impl Drop for Slot {
     fn drop(&mut self) {
-        let mut callers = self.callers.lock();
-        if let Some(count) = callers.get_mut(&self.address) {
+        let mut per_ip = self.per_ip.lock();
+        if let Some(count) = per_ip.get_mut(&self.address) {
             *count -= 1;
             if *count == 0 {
-                callers.remove(&self.address);
+                per_ip.remove(&self.address);
             }
         }
     }
 }
 
-impl Door {
-    /// Listens on `host:port`; without a host on all addresses of the machine.
-    pub async fn open(address: &str) -> io::Result<Door> {
+impl LimitedListener {
+    /// Binds `host:port`. An empty host means all interfaces.
+    pub async fn open(address: &str) -> io::Result<LimitedListener> {
         let listener = match address.strip_prefix(':').and_then(|port| port.parse::<u16>().ok()) {
             // A machine may lack IPv6.
             Some(port) => match TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).await {
@@ -69,37 +69,41 @@ impl Door {
             },
             None => TcpListener::bind(address).await,
         };
-        Ok(Door { listener: listener?, room: Arc::new(Semaphore::new(ROOM)), callers: Arc::default() })
+        Ok(LimitedListener {
+            listener: listener?,
+            permits: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
+            per_ip: Arc::default(),
+        })
     }
 
-    /// None if the address has too many connections.
-    fn place(&self, address: IpAddr, room: OwnedSemaphorePermit) -> Option<Place> {
-        let mut callers = self.callers.lock();
-        let count = callers.entry(address).or_default();
-        if *count == FROM_ONE {
+    /// `None` if the address has too many connections.
+    fn slot(&self, address: IpAddr, permits: OwnedSemaphorePermit) -> Option<Slot> {
+        let mut per_ip = self.per_ip.lock();
+        let count = per_ip.entry(address).or_default();
+        if *count == MAX_CONNECTIONS_PER_IP {
             return None;
         }
         *count += 1;
-        drop(callers);
-        Some(Place { address, callers: self.callers.clone(), _room: room })
+        drop(per_ip);
+        Some(Slot { address, per_ip: self.per_ip.clone(), _permit: permits })
     }
 }
 
-impl Listener for Door {
-    type Io = Join<Listened, OwnedWriteHalf>;
+impl Listener for LimitedListener {
+    type Io = Join<IdleReader, OwnedWriteHalf>;
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> (Self::Io, SocketAddr) {
         loop {
-            // Never closed, so that this does not fail.
-            let Ok(room) = self.room.clone().acquire_owned().await else { return std::future::pending().await };
+            // The semaphore is never closed.
+            let Ok(permits) = self.permits.clone().acquire_owned().await else { return std::future::pending().await };
             match self.listener.accept().await {
                 Ok((stream, peer)) => {
-                    if let Some(place) = self.place(peer.ip(), room) {
-                        return (visit(stream, place), peer);
+                    if let Some(slot) = self.slot(peer.ip(), permits) {
+                        return (with_idle_timeout(stream, slot), peer);
                     }
                 }
-                Err(_) => sleep(RETRY).await,
+                Err(_) => sleep(ACCEPT_BACKOFF).await,
             }
         }
     }
@@ -109,32 +113,32 @@ impl Listener for Door {
     }
 }
 
-impl Connected<IncomingStream<'_, Door>> for Caller {
-    fn connect_info(stream: IncomingStream<'_, Door>) -> Caller {
-        Caller(*stream.remote_addr())
+impl Connected<IncomingStream<'_, LimitedListener>> for PeerAddr {
+    fn connect_info(stream: IncomingStream<'_, LimitedListener>) -> PeerAddr {
+        PeerAddr(*stream.remote_addr())
     }
 }
 
-fn visit(stream: TcpStream, place: Place) -> Join<Listened, OwnedWriteHalf> {
-    // Of those who ask and do not read the answer the kernel takes care; where it does not, they keep their place.
-    let _ = SockRef::from(&stream).set_tcp_user_timeout(Some(SILENCE));
+fn with_idle_timeout(stream: TcpStream, slot: Slot) -> Join<IdleReader, OwnedWriteHalf> {
+    // The kernel drops clients that stop reading responses. If this call fails, such clients keep their slot.
+    let _ = SockRef::from(&stream).set_tcp_user_timeout(Some(IDLE_TIMEOUT));
     let (stream, out) = stream.into_split();
-    join(Listened { stream, silence: Box::pin(sleep(SILENCE)), _place: place }, out)
+    join(IdleReader { stream, idle: Box::pin(sleep(IDLE_TIMEOUT)), _slot: slot }, out)
 }
 
-/// What a caller says, as long as it says anything.
-pub struct Listened {
+/// A read half that fails after [`IDLE_TIMEOUT`] without data.
+pub struct IdleReader {
     stream: OwnedReadHalf,
-    silence: Pin<Box<Sleep>>,
-    _place: Place,
+    idle: Pin<Box<Sleep>>,
+    _slot: Slot,
 }
 
-impl AsyncRead for Listened {
+impl AsyncRead for IdleReader {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if let Poll::Ready(read) = Pin::new(&mut self.stream).poll_read(cx, out) {
-            self.silence.as_mut().reset(Instant::now() + SILENCE);
+            self.idle.as_mut().reset(Instant::now() + IDLE_TIMEOUT);
             return Poll::Ready(read);
         }
-        self.silence.as_mut().poll(cx).map(|()| Err(io::ErrorKind::TimedOut.into()))
+        self.idle.as_mut().poll(cx).map(|()| Err(io::ErrorKind::TimedOut.into()))
     }
 }

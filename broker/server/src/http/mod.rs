@@ -1,13 +1,13 @@
 //! Health and metrics over HTTP, on `http.listeners`.
 //!
-//! | path | |
+//! | path | response |
 //! |---|---|
 //! | `/metrics` | all series, in the format that the client prefers |
-//! | `/livez` | 200 while the process answers at all, also while it waits for others to start |
-//! | `/readyz` | 200 while the node takes part, everything that it leads is loaded, and its replicas have caught up since the start; else 503, and why |
-//! | `/startedz` | 200 since the node takes part, until it stops: for those who replace what fails |
+//! | `/livez` | 200 while the process responds, even while it waits for other nodes |
+//! | `/readyz` | 200 while the node is unfenced, has loaded what it leads and has caught up since startup; else 503 with the reason |
+//! | `/startedz` | 200 from joining the cluster until shutdown; for supervisors that replace failed nodes |
 //! | `/version` | name and version |
-//! | `/debug/…` | what the program is doing, what uses the CPU, and levels of the log, for programs on the same machine |
+//! | `/debug/…` | diagnostics, CPU profiles and log levels, for local clients only |
 
 mod debug;
 mod listener;
@@ -27,81 +27,83 @@ use millrace_core::logging::Loggers;
 use tokio::task::JoinSet;
 
 use crate::metrics::{Scraper, Scrapes};
-use listener::{Caller, Door};
+use listener::{LimitedListener, PeerAddr};
 pub use readiness::{Check, Readiness};
 
-const NO_SUCH_PAGE: &str = "no such page; there are /metrics, /livez, /readyz, /startedz and /version\n";
+const NOT_FOUND_BODY: &str = "not found; try /metrics, /livez, /readyz, /startedz or /version\n";
 
-/// What the pages show.
+/// The state shared by all handlers.
 #[derive(Clone, Default)]
-struct Shown {
+struct HttpState {
     loggers: Arc<Loggers>,
     ready: Arc<Readiness>,
     scrapes: Scrapes,
 }
 
-/// An address of `http.listeners` that cannot be had.
+/// An address in `http.listeners` could not be bound.
 #[derive(Debug, thiserror::Error)]
-#[error("{address}: cannot be listened on: {why}; set another address in http.listeners")]
-pub struct Taken {
+#[error("{address}: cannot listen: {why}; set another address in http.listeners")]
+pub struct HttpBindError {
     pub address: String,
     pub why: io::Error,
 }
 
-/// The pages of a node, which are served until this is dropped.
-pub struct Pages {
-    shown: Shown,
+/// Serves a node's HTTP endpoints until dropped.
+pub struct HttpServer {
+    state: HttpState,
     _servers: JoinSet<()>,
 }
 
-impl Pages {
-    /// Listens on all addresses. Where nobody chose them, the node does without those that cannot be had, and says so.
-    /// `program`: its name.
+impl HttpServer {
+    /// Binds all addresses. A default address that cannot be bound is skipped with a warning. `program` is the name for
+    /// `/version`.
     ///
     /// # Errors
-    /// An address that somebody chose cannot be had.
-    pub async fn open(config: &BrokerConfig, program: &str, loggers: Arc<Loggers>) -> Result<Pages, Taken> {
-        let shown = Shown { loggers, ..Shown::default() };
+    /// An explicitly configured address cannot be bound.
+    pub async fn open(
+        config: &BrokerConfig,
+        program: &str,
+        loggers: Arc<Loggers>,
+    ) -> Result<HttpServer, HttpBindError> {
+        let state = HttpState { loggers, ..HttpState::default() };
         let mut servers = JoinSet::new();
         for address in &config.http_listeners {
-            match Door::open(address).await {
-                Ok(door) => {
-                    tracing::info!(%address, "health and metrics");
-                    let serve = router(program, shown.clone()).into_make_service_with_connect_info::<Caller>();
-                    let serve = axum::serve(door, serve);
+            match LimitedListener::open(address).await {
+                Ok(listener) => {
+                    tracing::info!(%address, "serving health checks and metrics");
+                    let serve = router(program, state.clone()).into_make_service_with_connect_info::<PeerAddr>();
+                    let serve = axum::serve(listener, serve);
                     servers.spawn(async move { drop(serve.await) });
                 }
-                Err(why) if config.http_pinned => return Err(Taken { address: address.clone(), why }),
+                Err(why) if config.http_pinned => return Err(HttpBindError { address: address.clone(), why }),
                 Err(why) => tracing::warn!(
-                    "no health and metrics: {address} cannot be listened on: {why}; set another address in http.listeners, or leave it empty"
+                    "health checks and metrics are disabled: cannot listen on {address}: {why}; set another address in http.listeners, or leave it empty"
                 ),
             }
         }
-        Ok(Pages { shown, _servers: servers })
+        Ok(HttpServer { state, _servers: servers })
     }
 
-    /// From now on there are metrics.
-    pub fn show(&self, scraper: Scraper) {
-        self.shown.scrapes.begin(scraper);
+    /// Starts serving `/metrics`.
+    pub fn serve_metrics(&self, scraper: Scraper) {
+        self.state.scrapes.begin(scraper);
     }
 
-    /// Stops, and lets go of what metrics told of, also where a client keeps its connection open.
+    /// Stops, and releases the scraper's references to the node even if a client keeps its connection open.
     pub async fn close(self) {
-        self.shown.scrapes.end().await;
+        self.state.scrapes.end().await;
     }
 
-    /// What the metrics are taken from.
     pub fn scrapes(&self) -> &Scrapes {
-        &self.shown.scrapes
+        &self.state.scrapes
     }
 
-    /// How far the node has come.
     pub fn readiness(&self) -> &Arc<Readiness> {
-        &self.shown.ready
+        &self.state.ready
     }
 }
 
-fn router(program: &str, shown: Shown) -> Router {
+fn router(program: &str, state: HttpState) -> Router {
     let version = format!("{program} {}\n", env!("CARGO_PKG_VERSION"));
     Router::new()
         .route("/livez", get(|| async { "alive\n" }))
@@ -110,6 +112,10 @@ fn router(program: &str, shown: Shown) -> Router {
         .route("/startedz", get(readiness::show_started))
         .route("/metrics", get(metrics::show))
         .merge(debug::routes())
-        .fallback(|| async { (StatusCode::NOT_FOUND, NO_SUCH_PAGE) })
-        .with_state(shown)
+        .fallback(|| async { (StatusCode::NOT_FOUND, NOT_FOUND_BODY) })
+        .with_state(state)
 }
+
+// Names of the 0.1 API.
+#[doc(hidden)]
+pub use {HttpBindError as Taken, HttpServer as Pages};

@@ -1,4 +1,4 @@
-//! Whether the node does what it is there for.
+//! `/readyz` and `/startedz`.
 
 use std::sync::Arc;
 
@@ -7,12 +7,12 @@ use axum::http::StatusCode;
 use futures::future::BoxFuture;
 use parking_lot::RwLock;
 
-use super::Shown;
+use super::HttpState;
 
-/// Says what the node lacks to do its part, in words; nothing if that is nothing.
+/// A readiness check. The error says why the node is not ready.
 pub type Check = Arc<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
-/// How far a node has come.
+/// The node's lifecycle stage.
 #[derive(Default)]
 pub struct Readiness(RwLock<Stage>);
 
@@ -20,45 +20,45 @@ pub struct Readiness(RwLock<Stage>);
 enum Stage {
     #[default]
     Starting,
-    /// It takes part, and is ready whenever the check finds nothing.
-    Working(Check),
+    /// The node has joined the cluster, and is ready whenever the check passes.
+    Running(Check),
     Stopping,
 }
 
 impl Readiness {
-    /// The node takes part from now on.
+    /// Marks the node as started.
     pub fn begin(&self, check: Check) {
-        *self.0.write() = Stage::Working(check);
+        *self.0.write() = Stage::Running(check);
     }
 
-    /// It goes, and is never ready again.
+    /// Marks the node as shutting down. It never becomes ready again.
     pub fn stopping(&self) {
         *self.0.write() = Stage::Stopping;
     }
 
-    async fn look(&self) -> Result<(), String> {
-        let look = match &*self.0.read() {
-            Stage::Starting => return Err("it starts".to_owned()),
-            Stage::Stopping => return Err("it stops".to_owned()),
-            Stage::Working(check) => check(),
+    async fn evaluate(&self) -> Result<(), String> {
+        let evaluate = match &*self.0.read() {
+            Stage::Starting => return Err("starting".to_owned()),
+            Stage::Stopping => return Err("shutting down".to_owned()),
+            Stage::Running(check) => check(),
         };
-        look.await
+        evaluate.await
     }
 
     fn has_started(&self) -> bool {
-        matches!(&*self.0.read(), Stage::Working(_))
+        matches!(&*self.0.read(), Stage::Running(_))
     }
 }
 
-pub async fn show(State(shown): State<Shown>) -> (StatusCode, String) {
-    match shown.ready.look().await {
+pub async fn show(State(state): State<HttpState>) -> (StatusCode, String) {
+    match state.ready.evaluate().await {
         Ok(()) => (StatusCode::OK, "ready\n".to_owned()),
         Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n")),
     }
 }
 
-pub async fn show_started(State(shown): State<Shown>) -> (StatusCode, &'static str) {
-    match shown.ready.has_started() {
+pub async fn show_started(State(state): State<HttpState>) -> (StatusCode, &'static str) {
+    match state.ready.has_started() {
         true => (StatusCode::OK, "started\n"),
         false => (StatusCode::SERVICE_UNAVAILABLE, "not started\n"),
     }

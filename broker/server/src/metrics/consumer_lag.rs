@@ -1,9 +1,9 @@
-//! How far groups are behind: in offsets, from what they have committed to the high watermark, and in seconds, since when
-//! the first record that they lack has been there.
+//! Consumer lag, in offsets (high watermark minus committed offset) and in seconds (age of the first uncommitted
+//! record).
 //!
-//! The time is that of the record's batch, from the log's index. Looking it up may read from the disk, so that it is done
-//! only for partitions in which a group is behind, once for each offset, and for some of them in each scrape: those whose
-//! turn has not come show what was found before. Leaders of partitions without a replica here are asked now and then.
+//! The age comes from the batch timestamp in the log's index. A lookup may read from disk, so it runs only for lagging
+//! partitions, once per offset, and a limited number of times per scrape; the other partitions report their cached
+//! value. Leaders of partitions without a local replica are queried periodically.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -21,29 +21,26 @@ use super::exposition::Page;
 use super::jmx_names::EXPORTER;
 use super::series::Series;
 
-/// Times that one scrape looks up.
-const LOOK_UPS: usize = 200;
-/// Other brokers are not asked more often.
-const ASK_AGAIN: Duration = Duration::from_secs(10);
+/// Timestamp lookups per scrape.
+const MAX_LOOKUPS: usize = 200;
+/// The minimum interval between queries to other brokers.
+const REMOTE_QUERY_INTERVAL: Duration = Duration::from_secs(10);
 const MS: f64 = 1000.0;
 
 const fn lag(name: &'static str, help: &'static str, bean: &'static str) -> Series {
     Series::gauge(name, help).bean("kafka.consumer.group", "ConsumerLagMetrics", bean)
 }
 
-const SUM: Series = lag("millrace_group_lag", "Records of a topic that a group has not committed.", "SumOffsetLag");
-const MAX: Series = lag(
-    "millrace_group_max_lag",
-    "Records that a group has not committed, of the partition with the most.",
-    "MaxOffsetLag",
-);
+const SUM: Series = lag("millrace_group_lag", "Consumer lag of a group in a topic, in records.", "SumOffsetLag");
+const MAX: Series =
+    lag("millrace_group_max_lag", "Largest lag of a group in any partition of a topic, in records.", "MaxOffsetLag");
 const MAX_SECONDS: Series = lag(
     "millrace_group_max_lag_seconds",
     "Age of the oldest record of a topic that a group has not committed.",
     "EstimatedMaxTimeLag",
 );
 const EACH: Series =
-    lag("millrace_group_partition_lag", "Records of a partition that a group has not committed.", "OffsetLag")
+    lag("millrace_group_partition_lag", "Consumer lag of a group in a partition, in records.", "OffsetLag")
         .at(Level::PerTopicPerPartition);
 const EACH_SECONDS: Series = lag(
     "millrace_group_partition_lag_seconds",
@@ -56,45 +53,45 @@ const OFFSET: Series =
     Series::foreign("kafka", EXPORTER, "kafka_consumergroup_current_offset").at(Level::PerTopicPerPartition);
 
 /// Topic and partition.
-type Spot = (TopicId, i32);
+type PartitionKey = (TopicId, i32);
 
-/// When the first record that a group lacks was written.
+/// The cached timestamp of a group's first uncommitted record.
 #[derive(Debug, Clone, Copy)]
-struct Since {
-    /// What the group had committed when that was looked up.
+struct CachedTimestamp {
+    /// The committed offset at the time of the lookup.
     offset: i64,
-    /// ms since 1970.
+    /// Milliseconds since the Unix epoch.
     ms: Option<i64>,
     /// Number of the scrape that looked it up.
     scrape: u64,
 }
 
-/// What is known from earlier scrapes.
+/// State kept between scrapes.
 #[derive(Default)]
 pub struct Lags {
     scrape: u64,
-    known: HashMap<(Arc<str>, Spot), Since>,
-    afar: Afar,
-    /// What other brokers showed, for the offset that was farthest behind, and when they were asked.
-    sights: BTreeMap<Spot, (i64, Sight)>,
-    asked: Option<Instant>,
+    known: HashMap<(Arc<str>, PartitionKey), CachedTimestamp>,
+    remote: Afar,
+    /// The last results from remote leaders, each for the lowest committed offset.
+    remote_results: BTreeMap<PartitionKey, (i64, Sight)>,
+    last_query: Option<Instant>,
 }
 
-/// A group's place in a partition.
-struct Place {
-    spot: Spot,
-    /// The replica here, if there is one.
-    here: Option<Arc<Partition>>,
+/// A group's position in a partition.
+struct Position {
+    key: PartitionKey,
+    /// The local replica, if any.
+    local: Option<Arc<Partition>>,
     offset: i64,
-    behind: i64,
+    lag: i64,
     ms: Option<i64>,
 }
 
-/// Its places in a topic.
+/// A group's positions in a topic.
 struct Row<'a> {
     group: &'a Arc<str>,
     topic: &'a str,
-    places: Vec<Place>,
+    positions: Vec<Position>,
 }
 
 impl Lags {
@@ -104,124 +101,123 @@ impl Lags {
         let mut rows = Vec::new();
         for group in groups {
             for report in group.topics.iter().filter(|report| page.shows_topic(&report.topic)) {
-                let places = places(broker, &image, report);
-                rows.push(Row { group: &group.group_id, topic: &report.topic, places });
+                let positions = positions(broker, &image, report);
+                rows.push(Row { group: &group.group_id, topic: &report.topic, positions });
             }
         }
-        self.look_afar(broker, &mut rows);
-        rows.retain(|row| !row.places.is_empty());
-        self.date(&mut rows);
-        show(page, &rows, broker.clock.now_ms());
+        self.query_remote_leaders(broker, &mut rows);
+        rows.retain(|row| !row.positions.is_empty());
+        self.resolve_timestamps(&mut rows);
+        write_series(page, &rows, broker.clock.now_ms());
     }
 
-    /// Asks the leaders of partitions that are not here, and leaves out what they do not tell.
-    fn look_afar(&mut self, broker: &Broker, rows: &mut [Row<'_>]) {
-        let mut farthest: BTreeMap<Spot, i64> = BTreeMap::new();
-        for place in rows.iter().flat_map(|row| &row.places).filter(|place| place.here.is_none()) {
-            let offset = farthest.entry(place.spot).or_insert(place.offset);
-            *offset = place.offset.min(*offset);
+    /// Queries the leaders of partitions without a local replica, and drops the partitions that they do not report.
+    fn query_remote_leaders(&mut self, broker: &Broker, rows: &mut [Row<'_>]) {
+        let mut lowest: BTreeMap<PartitionKey, i64> = BTreeMap::new();
+        for position in rows.iter().flat_map(|row| &row.positions).filter(|position| position.local.is_none()) {
+            let offset = lowest.entry(position.key).or_insert(position.offset);
+            *offset = position.offset.min(*offset);
         }
-        let is_due = self.asked.is_none_or(|asked| asked.elapsed() >= ASK_AGAIN);
-        if is_due && !farthest.is_empty() {
-            let wanted = farthest.iter().map(|((topic, index), offset)| Wanted {
-                topic: *topic,
-                index: *index,
-                offset: *offset,
-            });
+        let is_due = self.last_query.is_none_or(|last_query| last_query.elapsed() >= REMOTE_QUERY_INTERVAL);
+        if is_due && !lowest.is_empty() {
+            let wanted =
+                lowest.iter().map(|((topic, index), offset)| Wanted { topic: *topic, index: *index, offset: *offset });
             let wanted: Vec<Wanted> = wanted.collect();
-            // A scrape has a thread of its own, which may wait.
-            let seen = Handle::current().block_on(self.afar.look(broker, &wanted));
-            self.sights = seen.into_iter().map(|(one, sight)| ((one.topic, one.index), (one.offset, sight))).collect();
-            self.asked = Some(Instant::now());
+            // A scrape runs on its own thread, so it may block.
+            let seen = Handle::current().block_on(self.remote.look(broker, &wanted));
+            self.remote_results =
+                seen.into_iter().map(|(one, result)| ((one.topic, one.index), (one.offset, result))).collect();
+            self.last_query = Some(Instant::now());
         }
         for row in rows {
-            row.places.retain_mut(|place| {
-                if place.here.is_some() {
+            row.positions.retain_mut(|position| {
+                if position.local.is_some() {
                     return true;
                 }
-                let Some((_, sight)) = self.sights.get(&place.spot) else { return false };
-                place.behind = (sight.high_watermark - place.offset).max(0);
+                let Some((_, result)) = self.remote_results.get(&position.key) else { return false };
+                position.lag = (result.high_watermark - position.offset).max(0);
                 true
             });
         }
     }
 
-    /// Finds out since when groups are behind.
-    fn date(&mut self, rows: &mut [Row<'_>]) {
+    /// Fills in the timestamps of lagging partitions.
+    fn resolve_timestamps(&mut self, rows: &mut [Row<'_>]) {
         self.scrape += 1;
         let mut before = std::mem::take(&mut self.known);
-        let mut late = Vec::new();
+        let mut lagging = Vec::new();
         for row in rows {
-            for place in row.places.iter_mut().filter(|place| place.behind > 0) {
-                let key = (row.group.clone(), place.spot);
+            for position in row.positions.iter_mut().filter(|position| position.lag > 0) {
+                let key = (row.group.clone(), position.key);
                 let known = before.remove(&key);
-                late.push((key, known, place));
+                lagging.push((key, known, position));
             }
         }
-        // Those that have waited longest come first.
-        late.sort_by_key(|(_, known, _): &(_, Option<Since>, _)| known.map(|known| known.scrape));
-        let mut left = LOOK_UPS;
-        for (key, known, place) in late {
-            let since = match known {
-                Some(known) if known.offset == place.offset => Some(known),
+        // Refresh the oldest cache entries first.
+        lagging.sort_by_key(|(_, known, _): &(_, Option<CachedTimestamp>, _)| known.map(|known| known.scrape));
+        let mut left = MAX_LOOKUPS;
+        for (key, known, position) in lagging {
+            let cached = match known {
+                Some(known) if known.offset == position.offset => Some(known),
                 known if left == 0 => known,
                 known => {
                     left -= 1;
-                    self.look_up(place).or(known)
+                    self.look_up(position).or(known)
                 }
             };
-            if let Some(since) = since {
-                place.ms = since.ms;
-                self.known.insert(key, since);
+            if let Some(cached) = cached {
+                position.ms = cached.ms;
+                self.known.insert(key, cached);
             }
         }
     }
 
-    fn look_up(&self, place: &Place) -> Option<Since> {
-        let ms = match &place.here {
-            Some(partition) => partition.log().timestamp_near(place.offset).ok()?,
-            None => match self.sights.get(&place.spot) {
-                Some((offset, sight)) if *offset == place.offset => Some(sight.ms?),
+    fn look_up(&self, position: &Position) -> Option<CachedTimestamp> {
+        let ms = match &position.local {
+            Some(partition) => partition.log().timestamp_near(position.offset).ok()?,
+            None => match self.remote_results.get(&position.key) {
+                Some((offset, result)) if *offset == position.offset => Some(result.ms?),
                 _ => return None,
             },
         };
-        Some(Since { offset: place.offset, ms, scrape: self.scrape })
+        Some(CachedTimestamp { offset: position.offset, ms, scrape: self.scrape })
     }
 }
 
-/// Where the group is in each partition. Offsets of a topic that was deleted are of no use.
-fn places(broker: &Broker, image: &Image, report: &TopicReport) -> Vec<Place> {
+/// The group's position in each partition. Ignores offsets of a deleted topic with the same name.
+fn positions(broker: &Broker, image: &Image, report: &TopicReport) -> Vec<Position> {
     let Some(topic) = image.topic(&report.topic) else { return Vec::new() };
     let of_this = |id: TopicId| id == topic.id || id == TopicId::default();
     let offsets = report.offsets.iter().filter(|(_, id, _)| of_this(*id));
-    let place = |(index, _, offset): &(i32, TopicId, i64)| {
-        let here = broker.replicas.partition_by_id(&topic.id, *index).ok();
-        let behind = here.as_ref().map_or(0, |partition| (partition.high_watermark() - offset).max(0));
-        Place { spot: (topic.id, *index), here, offset: *offset, behind, ms: None }
+    let position = |(index, _, offset): &(i32, TopicId, i64)| {
+        let local = broker.replicas.partition_by_id(&topic.id, *index).ok();
+        let lag = local.as_ref().map_or(0, |partition| (partition.high_watermark() - offset).max(0));
+        Position { key: (topic.id, *index), local, offset: *offset, lag, ms: None }
     };
-    offsets.map(place).collect()
+    offsets.map(position).collect()
 }
 
-fn show(page: &mut Page<'_>, rows: &[Row<'_>], now_ms: i64) {
-    let seconds = |place: &Place| place.ms.map_or(0.0, |ms| (now_ms - ms).max(0) as f64 / MS);
+fn write_series(page: &mut Page<'_>, rows: &[Row<'_>], now_ms: i64) {
+    let seconds = |position: &Position| position.ms.map_or(0.0, |ms| (now_ms - ms).max(0) as f64 / MS);
     let mut each = |series: &Series, value: &dyn Fn(&Row<'_>) -> f64| {
         page.many(series, |out| {
             rows.iter().for_each(|row| out.put(&[("group", row.group), ("topic", row.topic)], value(row)));
         });
     };
-    each(&SUM, &|row| row.places.iter().map(|place| place.behind).sum::<i64>() as f64);
-    each(&MAX, &|row| row.places.iter().map(|place| place.behind).max().unwrap_or(0) as f64);
-    each(&MAX_SECONDS, &|row| row.places.iter().map(seconds).fold(0.0, f64::max));
-    let mut single = |series: &Series, value: &dyn Fn(&Place) -> f64| {
+    each(&SUM, &|row| row.positions.iter().map(|position| position.lag).sum::<i64>() as f64);
+    each(&MAX, &|row| row.positions.iter().map(|position| position.lag).max().unwrap_or(0) as f64);
+    each(&MAX_SECONDS, &|row| row.positions.iter().map(seconds).fold(0.0, f64::max));
+    let mut single = |series: &Series, value: &dyn Fn(&Position) -> f64| {
         page.many(series, |out| {
-            for (row, place) in rows.iter().flat_map(|row| row.places.iter().map(move |place| (row, place))) {
-                let partition = place.spot.1.to_string();
+            for (row, position) in rows.iter().flat_map(|row| row.positions.iter().map(move |position| (row, position)))
+            {
+                let partition = position.key.1.to_string();
                 let labels = [("group", &**row.group), ("topic", row.topic), ("partition", &*partition)];
-                out.put(&labels, value(place));
+                out.put(&labels, value(position));
             }
         });
     };
-    single(&EACH, &|place| place.behind as f64);
+    single(&EACH, &|position| position.lag as f64);
     single(&EACH_SECONDS, &seconds);
-    single(&OFFSET, &|place| place.offset as f64);
+    single(&OFFSET, &|position| position.offset as f64);
 }

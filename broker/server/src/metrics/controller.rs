@@ -1,5 +1,5 @@
-//! The cluster, from its active controller alone: a sum over all nodes is then the truth. And the quorum, as each
-//! controller sees it.
+//! Cluster and quorum metrics. Only the active controller reports the cluster's, so a sum over all nodes is correct.
+//! Every controller reports its view of the quorum.
 
 use millrace_config::Level;
 use millrace_controller::ControllerLink;
@@ -7,7 +7,7 @@ use millrace_metadata::NO_NODE;
 
 use super::exposition::Page;
 use super::jmx_names::{EXPORTER, RAFT};
-use super::partition_counts::{Cluster, Counted};
+use super::partition_counts::{ClusterCounts, PerImage};
 use super::series::Series;
 
 const fn cluster(name: &'static str, help: &'static str, bean: &'static str) -> Series {
@@ -18,30 +18,28 @@ const fn raft(name: &'static str, help: &'static str, bean: &'static str) -> Ser
     Series::gauge(name, help).bean("kafka.server", RAFT, bean)
 }
 
-const ACTIVE: Series =
-    cluster("millrace_active_controllers", "1 from the controller that is active.", "ActiveControllerCount");
-const TOPICS: Series = cluster("millrace_cluster_topics", "Topics of the cluster.", "GlobalTopicCount");
-const PARTITIONS: Series = cluster("millrace_cluster_partitions", "Partitions of the cluster.", "GlobalPartitionCount");
+const ACTIVE: Series = cluster("millrace_active_controllers", "1 on the active controller.", "ActiveControllerCount");
+const TOPICS: Series = cluster("millrace_cluster_topics", "Topics in the cluster.", "GlobalTopicCount");
+const PARTITIONS: Series = cluster("millrace_cluster_partitions", "Partitions in the cluster.", "GlobalPartitionCount");
 const OFFLINE: Series =
     cluster("millrace_cluster_offline_partitions", "Partitions without a leader.", "OfflinePartitionsCount");
-const BROKERS: Series = cluster("millrace_cluster_active_brokers", "Brokers that take part.", "ActiveBrokerCount");
+const BROKERS: Series = cluster("millrace_cluster_active_brokers", "Active brokers.", "ActiveBrokerCount");
 const FENCED: Series =
-    cluster("millrace_cluster_fenced_brokers", "Brokers that are known and do not take part.", "FencedBrokerCount");
+    cluster("millrace_cluster_fenced_brokers", "Registered brokers that are fenced.", "FencedBrokerCount");
 const IMBALANCE: Series = cluster(
     "millrace_cluster_misplaced_leaders",
-    "Partitions that another replica than the preferred one leads.",
+    "Partitions not led by their preferred replica.",
     "PreferredReplicaImbalanceCount",
 );
 const UNCLEAN: Series = Series::counter(
     "millrace_unclean_elections_total",
-    "Leaders that this controller chose among replicas that were not in sync, which loses records.",
+    "Unclean leader elections by this controller, which can lose records.",
 )
 .bean("kafka.controller", "ControllerStats", "UncleanLeaderElectionsPerSec");
 const TOPIC_PARTITIONS: Series =
     Series::foreign("kafka", EXPORTER, "kafka_topic_partitions").at(Level::PerTopicPerBroker);
 const KNOWN: Series = Series::foreign("kafka", EXPORTER, "kafka_brokers");
-const MOVING: Series =
-    Series::gauge("millrace_cluster_reassigning_partitions", "Partitions whose replicas are being changed.");
+const MOVING: Series = Series::gauge("millrace_cluster_reassigning_partitions", "Partitions being reassigned.");
 
 const INDEX: Series =
     Series::gauge("millrace_metadata_index", "Index of the newest metadata record that this node has applied.");
@@ -49,14 +47,14 @@ const TERM: Series = raft("millrace_quorum_term", "Raft term of the controllers.
 const LEADER: Series =
     raft("millrace_quorum_leader", "Id of the active controller, -1 if there is none.", "current_leader");
 const COMMITTED: Series =
-    raft("millrace_quorum_committed_index", "Last index that the controllers agree on.", "high_watermark")
+    raft("millrace_quorum_committed_index", "Last committed index of the metadata log.", "high_watermark")
         .at(Level::PerBroker);
 const LAG: Series =
-    Series::gauge("millrace_quorum_lag", "Entries of the metadata log that a node lacks, from the active controller.")
+    Series::gauge("millrace_quorum_lag", "Metadata log entries by which a node trails the active controller.")
         .at(Level::PerBroker);
 
 /// Adds the series of the cluster and of the quorum.
-pub fn collect(page: &mut Page<'_>, link: &ControllerLink, counted: &mut Counted<Cluster>) {
+pub fn collect(page: &mut Page<'_>, link: &ControllerLink, counted: &mut PerImage<ClusterCounts>) {
     let image = link.images().borrow().clone();
     page.one(&INDEX, image.index);
     let Some(controller) = link.controller() else { return };
@@ -64,12 +62,12 @@ pub fn collect(page: &mut Page<'_>, link: &ControllerLink, counted: &mut Counted
     page.one(&TERM, i64::from(quorum.epoch));
     page.one(&LEADER, i64::from(quorum.leader.unwrap_or(NO_NODE)));
     page.one(&COMMITTED, (quorum.high_watermark - 1).max(0));
-    // Also from those that were not active yet, so that the first one of a new controller is seen to rise.
+    // Standby controllers report this too, so that a new active controller's first election shows as an increase.
     page.one(&UNCLEAN, controller.unclean_elections());
     if !controller.leads() {
         return;
     }
-    cluster_gauges(page, counted.of(&image, Cluster::of));
+    cluster_gauges(page, counted.of(&image, ClusterCounts::of));
     page.one(&KNOWN, image.live_brokers().count());
     if page.shows(TOPIC_PARTITIONS.level) {
         let shown: Vec<_> = image.topics_by_id().filter(|topic| page.shows_topic(&topic.name)).collect();
@@ -84,7 +82,7 @@ pub fn collect(page: &mut Page<'_>, link: &ControllerLink, counted: &mut Counted
     });
 }
 
-fn cluster_gauges(page: &mut Page<'_>, all: Cluster) {
+fn cluster_gauges(page: &mut Page<'_>, all: ClusterCounts) {
     let gauges = [
         (&ACTIVE, 1),
         (&TOPICS, all.topics),

@@ -1,4 +1,4 @@
-//! The answer to a scrape while it is put together, and its two formats.
+//! Builds a scrape response in the Prometheus or OpenMetrics text format.
 
 use millrace_config::{Level, MetricsConfig};
 use millrace_core::metrics::Spread;
@@ -8,13 +8,13 @@ use prometheus::{Encoder, TextEncoder};
 use super::jmx_names::Aliases;
 use super::series::{Budget, Kind, Series, family, label};
 
-/// Names and values.
+/// Label names and values.
 pub type Labels<'a> = &'a [(&'static str, &'a str)];
 
-/// A histogram's lines besides those of its borders: the last bucket, the sum and the count.
-const SPREAD_LINES: usize = 3;
+/// A histogram's lines besides its bounded buckets: `+Inf`, sum and count.
+const HISTOGRAM_EXTRA_LINES: usize = 3;
 
-/// Gathers series, within the limits that the settings give.
+/// Collects series within the configured limits.
 pub struct Page<'a> {
     config: &'a MetricsConfig,
     aliases: Aliases<'a>,
@@ -24,46 +24,46 @@ pub struct Page<'a> {
 
 impl<'a> Page<'a> {
     pub fn new(config: &'a MetricsConfig, aliases: Aliases<'a>) -> Page<'a> {
-        Page { config, aliases, families: Vec::new(), budget: Budget { room: config.max_series, left_out: 0 } }
+        Page { config, aliases, families: Vec::new(), budget: Budget { remaining: config.max_series, left_out: 0 } }
     }
 
-    /// Whether series of this level are shown.
+    /// Whether series of this level are enabled.
     pub fn shows(&self, level: Level) -> bool {
         self.config.level >= level
     }
 
-    /// Whether the topic has series of its own.
+    /// Whether per-topic series are enabled for the topic.
     pub fn shows_topic(&self, topic: &str) -> bool {
         let names = |item: &String| match item.strip_suffix('*') {
-            Some(beginning) => topic.starts_with(beginning),
+            Some(prefix) => topic.starts_with(prefix),
             None => item == topic,
         };
         !self.config.excluded.iter().any(names)
     }
 
-    /// How many series found no room.
+    /// How many series exceeded `metrics.max.series`.
     pub fn left_out(&self) -> usize {
         self.budget.left_out
     }
 
-    /// A series without labels.
+    /// Adds a series without labels.
     pub fn one(&mut self, series: &Series, value: impl Into<Value>) {
         let value = value.into();
         self.many(series, |out| out.put(&[], value));
     }
 
-    /// As [`Page::one`], also if there is no room left.
+    /// Like [`Page::one`], but exempt from the series limit.
     pub fn always(&mut self, series: &Series, value: impl Into<Value>) {
-        self.budget.room += 1;
+        self.budget.remaining += 1;
         self.one(series, value);
     }
 
-    /// Series that a library names and counts.
+    /// Adds series collected by a library.
     pub fn foreign(&mut self, families: Vec<MetricFamily>) {
         self.families.extend(families.into_iter().filter(|family| !family.get_metric().is_empty()));
     }
 
-    /// A series with labels; `fill` is not called if it is not shown.
+    /// Adds a series with labels. `fill` is not called if the series is disabled.
     pub fn many(&mut self, series: &Series, fill: impl FnOnce(&mut Samples<'_>)) {
         let is_own = self.config.names.own && !series.name.is_empty();
         if !self.shows(series.level) || !(is_own || self.config.names.has_foreign()) {
@@ -74,7 +74,7 @@ impl<'a> Page<'a> {
         fill(&mut samples);
         let metrics = samples.metrics;
         if !is_own {
-            // Only what stands in the answer takes room.
+            // Only series in the response count against the limit.
             self.budget = before;
         }
         if metrics.is_empty() {
@@ -86,25 +86,25 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// Everything, in groups that are never empty.
+    /// All metric families. None is empty.
     pub fn families(mut self) -> Vec<MetricFamily> {
         self.families.extend(self.aliases.into_families());
         self.families
     }
 
-    /// The text in Prometheus' own format, or in that of OpenMetrics.
+    /// Encodes the response.
     pub fn text(self, open_metrics: bool) -> String {
         let mut text = Vec::new();
-        // Writing into memory does not fail.
+        // Writing to memory cannot fail.
         if let Err(error) = TextEncoder::new().encode(&self.families(), &mut text) {
-            tracing::error!(%error, "metrics cannot be written");
+            tracing::error!(%error, "failed to encode metrics");
         }
         let text = String::from_utf8(text).unwrap_or_default();
         if open_metrics { to_open_metrics(&text) } else { text }
     }
 }
 
-/// The number that a sample has.
+/// A sample value.
 #[derive(Debug, Clone, Copy)]
 pub struct Value(pub f64);
 
@@ -159,12 +159,12 @@ impl Samples<'_> {
     }
 
     pub fn spread(&mut self, labels: Labels<'_>, spread: &Spread) {
-        let Some(mut metric) = self.next(spread.buckets.len() + SPREAD_LINES, labels) else { return };
+        let Some(mut metric) = self.next(spread.buckets.len() + HISTOGRAM_EXTRA_LINES, labels) else { return };
         let mut seen = 0;
-        let bucket = |(border, count): &(f64, u64)| {
+        let bucket = |(bound, count): &(f64, u64)| {
             seen += count;
             let mut bucket = Bucket::default();
-            bucket.set_upper_bound(*border);
+            bucket.set_upper_bound(*bound);
             bucket.set_cumulative_count(seen);
             bucket
         };
@@ -191,7 +191,7 @@ fn kind(kind: Kind) -> MetricType {
     }
 }
 
-/// The formats differ in how a family of counters is called, and in that one of them has an end.
+/// OpenMetrics drops `_total` from a counter's family name and ends with `# EOF`.
 fn to_open_metrics(text: &str) -> String {
     const COUNTER: &str = "_total counter";
     let mut out = String::with_capacity(text.len() + 8);
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn both_formats_say_the_same() {
+    fn both_formats_have_the_same_samples() {
         let config = config(Level::Default, 10);
         let fill = |page: &mut Page<'_>| {
             page.many(&BYTES, |out| out.put(&[("topic", "a\"b\\c\nd")], 3u64));
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_much_is_counted() {
+    fn series_over_the_limit_are_counted() {
         let config = config(Level::PerTopicPerPartition, 3);
         let fill = |page: &mut Page<'_>| page.many(&FINE, |out| (0..5u64).for_each(|n| out.put(&[], n)));
         let (text, left_out) = page(&config, fill, false);
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn topics_are_left_out_by_name_or_beginning() {
+    fn topics_are_excluded_by_name_or_prefix() {
         let config = config(Level::Default, 10);
         let mut history = History::default();
         let page = Page::new(&config, Aliases::new(config.names, &mut history));

@@ -1,4 +1,4 @@
-//! Groups that this broker coordinates.
+//! Metrics of the groups that this broker coordinates.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +8,12 @@ use millrace_groups::types::GroupReport;
 use super::exposition::Page;
 use super::series::Series;
 
-const GROUPS: Series = Series::gauge("millrace_groups", "Groups that are coordinated here.").bean(
+const GROUPS: Series = Series::gauge("millrace_groups", "Groups that this broker coordinates.").bean(
     "kafka.coordinator.group",
     "GroupMetadataManager",
     "NumGroups",
 );
-const STATES: Series = Series::gauge("millrace_groups_by_state", "Groups that are coordinated here, by their state.")
+const STATES: Series = Series::gauge("millrace_groups_by_state", "Groups that this broker coordinates, by state.")
     .bean("kafka.coordinator.group", "GroupMetadataManager", "NumGroups")
     .at(Level::PerBroker);
 const MEMBERS: Series = Series::gauge("millrace_group_members", "Members of a group.");

@@ -1,5 +1,5 @@
-//! What counters said a minute or two ago, for the rates and quantiles of Kafka's own names: dashboards expect those of
-//! the recent past, not of all the time since the start. Kept only while such names are asked for.
+//! Counter values from one or two minutes ago. Dashboards expect the rates and quantiles under Kafka's metric names to
+//! cover a recent window, not the whole uptime. Kept only while those names are enabled.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 
 use prometheus::proto::Metric;
 
-/// A reading becomes the past when the next one is so much later.
+/// The minimum interval between retained readings.
 const WINDOW: Duration = Duration::from_secs(60);
 
 /// Readings of earlier scrapes.
 #[derive(Debug, Default)]
 pub struct History {
-    /// What is compared with: at least [`WINDOW`] old, or from the start, when everything was 0.
-    past: Reading,
+    /// The baseline: at least [`WINDOW`] old, or from startup, when all values were 0.
+    baseline: Reading,
     recent: Reading,
     current: Reading,
 }
@@ -32,16 +32,16 @@ impl Default for Reading {
 }
 
 impl History {
-    /// A scrape begins.
+    /// Starts a scrape.
     pub fn begin(&mut self) {
         self.current = Reading::default();
     }
 
-    /// A scrape is over. One that looked at no counter says nothing of what they were.
+    /// Ends a scrape. One that read no counter cannot become the baseline.
     pub fn end(&mut self) {
         let current = std::mem::take(&mut self.current);
         if !current.values.is_empty() && current.at - self.recent.at >= WINDOW {
-            self.past = std::mem::replace(&mut self.recent, current);
+            self.baseline = std::mem::replace(&mut self.recent, current);
         }
     }
 
@@ -54,41 +54,41 @@ impl History {
         let buckets = histogram.get_bucket().iter();
         let values = buckets.clone().map(|bucket| bucket.cumulative_count() as f64);
         let values = values.chain([histogram.get_sample_count() as f64, histogram.get_sample_sum()]).collect();
-        let borders = buckets.map(|bucket| bucket.upper_bound()).collect();
-        Change { values: self.since(series, metric, values), borders, ..self.change() }
+        let bounds = buckets.map(|bucket| bucket.upper_bound()).collect();
+        Change { values: self.since(series, metric, values), bounds, ..self.change() }
     }
 
     fn change(&self) -> Change {
-        Change { seconds: (self.current.at - self.past.at).as_secs_f64(), ..Change::default() }
+        Change { seconds: (self.current.at - self.baseline.at).as_secs_f64(), ..Change::default() }
     }
 
-    /// How much the values have risen.
+    /// The increase of each value since the baseline.
     fn since(&mut self, series: &str, metric: &Metric, values: Vec<f64>) -> Vec<f64> {
         let mut hasher = DefaultHasher::new();
         series.hash(&mut hasher);
         metric.get_label().iter().for_each(|pair| (pair.name(), pair.value()).hash(&mut hasher));
         let key = hasher.finish();
-        let past = self.past.values.get(&key);
-        let before = |at: usize| past.and_then(|values| values.get(at)).copied().unwrap_or(0.0);
-        let risen = values.iter().enumerate().map(|(at, value)| (value - before(at)).max(0.0)).collect();
+        let baseline = self.baseline.values.get(&key);
+        let before = |at: usize| baseline.and_then(|values| values.get(at)).copied().unwrap_or(0.0);
+        let increase = values.iter().enumerate().map(|(at, value)| (value - before(at)).max(0.0)).collect();
         self.current.values.insert(key, values);
-        risen
+        increase
     }
 }
 
-/// What happened between two readings.
+/// The difference between two readings.
 #[derive(Debug, Default)]
 pub struct Change {
     seconds: f64,
-    /// Upper borders of a histogram's buckets.
-    borders: Vec<f64>,
-    /// Of a counter; or of a histogram, its buckets one on top of the other, then count and sum.
+    /// Upper bounds of a histogram's buckets.
+    bounds: Vec<f64>,
+    /// A counter's value, or a histogram's cumulative buckets followed by count and sum.
     values: Vec<f64>,
 }
 
 impl Change {
     pub fn per_second(&self) -> f64 {
-        self.values.first().map_or(0.0, |risen| risen / self.seconds.max(1.0))
+        self.values.first().map_or(0.0, |increase| increase / self.seconds.max(1.0))
     }
 
     pub fn mean(&self) -> f64 {
@@ -98,7 +98,7 @@ impl Change {
         }
     }
 
-    /// Within its bucket a quantile is taken to lie as if all were spread evenly, as Prometheus does.
+    /// Interpolates linearly within the bucket, as Prometheus does.
     pub fn quantile(&self, quantile: f64) -> f64 {
         let [buckets @ .., count, _sum] = self.values.as_slice() else { return 0.0 };
         if *count <= 0.0 {
@@ -106,11 +106,11 @@ impl Change {
         }
         let rank = quantile * count;
         let (mut lower, mut below) = (0.0, 0.0);
-        for (border, reached) in self.borders.iter().zip(buckets) {
+        for (bound, reached) in self.bounds.iter().zip(buckets) {
             if *reached >= rank {
-                return lower + (border - lower) * (rank - below) / (reached - below).max(f64::MIN_POSITIVE);
+                return lower + (bound - lower) * (rank - below) / (reached - below).max(f64::MIN_POSITIVE);
             }
-            (lower, below) = (*border, *reached);
+            (lower, below) = (*bound, *reached);
         }
         lower
     }
@@ -121,18 +121,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scrapes_without_these_names_are_no_past() {
+    fn scrapes_without_counters_do_not_move_the_baseline() {
         let mut history = History::default();
-        let start = history.past.at;
-        let mut scrape = |looks: bool| {
-            // As long after the last one as it takes.
+        let start = history.baseline.at;
+        let mut scrape = |reads_counter: bool| {
+            // Let a full window pass.
             history.recent.at -= WINDOW;
             history.begin();
-            if looks {
+            if reads_counter {
                 history.current.values.insert(1, vec![5.0]);
             }
             history.end();
-            (history.past.at, history.past.values.len())
+            (history.baseline.at, history.baseline.values.len())
         };
         assert_eq!([scrape(false), scrape(false), scrape(false)], [(start, 0); 3]);
         assert_eq!([scrape(true).1, scrape(true).1], [0, 1]);
@@ -141,10 +141,10 @@ mod tests {
     #[test]
     fn quantiles_lie_in_their_buckets() {
         let change =
-            Change { seconds: 10.0, borders: vec![1.0, 2.0, 4.0], values: vec![50.0, 90.0, 90.0, 100.0, 300.0] };
+            Change { seconds: 10.0, bounds: vec![1.0, 2.0, 4.0], values: vec![50.0, 90.0, 90.0, 100.0, 300.0] };
         assert_eq!(change.quantile(0.5), 1.0);
         assert_eq!(change.quantile(0.7), 1.5);
-        assert_eq!(change.quantile(0.99), 4.0, "beyond the last border");
+        assert_eq!(change.quantile(0.99), 4.0, "beyond the last bound");
         assert_eq!(change.mean(), 3.0);
         assert_eq!(Change::default().quantile(0.5), 0.0);
         assert_eq!(Change { seconds: 10.0, values: vec![50.0], ..Change::default() }.per_second(), 5.0);

@@ -1,6 +1,6 @@
-//! The same series under the names that existing dashboards ask for: what the usual rules of the JMX exporter make of
-//! Kafka's beans (`kafka_server_replicamanager_leadercount`), and what it says without rules, as in Amazon MSK's open
-//! monitoring (`kafka_server_ReplicaManager_Value{name="LeaderCount"}`).
+//! Aliases for existing dashboards: the names that the JMX exporter derives from Kafka's MBeans with its usual rules
+//! (`kafka_server_replicamanager_leadercount`), and without rules, as in Amazon MSK's open monitoring
+//! (`kafka_server_ReplicaManager_Value{name="LeaderCount"}`).
 
 use std::collections::BTreeMap;
 
@@ -10,16 +10,16 @@ use prometheus::proto::{Gauge, LabelPair, Metric, MetricFamily, MetricType};
 use super::history::{Change, History};
 use super::series::{Bean, Budget, Kind, Series, family, label};
 
-/// Beans of Kafka's newer kind, whose attributes have names of their own.
+/// MBeans of Kafka's newer kind, with named attributes.
 pub const SOCKETS: &str = "socket_server_metrics";
 pub const RAFT: &str = "raft_metrics";
-/// No bean, but what `kafka_exporter` finds out as a client; its names are complete.
+/// Not an MBean: marks a metric of `kafka_exporter`, whose name is used as is.
 pub const EXPORTER: &str = "kafka_exporter";
 const HANDLERS: &str = "KafkaRequestHandlerPool";
 const STATE: &str = "state";
 /// Kafka measures times in milliseconds.
 const MS: f64 = 1000.0;
-/// The quantiles that Kafka's histograms have, as the rules write them, and as the beans call them.
+/// The quantiles of Kafka's histograms: value, label under the rules, and MBean attribute.
 const QUANTILES: [(f64, &str, &str); 6] = [
     (0.5, "0.50", "50thPercentile"),
     (0.75, "0.75", "75thPercentile"),
@@ -29,7 +29,7 @@ const QUANTILES: [(f64, &str, &str); 6] = [
     (0.999, "0.999", "999thPercentile"),
 ];
 
-/// Gathers the other names of series.
+/// Collects the aliases of series.
 pub struct Aliases<'a> {
     names: Names,
     history: &'a mut History,
@@ -41,7 +41,7 @@ impl<'a> Aliases<'a> {
         Aliases { names, history, families: BTreeMap::new() }
     }
 
-    /// Adds the samples of a series, if Kafka has something for it.
+    /// Adds a series' samples under its Kafka names, if it has any.
     pub fn add(&mut self, series: &Series, metrics: &[Metric], budget: &mut Budget) {
         if series.bean.is_none() || !self.names.has_foreign() {
             return;
@@ -54,10 +54,10 @@ impl<'a> Aliases<'a> {
             };
             for bean in series.bean.into_iter().chain(series.also) {
                 if self.names.jmx {
-                    self.by_rules((series, bean), metric, &change, budget);
+                    self.add_jmx((series, bean), metric, &change, budget);
                 }
                 if self.names.msk {
-                    self.by_bean((series, bean), metric, &change, budget);
+                    self.add_msk((series, bean), metric, &change, budget);
                 }
             }
         }
@@ -67,7 +67,7 @@ impl<'a> Aliases<'a> {
         self.families.into_values()
     }
 
-    fn by_rules(&mut self, (series, bean): (&Series, Bean), metric: &Metric, change: &Change, budget: &mut Budget) {
+    fn add_jmx(&mut self, (series, bean): (&Series, Bean), metric: &Metric, change: &Change, budget: &mut Budget) {
         let mut put = |name: String, kind, labels, value| {
             if budget.take(1) {
                 self.put(name, kind, labels, value);
@@ -77,14 +77,14 @@ impl<'a> Aliases<'a> {
             return put(name.to_owned(), MetricType::GAUGE, labels(metric, "consumergroup"), value(metric));
         }
         let domain = bean.domain.replace('.', "_");
-        // So the rules have it.
+        // The rules spell this type without the underscore.
         let kind = if bean.kind == RAFT { "raftmetrics" } else { bean.kind };
         let name = |name: &str| format!("{domain}_{kind}_{name}").to_lowercase().replace('-', "_");
         let own = || labels(metric, "groupId");
         match series.kind {
             Kind::Gauge => {
-                put(name(&called(bean, metric)), MetricType::GAUGE, own(), value(metric));
-                // There are two sets of rules, and dashboards for each: the exporter's own examples, and Confluent's.
+                put(name(&bean_name(bean, metric)), MetricType::GAUGE, own(), value(metric));
+                // Dashboards exist for two rule sets: the exporter's examples and Confluent's.
                 if let Some(of) = bean.name.strip_suffix("Percent") {
                     put(name(&format!("{of}_percent")), MetricType::GAUGE, own(), value(metric));
                 }
@@ -94,17 +94,17 @@ impl<'a> Aliases<'a> {
                         put(rate, MetricType::GAUGE, own(), value(metric));
                     }
                     SOCKETS => {
-                        let called = format!("{domain}_socketservermetrics_{}", bean.name);
-                        put(called, MetricType::GAUGE, own(), value(metric));
+                        let bean_name = format!("{domain}_socketservermetrics_{}", bean.name);
+                        put(bean_name, MetricType::GAUGE, own(), value(metric));
                     }
                     _ => {}
                 }
             }
             Kind::Counter => {
                 let count = metric.get_counter().get_value();
-                let called = format!("{}_total", bean.name.trim_end_matches("PerSec"));
-                put(name(&called), MetricType::COUNTER, own(), count);
-                // Not a counter by type, as those of OpenMetrics end with `_total`.
+                let bean_name = format!("{}_total", bean.name.trim_end_matches("PerSec"));
+                put(name(&bean_name), MetricType::COUNTER, own(), count);
+                // Typed as a gauge, because OpenMetrics counters must end with `_total`.
                 put(name(bean.name), MetricType::GAUGE, own(), count);
             }
             Kind::Histogram => {
@@ -118,26 +118,26 @@ impl<'a> Aliases<'a> {
         }
     }
 
-    fn by_bean(&mut self, (series, bean): (&Series, Bean), metric: &Metric, change: &Change, budget: &mut Budget) {
+    fn add_msk(&mut self, (series, bean): (&Series, Bean), metric: &Metric, change: &Change, budget: &mut Budget) {
         let prefix = format!("{}_{}", bean.domain.replace('.', "_"), bean.kind);
         if bean.kind == EXPORTER {
             return;
         }
         if matches!(bean.kind, SOCKETS | RAFT) {
-            // Both call those of sockets the same.
+            // Socket metrics have the same name in both schemes; emit them once.
             if (bean.kind == RAFT || !self.names.jmx) && budget.take(1) {
                 self.put(format!("{prefix}_{}", bean.name), MetricType::GAUGE, labels(metric, "group"), value(metric));
             }
             return;
         }
-        let named = || [label("name", &called(bean, metric))].into_iter().chain(labels(metric, "groupId")).collect();
+        let named = || [label("name", &bean_name(bean, metric))].into_iter().chain(labels(metric, "groupId")).collect();
         let mut put = |attribute: &str, value: f64| {
             if budget.take(1) {
                 self.put(format!("{prefix}_{attribute}"), MetricType::GAUGE, named(), value);
             }
         };
         match series.kind {
-            // Kafka has a meter for it.
+            // Kafka exposes this one as a meter.
             Kind::Gauge if bean.kind == HANDLERS => put("OneMinuteRate", value(metric)),
             Kind::Gauge => put("Value", value(metric)),
             Kind::Counter => {
@@ -165,13 +165,15 @@ impl<'a> Aliases<'a> {
             gauge.set_value(value);
             metric.set_gauge(gauge);
         }
-        let family =
-            self.families.entry(name).or_insert_with_key(|name| family(name, "As Kafka has it.", kind, Vec::new()));
+        let family = self
+            .families
+            .entry(name)
+            .or_insert_with_key(|name| family(name, "Alias of a Kafka metric.", kind, Vec::new()));
         family.mut_metric().push(metric);
     }
 }
 
-/// Kafka has no lag of groups; dashboards take it from an exporter with names of its own.
+/// Kafka has no consumer lag metric; dashboards use the names of `kafka_exporter`.
 fn of_kafka_exporter(bean: Bean) -> Option<&'static str> {
     match (bean.kind, bean.name) {
         ("ConsumerLagMetrics", "OffsetLag") => Some("kafka_consumergroup_lag"),
@@ -181,8 +183,8 @@ fn of_kafka_exporter(bean: Bean) -> Option<&'static str> {
     }
 }
 
-/// Where a label tells states apart, Kafka has a bean for each.
-fn called(bean: Bean, metric: &Metric) -> String {
+/// Kafka has one MBean per state instead of a `state` label.
+fn bean_name(bean: Bean, metric: &Metric) -> String {
     let state = metric.get_label().iter().find(|pair| pair.name() == STATE);
     format!("{}{}", bean.name, state.map_or("", LabelPair::value))
 }
@@ -191,7 +193,7 @@ fn value(metric: &Metric) -> f64 {
     metric.get_gauge().get_value()
 }
 
-/// The labels of a sample, with that of a group under another name, and without what [`called`] has taken.
+/// A sample's labels, with `group` renamed and without `state`, which [`bean_name`] puts in the name.
 fn labels(metric: &Metric, group: &str) -> Vec<LabelPair> {
     let rename = |pair: &LabelPair| match pair.name() {
         "group" => label(group, pair.value()),
@@ -251,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn the_usual_rules() {
+    fn jmx_exporter_names() {
         let text = page(Names { own: false, jmx: true, msk: false });
         has(&text, "kafka_server_replicamanager_leadercount 7");
         has(&text, "# TYPE kafka_server_brokertopicmetrics_bytesin_total counter");
@@ -269,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn open_monitoring() {
+    fn msk_open_monitoring_names() {
         let text = page(Names { own: true, jmx: false, msk: true });
         has(&text, "kafka_server_ReplicaManager_Value{name=\"LeaderCount\"} 7");
         has(&text, "kafka_server_BrokerTopicMetrics_Count{name=\"BytesInPerSec\",topic=\"t\"} 50");
@@ -281,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_own_name_is_only_for_others() {
+    fn alias_only_series_are_absent_under_native_names() {
         let text = page(Names { own: true, jmx: false, msk: false });
         assert!(
             text.contains("millrace_leader_partitions 7") && !text.contains("kafka_") && !text.contains("# HELP  ")

@@ -1,7 +1,6 @@
-//! What a node tells of itself to Prometheus: one file for each subject. `broker/server/metrics.md` lists every series.
+//! Prometheus metrics, one file per subject. `broker/server/metrics.md` lists every series.
 //!
-//! Whatever is counted is counted in atomics, by those who do the work; a scrape reads them, and what else it needs to
-//! know it asks of the parts that know it. Nobody waits for it.
+//! Components count in atomics. A scrape reads those and queries the components for the rest; no request waits for it.
 
 mod consumer_lag;
 mod controller;
@@ -24,8 +23,8 @@ mod topics;
 
 pub use exposition::Page;
 pub use requests::name_of;
-pub use scrape_queue::{Scrapes, Silent};
-pub use scraper::{Ground, Scraper, Serving};
+pub use scrape_queue::{ScrapeError, Scrapes};
+pub use scraper::{BrokerSources, NodeSources, Scraper};
 pub use series::{Bean, Kind, Series};
 
 // Paths of the 0.1 API.
@@ -33,4 +32,6 @@ pub use series::{Bean, Kind, Series};
 pub use {
     millrace_config::{Level, Names},
     millrace_core::metrics::{Metrics, Requests, Spread},
+    scrape_queue::ScrapeError as Silent,
+    scraper::{BrokerSources as Serving, NodeSources as Ground},
 };

@@ -1,4 +1,4 @@
-//! Connections, bytes on the wire, and the memory that requests and answers take.
+//! Connection, traffic and request memory metrics.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -10,29 +10,29 @@ use super::exposition::Page;
 use super::jmx_names::SOCKETS;
 use super::series::Series;
 
-const OPEN: Series = Series::gauge("millrace_connections", "Connections that are open, by listener.").bean(
+const OPEN: Series = Series::gauge("millrace_connections", "Open connections, by listener.").bean(
     "kafka.server",
     SOCKETS,
     "connection_count",
 );
-const ACCEPTED: Series = Series::counter("millrace_connections_accepted_total", "Connections that were served.");
+const ACCEPTED: Series = Series::counter("millrace_connections_accepted_total", "Accepted connections.");
 const TURNED_AWAY: Series = Series::counter(
     "millrace_connections_turned_away_total",
-    "Connections that were too many for max.connections.per.ip or a quota.",
+    "Connections rejected by max.connections.per.ip or a quota.",
 );
 const REFUSED: Series = Series::counter(
     "millrace_connections_refused_total",
-    "Connections that were ended because the client broke the protocol or dawdled.",
+    "Connections closed for a protocol violation or a stalled client.",
 );
 const PANICKED: Series =
-    Series::counter("millrace_connections_panicked_total", "Connections that an error of the broker's own ended.");
-const IDLE: Series = Series::counter("millrace_connections_idle_total", "Connections that were ended for silence.");
+    Series::counter("millrace_connections_panicked_total", "Connections closed by a panic in the broker.");
+const IDLE: Series = Series::counter("millrace_connections_idle_total", "Connections closed by the idle timeout.");
 const RECEIVED: Series = Series::counter("millrace_received_bytes_total", "Bytes of requests.");
-const SENT: Series = Series::counter("millrace_sent_bytes_total", "Bytes of answers.");
+const SENT: Series = Series::counter("millrace_sent_bytes_total", "Bytes of responses.");
 const REQUEST_MEMORY: Series =
     Series::gauge("millrace_request_memory_bytes", "Memory of requests that are being read or handled.");
-const ANSWER_MEMORY: Series =
-    Series::gauge("millrace_answer_memory_bytes", "Memory of answers that wait for slow readers.");
+const RESPONSE_MEMORY: Series =
+    Series::gauge("millrace_answer_memory_bytes", "Memory of responses queued for slow clients.");
 
 /// Adds the series of the network layer.
 pub fn collect(page: &mut Page<'_>, broker: &Broker, server: &Server<Dispatcher>) {
@@ -52,5 +52,5 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker, server: &Server<Dispatcher>
     ];
     counters.into_iter().for_each(|(series, counter)| page.one(series, get(counter)));
     page.one(&REQUEST_MEMORY, server.request_bytes());
-    page.one(&ANSWER_MEMORY, broker.answers.waiting());
+    page.one(&RESPONSE_MEMORY, broker.answers.waiting());
 }

@@ -1,4 +1,4 @@
-//! Each partition on this broker.
+//! Per-partition metrics.
 
 use std::sync::Arc;
 
@@ -14,11 +14,11 @@ const fn log(name: &'static str, help: &'static str, bean: &'static str) -> Seri
     Series::gauge(name, help).bean("kafka.log", "Log", bean).at(Level::PerTopicPerPartition)
 }
 
-const SIZE: Series = log("millrace_partition_bytes", "Bytes of the record batches that are kept.", "Size");
-const START: Series = log("millrace_partition_start_offset", "First offset that can be read.", "LogStartOffset");
-const END: Series = log("millrace_partition_end_offset", "Offset that the next record gets.", "LogEndOffset");
+const SIZE: Series = log("millrace_partition_bytes", "Bytes of retained record batches.", "Size");
+const START: Series = log("millrace_partition_start_offset", "Log start offset.", "LogStartOffset");
+const END: Series = log("millrace_partition_end_offset", "Log end offset.", "LogEndOffset");
 const UNDER: Series =
-    Series::gauge("millrace_partition_under_replicated", "1 if a partition that is led here has replicas out of sync.")
+    Series::gauge("millrace_partition_under_replicated", "1 on the leader of an under-replicated partition.")
         .bean("kafka.cluster", "Partition", "UnderReplicated")
         .at(Level::PerTopicPerPartition);
 
@@ -34,62 +34,64 @@ const UNDER_MIN: Series = foreign("kafka.cluster", "Partition", "UnderMinIsr");
 const AT_MIN: Series = foreign("kafka.cluster", "Partition", "AtMinIsr");
 const REPLICAS: Series = foreign("kafka.cluster", "Partition", "ReplicasCount");
 const EXPORTED: [(Series, Value); 5] = [
-    (exported("kafka_topic_partition_oldest_offset"), |found| found.led.map(|_| found.start)),
-    (exported("kafka_topic_partition_replicas"), |found| i64::try_from(found.led?.1).ok()),
-    (exported("kafka_topic_partition_in_sync_replica"), |found| i64::try_from(found.led?.0).ok()),
-    (exported("kafka_topic_partition_under_replicated_partition"), |found| {
-        found.led.map(|(in_sync, replicas, _)| i64::from(in_sync < replicas))
+    (exported("kafka_topic_partition_oldest_offset"), |snapshot| snapshot.led.map(|_| snapshot.start)),
+    (exported("kafka_topic_partition_replicas"), |snapshot| i64::try_from(snapshot.led?.1).ok()),
+    (exported("kafka_topic_partition_in_sync_replica"), |snapshot| i64::try_from(snapshot.led?.0).ok()),
+    (exported("kafka_topic_partition_under_replicated_partition"), |snapshot| {
+        snapshot.led.map(|(in_sync, replicas, _)| i64::from(in_sync < replicas))
     }),
-    (exported("kafka_topic_partition_current_offset"), |found| found.led.map(|_| found.partition.high_watermark())),
+    (exported("kafka_topic_partition_current_offset"), |snapshot| {
+        snapshot.led.map(|_| snapshot.partition.high_watermark())
+    }),
 ];
 
-/// A number of a partition, where there is one.
-type Value = fn(&Found) -> Option<i64>;
+/// Reads one value of a partition, if it applies.
+type Value = fn(&Snapshot) -> Option<i64>;
 
-/// A partition and what was found of it.
-struct Found {
+/// A partition's state at the time of the scrape.
+struct Snapshot {
     partition: Arc<Partition>,
     index: String,
     start: i64,
     end: i64,
     bytes: u64,
-    /// How many are in sync, how many there are, and how many must be in sync; only where this broker leads.
+    /// ISR size, replica count and minimum ISR; only on the leader.
     led: Option<(usize, usize, usize)>,
 }
 
-fn look(partition: Arc<Partition>) -> Found {
+fn snapshot(partition: Arc<Partition>) -> Snapshot {
     let bounds = partition.log().bounds();
     let led = partition.is_leader().then(|| {
         let state = partition.state();
         let (in_sync, replicas) = (state.isr.len(), state.replicas.len());
-        let least = usize::try_from(partition.log().config().min_insync_replicas).unwrap_or(1).min(replicas);
-        (in_sync, replicas, least)
+        let min_isr = usize::try_from(partition.log().config().min_insync_replicas).unwrap_or(1).min(replicas);
+        (in_sync, replicas, min_isr)
     });
     let index = partition.index().to_string();
-    Found { start: bounds.log_start, end: bounds.end, bytes: bounds.bytes, led, index, partition }
+    Snapshot { start: bounds.log_start, end: bounds.end, bytes: bounds.bytes, led, index, partition }
 }
 
-/// Adds the series of single partitions.
+/// Adds the per-partition series.
 pub fn collect(page: &mut Page<'_>, broker: &Broker) {
     if !page.shows(Level::PerTopicPerPartition) {
         return;
     }
     let all = broker.replicas.partitions().into_iter();
-    let shown: Vec<Found> = all.filter(|partition| page.shows_topic(partition.topic())).map(look).collect();
+    let shown: Vec<Snapshot> = all.filter(|partition| page.shows_topic(partition.topic())).map(snapshot).collect();
     let series: [(&Series, Value); 7] = [
-        (&SIZE, |found| i64::try_from(found.bytes).ok()),
-        (&START, |found| Some(found.start)),
-        (&END, |found| Some(found.end)),
-        (&UNDER, |found| found.led.map(|(in_sync, replicas, _)| i64::from(in_sync < replicas))),
-        (&UNDER_MIN, |found| found.led.map(|(in_sync, _, least)| i64::from(in_sync < least))),
-        (&AT_MIN, |found| found.led.map(|(in_sync, _, least)| i64::from(in_sync == least))),
-        (&REPLICAS, |found| i64::try_from(found.led?.1).ok()),
+        (&SIZE, |snapshot| i64::try_from(snapshot.bytes).ok()),
+        (&START, |snapshot| Some(snapshot.start)),
+        (&END, |snapshot| Some(snapshot.end)),
+        (&UNDER, |snapshot| snapshot.led.map(|(in_sync, replicas, _)| i64::from(in_sync < replicas))),
+        (&UNDER_MIN, |snapshot| snapshot.led.map(|(in_sync, _, min_isr)| i64::from(in_sync < min_isr))),
+        (&AT_MIN, |snapshot| snapshot.led.map(|(in_sync, _, min_isr)| i64::from(in_sync == min_isr))),
+        (&REPLICAS, |snapshot| i64::try_from(snapshot.led?.1).ok()),
     ];
     for (series, value) in series.into_iter().chain(EXPORTED.iter().map(|(series, value)| (series, *value))) {
         page.many(series, |out| {
-            for found in &shown {
-                if let Some(value) = value(found) {
-                    out.put(&[("topic", found.partition.topic()), ("partition", &found.index)], value);
+            for snapshot in &shown {
+                if let Some(value) = value(snapshot) {
+                    out.put(&[("topic", snapshot.partition.topic()), ("partition", &snapshot.index)], value);
                 }
             }
         });

@@ -1,4 +1,4 @@
-//! The process: its memory, its threads, and what the kernel knows of it.
+//! Process metrics: memory, threads and kernel counters.
 
 use std::num::NonZero;
 use std::time::{Duration, Instant};
@@ -14,43 +14,41 @@ use tokio::runtime::Handle;
 use super::exposition::Page;
 use super::series::Series;
 
-/// Shares of idle time are those of at least so long.
+/// The minimum window of the idle ratio.
 const WINDOW: Duration = Duration::from_secs(15);
 
-const IDLE: Series = Series::gauge(
-    "millrace_worker_idle_ratio",
-    "Share of the last seconds in which the threads that serve clients had nothing to do.",
-)
-.bean("kafka.server", "KafkaRequestHandlerPool", "RequestHandlerAvgIdlePercent")
-.also("kafka.network", "SocketServer", "NetworkProcessorAvgIdlePercent");
-const CPUS: Series = Series::gauge("millrace_cpus", "Processors that the node may use.");
-const LIMIT: Series = Series::gauge("millrace_memory_limit_bytes", "What memory.limit allows.");
-const ALLOCATED: Series = Series::gauge("millrace_memory_allocated_bytes", "Memory that the program uses.");
+const IDLE: Series =
+    Series::gauge("millrace_worker_idle_ratio", "Recent idle ratio of the threads that serve clients.")
+        .bean("kafka.server", "KafkaRequestHandlerPool", "RequestHandlerAvgIdlePercent")
+        .also("kafka.network", "SocketServer", "NetworkProcessorAvgIdlePercent");
+const CPUS: Series = Series::gauge("millrace_cpus", "CPUs available to the node.");
+const LIMIT: Series = Series::gauge("millrace_memory_limit_bytes", "The value of memory.limit.");
+const ALLOCATED: Series = Series::gauge("millrace_memory_allocated_bytes", "Memory allocated by the process.");
 const RESIDENT: Series =
-    Series::gauge("millrace_memory_resident_bytes", "Memory that the allocator holds for it.").at(Level::PerBroker);
+    Series::gauge("millrace_memory_resident_bytes", "Resident memory held by the allocator.").at(Level::PerBroker);
 
 const READ: Series = Series::foreign("kafka.server", "KafkaServer", "linux-disk-read-bytes");
 const WRITTEN: Series = Series::foreign("kafka.server", "KafkaServer", "linux-disk-write-bytes");
 
 const NANOS: f64 = 1e9;
 
-/// What is remembered between scrapes.
+/// State kept between scrapes.
 pub struct Process {
     kernel: ProcessCollector,
-    /// When the threads were last looked at, how long they had been busy, and what share was idle.
-    looked: Instant,
+    /// The last sample of the workers: its time, their total busy time and the idle ratio.
+    sampled_at: Instant,
     busy: Duration,
     idle: f64,
 }
 
 impl Default for Process {
     fn default() -> Self {
-        Self { kernel: ProcessCollector::for_self(), looked: Instant::now(), busy: Duration::ZERO, idle: 1.0 }
+        Self { kernel: ProcessCollector::for_self(), sampled_at: Instant::now(), busy: Duration::ZERO, idle: 1.0 }
     }
 }
 
 impl Process {
-    /// Adds the series of the process, to which the settings give so much memory.
+    /// Adds the process's series. `memory_limit` is `memory.limit` in bytes.
     pub fn collect(&mut self, page: &mut Page<'_>, memory_limit: u64) {
         page.foreign(self.kernel.collect().into_iter().map(with_exact_cpu).collect());
         page.one(&CPUS, std::thread::available_parallelism().map_or(1, NonZero::get));
@@ -60,7 +58,7 @@ impl Process {
         }
         page.many(&READ, |out| out.put(&[], disk_bytes("read_bytes")));
         page.many(&WRITTEN, |out| out.put(&[], disk_bytes("write_bytes")));
-        // The allocator's numbers are those of the last epoch.
+        // jemalloc refreshes its statistics only when the epoch advances.
         if epoch::advance().is_ok()
             && let (Ok(allocated), Ok(resident)) = (stats::allocated::read(), stats::resident::read())
         {
@@ -72,18 +70,18 @@ impl Process {
     fn idle(&mut self, runtime: &Handle) -> f64 {
         let metrics = runtime.metrics();
         let workers = metrics.num_workers();
-        let passed = self.looked.elapsed();
-        if passed >= WINDOW || self.busy.is_zero() {
+        let elapsed = self.sampled_at.elapsed();
+        if elapsed >= WINDOW || self.busy.is_zero() {
             let busy: Duration = (0..workers).map(|worker| metrics.worker_total_busy_duration(worker)).sum();
-            let share = (busy - self.busy.min(busy)).as_secs_f64() / (passed.as_secs_f64() * workers.max(1) as f64);
+            let share = (busy - self.busy.min(busy)).as_secs_f64() / (elapsed.as_secs_f64() * workers.max(1) as f64);
             self.idle = (1.0 - share).clamp(0.0, 1.0);
-            (self.looked, self.busy) = (Instant::now(), busy);
+            (self.sampled_at, self.busy) = (Instant::now(), busy);
         }
         self.idle
     }
 }
 
-/// The library counts whole seconds, of which the rate of a short time says nothing.
+/// The library reports whole seconds, too coarse for a rate over a short window.
 fn with_exact_cpu(mut family: MetricFamily) -> MetricFamily {
     if family.name() == "process_cpu_seconds_total" {
         let spent = clock_gettime(ClockId::ProcessCPUTime);
@@ -95,7 +93,7 @@ fn with_exact_cpu(mut family: MetricFamily) -> MetricFamily {
     family
 }
 
-/// What the kernel counts for this process (`LinuxIoMetricsCollector.java`); 0 where it does not tell.
+/// A counter from `/proc/self/io` (Kafka's `LinuxIoMetricsCollector.java`), or 0 if it is unavailable.
 fn disk_bytes(name: &str) -> u64 {
     let text = std::fs::read_to_string("/proc/self/io").unwrap_or_default();
     let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));

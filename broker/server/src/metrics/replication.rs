@@ -1,10 +1,10 @@
-//! Replicas and what keeps them in sync: Kafka's `ReplicaManager` and `ReplicaFetcherManager`.
+//! Replication metrics, as in Kafka's `ReplicaManager` and `ReplicaFetcherManager`.
 
 use millrace_config::Level;
 use millrace_core::Broker;
 
 use super::exposition::Page;
-use super::partition_counts::Share;
+use super::partition_counts::BrokerCounts;
 use super::series::Series;
 
 const fn manager(series: Series, bean: &'static str) -> Series {
@@ -16,51 +16,37 @@ const PARTITIONS: Series =
 const LEADERS: Series =
     manager(Series::gauge("millrace_leader_partitions", "Partitions that this broker leads."), "LeaderCount");
 const UNDER: Series = manager(
-    Series::gauge("millrace_under_replicated_partitions", "Partitions led here that have replicas out of sync."),
+    Series::gauge("millrace_under_replicated_partitions", "Leader partitions with replicas outside the ISR."),
     "UnderReplicatedPartitions",
 );
 const UNDER_MIN: Series = manager(
-    Series::gauge(
-        "millrace_under_min_isr_partitions",
-        "Partitions led here with fewer replicas in sync than acks=all needs.",
-    ),
+    Series::gauge("millrace_under_min_isr_partitions", "Leader partitions whose ISR is below min.insync.replicas."),
     "UnderMinIsrPartitionCount",
 );
 const AT_MIN: Series = manager(
-    Series::gauge(
-        "millrace_at_min_isr_partitions",
-        "Partitions led here with just as many replicas in sync as acks=all needs.",
-    ),
+    Series::gauge("millrace_at_min_isr_partitions", "Leader partitions whose ISR is exactly at min.insync.replicas."),
     "AtMinIsrPartitionCount",
 );
 const OFFLINE: Series = manager(
-    Series::gauge("millrace_offline_replicas", "Replicas that should be on this broker and are not online."),
+    Series::gauge("millrace_offline_replicas", "Offline replicas assigned to this broker."),
     "OfflineReplicaCount",
 );
-const SHRINKS: Series =
-    manager(Series::counter("millrace_isr_shrinks_total", "In-sync sets that shrank."), "IsrShrinksPerSec");
-const EXPANDS: Series =
-    manager(Series::counter("millrace_isr_expands_total", "In-sync sets that grew."), "IsrExpandsPerSec");
-const FAILED: Series = manager(
-    Series::counter("millrace_failed_isr_updates_total", "Changes of in-sync sets that were not agreed on."),
-    "FailedIsrUpdatesPerSec",
-);
+const SHRINKS: Series = manager(Series::counter("millrace_isr_shrinks_total", "ISR shrinks."), "IsrShrinksPerSec");
+const EXPANDS: Series = manager(Series::counter("millrace_isr_expands_total", "ISR expansions."), "IsrExpandsPerSec");
+const FAILED: Series =
+    manager(Series::counter("millrace_failed_isr_updates_total", "ISR updates that failed."), "FailedIsrUpdatesPerSec");
 const RECEIVED: Series =
-    Series::counter("millrace_replication_received_bytes_total", "Bytes of records that were fetched from leaders.")
+    Series::counter("millrace_replication_received_bytes_total", "Bytes of records fetched from leaders.")
         .bean("kafka.server", "BrokerTopicMetrics", "ReplicationBytesInPerSec")
         .at(Level::PerBroker);
-const SENT: Series =
-    Series::counter("millrace_replication_sent_bytes_total", "Bytes of records that followers fetched here.")
-        .bean("kafka.server", "BrokerTopicMetrics", "ReplicationBytesOutPerSec")
-        .at(Level::PerBroker);
-const LAG: Series = Series::gauge("millrace_replica_max_lag", "Offsets that the farthest follower here lacks.").bean(
-    "kafka.server",
-    "ReplicaFetcherManager",
-    "MaxLag",
-);
+const SENT: Series = Series::counter("millrace_replication_sent_bytes_total", "Bytes of records sent to followers.")
+    .bean("kafka.server", "BrokerTopicMetrics", "ReplicationBytesOutPerSec")
+    .at(Level::PerBroker);
+const LAG: Series = Series::gauge("millrace_replica_max_lag", "Largest lag of a follower on this broker, in offsets.")
+    .bean("kafka.server", "ReplicaFetcherManager", "MaxLag");
 
 /// Adds the series of replicas and replication.
-pub fn collect(page: &mut Page<'_>, broker: &Broker, share: Share) {
+pub fn collect(page: &mut Page<'_>, broker: &Broker, share: BrokerCounts) {
     let online = broker.replicas.online() as u64;
     let meters = &broker.meters;
     let series = [

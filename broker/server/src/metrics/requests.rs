@@ -8,9 +8,8 @@ use millrace_core::metrics::requests::{FETCH, FOLLOWERS, Phase, Requests, place}
 use super::exposition::Page;
 use super::series::Series;
 
-const MALFORMED: Series =
-    Series::counter("millrace_malformed_requests_total", "Requests that could not be decoded or are not served.");
-const REQUESTS: Series = Series::counter("millrace_requests_total", "Requests that were answered, by API.").bean(
+const MALFORMED: Series = Series::counter("millrace_malformed_requests_total", "Malformed or unsupported requests.");
+const REQUESTS: Series = Series::counter("millrace_requests_total", "Completed requests, by API.").bean(
     "kafka.network",
     "RequestMetrics",
     "RequestsPerSec",
@@ -22,31 +21,31 @@ const fn time(name: &'static str, help: &'static str, bean: &'static str) -> Ser
 
 const TOTAL: Series = time(
     "millrace_request_total_seconds",
-    "Time from the last byte of a request to the last byte of its answer.",
+    "Time from the last byte of a request to the last byte of its response.",
     "TotalTimeMs",
 );
 const QUEUE: Series =
-    time("millrace_request_queue_seconds", "Time before a request was looked at.", "RequestQueueTimeMs")
+    time("millrace_request_queue_seconds", "Time before a request's handler started.", "RequestQueueTimeMs")
         .at(Level::PerBroker);
 const LOCAL: Series =
-    time("millrace_request_local_seconds", "Time until a request was done or had to wait.", "LocalTimeMs");
+    time("millrace_request_local_seconds", "Time in the handler until it finished or had to wait.", "LocalTimeMs");
 const REMOTE: Series = time(
     "millrace_request_remote_seconds",
-    "Time that a request waited for the disk, other replicas, the controller, or records to come.",
+    "Time that a request waited for the disk, other replicas, the controller or new records.",
     "RemoteTimeMs",
 )
 .at(Level::PerBroker);
 const RESPONSE: Series =
-    time("millrace_request_response_seconds", "Time that answers waited for their socket.", "ResponseSendTimeMs")
+    time("millrace_request_response_seconds", "Time that a response waited for its socket.", "ResponseSendTimeMs")
         .at(Level::PerBroker);
 const THROTTLE: Series = time(
     "millrace_request_throttle_seconds",
-    "Time for which clients were not heard afterwards, for the sake of a quota.",
+    "Time that a connection was muted after a request to enforce a quota.",
     "ThrottleTimeMs",
 )
 .at(Level::PerBroker);
 
-/// What an API is called in series: fetches of followers are told apart from those of consumers.
+/// An API's `request` label. Follower and consumer fetches have separate labels.
 pub fn name_of(api_key: i16, follows: bool) -> &'static str {
     match (api_key, follows) {
         (FETCH, false) => "FetchConsumer",

@@ -1,4 +1,4 @@
-//! Scrapes, one at a time: however many ask, they take no more than one thread.
+//! Serializes scrapes, so that they use at most one thread.
 
 use std::sync::Arc;
 
@@ -8,60 +8,62 @@ use tokio::task::JoinError;
 
 use super::scraper::Scraper;
 
-/// Where a node is asked what it tells of itself, while there is something to tell of.
+/// Access to the scraper while the node is running.
 #[derive(Clone, Default)]
-pub struct Scrapes(Arc<Mutex<Option<Turns>>>);
+pub struct Scrapes(Arc<Mutex<Option<Queue>>>);
 
 #[derive(Clone)]
-struct Turns {
+struct Queue {
     scraper: Arc<Scraper>,
-    turn: Arc<Semaphore>,
+    permit: Arc<Semaphore>,
 }
 
-/// Why there is nothing to tell.
 #[derive(Debug, thiserror::Error)]
-pub enum Silent {
+pub enum ScrapeError {
     #[error("the node is starting")]
     Starting,
-    #[error("the node stops")]
+    #[error("the node is shutting down")]
     Stopping,
     #[error(transparent)]
     Failed(#[from] JoinError),
 }
 
 impl Scrapes {
-    /// From now on there is something.
+    /// Enables scrapes.
     pub fn begin(&self, scraper: Scraper) {
-        *self.0.lock() = Some(Turns { scraper: Arc::new(scraper), turn: Arc::new(Semaphore::new(1)) });
+        *self.0.lock() = Some(Queue { scraper: Arc::new(scraper), permit: Arc::new(Semaphore::new(1)) });
     }
 
-    /// Lets go of what there was to tell of. Returns when no scrape is under way; there are no more.
+    /// Releases the scraper, waits for a running scrape and rejects further ones.
     pub async fn end(&self) {
-        let turns = self.0.lock().take();
-        if let Some(Turns { turn, .. }) = turns {
-            // Closed before it is given back: whoever waits for the next one would hold on to the node.
-            let last = turn.acquire().await;
-            turn.close();
+        let queue = self.0.lock().take();
+        if let Some(Queue { permit, .. }) = queue {
+            // Close before releasing the permit, or a queued scrape would keep the node alive.
+            let last = permit.acquire().await;
+            permit.close();
             drop(last);
         }
     }
 
-    /// Takes what is asked for, when it is its turn.
+    /// Runs `scrape` after the scrapes queued before it.
     ///
     /// # Errors
-    /// The node is not up, or `ask` panicked.
-    pub async fn take<T: Send + 'static>(&self, ask: impl FnOnce(&Scraper) -> T + Send + 'static) -> Result<T, Silent> {
-        let turns = self.0.lock().clone();
-        let Some(Turns { scraper, turn }) = turns else { return Err(Silent::Starting) };
-        let Ok(turn) = turn.acquire_owned().await else { return Err(Silent::Stopping) };
-        // On a thread that no client waits for.
-        let answer = tokio::task::spawn_blocking(move || {
-            let answer = ask(&scraper);
-            // Whoever has the next turn may be the one who stops the node.
+    /// The node is not running, or `scrape` panicked.
+    pub async fn run<T: Send + 'static>(
+        &self,
+        scrape: impl FnOnce(&Scraper) -> T + Send + 'static,
+    ) -> Result<T, ScrapeError> {
+        let queue = self.0.lock().clone();
+        let Some(Queue { scraper, permit }) = queue else { return Err(ScrapeError::Starting) };
+        let Ok(permit) = permit.acquire_owned().await else { return Err(ScrapeError::Stopping) };
+        // Keep it off the threads that serve clients.
+        let result = tokio::task::spawn_blocking(move || {
+            let result = scrape(&scraper);
+            // Release the scraper first: the next permit holder may be the shutdown.
             drop(scraper);
-            drop(turn);
-            answer
+            drop(permit);
+            result
         });
-        Ok(answer.await?)
+        Ok(result.await?)
     }
 }

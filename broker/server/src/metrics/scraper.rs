@@ -1,4 +1,4 @@
-//! Puts the answer to a scrape together.
+//! Collects all series for a scrape.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -18,54 +18,53 @@ use super::consumer_lag::Lags;
 use super::exposition::Page;
 use super::history::History;
 use super::jmx_names::Aliases;
-use super::partition_counts::{Cluster, Counted, Share};
+use super::partition_counts::{BrokerCounts, ClusterCounts, PerImage};
 use super::process::Process;
 use super::series::Series;
 use super::{controller, groups, network, partitions, replication, requests, security, storage, topics};
 
-const SECONDS: Series = Series::gauge("millrace_scrape_seconds", "Time that the scrape before this one took.");
-const BYTES: Series = Series::gauge("millrace_scrape_bytes", "Size of the answer to the scrape before this one.");
+const SECONDS: Series = Series::gauge("millrace_scrape_seconds", "Duration of the previous scrape.");
+const BYTES: Series = Series::gauge("millrace_scrape_bytes", "Response size of the previous scrape.");
 const LEFT_OUT: Series =
-    Series::gauge("millrace_scrape_left_out_series", "Series that this scrape left out for metrics.max.series.");
+    Series::gauge("millrace_scrape_left_out_series", "Series omitted from this scrape by metrics.max.series.");
 
 const STATE: Series = Series::foreign("kafka.server", "KafkaServer", "BrokerState");
-/// Of Kafka's states those in which there is something to scrape (`BrokerState.java`).
+/// The Kafka broker states in which a scrape is possible (`BrokerState.java`).
 const RUNNING: u64 = 3;
 const PENDING_CONTROLLED_SHUTDOWN: u64 = 6;
 
-/// A node's broker, while it has that role.
+/// The sources that exist only in the broker role.
 #[derive(Clone)]
-pub struct Serving {
+pub struct BrokerSources {
     pub broker: Arc<Broker>,
-    /// Its network layer.
     pub server: Arc<Server<Dispatcher>>,
 }
 
-/// What every node has.
-pub struct Ground {
+/// The sources that exist in every role.
+pub struct NodeSources {
     /// Certificates of the listeners.
     pub tls: Arc<TlsListeners>,
-    /// Where the metadata log is, if that is no data directory.
+    /// The metadata log's directory, unless it is also a data directory.
     pub metadata_dir: Option<PathBuf>,
 }
 
-/// Answers scrapes of a node.
+/// Serves a node's scrapes.
 pub struct Scraper {
-    ground: Ground,
+    sources: NodeSources,
     config: Arc<LiveConfig>,
     controller: Arc<ControllerLink>,
-    serving: Option<Serving>,
+    serving: Option<BrokerSources>,
     state: Mutex<State>,
 }
 
-/// What a scrape leaves for the next one. Its lock lets one work at a time.
+/// State kept between scrapes. Its lock serializes them.
 #[derive(Default)]
 struct State {
     history: History,
     lags: Lags,
     process: Process,
-    cluster: Counted<Cluster>,
-    share: Counted<Share>,
+    cluster: PerImage<ClusterCounts>,
+    share: PerImage<BrokerCounts>,
     took: Duration,
     bytes: usize,
 }
@@ -74,27 +73,28 @@ impl Scraper {
     pub fn new(
         config: Arc<LiveConfig>,
         controller: Arc<ControllerLink>,
-        ground: Ground,
-        serving: Option<Serving>,
+        sources: NodeSources,
+        serving: Option<BrokerSources>,
     ) -> Scraper {
-        Scraper { ground, config, controller, serving, state: Mutex::default() }
+        Scraper { sources, config, controller, serving, state: Mutex::default() }
     }
 
-    /// The page. Takes some milliseconds, and may read from the disk: not for a thread that serves clients.
+    /// Renders all series. Takes milliseconds and may read from disk, so do not call it on a thread that serves
+    /// clients.
     pub fn scrape(&self, open_metrics: bool) -> String {
         let state = &mut *self.state.lock();
-        let began = Instant::now();
+        let started = Instant::now();
         let text = self.fill(state, |page| page.text(open_metrics));
-        (state.took, state.bytes) = (began.elapsed(), text.len());
+        (state.took, state.bytes) = (started.elapsed(), text.len());
         text
     }
 
-    /// What the page shows, for those who write it in another way.
+    /// All series, for export in another format.
     pub fn families(&self) -> Vec<MetricFamily> {
         self.fill(&mut self.state.lock(), |page| page.families())
     }
 
-    fn fill<T>(&self, state: &mut State, close: impl FnOnce(Page<'_>) -> T) -> T {
+    fn fill<T>(&self, state: &mut State, finish: impl FnOnce(Page<'_>) -> T) -> T {
         let config = self.config.current();
         state.history.begin();
         let mut page = Page::new(&config.metrics, Aliases::new(config.metrics.names, &mut state.history));
@@ -102,30 +102,30 @@ impl Scraper {
         state.process.collect(&mut page, config.memory_limit);
         page.one(&SECONDS, state.took.as_secs_f64());
         page.one(&BYTES, state.bytes);
-        security::certificates(&mut page, &self.ground.tls);
+        security::certificates(&mut page, &self.sources.tls);
         let broker = self.serving.as_ref().map(|serving| &*serving.broker);
-        storage::space(&mut page, broker, self.ground.metadata_dir.as_deref());
-        if let Some(Serving { broker, server }) = &self.serving {
+        storage::space(&mut page, broker, self.sources.metadata_dir.as_deref());
+        if let Some(BrokerSources { broker, server }) = &self.serving {
             let image = broker.image();
-            let leaves = image.broker(broker.node_id).is_some_and(|broker| broker.in_controlled_shutdown);
-            page.one(&STATE, if leaves { PENDING_CONTROLLED_SHUTDOWN } else { RUNNING });
+            let shutting_down = image.broker(broker.node_id).is_some_and(|broker| broker.in_controlled_shutdown);
+            page.one(&STATE, if shutting_down { PENDING_CONTROLLED_SHUTDOWN } else { RUNNING });
             let metrics = &broker.metrics;
             requests::collect(&mut page, &metrics.requests, metrics.malformed.load(Ordering::Relaxed));
             network::collect(&mut page, broker, server);
             security::collect(&mut page, broker, server.stats());
-            let share = state.share.of(&image, |image| Share::of(image, broker.node_id));
+            let share = state.share.of(&image, |image| BrokerCounts::of(image, broker.node_id));
             replication::collect(&mut page, broker, share);
             storage::collect(&mut page, broker);
             let reports = broker.groups.reports();
             groups::collect(&mut page, &reports);
             state.lags.collect(&mut page, broker, &reports);
-            // What there is the most of comes last, where room may end.
+            // The most numerous series come last, so that the series limit cuts them first.
             topics::collect(&mut page, broker);
             partitions::collect(&mut page, broker);
         }
         let left_out = page.left_out();
         page.always(&LEFT_OUT, left_out);
-        let filled = close(page);
+        let filled = finish(page);
         state.history.end();
         filled
     }

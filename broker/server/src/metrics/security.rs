@@ -1,4 +1,4 @@
-//! Who comes in: TLS, log-ins, clients that are refused something, and those that have to wait.
+//! TLS, authentication, authorization and throttling metrics.
 
 use std::sync::atomic::Ordering;
 use std::time::SystemTime;
@@ -11,23 +11,23 @@ use super::exposition::Page;
 use super::series::Series;
 
 const HANDSHAKES: Series = Series::counter("millrace_tls_handshakes_total", "TLS handshakes that succeeded.");
-const BROKEN: Series = Series::counter("millrace_tls_handshake_failures_total", "TLS handshakes that failed.");
+const FAILED_HANDSHAKES: Series =
+    Series::counter("millrace_tls_handshake_failures_total", "TLS handshakes that failed.");
 const EXPIRY: Series = Series::gauge(
     "millrace_tls_certificate_expiry_timestamp_seconds",
-    "End of a listener's certificate, in seconds since 1970.",
+    "Expiry of a listener's certificate, in seconds since the Unix epoch.",
 );
-const LOGINS: Series =
-    Series::counter("millrace_successful_authentications_total", "Clients that proved who they are.");
-const FAILED: Series =
-    Series::counter("millrace_failed_authentications_total", "Clients that were turned away while they logged in.");
-const THROTTLED: Series =
-    Series::counter("millrace_throttled_requests_total", "Requests after which a client had to wait for its quota.");
+const AUTHENTICATIONS: Series =
+    Series::counter("millrace_successful_authentications_total", "Successful authentications.");
+const FAILED_AUTHENTICATIONS: Series =
+    Series::counter("millrace_failed_authentications_total", "Failed authentications.");
+const THROTTLED: Series = Series::counter("millrace_throttled_requests_total", "Requests throttled by a quota.");
 const DENIALS: Series = Series::counter(
     "millrace_authorization_denials_total",
-    "Operations that access rules refused, by principal; without a name: all after the first 100.",
+    "Operations denied by ACLs, by principal. Principals after the first 100 share an empty label.",
 );
 
-/// Adds when certificates end.
+/// Adds the certificates' expiry times.
 pub fn certificates(page: &mut Page<'_>, listeners: &TlsListeners) {
     page.many(&EXPIRY, |out| {
         for tls in listeners.iter() {
@@ -37,14 +37,14 @@ pub fn certificates(page: &mut Page<'_>, listeners: &TlsListeners) {
     });
 }
 
-/// Adds the series of TLS, log-ins, access rules and quotas.
+/// Adds the series of TLS, authentication, ACLs and quotas.
 pub fn collect(page: &mut Page<'_>, broker: &Broker, net: &NetStats) {
     let logins = &broker.metrics.logins;
     let counters = [
         (&HANDSHAKES, &net.handshakes),
-        (&BROKEN, &net.handshakes_failed),
-        (&LOGINS, &logins.succeeded),
-        (&FAILED, &logins.failed),
+        (&FAILED_HANDSHAKES, &net.handshakes_failed),
+        (&AUTHENTICATIONS, &logins.succeeded),
+        (&FAILED_AUTHENTICATIONS, &logins.failed),
         (&THROTTLED, &broker.metrics.throttled),
     ];
     counters.into_iter().for_each(|(series, counter)| page.one(series, counter.load(Ordering::Relaxed)));

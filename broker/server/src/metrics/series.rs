@@ -1,33 +1,33 @@
-//! What a series is called, what it means, and from which level on it is shown.
+//! Metric definitions: name, help text, level and Kafka MBean.
 
 use millrace_config::Level;
 use prometheus::proto::{LabelPair, Metric, MetricFamily, MetricType};
 
-/// How a series behaves.
+/// The metric type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// Only rises, until the next start. Its name ends with `_total`.
+    /// Monotonic until a restart. Its name ends with `_total`.
     Counter,
     Gauge,
-    /// Of seconds.
+    /// In seconds.
     Histogram,
 }
 
-/// A series.
+/// A metric definition.
 #[derive(Debug, Clone, Copy)]
 pub struct Series {
-    /// Empty if only Kafka has one for it.
+    /// Empty if the series exists only under Kafka's names.
     pub name: &'static str,
     pub kind: Kind,
     pub level: Level,
     pub help: &'static str,
-    /// What Kafka has for it.
+    /// The equivalent Kafka MBean.
     pub bean: Option<Bean>,
-    /// Where Kafka tells two things apart that are one here.
+    /// A second MBean, where Kafka has two metrics for this one.
     pub also: Option<Bean>,
 }
 
-/// A bean of Kafka, `kafka.server:type=ReplicaManager,name=LeaderCount`.
+/// A Kafka MBean, such as `kafka.server:type=ReplicaManager,name=LeaderCount`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bean {
     pub domain: &'static str,
@@ -44,7 +44,7 @@ impl Series {
         Series { kind: Kind::Gauge, ..Series::counter(name, help) }
     }
 
-    /// A gauge without a name of its own: only dashboards for Kafka want it.
+    /// A gauge that exists only under Kafka's names.
     pub const fn foreign(domain: &'static str, kind: &'static str, name: &'static str) -> Series {
         Series::gauge("", "").bean(domain, kind, name)
     }
@@ -53,38 +53,38 @@ impl Series {
         Series { kind: Kind::Histogram, ..Series::counter(name, help) }
     }
 
-    /// Shown from this level on.
+    /// Sets the lowest `metrics.level` that includes the series.
     pub const fn at(self, level: Level) -> Series {
         Series { level, ..self }
     }
 
-    /// With what Kafka has for it.
+    /// Sets the equivalent MBean.
     pub const fn bean(self, domain: &'static str, kind: &'static str, name: &'static str) -> Series {
         Series { bean: Some(Bean { domain, kind, name }), ..self }
     }
 
-    /// With a second one.
+    /// Sets a second MBean.
     pub const fn also(self, domain: &'static str, kind: &'static str, name: &'static str) -> Series {
         Series { also: Some(Bean { domain, kind, name }), ..self }
     }
 }
 
-/// How many series still fit, and how many did not; one for each line of the answer.
+/// Tracks `metrics.max.series`. Each line of the response counts as one series.
 #[derive(Debug, Clone, Copy)]
 pub struct Budget {
-    pub room: usize,
+    pub remaining: usize,
     pub left_out: usize,
 }
 
 impl Budget {
-    /// Takes the room for so many lines, if it is there.
+    /// Reserves `lines`, or counts them as left out and returns false.
     pub fn take(&mut self, lines: usize) -> bool {
-        let room = self.room.checked_sub(lines);
-        match room {
-            Some(room) => self.room = room,
+        let remaining = self.remaining.checked_sub(lines);
+        match remaining {
+            Some(remaining) => self.remaining = remaining,
             None => self.left_out += lines,
         }
-        room.is_some()
+        remaining.is_some()
     }
 }
 

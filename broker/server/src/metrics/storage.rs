@@ -1,4 +1,4 @@
-//! Data directories: their space, the journal that writes wait for, and RocksDB behind it.
+//! Data directory metrics: disk space, journal and RocksDB.
 
 use std::path::Path;
 use std::sync::atomic::Ordering;
@@ -15,8 +15,10 @@ use super::series::Series;
 
 const MICROS: f64 = 1e6;
 
-const LOG_BYTES: Series =
-    Series::gauge("millrace_log_bytes", "Bytes of record batches, until the space of deleted ones is given back.");
+const LOG_BYTES: Series = Series::gauge(
+    "millrace_log_bytes",
+    "Bytes of record batches, including deleted ones until their space is reclaimed.",
+);
 const OFFLINE: Series = Series::gauge("millrace_offline_log_dirs", "Data directories that failed.").bean(
     "kafka.log",
     "LogManager",
@@ -24,9 +26,12 @@ const OFFLINE: Series = Series::gauge("millrace_offline_log_dirs", "Data directo
 );
 const TOTAL: Series =
     Series::gauge("millrace_disk_bytes", "Size of the file system of a data directory, or of the metadata log.");
-const FREE: Series = Series::gauge("millrace_disk_free_bytes", "What is free of it.");
+const FREE: Series = Series::gauge(
+    "millrace_disk_free_bytes",
+    "Free space on the file system of a data directory, or of the metadata log.",
+);
 const FULL: Series =
-    Series::gauge("millrace_disk_full", "1 if a data directory takes no more writes because its disk is full.");
+    Series::gauge("millrace_disk_full", "1 if a data directory rejects writes because its disk is full.");
 const FAULT: Series = Series::gauge(
     "millrace_storage_fault",
     "1 for each fault of a data directory that needs attention. `millrace doctor` gives the remedy.",
@@ -41,16 +46,14 @@ const TAIL: Series = Series::gauge(
     "millrace_tail_memory_bytes",
     "Memory of record batches that are in the journal and not yet in RocksDB.",
 );
-const SYNC: Series = Series::histogram("millrace_journal_sync_seconds", "Time of a sync of the journal.")
+const SYNC: Series = Series::histogram("millrace_journal_sync_seconds", "Journal sync latency.")
     .bean("kafka.log", "LogFlushStats", "LogFlushRateAndTimeMs")
     .at(Level::PerBroker);
 const WRITE: Series =
-    Series::histogram("millrace_journal_write_seconds", "Time of a write to the journal.").at(Level::PerBroker);
-const INGEST: Series = Series::histogram(
-    "millrace_store_ingest_seconds",
-    "Time that it took to move a segment of the journal into RocksDB.",
-)
-.at(Level::PerBroker);
+    Series::histogram("millrace_journal_write_seconds", "Journal write latency.").at(Level::PerBroker);
+const INGEST: Series =
+    Series::histogram("millrace_store_ingest_seconds", "Time to ingest a journal segment into RocksDB.")
+        .at(Level::PerBroker);
 
 const fn gauge(name: &'static str, help: &'static str) -> Series {
     Series::gauge(name, help).at(Level::PerBroker)
@@ -62,26 +65,22 @@ const fn counter(name: &'static str, help: &'static str) -> Series {
 
 type Value = fn(&StoreStats) -> u64;
 
-/// Of each directory.
+/// Per-directory series.
 const STORE: [(Series, Value); 12] = [
-    (counter("millrace_journal_bytes_total", "Bytes that were written to the journal."), |s| s.journal_bytes),
-    (counter("millrace_journal_batches_total", "Record batches that were written to the journal."), |s| s.frames),
-    (gauge("millrace_journal_queued_bytes", "Bytes that wait for the journal."), |s| s.queued_bytes),
-    (gauge("millrace_journal_full_segments", "Segments of the journal that wait to be moved into RocksDB."), |s| {
+    (counter("millrace_journal_bytes_total", "Bytes written to the journal."), |s| s.journal_bytes),
+    (counter("millrace_journal_batches_total", "Record batches written to the journal."), |s| s.frames),
+    (gauge("millrace_journal_queued_bytes", "Bytes queued for the journal."), |s| s.queued_bytes),
+    (gauge("millrace_journal_full_segments", "Sealed journal segments awaiting ingestion into RocksDB."), |s| {
         s.sealed_segments
     }),
-    (counter("millrace_store_ingested_bytes_total", "Bytes that were moved into RocksDB."), |s| s.ingested_bytes),
-    (counter("millrace_store_copied_bytes_total", "Bytes that were copied to give back the space around them."), |s| {
-        s.evacuated_bytes
-    }),
-    (gauge("millrace_store_bytes", "Bytes of RocksDB's files with records."), |s| s.bucket_bytes),
-    (gauge("millrace_store_live_bytes", "What of them can still be read."), |s| s.bucket_live_bytes),
+    (counter("millrace_store_ingested_bytes_total", "Bytes ingested into RocksDB."), |s| s.ingested_bytes),
+    (counter("millrace_store_copied_bytes_total", "Live bytes copied to reclaim disk space."), |s| s.evacuated_bytes),
+    (gauge("millrace_store_bytes", "Size of the RocksDB files that hold records."), |s| s.bucket_bytes),
+    (gauge("millrace_store_live_bytes", "Live bytes in the RocksDB files that hold records."), |s| s.bucket_live_bytes),
     (gauge("millrace_rocksdb_cache_bytes", "Memory of RocksDB's block caches."), |s| s.engine.cache_bytes),
-    (gauge("millrace_rocksdb_memtable_bytes", "Memory of what RocksDB has not written to files."), |s| {
-        s.engine.memtable_bytes
-    }),
-    (gauge("millrace_rocksdb_compactions", "Compactions under way."), |s| s.engine.compactions),
-    (gauge("millrace_rocksdb_flushes", "Flushes under way."), |s| s.engine.flushes),
+    (gauge("millrace_rocksdb_memtable_bytes", "Memory of RocksDB's memtables."), |s| s.engine.memtable_bytes),
+    (gauge("millrace_rocksdb_compactions", "Running compactions."), |s| s.engine.compactions),
+    (gauge("millrace_rocksdb_flushes", "Running flushes."), |s| s.engine.flushes),
 ];
 
 struct Dir {
@@ -89,22 +88,22 @@ struct Dir {
     stats: StoreStats,
 }
 
-fn look(dir: &LogDir) -> Option<Dir> {
+fn snapshot(dir: &LogDir) -> Option<Dir> {
     let store = dir.store().ok()?;
     Some(Dir { path: dir.path().display().to_string(), stats: store.stats() })
 }
 
 fn spread(latency: &Latency) -> Spread {
-    let borders = LATENCY_BUCKETS_US.iter().map(|us| *us as f64 / MICROS);
+    let bounds = LATENCY_BUCKETS_US.iter().map(|us| *us as f64 / MICROS);
     let (buckets, above) = latency.counts.split_at(LATENCY_BUCKETS_US.len());
     Spread {
-        buckets: borders.zip(buckets.iter().copied()).collect(),
+        buckets: bounds.zip(buckets.iter().copied()).collect(),
         above: above.iter().sum(),
         sum: latency.sum_us as f64 / MICROS,
     }
 }
 
-/// Adds how much room the file systems of the data directories have, and that of the metadata log if it has its own.
+/// Adds the disk space of the data directories, and of the metadata log's directory if it is separate.
 pub fn space(page: &mut Page<'_>, broker: Option<&Broker>, metadata: Option<&Path>) {
     let dirs = broker.map_or(&[][..], |broker| broker.replicas.dirs());
     let data = dirs.iter().filter(|dir| dir.store().is_ok()).map(|dir| dir.path().as_path());
@@ -117,13 +116,13 @@ pub fn space(page: &mut Page<'_>, broker: Option<&Broker>, metadata: Option<&Pat
     page.many(&FREE, |out| all.iter().for_each(|(dir, _, free)| out.put(&[("dir", dir)], *free)));
 }
 
-/// What a store takes the time of.
+/// Selects one of a store's latency histograms.
 type Timed = fn(&StoreStats) -> &Latency;
 
 /// Adds the series of data directories.
 pub fn collect(page: &mut Page<'_>, broker: &Broker) {
     let all = broker.replicas.dirs();
-    let dirs: Vec<Dir> = all.iter().filter_map(|dir| look(dir)).collect();
+    let dirs: Vec<Dir> = all.iter().filter_map(|dir| snapshot(dir)).collect();
     page.one(&LOG_BYTES, dirs.iter().map(|dir| dir.stats.tail_bytes + dir.stats.bucket_live_bytes).sum::<u64>());
     page.one(&OFFLINE, all.len() - dirs.len());
     page.one(&TAIL, dirs.iter().map(|dir| dir.stats.tail_bytes).sum::<u64>());

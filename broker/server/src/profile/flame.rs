@@ -1,4 +1,4 @@
-//! A flame graph: functions stand above those that call them, as wide as the CPU time that they and what they call take.
+//! Renders a flame graph: callees above callers, with widths proportional to inclusive CPU time.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -7,10 +7,10 @@ use super::Profile;
 
 /// Height of a function in pixels.
 const ROW: usize = 18;
-/// Part of the whole below which a function is not drawn.
+/// Frames below this share of the total are not drawn.
 const LEAST: f64 = 0.0005;
 
-/// A click on a function makes it as wide as the page; a click on the lowest row shows everything again.
+/// A click zooms to a frame; a click on the bottom row resets the zoom.
 const ZOOM: &str = "addEventListener('click', event => {
   const chosen = event.target.closest('.f');
   if (!chosen) return;
@@ -22,7 +22,7 @@ const ZOOM: &str = "addEventListener('click', event => {
   }
 });";
 
-/// A function as it was called by those below it.
+/// A node of the call tree.
 #[derive(Default)]
 struct Call<'a> {
     count: u64,
@@ -46,10 +46,10 @@ impl<'a> Call<'a> {
     }
 }
 
-/// The picture while it is drawn.
+/// The SVG under construction.
 struct Drawing {
     text: String,
-    /// Of all looks.
+    /// The total sample count.
     count: u64,
     least: u64,
     rows: usize,
@@ -61,7 +61,7 @@ impl Drawing {
         let part = |count: u64| count as f64 * 100.0 / self.count.max(1) as f64;
         let (x, width, y) = (part(from), part(call.count), (self.rows - row - 1) * ROW);
         let (name, seconds) = (escape(name), call.count as f64 * self.period_s);
-        // Writing into a string does not fail.
+        // Writing to a string cannot fail.
         let _ = writeln!(
             self.text,
             "<svg class=\"f\" x=\"{x:.3}%\" y=\"{y}\" width=\"{width:.3}%\" height=\"{ROW}\" data-x=\"{x:.3}\" data-w=\"{width:.3}\">\
@@ -80,7 +80,7 @@ impl Drawing {
     }
 }
 
-/// Functions of one library look alike.
+/// Frames of one library get similar colours.
 fn colour(name: &str) -> String {
     let library = name.trim_start_matches('&').split("::").next().unwrap_or_default();
     let sum = library.bytes().fold(7u32, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
@@ -91,7 +91,7 @@ fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
-/// Draws it as SVG, as wide as the window.
+/// Renders an SVG as wide as the window.
 pub fn draw(profile: &Profile) -> String {
     let mut all = Call::default();
     for stack in &profile.stacks {

@@ -1,5 +1,4 @@
-//! Where the program spends its CPU time: looked at for some seconds, and shown as a flame graph or as a file for
-//! `go tool pprof`.
+//! A sampling CPU profiler, with flame graph and `go tool pprof` output.
 
 mod flame;
 mod pprof;
@@ -11,20 +10,19 @@ use std::time::{Duration, SystemTime};
 pub use sampler::Sampler;
 use stacks::{Functions, Stack};
 
-/// What threads did while the program used the CPU.
+/// A CPU profile.
 pub struct Profile {
     began: SystemTime,
-    /// How long it was looked at.
+    /// The sampling duration.
     took: Duration,
-    /// CPU time that one look stands for.
+    /// CPU time per sample.
     period: Duration,
     stacks: Vec<Stack>,
     functions: Functions,
 }
 
 impl Profile {
-    /// From what a sampler saw. Reads the program's symbols, which takes up to some seconds: not for a thread that serves
-    /// clients.
+    /// Symbolizes the samples. This can take seconds, so do not call it on a thread that serves clients.
     pub fn of(sampler: Sampler) -> Profile {
         let (took, period) = (sampler.elapsed(), sampler.period());
         let stacks = stacks::gather(&sampler.finish());
@@ -32,12 +30,12 @@ impl Profile {
         Profile { began: SystemTime::now() - took, took, period, stacks, functions }
     }
 
-    /// As a page for browsers.
+    /// Renders an SVG.
     pub fn flame_graph(&self) -> String {
         flame::draw(self)
     }
 
-    /// As a file for `go tool pprof`.
+    /// Encodes the profile for `go tool pprof`.
     pub fn pprof(&self) -> Vec<u8> {
         pprof::encode(self)
     }

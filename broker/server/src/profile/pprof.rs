@@ -1,4 +1,4 @@
-//! The format of `go tool pprof`: messages of protocol buffers, in which every text is a number of `string_table`.
+//! The pprof protobuf format. Every string is an index into `string_table`.
 
 use std::collections::HashMap;
 use std::time::{Duration, UNIX_EPOCH};
@@ -29,7 +29,7 @@ pub struct File {
     pub period: i64,
 }
 
-/// What a number of a sample means.
+/// The type and unit of a sample value.
 #[derive(Clone, PartialEq, Message)]
 pub struct ValueType {
     #[prost(int64, tag = "1")]
@@ -60,7 +60,7 @@ pub struct Label {
 /// An address.
 #[derive(Clone, PartialEq, Message)]
 pub struct Location {
-    /// Its place in the list, from 1 on.
+    /// The 1-based position in the list.
     #[prost(uint64, tag = "1")]
     pub id: u64,
     #[prost(uint64, tag = "3")]
@@ -80,7 +80,7 @@ pub struct Line {
 
 #[derive(Clone, PartialEq, Message)]
 pub struct Function {
-    /// Its place in the list, from 1 on.
+    /// The 1-based position in the list.
     #[prost(uint64, tag = "1")]
     pub id: u64,
     #[prost(int64, tag = "2")]
@@ -97,7 +97,7 @@ fn nanos(time: Duration) -> i64 {
 
 pub fn encode(profile: &Profile) -> Vec<u8> {
     let mut out = Writer::default();
-    // Number 0 stands for nothing.
+    // Index 0 is the empty string.
     out.text("");
     let samples = ValueType { kind: out.text("samples"), unit: out.text("count") };
     let cpu = ValueType { kind: out.text("cpu"), unit: out.text("nanoseconds") };
@@ -118,7 +118,7 @@ pub fn encode(profile: &Profile) -> Vec<u8> {
     out.file.encode_to_vec()
 }
 
-/// The file, and the numbers of what it has already.
+/// The profile under construction, with the ids of its entries.
 #[derive(Default)]
 struct Writer<'a> {
     file: File,

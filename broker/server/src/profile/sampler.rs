@@ -1,7 +1,7 @@
-//! Looks at what the program does, at most a hundred times in each second of CPU time that it uses.
+//! Samples stacks, at most 100 times per second of CPU time.
 //!
-//! The kernel sends SIGPROF to the thread that uses the CPU. The handler may neither allocate nor wait, whatever it
-//! interrupted: it follows the stack and writes addresses into memory that was set aside before.
+//! The kernel sends SIGPROF to the running thread. The handler may interrupt anything, so it must not allocate or
+//! block: it unwinds the stack into a preallocated buffer.
 
 use std::ffi::{c_int, c_void};
 use std::io;
@@ -12,21 +12,21 @@ use std::sync::atomic::{AtomicPtr, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-/// Shortest CPU time between two looks: the kernel counts no finer.
+/// The shortest sampling period, limited by the kernel's resolution.
 const LEAST_PERIOD: Duration = Duration::from_millis(10);
-/// Most looks of a profile; where many CPUs are busy for long, they are farther apart.
+/// Samples per profile. The period grows for long profiles on many CPUs.
 const LOOKS: usize = 16_384;
-/// What a look takes on average: functions that call each other, and two more words.
+/// The average sample size: its frames and two header words.
 const WORDS: usize = 64;
-/// Callers beyond that are left out.
+/// Deeper stacks are truncated.
 const MAX_DEPTH: usize = 128;
 
-/// Where the handler writes to, while somebody wants it to.
+/// The handler's buffer while a profile is running.
 static TARGET: AtomicPtr<Looks> = AtomicPtr::new(null_mut());
-/// Handlers at work.
+/// The number of running handlers.
 static WRITING: AtomicUsize = AtomicUsize::new(0);
 
-/// Why the program is not looked at.
+/// Why sampling cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum Busy {
     #[error("another profile is being taken; try again when it is done")]
@@ -35,25 +35,25 @@ pub enum Busy {
     Signals(#[from] io::Error),
 }
 
-/// What a thread did at one moment.
+/// One stack sample.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Look {
-    /// The kernel's number of the thread.
+    /// The kernel thread id.
     pub thread: usize,
-    /// Addresses of the instructions under way, that of the innermost function first.
+    /// Instruction addresses, innermost first.
     pub stack: Vec<usize>,
 }
 
-/// For each look: one more than the number of addresses, the thread, the addresses. Then zeros.
+/// Per sample: the address count plus one, the thread id, the addresses. Zeros follow the last sample.
 #[derive(Debug)]
 struct Looks {
     words: Box<[AtomicUsize]>,
     used: AtomicUsize,
-    /// Code of the kernel in this process. Some kernels describe its stack wrongly: it is not followed from there.
+    /// The vDSO. Some kernels have wrong unwind information for it, so it is not unwound.
     kernel: Range<usize>,
 }
 
-/// Looks until it is dropped. There is one at a time.
+/// Samples stacks until dropped. Only one can exist at a time.
 #[derive(Debug)]
 pub struct Sampler {
     looks: Arc<Looks>,
@@ -62,13 +62,13 @@ pub struct Sampler {
 }
 
 impl Sampler {
-    /// Begins to look, for as long as about `long`.
+    /// Starts sampling, sized for about `long`.
     ///
     /// # Errors
-    /// Another one looks; the kernel does not do it.
+    /// Another sampler is running, or a system call failed.
     pub fn start(long: Duration) -> Result<Sampler, Busy> {
         handle_signals()?;
-        // Loads what follows stacks: the handler could not.
+        // Initialize the unwinder now; the handler cannot.
         backtrace::trace(|_| false);
         let looks = Arc::new(Looks {
             words: (0..LOOKS * WORDS).map(|_| AtomicUsize::new(0)).collect(),
@@ -82,23 +82,23 @@ impl Sampler {
         let cpus = std::thread::available_parallelism().map_or(1, NonZero::get);
         let most = long * u32::try_from(cpus).unwrap_or(u32::MAX);
         let period = LEAST_PERIOD.max(most / LOOKS as u32);
-        // From here on it ends what it began.
+        // From here on, `Drop` cleans up.
         let sampler = Sampler { looks, began: Instant::now(), period };
         set_timer(period)?;
         Ok(sampler)
     }
 
-    /// For how long it has looked.
+    /// The time since sampling started.
     pub fn elapsed(&self) -> Duration {
         self.began.elapsed()
     }
 
-    /// CPU time from one look to the next.
+    /// CPU time between samples.
     pub fn period(&self) -> Duration {
         self.period
     }
 
-    /// Stops, and returns what it saw.
+    /// Stops and returns the samples.
     pub fn finish(self) -> Vec<Look> {
         let looks = self.looks.clone();
         drop(self);
@@ -120,7 +120,7 @@ impl Drop for Sampler {
 }
 
 impl Looks {
-    /// In the handler: what the thread was doing at the address where it was interrupted.
+    /// Records the interrupted thread's stack. Runs in the signal handler.
     fn take(&self, interrupted: usize) {
         let (mut stack, mut depth) = ([0; MAX_DEPTH], 0);
         let follow = |frame: &backtrace::Frame| {
@@ -129,14 +129,14 @@ impl Looks {
                 // Below the first function of a thread.
                 return false;
             }
-            // First come the functions of this handler.
+            // Skip the handler's own frames.
             if depth > 0 || at == interrupted {
                 stack[depth] = at;
                 depth += 1;
             }
             depth < MAX_DEPTH && !self.kernel.contains(&at)
         };
-        // SAFETY: what it shares with other threads was loaded before, and is only read.
+        // SAFETY: the unwinder's shared state was initialized earlier and is only read.
         #[allow(unsafe_code)]
         unsafe {
             backtrace::trace_unsynchronized(follow);
@@ -146,7 +146,7 @@ impl Looks {
         }
         let thread = rustix::thread::gettid().as_raw_nonzero().get() as usize;
         let place = self.used.fetch_add(depth + 2, Ordering::Relaxed);
-        // Where there is no room for this one, there is none for those that follow.
+        // Once a sample does not fit, no later one does.
         if let Some(words) = self.words.get(place..place + depth + 2) {
             let values = [depth + 1, thread].into_iter().chain(stack);
             words.iter().zip(values).for_each(|(word, value)| word.store(value, Ordering::Relaxed));
@@ -163,7 +163,7 @@ impl Looks {
     }
 }
 
-/// Where the kernel's own code lies in this process.
+/// The address range of the vDSO.
 fn code_of_the_kernel() -> Range<usize> {
     let maps = std::fs::read_to_string("/proc/self/maps").unwrap_or_default();
     let range = || {
@@ -174,16 +174,16 @@ fn code_of_the_kernel() -> Range<usize> {
     range().unwrap_or_default()
 }
 
-/// Installs the handler, once: it stays, because a signal may come late, and would end the process without one.
+/// Installs the handler once and for good: a late signal would otherwise kill the process.
 fn handle_signals() -> io::Result<()> {
     static INSTALLED: OnceLock<Option<i32>> = OnceLock::new();
     let install = || {
-        // SAFETY: all zeros is a valid value, and `look` does only what a handler may.
+        // SAFETY: all zeros is a valid value, and `look` is async-signal-safe.
         #[allow(unsafe_code)]
         let answer = unsafe {
             let mut action: libc::sigaction = std::mem::zeroed();
             action.sa_sigaction = look as extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void) as usize;
-            // Calls that it interrupts go on.
+            // Restart interrupted system calls.
             action.sa_flags = libc::SA_SIGINFO | libc::SA_RESTART;
             libc::sigaction(libc::SIGPROF, &raw const action, null_mut())
         };
@@ -194,7 +194,7 @@ fn handle_signals() -> io::Result<()> {
 
 extern "C" fn look(_signal: c_int, _info: *mut libc::siginfo_t, context: *mut c_void) {
     WRITING.fetch_add(1, Ordering::SeqCst);
-    // SAFETY: whoever takes the target away waits until nobody writes, and the kernel gives the context.
+    // SAFETY: the target is freed only after all handlers have finished, and the kernel supplies the context.
     #[allow(unsafe_code)]
     if let (Some(looks), Some(context)) =
         unsafe { (TARGET.load(Ordering::SeqCst).as_ref(), context.cast::<libc::ucontext_t>().as_ref()) }
@@ -204,23 +204,23 @@ extern "C" fn look(_signal: c_int, _info: *mut libc::siginfo_t, context: *mut c_
     WRITING.fetch_sub(1, Ordering::SeqCst);
 }
 
-/// The address of the instruction that was under way.
+/// The interrupted instruction's address.
 #[cfg(target_arch = "x86_64")]
 fn interrupted(context: &libc::ucontext_t) -> usize {
     context.uc_mcontext.gregs[libc::REG_RIP as usize] as usize
 }
 
-/// The address of the instruction that was under way.
+/// The interrupted instruction's address.
 #[cfg(target_arch = "aarch64")]
 fn interrupted(context: &libc::ucontext_t) -> usize {
     context.uc_mcontext.pc as usize
 }
 
-/// Has the kernel send a signal whenever the process has used the CPU for so long; never again for zero.
+/// Sets the CPU time between signals. Zero disables them.
 fn set_timer(period: Duration) -> io::Result<()> {
     let period = libc::timeval { tv_sec: period.as_secs() as i64, tv_usec: period.subsec_micros().into() };
     let timer = libc::itimerval { it_interval: period, it_value: period };
-    // SAFETY: the first pointer is good for the call, and the second may be null.
+    // SAFETY: the first pointer is valid for the call, and the second may be null.
     #[allow(unsafe_code)]
     let answer = unsafe { libc::setitimer(libc::ITIMER_PROF, &raw const timer, null_mut()) };
     if answer == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }

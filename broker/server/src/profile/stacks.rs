@@ -1,10 +1,10 @@
-//! From addresses to functions.
+//! Resolves addresses to functions.
 
 use std::collections::{BTreeMap, HashMap};
 
 use super::sampler::Look;
 
-/// What a thread was doing when it was looked at, and how often.
+/// A thread's stack and its sample count.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stack {
     pub thread: String,
@@ -13,7 +13,7 @@ pub struct Stack {
     pub count: u64,
 }
 
-/// A place in the source.
+/// A source location.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Function {
     pub name: String,
@@ -22,7 +22,7 @@ pub struct Function {
     pub line: u32,
 }
 
-/// Puts the same stacks of threads of the same name together.
+/// Merges identical stacks of threads with the same name.
 pub fn gather(looks: &[Look]) -> Vec<Stack> {
     let mut names: HashMap<usize, String> = HashMap::new();
     let mut stacks: BTreeMap<(String, &[usize]), u64> = BTreeMap::new();
@@ -40,23 +40,23 @@ fn name_of(thread: usize) -> String {
     name.map_or_else(|_| "a thread that ended".to_owned(), |name| name.trim_end().to_owned())
 }
 
-/// The functions at each address: several where the compiler put one into another, the innermost first.
+/// The functions at each address, innermost first; several if they were inlined.
 #[derive(Debug, Default)]
 pub struct Functions(HashMap<usize, Vec<Function>>);
 
 impl Functions {
-    /// Looks the addresses of the stacks up.
+    /// Resolves the stacks' addresses.
     pub fn of(stacks: &[Stack]) -> Functions {
         let mut functions = Functions::default();
         for address in stacks.iter().flat_map(|stack| &stack.addresses) {
             functions.0.entry(*address).or_insert_with(|| look_up(*address));
         }
-        // It holds the program's symbols, some ten megabytes.
+        // The cache holds tens of megabytes of symbols.
         backtrace::clear_symbol_cache();
         functions
     }
 
-    /// Those at an address, one at least.
+    /// The functions at an address; at least one.
     pub fn at(&self, address: usize) -> &[Function] {
         self.0.get(&address).map_or(&[], Vec::as_slice)
     }
@@ -77,8 +77,8 @@ fn look_up(address: usize) -> Vec<Function> {
     found
 }
 
-/// Release builds keep lines, and names without the modules around them: those follow from the file. Types for which a
-/// function was compiled are left out, so that it is one function.
+/// Release builds keep line tables and unqualified names, so the module is derived from the file. Generic arguments are
+/// dropped to merge a function's instances.
 fn full_name(name: &str, file: &str) -> String {
     let short = name.split('<').next().unwrap_or_default();
     if short.is_empty() || short.contains("::") {
@@ -88,7 +88,7 @@ fn full_name(name: &str, file: &str) -> String {
         return name.to_owned();
     };
     let library = library.rsplit('/').next().unwrap_or_default();
-    // Folders of libraries end with their version.
+    // A dependency's directory name ends with its version.
     let is_version = |dash: &usize| library[dash + 1..].starts_with(|first: char| first.is_ascii_digit());
     let version = library.match_indices('-').map(|(at, _)| at).find(is_version);
     let library = &library[..version.unwrap_or(library.len())];

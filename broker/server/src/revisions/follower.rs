@@ -1,4 +1,4 @@
-//! Brings this node to the revision that the cluster's metadata wants it to run, and says what came of it.
+//! Applies the configuration revision that the metadata assigns to this node, and reports the result.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,20 +7,19 @@ use millrace_config::LiveConfig;
 use millrace_controller::ControllerLink;
 use millrace_core::Broker;
 use millrace_metadata::config::revision;
-use millrace_metadata::configuration::{ConfigurationCommand, RevisionReport, shown, supported};
+use millrace_metadata::features::require_configurations;
+use millrace_metadata::named_config::{ConfigurationCommand, RevisionReport, display_revision};
 use millrace_metadata::{Command, Image, NodeId};
 use tokio::sync::watch;
 
-use super::local_copy::{OwnCopy, Stored};
+use super::local_copy::{LocalRevision, StoredRevision};
 use crate::error::StartError;
 
-/// Before what could not be done is tried again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// See the module.
-pub struct Follower {
+pub struct RevisionFollower {
     node_id: NodeId,
-    copy: OwnCopy,
+    copy: LocalRevision,
     live: Arc<LiveConfig>,
     controller: Arc<ControllerLink>,
     epoch: watch::Receiver<i64>,
@@ -28,15 +27,15 @@ pub struct Follower {
     restart: watch::Sender<bool>,
 }
 
-impl Follower {
-    /// For a broker that takes part. `restart` becomes true when it must start again.
+impl RevisionFollower {
+    /// Call this after the broker has joined the cluster. `restart` becomes true when it must restart.
     ///
     /// # Errors
     /// This node's copy of the revision cannot be read or written.
-    pub fn new(broker: &Broker, restart: watch::Sender<bool>) -> Result<Follower, StartError> {
-        let mut copy = OwnCopy::read(&broker.config.current())?;
-        copy.keep()?;
-        Ok(Follower {
+    pub fn new(broker: &Broker, restart: watch::Sender<bool>) -> Result<RevisionFollower, StartError> {
+        let mut copy = LocalRevision::read(&broker.config.current())?;
+        copy.confirm()?;
+        Ok(RevisionFollower {
             node_id: broker.node_id,
             copy,
             live: broker.config.clone(),
@@ -47,7 +46,7 @@ impl Follower {
         })
     }
 
-    /// Runs until the broker stops, or must start again.
+    /// Runs until the broker stops or must restart.
     pub async fn run(mut self) {
         loop {
             let image = self.images.borrow_and_update().clone();
@@ -58,7 +57,7 @@ impl Follower {
                 }
                 Ok(false) => self.report(&image).await,
                 Err(error) => {
-                    tracing::warn!(%error, "the cluster's configuration cannot be taken over");
+                    tracing::warn!(%error, "failed to apply the cluster's configuration");
                     false
                 }
             };
@@ -70,64 +69,65 @@ impl Follower {
         }
     }
 
-    /// Takes over what can be taken over; true if that needs a restart.
+    /// Applies the assigned revision. Returns true if that needs a restart.
     fn follow(&mut self, image: &Image) -> Result<bool, StartError> {
         let id = image.revision_for(self.node_id);
-        let wanted = id.and_then(|id| {
+        let target = id.and_then(|id| {
             let properties = image.configurations().revision(id)?.properties.clone();
-            Some(Stored { configuration: id.configuration.clone(), number: id.number, properties })
+            Some(StoredRevision { configuration: id.configuration.clone(), number: id.number, properties })
         });
-        if self.copy.runs() == wanted.as_ref() {
-            // A failed attempt is over once nobody wants it any more.
-            if self.copy.refused().is_some() {
-                self.copy.take(wanted)?;
+        if self.copy.running() == target.as_ref() {
+            // Forget a failed attempt once its revision is no longer assigned.
+            if self.copy.rejected().is_some() {
+                self.copy.set_running(target)?;
             }
             return Ok(false);
         }
-        if self.copy.refused().is_some_and(|(refused, _)| refused == wanted.as_ref()) {
+        if self.copy.rejected().is_some_and(|(refused, _)| refused == target.as_ref()) {
             return Ok(false);
         }
         if let Some(why) = self.live.clash() {
-            tracing::warn!(%why, "this broker cannot run {}", shown(id));
-            self.copy.refuse_at_once(wanted, &why)?;
+            tracing::warn!(%why, "this broker cannot run {}", display_revision(id));
+            self.copy.reject_without_restart(target, &why)?;
             return Ok(false);
         }
-        let at_start = |stored: Option<&Stored>| stored.map(|s| revision::parts(&s.properties).at_start);
-        if at_start(self.copy.runs()).unwrap_or_default() == at_start(wanted.as_ref()).unwrap_or_default() {
-            tracing::info!("this broker runs {}", shown(id));
-            self.copy.take(wanted)?;
+        let at_start = |stored: Option<&StoredRevision>| stored.map(|s| revision::parts(&s.properties).at_start);
+        if at_start(self.copy.running()).unwrap_or_default() == at_start(target.as_ref()).unwrap_or_default() {
+            tracing::info!("this broker runs {}", display_revision(id));
+            self.copy.set_running(target)?;
             return Ok(false);
         }
-        tracing::info!("this broker starts again, with {}", shown(id));
-        self.copy.plan(wanted)?;
+        tracing::info!("restarting to apply {}", display_revision(id));
+        self.copy.set_next(target)?;
         Ok(true)
     }
 
-    /// Tells the controllers what this broker runs, where that matters; true if they know it.
+    /// Reports the running revision to the controllers if they need it. Returns true if nothing is left to report.
     async fn report(&self, image: &Image) -> bool {
         let all = image.configurations();
-        let matters = image.operations().open().is_some() || all.applied().now.is_some() || self.copy.runs().is_some();
-        if !matters || supported(image).is_err() {
+        let is_needed =
+            image.operations().open().is_some() || all.applied().now.is_some() || self.copy.running().is_some();
+        if !is_needed || require_configurations(image).is_err() {
             return true;
         }
-        let refused = self.copy.refused();
+        let refused = self.copy.rejected();
         let report = RevisionReport {
             broker: self.node_id,
             broker_epoch: *self.epoch.borrow(),
-            runs: self.copy.runs().map(Stored::id),
-            refused: refused.map(|(revision, why)| (revision.map(Stored::id), why.to_owned())),
+            runs: self.copy.running().map(StoredRevision::id),
+            refused: refused.map(|(revision, why)| (revision.map(StoredRevision::id), why.to_owned())),
         };
         if all.report(self.node_id).is_some_and(|known| **known == report) {
             return true;
         }
         let command = ConfigurationCommand::Report(report);
-        // Whether it arrived shows the next image.
+        // The next image shows whether the report was committed.
         drop(self.controller.submit(Command::Configuration { command, validate_only: false }).await);
         false
     }
 }
 
-/// The next image, or none for a while.
+/// Waits for the next image, at most [`RETRY_PAUSE`].
 async fn timeout(
     changed: impl Future<Output = Result<(), watch::error::RecvError>>,
 ) -> Result<(), watch::error::RecvError> {

@@ -1,5 +1,5 @@
-//! This node's copy of the revision, and what became of its last attempt to start with another one: one small file, replaced
-//! as a whole.
+//! This node's copy of its revision and the outcome of its last attempt to start with another. One small JSON file,
+//! replaced atomically; the field names below are its format.
 
 use std::fs::File;
 use std::io::Write;
@@ -7,88 +7,87 @@ use std::path::{Path, PathBuf};
 
 use millrace_config::{BrokerConfig, ConfigError, Settings};
 use millrace_metadata::config::revision;
-use millrace_metadata::configuration::RevisionId;
+use millrace_metadata::named_config::RevisionId;
 use serde::{Deserialize, Serialize};
 
 use crate::error::StartError;
 
 const FILE: &str = "configuration.json";
-const ENDED: &str = "the process ended before the node took part";
+const EXITED_DURING_TRIAL: &str = "the process exited before the node joined the cluster";
 
-/// A revision with what it says.
+/// A revision and its properties.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stored {
+pub struct StoredRevision {
     pub configuration: String,
     pub number: i32,
     pub properties: String,
 }
 
-impl Stored {
+impl StoredRevision {
     pub fn id(&self) -> RevisionId {
         RevisionId { configuration: self.configuration.clone(), number: self.number }
     }
 }
 
-/// `None` as a revision is no configuration.
+/// The revision for the next start. `None` means no cluster configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Next {
-    revision: Option<Stored>,
-    /// A process has begun to start with it.
+    revision: Option<StoredRevision>,
+    /// A process has attempted to start with it.
     begun: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Refused {
-    revision: Option<Stored>,
+    revision: Option<StoredRevision>,
     why: String,
-    /// No process has started since. Whoever starts the node once more wants it to try again.
+    /// No process has started since the failure. Any later start is manual, and asks for a retry.
     new: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct State {
-    runs: Option<Stored>,
+    runs: Option<StoredRevision>,
     next: Option<Next>,
     refused: Option<Refused>,
 }
 
-/// See the module.
 #[derive(Debug, Clone)]
-pub struct OwnCopy {
+pub struct LocalRevision {
     path: PathBuf,
     state: State,
 }
 
-impl OwnCopy {
-    /// Reads the copy of the node with these settings.
+impl LocalRevision {
+    /// Reads the node's copy.
     ///
     /// # Errors
-    /// The file is none of ours.
-    pub fn read(config: &BrokerConfig) -> Result<OwnCopy, StartError> {
+    /// The file cannot be parsed.
+    pub fn read(config: &BrokerConfig) -> Result<LocalRevision, StartError> {
         let dir = if config.roles.broker { config.log_dirs.first() } else { None };
-        OwnCopy::at(dir.unwrap_or(&config.metadata_dir))
+        LocalRevision::at(dir.unwrap_or(&config.metadata_dir))
     }
 
-    fn at(dir: &Path) -> Result<OwnCopy, StartError> {
+    fn at(dir: &Path) -> Result<LocalRevision, StartError> {
         let path = dir.join(FILE);
         let state = match std::fs::read(&path) {
             Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
                 let why = format!("{error}; remove the file to start without the cluster's configuration");
                 StartError::path(&path, why)
             })?,
-            // Whether the directory can be used is found out when it is opened, and others may do without it.
+            // Directory errors are reported when the directory is opened, and the node may run on its other ones.
             Err(_) => State::default(),
         };
-        Ok(OwnCopy { path, state })
+        Ok(LocalRevision { path, state })
     }
 
-    /// What the node runs, or would start with.
-    pub fn runs(&self) -> Option<&Stored> {
+    /// The revision that the node runs, or would start with.
+    pub fn running(&self) -> Option<&StoredRevision> {
         self.state.runs.as_ref()
     }
 
-    /// What it did not start with, and why.
-    pub fn refused(&self) -> Option<(Option<&Stored>, &str)> {
+    /// The revision that failed, and the reason.
+    pub fn rejected(&self) -> Option<(Option<&StoredRevision>, &str)> {
         self.state.refused.as_ref().map(|refused| (refused.revision.as_ref(), &*refused.why))
     }
 
@@ -97,11 +96,11 @@ impl OwnCopy {
         self.state.next.as_ref().is_some_and(|next| next.begun)
     }
 
-    /// The settings under the revision that the next start would take.
+    /// Overlays `settings` with the revision for the next start.
     ///
     /// # Errors
     /// See [`Settings::under`].
-    pub fn over(&self, settings: Settings) -> Result<Settings, ConfigError> {
+    pub fn overlay(&self, settings: Settings) -> Result<Settings, ConfigError> {
         let stored = match &self.state.next {
             Some(next) => next.revision.as_ref(),
             None => self.state.runs.as_ref(),
@@ -112,14 +111,14 @@ impl OwnCopy {
         }
     }
 
-    /// A process begins to start. An attempt that another one did not survive is over.
+    /// Records that a process is starting. An attempt that the previous process did not survive counts as failed.
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn begin(&mut self) -> Result<(), StartError> {
+    pub fn record_start(&mut self) -> Result<(), StartError> {
         let before = self.state.clone();
         if self.is_trial() {
-            self.give_up(ENDED);
+            self.fail_trial(EXITED_DURING_TRIAL);
         }
         match &mut self.state.refused {
             Some(refused) if refused.new => refused.new = false,
@@ -131,11 +130,11 @@ impl OwnCopy {
         if self.state == before { Ok(()) } else { self.write() }
     }
 
-    /// The node takes part: what it was started with is what it runs.
+    /// Confirms the revision on trial after the node has joined the cluster.
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn keep(&mut self) -> Result<(), StartError> {
+    pub fn confirm(&mut self) -> Result<(), StartError> {
         if !self.is_trial() {
             return Ok(());
         }
@@ -143,35 +142,39 @@ impl OwnCopy {
         self.write()
     }
 
-    /// The node does not start with the new revision: the next start takes the former one.
+    /// Rejects the revision on trial, so that the next start uses the previous one.
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn refuse(&mut self, why: &str) -> Result<(), StartError> {
-        self.give_up(why);
+    pub fn reject(&mut self, why: &str) -> Result<(), StartError> {
+        self.fail_trial(why);
         self.write()
     }
 
-    fn give_up(&mut self, why: &str) {
+    fn fail_trial(&mut self, why: &str) {
         if let Some(next) = self.state.next.take() {
             self.state.refused = Some(Refused { revision: next.revision, why: why.to_owned(), new: true });
         }
     }
 
-    /// This node cannot run the revision, as is known without a restart.
-    pub(super) fn refuse_at_once(&mut self, revision: Option<Stored>, why: &str) -> Result<(), StartError> {
+    /// Rejects a revision that is known to be unusable without a restart.
+    pub(super) fn reject_without_restart(
+        &mut self,
+        revision: Option<StoredRevision>,
+        why: &str,
+    ) -> Result<(), StartError> {
         self.state.refused = Some(Refused { revision, why: why.to_owned(), new: false });
         self.write()
     }
 
-    /// The node runs this now, without a restart.
-    pub(super) fn take(&mut self, revision: Option<Stored>) -> Result<(), StartError> {
+    /// Records a revision that was applied without a restart.
+    pub(super) fn set_running(&mut self, revision: Option<StoredRevision>) -> Result<(), StartError> {
         (self.state.runs, self.state.refused) = (revision, None);
         self.write()
     }
 
-    /// The next start takes this one.
-    pub(super) fn plan(&mut self, revision: Option<Stored>) -> Result<(), StartError> {
+    /// Sets the revision for the next start.
+    pub(super) fn set_next(&mut self, revision: Option<StoredRevision>) -> Result<(), StartError> {
         self.state.next = Some(Next { revision, begun: false });
         self.write()
     }
@@ -193,59 +196,59 @@ impl OwnCopy {
 mod tests {
     use super::*;
 
-    fn revision(number: i32) -> Stored {
-        Stored { configuration: "c".to_owned(), number, properties: format!("num.partitions={number}") }
+    fn revision(number: i32) -> StoredRevision {
+        StoredRevision { configuration: "c".to_owned(), number, properties: format!("num.partitions={number}") }
     }
 
-    fn partitions(copy: &OwnCopy) -> Option<String> {
+    fn partitions(copy: &LocalRevision) -> Option<String> {
         let settings = Settings::gather(None, std::iter::empty(), &["num.partitions=9".to_owned()]).unwrap();
-        copy.over(settings).unwrap().own("num.partitions").map(|set| format!("{} {}", set.value, set.source))
+        copy.overlay(settings).unwrap().own("num.partitions").map(|set| format!("{} {}", set.value, set.source))
     }
 
     #[test]
-    fn a_node_starts_with_what_it_ran_last() {
+    fn a_node_starts_with_its_last_revision() {
         let dir = tempfile::tempdir().unwrap();
-        let again = || OwnCopy::at(dir.path()).unwrap();
-        let mut copy = again();
-        copy.begin().unwrap();
+        let reload = || LocalRevision::at(dir.path()).unwrap();
+        let mut copy = reload();
+        copy.record_start().unwrap();
         assert_eq!(partitions(&copy).as_deref(), Some("9 --override"));
         assert!(!dir.path().join(FILE).exists(), "without a configuration there is nothing to keep");
-        copy.plan(Some(revision(1))).unwrap();
-        let mut copy = again();
-        copy.begin().unwrap();
+        copy.set_next(Some(revision(1))).unwrap();
+        let mut copy = reload();
+        copy.record_start().unwrap();
         assert!(copy.is_trial());
         assert_eq!(partitions(&copy).as_deref(), Some("1 configuration c:1"));
-        copy.keep().unwrap();
-        let mut copy = again();
-        copy.begin().unwrap();
-        assert_eq!((copy.runs(), copy.is_trial()), (Some(&revision(1)), false));
-        copy.plan(None).unwrap();
-        assert_eq!(partitions(&again()).as_deref(), Some("9 --override"));
+        copy.confirm().unwrap();
+        let mut copy = reload();
+        copy.record_start().unwrap();
+        assert_eq!((copy.running(), copy.is_trial()), (Some(&revision(1)), false));
+        copy.set_next(None).unwrap();
+        assert_eq!(partitions(&reload()).as_deref(), Some("9 --override"));
     }
 
     #[test]
-    fn after_a_failure_it_comes_back_with_the_former_one() {
+    fn a_failed_start_rolls_back_to_the_previous_revision() {
         let dir = tempfile::tempdir().unwrap();
-        let again = || OwnCopy::at(dir.path()).unwrap();
-        let mut copy = again();
-        copy.take(Some(revision(1))).unwrap();
-        copy.plan(Some(revision(2))).unwrap();
-        let mut copy = again();
-        copy.begin().unwrap();
-        // Killed. The next process is told nothing but what the file says.
-        let mut copy = again();
-        copy.begin().unwrap();
-        assert_eq!((copy.refused(), copy.is_trial()), (Some((Some(&revision(2)), ENDED)), false));
+        let reload = || LocalRevision::at(dir.path()).unwrap();
+        let mut copy = reload();
+        copy.set_running(Some(revision(1))).unwrap();
+        copy.set_next(Some(revision(2))).unwrap();
+        let mut copy = reload();
+        copy.record_start().unwrap();
+        // The process is killed. The next one knows only what the file says.
+        let mut copy = reload();
+        copy.record_start().unwrap();
+        assert_eq!((copy.rejected(), copy.is_trial()), (Some((Some(&revision(2)), EXITED_DURING_TRIAL)), false));
         assert_eq!(partitions(&copy).as_deref(), Some("1 configuration c:1"));
-        copy.plan(Some(revision(3))).unwrap();
-        let mut copy = again();
-        copy.begin().unwrap();
-        copy.refuse("no port").unwrap();
-        let mut copy = again();
-        copy.begin().unwrap();
-        assert_eq!(copy.refused(), Some((Some(&revision(3)), "no port")));
-        let mut copy = again();
-        copy.begin().unwrap();
-        assert_eq!(copy.refused(), None, "whoever starts it again wants another attempt");
+        copy.set_next(Some(revision(3))).unwrap();
+        let mut copy = reload();
+        copy.record_start().unwrap();
+        copy.reject("no port").unwrap();
+        let mut copy = reload();
+        copy.record_start().unwrap();
+        assert_eq!(copy.rejected(), Some((Some(&revision(3)), "no port")));
+        let mut copy = reload();
+        copy.record_start().unwrap();
+        assert_eq!(copy.rejected(), None, "a manual restart retries the revision");
     }
 }

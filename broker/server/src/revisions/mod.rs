@@ -1,16 +1,16 @@
-//! The revision of the cluster's configuration that this node runs.
+//! Applies revisions of the cluster's configuration to this node.
 //!
 //! ```text
-//! the image says another one ─▶ written as "next" ─▶ clean stop, same program again ─▶ it starts with it
-//!         ▲ (follower.rs)                                     │ takes part: that is what it runs
-//!         └─ reported to the controllers ◀────────────────────┴ does not: refused, and the same program with the former one
+//! new revision in the image ─▶ stored as "next" ─▶ clean stop, re-exec ─▶ start with it
+//!         ▲ (follower.rs)                                 │ joins the cluster: confirmed
+//!         └─ reported to the controllers ◀────────────────┴ fails: rejected, re-exec with the previous revision
 //! ```
 //!
-//! A node reads its copy before it knows anybody, as it reads its file. So the copy survives a restart by whoever
-//! supervises the node, and needs nothing of systemd or Docker: the process stays the same one.
+//! A node reads its local copy before it contacts any other node, like its properties file. The copy therefore survives
+//! a restart by a supervisor. Re-executing keeps the process id, so it needs no help from systemd or Docker.
 
 mod follower;
 mod local_copy;
 
-pub use follower::Follower;
-pub use local_copy::OwnCopy;
+pub use follower::RevisionFollower;
+pub use local_copy::LocalRevision;

@@ -1,4 +1,4 @@
-//! Access keys of AWS_MSK_IAM: read from a file at the start, and again when it changes.
+//! Loads the AWS_MSK_IAM access keys from a file at startup, and reloads them when it changes.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::Read;
@@ -11,61 +11,58 @@ use millrace_security::iam::AccessKeys;
 
 use super::StartError;
 
-/// How often the file is looked at.
-const LOOK: Duration = Duration::from_secs(5);
-/// Longest file that is read, in bytes: room for thousands of keys with policies.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// Enough for thousands of keys with policies.
 const MAX_BYTES: u64 = 1 << 20;
-/// Permission of everybody to read a file.
 const READ_BY_OTHERS: u32 = 0o004;
 
-/// What was tried last: a fingerprint of the text, or why there was none.
-type Seen = Result<u64, String>;
+/// The hash of the file's text, or the read error.
+type Fingerprint = Result<u64, String>;
 
-/// The keys, and where they come from.
 pub struct KeyFile {
     path: PathBuf,
     pub keys: Arc<AccessKeys>,
-    last: Seen,
+    last: Fingerprint,
 }
 
 impl KeyFile {
-    /// Reads the file that the settings name, if they do.
+    /// Loads the key file, if one is configured.
     ///
     /// # Errors
-    /// It cannot be read, everybody can read it, or it has something in it that cannot be used.
+    /// The file is unreadable, world-readable or invalid.
     pub fn open(path: Option<&Path>) -> Result<Option<Self>, StartError> {
         let Some(path) = path else { return Ok(None) };
-        let refused = |why: String| {
+        let invalid = |why: String| {
             let why = format!("{}: {why}; correct the file or sasl.aws.msk.iam.keys.location", path.display());
             StartError::part("access keys", why)
         };
-        let text = read(path).map_err(refused)?;
-        let keys = AccessKeys::read(&text).map_err(|error| refused(error.to_string()))?;
-        Ok(Some(Self { path: path.to_owned(), keys: Arc::new(keys), last: seen(&Ok(text)) }))
+        let text = read(path).map_err(invalid)?;
+        let keys = AccessKeys::read(&text).map_err(|error| invalid(error.to_string()))?;
+        Ok(Some(Self { path: path.to_owned(), keys: Arc::new(keys), last: fingerprint(&Ok(text)) }))
     }
 
-    /// Follows the file until the future is dropped. Keys stay where it cannot be used.
+    /// Polls the file until dropped. The current keys stay in use if the new file is invalid.
     pub async fn follow(mut self) {
         loop {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             let path = self.path.clone();
             let Ok(text) = tokio::task::spawn_blocking(move || read(&path)).await else { continue };
-            let now = seen(&text);
+            let now = fingerprint(&text);
             if now == self.last {
                 continue;
             }
-            let taken = text.and_then(|text| self.keys.replace(&text).map_err(|error| error.to_string()));
+            let reloaded = text.and_then(|text| self.keys.replace(&text).map_err(|error| error.to_string()));
             let path = self.path.display();
-            match taken {
-                Ok(()) => tracing::info!(%path, "new access keys are in use"),
-                Err(why) => tracing::warn!(%path, why, "changed access keys cannot be used; the former ones stay"),
+            match reloaded {
+                Ok(()) => tracing::info!(%path, "reloaded the access keys"),
+                Err(why) => tracing::warn!(%path, why, "failed to reload the access keys; keeping the previous ones"),
             }
             self.last = now;
         }
     }
 }
 
-fn seen(text: &Result<String, String>) -> Seen {
+fn fingerprint(text: &Result<String, String>) -> Fingerprint {
     text.as_ref().map_err(Clone::clone).map(|text| {
         let mut hasher = DefaultHasher::new();
         text.hash(&mut hasher);
@@ -77,12 +74,12 @@ fn read(path: &Path) -> Result<String, String> {
     let failed = |error: std::io::Error| format!("cannot be read: {error}");
     let file = std::fs::File::open(path).map_err(failed)?;
     if file.metadata().map_err(failed)?.mode() & READ_BY_OTHERS != 0 {
-        return Err("everybody on this machine can read the secrets in it; run chmod o-r on it".to_owned());
+        return Err("the file holds secrets and is world-readable; run chmod o-r on it".to_owned());
     }
     let mut text = String::new();
     file.take(MAX_BYTES + 1).read_to_string(&mut text).map_err(failed)?;
     if text.len() as u64 > MAX_BYTES {
-        return Err(format!("is longer than {MAX_BYTES} bytes"));
+        return Err(format!("exceeds {MAX_BYTES} bytes"));
     }
     Ok(text)
 }

@@ -25,7 +25,7 @@ pub fn release(dir: &Path) {
     }
 }
 
-/// Creates the file in each directory as soon as there is room. Runs until it is dropped.
+/// Creates the file in each directory as soon as enough space is free. Runs until dropped.
 pub async fn keep(mut dirs: Vec<PathBuf>) {
     while !dirs.is_empty() {
         let missing = tokio::task::spawn_blocking(|| dirs.into_iter().filter(|dir| !create(dir)).collect());

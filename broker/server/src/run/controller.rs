@@ -1,4 +1,4 @@
-//! A node that is a controller and nothing else.
+//! Starts and stops a controller-only node.
 
 use std::sync::Arc;
 
@@ -12,27 +12,26 @@ use millrace_net::tls;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::endpoints::{self, ToControllers};
+use super::endpoints::{self, ControllerTransport};
 use super::identity::{self, DataDirs};
 use super::{StartError, ballast, options};
-use crate::http::Pages;
-use crate::metrics::{Ground, Scraper};
+use crate::http::HttpServer;
+use crate::metrics::{NodeSources, Scraper};
 use crate::telemetry::{Export, Identity};
 
-/// The name that it goes by.
 const PROGRAM: &str = "millrace-controller";
 
-/// A controller that others can reach.
+/// A running controller-only node.
 pub struct ControllerNode {
     link: Arc<ControllerLink>,
-    pages: Pages,
+    http: HttpServer,
     data: DataDirs,
     address: String,
-    /// New certificates and settings are taken over.
+    /// Certificate and configuration reloading, among others. Aborted on drop.
     _tasks: JoinSet<()>,
 }
 
-/// Starts the controller of this node; returns when the quorum works. Waits for the others as long as it takes.
+/// Starts the controller and waits, without a timeout, for a working quorum.
 pub async fn start(
     live: Arc<LiveConfig>,
     cluster_id: Option<String>,
@@ -41,15 +40,16 @@ pub async fn start(
     let config = &live.current();
     let part = |error: &dyn std::fmt::Display| StartError::part("controller", error);
     let tls = Arc::new(endpoints::load_tls(config)?);
-    let pages = Pages::open(config, PROGRAM, loggers).await?;
-    let way = ToControllers::open(config, &tls)?;
-    let address = match &way.socket {
+    let http = HttpServer::open(config, PROGRAM, loggers).await?;
+    let transport = ControllerTransport::open(config, &tls)?;
+    let address = match &transport.socket {
         Some(socket) => socket.local_addr().map_err(|error| part(&error))?.to_string(),
         None => "no listener".to_owned(),
     };
-    let claimed = identity::claim(identity::places(config), config.node_id, cluster_id.as_deref(), &mut rand::random)?;
-    let options = options::controller_options(config, &claimed, way);
-    // Also while it waits for the others: what keeps them apart may be a certificate.
+    let claimed =
+        identity::claim(identity::configured_dirs(config), config.node_id, cluster_id.as_deref(), &mut rand::random)?;
+    let options = options::controller_options(config, &claimed, transport);
+    // Reload certificates while waiting for the quorum too: a bad certificate may be what blocks it.
     let mut tasks = JoinSet::new();
     tasks.spawn(tls::watch(tls.clone(), live.clone()));
     let controller = tokio::spawn(Controller::start(options)).await.map_err(|error| part(&error))?;
@@ -58,17 +58,17 @@ pub async fn start(
     let data = claimed.format(link.cluster_id())?;
     tasks.spawn(ballast::keep(data.paths()));
     tasks.spawn(follow_settings(live.clone(), link.images()));
-    let ground = Ground { tls, metadata_dir: data.metadata_path() };
-    pages.show(Scraper::new(live.clone(), link.clone(), ground, None));
+    let sources = NodeSources { tls, metadata_dir: data.metadata_path() };
+    http.serve_metrics(Scraper::new(live.clone(), link.clone(), sources, None));
     let identity = Identity::of(config.node_id, link.cluster_id());
-    let export = Export { identity, config: live, scrapes: pages.scrapes().clone(), tracer: Arc::default() };
+    let export = Export { identity, config: live, scrapes: http.scrapes().clone(), tracer: Arc::default() };
     tasks.spawn(export.run());
-    // What others do to the quorum is no reason to restart this one, or to wait with them.
-    pages.readiness().begin(Arc::new(|| ready(Ok(())).boxed()));
-    Ok(ControllerNode { link, pages, data, address, _tasks: tasks })
+    // The state of other controllers never makes this one unready: restarting it would not help.
+    http.readiness().begin(Arc::new(|| ready(Ok(())).boxed()));
+    Ok(ControllerNode { link, http, data, address, _tasks: tasks })
 }
 
-/// Brings the node's settings in step with the metadata.
+/// Applies dynamic configuration from each metadata image.
 async fn follow_settings(live: Arc<LiveConfig>, mut images: watch::Receiver<Arc<Image>>) {
     loop {
         let image = images.borrow_and_update().clone();
@@ -80,9 +80,9 @@ async fn follow_settings(live: Arc<LiveConfig>, mut images: watch::Receiver<Arc<
 }
 
 impl ControllerNode {
-    /// The one line that tells users that the controller can be used.
+    /// The line printed when the controller is ready.
     pub fn ready_line(&self) -> String {
-        let dir = self.data.metadata.as_ref().map(|dir| dir.place.path.display().to_string());
+        let dir = self.data.metadata.as_ref().map(|dir| dir.config_dir.path.display().to_string());
         format!(
             "{PROGRAM} {} ready: {} (cluster {}, data {})",
             env!("CARGO_PKG_VERSION"),
@@ -92,17 +92,17 @@ impl ControllerNode {
         )
     }
 
-    /// Why the controller cannot go on, as soon as it cannot.
+    /// Resolves with the cause when the metadata log fails.
     pub async fn failed(&self) -> String {
-        format!("the metadata log failed: {}; correct the cause and start again", self.link.failed().await)
+        format!("the metadata log failed: {}; fix the cause and restart", self.link.failed().await)
     }
 
-    /// Hands the leadership over, if it has it, and stops.
+    /// Transfers quorum leadership, if this node has it, and stops.
     pub async fn stop(self) {
-        self.pages.readiness().stopping();
-        // Also if somebody who reads metrics still has the link, which is shut down below only if nobody else does.
+        self.http.readiness().stopping();
+        // Transfer explicitly: the shutdown below is skipped if a scrape still holds the link.
         self.link.hand_over().await;
-        self.pages.close().await;
+        self.http.close().await;
         if let Some(link) = Arc::into_inner(self.link) {
             link.shutdown().await;
         }

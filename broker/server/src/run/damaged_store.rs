@@ -52,7 +52,7 @@ pub fn partitions_at_risk(image: &Image, node: NodeId, intact: &[DirId]) -> Vec<
 /// The directories that have unreplicated partitions and are missing, as when a disk is not mounted. They count as
 /// offline, because their partitions would otherwise start again empty.
 pub fn missing_dirs(image: &Image, config: &BrokerConfig, present: &[DataDir]) -> Vec<DirSetup> {
-    let former = present.iter().flat_map(|dir| layout::former_ids(&dir.place.path));
+    let former = present.iter().flat_map(|dir| layout::former_ids(&dir.config_dir.path));
     let accepted: Vec<String> = former.chain(config.accepted_lost_dirs.iter().cloned()).collect();
     let is_missing = |id: &DirId| {
         ![DirId::UNASSIGNED, DirId::LOST].contains(id)
@@ -89,7 +89,7 @@ fn abbreviate(partitions: &[String]) -> String {
 /// `repair_flags` follow the `millrace storage repair` command.
 pub fn remedy(dir: &DataDir, at_risk: &[String], repair_flags: &str) -> String {
     let named = abbreviate(at_risk);
-    let dir = dir.place.path.display();
+    let dir = dir.config_dir.path.display();
     format!(
         "No other broker is known to have all records of {named}, so the data is left unchanged. `millrace storage verify {dir}` lists the lost offsets. Restore a backup, or run `millrace leader elect TOPIC --unclean` if a topic has other replicas. As a last resort, `millrace storage repair {dir}{repair_flags}` continues without the lost records; see docs/recovery.md"
     )
@@ -102,9 +102,9 @@ pub fn remedy(dir: &DataDir, at_risk: &[String], repair_flags: &str) -> String {
 pub fn set_aside(dir: &mut DataDir, cluster_id: &str, node: NodeId) -> Result<Option<PathBuf>, StartError> {
     // The id comes first: no empty store may ever exist under the old one.
     dir.id = DirId::from_random(rand::random());
-    identity::format(&dir.place, cluster_id, node, dir.id)?;
-    layout::set_store_aside(&dir.place.path)
-        .map_err(|error| StartError::path(&dir.place.path, format!("failed to rename the damaged store: {error}")))
+    identity::format(&dir.config_dir, cluster_id, node, dir.id)?;
+    layout::set_store_aside(&dir.config_dir.path)
+        .map_err(|error| StartError::path(&dir.config_dir.path, format!("failed to rename the damaged store: {error}")))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Sockets of the listeners, and the addresses that are registered with the controller.
+//! Binds the listeners and derives the endpoints that are registered with the controller.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use millrace_security::tls::{Proof, TlsError};
 
 use super::StartError;
 
-/// Name of this machine as others may know it; `localhost` if it cannot be found out.
+/// The host name, or `localhost` if it is unavailable.
 fn host_name() -> String {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     match name.trim() {
@@ -24,7 +24,7 @@ fn host_name() -> String {
     }
 }
 
-/// Binds all listeners; nothing is accepted yet.
+/// Binds all listeners without accepting connections yet.
 pub async fn bind(
     config: &BrokerConfig,
     options: &NetOptions,
@@ -33,31 +33,31 @@ pub async fn bind(
     let mut bound = Vec::with_capacity(config.listeners.len());
     for listener in &config.listeners {
         let spec = ListenerSpec { name: listener.name.clone(), host: listener.host.clone(), port: listener.port };
-        let one = BoundListener::bind(&spec, options).await.map_err(|error| refused(listener, &error))?;
+        let one = BoundListener::bind(&spec, options).await.map_err(|error| listener_error(listener, &error))?;
         bound.push(one.with_tls(tls.get(&listener.name).cloned()));
     }
     Ok(bound)
 }
 
-/// Reads the certificates of the listeners with TLS.
+/// Loads the certificates of the TLS listeners.
 pub fn load_tls(config: &BrokerConfig) -> Result<TlsListeners, StartError> {
     let others = [
         (&config.inter_broker_listener, "brokers", ", or choose another listener with inter.broker.listener.name"),
         (&config.controllers_listener, "controllers", ""),
     ];
-    let blind = |name: &String| config.tls.get(name).is_some_and(|tls| !tls.has_truststore());
-    let blind = others.into_iter().find(|(name, ..)| !config.is_alone() && blind(name));
-    if let Some((listener, whom, otherwise)) = blind {
+    let lacks_truststore = |name: &String| config.tls.get(name).is_some_and(|tls| !tls.has_truststore());
+    let unverified = others.into_iter().find(|(name, ..)| !config.is_alone() && lacks_truststore(name));
+    if let Some((listener, peers, alternative)) = unverified {
         let why = format!(
-            "the other {whom} of the cluster are reached here, and there is nothing to check their certificates against; set ssl.truststore.location{otherwise}"
+            "this listener connects to the other {peers}, but has no truststore to verify their certificates; set ssl.truststore.location{alternative}"
         );
         return Err(StartError::Listener { listener: listener.clone(), why });
     }
-    let refused = |(listener, why): (String, TlsError)| StartError::Listener { listener, why: why.to_string() };
-    TlsListeners::load(&config.tls).map_err(refused)
+    let listener_error = |(listener, why): (String, TlsError)| StartError::Listener { listener, why: why.to_string() };
+    TlsListeners::load(&config.tls).map_err(listener_error)
 }
 
-fn refused(listener: &Listener, error: &BindError) -> StartError {
+fn listener_error(listener: &Listener, error: &BindError) -> StartError {
     let remedy = match error {
         BindError::InUse { .. } => "stop that process, or set another port in listeners",
         BindError::Resolve { .. } => "correct the host in listeners",
@@ -69,19 +69,19 @@ fn refused(listener: &Listener, error: &BindError) -> StartError {
     StartError::Listener { listener: listener.name.clone(), why: format!("{why}; {remedy}") }
 }
 
-/// The way to the controllers, and from them to the one of this node.
+/// The transport between this node and the controllers.
 #[derive(Debug)]
-pub struct ToControllers {
-    /// Where this node's own controller listens, if it has one.
+pub struct ControllerTransport {
+    /// The listener of this node's controller, if it has one.
     pub socket: Option<std::net::TcpListener>,
-    /// `None`: plain text.
+    /// `None` means plaintext.
     pub tls: Option<Arc<dyn NodeTls>>,
     pub sasl: Option<Arc<dyn NodeSasl>>,
     pub authorizer: Option<Arc<dyn NodeAuthorizer>>,
 }
 
-impl ToControllers {
-    /// Binds the listener, and says who can come in there besides nodes.
+impl ControllerTransport {
+    /// Binds the controller listener and sets up its authentication and authorization.
     pub fn open(config: &BrokerConfig, tls: &TlsListeners) -> Result<Self, StartError> {
         let socket = bind_controller(config)?;
         if let Some((listener, address)) =
@@ -89,7 +89,7 @@ impl ToControllers {
         {
             check_unencrypted(config, listener, &[address])?;
         }
-        warn_of_strangers(config, tls);
+        warn_if_unauthenticated(config, tls);
         let tls = tls.get(&config.controllers_listener).cloned();
         let authorizer =
             config.access.clone().map(|policy| Arc::new(ControllerAuthorizer::new(policy, tls.clone())) as _);
@@ -109,20 +109,20 @@ fn bind_controller(config: &BrokerConfig) -> Result<Option<std::net::TcpListener
     })
 }
 
-/// What other nodes are told of this node's controller, where nothing else says it.
+/// The controller's advertised address, used unless another source gives one.
 pub fn advertised_controller(config: &BrokerConfig) -> Option<(String, u16)> {
     let listener = config.controller_listener()?;
-    let pinned = config.controllers_advertised.iter().find(|pinned| pinned.name == listener.name);
-    let listener = pinned.unwrap_or(listener);
+    let explicit = config.controllers_advertised.iter().find(|explicit| explicit.name == listener.name);
+    let listener = explicit.unwrap_or(listener);
     Some((reachable(&listener.host), listener.port))
 }
 
-/// What other nodes are told: the pinned address, or else where the listener listens.
+/// The endpoints to register: each listener's advertised address, or else its bound address.
 pub fn registered(config: &BrokerConfig, bound: &[BoundListener]) -> Vec<Endpoint> {
     let one = |(listener, bound): (&Listener, &BoundListener)| {
-        let pinned = config.advertised.iter().find(|pinned| pinned.name == listener.name);
-        let (host, port) = match pinned {
-            Some(pinned) => (pinned.host.clone(), if pinned.port == 0 { bound.port() } else { pinned.port }),
+        let explicit = config.advertised.iter().find(|explicit| explicit.name == listener.name);
+        let (host, port) = match explicit {
+            Some(explicit) => (explicit.host.clone(), if explicit.port == 0 { bound.port() } else { explicit.port }),
             None => (reachable(&listener.host), bound.port()),
         };
         Endpoint { listener: listener.name.clone(), host, port, security_protocol: listener.protocol.code() }
@@ -130,8 +130,8 @@ pub fn registered(config: &BrokerConfig, bound: &[BoundListener]) -> Vec<Endpoin
     config.listeners.iter().zip(bound).map(one).collect()
 }
 
-/// Where other brokers reach this one.
-pub fn between_brokers(config: &BrokerConfig) -> String {
+/// The host of the inter-broker listener.
+pub fn inter_broker_host(config: &BrokerConfig) -> String {
     let name = &config.inter_broker_listener;
     let listener = config.advertised.iter().chain(&config.listeners).find(|listener| listener.name == *name);
     listener.map(|listener| reachable(&listener.host)).unwrap_or_default()
@@ -144,8 +144,8 @@ fn reachable(host: &str) -> String {
     }
 }
 
-/// The addresses for the line that says that the broker is ready.
-pub fn shown(config: &BrokerConfig, bound: &[BoundListener]) -> String {
+/// The addresses for the `ready` line.
+pub fn display_addresses(config: &BrokerConfig, bound: &[BoundListener]) -> String {
     let one = |(listener, bound): (&Listener, &BoundListener)| match listener.host.as_str() {
         "" => format!("*:{}", bound.port()),
         host if host.contains(':') => format!("[{host}]:{}", bound.port()),
@@ -154,34 +154,31 @@ pub fn shown(config: &BrokerConfig, bound: &[BoundListener]) -> String {
     config.listeners.iter().zip(bound).map(one).collect::<Vec<_>>().join(", ")
 }
 
-/// Warns if the controller listener authenticates nobody although the node has other security settings.
-fn warn_of_strangers(config: &BrokerConfig, tls: &TlsListeners) {
+/// Warns if the controller listener does not authenticate nodes although the node has other security settings.
+fn warn_if_unauthenticated(config: &BrokerConfig, tls: &TlsListeners) {
     let Some(listener) = config.controller_listener().filter(|listener| !listener.protocol.has_sasl()) else { return };
     let name = listener.name.as_str();
     let is_secured = tls.iter().next().is_some() || !config.sasl.listeners.is_empty() || config.access.is_some();
     match tls.get(name).map(|tls| tls.context().proof()) {
         None if is_secured && !is_this_machine(&listener.host) => tracing::warn!(
             listener = name,
-            "the controllers speak plain text and authenticate nobody; map their listener to SSL or SASL_SSL in listener.security.protocol.map, or keep it in a network that you trust"
+            "the controller listener is plaintext and unauthenticated; map it to SSL or SASL_SSL in listener.security.protocol.map, or keep it on a trusted network"
         ),
         Some(Proof::NotAsked) => tracing::warn!(
             listener = name,
-            "nobody is asked for a certificate, and whoever reaches the controllers is taken for a node; set listener.name.{}.ssl.client.auth=required",
+            "the controller listener requests no client certificate, so any client is trusted as a node; set listener.name.{}.ssl.client.auth=required",
             name.to_ascii_lowercase()
         ),
         Some(Proof::AnyCertificate) if config.access.is_none() => tracing::warn!(
             listener = name,
-            "whoever has a certificate of the authority is taken for a node; do not leave ssl.endpoint.identification.algorithm empty, or set authorizer.class.name and name the nodes in super.users"
+            "any certificate from the CA is trusted as a node; do not leave ssl.endpoint.identification.algorithm empty, or set authorizer.class.name and list the nodes in super.users"
         ),
         None | Some(_) => {}
     }
 }
 
-/// Refuses SASL without TLS where others than this machine can connect, unless somebody wants it so.
-///
-/// # Errors
-/// There is such a listener.
-pub fn refuse_readers(config: &BrokerConfig, bound: &[BoundListener]) -> Result<(), StartError> {
+/// Rejects SASL_PLAINTEXT on a non-loopback address, unless `allow.sasl.without.tls` is set.
+pub fn check_sasl_plaintext(config: &BrokerConfig, bound: &[BoundListener]) -> Result<(), StartError> {
     let mut listeners = config.listeners.iter().zip(bound);
     listeners.try_for_each(|(listener, bound)| check_unencrypted(config, listener, &bound.local_addrs()))
 }
@@ -191,13 +188,13 @@ fn check_unencrypted(config: &BrokerConfig, listener: &Listener, addresses: &[So
     let Some(address) = open.filter(|_| listener.protocol == Protocol::SaslPlaintext) else { return Ok(()) };
     if !config.sasl.readable {
         let why = format!(
-            "other machines can connect to {address}, and SASL_PLAINTEXT encrypts nothing: who is on the way reads all data, and with PLAIN the passwords; use SASL_SSL, or set allow.sasl.without.tls=true for a network that you trust"
+            "{address} is reachable from other machines and SASL_PLAINTEXT encrypts nothing: an eavesdropper can read all data, including PLAIN passwords; use SASL_SSL, or set allow.sasl.without.tls=true on a trusted network"
         );
         return Err(StartError::Listener { listener: listener.name.clone(), why });
     }
     tracing::warn!(
         listener = listener.name,
-        "SASL_PLAINTEXT encrypts nothing: who is between {address} and its clients reads all data, and with PLAIN the passwords"
+        "SASL_PLAINTEXT encrypts nothing: an eavesdropper between {address} and its clients can read all data, including PLAIN passwords"
     );
     Ok(())
 }

@@ -1,11 +1,9 @@
-//! The limit on open files. Every connection takes one, and systems start
-//! programs with a soft limit of 1024 for the sake of `select`, which is not
-//! used here.
+//! The open file limit. Each connection needs a descriptor, and the usual soft limit of 1024 exists only for `select`,
+//! which the broker does not use.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Raises the soft limit to the hard one. A refusal leaves things as they are:
-/// `accept` says so when files run out.
+/// Raises the soft limit to the hard limit. A failure is not fatal: `accept` reports when descriptors run out.
 pub fn raise_limit() {
     let limit = getrlimit(Resource::Nofile);
     if limit.current == limit.maximum {
@@ -13,18 +11,17 @@ pub fn raise_limit() {
     }
     let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
     if let Err(error) = setrlimit(Resource::Nofile, raised) {
-        tracing::debug!(%error, "the limit on open files stays as it is");
+        tracing::debug!(%error, "failed to raise the open file limit");
     }
 }
 
-/// Files that one data directory may have open at a time, and what else a node needs besides connections, with room to
-/// spare: RocksDB keeps up to 384.
-const KEPT: u64 = 512;
+/// Descriptors reserved for each data directory, and once more for the rest of the node. RocksDB keeps up to 384 open.
+const RESERVED_FILES: u64 = 512;
 
-/// How many connections the limit on open files leaves room for, beside the data in this many directories. Strangers who
-/// connect must not take the files that the logs need: a journal that can open none refuses every write.
+/// The connection limit that leaves enough descriptors for `dirs` data directories. Clients must not exhaust them: a
+/// journal that cannot open a file rejects every write.
 pub fn for_connections(dirs: usize) -> usize {
     let Some(limit) = getrlimit(Resource::Nofile).current else { return usize::MAX };
-    let kept = KEPT.saturating_mul(1 + dirs as u64);
-    usize::try_from(limit - kept.min(limit / 2)).unwrap_or(usize::MAX)
+    let reserved = RESERVED_FILES.saturating_mul(1 + dirs as u64);
+    usize::try_from(limit - reserved.min(limit / 2)).unwrap_or(usize::MAX)
 }

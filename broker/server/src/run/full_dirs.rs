@@ -1,4 +1,4 @@
-//! Which log directories are full for longer than a moment, so that the controller shall lead their partitions elsewhere.
+//! Debounces the disk-full state of log directories. The controller moves leadership away from those reported as full.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,23 +6,23 @@ use std::time::Duration;
 use millrace_metadata::DirId;
 use tokio::time::Instant;
 
-/// A disk that is full for less than this has room again before another leader would be found.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// Room must last for so long before it counts, or replicas would come and go with each file that is deleted.
-const RELIEF: Duration = Duration::from_secs(5);
+/// A shorter disk-full period ends before a new leader would be elected.
+const FULL_AFTER: Duration = Duration::from_secs(1);
+/// Free space must last this long, or replicas would flap with each deleted file.
+const CLEAR_AFTER: Duration = Duration::from_secs(5);
 
 /// When each directory was first and last seen full.
 #[derive(Debug, Default)]
 pub struct FullDirs(BTreeMap<DirId, (Instant, Instant)>);
 
 impl FullDirs {
-    /// Takes in which directories are full `now`; the answer is which ones count as full.
-    pub fn look(&mut self, full: &[DirId], now: Instant) -> Vec<DirId> {
+    /// Records the directories that are full `now`, and returns those to report as full.
+    pub fn update(&mut self, full: &[DirId], now: Instant) -> Vec<DirId> {
         for dir in full {
             self.0.entry(*dir).or_insert((now, now)).1 = now;
         }
-        self.0.retain(|_, (_, last)| now - *last < RELIEF);
-        let counts = self.0.iter().filter(|(_, (first, last))| *last - *first >= PATIENCE);
+        self.0.retain(|_, (_, last)| now - *last < CLEAR_AFTER);
+        let counts = self.0.iter().filter(|(_, (first, last))| *last - *first >= FULL_AFTER);
         counts.map(|(dir, _)| *dir).collect()
     }
 }
@@ -32,15 +32,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_counts_neither_way() {
-        let begin = Instant::now();
+    fn brief_changes_are_ignored() {
+        let start = Instant::now();
         let mut dirs = FullDirs::default();
-        let mut look = |full: bool, ms| {
+        let mut update = |full: bool, ms| {
             let full: &[DirId] = if full { &[DirId([1; 16])] } else { &[] };
-            !dirs.look(full, begin + Duration::from_millis(ms)).is_empty()
+            !dirs.update(full, start + Duration::from_millis(ms)).is_empty()
         };
-        assert!(!look(true, 0) && !look(true, 900) && look(true, 1000));
-        assert!(look(false, 1500) && look(false, 5999) && !look(false, 6000));
-        assert!(!look(true, 7000), "it begins anew");
+        assert!(!update(true, 0) && !update(true, 900) && update(true, 1000));
+        assert!(update(false, 1500) && update(false, 5999) && !update(false, 6000));
+        assert!(!update(true, 7000), "the delay starts again");
     }
 }

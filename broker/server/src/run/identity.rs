@@ -1,13 +1,13 @@
-//! Who a directory belongs to: a small file in each one, compared on every start before anything in it is opened. A new
-//! directory is claimed first, and gets its file when the node has found or begun its cluster: wherever there is one,
-//! there was metadata.
+//! Locks data directories and checks their identity files before anything else in them is opened. A new directory is
+//! formatted only after the node has joined or bootstrapped its cluster, so an identity file proves that metadata
+//! existed.
 //!
 //! ```text
 //! <dir>/millrace.properties
-//!     version=1                 format of the directory
+//!     version=1                 directory format
 //!     cluster.id=…              22 characters
 //!     node.id=1
-//!     directory.id=…            22 characters, of this directory alone
+//!     directory.id=…            22 characters, unique to the directory
 //! <dir>/.lock                   held while a node uses the directory
 //! ```
 
@@ -23,20 +23,20 @@ use rustix::fs::{FlockOperation, flock};
 
 use super::{StartError, ballast};
 
-/// Format of data directories that this version reads and writes.
+/// The directory format that this version reads and writes.
 const FORMAT: u32 = 1;
 const LOCK: &str = ".lock";
-/// Free bytes without which no start is tried: the metadata log keeps half of it in reserve, and a database that is
-/// opened on a full disk leaves half-written files behind.
-const LEAST_FREE: u64 = 16 << 20;
-/// The same file of Apache Kafka: its directories are not ours to touch.
+/// Free space required to start. The metadata log reserves half of it, and a database opened on a full disk leaves
+/// half-written files behind.
+const MIN_FREE_BYTES: u64 = 16 << 20;
+/// Apache Kafka's identity file. A directory that has one is rejected.
 const KAFKA_IDENTITY: &str = "meta.properties";
 
-/// A directory that the settings name.
+/// A configured directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
+pub struct ConfiguredDir {
     pub path: PathBuf,
-    /// The setting that names it.
+    /// The setting that names it, for error messages.
     pub setting: &'static str,
     /// Holds partitions.
     pub data: bool,
@@ -44,34 +44,34 @@ pub struct Place {
     pub metadata: bool,
 }
 
-/// The directories of a node: a broker's `log.dirs`, and where a controller has its metadata log.
-pub fn places(config: &BrokerConfig) -> Vec<Place> {
+/// A node's directories: a broker's `log.dirs` and a controller's metadata log directory.
+pub fn configured_dirs(config: &BrokerConfig) -> Vec<ConfiguredDir> {
     let data = config.log_dirs.iter().filter(|_| config.roles.broker);
-    let data = data.map(|path| Place { path: path.clone(), setting: "log.dirs", data: true, metadata: false });
-    let mut places: Vec<Place> = data.collect();
+    let data = data.map(|path| ConfiguredDir { path: path.clone(), setting: "log.dirs", data: true, metadata: false });
+    let mut configured_dirs: Vec<ConfiguredDir> = data.collect();
     if config.roles.controller {
         let path = &config.metadata_dir;
-        match places.iter_mut().find(|place| is_same(&place.path, path)) {
-            Some(place) => place.metadata = true,
+        match configured_dirs.iter_mut().find(|config_dir| is_same(&config_dir.path, path)) {
+            Some(config_dir) => config_dir.metadata = true,
             None => {
                 let setting = if config.log_dirs.contains(path) { "log.dirs" } else { "metadata.log.dir" };
-                places.push(Place { path: path.clone(), setting, data: false, metadata: true });
+                configured_dirs.push(ConfiguredDir { path: path.clone(), setting, data: false, metadata: true });
             }
         }
     }
-    places
+    configured_dirs
 }
 
 fn is_same(a: &Path, b: &Path) -> bool {
     a == b || matches!((a.canonicalize(), b.canonicalize()), (Ok(a), Ok(b)) if a == b)
 }
 
-/// A directory that is ours, locked until dropped.
+/// A checked directory, locked until dropped.
 #[derive(Debug)]
 pub struct DataDir {
-    pub place: Place,
+    pub config_dir: ConfiguredDir,
     pub id: DirId,
-    /// The cluster that it belonged to before this start; `None` if it is new.
+    /// The cluster id found at startup; `None` for a new directory.
     pub cluster_id: Option<String>,
     _lock: File,
 }
@@ -80,35 +80,35 @@ pub struct DataDir {
 #[derive(Debug)]
 pub struct DataDirs {
     pub cluster_id: String,
-    /// Those for partitions.
+    /// The directories that hold partitions.
     pub dirs: Vec<DataDir>,
-    /// One for the metadata log alone.
+    /// The directory that holds only the metadata log, if any.
     pub metadata: Option<DataDir>,
 }
 
 impl DataDirs {
     pub fn paths(&self) -> Vec<PathBuf> {
-        self.dirs.iter().chain(&self.metadata).map(|dir| dir.place.path.clone()).collect()
+        self.dirs.iter().chain(&self.metadata).map(|dir| dir.config_dir.path.clone()).collect()
     }
 
-    /// Where the metadata log is, if it has a directory of its own.
+    /// The metadata log's directory, unless it also holds partitions.
     pub fn metadata_path(&self) -> Option<PathBuf> {
-        self.metadata.as_ref().map(|dir| dir.place.path.clone())
+        self.metadata.as_ref().map(|dir| dir.config_dir.path.clone())
     }
 }
 
-/// Directories that are locked and checked; nothing was written to them.
+/// Directories that are locked and checked, but not yet formatted.
 #[derive(Debug)]
 pub struct Claimed {
     node_id: NodeId,
-    /// The cluster that they belong to, or that the user asked for; `None` until the controllers say it.
+    /// The stored or requested cluster id; `None` until the controllers supply one.
     pub cluster_id: Option<String>,
-    /// Those for partitions.
+    /// The directories that hold partitions.
     pub dirs: Vec<DataDir>,
     metadata: Option<DataDir>,
 }
 
-/// What is to be, or what was found.
+/// The contents of an identity file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Identity {
     cluster_id: String,
@@ -118,93 +118,94 @@ struct Identity {
 
 /// Locks and checks every directory.
 ///
-/// `wanted` is the cluster id that the user asked for. `random` makes the ids of what is new.
+/// `requested` is the cluster id that the user passed. `random` generates ids for new directories.
 pub fn claim(
-    places: Vec<Place>,
+    configured_dirs: Vec<ConfiguredDir>,
     node_id: NodeId,
-    wanted: Option<&str>,
+    requested: Option<&str>,
     random: &mut dyn FnMut() -> [u8; 16],
 ) -> Result<Claimed, StartError> {
-    let mut found = Vec::with_capacity(places.len());
-    for place in places {
-        let lock = lock(&place)?;
-        let identity = read(&place)?;
+    let mut found = Vec::with_capacity(configured_dirs.len());
+    for config_dir in configured_dirs {
+        let lock = lock(&config_dir)?;
+        let identity = read(&config_dir)?;
         if let Some(identity) = &identity {
-            check_node(&place, identity, node_id)?;
+            check_node(&config_dir, identity, node_id)?;
         }
         // A restore that ran as another user must not pass for a new, empty cluster.
-        let restored = place.path.join(RESTORED_METADATA);
+        let restored = config_dir.path.join(RESTORED_METADATA);
         if let Some(error) = File::open(&restored).err().filter(|_| restored.symlink_metadata().is_ok()) {
-            let why = format!("cannot be read ({error}); give the restored files to the user that runs the node");
+            let why =
+                format!("cannot be read ({error}); make the user that runs the node the owner of the restored files");
             return Err(StartError::path(&restored, why));
         }
-        if ballast::free_bytes(&place.path).is_ok_and(|free| free < LEAST_FREE) {
-            ballast::release(&place.path);
+        if ballast::free_bytes(&config_dir.path).is_ok_and(|free| free < MIN_FREE_BYTES) {
+            ballast::release(&config_dir.path);
         }
-        found.push((place, lock, identity));
+        found.push((config_dir, lock, identity));
     }
-    // Another directory that is full takes nothing, and goes on serving reads.
-    if let Some((place, ..)) = found.iter().find(|(place, ..)| place.metadata).or(found.first()) {
-        check_space(place)?;
+    // Any other directory may be full: it rejects writes and still serves reads.
+    if let Some((config_dir, ..)) = found.iter().find(|(config_dir, ..)| config_dir.metadata).or(found.first()) {
+        check_space(config_dir)?;
     }
-    let cluster_id = agree(&found, wanted)?;
+    let cluster_id = common_cluster_id(&found, requested)?;
     let mut dirs: Vec<DataDir> = Vec::with_capacity(found.len());
-    for (place, lock, identity) in found {
+    for (config_dir, lock, identity) in found {
         let id = identity.as_ref().map_or_else(|| DirId::from_random(random()), |identity| identity.directory_id);
-        if let Some(twin) = dirs.iter().find(|d| d.id == id) {
+        if let Some(duplicate) = dirs.iter().find(|d| d.id == id) {
             let why = format!(
-                "it is the same directory as {}; name each one once in {}",
-                twin.place.path.display(),
-                place.setting
+                "it is the same directory as {}; list each directory only once in {}",
+                duplicate.config_dir.path.display(),
+                config_dir.setting
             );
-            return Err(StartError::path(&place.path, why));
+            return Err(StartError::path(&config_dir.path, why));
         }
         let cluster_id = identity.map(|identity| identity.cluster_id);
-        dirs.push(DataDir { place, id, cluster_id, _lock: lock });
+        dirs.push(DataDir { config_dir, id, cluster_id, _lock: lock });
     }
-    let metadata = dirs.pop_if(|dir| !dir.place.data);
+    let metadata = dirs.pop_if(|dir| !dir.config_dir.data);
     Ok(Claimed { node_id, cluster_id, dirs, metadata })
 }
 
 impl Claimed {
-    /// Whether the node was part of a cluster before, so that there is metadata somewhere.
+    /// Whether the node has been part of a cluster, which implies that metadata exists.
     pub fn was_used(&self) -> bool {
         self.dirs.iter().chain(&self.metadata).any(|dir| dir.cluster_id.is_some())
     }
 
-    /// Gives new directories their identity.
+    /// Writes the identity files of new directories.
     ///
     /// # Errors
-    /// The directories belong to another cluster, or cannot be written to.
+    /// A directory belongs to another cluster or is not writable.
     pub fn format(self, cluster_id: &str) -> Result<DataDirs, StartError> {
         let Claimed { node_id, dirs, metadata, .. } = self;
-        for DataDir { place, id, cluster_id: theirs, .. } in dirs.iter().chain(&metadata) {
-            match theirs {
-                Some(theirs) if theirs != cluster_id => {
+        for DataDir { config_dir, id, cluster_id: stored, .. } in dirs.iter().chain(&metadata) {
+            match stored {
+                Some(stored) if stored != cluster_id => {
                     let why = format!(
-                        "it belongs to cluster {theirs}, but the controllers to {cluster_id}; correct controller.quorum.voters or controller.quorum.bootstrap.servers, or choose another directory with {}",
-                        place.setting
+                        "it belongs to cluster {stored}, but the controllers belong to {cluster_id}; correct controller.quorum.voters or controller.quorum.bootstrap.servers, or choose another directory with {}",
+                        config_dir.setting
                     );
-                    return Err(StartError::path(&place.path, why));
+                    return Err(StartError::path(&config_dir.path, why));
                 }
                 Some(_) => {}
-                None => format(place, cluster_id, node_id, *id)?,
+                None => format(config_dir, cluster_id, node_id, *id)?,
             }
             // The controllers have the metadata now.
-            let restored = place.path.join(RESTORED_METADATA);
+            let restored = config_dir.path.join(RESTORED_METADATA);
             if restored.exists() {
-                std::fs::remove_file(restored).map_err(|e| unusable(place, &e, "written to"))?;
+                std::fs::remove_file(restored).map_err(|e| unusable(config_dir, &e, "written to"))?;
             }
         }
         Ok(DataDirs { cluster_id: cluster_id.to_owned(), dirs, metadata })
     }
 }
 
-fn lock(place: &Place) -> Result<File, StartError> {
-    let Place { path, setting, .. } = place;
-    std::fs::create_dir_all(path).map_err(|e| unusable(place, &e, "created"))?;
+fn lock(config_dir: &ConfiguredDir) -> Result<File, StartError> {
+    let ConfiguredDir { path, setting, .. } = config_dir;
+    std::fs::create_dir_all(path).map_err(|e| unusable(config_dir, &e, "created"))?;
     let file = OpenOptions::new().create(true).truncate(false).write(true).open(path.join(LOCK));
-    let file = file.map_err(|e| unusable(place, &e, "written to"))?;
+    let file = file.map_err(|e| unusable(config_dir, &e, "written to"))?;
     match flock(&file, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(file),
         Err(rustix::io::Errno::WOULDBLOCK) => {
@@ -215,45 +216,49 @@ fn lock(place: &Place) -> Result<File, StartError> {
     }
 }
 
-fn check_space(place: &Place) -> Result<(), StartError> {
-    let Place { path, setting, .. } = place;
-    let free = ballast::free_bytes(path).map_err(|e| unusable(place, &e, "examined"))?;
-    if free >= LEAST_FREE {
+fn check_space(config_dir: &ConfiguredDir) -> Result<(), StartError> {
+    let ConfiguredDir { path, setting, .. } = config_dir;
+    let free = ballast::free_bytes(path).map_err(|e| unusable(config_dir, &e, "examined"))?;
+    if free >= MIN_FREE_BYTES {
         return Ok(());
     }
     let why = format!(
-        "no space left ({free} bytes free, {LEAST_FREE} needed to start); free some space, or choose another directory with {setting}"
+        "no space left ({free} bytes free, {MIN_FREE_BYTES} needed to start); free some space, or choose another directory with {setting}"
     );
     Err(StartError::path(path, why))
 }
 
-fn unusable(place: &Place, error: &std::io::Error, what: &str) -> StartError {
+fn unusable(config_dir: &ConfiguredDir, error: &std::io::Error, what: &str) -> StartError {
     let remedy = match error.kind() {
-        ErrorKind::PermissionDenied => "give this user the right to write there, or choose another directory",
+        ErrorKind::PermissionDenied => "grant this user write permission, or choose another directory",
         ErrorKind::StorageFull => "free some space, or choose another directory",
         ErrorKind::ReadOnlyFilesystem => "choose a directory on another file system",
-        ErrorKind::NotADirectory | ErrorKind::AlreadyExists => "a file is in the way; choose another directory",
+        ErrorKind::NotADirectory | ErrorKind::AlreadyExists => {
+            "the path contains a regular file; choose another directory"
+        }
         _ => "choose another directory",
     };
-    StartError::path(&place.path, format!("it cannot be {what}: {error}; {remedy} with {}", place.setting))
+    StartError::path(&config_dir.path, format!("it cannot be {what}: {error}; {remedy} with {}", config_dir.setting))
 }
 
-fn read(place: &Place) -> Result<Option<Identity>, StartError> {
-    let path = &place.path;
+fn read(config_dir: &ConfiguredDir) -> Result<Option<Identity>, StartError> {
+    let path = &config_dir.path;
     let bad = |why: String| StartError::path(&path.join(IDENTITY), why);
     let text = match std::fs::read_to_string(path.join(IDENTITY)) {
         Ok(text) => text,
         Err(error) if error.kind() == ErrorKind::NotFound => {
             if path.join(KAFKA_IDENTITY).exists() {
                 let why = format!(
-                    "it holds data of Apache Kafka, which stays untouched; choose an empty directory with {}",
-                    place.setting
+                    "it holds Apache Kafka data, which is left unchanged; choose an empty directory with {}",
+                    config_dir.setting
                 );
                 return Err(StartError::path(path, why));
             }
             return Ok(None);
         }
-        Err(error) => return Err(unusable(&Place { path: path.join(IDENTITY), ..place.clone() }, &error, "read")),
+        Err(error) => {
+            return Err(unusable(&ConfiguredDir { path: path.join(IDENTITY), ..config_dir.clone() }, &error, "read"));
+        }
     };
     let entries = properties::parse(&text).map_err(bad)?;
     let value = |key: &str| entries.iter().rev().find(|e| e.key == key).map(|e| e.value.trim());
@@ -265,7 +270,7 @@ fn read(place: &Place) -> Result<Option<Identity>, StartError> {
         return Err(StartError::path(
             path,
             format!(
-                "it has format {version}, written by a newer version; this one reads up to {FORMAT}: use the newer version"
+                "it has format {version}, but this version reads only up to {FORMAT}; use the newer version that wrote it"
             ),
         ));
     }
@@ -275,43 +280,45 @@ fn read(place: &Place) -> Result<Option<Identity>, StartError> {
     Ok(Some(Identity { cluster_id, node_id, directory_id }))
 }
 
-fn check_node(place: &Place, identity: &Identity, node_id: NodeId) -> Result<(), StartError> {
+fn check_node(config_dir: &ConfiguredDir, identity: &Identity, node_id: NodeId) -> Result<(), StartError> {
     if identity.node_id == node_id {
         return Ok(());
     }
-    let theirs = identity.node_id;
+    let stored = identity.node_id;
     let why = format!(
-        "it belongs to node {theirs}, not to node {node_id}; set node.id={theirs}, or choose another directory with {}",
-        place.setting
+        "it belongs to node {stored}, not to node {node_id}; set node.id={stored}, or choose another directory with {}",
+        config_dir.setting
     );
-    Err(StartError::path(&place.path, why))
+    Err(StartError::path(&config_dir.path, why))
 }
 
-type Found = (Place, File, Option<Identity>);
+type Found = (ConfiguredDir, File, Option<Identity>);
 
-/// The one cluster id that all directories and the user agree on, if anybody has one.
-fn agree(found: &[Found], wanted: Option<&str>) -> Result<Option<String>, StartError> {
-    let mut agreed = wanted.map(|id| (id.to_owned(), "the cluster id that was asked for".to_owned()));
-    for (place, _, identity) in found {
+/// The cluster id of the directories and the user, if any has one. Fails if they differ.
+fn common_cluster_id(found: &[Found], requested: Option<&str>) -> Result<Option<String>, StartError> {
+    let mut common = requested.map(|id| (id.to_owned(), "the requested cluster id".to_owned()));
+    for (config_dir, _, identity) in found {
         let Some(identity) = identity else { continue };
-        match &agreed {
-            Some((id, whose)) if *id != identity.cluster_id => {
+        match &common {
+            Some((id, origin)) if *id != identity.cluster_id => {
                 let why = format!(
-                    "it belongs to cluster {}, but {whose} is {id}; choose another directory with {}, or leave out --cluster-id and CLUSTER_ID",
-                    identity.cluster_id, place.setting
+                    "it belongs to cluster {}, but {origin} is {id}; choose another directory with {}, or omit --cluster-id and CLUSTER_ID",
+                    identity.cluster_id, config_dir.setting
                 );
-                return Err(StartError::path(&place.path, why));
+                return Err(StartError::path(&config_dir.path, why));
             }
             Some(_) => {}
-            None => agreed = Some((identity.cluster_id.clone(), format!("that of {}", place.path.display()))),
+            None => {
+                common = Some((identity.cluster_id.clone(), format!("the cluster id of {}", config_dir.path.display())))
+            }
         }
     }
-    Ok(agreed.map(|(id, _)| id))
+    Ok(common.map(|(id, _)| id))
 }
 
 /// A stopped node's directory, locked until dropped.
 pub struct Stopped {
-    place: Place,
+    config_dir: ConfiguredDir,
     _lock: Option<File>,
 }
 
@@ -327,27 +334,33 @@ impl Stopped {
             return Err(StartError::path(path, "a node is using this directory; stop it first".to_owned()));
         }
         Ok(Stopped {
-            place: Place { path: path.to_owned(), setting: "log.dirs", data: true, metadata: false },
+            config_dir: ConfiguredDir { path: path.to_owned(), setting: "log.dirs", data: true, metadata: false },
             _lock: lock,
         })
     }
 
     /// Fails if the identity file is damaged.
     pub fn check(&self) -> Result<(), StartError> {
-        read(&self.place).map(drop)
+        read(&self.config_dir).map(drop)
     }
 
     /// Makes the controller treat the directory as a replaced disk.
     pub fn replace_id(&self) -> Result<(), StartError> {
-        let Some(old) = read(&self.place)? else { return Ok(()) };
-        add_former_id(&self.place.path, old.directory_id).map_err(|e| unusable(&self.place, &e, "written to"))?;
-        format(&self.place, &old.cluster_id, old.node_id, DirId::from_random(rand::random()))
+        let Some(old) = read(&self.config_dir)? else { return Ok(()) };
+        add_former_id(&self.config_dir.path, old.directory_id)
+            .map_err(|e| unusable(&self.config_dir, &e, "written to"))?;
+        format(&self.config_dir, &old.cluster_id, old.node_id, DirId::from_random(rand::random()))
     }
 }
 
-/// Writes the identity so that a crash leaves either nothing or all of it.
-pub(super) fn format(place: &Place, cluster_id: &str, node_id: NodeId, id: DirId) -> Result<(), StartError> {
-    let path = &place.path;
+/// Writes the identity file atomically.
+pub(super) fn format(
+    config_dir: &ConfiguredDir,
+    cluster_id: &str,
+    node_id: NodeId,
+    id: DirId,
+) -> Result<(), StartError> {
+    let path = &config_dir.path;
     let text = format!("version={FORMAT}\ncluster.id={cluster_id}\nnode.id={node_id}\ndirectory.id={id}\n");
     let write = || -> std::io::Result<()> {
         let temporary = path.join(format!("{IDENTITY}.tmp"));
@@ -357,14 +370,18 @@ pub(super) fn format(place: &Place, cluster_id: &str, node_id: NodeId, id: DirId
         std::fs::rename(&temporary, path.join(IDENTITY))?;
         File::open(path)?.sync_all()
     };
-    write().map_err(|e| unusable(place, &e, "written to"))
+    write().map_err(|e| unusable(config_dir, &e, "written to"))
 }
+
+// Names of the 0.1 API.
+#[doc(hidden)]
+pub use {ConfiguredDir as Place, configured_dirs as places};
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Counts on from `n`, which must not have been given to a directory of the same test.
+    /// Generates ids after `n`. Ids must not repeat within a test.
     fn counter(mut n: u8) -> impl FnMut() -> [u8; 16] {
         move || {
             n += 1;
@@ -372,9 +389,10 @@ mod tests {
         }
     }
 
-    fn places(paths: &[PathBuf]) -> Vec<Place> {
-        let place = |path: &PathBuf| Place { path: path.clone(), setting: "log.dirs", data: true, metadata: false };
-        paths.iter().map(place).collect()
+    fn configured_dirs(paths: &[PathBuf]) -> Vec<ConfiguredDir> {
+        let config_dir =
+            |path: &PathBuf| ConfiguredDir { path: path.clone(), setting: "log.dirs", data: true, metadata: false };
+        paths.iter().map(config_dir).collect()
     }
 
     fn try_open(paths: &[PathBuf], node: NodeId, cluster: Option<&str>) -> Result<DataDirs, StartError> {
@@ -382,7 +400,7 @@ mod tests {
     }
 
     fn open_from(n: u8, paths: &[PathBuf], node: NodeId, cluster: Option<&str>) -> Result<DataDirs, StartError> {
-        let claimed = claim(places(paths), node, cluster, &mut counter(n))?;
+        let claimed = claim(configured_dirs(paths), node, cluster, &mut counter(n))?;
         let id = claimed.cluster_id.clone().unwrap_or_else(|| "new-cluster".to_owned());
         claimed.format(&id)
     }
@@ -405,38 +423,38 @@ mod tests {
     }
 
     #[test]
-    fn strangers_are_refused_and_nothing_is_written() {
+    fn foreign_directories_are_rejected_before_any_write() {
         let dir = tempfile::tempdir().unwrap();
         let (a, b) = (dir.path().join("a"), dir.path().join("b"));
         let cluster = try_open(std::slice::from_ref(&a), 1, None).unwrap().cluster_id;
-        let says = |r: Result<DataDirs, StartError>, what: &str| {
+        let assert_error = |r: Result<DataDirs, StartError>, what: &str| {
             let text = r.unwrap_err().to_string();
             assert!(text.contains(what), "{text}");
         };
-        says(try_open(&[b.clone(), a.clone()], 2, None), "set node.id=1");
-        says(try_open(&[b.clone(), a.clone()], 1, Some("another-cluster")), &cluster);
+        assert_error(try_open(&[b.clone(), a.clone()], 2, None), "set node.id=1");
+        assert_error(try_open(&[b.clone(), a.clone()], 1, Some("another-cluster")), &cluster);
         assert!(!b.join(IDENTITY).exists());
         std::fs::write(a.join(IDENTITY), "version=9\n").unwrap();
-        says(try_open(std::slice::from_ref(&a), 1, None), "newer version");
+        assert_error(try_open(std::slice::from_ref(&a), 1, None), "newer version");
         std::fs::write(a.join(IDENTITY), "version=1\n").unwrap();
-        says(try_open(std::slice::from_ref(&a), 1, None), "damaged");
+        assert_error(try_open(std::slice::from_ref(&a), 1, None), "damaged");
         std::fs::write(b.join(KAFKA_IDENTITY), "version=1\n").unwrap();
-        says(try_open(std::slice::from_ref(&b), 1, None), "Apache Kafka");
-        says(try_open(&[a.join(IDENTITY)], 1, None), "log.dirs");
+        assert_error(try_open(std::slice::from_ref(&b), 1, None), "Apache Kafka");
+        assert_error(try_open(&[a.join(IDENTITY)], 1, None), "log.dirs");
     }
 
     #[test]
-    fn the_controllers_say_which_cluster_new_directories_belong_to() {
+    fn new_directories_get_the_controllers_cluster_id() {
         let dir = tempfile::tempdir().unwrap();
         let paths = [dir.path().join("a")];
-        let claimed = claim(places(&paths), 1, None, &mut counter(0)).unwrap();
+        let claimed = claim(configured_dirs(&paths), 1, None, &mut counter(0)).unwrap();
         assert!(claimed.cluster_id.is_none() && !claimed.was_used());
         assert!(!paths[0].join(IDENTITY).exists());
         drop(claimed.format("theirs").unwrap());
-        let again = claim(places(&paths), 1, None, &mut counter(0)).unwrap();
+        let again = claim(configured_dirs(&paths), 1, None, &mut counter(0)).unwrap();
         assert!(again.cluster_id.as_deref() == Some("theirs") && again.was_used());
-        let refused = again.format("another").unwrap_err().to_string();
-        assert!(refused.contains("theirs") && refused.contains("controller.quorum.voters"), "{refused}");
+        let error = again.format("another").unwrap_err().to_string();
+        assert!(error.contains("theirs") && error.contains("controller.quorum.voters"), "{error}");
     }
 
     #[test]

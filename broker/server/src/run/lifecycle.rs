@@ -1,17 +1,16 @@
-//! This broker's membership in the cluster (`BrokerLifecycleManager.scala`): registration, presence at the active
-//! controller with heartbeats that keep it, and the way out.
+//! Broker registration, heartbeats and controlled shutdown (Kafka's `BrokerLifecycleManager.scala`).
 //!
 //! ```text
-//! registered ─▶ fenced ─▶ active ─▶ leaving: leaderships move away ─▶ may stop
-//!     ▲            └─────────┴── the registration is stale ──┐
-//!     └──────────────────────────────────────────────────────┘
+//! registered ─▶ fenced ─▶ active ─▶ controlled shutdown ─▶ may stop
+//!     ▲            └─────────┴── stale broker epoch ──┐
+//!     └───────────────────────────────────────────────┘
 //! ```
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use millrace_config::LiveConfig;
-use millrace_controller::{Attendance, ControllerLink, Heard};
+use millrace_controller::{ControllerLink, HeartbeatResponse, HeartbeatSession};
 use millrace_core::Agreed;
 use millrace_metadata::command::{Command, Heartbeat, HeartbeatState, Reply};
 use millrace_metadata::record::BrokerRegistration;
@@ -23,39 +22,37 @@ use tokio::time::Instant;
 use super::StartError;
 use super::full_dirs::FullDirs;
 
-/// Pause after an attempt that failed.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// Pause between heartbeats of a broker that waits for the controller to change its standing.
-const HURRY: Duration = Duration::from_millis(20);
-/// Between two lines that say what is waited for.
-const COMPLAIN_EVERY: Duration = Duration::from_secs(5);
-/// Beyond the session timeout, how long another broker with the same id may seem alive at start: it takes that long
-/// until a dead one is given up.
+/// The heartbeat interval while the broker is fenced or in controlled shutdown.
+const FAST_HEARTBEAT: Duration = Duration::from_millis(20);
+/// The interval between log lines about a continuing wait.
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
+/// How long past the session timeout a duplicate registration is retried at startup. The controller needs that long to
+/// fence a dead broker with the same id.
 const DUPLICATE_GRACE: Duration = Duration::from_secs(3);
-/// How long the leaderships may take to move away before this broker stops all the same.
-const LEAVE_WAIT: Duration = Duration::from_secs(5);
-/// How long leaving waits for an active controller.
-const LEAVE_ALONE: Duration = Duration::from_secs(2);
+/// The broker stops after this time even if it still leads partitions.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long controlled shutdown waits without a response from an active controller.
+const NO_CONTROLLER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What the controller thinks of this broker.
+/// The broker's state according to the active controller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standing {
+pub enum BrokerState {
     Fenced,
     Active,
-    /// It leads nothing any more, and everybody knows.
+    /// Controlled shutdown is complete: the broker leads no partition, and the other brokers know it.
     MayStop,
 }
 
-/// Times of the membership.
 #[derive(Debug, Clone, Copy)]
 pub struct Timing {
     pub heartbeat: Duration,
-    /// After so much silence the controller gives this broker up.
+    /// The controller fences the broker after this long without a heartbeat.
     pub session: Duration,
 }
 
-/// A broker and what it tells the controllers.
-pub struct Member {
+/// Registers the broker and sends its heartbeats.
+pub struct Lifecycle {
     pub controller: Arc<ControllerLink>,
     pub replicas: Arc<ReplicaManager>,
     pub config: Arc<LiveConfig>,
@@ -64,168 +61,166 @@ pub struct Member {
     pub registration: BrokerRegistration,
     pub timing: Timing,
     pub epoch: watch::Sender<i64>,
-    pub standing: watch::Sender<Standing>,
-    /// When the active controller last answered.
-    pub heard: watch::Sender<Instant>,
+    pub state: watch::Sender<BrokerState>,
+    /// When the active controller last responded.
+    pub last_response: watch::Sender<Instant>,
     pub agreed: watch::Sender<Agreed>,
-    /// Whether this broker wants to stop.
-    pub leaving: watch::Receiver<bool>,
+    /// Whether controlled shutdown was requested.
+    pub shutting_down: watch::Receiver<bool>,
 }
 
-/// The other side of a [`Member`].
-pub struct Membership {
+/// Observes a [`Lifecycle`] and requests controlled shutdown.
+pub struct LifecycleHandle {
     pub epoch: watch::Receiver<i64>,
-    pub standing: watch::Receiver<Standing>,
-    pub heard: watch::Receiver<Instant>,
-    pub leave: watch::Sender<bool>,
+    pub state: watch::Receiver<BrokerState>,
+    pub last_response: watch::Receiver<Instant>,
+    pub shut_down: watch::Sender<bool>,
 }
 
-/// Why a registration was not accepted.
-enum Refusal {
-    /// It may be another time.
-    Later(ApiError),
-    /// Another broker with this id is alive, or died a moment ago.
+enum RegisterError {
+    Retriable(ApiError),
+    /// Another broker with this id is alive, or has only just died.
     Duplicate(ApiError),
-    Never(ApiError),
+    Fatal(ApiError),
 }
 
-impl Refusal {
-    fn of(error: ApiError) -> Refusal {
+impl RegisterError {
+    fn of(error: ApiError) -> RegisterError {
         match error.code {
-            ErrorCode::DuplicateBrokerRegistration => Refusal::Duplicate(error),
+            ErrorCode::DuplicateBrokerRegistration => RegisterError::Duplicate(error),
             ErrorCode::InconsistentClusterId | ErrorCode::UnsupportedVersion | ErrorCode::InvalidRegistration => {
-                Refusal::Never(error)
+                RegisterError::Fatal(error)
             }
-            // Nobody decided it, or nobody knows whether somebody did: asking again does no harm.
-            _ => Refusal::Later(error),
+            // The request was not applied, or its outcome is unknown. Retrying is safe.
+            _ => RegisterError::Retriable(error),
         }
     }
 }
 
-impl Member {
+impl Lifecycle {
     fn node_id(&self) -> NodeId {
         self.registration.id
     }
 
-    /// Registers the broker for the first time in this run; waits for the controllers as long as it takes. `unclean`:
-    /// what it held in sync it may have lost.
+    /// Registers the broker at startup, waiting for the controllers without a timeout. `unclean` means that in-sync
+    /// replicas may have lost records.
     ///
     /// # Errors
-    /// The cluster does not take this broker; the text says what to do.
+    /// The controller rejected the broker. The message includes the remedy.
     pub async fn register(&self, unclean: bool) -> Result<(), StartError> {
-        let begun = Instant::now();
-        let mut complained = begun;
+        let started = Instant::now();
+        let mut last_logged = started;
         loop {
             let error = match self.try_register(unclean).await {
                 Ok(epoch) => {
                     self.registered(epoch);
                     return Ok(());
                 }
-                Err(Refusal::Never(error)) => return Err(refused(self.node_id(), &error)),
-                Err(Refusal::Duplicate(error)) if begun.elapsed() > self.timing.session + DUPLICATE_GRACE => {
-                    return Err(refused(self.node_id(), &error));
+                Err(RegisterError::Fatal(error)) => return Err(registration_error(self.node_id(), &error)),
+                Err(RegisterError::Duplicate(error)) if started.elapsed() > self.timing.session + DUPLICATE_GRACE => {
+                    return Err(registration_error(self.node_id(), &error));
                 }
-                Err(Refusal::Duplicate(error) | Refusal::Later(error)) => error,
+                Err(RegisterError::Duplicate(error) | RegisterError::Retriable(error)) => error,
             };
-            if complained.elapsed() > COMPLAIN_EVERY {
-                complained = Instant::now();
+            if last_logged.elapsed() > LOG_INTERVAL {
+                last_logged = Instant::now();
                 tracing::info!("waiting for the controllers to register this broker: {}", error.message);
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 
-    async fn try_register(&self, unclean: bool) -> Result<i64, Refusal> {
+    async fn try_register(&self, unclean: bool) -> Result<i64, RegisterError> {
         let cluster_id = self.controller.cluster_id().to_owned();
         let command = Command::RegisterBroker { cluster_id, registration: self.registration.clone(), unclean };
         match self.controller.submit(command).await {
             Ok(Reply::RegisterBroker(Ok(registered))) => Ok(registered.epoch),
-            Ok(Reply::RegisterBroker(Err(error))) | Err(error) => Err(Refusal::of(error)),
-            Ok(_) => Err(Refusal::Later(ErrorCode::UnknownServerError.into())),
+            Ok(Reply::RegisterBroker(Err(error))) | Err(error) => Err(RegisterError::of(error)),
+            Ok(_) => Err(RegisterError::Retriable(ErrorCode::UnknownServerError.into())),
         }
     }
 
-    /// What the controllers give to an earlier run of this broker is not for this one.
+    /// Publishes the broker epoch, so that replicas ignore assignments made to an earlier incarnation.
     fn registered(&self, epoch: i64) {
         self.replicas.registered(epoch);
         self.epoch.send_replace(epoch);
     }
 
-    /// Is present at the active controller, whichever that is, until the future is dropped.
-    pub async fn stay(mut self) {
-        let mut cut_off = false;
+    /// Keeps a heartbeat session with the current active controller until dropped.
+    pub async fn run(mut self) {
+        let mut disconnected = false;
         loop {
-            if let Ok(attendance) = self.controller.attend().await {
-                let stale = self.attend(attendance).await;
+            if let Ok(session) = self.controller.attend().await {
+                let stale = self.send_heartbeats(session).await;
                 self.agreed.send_modify(|agreed| agreed.attended = false);
                 if stale {
                     self.register_again().await;
                 }
             }
-            let heard = *self.heard.borrow();
-            cut_off &= heard.elapsed() > self.timing.session;
-            if !cut_off && heard.elapsed() > self.timing.session {
-                cut_off = true;
-                // As in Kafka, what needs no other replica is still served; acks=all is not acknowledged.
+            let last_response = *self.last_response.borrow();
+            disconnected &= last_response.elapsed() > self.timing.session;
+            if !disconnected && last_response.elapsed() > self.timing.session {
+                disconnected = true;
+                // As in Kafka, requests that need no other replica are still served; acks=all is not acknowledged.
                 tracing::warn!(
-                    "no active controller answered for {} ms: this broker may be fenced, and what it leads led elsewhere",
-                    heard.elapsed().as_millis()
+                    "no response from an active controller for {} ms; this broker may have been fenced and lost its leaderships",
+                    last_response.elapsed().as_millis()
                 );
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 
-    /// Reports until the controller goes away; true if this broker must register again.
-    async fn attend(&mut self, mut attendance: Attendance) -> bool {
+    /// Sends heartbeats until the session ends. Returns true if the broker must register again.
+    async fn send_heartbeats(&mut self, mut session: HeartbeatSession) -> bool {
         loop {
             let at = Instant::now();
-            match attendance.beat(self.heartbeat()).await {
-                Ok(Heard { state, agreed }) => {
-                    self.heard.send_replace(Instant::now());
+            match session.beat(self.heartbeat()).await {
+                Ok(HeartbeatResponse { state, agreed }) => {
+                    self.last_response.send_replace(Instant::now());
                     if let Some(index) = agreed {
                         self.agreed.send_replace(Agreed { at, index, attended: true });
                     }
-                    self.take_in(state);
+                    self.update_state(state);
                 }
                 Err(error) => {
-                    tracing::debug!(%error, "heartbeat");
+                    tracing::debug!(%error, "heartbeat failed");
                     return error.code == ErrorCode::StaleBrokerEpoch;
                 }
             }
-            let hurry = *self.leaving.borrow() || *self.standing.borrow() == Standing::Fenced;
+            let fast = *self.shutting_down.borrow() || *self.state.borrow() == BrokerState::Fenced;
             tokio::select! {
-                () = tokio::time::sleep(if hurry { HURRY } else { self.timing.heartbeat }) => {}
-                () = attendance.ended() => return false,
-                // Its sender lives as long as the broker.
-                changed = self.leaving.changed() => if changed.is_err() { return false },
+                () = tokio::time::sleep(if fast { FAST_HEARTBEAT } else { self.timing.heartbeat }) => {}
+                () = session.ended() => return false,
+                // The sender lives as long as the broker.
+                changed = self.shutting_down.changed() => if changed.is_err() { return false },
             }
         }
     }
 
-    fn take_in(&self, state: HeartbeatState) {
-        let next = match state {
-            HeartbeatState { should_shutdown: true, .. } => Standing::MayStop,
-            HeartbeatState { fenced: true, .. } => Standing::Fenced,
-            HeartbeatState { .. } => Standing::Active,
+    fn update_state(&self, reported: HeartbeatState) {
+        let next = match reported {
+            HeartbeatState { should_shutdown: true, .. } => BrokerState::MayStop,
+            HeartbeatState { fenced: true, .. } => BrokerState::Fenced,
+            HeartbeatState { .. } => BrokerState::Active,
         };
-        let changed = self.standing.send_if_modified(|standing| std::mem::replace(standing, next) != next);
+        let changed = self.state.send_if_modified(|state| std::mem::replace(state, next) != next);
         if changed {
-            tracing::info!(standing = ?next, "the controller changed this broker's standing");
+            tracing::info!(standing = ?next, "the controller changed this broker's state");
         }
     }
 
-    /// The registration is not known any more, or another one is.
+    /// Called when the controller has dropped or replaced the registration.
     async fn register_again(&self) {
-        self.standing.send_replace(Standing::Fenced);
+        self.state.send_replace(BrokerState::Fenced);
         match self.try_register(false).await {
             Ok(epoch) => {
-                tracing::info!(epoch, "registered again: the controllers no longer knew this broker");
+                tracing::info!(epoch, "registered again after a stale broker epoch");
                 self.registered(epoch);
             }
-            Err(Refusal::Later(error) | Refusal::Duplicate(error) | Refusal::Never(error)) => {
-                tracing::warn!(error = %error.message, "the controllers do not register this broker again");
-                tokio::time::sleep(COMPLAIN_EVERY).await;
+            Err(RegisterError::Retriable(error) | RegisterError::Duplicate(error) | RegisterError::Fatal(error)) => {
+                tracing::warn!(error = %error.message, "failed to register this broker again");
+                tokio::time::sleep(LOG_INTERVAL).await;
             }
         }
     }
@@ -237,78 +232,78 @@ impl Member {
             broker_epoch: *self.epoch.borrow(),
             applied: *self.served.borrow(),
             want_fence: false,
-            want_shutdown: *self.leaving.borrow(),
+            want_shutdown: *self.shutting_down.borrow(),
             offline_dirs: self.dirs(LogDir::is_offline),
-            full_dirs: self.full.look(&full, Instant::now()),
+            full_dirs: self.full.update(&full, Instant::now()),
             min_insync_replicas: Some(self.config.current().topic_defaults.0.min_insync_replicas),
         }
     }
 
-    fn dirs(&self, are: impl Fn(&LogDir) -> bool) -> Vec<DirId> {
-        self.replicas.dirs().iter().filter(|dir| are(dir)).map(|dir| dir.id()).collect()
+    fn dirs(&self, predicate: impl Fn(&LogDir) -> bool) -> Vec<DirId> {
+        self.replicas.dirs().iter().filter(|dir| predicate(dir)).map(|dir| dir.id()).collect()
     }
 }
 
-fn refused(node_id: NodeId, error: &ApiError) -> StartError {
+fn registration_error(node_id: NodeId, error: &ApiError) -> StartError {
     let remedy = match error.code {
         ErrorCode::DuplicateBrokerRegistration => {
-            format!(" Stop the other broker, or give this one a node.id of its own instead of {node_id}.")
+            format!(" Stop the other broker, or give this one a node.id other than {node_id}.")
         }
         ErrorCode::InconsistentClusterId => {
             " Correct controller.quorum.bootstrap.servers or controller.quorum.voters, or choose other directories with log.dirs.".to_owned()
         }
-        ErrorCode::UnsupportedVersion => " Use a version of this software that fits the cluster.".to_owned(),
+        ErrorCode::UnsupportedVersion => " Run a version that is compatible with the cluster.".to_owned(),
         _ => String::new(),
     };
-    StartError::part("registration with the controllers", format!("{}{remedy}", error.message))
+    StartError::part("broker registration", format!("{}{remedy}", error.message))
 }
 
-impl Membership {
-    /// Returns when this broker may lead partitions, and serves what it leads.
-    pub async fn joined(&mut self, controller: &ControllerLink, served: &watch::Receiver<u64>) {
-        let mut complained = Instant::now();
-        while *self.standing.borrow_and_update() != Standing::Active {
-            // Its sender lives in a task that is dropped with this broker.
-            if let Ok(Err(_)) = tokio::time::timeout(COMPLAIN_EVERY, self.standing.changed()).await {
+impl LifecycleHandle {
+    /// Waits until the broker is unfenced and has applied the current metadata.
+    pub async fn wait_until_active(&mut self, controller: &ControllerLink, served: &watch::Receiver<u64>) {
+        let mut last_logged = Instant::now();
+        while *self.state.borrow_and_update() != BrokerState::Active {
+            // The sender lives in a task that is dropped with the broker.
+            if let Ok(Err(_)) = tokio::time::timeout(LOG_INTERVAL, self.state.changed()).await {
                 std::future::pending::<()>().await;
             }
-            if complained.elapsed() >= COMPLAIN_EVERY {
-                complained = Instant::now();
+            if last_logged.elapsed() >= LOG_INTERVAL {
+                last_logged = Instant::now();
                 let (served, agreed) = (*served.borrow(), controller.images().borrow().index);
-                tracing::info!(served, agreed, "waiting for the active controller to let this broker take part");
+                tracing::info!(served, agreed, "waiting for the active controller to unfence this broker");
             }
         }
         let index = controller.images().borrow().index;
         drop(served.clone().wait_for(|served| *served >= index).await);
     }
 
-    /// Has the leaderships move away, and returns when this broker may stop, or when it takes too long.
-    pub async fn leave(&mut self, controller: &ControllerLink) {
+    /// Requests controlled shutdown and waits until it completes or times out.
+    pub async fn shut_down(&mut self, controller: &ControllerLink) {
         let others = |id| controller.images().borrow().live_brokers().any(|broker| broker.id != id);
         let id = controller.images().borrow().brokers().find(|b| b.epoch == *self.epoch.borrow()).map(|b| b.id);
         if !id.is_some_and(others) {
             return;
         }
-        self.leave.send_replace(true);
-        let leaving = async {
-            let begun = Instant::now();
-            let moved = self.standing.wait_for(|standing| *standing == Standing::MayStop);
+        self.shut_down.send_replace(true);
+        let shutting_down = async {
+            let started = Instant::now();
+            let moved = self.state.wait_for(|state| *state == BrokerState::MayStop);
             tokio::select! {
                 _ = moved => {}
-                () = unheard(&self.heard) => tracing::info!("stopping without an active controller"),
+                () = controller_timeout(&self.last_response) => tracing::info!("stopping without an active controller"),
             }
-            begun.elapsed()
+            started.elapsed()
         };
-        match tokio::time::timeout(LEAVE_WAIT, leaving).await {
-            Ok(took) => tracing::info!(ms = took.as_millis(), "what this broker led is led elsewhere"),
-            Err(_) => tracing::warn!("stopping although not all leaderships moved away within {LEAVE_WAIT:?}"),
+        match tokio::time::timeout(SHUTDOWN_TIMEOUT, shutting_down).await {
+            Ok(took) => tracing::info!(ms = took.as_millis(), "controlled shutdown finished"),
+            Err(_) => tracing::warn!("controlled shutdown timed out after {SHUTDOWN_TIMEOUT:?}; stopping anyway"),
         }
     }
 }
 
-/// Returns when no active controller answered for a while.
-async fn unheard(heard: &watch::Receiver<Instant>) {
-    while heard.borrow().elapsed() < LEAVE_ALONE {
+/// Resolves when no active controller has responded for [`NO_CONTROLLER_TIMEOUT`].
+async fn controller_timeout(last_response: &watch::Receiver<Instant>) {
+    while last_response.borrow().elapsed() < NO_CONTROLLER_TIMEOUT {
         tokio::time::sleep(RETRY_PAUSE).await;
     }
 }

@@ -1,5 +1,5 @@
-//! The task that brings this broker in step with the cluster's metadata, one image after the other: settings first,
-//! then partitions, then groups; then handlers see the image, and whoever waits for it goes on.
+//! Applies each metadata image in order: configuration, partitions, then groups. Only then is the image published to
+//! handlers and waiters.
 
 use std::sync::Arc;
 
@@ -14,8 +14,8 @@ use tokio::sync::watch;
 
 use super::options::group_settings;
 
-/// What follows the metadata.
-pub struct Follower {
+/// The components that are updated from the metadata.
+pub struct MetadataApplier {
     pub config: Arc<LiveConfig>,
     pub authorizer: Arc<Authorizer>,
     pub scram: Arc<ScramDirectory>,
@@ -27,19 +27,19 @@ pub struct Follower {
     pub served: watch::Sender<u64>,
 }
 
-impl Follower {
-    /// Runs until the controller is gone.
+impl MetadataApplier {
+    /// Runs until the controller link closes.
     pub async fn run(self, mut incoming: watch::Receiver<Arc<Image>>) {
         loop {
             let image = incoming.borrow_and_update().clone();
-            self.follow(image).await;
+            self.apply(image).await;
             if incoming.changed().await.is_err() {
                 return;
             }
         }
     }
 
-    async fn follow(&self, image: Arc<Image>) {
+    async fn apply(&self, image: Arc<Image>) {
         let before = self.images.borrow().clone();
         self.config.update(&image);
         if !Arc::ptr_eq(before.acls(), image.acls()) {
@@ -58,25 +58,25 @@ impl Follower {
             replicas.apply(&target, &settings);
         });
         if let Err(error) = applied.await {
-            tracing::error!(%error, index = image.index, "the partitions did not follow the metadata");
+            tracing::error!(%error, index = image.index, "failed to apply the metadata to the partitions");
         }
-        self.lead_groups(&before, &image);
+        self.update_group_leadership(&before, &image);
         self.images.send_replace(image.clone());
         self.served.send_replace(image.index);
     }
 
-    /// Coordinates the groups of the partitions that this broker leads now. Who leads is asked of the replicas, which
-    /// have just followed the image: they know whether it means this incarnation of the broker.
-    fn lead_groups(&self, before: &Image, image: &Image) {
+    /// Loads and unloads group shards to match the leadership of the offsets topic. Leadership comes from the replicas,
+    /// which have just applied the image and know whether it refers to this incarnation of the broker.
+    fn update_group_leadership(&self, before: &Image, image: &Image) {
         self.groups.configure(group_settings(&self.config.current(), &self.config.topic_config(image, TOPIC)));
         let topic = image.topic(TOPIC);
         if let Some(topic) = topic {
             self.groups.set_partitions(topic.partitions.len() as i32);
         }
-        let another = before.topic_id(TOPIC) != image.topic_id(TOPIC);
+        let recreated = before.topic_id(TOPIC) != image.topic_id(TOPIC);
         let leads = |index: i32| self.replicas.partition(TOPIC, index).ok()?.led_since();
         for (index, since) in self.groups.led() {
-            if another || leads(index) != Some(since) {
+            if recreated || leads(index) != Some(since) {
                 self.groups.resign(index);
             }
         }

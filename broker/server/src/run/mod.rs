@@ -1,4 +1,4 @@
-//! From the command line to a running broker and back.
+//! Process startup and shutdown.
 
 mod access_keys;
 pub mod args;

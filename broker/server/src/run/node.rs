@@ -1,4 +1,4 @@
-//! This process, whatever its roles are.
+//! Starts and stops a node in the roles of `process.roles`.
 
 use std::sync::Arc;
 
@@ -10,38 +10,39 @@ use super::controller::{self, ControllerNode};
 use super::start::{self, Running};
 use super::{StartError, identity};
 
-/// A node that runs.
+/// A running node.
 pub enum Node {
     /// A broker, with or without a controller.
     Broker(Box<Running>),
     Controller(Box<ControllerNode>),
 }
 
-/// Starts the node with the roles that `process.roles` gives it; returns when it takes part.
+/// Starts the node, and returns when it has joined the cluster.
 pub async fn start(settings: Settings, cluster_id: Option<String>, loggers: Arc<Loggers>) -> Result<Node, StartError> {
     let live = Arc::new(LiveConfig::new(settings)?);
     let config = live.current();
-    refuse_open_start(&config)?;
-    warn_without_effect(&live);
+    check_unenforced_security(&config)?;
+    warn_about_ignored_settings(&live);
     if config.roles.broker {
         return Ok(Node::Broker(Box::new(start::start(live, cluster_id, loggers).await?)));
     }
     Ok(Node::Controller(Box::new(controller::start(live, cluster_id, loggers).await?)))
 }
 
-/// A node that has run before only warns, so that a rolling upgrade does not stop at it.
-fn refuse_open_start(config: &BrokerConfig) -> Result<(), ConfigError> {
-    let is_new = || !identity::places(config).iter().any(|place| place.path.join(IDENTITY).exists());
+/// Rejects a security setting that is not enforced and would leave a new node open. A node that has run before only
+/// warns, so that a rolling upgrade can continue.
+fn check_unenforced_security(config: &BrokerConfig) -> Result<(), ConfigError> {
+    let is_new = || !identity::configured_dirs(config).iter().any(|config_dir| config_dir.path.join(IDENTITY).exists());
     match config.unenforced.iter().find(|setting| setting.leaves_open() && setting.is_local && is_new()) {
         Some(setting) => Err(ConfigError::Together(format!("{}. {}", setting.what(), setting.remedy()))),
         None => Ok(()),
     }
 }
 
-fn warn_without_effect(live: &LiveConfig) {
+fn warn_about_ignored_settings(live: &LiveConfig) {
     let unused = live.settings().without_effect();
     if !unused.is_empty() {
-        tracing::warn!("settings that are known and have no effect here: {}", unused.join(", "));
+        tracing::warn!("these settings are recognized but have no effect: {}", unused.join(", "));
     }
     for setting in &live.current().unenforced {
         tracing::warn!("{}. {}", setting.what(), setting.remedy());
@@ -52,7 +53,7 @@ fn warn_without_effect(live: &LiveConfig) {
 }
 
 impl Node {
-    /// The one line that tells users that the node can be used, as soon as it can.
+    /// Waits until the node is ready, and returns the line to print.
     pub async fn ready(&self) -> String {
         match self {
             Node::Broker(broker) => broker.ready().await,
@@ -60,7 +61,7 @@ impl Node {
         }
     }
 
-    /// Why the node cannot go on, as soon as it cannot.
+    /// Resolves when the node fails fatally.
     pub async fn failed(&self) -> StartError {
         match self {
             Node::Broker(broker) => broker.failed().await,
@@ -68,7 +69,7 @@ impl Node {
         }
     }
 
-    /// Returns when the node must start again, because the cluster's configuration wants it.
+    /// Resolves when the node must restart; see [`Running::must_restart`].
     pub async fn must_restart(&self) {
         match self {
             Node::Broker(broker) => broker.must_restart().await,
@@ -76,10 +77,10 @@ impl Node {
         }
     }
 
-    /// Leaves the cluster in good order.
+    /// Shuts down gracefully.
     ///
     /// # Errors
-    /// Something could not be closed cleanly.
+    /// A component did not close cleanly.
     pub async fn stop(self) -> Result<(), StartError> {
         match self {
             Node::Broker(broker) => broker.stop().await,

@@ -1,4 +1,4 @@
-//! What each room is started with, out of the broker's settings; and how it hears of changes.
+//! Derives each component's options from the broker configuration, and forwards dynamic changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use millrace_api::dispatch::Dispatcher;
 use millrace_config::{BrokerConfig, GroupsConfig, ListenerLimits, LiveConfig, SaslListener};
-use millrace_controller::{ControllerOptions, Dialer, DutyOptions, RemoteOptions};
+use millrace_controller::{ControllerOptions, Dialer, PeriodicTaskOptions, RemoteOptions};
 use millrace_core::clock::Clock;
 use millrace_core::security::jwks::TokenKeys;
 use millrace_core::storage::layout::{METADATA, RESTORED_METADATA};
@@ -21,14 +21,13 @@ use millrace_security::iam::AccessKeys;
 use millrace_security::sasl::{Entrance, ScramDirectory};
 use millrace_state::Defaults;
 
-use super::endpoints::{self, ToControllers};
+use super::endpoints::{self, ControllerTransport};
 use super::file_limit;
 use super::identity::Claimed;
 
-/// A connection that is never closed for idleness outlives this only if the broker does.
+/// The idle timeout that stands for "never".
 const IDLE_NEVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
-/// The network layer.
 pub fn net_options(config: &BrokerConfig) -> NetOptions {
     let net = &config.network;
     NetOptions {
@@ -46,8 +45,8 @@ pub fn net_options(config: &BrokerConfig) -> NetOptions {
     }
 }
 
-/// What the listeners with SASL ask of their clients.
-pub fn entrances(
+/// The SASL configuration of each SASL listener.
+pub fn sasl_configs(
     config: &BrokerConfig,
     scram: &Arc<ScramDirectory>,
     keys: &TokenKeys,
@@ -55,22 +54,22 @@ pub fn entrances(
 ) -> BTreeMap<String, Arc<Entrance>> {
     let one = |(name, listener): (&String, &SaslListener)| {
         let lifetimes = listener.lifetimes.iter().map(|(mechanism, ms)| (*mechanism, Duration::from_millis(*ms)));
-        let entrance = Entrance {
+        let sasl = Entrance {
             mechanisms: listener.mechanisms.clone(),
             plain: listener.plain.clone(),
             scram: scram.clone(),
             lifetimes: lifetimes.collect(),
             tokens: keys.rules(name),
             access_keys: access_keys.cloned(),
-            clock: since_1970,
+            clock: unix_time,
         };
-        (name.clone(), Arc::new(entrance))
+        (name.clone(), Arc::new(sasl))
     };
     config.sasl.listeners.iter().map(one).collect()
 }
 
-/// The time of day.
-pub fn since_1970() -> Duration {
+/// Wall-clock time since the Unix epoch.
+pub fn unix_time() -> Duration {
     Duration::from_millis(u64::try_from(Clock.now_ms()).unwrap_or_default())
 }
 
@@ -93,10 +92,10 @@ fn listener_limits(own: &ListenerLimits) -> ConnLimits {
     }
 }
 
-/// Hands changed settings to the parts that do not ask for them each time.
+/// Pushes dynamic configuration to components that do not read it on each use.
 pub async fn follow_settings(live: Arc<LiveConfig>, server: Arc<Server<Dispatcher>>) {
     let mut changes = live.subscribe();
-    // The parts were made with what is in the file, and the cluster's settings are known by now.
+    // The components were built from the static configuration; the dynamic one is known by now.
     changes.mark_changed();
     while changes.changed().await.is_ok() {
         let config = changes.borrow_and_update().clone();
@@ -104,8 +103,11 @@ pub async fn follow_settings(live: Arc<LiveConfig>, server: Arc<Server<Dispatche
     }
 }
 
-/// The controller of this node.
-pub fn controller_options(config: &BrokerConfig, claimed: &Claimed, way: ToControllers) -> ControllerOptions {
+pub fn controller_options(
+    config: &BrokerConfig,
+    claimed: &Claimed,
+    transport: ControllerTransport,
+) -> ControllerOptions {
     ControllerOptions {
         cluster_id: claimed.cluster_id.clone(),
         continues: claimed.was_used(),
@@ -122,41 +124,45 @@ pub fn controller_options(config: &BrokerConfig, claimed: &Claimed, way: ToContr
         auto_join: config.quorum_auto_join,
         first_users: first_users(config, claimed),
         advertised: endpoints::advertised_controller(config),
-        listener: way.socket.map(Arc::new),
-        tls: way.tls,
-        sasl: way.sasl,
-        authorizer: way.authorizer,
+        listener: transport.socket.map(Arc::new),
+        tls: transport.tls,
+        sasl: transport.sasl,
+        authorizer: transport.authorizer,
         restored: std::fs::read(config.metadata_dir.join(RESTORED_METADATA)).ok().map(Arc::from),
         fetch_timeout_ms: config.quorum_fetch_timeout_ms,
         broker_session_timeout_ms: i64::from(config.session_timeout_ms),
-        duties: DutyOptions {
+        duties: PeriodicTaskOptions {
             balance_every_ms: config.balance_leaders_ms,
             unclean_every_ms: config.unclean_election_interval_ms,
             tokens_every_ms: config.delegation.check_interval_ms,
-            ..DutyOptions::default()
+            ..PeriodicTaskOptions::default()
         },
         ..ControllerOptions::new(config.node_id, config.metadata_dir.join(METADATA))
     }
 }
 
-/// A cluster that has begun keeps the users that it has.
+/// `--add-scram` applies only when the cluster is bootstrapped.
 fn first_users(config: &BrokerConfig, claimed: &Claimed) -> Vec<ScramUser> {
     if claimed.was_used() && !config.first_users.is_empty() {
-        tracing::info!("--add-scram has no effect: the cluster has begun; change users with kafka-configs.sh");
+        tracing::info!("--add-scram has no effect: the cluster already exists; change users with kafka-configs.sh");
         return Vec::new();
     }
     config.first_users.clone()
 }
 
-/// How a broker without a controller of its own finds them.
-pub fn remote_options(config: &BrokerConfig, cluster_id: Option<String>, way: ToControllers) -> RemoteOptions {
+/// How a broker-only node connects to the controllers.
+pub fn remote_options(
+    config: &BrokerConfig,
+    cluster_id: Option<String>,
+    transport: ControllerTransport,
+) -> RemoteOptions {
     let voters = config.quorum_voters.iter().map(|voter| (voter.host.clone(), voter.port));
     let servers = config.quorum_bootstrap.iter().cloned().chain(voters).collect();
-    let dialer = Dialer::new(way.tls, config.node_id, endpoints::between_brokers(config)).with_sasl(way.sasl);
+    let dialer =
+        Dialer::new(transport.tls, config.node_id, endpoints::inter_broker_host(config)).with_sasl(transport.sasl);
     RemoteOptions { servers, cluster_id, features: features::TABLE, dialer }
 }
 
-/// What this broker tells the controller of itself.
 pub fn registration(
     config: &BrokerConfig,
     dirs: &[Arc<LogDir>],
@@ -173,7 +179,7 @@ pub fn registration(
     }
 }
 
-/// The group coordinator, whose topic has these settings.
+/// `topic` is the configuration of the offsets topic.
 pub fn group_settings(config: &BrokerConfig, topic: &TopicConfig) -> GroupSettings {
     let GroupsConfig {
         min_session_timeout_ms,
@@ -200,7 +206,7 @@ pub fn group_settings(config: &BrokerConfig, topic: &TopicConfig) -> GroupSettin
     }
 }
 
-/// Retention, expiry of producers and the like, until the future is dropped.
+/// Runs retention, producer expiry and other periodic maintenance until dropped.
 pub async fn maintain(replicas: Arc<ReplicaManager>, live: Arc<LiveConfig>, clock: Clock) {
     let options = move || {
         let config = live.current();

@@ -1,4 +1,4 @@
-//! The programs: they read their configuration, start, serve, and stop on a signal.
+//! The entry point of both binaries: load the configuration, start, serve, and stop on a signal.
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -15,28 +15,28 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::args::Args;
 use super::node::start;
 use super::{StartError, file_limit, storage_tool};
-use crate::revisions::OwnCopy;
+use crate::revisions::LocalRevision;
 
-/// Threads for work that waits for the disk; each costs memory only while it is in use.
+/// Threads for blocking disk I/O. Each uses memory only while it is in use.
 const BLOCKING_THREADS: usize = 64;
 
-/// How long a node may take to take part with a revision that it has not run before.
-const TRIAL_LIMIT: Duration = Duration::from_secs(300);
+/// How long a node may take to join the cluster with a revision that it has not run before.
+const TRIAL_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// How a process ends that has no error.
+/// How a run ends without an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum End {
+enum Exit {
     Stopped,
-    /// The same program starts anew, with another revision of the cluster's configuration.
-    Again,
+    /// Re-execute the binary, for example to apply another configuration revision.
+    Restart,
 }
 
-/// One of the two programs.
+/// The two binaries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Program {
-    /// `millrace-broker`: whatever `process.roles` says.
+    /// `millrace-broker`: runs the roles in `process.roles`.
     Broker,
-    /// `millrace-controller`: a controller and nothing else.
+    /// `millrace-controller`: runs only a controller.
     Controller,
 }
 
@@ -49,25 +49,25 @@ impl Program {
     }
 }
 
-/// What `millrace-controller` takes for granted where nothing else is set.
+/// The defaults of `millrace-controller`.
 const CONTROLLER_DEFAULTS: [(&str, &str); 3] = [
     ("process.roles", "controller"),
     ("controller.listener.names", "CONTROLLER"),
     ("listeners", "CONTROLLER://localhost:9093"),
 ];
 
-/// Runs a program from its arguments to its end, and ends the process.
+/// Parses the arguments, runs the program and exits the process.
 pub fn main(program: Program) -> ! {
     let matches = Args::command().name(program.name()).get_matches();
     let args = match Args::from_arg_matches(&matches) {
         Ok(args) => args,
         Err(error) => error.exit(),
     };
-    // A program file that is replaced while it runs has no path of its own any more.
+    // Resolve the path now: it is lost if the binary is replaced while it runs.
     let path = std::env::current_exe();
     let result = match (run(program, args), path) {
-        (Ok(End::Again), Ok(path)) => Err(start_again(&path)),
-        (Ok(End::Again), Err(error)) => Err(StartError::part("restart", error)),
+        (Ok(Exit::Restart), Ok(path)) => Err(reexec(&path)),
+        (Ok(Exit::Restart), Err(error)) => Err(StartError::part("restart", error)),
         (result, _) => result,
     };
     if let Err(error) = &result {
@@ -76,19 +76,19 @@ pub fn main(program: Program) -> ! {
     end_process(u8::from(result.is_err()))
 }
 
-/// Makes this process the same program anew, with the same arguments, environment and process id: whoever supervises it
-/// notices nothing. Returns only if that fails.
-fn start_again(path: &Path) -> StartError {
+/// Re-executes the binary with the same arguments, environment and process id, so a supervisor sees no exit. Returns
+/// only on failure.
+fn reexec(path: &Path) -> StartError {
     let mut arguments = std::env::args_os();
     let name = arguments.next().unwrap_or_default();
     let error = Command::new(path).arg0(name).args(arguments).exec();
     StartError::part("restart", format!("{}: {error}", path.display()))
 }
 
-/// The settings of a program.
+/// Loads a program's settings.
 ///
 /// # Errors
-/// Those of [`Settings::gather`]; a role that the program does not have.
+/// Those of [`Settings::gather`], or a role that the program does not support.
 pub fn settings(
     program: Program,
     file: Option<&Path>,
@@ -105,16 +105,16 @@ pub fn settings(
     let settings = gather(&overrides.iter().cloned().chain(given).collect::<Vec<_>>())?;
     match settings.own("process.roles") {
         Some(roles) if roles.value.trim() != "controller" => Err(ConfigError::Together(format!(
-            "process.roles={}: this program is a controller alone; start millrace-broker for other roles",
+            "process.roles={}: this program runs only a controller; start millrace-broker for other roles",
             roles.value
         ))),
         _ => Ok(settings),
     }
 }
 
-fn run(program: Program, args: Args) -> Result<End, StartError> {
+fn run(program: Program, args: Args) -> Result<Exit, StartError> {
     if let Some(request) = &args.storage_tool {
-        return storage_tool::run(request).map(|()| End::Stopped);
+        return storage_tool::run(request).map(|()| Exit::Stopped);
     }
     let variables = readable(std::env::vars_os())?;
     let settings = settings(program, args.file.as_deref(), &variables, &args.overrides)?;
@@ -122,36 +122,36 @@ fn run(program: Program, args: Args) -> Result<End, StartError> {
     let cluster_id = args.cluster_id.or_else(|| settings.cluster_id().map(str::to_owned));
     let settings = settings.with_first_users(&args.add_scram)?;
     let own = LiveConfig::new(settings.clone())?.current();
-    let mut copy = OwnCopy::read(&own)?;
+    let mut copy = LocalRevision::read(&own)?;
     if args.print_config {
-        print!("{}", print(&copy.over(settings)?));
-        return Ok(End::Stopped);
+        print!("{}", print(&copy.overlay(settings)?));
+        return Ok(Exit::Stopped);
     }
     let loggers = Arc::new(install_log(&settings, &variables));
     tracing::debug!(options = allocator_options(), "allocator");
     file_limit::raise_limit();
-    copy.begin()?;
-    let limit = copy.is_trial().then_some(TRIAL_LIMIT);
-    let result = copy.over(settings).map_err(StartError::from);
-    let result = result.and_then(|settings| attend(settings, cluster_id, loggers, limit));
+    copy.record_start()?;
+    let limit = copy.is_trial().then_some(TRIAL_TIMEOUT);
+    let result = copy.overlay(settings).map_err(StartError::from);
+    let result = result.and_then(|settings| run_node(settings, cluster_id, loggers, limit));
     let Err(error) = result else { return result };
-    // Whether it took part with the new revision stands in the file.
-    let mut copy = OwnCopy::read(&own)?;
+    // The file records whether the node joined the cluster with the new revision.
+    let mut copy = LocalRevision::read(&own)?;
     if !copy.is_trial() {
         return Err(error);
     }
-    tracing::warn!(%error, "this node does not start with the new configuration, and starts with the former one");
-    copy.refuse(&error.to_string())?;
-    Ok(End::Again)
+    tracing::warn!(%error, "failed to start with the new configuration; restarting with the previous one");
+    copy.reject(&error.to_string())?;
+    Ok(Exit::Restart)
 }
 
-/// Runs the node until it ends.
-fn attend(
+/// Runs the node on a new runtime until it stops.
+fn run_node(
     settings: Settings,
     cluster_id: Option<String>,
     loggers: Arc<Loggers>,
     limit: Option<Duration>,
-) -> Result<End, StartError> {
+) -> Result<Exit, StartError> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("broker")
@@ -159,12 +159,12 @@ fn attend(
         .build()
         .map_err(|error| StartError::part("threads", error))?;
     let result = runtime.block_on(serve(settings, cluster_id, loggers, limit));
-    // What must be kept is on the disk by now; threads that still wait for something are not waited for.
+    // All durable state is on disk by now, so blocked threads need not be joined.
     runtime.shutdown_background();
     result
 }
 
-/// Begins the log, with the levels that the variables of the official Kafka image give.
+/// Installs logging, with levels from the environment variables of the official Kafka image.
 fn install_log(settings: &Settings, variables: &[(String, String)]) -> Loggers {
     let variable = |name: &str| variables.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str());
     let root = variable("KAFKA_LOG4J_ROOT_LOGLEVEL").map(|level| format!("{ROOT}={level}"));
@@ -172,7 +172,6 @@ fn install_log(settings: &Settings, variables: &[(String, String)]) -> Loggers {
     Loggers::install(root.as_deref().into_iter().chain(others), is_json(settings))
 }
 
-/// Whether programs read the log.
 fn is_json(settings: &Settings) -> bool {
     settings.own("logging.format").is_some_and(|format| format.value.trim() == "json")
 }
@@ -182,50 +181,50 @@ async fn serve(
     cluster_id: Option<String>,
     loggers: Arc<Loggers>,
     limit: Option<Duration>,
-) -> Result<End, StartError> {
+) -> Result<Exit, StartError> {
     let part = |error| StartError::part("signals", error);
     let mut terminate = signal(SignalKind::terminate()).map_err(part)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(part)?;
     let json = is_json(&settings);
     let running = tokio::select! {
         started = start(settings, cluster_id, loggers) => started?,
-        _ = terminate.recv() => return Ok(End::Stopped),
-        _ = interrupt.recv() => return Ok(End::Stopped),
-        why = over(limit) => return Err(why),
+        _ = terminate.recv() => return Ok(Exit::Stopped),
+        _ = interrupt.recv() => return Ok(Exit::Stopped),
+        why = startup_timeout(limit) => return Err(why),
     };
-    let tell = async {
+    let print_ready = async {
         println!("{}", as_line(running.ready().await, json));
         std::future::pending::<()>().await;
     };
     let end = tokio::select! {
-        _ = terminate.recv() => End::Stopped,
-        _ = interrupt.recv() => End::Stopped,
+        _ = terminate.recv() => Exit::Stopped,
+        _ = interrupt.recv() => Exit::Stopped,
         why = running.failed() => return Err(why),
-        () = running.must_restart() => End::Again,
-        () = tell => End::Stopped,
+        () = running.must_restart() => Exit::Restart,
+        () = print_ready => Exit::Stopped,
     };
     tracing::info!("stopping");
-    // Whoever asks twice does not want to wait.
+    // A second signal skips the graceful shutdown.
     tokio::select! {
         stopped = running.stop() => {
             tracing::info!("stopped");
             match stopped {
                 // A damaged store may fail to close; the next start deals with it.
-                Err(error) if end == End::Again => tracing::warn!(%error, "restarting after an unclean stop"),
+                Err(error) if end == Exit::Restart => tracing::warn!(%error, "restarting after an unclean stop"),
                 stopped => stopped?,
             }
             Ok(end)
         }
-        _ = terminate.recv() => Ok(End::Stopped),
-        _ = interrupt.recv() => Ok(End::Stopped),
+        _ = terminate.recv() => Ok(Exit::Stopped),
+        _ = interrupt.recv() => Ok(Exit::Stopped),
     }
 }
 
-/// Returns when a start has taken too long.
-async fn over(limit: Option<Duration>) -> StartError {
+/// Resolves when the startup timeout expires.
+async fn startup_timeout(limit: Option<Duration>) -> StartError {
     let Some(limit) = limit else { return std::future::pending().await };
     tokio::time::sleep(limit).await;
-    StartError::part("start", format!("the node did not take part within {} s", limit.as_secs()))
+    StartError::part("start", format!("the node did not join the cluster within {} s", limit.as_secs()))
 }
 
 #[cfg(test)]
@@ -238,12 +237,12 @@ mod tests {
     }
 
     #[test]
-    fn a_controller_needs_no_settings_and_takes_no_other_role() {
+    fn the_controller_binary_has_defaults_and_rejects_other_roles() {
         let settings = given(&[]).unwrap();
         assert_eq!(settings.own("listeners").unwrap().value, "CONTROLLER://localhost:9093");
         let settings = given(&["listeners=CONTROLLER://:7"]).unwrap();
         assert_eq!(settings.own("listeners").unwrap().value, "CONTROLLER://:7");
-        let refused = given(&["process.roles=broker,controller"]).unwrap_err().to_string();
-        assert!(refused.contains("millrace-broker"), "{refused}");
+        let error = given(&["process.roles=broker,controller"]).unwrap_err().to_string();
+        assert!(error.contains("millrace-broker"), "{error}");
     }
 }

@@ -1,5 +1,4 @@
-//! Whether clients can rely on this broker, which is what `/readyz` tells: others may route them by it, and wait with the
-//! next broker of a rolling restart.
+//! The broker's `/readyz` check, which load balancers and rolling restarts rely on.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,78 +11,77 @@ use millrace_metadata::{Image, NodeId};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::lifecycle::{Membership, Standing};
+use super::lifecycle::{BrokerState, LifecycleHandle};
 use crate::http::Check;
 
-/// How long an answer waits for what is nearly done: each new leadership takes a moment.
-const PATIENCE: Duration = Duration::from_millis(500);
+/// How long a check waits for work that is nearly done, such as taking over a partition.
+const CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How long a broker that was away may take to catch up, before it counts as ready all the same: what it lacks may be lost.
-const CATCH_UP: Duration = Duration::from_secs(600);
+/// After this time a restarted broker is ready even if it has not caught up: the missing records may be lost.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// What it depends on.
+/// The state that readiness depends on.
 #[derive(Clone)]
-pub struct Fitness {
+pub struct BrokerReadiness {
     node: NodeId,
-    begun: Instant,
-    /// Since its start all its replicas were in sync once.
+    started: Instant,
+    /// Whether all replicas have been in the ISR at once since startup.
     caught_up: Arc<AtomicBool>,
-    standing: watch::Receiver<Standing>,
-    /// What is agreed, and how far it is served.
+    state: watch::Receiver<BrokerState>,
+    /// The committed metadata, and the index up to which it is applied.
     images: watch::Receiver<Arc<Image>>,
     served: watch::Receiver<u64>,
     groups: GroupCoordinator,
 }
 
-impl Fitness {
+impl BrokerReadiness {
     pub fn of(
-        (node, membership): (NodeId, &Membership),
+        (node, membership): (NodeId, &LifecycleHandle),
         (images, served): (watch::Receiver<Arc<Image>>, watch::Receiver<u64>),
         groups: GroupCoordinator,
-    ) -> Fitness {
-        let standing = membership.standing.clone();
-        Fitness { node, begun: Instant::now(), caught_up: Arc::default(), standing, images, served, groups }
+    ) -> BrokerReadiness {
+        let state = membership.state.clone();
+        BrokerReadiness { node, started: Instant::now(), caught_up: Arc::default(), state, images, served, groups }
     }
 
-    /// For `/readyz`.
+    /// Combines this check with the storage check.
     pub fn check(self, storage: Arc<StorageHealth>) -> Check {
         Arc::new(move || {
-            let (intact, fitness) = (storage.check(), self.clone());
-            async move { intact.and(fitness.look().await) }.boxed()
+            let (intact, readiness) = (storage.check(), self.clone());
+            async move { intact.and(readiness.evaluate().await) }.boxed()
         })
     }
 
-    /// Silence of the controllers is no reason: all brokers would fall out of use at once, which can do without them.
-    async fn look(mut self) -> Result<(), String> {
-        if *self.standing.borrow() != Standing::Active {
-            return Err("the active controller does not let this broker take part".to_owned());
+    /// Unreachable controllers do not fail the check: all brokers would become unready at once, although they can still
+    /// serve.
+    async fn evaluate(mut self) -> Result<(), String> {
+        if *self.state.borrow() != BrokerState::Active {
+            return Err("the active controller has fenced this broker, or it is shutting down".to_owned());
         }
         let index = self.images.borrow().index;
-        let served = timeout(PATIENCE, self.served.wait_for(|served| *served >= index)).await;
+        let served = timeout(CHECK_TIMEOUT, self.served.wait_for(|served| *served >= index)).await;
         if !served.is_ok_and(|served| served.is_ok()) {
-            return Err("partitions that this broker leads are not served yet".to_owned());
+            return Err("this broker has not applied the latest metadata yet".to_owned());
         }
         if !self.has_caught_up() {
-            return Err("replicas here are not in sync yet".to_owned());
+            return Err("this broker's replicas are not in sync yet".to_owned());
         }
-        let loaded = timeout(PATIENCE, self.groups.loaded()).await;
-        loaded.map_err(|_| "committed offsets are still being read".to_owned())
+        let loaded = timeout(CHECK_TIMEOUT, self.groups.loaded()).await;
+        loaded.map_err(|_| "committed offsets are still loading".to_owned())
     }
-}
 
-impl Fitness {
-    /// Whoever restarts brokers one after the other must not take the next one before: with both away, partitions could
-    /// have too few replicas in sync.
+    /// A rolling restart must wait for this before it stops the next broker, or partitions could fall below their
+    /// minimum ISR.
     fn has_caught_up(&self) -> bool {
         if !self.caught_up.load(Ordering::Relaxed) {
             let image = self.images.borrow().clone();
             let mut partitions = image.topics_by_id().flat_map(|topic| &topic.partitions);
-            // Without a leader there is nobody to catch up with, and a new replica was not in sync before either.
-            let lacks = partitions.any(|one| {
-                let held = one.replicas.contains(&self.node) && !one.adding.contains(&self.node);
-                held && one.has_leader() && !one.isr.contains(&self.node)
+            // A partition without a leader cannot catch up, and a replica being added was never in sync.
+            let lagging = partitions.any(|one| {
+                let assigned = one.replicas.contains(&self.node) && !one.adding.contains(&self.node);
+                assigned && one.has_leader() && !one.isr.contains(&self.node)
             });
-            self.caught_up.store(!lacks || self.begun.elapsed() > CATCH_UP, Ordering::Relaxed);
+            self.caught_up.store(!lagging || self.started.elapsed() > CATCH_UP_TIMEOUT, Ordering::Relaxed);
         }
         self.caught_up.load(Ordering::Relaxed)
     }
@@ -97,7 +95,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_broker_is_as_fit_as_it_is_at_the_moment() {
+    async fn readiness_follows_the_current_state() {
         let log = Arc::new(MemoryLog::default());
         let groups = GroupCoordinator::start(Parts {
             settings: Arc::new(GroupSettings::default()),
@@ -106,20 +104,21 @@ mod tests {
             clock: Arc::new(|| Now { wall_ms: 0, steady_ms: 0 }),
             uuids: Box::new(|| Box::new(rand::random)),
         });
-        let (standing, standings) = watch::channel(Standing::Active);
-        let (agreed, images) = watch::channel(Arc::new(Image::default()));
+        let (state, state_rx) = watch::channel(BrokerState::Active);
+        let (committed, images) = watch::channel(Arc::new(Image::default()));
         let (serving, served) = watch::channel(0);
-        let (begun, caught_up, groups_here) = (Instant::now(), Arc::default(), groups.clone());
-        let fitness = Fitness { node: 1, begun, caught_up, standing: standings, images, served, groups: groups_here };
-        let check = fitness.check(Arc::default());
+        let (started, caught_up, groups_here) = (Instant::now(), Arc::default(), groups.clone());
+        let readiness =
+            BrokerReadiness { node: 1, started, caught_up, state: state_rx, images, served, groups: groups_here };
+        let check = readiness.check(Arc::default());
         assert_eq!(check().await, Ok(()));
-        standing.send_replace(Standing::Fenced);
-        assert!(check().await.unwrap_err().contains("does not let this broker take part"));
-        standing.send_replace(Standing::Active);
-        agreed.send_modify(|image| Arc::make_mut(image).index = 1);
-        assert!(check().await.unwrap_err().contains("not served yet"));
+        state.send_replace(BrokerState::Fenced);
+        assert!(check().await.unwrap_err().contains("fenced this broker"));
+        state.send_replace(BrokerState::Active);
+        committed.send_modify(|image| Arc::make_mut(image).index = 1);
+        assert!(check().await.unwrap_err().contains("latest metadata"));
         serving.send_replace(1);
-        // It takes over groups of a broker that was lost.
+        // The broker takes over the groups of a failed broker.
         log.commit(false);
         groups.lead(0, 1);
         assert!(check().await.unwrap_err().contains("committed offsets"));

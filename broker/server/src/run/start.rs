@@ -1,22 +1,23 @@
-//! The order of start and stop.
+//! The broker's startup and shutdown sequence.
 //!
 //! ```text
-//! sockets bound ─▶ directories claimed ─▶ stores opened ┐
-//!                                     └─▶ controllers   ┴▶ replicas ─▶ registered ─▶ image task ─▶ active ─▶ accept ─▶ groups loaded: ready
-//! stop: leaderships move away ─▶ quorum handed over ─▶ connections closed ─▶ logs closed ─▶ controller closed
+//! bind sockets ─▶ lock directories ─▶ open stores         ┐
+//!                                 └─▶ connect controllers ┴▶ replicas ─▶ register ─▶ apply metadata ─▶ unfenced
+//!     ─▶ accept connections ─▶ load groups ─▶ ready
+//! stop: controlled shutdown ─▶ transfer quorum leadership ─▶ close connections ─▶ close logs ─▶ close controller
 //! ```
-//! Committed offsets count as read when the followers are known to have them, and after a crash of all brokers those must
-//! fetch here first: a broker accepts connections before it calls itself ready.
+//! The broker accepts connections before it is ready. Committed offsets count as loaded only when the followers are
+//! known to have them, and after a crash of all brokers the followers must first fetch from this one.
 //!
-//! A port that is taken or a directory that is not ours is found before anything is written. Directories get their
-//! identity last, when the controllers have said which cluster this is and have its metadata.
+//! A busy port or a foreign directory is detected before anything is written. Directories are formatted last, when the
+//! controllers have supplied the cluster id and hold the metadata.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use millrace_api::dispatch::Dispatcher;
 use millrace_config::{BrokerConfig, LiveConfig, flush};
-use millrace_controller::{Controller, ControllerLink, StartError as Refused};
+use millrace_controller::{Controller, ControllerLink, StartError as ControllerError};
 use millrace_core::clock::Clock;
 use millrace_core::coordinator::OffsetsPartitions;
 use millrace_core::directory_assignments::Directories;
@@ -44,46 +45,43 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
 
 use super::access_keys::KeyFile;
-use super::endpoints::{self, ToControllers};
+use super::endpoints::{self, ControllerTransport};
 use super::full_dirs::FullDirs;
 use super::identity::{self, Claimed, DataDirs};
-use super::lifecycle::{Member, Membership, Standing, Timing};
-use super::metadata_applier::Follower;
-use super::readiness::Fitness;
+use super::lifecycle::{BrokerState, Lifecycle, LifecycleHandle, Timing};
+use super::metadata_applier::MetadataApplier;
+use super::readiness::BrokerReadiness;
 use super::stale_store::Recorder;
 use super::stores::{self, Opened};
 use super::{StartError, ballast, options};
-use crate::http::Pages;
-use crate::metrics::{Ground, Scraper, Serving};
+use crate::http::HttpServer;
+use crate::metrics::{BrokerSources, NodeSources, Scraper};
 use crate::revisions;
 use crate::telemetry::{Export, Identity};
 
-/// The name that it goes by.
 const PROGRAM: &str = "millrace-broker";
-/// Share of `memory.limit` for answers that wait for slow readers.
-const ANSWERS_SHARE: usize = 4;
-/// Longest wait for committed offsets to be read; what is not read by then is answered with
-/// `COORDINATOR_LOAD_IN_PROGRESS`.
-const GROUPS_WAIT: Duration = Duration::from_secs(10);
+/// Responses queued for slow clients may use `memory.limit` divided by this.
+const RESPONSE_MEMORY_DIVISOR: usize = 4;
+/// How long the `ready` line waits for committed offsets. Groups still loading then get `COORDINATOR_LOAD_IN_PROGRESS`.
+const GROUP_LOAD_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How often the state of the data directories is checked.
-const LOOK: Duration = Duration::from_millis(500);
+const DIR_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A broker that serves clients.
 pub struct Running {
     broker: Arc<Broker>,
     server: Arc<Server<Dispatcher>>,
-    pages: Pages,
+    http: HttpServer,
     groups: GroupCoordinator,
     tasks: Tasks,
-    membership: Membership,
+    handle: LifecycleHandle,
     addresses: String,
     data: DataDirs,
-    /// Whether this broker must start again.
+    /// Becomes true when a configuration revision requires a restart.
     restart: watch::Receiver<bool>,
 }
 
-/// Tasks that end with this, also when a start is given up.
+/// Background tasks, aborted on drop, including when startup is cancelled.
 struct Tasks(Vec<JoinHandle<()>>);
 
 impl Drop for Tasks {
@@ -92,8 +90,8 @@ impl Drop for Tasks {
     }
 }
 
-/// What stands before the broker joins the cluster.
-struct Foundation {
+/// The components that exist before the broker registers.
+struct Components {
     live: Arc<LiveConfig>,
     config: Arc<BrokerConfig>,
     controller: Arc<ControllerLink>,
@@ -103,95 +101,103 @@ struct Foundation {
     quotas: Arc<Quotas>,
     tokens: Arc<TokenDirectory>,
     clean: bool,
-    limit: Option<Limit>,
+    deadline: Option<Deadline>,
     tls: Arc<TlsListeners>,
     keys: TokenKeys,
 }
 
-/// `initial.broker.registration.timeout.ms`, from the start of the process on.
+/// The deadline from `initial.broker.registration.timeout.ms`, counted from startup.
 #[derive(Clone, Copy)]
-struct Limit {
+struct Deadline {
     ms: u64,
     until: tokio::time::Instant,
 }
 
-impl Limit {
-    fn of(config: &BrokerConfig) -> Option<Limit> {
+impl Deadline {
+    fn of(config: &BrokerConfig) -> Option<Deadline> {
         let ms = config.registration_timeout_ms?;
-        Some(Limit { ms, until: tokio::time::Instant::now() + Duration::from_millis(ms) })
+        Some(Deadline { ms, until: tokio::time::Instant::now() + Duration::from_millis(ms) })
     }
 }
 
-/// What leads to the registration, unless it takes too long.
-async fn within<T>(limit: Option<Limit>, what: impl Future<Output = Result<T, StartError>>) -> Result<T, StartError> {
-    let Some(Limit { ms, until }) = limit else { return what.await };
-    let late = |_| {
+/// Runs a startup step under the registration deadline.
+async fn within<T>(
+    deadline: Option<Deadline>,
+    step: impl Future<Output = Result<T, StartError>>,
+) -> Result<T, StartError> {
+    let Some(Deadline { ms, until }) = deadline else { return step.await };
+    let timed_out = |_| {
         let why = format!(
             "this broker was not registered within {ms} ms; start a majority of the controllers, correct their addresses, or raise initial.broker.registration.timeout.ms"
         );
         StartError::part("controller", why)
     };
-    tokio::time::timeout_at(until, what).await.map_err(late)?
+    tokio::time::timeout_at(until, step).await.map_err(timed_out)?
 }
 
-/// Starts a broker; returns when it takes part in the cluster and accepts connections.
+/// Starts a broker, and returns when it is unfenced and accepts connections.
 pub async fn start(
     live: Arc<LiveConfig>,
     cluster_id: Option<String>,
     loggers: Arc<Loggers>,
 ) -> Result<Running, StartError> {
     let config = live.current();
-    let limit = Limit::of(&config);
+    let deadline = Deadline::of(&config);
     let net = options::net_options(&config);
     let tls = Arc::new(endpoints::load_tls(&config)?);
     let bound = endpoints::bind(&config, &net, &tls).await?;
-    endpoints::refuse_readers(&config, &bound)?;
-    let pages = Pages::open(&config, PROGRAM, loggers.clone()).await?;
+    endpoints::check_sasl_plaintext(&config, &bound)?;
+    let http = HttpServer::open(&config, PROGRAM, loggers.clone()).await?;
     let keys = config.sasl.listeners.iter().filter_map(|(name, sasl)| Some((name, sasl.tokens.as_ref()?)));
-    let keys = TokenKeys::load(keys).await.map_err(|why| StartError::part("keys of tokens", why))?;
-    let way = ToControllers::open(&config, &tls)?;
-    let claimed = identity::claim(identity::places(&config), config.node_id, cluster_id.as_deref(), &mut rand::random)?;
-    // Also while it waits for the controllers: what keeps it from them may be a certificate.
+    let keys = TokenKeys::load(keys).await.map_err(|why| StartError::part("OAUTHBEARER keys", why))?;
+    let transport = ControllerTransport::open(&config, &tls)?;
+    let claimed =
+        identity::claim(identity::configured_dirs(&config), config.node_id, cluster_id.as_deref(), &mut rand::random)?;
+    // Reload certificates while waiting for the controllers too: a bad certificate may be what blocks the connection.
     let mut certificates = Tasks(vec![tokio::spawn(tls::watch(tls.clone(), live.clone()))]);
-    let (mut base, data, recorder) = within(limit, open_base(live, claimed, way)).await?;
-    (base.limit, base.tls, base.keys) = (limit, tls, keys);
-    let mut running = serve(base, (data, recorder), (bound, pages), net, loggers).await?;
+    let (mut base, data, recorder) = within(deadline, open_components(live, claimed, transport)).await?;
+    (base.deadline, base.tls, base.keys) = (deadline, tls, keys);
+    let mut running = serve(base, (data, recorder), (bound, http), net, loggers).await?;
     running.tasks.0.append(&mut certificates.0);
     Ok(running)
 }
 
-/// The way to the controllers: through one in this process, or over the network. Waits for them as long as it takes.
-async fn reach(config: &BrokerConfig, claimed: &Claimed, way: ToControllers) -> Result<ControllerLink, StartError> {
+/// Starts the local controller or connects to remote ones. Waits for them without a timeout.
+async fn connect_controllers(
+    config: &BrokerConfig,
+    claimed: &Claimed,
+    transport: ControllerTransport,
+) -> Result<ControllerLink, StartError> {
     let part = |error: &dyn std::fmt::Display| StartError::part("controller", error);
     if config.roles.controller {
-        let starting = Controller::start(options::controller_options(config, claimed, way));
+        let starting = Controller::start(options::controller_options(config, claimed, transport));
         let controller = tokio::spawn(starting).await.map_err(|error| part(&error))?;
         return Ok(ControllerLink::local(controller.map_err(|error| part(&error))?));
     }
-    ControllerLink::connect(options::remote_options(config, claimed.cluster_id.clone(), way)).await.map_err(|error| match error {
-        Refused::WrongCluster { found, wanted, .. } => part(&format!(
-            "the controllers belong to cluster {found}, and this broker to {wanted}; correct controller.quorum.bootstrap.servers or controller.quorum.voters, or choose other directories with log.dirs"
+    ControllerLink::connect(options::remote_options(config, claimed.cluster_id.clone(), transport)).await.map_err(|error| match error {
+        ControllerError::WrongCluster { found, wanted, .. } => part(&format!(
+            "the controllers belong to cluster {found}, but this broker belongs to {wanted}; correct controller.quorum.bootstrap.servers or controller.quorum.voters, or choose other directories with log.dirs"
         )),
         error => part(&error),
     })
 }
 
-/// Opens the stores while the controllers elect one of them, if it is known which cluster this is, or nobody else is to
-/// be asked; else the controllers say it first.
-async fn open_base(
+/// Opens the stores during the controller election if the cluster id is known or this is the only node. Otherwise it
+/// first waits for the controllers to supply the id.
+async fn open_components(
     live: Arc<LiveConfig>,
     claimed: Claimed,
-    way: ToControllers,
-) -> Result<(Foundation, DataDirs, Recorder), StartError> {
+    transport: ControllerTransport,
+) -> Result<(Components, DataDirs, Recorder), StartError> {
     let config = live.current();
     let access_keys = KeyFile::open(config.sasl.access_keys.as_deref())?;
     let open = || tokio::task::block_in_place(|| stores::open(&claimed.dirs, &config));
     let (controller, attempts) = if claimed.cluster_id.is_some() || config.is_alone() {
-        // In this order: opening blocks this task.
-        let (link, stores) = tokio::join!(reach(&config, &claimed, way), async { open() });
+        // The order matters: opening blocks this task.
+        let (link, stores) = tokio::join!(connect_controllers(&config, &claimed, transport), async { open() });
         (link?, stores)
     } else {
-        (reach(&config, &claimed, way).await?, open())
+        (connect_controllers(&config, &claimed, transport).await?, open())
     };
     // A directory that has an identity must have a store, so a new one is formatted only after its store has opened.
     stores::check_new(&claimed.dirs, &attempts)?;
@@ -203,10 +209,10 @@ async fn open_base(
     let authorizer = config.access.clone().map_or_else(Authorizer::allow_all, Authorizer::acls);
     let authorizer = Arc::new(authorizer.with_access_keys(access_keys.as_ref().map(|file| file.keys.clone())));
     let quotas = Arc::new(Quotas::new(config.quota_windows));
-    let tokens = Arc::new(TokenDirectory::new(config.delegation.secret.as_ref(), options::since_1970));
+    let tokens = Arc::new(TokenDirectory::new(config.delegation.secret.as_ref(), options::unix_time));
     let controller = Arc::new(controller);
     Ok((
-        Foundation {
+        Components {
             live,
             config,
             controller,
@@ -216,7 +222,7 @@ async fn open_base(
             quotas,
             tokens,
             clean,
-            limit: None,
+            deadline: None,
             tls: Arc::default(),
             keys: TokenKeys::default(),
         },
@@ -225,11 +231,11 @@ async fn open_base(
     ))
 }
 
-/// Joins the cluster, and accepts connections.
+/// Joins the cluster and starts accepting connections.
 async fn serve(
-    mut base: Foundation,
+    mut base: Components,
     (data, recorder): (DataDirs, Recorder),
-    (bound, pages): (Vec<BoundListener>, Pages),
+    (bound, http): (Vec<BoundListener>, HttpServer),
     mut net: NetOptions,
     loggers: Arc<Loggers>,
 ) -> Result<Running, StartError> {
@@ -237,12 +243,12 @@ async fn serve(
     let scram = Arc::new(ScramDirectory::new(rand::random()).with_tokens(base.tokens.clone()));
     let keys = std::mem::take(&mut base.keys);
     let access_keys = base.access_keys.take();
-    net.entrances = options::entrances(&config, &scram, &keys, access_keys.as_ref().map(|file| &file.keys));
+    net.entrances = options::sasl_configs(&config, &scram, &keys, access_keys.as_ref().map(|file| &file.keys));
     let groups = start_groups(&base);
     replication::configure(&base.replicas, &config);
-    let (images, images_seen) = watch::channel(Arc::new(Image::default()));
-    let (served, served_seen) = watch::channel(0);
-    let follower = Follower {
+    let (images, images_rx) = watch::channel(Arc::new(Image::default()));
+    let (served, served_rx) = watch::channel(0);
+    let applier = MetadataApplier {
         config: base.live.clone(),
         authorizer: base.authorizer.clone(),
         scram,
@@ -254,17 +260,17 @@ async fn serve(
         served,
     };
     let agreed = Agreed::nothing();
-    let metadata = Metadata { images: images_seen, served: served_seen.clone(), agreed: agreed.subscribe() };
+    let metadata = Metadata { images: images_rx, served: served_rx.clone(), agreed: agreed.subscribe() };
     let registration = options::registration(&config, base.replicas.dirs(), &bound, recorder.incarnation);
-    let (member, mut membership) = member(&base, registration, (served_seen.clone(), agreed));
-    within(base.limit, member.register(!base.clean)).await?;
-    let mut tasks = Tasks(vec![tokio::spawn(follower.run(base.controller.images())), tokio::spawn(member.stay())]);
-    membership.joined(&base.controller, &served_seen).await;
+    let (lifecycle, mut handle) = lifecycle(&base, registration, (served_rx.clone(), agreed));
+    within(base.deadline, lifecycle.register(!base.clean)).await?;
+    let mut tasks = Tasks(vec![tokio::spawn(applier.run(base.controller.images())), tokio::spawn(lifecycle.run())]);
+    handle.wait_until_active(&base.controller, &served_rx).await;
     if let Some(topics) = flush::overruled(config.flush_policy, &metadata.images.borrow()) {
         tracing::warn!("flush.messages and flush.ms of {topics} have no effect, as flush.policy is os");
     }
-    let addresses = endpoints::shown(&config, &bound);
-    let broker = Arc::new(assemble(&base, metadata, membership.epoch.clone(), groups.clone(), loggers));
+    let addresses = endpoints::display_addresses(&config, &bound);
+    let broker = Arc::new(assemble(&base, metadata, handle.epoch.clone(), groups.clone(), loggers));
     let server = Arc::new(Server::start(bound, net, Arc::new(Dispatcher(broker.clone()))));
     tasks.0.extend([
         tokio::spawn(options::maintain(base.replicas.clone(), base.live.clone(), broker.clock)),
@@ -275,23 +281,22 @@ async fn serve(
     ]);
     tasks.0.extend(storage_tasks(&broker, &data));
     tasks.0.extend(access_keys.map(|file| tokio::spawn(file.follow())));
-    let ground = Ground { tls: base.tls.clone(), metadata_dir: data.metadata_path() };
-    let serving = Serving { broker: broker.clone(), server: server.clone() };
-    pages.show(Scraper::new(base.live.clone(), base.controller.clone(), ground, Some(serving)));
+    let sources = NodeSources { tls: base.tls.clone(), metadata_dir: data.metadata_path() };
+    let serving = BrokerSources { broker: broker.clone(), server: server.clone() };
+    http.serve_metrics(Scraper::new(base.live.clone(), base.controller.clone(), sources, Some(serving)));
     let export = Export {
         identity: Identity::of(config.node_id, base.controller.cluster_id()),
         config: base.live,
-        scrapes: pages.scrapes().clone(),
+        scrapes: http.scrapes().clone(),
         tracer: broker.tracer.clone(),
     };
     tasks.0.push(tokio::spawn(export.run()));
-    let metadata = (base.controller.images(), served_seen);
-    pages
-        .readiness()
-        .begin(Fitness::of((config.node_id, &membership), metadata, groups.clone()).check(broker.storage.clone()));
+    let metadata = (base.controller.images(), served_rx);
+    http.readiness()
+        .begin(BrokerReadiness::of((config.node_id, &handle), metadata, groups.clone()).check(broker.storage.clone()));
     let (restart, restarting) = watch::channel(false);
-    tasks.0.push(tokio::spawn(revisions::Follower::new(&broker, restart)?.run()));
-    Ok(Running { broker, server, pages, groups, tasks, membership, addresses, data, restart: restarting })
+    tasks.0.push(tokio::spawn(revisions::RevisionFollower::new(&broker, restart)?.run()));
+    Ok(Running { broker, server, http, groups, tasks, handle, addresses, data, restart: restarting })
 }
 
 fn storage_tasks(broker: &Arc<Broker>, data: &DataDirs) -> Vec<JoinHandle<()>> {
@@ -305,20 +310,19 @@ fn storage_tasks(broker: &Arc<Broker>, data: &DataDirs) -> Vec<JoinHandle<()>> {
     tasks
 }
 
-/// The two sides of this broker's membership.
-fn member(
-    base: &Foundation,
+fn lifecycle(
+    base: &Components,
     registration: BrokerRegistration,
     (served, agreed): (watch::Receiver<u64>, watch::Sender<Agreed>),
-) -> (Member, Membership) {
-    let (epoch, epochs) = watch::channel(-1);
-    let (standing, standings) = watch::channel(Standing::Fenced);
-    let (heard, hearing) = watch::channel(tokio::time::Instant::now());
-    let (leave, leaving) = watch::channel(false);
+) -> (Lifecycle, LifecycleHandle) {
+    let (epoch, epoch_rx) = watch::channel(-1);
+    let (state, state_rx) = watch::channel(BrokerState::Fenced);
+    let (last_response, last_response_rx) = watch::channel(tokio::time::Instant::now());
+    let (shut_down, shutting_down) = watch::channel(false);
     let ms = |ms: i32| Duration::from_millis(u64::try_from(ms).unwrap_or_default().max(1));
     let timing =
         Timing { heartbeat: ms(base.config.heartbeat_interval_ms), session: ms(base.config.session_timeout_ms) };
-    let member = Member {
+    let lifecycle = Lifecycle {
         controller: base.controller.clone(),
         replicas: base.replicas.clone(),
         config: base.live.clone(),
@@ -327,18 +331,18 @@ fn member(
         registration,
         timing,
         epoch,
-        standing,
-        heard,
+        state,
+        last_response,
         agreed,
-        leaving,
+        shutting_down,
     };
-    (member, Membership { epoch: epochs, standing: standings, heard: hearing, leave })
+    (lifecycle, LifecycleHandle { epoch: epoch_rx, state: state_rx, last_response: last_response_rx, shut_down })
 }
 
-fn start_groups(base: &Foundation) -> GroupCoordinator {
+fn start_groups(base: &Components) -> GroupCoordinator {
     let clock = Clock;
-    let begun = Instant::now();
-    let steady_ms = move || i64::try_from(begun.elapsed().as_millis()).unwrap_or(i64::MAX);
+    let started = Instant::now();
+    let steady_ms = move || i64::try_from(started.elapsed().as_millis()).unwrap_or(i64::MAX);
     GroupCoordinator::start(Parts {
         settings: Arc::new(options::group_settings(&base.config, &base.config.topic_defaults.0)),
         partitions: base.config.groups.offsets_partitions,
@@ -348,7 +352,7 @@ fn start_groups(base: &Foundation) -> GroupCoordinator {
     })
 }
 
-/// What handlers see of the metadata.
+/// The handlers' view of the metadata.
 struct Metadata {
     images: watch::Receiver<Arc<Image>>,
     served: watch::Receiver<u64>,
@@ -360,14 +364,14 @@ fn half_of_the_cores() -> usize {
 }
 
 fn assemble(
-    base: &Foundation,
+    base: &Components,
     metadata: Metadata,
     epoch: watch::Receiver<i64>,
     groups: GroupCoordinator,
     loggers: Arc<Loggers>,
 ) -> Broker {
     let config = &base.config;
-    let answers = usize::try_from(config.memory_limit).unwrap_or(usize::MAX) / ANSWERS_SHARE;
+    let answers = usize::try_from(config.memory_limit).unwrap_or(usize::MAX) / RESPONSE_MEMORY_DIVISOR;
     Broker {
         node_id: config.node_id,
         cluster_id: base.controller.cluster_id().to_owned(),
@@ -400,17 +404,16 @@ fn assemble(
 }
 
 impl Running {
-    /// What it consists of.
     pub fn broker(&self) -> &Arc<Broker> {
         &self.broker
     }
 
-    /// The one line that tells users that the broker can be used, as soon as committed offsets are read.
+    /// Waits for committed offsets to load, and returns the `ready` line.
     pub async fn ready(&self) -> String {
-        if tokio::time::timeout(GROUPS_WAIT, self.groups.loaded()).await.is_err() {
-            tracing::warn!("some committed offsets are still being read");
+        if tokio::time::timeout(GROUP_LOAD_TIMEOUT, self.groups.loaded()).await.is_err() {
+            tracing::warn!("some committed offsets are still loading");
         }
-        let dirs: Vec<String> = self.data.dirs.iter().map(|dir| dir.place.path.display().to_string()).collect();
+        let dirs: Vec<String> = self.data.dirs.iter().map(|dir| dir.config_dir.path.display().to_string()).collect();
         let brokers = self.broker.image().brokers().count();
         format!(
             "{PROGRAM} {} ready: {} (cluster {}, data {}, {brokers} broker{})",
@@ -422,22 +425,22 @@ impl Running {
         )
     }
 
-    /// Why the broker cannot go on, as soon as it cannot: all its data directories failed, or the metadata log of the
-    /// controller in this process. Others take over once it is gone, and a supervisor can start it again.
+    /// Resolves when all data directories, or the local controller's metadata log, have failed. The process then exits,
+    /// so that other nodes take over and a supervisor can restart it.
     pub async fn failed(&self) -> StartError {
         tokio::select! {
             why = self.directories_failed() => {
-                StartError::part("data directories", format!("{why}; there is no directory left to serve"))
+                StartError::part("data directories", format!("{why}; no data directory is left online"))
             }
             why = self.broker.controller.failed() => {
-                let text = format!("the metadata log failed: {why}; correct the cause and start again");
+                let text = format!("the metadata log failed: {why}; fix the cause and restart");
                 StartError::part("controller", text)
             }
         }
     }
 
-    /// Returns when this broker must start again: the cluster's configuration wants it, or a store's index is damaged,
-    /// which only a start can repair.
+    /// Resolves when the broker must restart: to apply a configuration revision, or to repair a store's damaged index,
+    /// which is possible only at startup.
     pub async fn must_restart(&self) {
         let mut restart = self.restart.clone();
         let index_damaged = async {
@@ -446,7 +449,7 @@ impl Running {
                     Some(error) => {
                         return tracing::error!(%error, "a store's index is damaged; restarting to replace it");
                     }
-                    None => tokio::time::sleep(LOOK).await,
+                    None => tokio::time::sleep(DIR_CHECK_INTERVAL).await,
                 }
             }
         };
@@ -467,23 +470,23 @@ impl Running {
                 let why = |dir: &Arc<millrace_replica::LogDir>| dir.failure().map(|e| e.to_string());
                 return dirs.iter().filter_map(why).collect::<Vec<_>>().join("; ");
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(DIR_CHECK_INTERVAL).await;
         }
     }
 
-    /// Answers what is in flight, flushes, and leaves the marks of a clean stop.
+    /// Completes in-flight requests, flushes, and writes the clean shutdown markers.
     pub async fn stop(mut self) -> Result<(), StartError> {
-        self.pages.readiness().stopping();
+        self.http.readiness().stopping();
         if self.broker.config.current().controlled_shutdown {
-            self.membership.leave(&self.broker.controller).await;
+            self.handle.shut_down(&self.broker.controller).await;
         }
         self.broker.controller.hand_over().await;
         self.server.shutdown().await;
-        self.pages.close().await;
+        self.http.close().await;
         self.groups.shutdown();
         for task in std::mem::take(&mut self.tasks.0) {
             task.abort();
-            // Cancelled is what it shall be.
+            // The cancellation error is expected.
             drop(task.await);
         }
         let broker = self.broker.clone();
@@ -494,7 +497,7 @@ impl Running {
         let closed = tokio::task::spawn_blocking(close).await;
         let controller = self.broker.controller.clone();
         drop((self.broker, self.server));
-        // A connection that would not end may still hold the broker. What the controller answered is durable anyway.
+        // A lingering connection may still hold the broker. Everything the controller acknowledged is durable anyway.
         if let Some(controller) = Arc::into_inner(controller) {
             controller.shutdown().await;
         }

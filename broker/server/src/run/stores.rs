@@ -1,4 +1,4 @@
-//! Opens the stores of all data directories, and decides what becomes of damaged ones.
+//! Opens the stores of all data directories, and replaces or takes offline the damaged ones.
 
 use std::sync::Arc;
 
@@ -14,9 +14,9 @@ use super::identity::{DataDir, DataDirs};
 use super::stale_store::{self, Older, Recorder};
 use super::{StartError, damaged_store};
 
-/// Share of `memory.limit` for data that is durable in the journal and not yet moved into the store.
-const TAIL_SHARE: u64 = 2;
-/// Journal segments of each directory; with their size the bound of that memory.
+/// Data that is durable in the journal but not yet ingested may use `memory.limit` divided by this.
+const TAIL_MEMORY_DIVISOR: u64 = 2;
+/// Journal segments per directory. Their count and size bound that memory.
 const SEGMENTS: u64 = 4;
 /// Smallest and largest journal segment, in bytes.
 const SEGMENT_BYTES: (u64, u64) = (4 << 20, 32 << 20);
@@ -29,7 +29,7 @@ pub type Attempt = Result<Arc<RocksLogStore>, StoreError>;
 /// The directories with their stores.
 pub struct Opened {
     pub dirs: Vec<DirSetup>,
-    /// Nothing that was acknowledged can be missing: all were closed in good order, or every write was synced first.
+    /// No acknowledged record can be missing: every store was closed cleanly, or every write was synced.
     pub clean: bool,
     pub recorder: Recorder,
 }
@@ -47,15 +47,15 @@ pub fn open(data: &[DataDir], config: &BrokerConfig) -> Vec<Attempt> {
 }
 
 fn open_store(dir: &DataDir, options: StoreOptions) -> Attempt {
-    let opened = open_log_store(dir.place.path.join(STORE), options, Arc::new(LogDerive));
-    opened.inspect(|_| layout::note_store(&dir.place.path))
+    let opened = open_log_store(dir.config_dir.path.join(STORE), options, Arc::new(LogDerive));
+    opened.inspect(|_| layout::note_store(&dir.config_dir.path))
 }
 
 /// Fails if the store of a directory without an identity did not open.
 pub fn check_new(data: &[DataDir], attempts: &[Attempt]) -> Result<(), StartError> {
     let mut new = data.iter().zip(attempts).filter(|(dir, _)| dir.cluster_id.is_none());
     new.try_for_each(|(dir, attempt)| {
-        attempt.as_ref().map(drop).map_err(|e| StartError::path(&dir.place.path, describe(e)))
+        attempt.as_ref().map(drop).map_err(|e| StartError::path(&dir.config_dir.path, describe(e)))
     })
 }
 
@@ -84,7 +84,7 @@ pub async fn recover(
             if !at_risk.is_empty() {
                 let flags = if stale.contains(&dir.id) { ACCEPT_STALE } else { "" };
                 *what = format!("{path}: {what}. {}", damaged_store::remedy(dir, &at_risk, flags));
-                *path = dir.place.path.display().to_string();
+                *path = dir.config_dir.path.display().to_string();
                 continue;
             }
             let kept = damaged_store::set_aside(dir, &data.cluster_id, config.node_id)?;
@@ -95,8 +95,8 @@ pub async fn recover(
             );
             *attempt = tokio::task::block_in_place(|| open_store(dir, options.clone()));
             if attempt.is_ok() {
-                layout::mark_replacement(&dir.place.path)
-                    .map_err(|e| StartError::path(&dir.place.path, e.to_string()))?;
+                layout::mark_replacement(&dir.config_dir.path)
+                    .map_err(|e| StartError::path(&dir.config_dir.path, e.to_string()))?;
             }
         }
     }
@@ -108,12 +108,12 @@ pub async fn recover(
         let store = match attempt {
             Ok(store) => Ok(store as Arc<dyn LogStore>),
             Err(error @ (StoreError::Corrupt { .. } | StoreError::Poisoned { .. })) if healthy => {
-                tracing::error!(dir = %dir.place.path.display(), %error, "the directory stays offline");
+                tracing::error!(dir = %dir.config_dir.path.display(), %error, "the directory stays offline");
                 Err(error)
             }
-            Err(error) => return Err(StartError::path(&dir.place.path, describe(&error))),
+            Err(error) => return Err(StartError::path(&dir.config_dir.path, describe(&error))),
         };
-        dirs.push(DirSetup { path: dir.place.path.clone(), id: dir.id, store });
+        dirs.push(DirSetup { path: dir.config_dir.path.clone(), id: dir.id, store });
     }
     dirs.extend(missing);
     Ok(Opened { dirs, clean, recorder })
@@ -132,7 +132,7 @@ fn reject_stale(
     let mut stale = Vec::new();
     for (dir, attempt) in dirs.iter().zip(attempts) {
         let Some(stored) = attempt.as_ref().ok().and_then(|store| store.registration().previous()) else { continue };
-        let path = &dir.place.path;
+        let path = &dir.config_dir.path;
         match stale_store::compare(stored, (config.node_id, dir.id), image) {
             None => {}
             Some(Older::Store) => {
@@ -154,7 +154,7 @@ fn reject_stale(
 }
 
 fn options(config: &BrokerConfig, dirs: usize) -> StoreOptions {
-    let tail = config.memory_limit / TAIL_SHARE / (dirs.max(1) as u64);
+    let tail = config.memory_limit / TAIL_MEMORY_DIVISOR / (dirs.max(1) as u64);
     StoreOptions {
         flush: match config.flush_policy {
             millrace_config::FlushPolicy::Sync => FlushPolicy::Sync,
@@ -166,7 +166,7 @@ fn options(config: &BrokerConfig, dirs: usize) -> StoreOptions {
     }
 }
 
-/// The store's own text, without a second mention of the directory.
+/// The store's error message, without repeating the directory.
 fn describe(error: &StoreError) -> String {
     match error {
         StoreError::Refused { what, .. } | StoreError::Corrupt { what, .. } | StoreError::Poisoned { what, .. } => {

@@ -1,4 +1,4 @@
-//! The connection to a collector. What it does not take is dropped; the log tells when that begins, and when it ends.
+//! The OTLP client. It drops data that the collector does not accept, and logs when an outage starts and ends.
 
 use std::error::Error;
 use std::time::Duration;
@@ -20,26 +20,25 @@ use super::resource::Identity;
 use super::spans::span;
 use super::text;
 
-const CONNECT_LIMIT: Duration = Duration::from_secs(5);
-const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A collector that may or may not answer.
 pub struct Collector {
     endpoint: String,
     channel: Channel,
     headers: MetadataMap,
     resource: Resource,
     scope: InstrumentationScope,
-    /// What the log said last.
-    answers: bool,
+    /// Whether the last export succeeded.
+    healthy: bool,
 }
 
 impl Collector {
-    /// Connects when there is something to send.
+    /// Connects lazily, on the first export.
     ///
     /// # Errors
-    /// Something that cannot be an address, or headers that cannot be sent.
-    pub fn at(endpoint: &str, identity: &Identity) -> Result<Collector, String> {
+    /// The endpoint or a header is invalid.
+    pub fn new(endpoint: &str, identity: &Identity) -> Result<Collector, String> {
         let mut address = Endpoint::from_shared(endpoint.to_owned()).map_err(|error| chain(&error))?;
         if endpoint.starts_with("https:") {
             let tls = ClientTlsConfig::new().with_native_roots();
@@ -48,7 +47,7 @@ impl Collector {
         let attributes = identity.attributes.iter().map(|(key, value)| text(key, value)).collect();
         Ok(Collector {
             endpoint: endpoint.to_owned(),
-            channel: address.connect_timeout(CONNECT_LIMIT).timeout(ANSWER_LIMIT).connect_lazy(),
+            channel: address.connect_timeout(CONNECT_TIMEOUT).timeout(REQUEST_TIMEOUT).connect_lazy(),
             headers: headers(&identity.headers)?,
             resource: Resource { attributes, ..Resource::default() },
             scope: InstrumentationScope {
@@ -56,11 +55,11 @@ impl Collector {
                 version: env!("CARGO_PKG_VERSION").to_owned(),
                 ..InstrumentationScope::default()
             },
-            answers: true,
+            healthy: true,
         })
     }
 
-    /// Sends requests that were traced, if there are any.
+    /// Exports the sampled requests, if any.
     pub async fn send_spans(&mut self, traced: Vec<Traced>) {
         if traced.is_empty() {
             return;
@@ -70,18 +69,17 @@ impl Collector {
         let resource = Some(self.resource.clone());
         let resource_spans = vec![ResourceSpans { resource, scope_spans, ..ResourceSpans::default() }];
         let request = self.request(ExportTraceServiceRequest { resource_spans });
-        let answer = TraceServiceClient::new(self.channel.clone()).export(request).await;
-        self.tell(answer.err());
+        let response = TraceServiceClient::new(self.channel.clone()).export(request).await;
+        self.log_transition(response.err());
     }
 
-    /// Sends a message of metrics.
     pub async fn send_metrics(&mut self, metrics: Vec<Metric>) {
         let scope_metrics = vec![ScopeMetrics { scope: Some(self.scope.clone()), metrics, ..ScopeMetrics::default() }];
         let resource = Some(self.resource.clone());
         let resource_metrics = vec![ResourceMetrics { resource, scope_metrics, ..ResourceMetrics::default() }];
         let request = self.request(ExportMetricsServiceRequest { resource_metrics });
-        let answer = MetricsServiceClient::new(self.channel.clone()).export(request).await;
-        self.tell(answer.err());
+        let response = MetricsServiceClient::new(self.channel.clone()).export(request).await;
+        self.log_transition(response.err());
     }
 
     fn request<T>(&self, message: T) -> Request<T> {
@@ -90,27 +88,27 @@ impl Collector {
         request
     }
 
-    fn tell(&mut self, failure: Option<Status>) {
-        let answers = failure.is_none();
-        if answers == self.answers {
+    fn log_transition(&mut self, failure: Option<Status>) {
+        let healthy = failure.is_none();
+        if healthy == self.healthy {
             return;
         }
-        self.answers = answers;
+        self.healthy = healthy;
         let endpoint = &self.endpoint;
         match failure {
-            None => tracing::info!("{endpoint} takes metrics and traces again"),
+            None => tracing::info!("OTLP export to {endpoint} has recovered"),
             Some(status) => {
-                let said = || format!("{:?}: {}", status.code(), status.message());
-                let why = status.source().map_or_else(said, chain);
+                let describe = || format!("{:?}: {}", status.code(), status.message());
+                let why = status.source().map_or_else(describe, chain);
                 tracing::warn!(
-                    "{endpoint} takes no metrics and traces: {why}; they are dropped until it does, see to it or correct otlp.endpoint"
+                    "OTLP export to {endpoint} failed: {why}; dropping metrics and traces until it recovers; check the collector or correct otlp.endpoint"
                 );
             }
         }
     }
 }
 
-/// An error with its causes.
+/// Formats an error with its causes.
 fn chain(error: &(dyn Error + 'static)) -> String {
     let causes = std::iter::successors(Some(error), |error| (**error).source());
     let mut texts: Vec<String> = causes.map(ToString::to_string).collect();
@@ -121,10 +119,10 @@ fn chain(error: &(dyn Error + 'static)) -> String {
 fn headers(pairs: &[(String, String)]) -> Result<MetadataMap, String> {
     let mut headers = MetadataMap::new();
     for (name, value) in pairs {
-        // Not shown: it may be a secret.
-        let wrong = || format!("OTEL_EXPORTER_OTLP_HEADERS: {name} cannot be a header");
-        let key: MetadataKey<Ascii> = name.to_ascii_lowercase().parse().map_err(|_| wrong())?;
-        let value: MetadataValue<Ascii> = value.parse().map_err(|_| wrong())?;
+        // The error omits the value, which may be a secret.
+        let invalid = || format!("OTEL_EXPORTER_OTLP_HEADERS: {name} is not a valid header");
+        let key: MetadataKey<Ascii> = name.to_ascii_lowercase().parse().map_err(|_| invalid())?;
+        let value: MetadataValue<Ascii> = value.parse().map_err(|_| invalid())?;
         headers.insert(key, value);
     }
     Ok(headers)

@@ -1,4 +1,4 @@
-//! Series as OpenTelemetry has them.
+//! Converts Prometheus metric families to OTLP data points.
 
 use std::time::SystemTime;
 
@@ -11,23 +11,23 @@ use prometheus::proto::{self, MetricFamily, MetricType};
 
 use super::{nanos, text};
 
-/// Most samples of one message: collectors take 4 MiB unless they are told to take more.
-const POINTS: usize = 4_000;
+/// Keeps a message under a collector's default limit of 4 MiB.
+const MAX_POINTS: usize = 4_000;
 
-/// The series in messages of a size that collectors take. `began`: when the counters were 0.
-pub fn messages(families: Vec<MetricFamily>, began: u64) -> Vec<Vec<Metric>> {
-    let times = Times { began, now: nanos(SystemTime::now()) };
-    let (mut messages, mut room) = (Vec::new(), 0);
+/// Splits the series into messages of at most [`MAX_POINTS`] points. `started` is when the counters were 0.
+pub fn messages(families: Vec<MetricFamily>, started: u64) -> Vec<Vec<Metric>> {
+    let times = Times { started, now: nanos(SystemTime::now()) };
+    let (mut messages, mut remaining) = (Vec::new(), 0);
     for family in &families {
         let mut samples = family.get_metric();
         while !samples.is_empty() {
-            if room == 0 {
+            if remaining == 0 {
                 messages.push(Vec::new());
-                room = POINTS;
+                remaining = MAX_POINTS;
             }
-            let (now, later) = samples.split_at(room.min(samples.len()));
+            let (now, later) = samples.split_at(remaining.min(samples.len()));
             messages.last_mut().into_iter().for_each(|message| message.push(times.metric(family, now)));
-            room -= now.len();
+            remaining -= now.len();
             samples = later;
         }
     }
@@ -35,7 +35,7 @@ pub fn messages(families: Vec<MetricFamily>, began: u64) -> Vec<Vec<Metric>> {
 }
 
 struct Times {
-    began: u64,
+    started: u64,
     now: u64,
 }
 
@@ -50,10 +50,10 @@ impl Times {
                 is_monotonic: true,
             }),
             MetricType::HISTOGRAM => Data::Histogram(Histogram {
-                data_points: samples.iter().map(|sample| self.spread(sample)).collect(),
+                data_points: samples.iter().map(|sample| self.histogram(sample)).collect(),
                 aggregation_temporality,
             }),
-            // There are no others.
+            // The broker produces no summaries or untyped metrics.
             MetricType::GAUGE | MetricType::SUMMARY | MetricType::UNTYPED => {
                 Data::Gauge(Gauge { data_points: numbers(|sample| sample.get_gauge().get_value()) })
             }
@@ -69,14 +69,14 @@ impl Times {
     fn number(&self, sample: &proto::Metric, value: f64) -> NumberDataPoint {
         NumberDataPoint {
             attributes: attributes(sample),
-            start_time_unix_nano: self.began,
+            start_time_unix_nano: self.started,
             time_unix_nano: self.now,
             value: Some(Value::AsDouble(value)),
             ..NumberDataPoint::default()
         }
     }
 
-    fn spread(&self, sample: &proto::Metric) -> HistogramDataPoint {
+    fn histogram(&self, sample: &proto::Metric) -> HistogramDataPoint {
         let histogram = sample.get_histogram();
         let up_to = histogram.get_bucket().iter().map(|bucket| bucket.cumulative_count());
         let mut before = 0;
@@ -84,7 +84,7 @@ impl Times {
             up_to.chain([histogram.get_sample_count()]).map(|count| count - std::mem::replace(&mut before, count));
         HistogramDataPoint {
             attributes: attributes(sample),
-            start_time_unix_nano: self.began,
+            start_time_unix_nano: self.started,
             time_unix_nano: self.now,
             count: histogram.get_sample_count(),
             sum: Some(histogram.get_sample_sum()),
@@ -130,8 +130,8 @@ mod tests {
     }
 
     #[test]
-    fn many_series_come_in_several_messages() {
-        let messages = messages(families(2 * POINTS + 1), 0);
+    fn large_exports_are_split() {
+        let messages = messages(families(2 * MAX_POINTS + 1), 0);
         let sizes: Vec<usize> = messages.iter().map(Vec::len).collect();
         assert_eq!(sizes, [1, 1, 2]);
     }

@@ -1,11 +1,11 @@
-//! Metrics and traces for OpenTelemetry, while `otlp.endpoint` names a collector.
+//! Exports metrics and traces to the OpenTelemetry collector at `otlp.endpoint`.
 //!
 //! ```text
-//! requests ─one of some─▶ queue ─every second─▶ spans  ┐
+//! requests ───sampled───▶ queue ─every second─▶ spans  ┐
 //! metrics ──────────────────────every minute─▶ points ┴─gRPC─▶ collector
 //! ```
-//! Nobody waits for the collector: the queue has a bound, and what it does not take is lost. Series are those of
-//! `/metrics`: what is counted already is not counted again.
+//! Requests never wait for the collector: the queue is bounded and drops what does not fit. The series are those of
+//! `/metrics`, so nothing is counted twice.
 
 mod collector;
 mod data_points;
@@ -26,12 +26,10 @@ use collector::Collector;
 pub use millrace_core::metrics::Tracer;
 pub use resource::Identity;
 
-/// How often traces are sent.
-const TRACES_EVERY: Duration = Duration::from_secs(1);
+const TRACE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What one node sends.
+/// A node's OTLP exporter.
 pub struct Export {
-    /// Who the node is.
     pub identity: Identity,
     pub config: Arc<LiveConfig>,
     pub scrapes: Scrapes,
@@ -39,35 +37,35 @@ pub struct Export {
 }
 
 impl Export {
-    /// Sends for as long as there is an address to send to. Ends with the settings.
+    /// Exports while an endpoint is configured. Returns when the configuration channel closes.
     pub async fn run(self) {
         let mut settings = self.config.subscribe();
         loop {
-            let wanted = settings.borrow_and_update().telemetry.clone();
-            let goes_on = tokio::select! {
-                () = self.feed(&wanted) => false,
-                goes_on = change(&mut settings, &wanted) => goes_on,
+            let config = settings.borrow_and_update().telemetry.clone();
+            let keep_running = tokio::select! {
+                () = self.export(&config) => false,
+                keep_running = config_changed(&mut settings, &config) => keep_running,
             };
             self.tracer.choose(0.0);
-            if !goes_on {
+            if !keep_running {
                 return;
             }
         }
     }
 
-    async fn feed(&self, wanted: &TelemetryConfig) {
-        let Some(endpoint) = &wanted.endpoint else { return std::future::pending().await };
-        let mut collector = match Collector::at(endpoint, &self.identity) {
+    async fn export(&self, config: &TelemetryConfig) {
+        let Some(endpoint) = &config.endpoint else { return std::future::pending().await };
+        let mut collector = match Collector::new(endpoint, &self.identity) {
             Ok(collector) => collector,
             Err(why) => {
-                tracing::warn!("no metrics and traces are sent to {endpoint}: {why}; correct otlp.endpoint");
+                tracing::warn!("cannot export metrics and traces to {endpoint}: {why}; correct otlp.endpoint");
                 return std::future::pending().await;
             }
         };
-        tracing::info!(%endpoint, "metrics and traces are sent");
-        self.tracer.choose(wanted.traced);
-        let [mut traces, mut metrics] = [TRACES_EVERY, self.identity.metrics_every].map(interval);
-        // What was missed is not made up for.
+        tracing::info!(%endpoint, "exporting metrics and traces");
+        self.tracer.choose(config.traced);
+        let [mut traces, mut metrics] = [TRACE_INTERVAL, self.identity.metrics_interval].map(interval);
+        // Do not catch up on missed ticks.
         traces.set_missed_tick_behavior(MissedTickBehavior::Delay);
         metrics.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -79,21 +77,21 @@ impl Export {
     }
 
     async fn send_metrics(&self, collector: &mut Collector) {
-        let began = self.identity.began;
-        let messages = self.scrapes.take(move |scraper| data_points::messages(scraper.families(), nanos(began))).await;
-        // A node that starts or stops has nothing to tell.
+        let started = self.identity.started;
+        let messages = self.scrapes.run(move |scraper| data_points::messages(scraper.families(), nanos(started))).await;
+        // There are no metrics during startup and shutdown.
         for metrics in messages.unwrap_or_default() {
             collector.send_metrics(metrics).await;
         }
     }
 }
 
-/// Returns when the settings are others than these; false if there will be none.
-async fn change(settings: &mut watch::Receiver<Arc<BrokerConfig>>, wanted: &TelemetryConfig) -> bool {
-    settings.wait_for(|settings| settings.telemetry != *wanted).await.is_ok()
+/// Waits for the telemetry configuration to change. Returns false if the channel closes.
+async fn config_changed(settings: &mut watch::Receiver<Arc<BrokerConfig>>, config: &TelemetryConfig) -> bool {
+    settings.wait_for(|settings| settings.telemetry != *config).await.is_ok()
 }
 
-/// Since 1970.
+/// Nanoseconds since the Unix epoch.
 fn nanos(time: SystemTime) -> u64 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_nanos()).unwrap_or(u64::MAX)

@@ -1,27 +1,27 @@
-//! Who a node is to a collector, and what else the environment says: variables that OpenTelemetry has for all programs.
+//! The node's OpenTelemetry resource, and the standard `OTEL_*` environment variables.
 
 use std::time::{Duration, SystemTime};
 
 use percent_encoding::percent_decode_str;
 
-/// What the program is called where nobody named it.
+/// The default `service.name`.
 const SERVICE: &str = "millrace";
-const METRICS_EVERY: Duration = Duration::from_secs(60);
+const METRICS_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A node as collectors know it.
+/// How a node identifies itself to a collector.
 #[derive(Debug, Clone)]
 pub struct Identity {
-    /// Attributes of everything that it sends.
+    /// Resource attributes.
     pub attributes: Vec<(String, String)>,
-    /// What the collector wants to see in each request, such as a key: never to be shown.
+    /// Headers for each export request. They may hold secrets, so never log them.
     pub headers: Vec<(String, String)>,
-    pub metrics_every: Duration,
-    /// Since when it counts.
-    pub began: SystemTime,
+    pub metrics_interval: Duration,
+    /// The start time of cumulative metrics.
+    pub started: SystemTime,
 }
 
 impl Identity {
-    /// A node of a cluster, with what the environment says.
+    /// Builds the identity from the ids and the environment.
     pub fn of(node_id: i32, cluster_id: &str) -> Identity {
         Identity::read(node_id, cluster_id, |name| std::env::var(name).ok())
     }
@@ -43,13 +43,13 @@ impl Identity {
         Identity {
             attributes,
             headers: pairs("OTEL_EXPORTER_OTLP_HEADERS"),
-            metrics_every: every.filter(|ms| *ms > 0).map_or(METRICS_EVERY, Duration::from_millis),
-            began: SystemTime::now(),
+            metrics_interval: every.filter(|ms| *ms > 0).map_or(METRICS_INTERVAL, Duration::from_millis),
+            started: SystemTime::now(),
         }
     }
 }
 
-/// `name=value,…`, in which values may be written as in addresses (`%20`).
+/// Parses `name=value,…` with percent-encoding (`%20`).
 fn pairs(text: &str) -> Vec<(String, String)> {
     let decode = |text: &str| percent_decode_str(text.trim()).decode_utf8_lossy().into_owned();
     let pairs = text.split(',').filter_map(|pair| pair.split_once('='));
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_environment_has_the_last_word() {
+    fn environment_variables_override_the_defaults() {
         let variables = [
             ("OTEL_SERVICE_NAME", "events"),
             ("OTEL_RESOURCE_ATTRIBUTES", "service.name=other, deployment.environment.name=test%20bed,odd"),
@@ -74,7 +74,7 @@ mod tests {
         assert_eq!((of("service.name"), of("service.instance.id")), (Some("events"), Some("3@c")));
         assert_eq!((of("deployment.environment.name"), identity.attributes.len()), (Some("test bed"), 4));
         assert_eq!(identity.headers, [("api-key".to_owned(), "a=b".to_owned())]);
-        assert_eq!(identity.metrics_every, Duration::from_millis(500));
-        assert_eq!(Identity::read(3, "c", |_| None).metrics_every, METRICS_EVERY);
+        assert_eq!(identity.metrics_interval, Duration::from_millis(500));
+        assert_eq!(Identity::read(3, "c", |_| None).metrics_interval, METRICS_INTERVAL);
     }
 }

@@ -10,7 +10,6 @@ use opentelemetry_proto::tonic::trace::v1::{Span, span::SpanKind};
 use super::{attribute, nanos, text};
 use crate::metrics::name_of;
 
-/// The message that tells of it.
 pub fn span(traced: &Traced) -> Span {
     let Spent { queue_us, local_us, remote_us, response_us, total_us, .. } = traced.spent;
     let number = |key, number: u64| attribute(key, Value::IntValue(i64::try_from(number).unwrap_or(i64::MAX)));

@@ -1,5 +1,5 @@
-//! What each API needs, as `KafkaApis.scala`, `ControllerApis.scala` and `AclApis.scala` ask for it. What a client with
-//! the rights is answered matters little: requests are chosen so that they change nothing.
+//! The permissions that each API requires, as in `KafkaApis.scala`, `ControllerApis.scala` and `AclApis.scala`. An
+//! authorized request may fail for other reasons: the requests are chosen to change nothing.
 
 use std::fmt::Debug;
 use std::future::Future;
@@ -16,39 +16,39 @@ use super::Client;
 
 /// An operation on a resource.
 #[derive(Debug, Clone, Copy)]
-pub struct Right(pub Operation, pub ResourceKind, pub &'static str);
+pub struct Grant(pub Operation, pub ResourceKind, pub &'static str);
 
-/// How a client sees that it lacks a right.
+/// How a response shows that authorization failed.
 #[derive(Debug, Clone, Copy)]
-pub enum Sign {
+pub enum Denial {
     Code(ErrorCode),
-    /// This is left out of the answer.
-    Unseen(&'static str),
+    /// The response omits this name.
+    Omitted(&'static str),
 }
 
-type Asking = Pin<Box<dyn Future<Output = String> + Send>>;
+type ResponseFuture = Pin<Box<dyn Future<Output = String> + Send>>;
 
-/// One request, and what it needs.
+/// A request and the permissions it requires.
 pub struct Case {
     pub key: i16,
-    /// All of them.
-    pub needs: Vec<Right>,
-    /// What would do as well.
-    pub instead: Vec<Right>,
-    /// `None`: everybody may.
-    pub sign: Option<Sign>,
-    pub ask: Box<dyn Fn(Client) -> Asking + Send + Sync>,
+    /// All of these are required.
+    pub needs: Vec<Grant>,
+    /// Alternatives that also grant access.
+    pub alternatives: Vec<Grant>,
+    /// `None` if the API needs no permission.
+    pub denial: Option<Denial>,
+    pub call: Box<dyn Fn(Client) -> ResponseFuture + Send + Sync>,
 }
 
 impl Case {
-    fn or(mut self, right: Right) -> Self {
-        self.instead.push(right);
+    fn or(mut self, grant: Grant) -> Self {
+        self.alternatives.push(grant);
         self
     }
 }
 
 const TOPIC: &str = "orders";
-/// A topic that is deleted once the right is there.
+/// A topic that the authorized request deletes.
 const DOOMED: &str = "doomed";
 /// A topic that does not exist.
 const ABSENT: &str = "absent";
@@ -57,22 +57,22 @@ const GROUP: &str = "readers";
 fn case<R: Request<Response: Debug> + Clone + Send + Sync + 'static>(
     version: i16,
     request: R,
-    needs: &[Right],
-    sign: Sign,
+    needs: &[Grant],
+    denial: Denial,
 ) -> Case {
-    Case { sign: Some(sign), ..open(version, request, needs) }
+    Case { denial: Some(denial), ..open(version, request, needs) }
 }
 
 fn open<R: Request<Response: Debug> + Clone + Send + Sync + 'static>(
     version: i16,
     request: R,
-    needs: &[Right],
+    needs: &[Grant],
 ) -> Case {
-    let ask = move |client: Client| -> Asking {
+    let call = move |client: Client| -> ResponseFuture {
         let request = request.clone();
-        Box::pin(async move { client.ask(version, &request).await })
+        Box::pin(async move { client.call(version, &request).await })
     };
-    Case { key: R::KEY, needs: needs.to_vec(), instead: Vec::new(), sign: None, ask: Box::new(ask) }
+    Case { key: R::KEY, needs: needs.to_vec(), alternatives: Vec::new(), denial: None, call: Box::new(call) }
 }
 
 fn text(text: &'static str) -> StrBytes {
@@ -87,35 +87,35 @@ fn group() -> GroupId {
     GroupId(text(GROUP))
 }
 
-fn topic(operation: Operation) -> Right {
-    Right(operation, ResourceKind::Topic, TOPIC)
+fn topic(operation: Operation) -> Grant {
+    Grant(operation, ResourceKind::Topic, TOPIC)
 }
 
-fn of_group(operation: Operation) -> Right {
-    Right(operation, ResourceKind::Group, GROUP)
+fn on_group(operation: Operation) -> Grant {
+    Grant(operation, ResourceKind::Group, GROUP)
 }
 
-fn cluster(operation: Operation) -> Right {
-    Right(operation, ResourceKind::Cluster, CLUSTER_NAME)
+fn cluster(operation: Operation) -> Grant {
+    Grant(operation, ResourceKind::Cluster, CLUSTER_NAME)
 }
 
-const NO_TOPIC: Sign = Sign::Code(ErrorCode::TopicAuthorizationFailed);
-const NO_GROUP: Sign = Sign::Code(ErrorCode::GroupAuthorizationFailed);
-const NO_CLUSTER: Sign = Sign::Code(ErrorCode::ClusterAuthorizationFailed);
+const TOPIC_DENIED: Denial = Denial::Code(ErrorCode::TopicAuthorizationFailed);
+const GROUP_DENIED: Denial = Denial::Code(ErrorCode::GroupAuthorizationFailed);
+const CLUSTER_DENIED: Denial = Denial::Code(ErrorCode::ClusterAuthorizationFailed);
 
-/// Creates the topic, the group and the token that the cases are about; false as long as groups are not coordinated.
+/// Creates the topics, group and token that the cases use. Returns false until the group coordinator is available.
 pub async fn prepare(root: &Client) -> bool {
     let new = |name| {
         let topic = create_topics_request::CreatableTopic::default().with_name(named(name));
         topic.with_num_partitions(1).with_replication_factor(1)
     };
     let topics = vec![new(TOPIC), new(DOOMED)];
-    root.ask(4, &CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(10_000)).await;
-    root.ask(4, &FindCoordinatorRequest::default().with_coordinator_keys(vec![text(GROUP)])).await;
-    let committed = root.ask(8, &commit()).await;
+    root.call(4, &CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(10_000)).await;
+    root.call(4, &FindCoordinatorRequest::default().with_coordinator_keys(vec![text(GROUP)])).await;
+    let committed = root.call(8, &commit()).await;
     let done = super::errors(&committed) == [0].into();
     if done {
-        root.ask(3, &CreateDelegationTokenRequest::default()).await;
+        root.call(3, &CreateDelegationTokenRequest::default()).await;
     }
     done
 }
@@ -127,18 +127,18 @@ fn commit() -> OffsetCommitRequest {
     OffsetCommitRequest::default().with_group_id(group()).with_topics(vec![topic])
 }
 
-/// At least one for every API that is served.
+/// At least one case per served API.
 pub fn cases() -> Vec<Case> {
-    let mut cases = of_data();
-    cases.extend(of_groups());
-    cases.extend(of_topics());
-    cases.extend(of_configs());
-    cases.extend(of_the_cluster());
-    cases.extend(of_operations());
+    let mut cases = data_cases();
+    cases.extend(group_cases());
+    cases.extend(topic_cases());
+    cases.extend(config_cases());
+    cases.extend(cluster_cases());
+    cases.extend(operation_cases());
     cases
 }
 
-fn of_data() -> Vec<Case> {
+fn data_cases() -> Vec<Case> {
     use Operation::*;
     let part = produce_request::PartitionProduceData::default();
     let data = produce_request::TopicProduceData::default().with_name(named(TOPIC)).with_partition_data(vec![part]);
@@ -171,22 +171,22 @@ fn of_data() -> Vec<Case> {
         .with_producer_id(ProducerId(-1))
         .with_producer_epoch(-1);
     vec![
-        case(9, produce, &[topic(Write)], NO_TOPIC),
-        case(11, fetch.clone().with_replica_id(BrokerId(-1)), &[topic(Read)], NO_TOPIC),
-        case(11, fetch.with_replica_id(BrokerId(7)), &[cluster(ClusterAction)], NO_TOPIC),
-        case(7, offsets, &[topic(Describe)], NO_TOPIC),
-        case(2, delete, &[topic(Delete)], NO_TOPIC),
-        case(4, epochs.clone(), &[topic(Describe)], NO_TOPIC).or(cluster(ClusterAction)),
-        case(4, epochs, &[cluster(ClusterAction)], NO_TOPIC).or(topic(Describe)),
-        case(0, producers, &[topic(Read)], NO_TOPIC),
-        case(4, begin.clone(), &[cluster(IdempotentWrite)], NO_CLUSTER).or(topic(Write)),
-        case(4, begin, &[topic(Write)], NO_CLUSTER).or(cluster(IdempotentWrite)),
+        case(9, produce, &[topic(Write)], TOPIC_DENIED),
+        case(11, fetch.clone().with_replica_id(BrokerId(-1)), &[topic(Read)], TOPIC_DENIED),
+        case(11, fetch.with_replica_id(BrokerId(7)), &[cluster(ClusterAction)], TOPIC_DENIED),
+        case(7, offsets, &[topic(Describe)], TOPIC_DENIED),
+        case(2, delete, &[topic(Delete)], TOPIC_DENIED),
+        case(4, epochs.clone(), &[topic(Describe)], TOPIC_DENIED).or(cluster(ClusterAction)),
+        case(4, epochs, &[cluster(ClusterAction)], TOPIC_DENIED).or(topic(Describe)),
+        case(0, producers, &[topic(Read)], TOPIC_DENIED),
+        case(4, begin.clone(), &[cluster(IdempotentWrite)], CLUSTER_DENIED).or(topic(Write)),
+        case(4, begin, &[topic(Write)], CLUSTER_DENIED).or(cluster(IdempotentWrite)),
     ]
 }
 
-fn of_groups() -> Vec<Case> {
+fn group_cases() -> Vec<Case> {
     use Operation::*;
-    /// What FindCoordinator calls the state of a share group.
+    /// FindCoordinator's key type for share group state.
     const SHARE: i8 = 2;
     let wanted = offset_fetch_request::OffsetFetchRequestTopics::default();
     let wanted = wanted.with_name(named(TOPIC)).with_partition_indexes(vec![0]);
@@ -204,37 +204,38 @@ fn of_groups() -> Vec<Case> {
         .with_rebalance_timeout_ms(10_000)
         .with_protocol_type(text("consumer"));
     let member = leave_group_request::MemberIdentity::default().with_member_id(text("nobody"));
-    // A group that is not there: it is not deleted either.
-    let absent = Right(Delete, ResourceKind::Group, ABSENT);
+    // The group does not exist, so nothing is deleted.
+    let absent = Grant(Delete, ResourceKind::Group, ABSENT);
     let delete = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(ABSENT))]);
     vec![
-        case(8, commit(), &[of_group(Read), topic(Read)], NO_GROUP),
-        case(8, offsets, &[of_group(Describe), topic(Describe)], NO_GROUP),
-        case(4, coordinator.clone(), &[of_group(Describe)], NO_GROUP),
-        case(6, coordinator.with_key_type(SHARE), &[cluster(ClusterAction)], NO_CLUSTER),
-        case(5, join, &[of_group(Read)], NO_GROUP),
-        case(4, HeartbeatRequest::default().with_group_id(group()), &[of_group(Read)], NO_GROUP),
+        case(8, commit(), &[on_group(Read), topic(Read)], GROUP_DENIED),
+        case(8, offsets, &[on_group(Describe), topic(Describe)], GROUP_DENIED),
+        case(4, coordinator.clone(), &[on_group(Describe)], GROUP_DENIED),
+        case(6, coordinator.with_key_type(SHARE), &[cluster(ClusterAction)], CLUSTER_DENIED),
+        case(5, join, &[on_group(Read)], GROUP_DENIED),
+        case(4, HeartbeatRequest::default().with_group_id(group()), &[on_group(Read)], GROUP_DENIED),
         case(
             4,
             LeaveGroupRequest::default().with_group_id(group()).with_members(vec![member]),
-            &[of_group(Read)],
-            NO_GROUP,
+            &[on_group(Read)],
+            GROUP_DENIED,
         ),
-        case(4, SyncGroupRequest::default().with_group_id(group()), &[of_group(Read)], NO_GROUP),
-        case(5, DescribeGroupsRequest::default().with_groups(vec![group()]), &[of_group(Describe)], NO_GROUP),
-        case(4, ListGroupsRequest::default(), &[of_group(Describe)], Sign::Unseen(GROUP)).or(cluster(Describe)),
-        case(4, ListGroupsRequest::default(), &[cluster(Describe)], Sign::Unseen(GROUP)).or(of_group(Describe)),
-        case(2, delete, &[absent], NO_GROUP),
-        case(0, forget, &[of_group(Delete), topic(Read)], NO_GROUP),
+        case(4, SyncGroupRequest::default().with_group_id(group()), &[on_group(Read)], GROUP_DENIED),
+        case(5, DescribeGroupsRequest::default().with_groups(vec![group()]), &[on_group(Describe)], GROUP_DENIED),
+        case(4, ListGroupsRequest::default(), &[on_group(Describe)], Denial::Omitted(GROUP)).or(cluster(Describe)),
+        case(4, ListGroupsRequest::default(), &[cluster(Describe)], Denial::Omitted(GROUP)).or(on_group(Describe)),
+        case(2, delete, &[absent], GROUP_DENIED),
+        case(0, forget, &[on_group(Delete), topic(Read)], GROUP_DENIED),
     ]
 }
 
-fn of_topics() -> Vec<Case> {
+fn topic_cases() -> Vec<Case> {
     use Operation::*;
-    let absent = |operation| Right(operation, ResourceKind::Topic, ABSENT);
-    let ask = |name| metadata_request::MetadataRequestTopic::default().with_name(Some(named(name)));
+    let absent = |operation| Grant(operation, ResourceKind::Topic, ABSENT);
+    let by_name = |name| metadata_request::MetadataRequestTopic::default().with_name(Some(named(name)));
     let metadata = MetadataRequest::default().with_allow_auto_topic_creation(false);
-    let create_for = |name| metadata.clone().with_topics(Some(vec![ask(name)])).with_allow_auto_topic_creation(true);
+    let create_for =
+        |name| metadata.clone().with_topics(Some(vec![by_name(name)])).with_allow_auto_topic_creation(true);
     let new = create_topics_request::CreatableTopic::default()
         .with_name(named(ABSENT))
         .with_num_partitions(1)
@@ -248,63 +249,64 @@ fn of_topics() -> Vec<Case> {
     let describe =
         DescribeTopicPartitionsRequest::default().with_response_partition_limit(10).with_topics(vec![describe]);
     vec![
-        case(9, metadata.clone().with_topics(Some(vec![ask(TOPIC)])), &[topic(Describe)], NO_TOPIC),
-        case(9, metadata.clone().with_topics(None), &[topic(Describe)], Sign::Unseen(TOPIC)),
+        case(9, metadata.clone().with_topics(Some(vec![by_name(TOPIC)])), &[topic(Describe)], TOPIC_DENIED),
+        case(9, metadata.clone().with_topics(None), &[topic(Describe)], Denial::Omitted(TOPIC)),
         case(
             9,
             create_for("made-by-topic"),
             &[
-                Right(Create, ResourceKind::Topic, "made-by-topic"),
-                Right(Describe, ResourceKind::Topic, "made-by-topic"),
+                Grant(Create, ResourceKind::Topic, "made-by-topic"),
+                Grant(Describe, ResourceKind::Topic, "made-by-topic"),
             ],
-            NO_TOPIC,
+            TOPIC_DENIED,
         )
         .or(cluster(Create)),
         case(
             9,
             create_for("made-by-cluster"),
-            &[cluster(Create), Right(Describe, ResourceKind::Topic, "made-by-cluster")],
-            NO_TOPIC,
+            &[cluster(Create), Grant(Describe, ResourceKind::Topic, "made-by-cluster")],
+            TOPIC_DENIED,
         )
         .or(topic(Create)),
-        case(4, create.clone(), &[absent(Create)], NO_TOPIC).or(cluster(Create)),
-        case(4, create, &[cluster(Create)], NO_TOPIC).or(topic(Create)),
-        case(3, more, &[topic(Alter)], NO_TOPIC),
-        case(4, delete, &[Right(Delete, ResourceKind::Topic, DOOMED)], NO_TOPIC),
-        case(0, describe, &[topic(Describe)], NO_TOPIC),
+        case(4, create.clone(), &[absent(Create)], TOPIC_DENIED).or(cluster(Create)),
+        case(4, create, &[cluster(Create)], TOPIC_DENIED).or(topic(Create)),
+        case(3, more, &[topic(Alter)], TOPIC_DENIED),
+        case(4, delete, &[Grant(Delete, ResourceKind::Topic, DOOMED)], TOPIC_DENIED),
+        case(0, describe, &[topic(Describe)], TOPIC_DENIED),
     ]
 }
 
-fn of_configs() -> Vec<Case> {
+fn config_cases() -> Vec<Case> {
     use Operation::*;
-    const KINDS: [(i8, &str, Sign); 3] = [(2, TOPIC, NO_TOPIC), (32, GROUP, NO_GROUP), (4, "1", NO_CLUSTER)];
-    let right = |kind: i8, operation| match kind {
+    const KINDS: [(i8, &str, Denial); 3] =
+        [(2, TOPIC, TOPIC_DENIED), (32, GROUP, GROUP_DENIED), (4, "1", CLUSTER_DENIED)];
+    let grant = |kind: i8, operation| match kind {
         2 => topic(operation),
-        32 => of_group(operation),
+        32 => on_group(operation),
         _ => cluster(operation),
     };
-    let mut cases = vec![case(1, ListConfigResourcesRequest::default(), &[cluster(DescribeConfigs)], NO_CLUSTER)];
-    for (kind, name, sign) in KINDS {
+    let mut cases = vec![case(1, ListConfigResourcesRequest::default(), &[cluster(DescribeConfigs)], CLUSTER_DENIED)];
+    for (kind, name, denial) in KINDS {
         let resource = describe_configs_request::DescribeConfigsResource::default();
         let resource = resource.with_resource_type(kind).with_resource_name(text(name)).with_configuration_keys(None);
         let describe = DescribeConfigsRequest::default().with_resources(vec![resource]);
-        cases.push(case(4, describe, &[right(kind, DescribeConfigs)], sign));
+        cases.push(case(4, describe, &[grant(kind, DescribeConfigs)], denial));
         let resource = incremental_alter_configs_request::AlterConfigsResource::default();
         let resource = resource.with_resource_type(kind).with_resource_name(text(name));
         let alter = IncrementalAlterConfigsRequest::default().with_validate_only(true).with_resources(vec![resource]);
-        cases.push(case(1, alter, &[right(kind, AlterConfigs)], sign));
+        cases.push(case(1, alter, &[grant(kind, AlterConfigs)], denial));
         let resource = alter_configs_request::AlterConfigsResource::default();
         let resource = resource.with_resource_type(kind).with_resource_name(text(name));
         let alter = AlterConfigsRequest::default().with_validate_only(true).with_resources(vec![resource]);
-        cases.push(case(2, alter, &[right(kind, AlterConfigs)], sign));
+        cases.push(case(2, alter, &[grant(kind, AlterConfigs)], denial));
     }
     cases
 }
 
 /// A broker, controller or voter that does not exist.
-const NOBODY: i32 = 99;
+const ABSENT_NODE: i32 = 99;
 
-fn of_the_cluster() -> Vec<Case> {
+fn cluster_cases() -> Vec<Case> {
     use Operation::*;
     let describe = [cluster(Describe)];
     let alter = [cluster(Alter)];
@@ -323,15 +325,15 @@ fn of_the_cluster() -> Vec<Case> {
         .with_partitions(vec![alter_partition_reassignments_request::ReassignablePartition::default()]);
     let moved = AlterPartitionReassignmentsRequest::default().with_timeout_ms(1_000).with_topics(vec![moved]);
     let moving = ListPartitionReassignmentsRequest::default().with_timeout_ms(1_000).with_topics(None);
-    // Of another cluster: nobody is added or removed.
+    // The wrong cluster id prevents any change to the voters.
     let voter = AddRaftVoterRequest::default()
         .with_cluster_id(Some(text("another-cluster")))
         .with_timeout_ms(1_000)
-        .with_voter_id(NOBODY)
+        .with_voter_id(ABSENT_NODE)
         .with_voter_directory_id(Uuid::from_u128(7));
     let former = RemoveRaftVoterRequest::default()
         .with_cluster_id(Some(text("another-cluster")))
-        .with_voter_id(NOBODY)
+        .with_voter_id(ABSENT_NODE)
         .with_voter_directory_id(Uuid::from_u128(7));
     let mut cases = vec![
         open(
@@ -342,38 +344,38 @@ fn of_the_cluster() -> Vec<Case> {
         open(1, DescribeClusterRequest::default(), &[]),
         open(1, SaslHandshakeRequest::default().with_mechanism(text("PLAIN")), &[]),
         open(2, SaslAuthenticateRequest::default(), &[]),
-        case(4, DescribeLogDirsRequest::default().with_topics(None), &describe, NO_CLUSTER),
-        case(2, AlterReplicaLogDirsRequest::default().with_dirs(vec![dir]), &alter, NO_CLUSTER),
-        case(2, elect, &alter, NO_CLUSTER),
-        case(0, moved, &alter, NO_CLUSTER),
-        case(0, moving, &describe, NO_CLUSTER),
-        case(2, DescribeQuorumRequest::default().with_topics(vec![quorum]), &describe, NO_CLUSTER),
-        case(1, UpdateFeaturesRequest::default().with_validate_only(true), &alter, NO_CLUSTER),
-        case(0, UnregisterBrokerRequest::default().with_broker_id(BrokerId(NOBODY)), &alter, NO_CLUSTER),
-        case(0, voter, &alter, NO_CLUSTER),
-        case(0, former, &alter, NO_CLUSTER),
+        case(4, DescribeLogDirsRequest::default().with_topics(None), &describe, CLUSTER_DENIED),
+        case(2, AlterReplicaLogDirsRequest::default().with_dirs(vec![dir]), &alter, CLUSTER_DENIED),
+        case(2, elect, &alter, CLUSTER_DENIED),
+        case(0, moved, &alter, CLUSTER_DENIED),
+        case(0, moving, &describe, CLUSTER_DENIED),
+        case(2, DescribeQuorumRequest::default().with_topics(vec![quorum]), &describe, CLUSTER_DENIED),
+        case(1, UpdateFeaturesRequest::default().with_validate_only(true), &alter, CLUSTER_DENIED),
+        case(0, UnregisterBrokerRequest::default().with_broker_id(BrokerId(ABSENT_NODE)), &alter, CLUSTER_DENIED),
+        case(0, voter, &alter, CLUSTER_DENIED),
+        case(0, former, &alter, CLUSTER_DENIED),
     ];
-    cases.extend(of_access());
-    cases.extend(of_tokens());
+    cases.extend(security_cases());
+    cases.extend(token_cases());
     cases
 }
 
-fn of_tokens() -> Vec<Case> {
+fn token_cases() -> Vec<Case> {
     use Operation::*;
-    let of = |operation, name| Right(operation, ResourceKind::User, name);
-    // Refused once the right is there: groups do not log in.
+    let of = |operation, name| Grant(operation, ResourceKind::User, name);
+    // Rejected after authorization: a renewer must be a user.
     let renewer = create_delegation_token_request::CreatableRenewers::default().with_principal_type(text("Group"));
     let other = CreateDelegationTokenRequest::default()
         .with_owner_principal_type(Some(text("User")))
         .with_owner_principal_name(Some(text("bob")))
         .with_renewers(vec![renewer]);
-    let denied = Sign::Code(ErrorCode::DelegationTokenAuthorizationFailed);
+    let denied = Denial::Code(ErrorCode::DelegationTokenAuthorizationFailed);
     let all = DescribeDelegationTokenRequest::default().with_owners(None);
     vec![
         case(3, other, &[of(CreateTokens, "User:bob")], denied),
         open(2, RenewDelegationTokenRequest::default(), &[]),
         open(2, ExpireDelegationTokenRequest::default(), &[]),
-        case(3, all, &[of(DescribeTokens, "User:root")], Sign::Unseen("root")).or(Right(
+        case(3, all, &[of(DescribeTokens, "User:root")], Denial::Omitted("root")).or(Grant(
             Describe,
             ResourceKind::DelegationToken,
             "*",
@@ -381,9 +383,9 @@ fn of_tokens() -> Vec<Case> {
     ]
 }
 
-fn of_operations() -> Vec<Case> {
+fn operation_cases() -> Vec<Case> {
     use Operation::*;
-    // Nobody has that name, and there is no such operation.
+    // Neither the configuration nor the operation exists.
     let gone = AlterConfigurationsRequest {
         action: configuration_action::DELETE,
         name: "nothing".to_owned(),
@@ -391,22 +393,22 @@ fn of_operations() -> Vec<Case> {
     };
     let ended = AlterOperationsRequest { action: operation_action::CANCEL, number: 9, ..Default::default() };
     vec![
-        case(0, DescribeConfigurationsRequest::default(), &[cluster(DescribeConfigs)], NO_CLUSTER),
-        case(0, gone, &[cluster(AlterConfigs)], NO_CLUSTER),
+        case(0, DescribeConfigurationsRequest::default(), &[cluster(DescribeConfigs)], CLUSTER_DENIED),
+        case(0, gone, &[cluster(AlterConfigs)], CLUSTER_DENIED),
         case(
             0,
             BackupRequest { action: backup_action::END, ..Default::default() },
             &[cluster(ClusterAction)],
-            NO_CLUSTER,
+            CLUSTER_DENIED,
         ),
-        case(0, DescribeOperationsRequest::default(), &[cluster(Describe)], NO_CLUSTER),
-        case(0, ended, &[cluster(Alter)], NO_CLUSTER),
+        case(0, DescribeOperationsRequest::default(), &[cluster(Describe)], CLUSTER_DENIED),
+        case(0, ended, &[cluster(Alter)], CLUSTER_DENIED),
     ]
 }
 
-fn of_access() -> Vec<Case> {
+fn security_cases() -> Vec<Case> {
     use Operation::*;
-    /// Numbers of a filter that matches no rule: one for a token, of any pattern, operation and permission.
+    /// Codes for a filter that matches no ACL: a token resource with any pattern, operation and permission.
     const TOKEN: i8 = 6;
     const ANY: i8 = 1;
     let shown = DescribeAclsRequest::default()
@@ -414,7 +416,7 @@ fn of_access() -> Vec<Case> {
         .with_pattern_type_filter(ANY)
         .with_operation(ANY)
         .with_permission_type(ANY);
-    // Refused by the controller: it is no principal.
+    // The controller rejects the invalid principal.
     let added = create_acls_request::AclCreation::default()
         .with_resource_type(TOKEN)
         .with_resource_pattern_type(3)
@@ -430,17 +432,22 @@ fn of_access() -> Vec<Case> {
         .with_permission_type(ANY);
     let quota = alter_client_quotas_request::EntryData::default();
     let quota = AlterClientQuotasRequest::default().with_validate_only(true).with_entries(vec![quota]);
-    // Nobody has that name.
+    // The user does not exist.
     let user = alter_user_scram_credentials_request::ScramCredentialDeletion::default()
         .with_name(text("nobody"))
         .with_mechanism(1);
     vec![
-        case(3, shown, &[cluster(Describe)], NO_CLUSTER),
-        case(3, CreateAclsRequest::default().with_creations(vec![added]), &[cluster(Alter)], NO_CLUSTER),
-        case(3, DeleteAclsRequest::default().with_filters(vec![removed]), &[cluster(Alter)], NO_CLUSTER),
-        case(1, DescribeClientQuotasRequest::default(), &[cluster(DescribeConfigs)], NO_CLUSTER),
-        case(1, quota, &[cluster(AlterConfigs)], NO_CLUSTER),
-        case(0, DescribeUserScramCredentialsRequest::default(), &[cluster(Describe)], NO_CLUSTER),
-        case(0, AlterUserScramCredentialsRequest::default().with_deletions(vec![user]), &[cluster(Alter)], NO_CLUSTER),
+        case(3, shown, &[cluster(Describe)], CLUSTER_DENIED),
+        case(3, CreateAclsRequest::default().with_creations(vec![added]), &[cluster(Alter)], CLUSTER_DENIED),
+        case(3, DeleteAclsRequest::default().with_filters(vec![removed]), &[cluster(Alter)], CLUSTER_DENIED),
+        case(1, DescribeClientQuotasRequest::default(), &[cluster(DescribeConfigs)], CLUSTER_DENIED),
+        case(1, quota, &[cluster(AlterConfigs)], CLUSTER_DENIED),
+        case(0, DescribeUserScramCredentialsRequest::default(), &[cluster(Describe)], CLUSTER_DENIED),
+        case(
+            0,
+            AlterUserScramCredentialsRequest::default().with_deletions(vec![user]),
+            &[cluster(Alter)],
+            CLUSTER_DENIED,
+        ),
     ]
 }

@@ -1,6 +1,5 @@
-//! Every API that is served, as four clients: one that has not said who it is, one without rights, one that has every
-//! right but those that it needs, and one that has these alone. What is needed stands in the API table; an API that is
-//! added there without a case for each of its rights in `cases.rs` fails the test.
+//! Calls every served API as four clients: unauthenticated, without ACLs, with all but a required permission, and with
+//! exactly the required ones. The test fails if the API table lists a permission that has no case in `cases.rs`.
 
 mod cases;
 
@@ -24,14 +23,14 @@ use millrace_security::Principal;
 use millrace_wire::kp::messages::{RequestHeader, ResponseHeader};
 use millrace_wire::kp::protocol::{Decodable, Encodable, HeaderVersion, Request};
 
-use cases::{Case, Right, Sign, cases, prepare};
+use cases::{Case, Denial, Grant, cases, prepare};
 
-/// Longest wait for the broker to coordinate groups.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Codes that tell a client that it lacks a right: for topics, groups, the cluster, transactional ids and tokens.
+/// How long to wait for the group coordinator.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// The authorization error codes for topics, groups, the cluster, transactional ids and tokens.
 const DENIED: [i16; 5] = [29, 30, 31, 53, 65];
 
-/// A client on a connection of its own.
+/// A client with its own connection.
 struct Client {
     broker: Arc<Broker>,
     conn: Arc<Conn>,
@@ -55,35 +54,35 @@ impl Client {
         }
     }
 
-    /// The answer as `Debug` shows it: one way to look at all of them.
-    async fn ask<R: Request<Response: Debug>>(&self, version: i16, request: &R) -> String {
+    /// Returns the response's `Debug` text, so that all response types can be inspected alike.
+    async fn call<R: Request<Response: Debug>>(&self, version: i16, request: &R) -> String {
         let header = RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
         let mut frame = BytesMut::new();
         header.encode(&mut frame, R::header_version(version)).unwrap();
         request.encode(&mut frame, version).unwrap();
         let name = row(R::KEY).unwrap().name;
-        let Outcome::Send(answer) = self.send(frame).await else { panic!("{name} v{version} has no answer") };
-        let mut answer = Bytes::from(answer.to_vec()).slice(4..);
-        ResponseHeader::decode(&mut answer, <R::Response as HeaderVersion>::header_version(version)).unwrap();
-        format!("{:?}", R::Response::decode(&mut answer, version).unwrap())
+        let Outcome::Send(response) = self.send(frame).await else { panic!("{name} v{version} got no response") };
+        let mut response = Bytes::from(response.to_vec()).slice(4..);
+        ResponseHeader::decode(&mut response, <R::Response as HeaderVersion>::header_version(version)).unwrap();
+        format!("{:?}", R::Response::decode(&mut response, version).unwrap())
     }
 }
 
-/// Numbers of all errors in an answer.
-fn errors(answer: &str) -> BTreeSet<i16> {
-    let codes = answer.split("error_code: ").skip(1);
+/// All error codes in a response.
+fn errors(response: &str) -> BTreeSet<i16> {
+    let codes = response.split("error_code: ").skip(1);
     codes.filter_map(|rest| rest.split(|c: char| c != '-' && !c.is_ascii_digit()).next()?.parse().ok()).collect()
 }
 
-/// Whether the client learned that it lacks a right, or does not see what it asked for.
-fn is_refused(answer: &str, sign: Sign) -> bool {
-    match sign {
-        Sign::Code(code) => errors(answer).contains(&code.code()),
-        Sign::Unseen(name) => !answer.contains(name),
+/// Whether the response has the authorization error, or omits the resource.
+fn is_denied(response: &str, denial: Denial) -> bool {
+    match denial {
+        Denial::Code(code) => errors(response).contains(&code.code()),
+        Denial::Omitted(name) => !response.contains(name),
     }
 }
 
-fn rule(principal: &str, Right(operation, kind, name): Right) -> Arc<Acl> {
+fn rule(principal: &str, Grant(operation, kind, name): Grant) -> Arc<Acl> {
     Arc::new(Acl {
         kind,
         pattern: Pattern::Literal,
@@ -95,7 +94,7 @@ fn rule(principal: &str, Right(operation, kind, name): Right) -> Arc<Acl> {
     })
 }
 
-/// Whether a client with the right `has` also has `needs` (`AclEntry`).
+/// Whether permission for `has` implies `needs` (Kafka's `AclEntry`).
 fn implies((has, needs): (Operation, Operation)) -> bool {
     use Operation::*;
     match needs {
@@ -105,75 +104,77 @@ fn implies((has, needs): (Operation, Operation)) -> bool {
     }
 }
 
-/// Every right to everything, without those that are or bring one of `but`.
-fn all_but(principal: &str, but: &[Right]) -> Vec<Arc<Acl>> {
+/// ACLs for every operation on every resource, except those that grant or imply one of `but`.
+fn all_but(principal: &str, but: &[Grant]) -> Vec<Arc<Acl>> {
     use ResourceKind::*;
     let all = [Topic, Group, Cluster, TransactionalId, DelegationToken, User];
     let all = all.into_iter().flat_map(|kind| kind.operations().iter().map(move |operation| (*operation, kind)));
-    let left = all.filter(|(has, kind)| !but.iter().any(|Right(needs, of, _)| kind == of && implies((*has, *needs))));
+    let left = all.filter(|(has, kind)| !but.iter().any(|Grant(needs, of, _)| kind == of && implies((*has, *needs))));
     let name = |kind| if kind == Cluster { CLUSTER_NAME } else { WILDCARD };
-    left.map(|(operation, kind)| rule(principal, Right(operation, kind, name(kind)))).collect()
+    left.map(|(operation, kind)| rule(principal, Grant(operation, kind, name(kind)))).collect()
 }
 
-/// What is wrong with the answers to one case.
+/// Runs one case and returns its failures.
 async fn try_case(broker: &Arc<Broker>, case: &Case) -> Vec<String> {
     let what = format!("{}, which needs {:?}", row(case.key).unwrap().name, case.needs);
-    let mut wrong = Vec::new();
-    if let Some(sign) = case.sign {
+    let mut failures = Vec::new();
+    if let Some(denial) = case.denial {
         broker.authorizer.follow(&[]);
-        let answer = (case.ask)(Client::connect(broker, Some("stranger"))).await;
-        if !is_refused(&answer, sign) {
-            wrong.push(format!("{what}, is open to everybody: {answer}"));
+        let response = (case.call)(Client::connect(broker, Some("no-acls"))).await;
+        if !is_denied(&response, denial) {
+            failures.push(format!("{what}, is allowed without ACLs: {response}"));
         }
         for need in &case.needs {
-            let but = [&[*need], &case.instead[..]].concat();
+            let but = [&[*need], &case.alternatives[..]].concat();
             broker.authorizer.follow(&all_but("almost", &but));
-            let answer = (case.ask)(Client::connect(broker, Some("almost"))).await;
-            if !is_refused(&answer, sign) && errors(&answer).is_disjoint(&DENIED.into()) {
-                wrong.push(format!("{what}, does without {need:?}: {answer}"));
+            let response = (case.call)(Client::connect(broker, Some("almost"))).await;
+            if !is_denied(&response, denial) && errors(&response).is_disjoint(&DENIED.into()) {
+                failures.push(format!("{what}, is allowed without {need:?}: {response}"));
             }
         }
     }
-    let rights: Vec<_> = case.needs.iter().map(|need| rule("exactly", *need)).collect();
-    broker.authorizer.follow(&rights);
-    let answer = (case.ask)(Client::connect(broker, Some("exactly"))).await;
-    let unseen = matches!(case.sign, Some(sign @ Sign::Unseen(_)) if is_refused(&answer, sign));
-    if unseen || !errors(&answer).is_disjoint(&DENIED.into()) {
-        wrong.push(format!("{what}, wants more than that: {answer}"));
+    let grants: Vec<_> = case.needs.iter().map(|need| rule("exactly", *need)).collect();
+    broker.authorizer.follow(&grants);
+    let response = (case.call)(Client::connect(broker, Some("exactly"))).await;
+    let omitted = matches!(case.denial, Some(denial @ Denial::Omitted(_)) if is_denied(&response, denial));
+    if omitted || !errors(&response).is_disjoint(&DENIED.into()) {
+        failures.push(format!("{what}, is denied with exactly those permissions: {response}"));
     }
-    wrong
+    failures
 }
 
-/// What the API table says of an API and the cases do not try, or the other way round.
-fn untold(row: &Row, cases: &[Case]) -> BTreeSet<String> {
+/// The permissions that appear in only one of the API table and the cases.
+fn mismatches(row: &Row, cases: &[Case]) -> BTreeSet<String> {
     let name = |operation: Operation, kind: ResourceKind| format!("{}: {operation:?} {kind:?}", row.name);
-    let told: BTreeSet<_> = match row.rule {
+    let declared: BTreeSet<_> = match row.rule {
         Rule::Anyone => BTreeSet::new(),
-        Rule::Each(rights) => rights.iter().map(|(operation, kind)| name(*operation, *kind)).collect(),
+        Rule::Each(grants) => grants.iter().map(|(operation, kind)| name(*operation, *kind)).collect(),
         Rule::Cluster(operation) => [name(operation, ResourceKind::Cluster)].into(),
     };
-    let tried = cases.iter().filter(|case| case.key == row.key).flat_map(|case| case.needs.iter().chain(&case.instead));
-    told.symmetric_difference(&tried.map(|Right(operation, kind, _)| name(*operation, *kind)).collect())
+    let tested =
+        cases.iter().filter(|case| case.key == row.key).flat_map(|case| case.needs.iter().chain(&case.alternatives));
+    declared
+        .symmetric_difference(&tested.map(|Grant(operation, kind, _)| name(*operation, *kind)).collect())
         .cloned()
         .collect()
 }
 
-/// Only what is meant for it is open to a client that has not said who it is.
+/// An unauthenticated client can call only the APIs marked for it.
 async fn before_authentication(broker: &Arc<Broker>) {
     for row in ROWS {
         let mut frame = BytesMut::new();
         frame.put_i16(row.key);
         frame.put_i16(row.min);
-        // Correlation id and no client id; no body, which is looked at later.
+        // A correlation id and a null client id. No body: it is decoded after this check.
         frame.put_slice(&[0, 0, 0, 7, 0xff, 0xff, 0]);
         let outcome = Client::connect(broker, None).send(frame).await;
-        let refused = matches!(&outcome, Outcome::Close(why) if why.contains("before authentication"));
-        assert_eq!(refused, row.access == Access::Authenticated, "{}: {outcome:?}", row.name);
+        let rejected = matches!(&outcome, Outcome::Close(why) if why.contains("before authentication"));
+        assert_eq!(rejected, row.access == Access::Authenticated, "{}: {outcome:?}", row.name);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_api_asks_for_the_rights_that_it_needs_and_for_no_others() {
+async fn every_api_requires_exactly_its_permissions() {
     let dir = tempfile::tempdir().unwrap();
     let overrides = [
         "listeners=PLAINTEXT://127.0.0.1:0".to_owned(),
@@ -185,29 +186,29 @@ async fn every_api_asks_for_the_rights_that_it_needs_and_for_no_others() {
     ];
     let settings = Settings::gather(None, std::iter::empty(), &overrides).unwrap();
     let node = node::start(settings, None, Arc::new(Loggers::default())).await.unwrap();
-    let Node::Broker(running) = &node else { panic!("it is a broker") };
+    let Node::Broker(running) = &node else { panic!("expected a broker") };
     let broker = running.broker().clone();
-    let begun = Instant::now();
+    let started = Instant::now();
     while !prepare(&Client::connect(&broker, Some("root"))).await {
-        assert!(begun.elapsed() < PATIENCE, "no group can be had");
+        assert!(started.elapsed() < TIMEOUT, "the group coordinator did not become available");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 
     let cases = cases();
-    let (served, tried): (BTreeSet<i16>, BTreeSet<i16>) =
+    let (served, tested): (BTreeSet<i16>, BTreeSet<i16>) =
         (ROWS.iter().map(|row| row.key).collect(), cases.iter().map(|case| case.key).collect());
-    let missing: Vec<_> = served.difference(&tried).filter_map(|key| row(*key)).map(|row| row.name).collect();
-    assert!(missing.is_empty(), "say in tests/rights/cases.rs what these need: {missing:?}");
+    let missing: Vec<_> = served.difference(&tested).filter_map(|key| row(*key)).map(|row| row.name).collect();
+    assert!(missing.is_empty(), "add cases to tests/rights/cases.rs for {missing:?}");
 
-    let untold: Vec<_> = ROWS.iter().flat_map(|row| untold(row, &cases)).collect();
-    assert!(untold.is_empty(), "api/table.rs and tests/rights/cases.rs differ: {untold:?}");
+    let mismatches: Vec<_> = ROWS.iter().flat_map(|row| mismatches(row, &cases)).collect();
+    assert!(mismatches.is_empty(), "the API table and tests/rights/cases.rs differ: {mismatches:?}");
 
     before_authentication(&broker).await;
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for case in &cases {
-        wrong.extend(try_case(&broker, case).await);
+        failures.extend(try_case(&broker, case).await);
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
     drop(broker);
     node.stop().await.unwrap();
 }

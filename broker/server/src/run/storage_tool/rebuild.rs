@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use millrace_core::storage::layout::{self, STORE};
-use millrace_log::manager::Nobody;
+use millrace_log::manager::NoopObserver;
 use millrace_log::{LogDerive, rows};
 use millrace_store::{Batch, BatchMeta, KvBatch, LogStore, StoreError, StoreOptions, open_log_store};
 
@@ -38,7 +38,7 @@ fn copy(survey: &Survey, target: &Path) -> Result<(), StoreError> {
     let (mut out, mut unsynced) = (KvBatch::default(), 0);
     for (id, assignment) in &survey.assignments {
         let Some(log) = survey.store.logs.get(id) else { continue };
-        let plog = store.open(*id, log.class, Arc::new(Nobody))?;
+        let plog = store.open(*id, log.class, Arc::new(NoopObserver))?;
         let mut first_gap = None;
         for batch in &log.batches {
             let Ok(bytes) = survey.store.read(*id, batch) else { continue };
