@@ -118,7 +118,7 @@ fn bad_settings_are_named() {
         with(&["super.users=User:admin;broker"]),
         &["super.users", "broker is not a principal", "User:broker"],
     );
-    assert_fails(with(&["super.users=User:*"]), &["super.users", "everybody"]);
+    assert_fails(with(&["super.users=User:*"]), &["super.users", "every user"]);
     assert_fails(with(&["principal.builder.class=com.example.Mine"]), &["principal.builder.class", "remove it"]);
     assert_fails(
         with(&["sasl.oauthbearer.jwt.validator.class=Mine"]),
