@@ -1,21 +1,20 @@
-//! The end of a connection, for the log and the counters.
+//! Why a connection closed, for logs and metrics.
 
 use std::io;
 
-/// Why a connection ended.
 #[derive(Debug)]
-pub enum End {
+pub enum CloseReason {
     /// The client closed it.
     Eof,
-    /// The broker stops.
+    /// The broker is shutting down.
     Shutdown,
     /// See [`crate::Conn::part`].
-    Parted,
-    /// Nothing happened for too long.
+    Redirected,
+    /// The idle timeout expired.
     Idle,
     /// The socket failed.
     Io(io::Error),
-    /// The client broke the protocol, or a handler asked for it.
+    /// The client violated the protocol, or a handler requested the close.
     Refused(String),
     /// A handler panicked.
     Panic(&'static str),

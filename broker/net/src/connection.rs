@@ -1,8 +1,6 @@
-//! One client connection: a single task that reads frames, runs their handlers
-//! and writes the answers in the order of the requests.
+//! One task per client connection reads frames, runs their handlers and writes responses in request order.
 //!
-//! The task polls its own handlers, so that a request whose answer is at hand
-//! crosses no thread and wakes nobody.
+//! The task polls its own handlers, so a response that is ready at once needs no thread switch or wake-up.
 
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -19,16 +17,16 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use tokio_util::io::poll_read_buf;
 use tokio_util::sync::WaitForCancellationFutureOwned;
 
-use crate::close_reason::End;
+use crate::close_reason::CloseReason;
 use crate::connection_state::{Conn, Outcome};
-use crate::frame_reader::{Intake, Next, check};
+use crate::frame_reader::{FrameReader, Next, check};
 use crate::min_rate::Progress;
 use crate::options::{
-    GATHER_BYTES, MAX_IN_FLIGHT, MAX_UNSENT, OUTBOX_HIGH_BYTES, POLL_TIME, SCRATCH_BYTES, STRANGER_BYTES,
+    COALESCE_BYTES, MAX_IN_FLIGHT, MAX_UNSENT, POLL_TIME, SCRATCH_BYTES, SEND_QUEUE_HIGH_BYTES, UNAUTHENTICATED_BYTES,
 };
-use crate::request_memory::{Asking, Room};
-use crate::request_timing::Tickets;
-use crate::send_queue::Outbox;
+use crate::request_memory::{PendingReservation, Reservation};
+use crate::request_timing::RequestTimer;
+use crate::send_queue::SendQueue;
 use crate::service::{Dispatched, Pending, Service};
 use crate::shared::Shared;
 
@@ -38,67 +36,66 @@ thread_local! {
         std::cell::RefCell::new(vec![0; SCRATCH_BYTES].into_boxed_slice());
 }
 
-/// A handler that runs, with the memory of its request.
+/// A running handler and the memory reservation of its request.
 struct Running {
     work: Pending,
-    room: Option<Room>,
+    reservation: Option<Reservation>,
 }
 
 impl Future for Running {
-    type Output = (Outcome, Option<Room>);
+    type Output = (Outcome, Option<Reservation>);
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let work = &mut self.work;
         match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(cx))) {
             Ok(Poll::Pending) => Poll::Pending,
-            Ok(Poll::Ready(outcome)) => Poll::Ready((outcome, self.room.take())),
-            Err(_) => Poll::Ready((Outcome::Panicked, self.room.take())),
+            Ok(Poll::Ready(outcome)) => Poll::Ready((outcome, self.reservation.take())),
+            Err(_) => Poll::Ready((Outcome::Panicked, self.reservation.take())),
         }
     }
 }
 
-/// What a connection leaves unwritten waits no more.
+/// Releases the memory accounted to unsent responses.
 impl<IO, S: Service> Drop for Connection<IO, S> {
     fn drop(&mut self) {
-        let unwritten = self.outbox.bytes();
+        let unwritten = self.send_queue.bytes();
         self.shared.service.answer_memory().remove(unwritten);
     }
 }
 
-/// One connection's state. A future that resolves when the connection is over.
+/// A future that serves one connection and resolves when it closes.
 pub struct Connection<IO, S: Service> {
     io: IO,
     conn: Arc<Conn>,
     shared: Arc<Shared<S>>,
-    intake: Intake,
-    /// Bytes read behind a complete frame.
-    stash: Bytes,
-    asking: Option<Asking>,
-    room: Option<Room>,
+    reader: FrameReader,
+    /// Bytes read past the end of the current frame.
+    leftover: Bytes,
+    reserving: Option<PendingReservation>,
+    reservation: Option<Reservation>,
     running: FuturesOrdered<Running>,
-    /// Whether everything that runs may be overlapped.
+    /// Whether all running requests allow pipelining.
     overlapping: bool,
-    outbox: Outbox,
-    /// Whether the socket has everything that was written: TLS keeps what it does not take at once.
+    send_queue: SendQueue,
+    /// Whether all written bytes reached the socket. TLS buffers what the socket does not accept.
     flushed: bool,
-    draining: Option<(End, Instant)>,
+    draining: Option<(CloseReason, Instant)>,
     activity: Instant,
-    /// The last time that the clock was looked at, and when the last bytes came.
+    /// The latest clock sample, and the time of the latest read.
     now: Instant,
     arrived: Instant,
-    tickets: Tickets,
-    /// When a client must have said who it is.
-    login_until: Instant,
-    /// Of the frame under way.
+    timings: RequestTimer,
+    auth_deadline: Instant,
+    /// Progress of the frame being read.
     progress: Option<Progress>,
     write_began: Option<Instant>,
     timer: Pin<Box<Sleep>>,
     shutdown: Pin<Box<WaitForCancellationFutureOwned>>,
     registered: bool,
-    /// Whether nothing was read for the sake of a quota when it was last tried.
+    /// Whether the latest read was skipped because of a quota.
     muted: bool,
-    /// Whether everything that the client has sent was read, as far as this poll knows.
-    read_up: bool,
+    /// Whether a read in this poll found the socket empty.
+    socket_drained: bool,
 }
 
 impl<IO, S> Connection<IO, S>
@@ -106,84 +103,79 @@ where
     IO: AsyncRead + AsyncWrite + Unpin,
     S: Service,
 {
-    /// A connection on `io` that has just been accepted.
     pub fn new(io: IO, conn: Arc<Conn>, shared: Arc<Shared<S>>) -> Self {
         let (now, times) = (Instant::now(), shared.times);
-        let first_look = if conn.is_authenticated() { times.idle } else { times.idle.min(times.login) };
+        let first_check = if conn.is_authenticated() { times.idle } else { times.idle.min(times.auth) };
         Self {
             io,
             conn,
-            timer: Box::pin(sleep_until(now + first_look)),
-            login_until: now + times.login,
+            timer: Box::pin(sleep_until(now + first_check)),
+            auth_deadline: now + times.auth,
             shutdown: Box::pin(shared.shutdown.clone().cancelled_owned()),
             shared,
-            intake: Intake::default(),
-            stash: Bytes::new(),
-            asking: None,
-            room: None,
+            reader: FrameReader::default(),
+            leftover: Bytes::new(),
+            reserving: None,
+            reservation: None,
             running: FuturesOrdered::new(),
             overlapping: false,
-            outbox: Outbox::default(),
+            send_queue: SendQueue::default(),
             flushed: true,
             draining: None,
             activity: now,
             now,
             arrived: now,
-            tickets: Tickets::default(),
+            timings: RequestTimer::default(),
             progress: None,
             write_began: None,
             registered: false,
             muted: false,
-            read_up: false,
+            socket_drained: false,
         }
     }
 
-    /// The connection as handlers see it.
     pub fn conn(&self) -> &Conn {
         &self.conn
     }
 
-    /// Tells a client that speaks TLS that nothing was cut off. Only as much as the socket takes at once.
-    pub async fn say_goodbye(&mut self) {
-        let io = &mut self.io;
-        let goodbye = std::future::poll_fn(|cx| Poll::Ready(Pin::new(&mut *io).poll_shutdown(cx)));
-        // Whether it went out or not, this is the end.
-        let _ = goodbye.await;
+    /// Sends TLS `close_notify` if the socket accepts it at once, so that the client can rule out truncation.
+    pub async fn send_close_notify(&mut self) {
+        let _ = std::future::poll_fn(|cx| Poll::Ready(Pin::new(&mut self.io).poll_shutdown(cx))).await;
     }
 
-    fn poll_all(&mut self, cx: &mut Context<'_>) -> Result<(), End> {
+    fn poll_all(&mut self, cx: &mut Context<'_>) -> Result<(), CloseReason> {
         let began = Instant::now();
         self.now = began;
-        self.read_up = false;
-        let mut gathered = 0;
+        self.socket_drained = false;
+        let mut coalesced = 0;
         loop {
             let mut progress = self.poll_handlers(cx)?;
             if self.draining.is_none() {
-                progress |= self.poll_intake(cx)?;
+                progress |= self.poll_request(cx)?;
             }
-            // Answers to requests that lie ready go out in one write.
-            gathered += 1;
-            let tired = progress && self.look() - began > POLL_TIME;
-            let small = gathered < MAX_IN_FLIGHT && self.outbox.bytes() < GATHER_BYTES;
-            if progress && small && !tired {
+            // Coalesce the responses to buffered requests into one write.
+            coalesced += 1;
+            let must_yield = progress && self.sample_clock() - began > POLL_TIME;
+            let small = coalesced < MAX_IN_FLIGHT && self.send_queue.bytes() < COALESCE_BYTES;
+            if progress && small && !must_yield {
                 continue;
             }
-            gathered = 0;
-            if !(self.poll_outbox(cx)? || progress) {
+            coalesced = 0;
+            if !(self.poll_send(cx)? || progress) {
                 return Ok(());
             }
-            if tired {
+            if must_yield {
                 cx.waker().wake_by_ref();
                 return Ok(());
             }
         }
     }
 
-    /// Looks at the clock, for everything that happened since it was done last.
-    fn look(&mut self) -> Instant {
+    /// Reads the clock and timestamps all events since the previous sample.
+    fn sample_clock(&mut self) -> Instant {
         self.now = Instant::now();
-        self.tickets.look(self.now);
-        if self.outbox.is_empty() {
+        self.timings.sample_clock(self.now);
+        if self.send_queue.is_empty() {
             self.count_written(0);
         }
         self.now
@@ -191,15 +183,15 @@ where
 
     fn count_written(&mut self, bytes: usize) {
         let (service, conn) = (&self.shared.service, &self.conn);
-        self.tickets.wrote(bytes, self.now, |spent| service.served(conn, &spent));
+        self.timings.on_written(bytes, self.now, |timing| service.served(conn, &timing));
     }
 
-    /// Moves finished answers to the outbox, unless it is full enough.
-    fn poll_handlers(&mut self, cx: &mut Context<'_>) -> Result<bool, End> {
+    /// Moves finished responses to the send queue, up to its limit.
+    fn poll_handlers(&mut self, cx: &mut Context<'_>) -> Result<bool, CloseReason> {
         let mut progress = false;
-        while self.outbox.bytes() < self.outbox_limit() {
+        while self.send_queue.bytes() < self.send_queue_limit() {
             match self.running.poll_next_unpin(cx) {
-                Poll::Ready(Some((outcome, _room))) => self.settle(outcome)?,
+                Poll::Ready(Some((outcome, _reservation))) => self.complete(outcome)?,
                 Poll::Ready(None) | Poll::Pending => break,
             }
             progress = true;
@@ -207,64 +199,64 @@ where
         Ok(progress)
     }
 
-    fn settle(&mut self, outcome: Outcome) -> Result<(), End> {
+    fn complete(&mut self, outcome: Outcome) -> Result<(), CloseReason> {
         match outcome {
             Outcome::Send(frame) => {
-                self.tickets.answer(frame.len());
+                self.timings.respond(frame.len());
                 self.shared.service.answer_memory().add(frame.len());
-                self.outbox.push(frame);
+                self.send_queue.push(frame);
                 Ok(())
             }
             Outcome::Last(frame, reason) => {
-                self.settle(Outcome::Send(frame))?;
-                self.leave(End::Refused(reason))
+                self.complete(Outcome::Send(frame))?;
+                self.close(CloseReason::Refused(reason))
             }
             Outcome::Silent => {
-                self.tickets.answer(0);
+                self.timings.respond(0);
                 Ok(())
             }
-            Outcome::Close(reason) => self.leave(End::Refused(reason)),
-            Outcome::Panicked => self.leave(End::Panic("a request handler panicked")),
+            Outcome::Close(reason) => self.close(CloseReason::Refused(reason)),
+            Outcome::Panicked => self.close(CloseReason::Panic("a request handler panicked")),
         }
     }
 
-    /// Ends the connection once the answers before are written.
-    fn leave(&mut self, end: End) -> Result<(), End> {
+    /// Closes the connection after the queued responses are written.
+    fn close(&mut self, reason: CloseReason) -> Result<(), CloseReason> {
         self.running = FuturesOrdered::new();
         if self.is_written() {
-            return Err(end);
+            return Err(reason);
         }
-        self.drain(end);
+        self.drain(reason);
         Ok(())
     }
 
     fn is_written(&self) -> bool {
-        self.outbox.is_empty() && self.flushed
+        self.send_queue.is_empty() && self.flushed
     }
 
-    /// Whether the client waits for nothing, and has sent nothing of a further request.
-    fn is_quiet(&self) -> bool {
+    /// Whether no request is in flight or partly received.
+    fn is_idle(&self) -> bool {
         let idle = self.running.is_empty() && self.is_written();
-        idle && self.read_up && self.stash.is_empty() && !self.intake.is_partial()
+        idle && self.socket_drained && self.leftover.is_empty() && !self.reader.is_partial()
     }
 
-    /// Takes no further request, and ends when what is under way is answered.
-    fn drain(&mut self, end: End) {
+    /// Stops reading requests. The connection closes once those in flight have their responses.
+    fn drain(&mut self, reason: CloseReason) {
         if self.draining.is_none() {
             let deadline = Instant::now() + self.shared.times.drain;
-            self.draining = Some((end, deadline));
-            self.stash = Bytes::new();
-            self.asking = None;
+            self.draining = Some((reason, deadline));
+            self.leftover = Bytes::new();
+            self.reserving = None;
             if self.timer.deadline() > deadline {
                 self.timer.as_mut().reset(deadline);
             }
         }
     }
 
-    fn poll_outbox(&mut self, cx: &mut Context<'_>) -> Result<bool, End> {
+    fn poll_send(&mut self, cx: &mut Context<'_>) -> Result<bool, CloseReason> {
         let mut sent = 0;
-        while !self.outbox.is_empty() {
-            match self.outbox.poll_write(cx, &mut self.io) {
+        while !self.send_queue.is_empty() {
+            match self.send_queue.poll_write(cx, &mut self.io) {
                 Poll::Ready(Ok(written)) => {
                     sent += written;
                     self.flushed = false;
@@ -273,14 +265,14 @@ where
                     let bytes_out = &self.shared.stats.bytes_out;
                     bytes_out.fetch_add(written as u64, Ordering::Relaxed);
                 }
-                Poll::Ready(Err(error)) => return Err(End::Io(error)),
+                Poll::Ready(Err(error)) => return Err(CloseReason::Io(error)),
                 Poll::Pending => {
                     self.write_began.get_or_insert_with(Instant::now);
                     break;
                 }
             }
         }
-        if self.outbox.is_empty() && !self.flushed {
+        if self.send_queue.is_empty() && !self.flushed {
             self.poll_flush(cx)?;
         }
         if sent > 0 {
@@ -291,13 +283,13 @@ where
         Ok(sent > 0)
     }
 
-    fn poll_flush(&mut self, cx: &mut Context<'_>) -> Result<(), End> {
+    fn poll_flush(&mut self, cx: &mut Context<'_>) -> Result<(), CloseReason> {
         match Pin::new(&mut self.io).poll_flush(cx) {
             Poll::Ready(Ok(())) => {
                 self.flushed = true;
                 self.write_began = None;
             }
-            Poll::Ready(Err(error)) => return Err(End::Io(error)),
+            Poll::Ready(Err(error)) => return Err(CloseReason::Io(error)),
             Poll::Pending => {
                 self.write_began.get_or_insert_with(Instant::now);
             }
@@ -305,24 +297,25 @@ where
         Ok(())
     }
 
-    /// Bytes of answers that may wait: few for somebody unknown, and fewer for all while much waits on all connections.
-    fn outbox_limit(&self) -> usize {
+    /// Limit on queued response bytes. It is lower before authentication and while the broker's response memory is
+    /// full.
+    fn send_queue_limit(&self) -> usize {
         match self.conn.is_authenticated() {
-            false => STRANGER_BYTES,
-            true if self.shared.service.answer_memory().is_full() => GATHER_BYTES,
-            true => OUTBOX_HIGH_BYTES,
+            false => UNAUTHENTICATED_BYTES,
+            true if self.shared.service.answer_memory().is_full() => COALESCE_BYTES,
+            true => SEND_QUEUE_HIGH_BYTES,
         }
     }
 
-    /// Whether enough is under way and no further request is read.
+    /// Whether backpressure stops further reads.
     fn is_full(&self) -> bool {
-        self.outbox.bytes() >= self.outbox_limit()
+        self.send_queue.bytes() >= self.send_queue_limit()
             || self.running.len() >= MAX_IN_FLIGHT
-            || self.tickets.len() >= MAX_UNSENT
+            || self.timings.len() >= MAX_UNSENT
     }
 
-    /// Reads towards one frame and starts its handler.
-    fn poll_intake(&mut self, cx: &mut Context<'_>) -> Result<bool, End> {
+    /// Reads at most one frame and starts its handler.
+    fn poll_request(&mut self, cx: &mut Context<'_>) -> Result<bool, CloseReason> {
         if self.is_full() {
             return Ok(false);
         }
@@ -332,12 +325,12 @@ where
         }
         let mut progress = false;
         loop {
-            let moved = match self.intake.next() {
-                Next::Scratch(most) => self.poll_scratch(cx, most)?,
-                Next::Body(most) => self.poll_body(cx, most)?,
+            let moved = match self.reader.next() {
+                Next::Scratch(max) => self.poll_scratch(cx, max)?,
+                Next::Body(max) => self.poll_body(cx, max)?,
                 Next::Memory(bytes) => self.poll_memory(cx, bytes)?,
                 Next::Complete => {
-                    let key = self.intake.api_key().unwrap_or(-1);
+                    let key = self.reader.api_key().unwrap_or(-1);
                     let overlaps = self.shared.service.frame_rule(key).overlaps;
                     let may_overlap = overlaps && self.overlapping && !self.conn.is_held();
                     let may_start = self.running.is_empty() || may_overlap;
@@ -356,40 +349,40 @@ where
         }
     }
 
-    /// Longest frame now: little is taken from somebody unknown.
+    /// Maximum frame size, which is lower before authentication.
     fn frame_limit(&self) -> usize {
         let Shared { max_request_bytes, max_login_bytes, .. } = *self.shared;
         if self.conn.is_authenticated() { max_request_bytes } else { max_request_bytes.min(max_login_bytes) }
     }
 
-    /// Feeds the intake from the stash or, when that is empty, from the socket.
-    fn poll_scratch(&mut self, cx: &mut Context<'_>, most: usize) -> Result<bool, End> {
+    /// Feeds the reader from the leftover bytes or, if there are none, from the socket.
+    fn poll_scratch(&mut self, cx: &mut Context<'_>, max: usize) -> Result<bool, CloseReason> {
         let limit = self.frame_limit();
-        let most = if self.conn.is_authenticated() { most } else { most.min(STRANGER_BYTES) };
-        if !self.stash.is_empty() {
-            let mut input = &self.stash[..];
-            self.intake.feed(&mut input, limit).map_err(refused)?;
+        let max = if self.conn.is_authenticated() { max } else { max.min(UNAUTHENTICATED_BYTES) };
+        if !self.leftover.is_empty() {
+            let mut input = &self.leftover[..];
+            self.reader.feed(&mut input, limit).map_err(refused)?;
             let left = input.len();
-            self.stash.advance(self.stash.len() - left);
+            self.leftover.advance(self.leftover.len() - left);
             if left == 0 {
-                self.stash = Bytes::new();
+                self.leftover = Bytes::new();
             }
             self.after_bytes()?;
             return Ok(true);
         }
         let read = SCRATCH.with_borrow_mut(|scratch| {
-            let mut buf = ReadBuf::new(&mut scratch[..most]);
+            let mut buf = ReadBuf::new(&mut scratch[..max]);
             match Pin::new(&mut self.io).poll_read(cx, &mut buf) {
                 Poll::Pending => return Ok(None),
-                Poll::Ready(Err(error)) => return Err(End::Io(error)),
+                Poll::Ready(Err(error)) => return Err(CloseReason::Io(error)),
                 Poll::Ready(Ok(())) => {}
             }
             let mut input = buf.filled();
             let read = input.len();
             if read > 0 {
-                self.intake.feed(&mut input, limit).map_err(refused)?;
+                self.reader.feed(&mut input, limit).map_err(refused)?;
                 if !input.is_empty() {
-                    self.stash = Bytes::copy_from_slice(input);
+                    self.leftover = Bytes::copy_from_slice(input);
                 }
             }
             Ok(Some(read))
@@ -397,29 +390,29 @@ where
         self.after_read(read)
     }
 
-    /// Feeds a large frame's own buffer.
-    fn poll_body(&mut self, cx: &mut Context<'_>, most: usize) -> Result<bool, End> {
-        if !self.stash.is_empty() {
-            return self.poll_scratch(cx, most);
+    /// Reads directly into the buffer of a large frame.
+    fn poll_body(&mut self, cx: &mut Context<'_>, max: usize) -> Result<bool, CloseReason> {
+        if !self.leftover.is_empty() {
+            return self.poll_scratch(cx, max);
         }
-        let mut body = bytes::BufMut::limit(self.intake.body_mut(), most);
+        let mut body = bytes::BufMut::limit(self.reader.body_mut(), max);
         let read = match poll_read_buf(Pin::new(&mut self.io), cx, &mut body) {
             Poll::Pending => None,
             Poll::Ready(Ok(read)) => Some(read),
-            Poll::Ready(Err(error)) => return Err(End::Io(error)),
+            Poll::Ready(Err(error)) => return Err(CloseReason::Io(error)),
         };
         self.after_read(read)
     }
 
-    fn after_read(&mut self, read: Option<usize>) -> Result<bool, End> {
-        self.read_up = read.is_none();
+    fn after_read(&mut self, read: Option<usize>) -> Result<bool, CloseReason> {
+        self.socket_drained = read.is_none();
         match read {
             None => Ok(false),
             Some(0) => {
                 if self.running.is_empty() && self.is_written() {
-                    return Err(End::Eof);
+                    return Err(CloseReason::Eof);
                 }
-                self.drain(End::Eof);
+                self.drain(CloseReason::Eof);
                 Ok(true)
             }
             Some(read) => {
@@ -433,52 +426,52 @@ where
         }
     }
 
-    /// Holds the frame under way to the limit of its API.
-    fn after_bytes(&mut self) -> Result<(), End> {
-        if self.intake.is_partial() && self.progress.is_none() {
+    /// Starts tracking the frame's rate and enforces the size limit of its API.
+    fn after_bytes(&mut self) -> Result<(), CloseReason> {
+        if self.reader.is_partial() && self.progress.is_none() {
             self.progress = Some(Progress::start(self.activity, 0));
         }
-        if let Some(key) = self.intake.api_key() {
+        if let Some(key) = self.reader.api_key() {
             let rule = self.shared.service.frame_rule(key);
-            check(self.intake.want(), rule.max_frame).map_err(refused)?;
+            check(self.reader.frame_size(), rule.max_frame).map_err(refused)?;
         }
         Ok(())
     }
 
-    fn poll_memory(&mut self, cx: &mut Context<'_>, bytes: usize) -> Result<bool, End> {
-        let known = self.conn.is_authenticated();
-        let asking = self.asking.get_or_insert_with(|| self.shared.memory.ask(bytes, known));
-        match asking.poll(cx) {
+    fn poll_memory(&mut self, cx: &mut Context<'_>, bytes: usize) -> Result<bool, CloseReason> {
+        let authenticated = self.conn.is_authenticated();
+        let reserving = self.reserving.get_or_insert_with(|| self.shared.memory.reserve(bytes, authenticated));
+        match reserving.poll(cx) {
             Poll::Pending => Ok(false),
-            Poll::Ready(room) => {
-                self.asking = None;
-                self.room = Some(room);
-                // The wait was ours: the sender's time starts over.
+            Poll::Ready(reservation) => {
+                self.reserving = None;
+                self.reservation = Some(reservation);
+                // The broker caused the wait, so the sender's rate is measured afresh.
                 self.now = Instant::now();
-                self.progress = Some(Progress::start(self.now, self.intake.received()));
-                self.intake.grant();
+                self.progress = Some(Progress::start(self.now, self.reader.received()));
+                self.reader.grant();
                 Ok(true)
             }
         }
     }
 
     /// Starts the handler of the complete frame.
-    fn start(&mut self, cx: &mut Context<'_>) -> Result<(), End> {
-        self.tickets.begin(self.intake.api_key().unwrap_or(-1), self.arrived, self.now);
-        let frame: BytesMut = self.intake.take();
-        let room = self.room.take();
+    fn start(&mut self, cx: &mut Context<'_>) -> Result<(), CloseReason> {
+        self.timings.begin(self.reader.api_key().unwrap_or(-1), self.arrived, self.now);
+        let frame: BytesMut = self.reader.take();
+        let reservation = self.reservation.take();
         self.progress = None;
         let (service, conn) = (&self.shared.service, &self.conn);
         let started = catch_unwind(AssertUnwindSafe(|| service.dispatch(conn, frame)));
         match started {
-            Err(_) => self.leave_after_answers(Outcome::Panicked),
-            Ok(Dispatched::Done(outcome)) => self.leave_after_answers(outcome),
+            Err(_) => self.complete_in_order(Outcome::Panicked),
+            Ok(Dispatched::Done(outcome)) => self.complete_in_order(outcome),
             Ok(Dispatched::Running(work)) => {
-                let mut running = Running { work, room };
+                let mut running = Running { work, reservation };
                 if !self.overlapping
-                    && let Poll::Ready((outcome, _room)) = Pin::new(&mut running).poll(cx)
+                    && let Poll::Ready((outcome, _reservation)) = Pin::new(&mut running).poll(cx)
                 {
-                    return self.settle(outcome);
+                    return self.complete(outcome);
                 }
                 self.running.push_back(running);
                 Ok(())
@@ -486,23 +479,23 @@ where
         }
     }
 
-    /// Settles an outcome that is at hand, behind whatever still runs.
-    fn leave_after_answers(&mut self, outcome: Outcome) -> Result<(), End> {
+    /// Completes a ready outcome, or queues it behind the running requests.
+    fn complete_in_order(&mut self, outcome: Outcome) -> Result<(), CloseReason> {
         if self.running.is_empty() {
-            return self.settle(outcome);
+            return self.complete(outcome);
         }
-        self.running.push_back(Running { work: Box::pin(std::future::ready(outcome)), room: None });
+        self.running.push_back(Running { work: Box::pin(std::future::ready(outcome)), reservation: None });
         Ok(())
     }
 
-    fn poll_time(&mut self, cx: &mut Context<'_>) -> Result<(), End> {
+    fn poll_timers(&mut self, cx: &mut Context<'_>) -> Result<(), CloseReason> {
         if !self.registered {
             // Once is enough: the waker of a task does not change.
             self.registered = true;
             let _ = self.shutdown.as_mut().poll(cx);
         }
         if self.draining.is_none() && self.shared.stopping.load(Ordering::Acquire) {
-            self.drain(End::Shutdown);
+            self.drain(CloseReason::Shutdown);
         }
         let busy = self.progress.is_some() || self.write_began.is_some();
         if busy {
@@ -512,7 +505,7 @@ where
             }
         }
         while self.timer.as_mut().poll(cx).is_ready() {
-            let next = self.check_time()?;
+            let next = self.check_deadlines()?;
             self.timer.as_mut().reset(next);
         }
         if self.muted {
@@ -521,7 +514,7 @@ where
         Ok(())
     }
 
-    /// Sees to it that the connection is read again as soon as it may be.
+    /// Schedules a wake-up for the end of the throttle time.
     fn poll_mute(&mut self, cx: &mut Context<'_>) {
         let until = self.conn.mute.until();
         if let Some(until) = until
@@ -529,70 +522,70 @@ where
         {
             self.timer.as_mut().reset(until);
         }
-        // It may have ended since the socket was passed over.
+        // The throttle time may have expired since the read was skipped.
         if until.is_none() || self.timer.as_mut().poll(cx).is_ready() {
             self.muted = false;
             cx.waker().wake_by_ref();
         }
     }
 
-    /// Looks at every deadline, and returns when to look again.
-    fn check_time(&mut self) -> Result<Instant, End> {
+    /// Enforces all timeouts and returns the time of the next check.
+    fn check_deadlines(&mut self) -> Result<Instant, CloseReason> {
         let now = Instant::now();
         let times = &self.shared.times;
         if let Some((_, deadline)) = self.draining {
             if now < deadline {
                 return Ok(deadline);
             }
-            return Err(self.end_of_drain());
+            return Err(self.drain_reason());
         }
-        let unknown = !self.conn.is_authenticated();
-        if unknown && now >= self.login_until {
-            return Err(End::Refused("the client did not authenticate in time".into()));
+        let unauthenticated = !self.conn.is_authenticated();
+        if unauthenticated && now >= self.auth_deadline {
+            return Err(CloseReason::Refused("the client did not authenticate in time".into()));
         }
         if let Some(began) = self.write_began
             && now - began > times.write_stall
         {
-            return Err(End::Refused("the client does not read its answers".into()));
+            return Err(CloseReason::Refused("the client does not read its responses".into()));
         }
         if self.is_full() || self.muted {
-            // We do not read: the sender of a frame under way is not to blame.
-            self.progress = self.progress.and(Some(Progress::start(now, self.intake.received())));
+            // The broker is not reading, so the delay does not count against the sender.
+            self.progress = self.progress.and(Some(Progress::start(now, self.reader.received())));
         }
-        // A complete frame waits for us, not for its sender.
+        // A complete frame waits for the broker, so the minimum rate does not apply.
         if let Some(progress) = &mut self.progress
-            && self.asking.is_none()
-            && self.intake.next() != Next::Complete
+            && self.reserving.is_none()
+            && self.reader.next() != Next::Complete
         {
-            let contended = self.room.as_ref().is_some_and(Room::is_contended);
-            let pace = if contended { times.frame_under_pressure } else { times.frame };
-            if !progress.keeps(pace, now, self.intake.received()) {
-                return Err(End::Refused("a request did not arrive in time".into()));
+            let contended = self.reservation.as_ref().is_some_and(Reservation::is_contended);
+            let min_rate = if contended { times.frame_contended } else { times.frame };
+            if !progress.meets(min_rate, now, self.reader.received()) {
+                return Err(CloseReason::Refused("a request did not arrive in time".into()));
             }
         }
         if self.progress.is_some() || self.write_began.is_some() {
             return Ok(now + times.tick);
         }
         let mut idle_until = self.activity + times.idle;
-        if unknown {
-            idle_until = idle_until.min(self.login_until);
+        if unauthenticated {
+            idle_until = idle_until.min(self.auth_deadline);
         }
         if !self.running.is_empty() {
             return Ok(idle_until.max(now + times.tick));
         }
         if now >= idle_until {
-            return Err(End::Idle);
+            return Err(CloseReason::Idle);
         }
         Ok(idle_until)
     }
 
-    fn end_of_drain(&mut self) -> End {
-        self.draining.take().map_or(End::Shutdown, |(end, _)| end)
+    fn drain_reason(&mut self) -> CloseReason {
+        self.draining.take().map_or(CloseReason::Shutdown, |(reason, _)| reason)
     }
 }
 
-fn refused(error: crate::frame_reader::IntakeError) -> End {
-    End::Refused(error.to_string())
+fn refused(error: crate::frame_reader::FrameError) -> CloseReason {
+    CloseReason::Refused(error.to_string())
 }
 
 impl<IO, S> Future for Connection<IO, S>
@@ -600,18 +593,18 @@ where
     IO: AsyncRead + AsyncWrite + Unpin,
     S: Service,
 {
-    type Output = End;
+    type Output = CloseReason;
 
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<End> {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<CloseReason> {
         let this = &mut *self;
-        if let Err(end) = this.poll_all(cx).and_then(|()| this.poll_time(cx)) {
-            return Poll::Ready(end);
+        if let Err(reason) = this.poll_all(cx).and_then(|()| this.poll_timers(cx)) {
+            return Poll::Ready(reason);
         }
         if this.draining.is_some() && this.running.is_empty() && this.is_written() {
-            return Poll::Ready(this.end_of_drain());
+            return Poll::Ready(this.drain_reason());
         }
-        if this.conn.is_parting() && this.is_quiet() {
-            return Poll::Ready(End::Parted);
+        if this.conn.is_redirected() && this.is_idle() {
+            return Poll::Ready(CloseReason::Redirected);
         }
         Poll::Pending
     }

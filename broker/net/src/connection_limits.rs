@@ -1,5 +1,5 @@
-//! How many connections there may be: in all, from one address, and new ones in a second. The limits can change while
-//! connections come and go. A listener with limits of its own has a gate of its own before that of the broker.
+//! Limits on total connections, connections per IP address and the creation rate. They can change at run time. A
+//! listener with its own limits has its own limiter, which applies before the broker's.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -12,36 +12,35 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// Over this time the rate of new connections is counted.
+/// Window over which the creation rate is measured.
 const WINDOW: Duration = Duration::from_secs(1);
 
-/// Limits on connections, Kafka's names in brackets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnLimits {
-    /// Connections in all (`max.connections`).
+    /// `max.connections`
     pub total: usize,
-    /// Connections from one address (`max.connections.per.ip`).
+    /// `max.connections.per.ip`
     pub per_ip: usize,
-    /// Addresses for which that is different (`max.connections.per.ip.overrides`).
+    /// `max.connections.per.ip.overrides`
     pub overrides: BTreeMap<IpAddr, usize>,
-    /// New connections in a second (`max.connection.creation.rate`).
+    /// `max.connection.creation.rate`
     pub per_second: u32,
 }
 
 impl Default for ConnLimits {
     fn default() -> Self {
-        let none = i32::MAX as usize;
-        Self { total: none, per_ip: none, overrides: BTreeMap::new(), per_second: i32::MAX as u32 }
+        let unlimited = i32::MAX as usize;
+        Self { total: unlimited, per_ip: unlimited, overrides: BTreeMap::new(), per_second: i32::MAX as u32 }
     }
 }
 
-/// Counts connections and holds them against the limits.
+/// Counts connections and enforces the limits.
 #[derive(Debug)]
-pub struct Gate {
+pub struct ConnectionLimiter {
     limits: ArcSwap<ConnLimits>,
     counts: Mutex<Counts>,
-    /// Somebody left, or the limits changed.
-    eased: Notify,
+    /// Notified when a connection closes or the limits change.
+    capacity_changed: Notify,
     window: Duration,
     log_limit: LogLimit,
 }
@@ -54,7 +53,7 @@ struct Counts {
     accepted: u32,
 }
 
-impl Gate {
+impl ConnectionLimiter {
     pub fn new(limits: ConnLimits) -> Arc<Self> {
         Self::with_window(limits, WINDOW)
     }
@@ -62,42 +61,42 @@ impl Gate {
     fn with_window(limits: ConnLimits, window: Duration) -> Arc<Self> {
         let counts = Counts { open: 0, per_ip: HashMap::new(), window: Instant::now(), accepted: 0 };
         let (limits, counts) = (ArcSwap::from_pointee(limits), Mutex::new(counts));
-        Arc::new(Self { limits, counts, eased: Notify::new(), window, log_limit: LogLimit::new() })
+        Arc::new(Self { limits, counts, capacity_changed: Notify::new(), window, log_limit: LogLimit::new() })
     }
 
-    /// New limits, for connections that come from now on.
+    /// Replaces the limits. Existing connections stay open.
     pub fn set(&self, limits: ConnLimits) {
         self.limits.store(Arc::new(limits));
-        self.eased.notify_waiters();
+        self.capacity_changed.notify_waiters();
     }
 
-    /// Waits until one more connection may be served, with `spare` ones beyond the limit on all. Beyond the limits clients
-    /// wait in the kernel's queue.
-    pub async fn room(self: &Arc<Self>, spare: usize) -> Slot {
+    /// Waits for a connection slot, allowing `reserve` slots above the total limit. Meanwhile, further clients wait in
+    /// the listen backlog.
+    pub async fn acquire(self: &Arc<Self>, reserve: usize) -> Slot {
         loop {
-            let mut eased = std::pin::pin!(self.eased.notified());
-            eased.as_mut().enable();
-            match self.try_room(spare) {
+            let mut capacity_changed = std::pin::pin!(self.capacity_changed.notified());
+            capacity_changed.as_mut().enable();
+            match self.try_acquire(reserve) {
                 Ok(()) => return Slot(self.clone()),
                 Err(None) => {
                     if self.log_limit.allows() {
                         tracing::info!(
-                            most = self.limits.load().total,
-                            "as many connections as there may be: new ones wait (max.connections, and the limit on open files)"
+                            max = self.limits.load().total,
+                            "connection limit reached; new connections wait (max.connections, or the open file limit)"
                         );
                     }
-                    eased.await;
+                    capacity_changed.await;
                 }
-                Err(Some(later)) => drop(tokio::time::timeout_at(later, eased).await),
+                Err(Some(later)) => drop(tokio::time::timeout_at(later, capacity_changed).await),
             }
         }
     }
 
-    /// `Err` with the time at which the next window begins if only the rate stands in the way.
-    fn try_room(&self, spare: usize) -> Result<(), Option<Instant>> {
+    /// If only the creation rate is exceeded, the error holds the start of the next window.
+    fn try_acquire(&self, reserve: usize) -> Result<(), Option<Instant>> {
         let limits = self.limits.load();
         let mut counts = self.counts.lock();
-        if counts.open >= limits.total.saturating_add(spare) {
+        if counts.open >= limits.total.saturating_add(reserve) {
             return Err(None);
         }
         let now = Instant::now();
@@ -113,8 +112,8 @@ impl Gate {
         Ok(())
     }
 
-    /// Counts a connection among those of its address; `None` if that has its share already.
-    pub fn admit(self: &Arc<Self>, ip: IpAddr) -> Option<IpSlot> {
+    /// Takes a slot for the IP address, or returns `None` if the address is at its limit.
+    pub fn acquire_ip(self: &Arc<Self>, ip: IpAddr) -> Option<IpSlot> {
         let ip = ip.to_canonical();
         let limits = self.limits.load();
         let limit = limits.overrides.get(&ip).copied().unwrap_or(limits.per_ip);
@@ -127,31 +126,31 @@ impl Gate {
             return None;
         }
         *open += 1;
-        Some(IpSlot { gate: self.clone(), ip })
+        Some(IpSlot { limiter: self.clone(), ip })
     }
 }
 
-/// One connection's place among all.
+/// Counts against the total limit until dropped.
 #[derive(Debug)]
-pub struct Slot(Arc<Gate>);
+pub struct Slot(Arc<ConnectionLimiter>);
 
 impl Drop for Slot {
     fn drop(&mut self) {
         self.0.counts.lock().open -= 1;
-        self.0.eased.notify_one();
+        self.0.capacity_changed.notify_one();
     }
 }
 
-/// One connection's place among those of its address.
+/// Counts against the per-IP limit until dropped.
 #[derive(Debug)]
 pub struct IpSlot {
-    gate: Arc<Gate>,
+    limiter: Arc<ConnectionLimiter>,
     ip: IpAddr,
 }
 
 impl Drop for IpSlot {
     fn drop(&mut self) {
-        let mut counts = self.gate.counts.lock();
+        let mut counts = self.limiter.counts.lock();
         if let Some(open) = counts.per_ip.get_mut(&self.ip) {
             *open -= 1;
             if *open == 0 {
@@ -170,57 +169,57 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_total_is_kept_and_can_be_raised() {
-        let gate = Gate::new(ConnLimits { total: 1, ..ConnLimits::default() });
-        let first = gate.room(0).await;
+    async fn total_limit_is_enforced_and_can_be_raised() {
+        let limiter = ConnectionLimiter::new(ConnLimits { total: 1, ..ConnLimits::default() });
+        let first = limiter.acquire(0).await;
         let waiting = tokio::spawn({
-            let gate = gate.clone();
-            async move { gate.room(0).await }
+            let limiter = limiter.clone();
+            async move { limiter.acquire(0).await }
         });
         tokio::task::yield_now().await;
         assert!(!waiting.is_finished());
         drop(first);
         let second = waiting.await.unwrap();
-        gate.set(ConnLimits { total: 2, ..ConnLimits::default() });
-        let third = gate.room(0).await;
+        limiter.set(ConnLimits { total: 2, ..ConnLimits::default() });
+        let third = limiter.acquire(0).await;
         drop((second, third));
-        assert_eq!(gate.counts.lock().open, 0);
+        assert_eq!(limiter.counts.lock().open, 0);
     }
 
     #[tokio::test]
-    async fn brokers_come_in_though_clients_took_every_place() {
-        let gate = Gate::new(ConnLimits { total: 1, ..ConnLimits::default() });
-        let client = gate.room(0).await;
-        let brokers = (gate.room(2).await, gate.room(2).await);
-        assert!(gate.try_room(2).is_err());
+    async fn brokers_connect_when_clients_hold_every_slot() {
+        let limiter = ConnectionLimiter::new(ConnLimits { total: 1, ..ConnLimits::default() });
+        let client = limiter.acquire(0).await;
+        let brokers = (limiter.acquire(2).await, limiter.acquire(2).await);
+        assert!(limiter.try_acquire(2).is_err());
         drop(client);
-        assert!(gate.try_room(0).is_err() && gate.try_room(2).is_ok());
+        assert!(limiter.try_acquire(0).is_err() && limiter.try_acquire(2).is_ok());
         drop(brokers);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn new_connections_are_paced() {
+    async fn creation_rate_is_limited() {
         let window = Duration::from_millis(40);
-        let gate = Gate::with_window(ConnLimits { per_second: 3, ..ConnLimits::default() }, window);
+        let limiter = ConnectionLimiter::with_window(ConnLimits { per_second: 3, ..ConnLimits::default() }, window);
         let began = Instant::now();
         let mut held = Vec::new();
         for _ in 0..7 {
-            held.push((gate.room(0).await, gate.admit(ip(1)).unwrap()));
+            held.push((limiter.acquire(0).await, limiter.acquire_ip(ip(1)).unwrap()));
         }
         assert_eq!(began.elapsed(), 2 * window, "the fourth and the seventh wait");
     }
 
     #[tokio::test]
-    async fn an_address_has_its_share() {
+    async fn per_ip_limit_is_enforced() {
         let overrides = BTreeMap::from([(ip(2), 2), (ip(3), 0)]);
-        let gate = Gate::new(ConnLimits { per_ip: 1, overrides, ..ConnLimits::default() });
-        let one = gate.admit(ip(1)).unwrap();
-        assert!(gate.admit(ip(1)).is_none());
-        assert!(gate.admit("::ffff:10.0.0.1".parse().unwrap()).is_none());
-        let two = (gate.admit(ip(2)).unwrap(), gate.admit(ip(2)).unwrap());
-        assert!(gate.admit(ip(2)).is_none());
-        assert!(gate.admit(ip(3)).is_none());
+        let limiter = ConnectionLimiter::new(ConnLimits { per_ip: 1, overrides, ..ConnLimits::default() });
+        let one = limiter.acquire_ip(ip(1)).unwrap();
+        assert!(limiter.acquire_ip(ip(1)).is_none());
+        assert!(limiter.acquire_ip("::ffff:10.0.0.1".parse().unwrap()).is_none());
+        let two = (limiter.acquire_ip(ip(2)).unwrap(), limiter.acquire_ip(ip(2)).unwrap());
+        assert!(limiter.acquire_ip(ip(2)).is_none());
+        assert!(limiter.acquire_ip(ip(3)).is_none());
         drop((one, two));
-        assert!(gate.counts.lock().per_ip.is_empty());
+        assert!(limiter.counts.lock().per_ip.is_empty());
     }
 }

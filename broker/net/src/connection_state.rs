@@ -1,4 +1,4 @@
-//! What is known about one client connection.
+//! Per-connection state that handlers share.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,44 +11,43 @@ use millrace_wire::Frame;
 use parking_lot::Mutex;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
-use crate::sequence_gaps::Gaps;
+use crate::sequence_gaps::SequenceGaps;
 use crate::throttle::Mute;
 
 /// One client connection, as handlers see it.
 #[derive(Debug)]
 pub struct Conn {
-    /// Number of the connection since the broker started.
+    /// Sequence number since broker start.
     pub id: u64,
     /// Name of the listener that accepted it.
     pub listener: Arc<str>,
-    /// The address that the client reached us at.
+    /// The broker address that the client connected to.
     pub local_addr: SocketAddr,
-    /// The client's address.
     pub peer_addr: SocketAddr,
-    /// What the client is counted against.
+    /// Cached quota meters of the client.
     pub meters: Remembered,
-    /// What the client was allowed lately.
+    /// Cached authorization results.
     pub allowed: Allowed,
-    /// Until when the client is not heard.
+    /// Suspends reads while the client is throttled.
     pub mute: Mute,
-    /// What is missing of what its idempotent producer sent.
-    pub gaps: Gaps,
-    /// Who the client is, once that is known. It never becomes somebody else (KIP-368).
+    /// Rejected batches that the idempotent producer has not resent yet.
+    pub gaps: SequenceGaps,
+    /// Set on authentication. Re-authentication cannot change it (KIP-368).
     principal: OnceLock<Principal>,
-    /// The client's own certificate, if it showed one.
+    /// The client certificate, if one was presented.
     certificate: Option<CertificateDer<'static>>,
-    /// Which node of the cluster the client has shown to be.
+    /// The node id that the client has proven.
     node: OnceLock<i32>,
-    /// The name by which the client reached us, if TLS told it.
+    /// The TLS server name (SNI).
     server_name: OnceLock<String>,
     software: OnceLock<Software>,
     held: AtomicBool,
-    parting: AtomicBool,
-    /// On listeners where clients log in.
-    login: Option<Mutex<Session>>,
+    redirected: AtomicBool,
+    /// Set on SASL listeners.
+    sasl: Option<Mutex<Session>>,
 }
 
-/// Keeps later requests of a connection from being started, until it is dropped.
+/// Delays later requests of the connection until dropped.
 #[derive(Debug)]
 pub struct Hold(Arc<Conn>);
 
@@ -58,17 +57,15 @@ impl Drop for Hold {
     }
 }
 
-/// What a client said about itself in ApiVersions (KIP-511).
+/// Client software, as reported in ApiVersions (KIP-511).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Software {
-    /// Name of the client library.
     pub name: String,
-    /// Its version.
     pub version: String,
 }
 
 impl Software {
-    /// Whether it is librdkafka or one of those that stand on it, as far as their names tell.
+    /// Guesses from the name and version whether the client is based on librdkafka.
     pub fn is_librdkafka(&self) -> bool {
         let known =
             |name: &str| name.contains("rdkafka") || name.starts_with("confluent-kafka") || name == "ClickHouse";
@@ -77,14 +74,14 @@ impl Software {
 }
 
 impl Conn {
-    /// A connection whose listener asks for no authentication.
+    /// A connection on a listener without authentication.
     pub fn plaintext(id: u64, listener: Arc<str>, local_addr: SocketAddr, peer_addr: SocketAddr) -> Self {
         let conn = Self::unknown(id, listener, local_addr, peer_addr);
         conn.authenticated(Principal::anonymous());
         conn
     }
 
-    /// A connection whose client has yet to say who it is.
+    /// A connection that has not authenticated yet.
     pub fn unknown(id: u64, listener: Arc<str>, local_addr: SocketAddr, peer_addr: SocketAddr) -> Self {
         Self {
             id,
@@ -94,31 +91,31 @@ impl Conn {
             meters: Remembered::default(),
             allowed: Allowed::default(),
             mute: Mute::default(),
-            gaps: Gaps::default(),
+            gaps: SequenceGaps::default(),
             principal: OnceLock::new(),
             certificate: None,
             node: OnceLock::new(),
             server_name: OnceLock::new(),
             software: OnceLock::new(),
             held: AtomicBool::new(false),
-            parting: AtomicBool::new(false),
-            login: None,
+            redirected: AtomicBool::new(false),
+            sasl: None,
         }
     }
 
-    /// With the SASL session in which the client says who it is.
+    /// Attaches the SASL session that authenticates the client.
     #[must_use]
-    pub fn with_login(self, session: Session) -> Self {
-        Self { login: Some(Mutex::new(session)), ..self }
+    pub fn with_sasl(self, session: Session) -> Self {
+        Self { sasl: Some(Mutex::new(session)), ..self }
     }
 
-    /// With the certificate that the client showed.
+    /// Attaches the client certificate.
     #[must_use]
     pub fn with_certificate(self, certificate: Option<CertificateDer<'static>>) -> Self {
         Self { certificate, ..self }
     }
 
-    /// Whether the client is this node, which `check` finds out from its certificate; once it did, it is not asked again.
+    /// Verifies that the client is `node` by passing its certificate to `check`. Success is cached.
     ///
     /// # Errors
     /// Those of `check`.
@@ -131,47 +128,46 @@ impl Conn {
             return Ok(());
         }
         check(self.certificate.as_ref())?;
-        // Where nothing can be proven a client may be one node after another; the first one is remembered.
+        // Without certificates, a client can claim several node ids. Only the first is cached.
         let _ = self.node.set(node);
         Ok(())
     }
 
-    /// Whether the client is a node of the cluster that fetches as one.
+    /// Whether the client is a follower replica.
     #[inline]
     pub fn follows(&self) -> bool {
         self.node.get().is_some()
     }
 
-    /// The SASL session, where clients have one. The lock is for moments: nothing waits under it.
+    /// The session on a SASL listener. Never block or await while holding the lock.
     #[inline]
     pub fn login(&self) -> Option<&Mutex<Session>> {
-        self.login.as_ref()
+        self.sasl.as_ref()
     }
 
-    /// The client has shown that it is `principal`. False if it was somebody else before, which it stays.
+    /// Records the authenticated principal. Returns false, and changes nothing, if a different one is already set.
     pub fn authenticated(&self, principal: Principal) -> bool {
         *self.principal.get_or_init(|| principal.clone()) == principal
     }
 
-    /// Who the client is; `User:ANONYMOUS` as long as it has not said.
+    /// The authenticated principal, or `User:ANONYMOUS` before authentication.
     #[inline]
     pub fn principal(&self) -> &Principal {
         static ANONYMOUS: LazyLock<Principal> = LazyLock::new(Principal::anonymous);
         self.principal.get().unwrap_or(&ANONYMOUS)
     }
 
-    /// Remembers the name that the client asked for in its TLS handshake.
     pub fn set_server_name(&self, name: &str) {
         let _ = self.server_name.set(name.to_owned());
     }
 
-    /// The name that the client asked for in its TLS handshake. Addresses, and in Java names without a dot, are not told.
+    /// The TLS server name (SNI). Clients send none for IP addresses, and Java sends none for names without a dot.
     pub fn server_name(&self) -> Option<&str> {
         self.server_name.get().map(String::as_str)
     }
 
-    /// For a handler that has not done yet what must happen in the order of the requests. To be called before it returns
-    /// its future, which then drops the hold.
+    /// Delays later requests until the handler has done the work that must happen in request order. The handler calls
+    /// this before it returns its future, and the future drops the guard.
     #[inline]
     pub fn hold(self: &Arc<Self>) -> Hold {
         self.held.store(true, Ordering::Release);
@@ -182,14 +178,14 @@ impl Conn {
         self.held.load(Ordering::Acquire)
     }
 
-    /// What the client wants is elsewhere: the connection is closed as soon as nothing is under way, which makes the client
-    /// look for all leaders at once.
+    /// Closes the connection once it is idle, because leadership has moved. The disconnect makes the client refresh the
+    /// metadata of all partitions at once.
     pub fn part(&self) {
-        self.parting.store(true, Ordering::Release);
+        self.redirected.store(true, Ordering::Release);
     }
 
-    pub(super) fn is_parting(&self) -> bool {
-        self.parting.load(Ordering::Acquire)
+    pub(super) fn is_redirected(&self) -> bool {
+        self.redirected.load(Ordering::Acquire)
     }
 
     /// Whether the client may use APIs that need authentication.
@@ -198,27 +194,26 @@ impl Conn {
         self.principal.get().is_some()
     }
 
-    /// Remembers the client's software; the first word counts.
+    /// Records the client software. Only the first call has an effect.
     pub fn set_software(&self, software: Software) {
         let _ = self.software.set(software);
     }
 
-    /// The client's software, if it told.
     pub fn software(&self) -> Option<&Software> {
         self.software.get()
     }
 }
 
-/// What becomes of a request, ready for the socket.
+/// The result of handling a request.
 #[derive(Debug)]
 pub enum Outcome {
-    /// Write this.
+    /// Send the response.
     Send(Frame),
-    /// Write this, and close the connection.
+    /// Send the response, then close the connection.
     Last(Frame, String),
-    /// Nothing is to be written.
+    /// Send no response.
     Silent,
-    /// Close the connection once earlier answers are out.
+    /// Close the connection after earlier responses are sent.
     Close(String),
     /// The handler panicked: close the connection.
     Panicked,

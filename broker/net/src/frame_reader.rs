@@ -1,105 +1,96 @@
-//! Cuts the byte stream of a connection into frames.
+//! Splits the byte stream of a connection into frames.
 //!
 //! ```text
 //! size:i32 │ body, `size` bytes │ size:i32 │ …
 //! ```
 //!
-//! A frame of up to 16 KiB is copied out of the worker's scratch buffer into an
-//! allocation of its exact size. A larger one gets a buffer of its own, once its
-//! first bytes are there and the memory for it is granted; the rest is then
-//! read straight into that buffer.
+//! A frame of up to 16 KiB is copied from the worker's scratch buffer into an allocation of its exact size. A larger
+//! frame gets its buffer after its first bytes arrive and its memory is reserved. The rest is read directly into that
+//! buffer.
 
 use bytes::BytesMut;
 use thiserror::Error;
 
 use crate::options::{PROBE_BYTES, SCRATCH_BYTES, SMALL_FRAME_BYTES};
 
-/// Why a connection's bytes make no frame.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum IntakeError {
+pub enum FrameError {
     /// Negative or zero.
-    #[error("a frame size of {0}")]
+    #[error("invalid frame size {0}")]
     BadSize(i32),
-    /// Longer than `socket.request.max.bytes`, or than this API may be.
-    #[error("a frame of {size} bytes where at most {limit} are allowed")]
-    TooLong {
-        /// Announced bytes.
-        size: usize,
-        /// Allowed bytes.
-        limit: usize,
-    },
-    /// The bytes are no size but the beginning of a TLS handshake.
+    /// Exceeds `socket.request.max.bytes` or the limit of the API.
+    #[error("frame of {size} bytes exceeds the limit of {limit} bytes")]
+    TooLong { size: usize, limit: usize },
+    /// The size field holds the start of a TLS handshake.
     #[error(
-        "the client speaks TLS on a listener without it; set security.protocol=PLAINTEXT in the client, or let it use another listener"
+        "the client uses TLS on a plaintext listener; set security.protocol=PLAINTEXT in the client, or use another listener"
     )]
     Tls,
 }
 
-/// How a TLS handshake begins.
-const TLS: [u8; 2] = [22, 3];
+/// First bytes of a TLS handshake record.
+const TLS_PREFIX: [u8; 2] = [22, 3];
 
-/// Where the next bytes of the stream are to go.
+/// The reader's next step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Next {
-    /// Into scratch, at most this many.
+    /// Read at most this many bytes into the scratch buffer.
     Scratch(usize),
-    /// Straight into the frame's own buffer, at most this many.
+    /// Read at most this many bytes directly into the frame's buffer.
     Body(usize),
-    /// Nowhere, until memory for a frame of this many bytes is granted.
+    /// Reserve memory for a frame of this size.
     Memory(usize),
-    /// Nowhere: a frame is complete.
+    /// Take the complete frame.
     Complete,
 }
 
-/// The frame that is being read.
+/// Assembles one frame at a time.
 #[derive(Debug, Default)]
-pub struct Intake {
+pub struct FrameReader {
     size: [u8; 4],
     size_len: usize,
-    want: usize,
+    frame_size: usize,
     body: BytesMut,
     granted: bool,
-    /// Whether the last frame was large: the next one is expected to be, and
-    /// little of it is taken through scratch.
+    /// Set after a large frame. The next one is probably large too, so little of it is copied through scratch.
     expect_large: bool,
 }
 
-impl Intake {
-    /// Whether a frame has begun and is not complete.
+impl FrameReader {
+    /// Whether the reader holds any bytes of a frame.
     #[inline]
     pub fn is_partial(&self) -> bool {
         self.size_len > 0
     }
 
-    /// The API that the frame under way asks for, once its number is there.
+    /// The API key of the current frame, once it has arrived.
     #[inline]
     pub fn api_key(&self) -> Option<i16> {
         let key = self.body.get(..2)?;
         Some(i16::from_be_bytes([key[0], key[1]]))
     }
 
-    /// Announced size of the frame under way, 0 when it has none yet.
+    /// Declared size of the current frame, or 0 if it has not arrived.
     #[inline]
-    pub fn want(&self) -> usize {
-        self.want
+    pub fn frame_size(&self) -> usize {
+        self.frame_size
     }
 
-    /// Bytes of the frame under way that are there.
+    /// Body bytes received so far.
     #[inline]
     pub fn received(&self) -> usize {
         self.body.len()
     }
 
-    /// Where the next bytes are to go.
     #[inline]
     pub fn next(&self) -> Next {
-        if self.want == 0 {
+        if self.frame_size == 0 {
             return Next::Scratch(if self.expect_large { self.size.len() + PROBE_BYTES } else { SCRATCH_BYTES });
         }
-        let missing = self.want - self.body.len();
+        let missing = self.frame_size - self.body.len();
         if missing == 0 || (self.is_large() && self.body.len() >= PROBE_BYTES) {
             return match (self.granted, missing) {
-                (false, _) => Next::Memory(self.want),
+                (false, _) => Next::Memory(self.frame_size),
                 (true, 0) => Next::Complete,
                 (true, _) => Next::Body(missing),
             };
@@ -108,14 +99,14 @@ impl Intake {
     }
 
     fn is_large(&self) -> bool {
-        self.want > SMALL_FRAME_BYTES
+        self.frame_size > SMALL_FRAME_BYTES
     }
 
-    /// Takes bytes from the front of `input`, as far as one frame goes or
-    /// memory must be granted first. `limit` is the longest frame allowed.
+    /// Consumes `input` up to the end of the frame, or until memory must be reserved. `limit` is the maximum frame
+    /// size.
     #[inline]
-    pub fn feed(&mut self, input: &mut &[u8], limit: usize) -> Result<(), IntakeError> {
-        if self.want == 0 {
+    pub fn feed(&mut self, input: &mut &[u8], limit: usize) -> Result<(), FrameError> {
+        if self.frame_size == 0 {
             let take = (self.size.len() - self.size_len).min(input.len());
             let (head, rest) = input.split_at(take);
             self.size[self.size_len..self.size_len + take].copy_from_slice(head);
@@ -125,35 +116,36 @@ impl Intake {
                 return Ok(());
             }
             let size = i32::from_be_bytes(self.size);
-            let want = usize::try_from(size).map_err(|_| IntakeError::BadSize(size))?;
-            if want == 0 {
-                return Err(IntakeError::BadSize(size));
+            let frame_size = usize::try_from(size).map_err(|_| FrameError::BadSize(size))?;
+            if frame_size == 0 {
+                return Err(FrameError::BadSize(size));
             }
-            check(want, limit).map_err(|error| if self.size.starts_with(&TLS) { IntakeError::Tls } else { error })?;
-            self.want = want;
+            check(frame_size, limit)
+                .map_err(|error| if self.size.starts_with(&TLS_PREFIX) { FrameError::Tls } else { error })?;
+            self.frame_size = frame_size;
         }
-        let goal = if self.is_large() && !self.granted { PROBE_BYTES } else { self.want };
+        let goal = if self.is_large() && !self.granted { PROBE_BYTES } else { self.frame_size };
         let take = goal.saturating_sub(self.body.len()).min(input.len());
-        let (piece, rest) = input.split_at(take);
+        let (chunk, rest) = input.split_at(take);
         if self.body.capacity() == 0 {
             self.body.reserve(goal);
         }
-        self.body.extend_from_slice(piece);
+        self.body.extend_from_slice(chunk);
         *input = rest;
         Ok(())
     }
 
-    /// Memory is granted: a large frame gets its buffer.
+    /// Marks the memory as reserved and allocates the buffer of a large frame.
     pub fn grant(&mut self) {
         self.granted = true;
         if self.is_large() {
-            let mut body = BytesMut::with_capacity(self.want);
+            let mut body = BytesMut::with_capacity(self.frame_size);
             body.extend_from_slice(&self.body);
             self.body = body;
         }
     }
 
-    /// The buffer that [`Next::Body`] means.
+    /// The buffer to fill for [`Next::Body`].
     #[inline]
     pub fn body_mut(&mut self) -> &mut BytesMut {
         &mut self.body
@@ -168,11 +160,11 @@ impl Intake {
     }
 }
 
-/// Refuses a frame beyond `limit`.
+/// Rejects a frame larger than `limit`.
 #[inline]
-pub fn check(size: usize, limit: usize) -> Result<(), IntakeError> {
+pub fn check(size: usize, limit: usize) -> Result<(), FrameError> {
     if size > limit {
-        return Err(IntakeError::TooLong { size, limit });
+        return Err(FrameError::TooLong { size, limit });
     }
     Ok(())
 }
@@ -188,22 +180,22 @@ mod tests {
         frames.iter().flat_map(|f| [&(f.len() as i32).to_be_bytes()[..], f].concat()).collect()
     }
 
-    /// Plays a stream in the given piece sizes, as a connection would.
-    fn play(bytes: &[u8], pieces: &[usize]) -> Vec<Vec<u8>> {
-        let (mut intake, mut frames) = (Intake::default(), Vec::new());
-        let mut pieces = pieces.iter().copied().cycle();
+    /// Feeds the stream in chunks of the given sizes, as a connection would.
+    fn read_frames(bytes: &[u8], chunks: &[usize]) -> Vec<Vec<u8>> {
+        let (mut reader, mut frames) = (FrameReader::default(), Vec::new());
+        let mut chunks = chunks.iter().copied().cycle();
         let (mut rest, mut input): (&[u8], &[u8]) = (bytes, &[]);
         loop {
-            match intake.next() {
-                Next::Complete => frames.push(intake.take().to_vec()),
-                Next::Memory(_) => intake.grant(),
-                Next::Scratch(_) if !input.is_empty() => intake.feed(&mut input, LIMIT).unwrap(),
-                Next::Body(_) if !input.is_empty() => intake.feed(&mut input, LIMIT).unwrap(),
-                Next::Scratch(most) | Next::Body(most) => {
+            match reader.next() {
+                Next::Complete => frames.push(reader.take().to_vec()),
+                Next::Memory(_) => reader.grant(),
+                Next::Scratch(_) if !input.is_empty() => reader.feed(&mut input, LIMIT).unwrap(),
+                Next::Body(_) if !input.is_empty() => reader.feed(&mut input, LIMIT).unwrap(),
+                Next::Scratch(max) | Next::Body(max) => {
                     if rest.is_empty() {
                         return frames;
                     }
-                    let n = pieces.next().unwrap().clamp(1, most).min(rest.len());
+                    let n = chunks.next().unwrap().clamp(1, max).min(rest.len());
                     (input, rest) = rest.split_at(n);
                 }
             }
@@ -212,43 +204,43 @@ mod tests {
 
     proptest! {
         #[test]
-        fn frames_come_out_as_they_went_in(
+        fn frames_survive_any_chunking(
             sizes in prop::collection::vec(
                 prop_oneof![1usize..300, 16_000usize..17_000, 60_000usize..90_000], 1..6),
-            pieces in prop::collection::vec(1usize..70_000, 1..6),
+            chunks in prop::collection::vec(1usize..70_000, 1..6),
         ) {
             let frames: Vec<Vec<u8>> = sizes
                 .iter()
                 .enumerate()
                 .map(|(i, &n)| (0..n).map(|k| (k * 7 + i) as u8).collect())
                 .collect();
-            prop_assert_eq!(play(&stream(&frames), &pieces), frames);
+            prop_assert_eq!(read_frames(&stream(&frames), &chunks), frames);
         }
     }
 
     #[test]
-    fn impossible_sizes_are_refused_before_anything_is_reserved() {
+    fn invalid_sizes_are_rejected_before_allocation() {
         for (size, error) in [
-            (-1i32, IntakeError::BadSize(-1)),
-            (0, IntakeError::BadSize(0)),
-            (i32::MAX, IntakeError::TooLong { size: i32::MAX as usize, limit: LIMIT }),
+            (-1i32, FrameError::BadSize(-1)),
+            (0, FrameError::BadSize(0)),
+            (i32::MAX, FrameError::TooLong { size: i32::MAX as usize, limit: LIMIT }),
         ] {
-            let mut intake = Intake::default();
+            let mut reader = FrameReader::default();
             let bytes = size.to_be_bytes();
-            assert_eq!(intake.feed(&mut &bytes[..], LIMIT), Err(error));
-            assert_eq!(intake.body.capacity(), 0);
+            assert_eq!(reader.feed(&mut &bytes[..], LIMIT), Err(error));
+            assert_eq!(reader.body.capacity(), 0);
         }
     }
 
     #[test]
     fn a_large_frame_waits_for_memory_after_its_first_bytes() {
-        let mut intake = Intake::default();
+        let mut reader = FrameReader::default();
         let mut bytes = Vec::from(500_000i32.to_be_bytes());
         bytes.extend_from_slice(&[0; PROBE_BYTES]);
-        intake.feed(&mut &bytes[..], LIMIT).unwrap();
-        assert_eq!(intake.next(), Next::Memory(500_000));
-        assert!(intake.body.capacity() < 2 * PROBE_BYTES);
-        intake.grant();
-        assert_eq!(intake.next(), Next::Body(500_000 - PROBE_BYTES));
+        reader.feed(&mut &bytes[..], LIMIT).unwrap();
+        assert_eq!(reader.next(), Next::Memory(500_000));
+        assert!(reader.body.capacity() < 2 * PROBE_BYTES);
+        reader.grant();
+        assert_eq!(reader.next(), Next::Body(500_000 - PROBE_BYTES));
     }
 }

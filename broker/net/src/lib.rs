@@ -1,5 +1,4 @@
-//! Listeners and connections: from accepted sockets to frames, and from answers
-//! back to sockets.
+//! The network layer: accepts connections, reads request frames and writes responses.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod close_reason;
@@ -24,13 +23,19 @@ pub mod tls;
 pub use connection_limits::ConnLimits;
 pub use connection_state::{Conn, Hold, Outcome, Software};
 pub use listener::{BindError, BoundListener, ListenerSpec, Server};
-pub use min_rate::Pace;
-pub use options::{NetOptions, Times};
-pub use request_timing::Spent;
-pub use response_memory::AnswerMemory;
-pub use sequence_gaps::{Place, key as partition_key};
+pub use min_rate::MinRate;
+pub use options::{NetOptions, Timeouts};
+pub use request_timing::RequestTiming;
+pub use response_memory::ResponseMemory;
+pub use sequence_gaps::{BatchSequence, key as partition_key};
 pub use service::{Dispatched, FrameRule, Pending, Service};
 pub use stats::NetStats;
+
+// Former names.
+#[doc(hidden)]
+pub use {
+    BatchSequence as Place, MinRate as Pace, RequestTiming as Spent, ResponseMemory as AnswerMemory, Timeouts as Times,
+};
 
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! Listening sockets, the limits on connections, and the orderly stop.
+//! Binds listeners, accepts connections and shuts them down gracefully.
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,11 +15,11 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::close_reason::End;
+use crate::close_reason::CloseReason;
 use crate::connection::Connection;
-use crate::connection_limits::{ConnLimits, Gate, Slot};
+use crate::connection_limits::{ConnLimits, ConnectionLimiter, Slot};
 use crate::connection_state::Conn;
-use crate::options::{BROKERS_SPARE, NetOptions};
+use crate::options::{INTER_BROKER_RESERVE, NetOptions};
 use crate::request_memory::RequestMemory;
 use crate::service::Service;
 use crate::shared::Shared;
@@ -27,60 +27,37 @@ use crate::stats::NetStats;
 use crate::tls::ListenerTls;
 use crate::tls::handshake::{HandshakeError, Handshakes};
 
-/// Pause after a failed accept (out of file descriptors, most likely).
-const ACCEPT_RETRY: Duration = Duration::from_millis(50);
+/// Backoff after a failed accept, which usually means that file descriptors ran out.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Quiet time after which the kernel probes whether a peer is still there.
+/// Idle time before the kernel sends TCP keepalive probes.
 const KEEPALIVE: Duration = Duration::from_secs(120);
 
-/// Time that stopping may take before what is left is abandoned.
-const STOP_TIME: Duration = Duration::from_millis(1800);
+/// Connections that are still open after this time are abandoned.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(1800);
 
 /// One entry of `listeners`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListenerSpec {
-    /// The listener's name, `PLAINTEXT` for one.
+    /// For example `PLAINTEXT`.
     pub name: String,
-    /// Host to bind; empty for every address of the machine.
+    /// Empty binds all interfaces.
     pub host: String,
-    /// Port to bind; 0 for any.
+    /// 0 binds an ephemeral port.
     pub port: u16,
 }
 
-/// An address that cannot be listened on.
 #[derive(Debug, Error)]
 pub enum BindError {
-    /// The host name leads nowhere.
     #[error("listener {listener}: cannot resolve {host}: {source}")]
-    Resolve {
-        /// The listener's name.
-        listener: String,
-        /// The host that was asked for.
-        host: String,
-        /// What the resolver said.
-        source: io::Error,
-    },
-    /// Another process has the port.
+    Resolve { listener: String, host: String, source: io::Error },
     #[error("listener {listener}: {addr} is in use by another process")]
-    InUse {
-        /// The listener's name.
-        listener: String,
-        /// The busy address.
-        addr: SocketAddr,
-    },
-    /// The system refuses.
+    InUse { listener: String, addr: SocketAddr },
     #[error("listener {listener}: cannot listen on {addr}: {source}")]
-    Refused {
-        /// The listener's name.
-        listener: String,
-        /// The address.
-        addr: SocketAddr,
-        /// What the system said.
-        source: io::Error,
-    },
+    Refused { listener: String, addr: SocketAddr, source: io::Error },
 }
 
-/// A listener whose sockets are bound and that does not yet accept.
+/// A listener that is bound but not accepting yet.
 #[derive(Debug)]
 pub struct BoundListener {
     name: Arc<str>,
@@ -90,8 +67,7 @@ pub struct BoundListener {
 }
 
 impl BoundListener {
-    /// Binds every address that the host name stands for. With port 0 the
-    /// first address picks the port and the others follow.
+    /// Binds every address that the host resolves to. With port 0, the first address picks the port for all of them.
     pub async fn bind(spec: &ListenerSpec, options: &NetOptions) -> Result<Self, BindError> {
         let addrs = resolve(spec).await?;
         let mut bound = Self { name: spec.name.as_str().into(), sockets: Vec::new(), port: spec.port, tls: None };
@@ -106,7 +82,7 @@ impl BoundListener {
                 Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
                     return Err(BindError::InUse { listener: spec.name.clone(), addr });
                 }
-                // A machine may lack IPv6, or one of a name's addresses.
+                // The machine may lack IPv6, or one of the resolved addresses.
                 Err(source) => {
                     first_failure.get_or_insert(BindError::Refused { listener: spec.name.clone(), addr, source });
                 }
@@ -118,23 +94,20 @@ impl BoundListener {
         }
     }
 
-    /// Clients must speak TLS, if there are certificates for it.
+    /// Requires TLS if `tls` is set.
     #[must_use]
     pub fn with_tls(self, tls: Option<Arc<ListenerTls>>) -> Self {
         Self { tls, ..self }
     }
 
-    /// The listener's name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The port that is bound.
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// The addresses that are bound.
     pub fn local_addrs(&self) -> Vec<SocketAddr> {
         self.sockets.iter().filter_map(|socket| socket.local_addr().ok()).collect()
     }
@@ -162,7 +135,7 @@ fn listen(addr: SocketAddr, options: &NetOptions) -> io::Result<TcpListener> {
     }
     socket.set_reuse_address(true)?;
     socket.set_nonblocking(true)?;
-    // Set before listening, so that accepted sockets announce the right window.
+    // Set before `listen`, so that accepted sockets advertise the right TCP window.
     if let Some(bytes) = options.receive_buffer {
         socket.set_recv_buffer_size(bytes)?;
     }
@@ -180,14 +153,14 @@ pub struct Server<S> {
 struct Inner<S> {
     shared: Arc<Shared<S>>,
     options: NetOptions,
-    gate: Arc<Gate>,
+    limiter: Arc<ConnectionLimiter>,
     handshakes: Handshakes,
     next_id: AtomicU64,
     log_limit: LogLimit,
 }
 
 impl<S: Service> Server<S> {
-    /// Starts to accept on all listeners.
+    /// Starts accepting on all listeners.
     pub fn start(listeners: Vec<BoundListener>, options: NetOptions, service: Arc<S>) -> Self {
         let inner = Arc::new(Inner {
             shared: Arc::new(Shared {
@@ -200,7 +173,7 @@ impl<S: Service> Server<S> {
                 stopping: AtomicBool::new(false),
                 shutdown: CancellationToken::new(),
             }),
-            gate: Gate::new(options.limits.clone()),
+            limiter: ConnectionLimiter::new(options.limits.clone()),
             handshakes: Handshakes::default(),
             options,
             next_id: AtomicU64::new(1),
@@ -208,83 +181,88 @@ impl<S: Service> Server<S> {
         });
         let tasks = TaskTracker::new();
         for BoundListener { name, sockets, tls, .. } in listeners {
-            let own = inner.options.listener_limits.get(&*name).cloned().map(Gate::new);
+            let listener_limiter = inner.options.listener_limits.get(&*name).cloned().map(ConnectionLimiter::new);
             for socket in sockets {
-                let spare = if inner.options.between_brokers.as_deref() == Some(&*name) { BROKERS_SPARE } else { 0 };
-                let door = Door { listener: name.clone(), socket, own: own.clone(), spare, tls: tls.clone() };
-                tasks.spawn(accept_loop(inner.clone(), tasks.clone(), door));
+                let reserve =
+                    if inner.options.between_brokers.as_deref() == Some(&*name) { INTER_BROKER_RESERVE } else { 0 };
+                let acceptor = Acceptor {
+                    listener: name.clone(),
+                    socket,
+                    listener_limiter: listener_limiter.clone(),
+                    reserve,
+                    tls: tls.clone(),
+                };
+                tasks.spawn(accept_loop(inner.clone(), tasks.clone(), acceptor));
             }
         }
         Self { inner, tasks }
     }
 
-    /// New limits on connections, for those that come from now on.
+    /// Replaces the connection limits. Existing connections stay open.
     pub fn set_limits(&self, limits: ConnLimits) {
-        self.inner.gate.set(limits);
+        self.inner.limiter.set(limits);
     }
 
-    /// Connections that are open.
+    /// Number of open connections.
     pub fn connections(&self) -> u64 {
         self.stats().open.load(Ordering::Relaxed)
     }
 
-    /// Counters.
     pub fn stats(&self) -> &Arc<NetStats> {
         &self.inner.shared.stats
     }
 
-    /// Bytes of requests in memory, about.
+    /// Approximate memory reserved for requests.
     pub fn request_bytes(&self) -> usize {
         self.inner.shared.memory.used()
     }
 
-    /// Stops accepting, answers what is in flight and closes every connection.
-    /// Takes less than two seconds.
+    /// Stops accepting, finishes the requests in flight and closes all connections, in less than two seconds.
     pub async fn shutdown(&self) {
         self.inner.shared.stopping.store(true, Ordering::Release);
         self.inner.shared.shutdown.cancel();
         self.tasks.close();
-        if tokio::time::timeout(STOP_TIME, self.tasks.wait()).await.is_err() {
+        if tokio::time::timeout(SHUTDOWN_TIMEOUT, self.tasks.wait()).await.is_err() {
             tracing::info!(connections = self.connections(), "connections abandoned at shutdown");
         }
     }
 }
 
-/// One socket of a listener, and the limits that the listener has for itself.
-struct Door {
+/// One socket of a listener, with the listener's own limiter.
+struct Acceptor {
     listener: Arc<str>,
     socket: TcpListener,
-    own: Option<Arc<Gate>>,
-    /// Connections beyond the limit on all.
-    spare: usize,
+    listener_limiter: Option<Arc<ConnectionLimiter>>,
+    /// Connections allowed above the broker's total limit.
+    reserve: usize,
     tls: Option<Arc<ListenerTls>>,
 }
 
-async fn accept_loop<S: Service>(inner: Arc<Inner<S>>, tasks: TaskTracker, door: Door) {
+async fn accept_loop<S: Service>(inner: Arc<Inner<S>>, tasks: TaskTracker, acceptor: Acceptor) {
     let stop = inner.shared.shutdown.clone();
-    while let Some(accepted) = stop.run_until_cancelled(door.accept(&inner.gate)).await {
+    while let Some(accepted) = stop.run_until_cancelled(acceptor.accept(&inner.limiter)).await {
         match accepted {
             Ok((stream, peer, slots)) => {
                 if let Err(wait) = inner.shared.service.admit(peer.ip()) {
                     inner.log_refused(peer, "too many new connections from this address");
                     let stop = stop.clone();
-                    // Who is closed at once comes back at once.
+                    // Delay the close, or the client would reconnect immediately.
                     tasks.spawn(async move {
                         stop.run_until_cancelled(tokio::time::sleep(wait)).await;
                         drop((stream, slots));
                     });
                     continue;
                 }
-                let Some(ip_slot) = inner.gate.admit(peer.ip()) else {
+                let Some(ip_slot) = inner.limiter.acquire_ip(peer.ip()) else {
                     inner.log_refused(peer, "too many connections from this address");
                     continue;
                 };
                 let inner = inner.clone();
-                let (listener, tls) = (door.listener.clone(), door.tls.clone());
+                let (listener, tls) = (acceptor.listener.clone(), acceptor.tls.clone());
                 tasks.spawn(async move {
                     match tls {
                         None => serve(&inner, listener, stream, peer).await,
-                        // In a box, so that connections without TLS do not take the memory that this needs.
+                        // Boxed, so that plaintext connections do not pay for the size of this future.
                         Some(tls) => Box::pin(serve_tls(&inner, &tls, listener, (stream, peer))).await,
                     }
                     drop((slots, ip_slot));
@@ -292,29 +270,32 @@ async fn accept_loop<S: Service>(inner: Arc<Inner<S>>, tasks: TaskTracker, door:
             }
             Err(error) => {
                 if inner.log_limit.allows() {
-                    tracing::error!(%error, listener = &*door.listener, "cannot accept a connection");
+                    tracing::error!(%error, listener = &*acceptor.listener, "failed to accept a connection");
                 }
-                tokio::time::sleep(ACCEPT_RETRY).await;
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
             }
         }
     }
 }
 
-impl Door {
-    /// Waits for a connection and then for room: a socket that nobody comes to must not hold a place.
-    async fn accept(&self, all: &Arc<Gate>) -> io::Result<(TcpStream, SocketAddr, (Option<Slot>, Slot))> {
+impl Acceptor {
+    /// Accepts first and then waits for slots, so that an unused listener holds none.
+    async fn accept(
+        &self,
+        broker_limiter: &Arc<ConnectionLimiter>,
+    ) -> io::Result<(TcpStream, SocketAddr, (Option<Slot>, Slot))> {
         let (stream, peer) = self.socket.accept().await?;
-        let own = match &self.own {
-            Some(gate) => Some(gate.room(0).await),
+        let listener_limiter = match &self.listener_limiter {
+            Some(limiter) => Some(limiter.acquire(0).await),
             None => None,
         };
-        Ok((stream, peer, (own, all.room(self.spare).await)))
+        Ok((stream, peer, (listener_limiter, broker_limiter.acquire(self.reserve).await)))
     }
 }
 
 async fn serve<S: Service>(inner: &Arc<Inner<S>>, listener: Arc<str>, stream: TcpStream, peer: SocketAddr) {
-    let Ok(local) = prepare(&stream, &inner.options) else {
-        // The peer has gone between accept and now.
+    let Ok(local) = configure_socket(&stream, &inner.options) else {
+        // The peer disconnected after the accept.
         return;
     };
     inner.run(&mut inner.connection(stream, inner.conn(listener, (local, peer), Principal::anonymous()))).await;
@@ -326,13 +307,13 @@ async fn serve_tls<S: Service>(
     listener: Arc<str>,
     (stream, peer): (TcpStream, SocketAddr),
 ) {
-    let Ok(local) = prepare(&stream, &inner.options) else {
+    let Ok(local) = configure_socket(&stream, &inner.options) else {
         return;
     };
-    // Its memory is given back when it is done.
-    let shaking = Box::pin(inner.handshakes.shake(tls, stream));
-    let Some(shaken) = inner.shared.shutdown.run_until_cancelled(shaking).await else { return };
-    match shaken {
+    // Boxed, so that the handshake's memory is freed when it completes.
+    let handshake = Box::pin(inner.handshakes.accept(tls, stream));
+    let Some(result) = inner.shared.shutdown.run_until_cancelled(handshake).await else { return };
+    match result {
         Ok((stream, principal)) => {
             inner.shared.stats.handshakes.fetch_add(1, Ordering::Relaxed);
             let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
@@ -342,13 +323,13 @@ async fn serve_tls<S: Service>(
             }
             let mut connection = inner.connection(stream, conn);
             inner.run(&mut connection).await;
-            connection.say_goodbye().await;
+            connection.send_close_notify().await;
         }
         Err(error) => inner.log_handshake(&listener, peer, &error),
     }
 }
 
-fn prepare(stream: &TcpStream, options: &NetOptions) -> io::Result<SocketAddr> {
+fn configure_socket(stream: &TcpStream, options: &NetOptions) -> io::Result<SocketAddr> {
     stream.set_nodelay(true)?;
     let socket = SockRef::from(stream);
     socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE))?;
@@ -359,13 +340,13 @@ fn prepare(stream: &TcpStream, options: &NetOptions) -> io::Result<SocketAddr> {
 }
 
 impl<S: Service> Inner<S> {
-    /// Where clients log in, they have yet to say who they are, whatever their certificates say.
+    /// On a SASL listener, the connection starts unauthenticated even if it has a client certificate.
     fn conn(&self, listener: Arc<str>, (local, peer): (SocketAddr, SocketAddr), principal: Principal) -> Conn {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
-        let entrance = self.options.entrances.get(&*listener).cloned();
+        let sasl = self.options.entrances.get(&*listener).cloned();
         let conn = Conn::unknown(id, listener, local, peer);
-        match entrance {
-            Some(entrance) => conn.with_login(Session::new(entrance)),
+        match sasl {
+            Some(sasl) => conn.with_sasl(Session::new(sasl)),
             None => {
                 conn.authenticated(principal);
                 conn
@@ -377,22 +358,22 @@ impl<S: Service> Inner<S> {
         Connection::new(io, Arc::new(conn), self.shared.clone())
     }
 
-    /// Serves a connection until it is over.
+    /// Serves a connection until it closes.
     async fn run<IO: AsyncRead + AsyncWrite + Unpin>(&self, connection: &mut Connection<IO, S>) {
         let (id, peer) = (connection.conn().id, connection.conn().peer_addr);
         let stats = &self.shared.stats;
         let listener = connection.conn().listener.clone();
-        stats.count_begin(&listener);
+        stats.count_open(&listener);
         tracing::trace!(conn = id, %peer, "connection accepted");
-        let end = connection.await;
-        stats.count_end(&listener, &end);
-        self.log_end(id, peer, end);
+        let close_reason = connection.await;
+        stats.count_close(&listener, &close_reason);
+        self.log_close(id, peer, close_reason);
     }
 }
 
 impl<S> Inner<S> {
     fn log_handshake(&self, listener: &str, peer: SocketAddr, error: &HandshakeError) {
-        if let HandshakeError::Gone = error {
+        if let HandshakeError::Closed = error {
             return tracing::trace!(%peer, listener, %error, "connection closed");
         }
         self.shared.stats.handshakes_failed.fetch_add(1, Ordering::Relaxed);
@@ -409,17 +390,19 @@ impl<S> Inner<S> {
         }
     }
 
-    fn log_end(&self, conn: u64, peer: SocketAddr, end: End) {
-        match end {
-            End::Eof | End::Shutdown | End::Parted => tracing::trace!(conn, %peer, "connection closed"),
-            End::Idle => tracing::debug!(conn, %peer, "connection closed: idle for too long"),
-            End::Io(error) => tracing::debug!(conn, %peer, %error, "connection lost"),
-            End::Refused(reason) => {
+    fn log_close(&self, conn: u64, peer: SocketAddr, close_reason: CloseReason) {
+        match close_reason {
+            CloseReason::Eof | CloseReason::Shutdown | CloseReason::Redirected => {
+                tracing::trace!(conn, %peer, "connection closed")
+            }
+            CloseReason::Idle => tracing::debug!(conn, %peer, "connection closed: idle timeout"),
+            CloseReason::Io(error) => tracing::debug!(conn, %peer, %error, "connection lost"),
+            CloseReason::Refused(reason) => {
                 if self.log_limit.allows() {
                     tracing::info!(conn, %peer, reason, "connection closed");
                 }
             }
-            End::Panic(reason) => {
+            CloseReason::Panic(reason) => {
                 if self.log_limit.allows() {
                     tracing::error!(conn, %peer, reason, "connection closed");
                 }

@@ -1,41 +1,40 @@
-//! How fast a frame must arrive. A time limit for the whole frame would keep large ones from ever coming over a slow
-//! line; so what counts is, as in HTTP servers, whether its sender keeps up a least rate.
+//! The minimum rate at which a frame must arrive, as in HTTP servers. A timeout for the whole frame would make large
+//! frames impossible on slow links.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// What is asked of a sender.
 #[derive(Debug, Clone, Copy)]
-pub struct Pace {
-    /// Bytes that must arrive in a second, on the whole.
+pub struct MinRate {
+    /// Required average rate.
     pub bytes_per_second: u32,
-    /// How far the sender may fall behind that.
-    pub slack: Duration,
+    /// How far the sender may fall behind the rate.
+    pub grace: Duration,
 }
 
 /// One frame's progress.
 #[derive(Debug, Clone, Copy)]
 pub struct Progress {
-    looked: Instant,
+    checked_at: Instant,
     received: usize,
-    behind: Duration,
+    lag: Duration,
 }
 
 impl Progress {
-    /// From now on, with `received` bytes already there.
+    /// Starts measuring, with `received` bytes already read.
     pub fn start(now: Instant, received: usize) -> Self {
-        Self { looked: now, received, behind: Duration::ZERO }
+        Self { checked_at: now, received, lag: Duration::ZERO }
     }
 
-    /// Whether the sender keeps the pace, with `received` bytes there now. Bytes make up for time that was lost before
-    /// them and never for time to come: whoever stops is noticed within the slack, however much he has sent.
-    pub fn keeps(&mut self, pace: Pace, now: Instant, received: usize) -> bool {
+    /// Whether the sender meets the rate after `received` bytes in total. Bytes reduce the lag but earn no credit, so a
+    /// stalled sender is detected within the grace period, however much it sent before.
+    pub fn meets(&mut self, min_rate: MinRate, now: Instant, received: usize) -> bool {
         let new = received.saturating_sub(self.received);
-        let earned = Duration::from_secs_f64(new as f64 / f64::from(pace.bytes_per_second));
-        self.behind = (self.behind + (now - self.looked)).saturating_sub(earned);
-        (self.looked, self.received) = (now, received);
-        self.behind <= pace.slack
+        let earned = Duration::from_secs_f64(new as f64 / f64::from(min_rate.bytes_per_second));
+        self.lag = (self.lag + (now - self.checked_at)).saturating_sub(earned);
+        (self.checked_at, self.received) = (now, received);
+        self.lag <= min_rate.grace
     }
 }
 
@@ -43,23 +42,23 @@ impl Progress {
 mod tests {
     use super::*;
 
-    const PACE: Pace = Pace { bytes_per_second: 1000, slack: Duration::from_secs(5) };
+    const RATE: MinRate = MinRate { bytes_per_second: 1000, grace: Duration::from_secs(5) };
 
-    /// Seconds until a sender of `bytes` in each second, who stops after `stops` seconds, is given up.
-    fn given_up(bytes: usize, stops: u64) -> Option<u64> {
+    /// Seconds until a sender is disconnected that sends `bytes` per second for `stops_after` seconds.
+    fn disconnected_after(bytes: usize, stops_after: u64) -> Option<u64> {
         let start = Instant::now();
         let mut progress = Progress::start(start, 0);
         (1..=1000).find(|second| {
-            let received = bytes * stops.min(*second) as usize;
-            !progress.keeps(PACE, start + Duration::from_secs(*second), received)
+            let received = bytes * stops_after.min(*second) as usize;
+            !progress.meets(RATE, start + Duration::from_secs(*second), received)
         })
     }
 
     #[test]
-    fn only_the_rate_counts() {
-        assert_eq!(given_up(1000, 1000), None);
-        assert_eq!(given_up(0, 0), Some(6));
-        assert_eq!(given_up(500, 1000), Some(11));
-        assert_eq!(given_up(1_000_000, 100), Some(106), "what was sent fast earns no time");
+    fn only_senders_below_the_rate_are_disconnected() {
+        assert_eq!(disconnected_after(1000, 1000), None);
+        assert_eq!(disconnected_after(0, 0), Some(6));
+        assert_eq!(disconnected_after(500, 1000), Some(11));
+        assert_eq!(disconnected_after(1_000_000, 100), Some(106), "a fast start earns no credit");
     }
 }

@@ -1,9 +1,8 @@
-//! A cap on the memory of all requests that are being read or handled.
+//! Limits the memory of requests that are being read or handled.
 //!
-//! Lanes, so that no kind of request starves another: heartbeats and
-//! fetches keep flowing while producers wait for room, a few giants contend
-//! only with one another, and so do clients who have not said who they are.
-//! Whoever takes room takes all that its frame needs, so
+//! Separate pools prevent starvation: heartbeats and fetches proceed while producers wait for memory, and very large
+//! frames and unauthenticated clients compete only among themselves. A frame reserves its whole size at once, so two
+//! partly read frames cannot deadlock.
 //! that two half-read frames never wait for each other.
 
 use std::sync::Arc;
@@ -15,125 +14,122 @@ use tokio_util::sync::PollSemaphore;
 
 use crate::options::{KIB, SMALL_FRAME_BYTES};
 
-/// Frames above this size share the lane of giants.
-const GIANT_FRAME_BYTES: usize = 2 * KIB * KIB;
+/// Frames above this size use the pool for large frames.
+const NORMAL_FRAME_BYTES: usize = 2 * KIB * KIB;
 
-/// Room for frames of at most [`SMALL_FRAME_BYTES`].
-const SMALL_LANE_BYTES: usize = 16 * KIB * KIB;
+/// Pool size for frames of at most [`SMALL_FRAME_BYTES`].
+const SMALL_POOL_BYTES: usize = 16 * KIB * KIB;
 
-/// Room for frames of clients who have not said who they are, whatever their size.
-const STRANGERS_LANE_BYTES: usize = 16 * KIB * KIB;
+/// Pool size for all frames of unauthenticated clients.
+const UNAUTHENTICATED_POOL_BYTES: usize = 16 * KIB * KIB;
 
-/// Grain of the accounts.
+/// Bytes per semaphore permit.
 const UNIT: usize = KIB;
 
-/// Room for requests, shared by all connections.
+/// The memory pools that all connections share.
 #[derive(Debug)]
 pub struct RequestMemory {
-    small: Arc<Lane>,
-    normal: Arc<Lane>,
-    giant: Arc<Lane>,
-    strangers: Arc<Lane>,
+    small: Arc<Pool>,
+    normal: Arc<Pool>,
+    large: Arc<Pool>,
+    unauthenticated: Arc<Pool>,
 }
 
 #[derive(Debug)]
-struct Lane {
-    room: Arc<Semaphore>,
+struct Pool {
+    permits: Arc<Semaphore>,
     units: usize,
     waiting: AtomicUsize,
 }
 
-/// Room that a frame holds until it is dropped.
+/// Memory that a frame holds until dropped.
 #[derive(Debug)]
-pub struct Room {
+pub struct Reservation {
     _permit: OwnedSemaphorePermit,
-    lane: Arc<Lane>,
+    pool: Arc<Pool>,
 }
 
-impl Room {
-    /// Whether others wait for room in the same lane.
+impl Reservation {
+    /// Whether other frames wait for the same pool.
     pub fn is_contended(&self) -> bool {
-        self.lane.waiting.load(Ordering::Relaxed) > 0
+        self.pool.waiting.load(Ordering::Relaxed) > 0
     }
 }
 
-impl Lane {
+impl Pool {
     fn new(bytes: usize) -> Arc<Self> {
         let units = bytes.div_ceil(UNIT).clamp(1, Semaphore::MAX_PERMITS);
-        Arc::new(Self { room: Arc::new(Semaphore::new(units)), units, waiting: AtomicUsize::new(0) })
+        Arc::new(Self { permits: Arc::new(Semaphore::new(units)), units, waiting: AtomicUsize::new(0) })
     }
 }
 
 impl RequestMemory {
-    /// Room for `bytes` of frames above 16 KiB, and for one frame of
-    /// `max_request` bytes besides.
+    /// Provides `bytes` for frames above 16 KiB, plus memory for one frame of `max_request` bytes.
     pub fn new(bytes: usize, max_request: usize) -> Self {
         Self {
-            small: Lane::new(SMALL_LANE_BYTES),
-            normal: Lane::new(bytes.max(GIANT_FRAME_BYTES)),
-            giant: Lane::new(max_request.max(GIANT_FRAME_BYTES)),
-            strangers: Lane::new(STRANGERS_LANE_BYTES),
+            small: Pool::new(SMALL_POOL_BYTES),
+            normal: Pool::new(bytes.max(NORMAL_FRAME_BYTES)),
+            large: Pool::new(max_request.max(NORMAL_FRAME_BYTES)),
+            unauthenticated: Pool::new(UNAUTHENTICATED_POOL_BYTES),
         }
     }
 
-    /// Starts to ask for the room of a frame of `bytes`; `known` says whether its client has logged in, where that is
-    /// asked.
-    pub fn ask(&self, bytes: usize, known: bool) -> Asking {
-        let lane = if !known {
-            &self.strangers
+    /// Starts reserving memory for a frame of `bytes`.
+    pub fn reserve(&self, bytes: usize, authenticated: bool) -> PendingReservation {
+        let pool = if !authenticated {
+            &self.unauthenticated
         } else if bytes <= SMALL_FRAME_BYTES {
             &self.small
-        } else if bytes <= GIANT_FRAME_BYTES {
+        } else if bytes <= NORMAL_FRAME_BYTES {
             &self.normal
         } else {
-            &self.giant
+            &self.large
         };
-        Asking { units: bytes.div_ceil(UNIT).clamp(1, lane.units) as u32, lane: lane.clone(), queued: None }
+        PendingReservation { units: bytes.div_ceil(UNIT).clamp(1, pool.units) as u32, pool: pool.clone(), queued: None }
     }
 
-    /// Bytes taken at the moment, about.
+    /// Approximate number of reserved bytes.
     pub fn used(&self) -> usize {
-        [&self.small, &self.normal, &self.giant, &self.strangers]
+        [&self.small, &self.normal, &self.large, &self.unauthenticated]
             .iter()
-            .map(|lane| (lane.units - lane.room.available_permits()) * UNIT)
+            .map(|pool| (pool.units - pool.permits.available_permits()) * UNIT)
             .sum()
     }
 }
 
-/// A frame that waits for its room, in the order of asking.
+/// A frame that waits for memory, in FIFO order.
 #[derive(Debug)]
-pub struct Asking {
-    lane: Arc<Lane>,
+pub struct PendingReservation {
+    pool: Arc<Pool>,
     units: u32,
     queued: Option<Box<PollSemaphore>>,
 }
 
-impl Asking {
-    /// Ready once there is room.
-    pub fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Room> {
+impl PendingReservation {
+    pub fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Reservation> {
         if self.queued.is_none() {
-            if let Ok(permit) = self.lane.room.clone().try_acquire_many_owned(self.units) {
-                return Poll::Ready(self.room(permit));
+            if let Ok(permit) = self.pool.permits.clone().try_acquire_many_owned(self.units) {
+                return Poll::Ready(self.reservation(permit));
             }
-            self.lane.waiting.fetch_add(1, Ordering::Relaxed);
+            self.pool.waiting.fetch_add(1, Ordering::Relaxed);
         }
-        let queue = self.queued.get_or_insert_with(|| Box::new(PollSemaphore::new(self.lane.room.clone())));
+        let queue = self.queued.get_or_insert_with(|| Box::new(PollSemaphore::new(self.pool.permits.clone())));
         match ready!(queue.poll_acquire_many(cx, self.units)) {
-            Some(permit) => Poll::Ready(self.room(permit)),
+            Some(permit) => Poll::Ready(self.reservation(permit)),
             // The semaphore is never closed.
             None => Poll::Pending,
         }
     }
 
-    fn room(&self, permit: OwnedSemaphorePermit) -> Room {
-        Room { _permit: permit, lane: self.lane.clone() }
+    fn reservation(&self, permit: OwnedSemaphorePermit) -> Reservation {
+        Reservation { _permit: permit, pool: self.pool.clone() }
     }
 }
 
-impl Drop for Asking {
+impl Drop for PendingReservation {
     fn drop(&mut self) {
         if self.queued.is_some() {
-            self.lane.waiting.fetch_sub(1, Ordering::Relaxed);
+            self.pool.waiting.fetch_sub(1, Ordering::Relaxed);
         }
     }
 }
@@ -144,18 +140,18 @@ mod tests {
     use std::future::poll_fn;
 
     #[tokio::test]
-    async fn lanes_do_not_starve_each_other() {
+    async fn pools_do_not_starve_each_other() {
         let memory = RequestMemory::new(4 * KIB * KIB, 8 * KIB * KIB);
         let mut held = Vec::new();
         for _ in 0..2 {
-            let mut asking = memory.ask(2 * KIB * KIB, true);
-            held.push(poll_fn(|cx| asking.poll(cx)).await);
+            let mut reserving = memory.reserve(2 * KIB * KIB, true);
+            held.push(poll_fn(|cx| reserving.poll(cx)).await);
         }
-        let mut third = memory.ask(2 * KIB * KIB, true);
+        let mut third = memory.reserve(2 * KIB * KIB, true);
         let pending = poll_fn(|cx| Poll::Ready(third.poll(cx).is_pending())).await;
         assert!(pending && held[0].is_contended());
-        for (size, known) in [(100, true), (8 * KIB * KIB, true), (500 * KIB, false)] {
-            let mut other = memory.ask(size, known);
+        for (size, authenticated) in [(100, true), (8 * KIB * KIB, true), (500 * KIB, false)] {
+            let mut other = memory.reserve(size, authenticated);
             drop(poll_fn(|cx| other.poll(cx)).await);
         }
         held.pop();

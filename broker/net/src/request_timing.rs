@@ -1,47 +1,47 @@
-//! Where the time of a connection's requests goes. No clock is read for it: the connection hands on the times that it
-//! looks at anyway, so that what happens between two of them counts as one.
+//! Measures the phases of each request. It reuses the connection's clock samples instead of reading the clock, so all
+//! events between two samples get the same timestamp.
 
 use smallvec::SmallVec;
 use tokio::time::Instant;
 
-/// Where the time of one request went, in µs.
+/// Duration of each phase of a request, in µs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Spent {
+pub struct RequestTiming {
     pub api_key: i16,
-    /// Before its handler began.
+    /// Until the handler started.
     pub queue_us: u64,
-    /// Until the handler was done, or waited for something.
+    /// Until the handler finished or first had to wait.
     pub local_us: u64,
-    /// From then until it was done.
+    /// From the first wait until the handler finished.
     pub remote_us: u64,
-    /// Until the last byte of the answer was written.
+    /// Until the last byte of the response was written.
     pub response_us: u64,
     pub total_us: u64,
 }
 
 #[derive(Debug)]
-struct Ticket {
+struct InFlight {
     api_key: i16,
-    /// Its last byte.
+    /// When the last byte of the request arrived.
     arrived: Instant,
-    /// µs after `arrived`: its handler began, waited first, was done.
+    /// µs after `arrived` at which the handler started, first waited and finished.
     began: u32,
     waited: u32,
     done: u32,
-    /// Bytes of answers up to and with its own.
+    /// Offset in the connection's output at which this response ends.
     end: u64,
 }
 
-/// Requests that are not answered to the last byte, in their order.
+/// Tracks, in order, the requests whose responses are not fully written.
 #[derive(Debug, Default)]
-pub struct Tickets {
-    open: SmallVec<[Ticket; 1]>,
-    /// How many have begun at a time that is known, have their answer, and have it at a time that is known.
+pub struct RequestTimer {
+    open: SmallVec<[InFlight; 1]>,
+    /// Prefix lengths of `open`: requests with `waited` set, with a response, and with `done` set.
     timed: usize,
-    answered: usize,
+    responded: usize,
     done: usize,
-    /// Bytes of all answers, and of those that are written.
-    answers: u64,
+    /// Total response bytes queued and written.
+    response_bytes: u64,
     written: u64,
 }
 
@@ -49,53 +49,52 @@ fn micros(from: Instant, to: Instant) -> u32 {
     u32::try_from(to.saturating_duration_since(from).as_micros()).unwrap_or(u32::MAX)
 }
 
-impl Tickets {
-    /// How many there are.
+impl RequestTimer {
     #[inline]
     pub fn len(&self) -> usize {
         self.open.len()
     }
 
-    /// The handler of a request begins now.
+    /// Records the start of a handler.
     #[inline]
     pub fn begin(&mut self, api_key: i16, arrived: Instant, now: Instant) {
         let began = micros(arrived, now);
-        self.open.push(Ticket { api_key, arrived, began, waited: began, done: began, end: 0 });
+        self.open.push(InFlight { api_key, arrived, began, waited: began, done: began, end: 0 });
     }
 
-    /// The next request has its answer, of so many bytes.
+    /// Records the response size of the oldest request without a response.
     #[inline]
-    pub fn answer(&mut self, bytes: usize) {
-        self.answers += bytes as u64;
-        if let Some(ticket) = self.open.get_mut(self.answered) {
-            ticket.end = self.answers;
-            self.answered += 1;
+    pub fn respond(&mut self, bytes: usize) {
+        self.response_bytes += bytes as u64;
+        if let Some(request) = self.open.get_mut(self.responded) {
+            request.end = self.response_bytes;
+            self.responded += 1;
         }
     }
 
-    /// What happened since the last look has happened by now.
+    /// Timestamps all events since the previous sample with `now`.
     #[inline]
-    pub fn look(&mut self, now: Instant) {
-        for ticket in &mut self.open[self.timed..] {
-            ticket.waited = micros(ticket.arrived, now);
+    pub fn sample_clock(&mut self, now: Instant) {
+        for request in &mut self.open[self.timed..] {
+            request.waited = micros(request.arrived, now);
         }
         self.timed = self.open.len();
-        for ticket in &mut self.open[self.done..self.answered] {
-            ticket.done = micros(ticket.arrived, now);
+        for request in &mut self.open[self.done..self.responded] {
+            request.done = micros(request.arrived, now);
         }
-        self.done = self.answered;
+        self.done = self.responded;
     }
 
-    /// So many more bytes are written by now; tells of the requests that are over with them.
-    pub fn wrote(&mut self, bytes: usize, now: Instant, mut tell: impl FnMut(Spent)) {
+    /// Records written bytes and reports the requests that they finish.
+    pub fn on_written(&mut self, bytes: usize, now: Instant, mut report: impl FnMut(RequestTiming)) {
         self.written += bytes as u64;
-        let over = self.open[..self.done].iter().take_while(|ticket| ticket.end <= self.written).count();
-        if over == 0 {
+        let finished = self.open[..self.done].iter().take_while(|request| request.end <= self.written).count();
+        if finished == 0 {
             return;
         }
-        for Ticket { api_key, arrived, began, waited, done, .. } in self.open.drain(..over) {
+        for InFlight { api_key, arrived, began, waited, done, .. } in self.open.drain(..finished) {
             let total = micros(arrived, now).max(done);
-            tell(Spent {
+            report(RequestTiming {
                 api_key,
                 queue_us: began.into(),
                 local_us: (waited - began).into(),
@@ -104,9 +103,9 @@ impl Tickets {
                 total_us: total.into(),
             });
         }
-        self.timed -= over;
-        self.answered -= over;
-        self.done -= over;
+        self.timed -= finished;
+        self.responded -= finished;
+        self.done -= finished;
     }
 }
 
@@ -117,38 +116,45 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_phase_gets_its_time() {
+    fn time_is_attributed_to_each_phase() {
         let start = Instant::now();
         let at = |us: u64| start + Duration::from_micros(us);
-        let mut tickets = Tickets::default();
-        let mut over = Vec::new();
-        tickets.begin(0, at(0), at(10));
-        tickets.look(at(30));
-        tickets.begin(0, at(5), at(30));
-        tickets.look(at(40));
-        tickets.answer(100);
-        tickets.look(at(1_000));
-        tickets.wrote(60, at(1_010), |spent| over.push(spent));
-        assert_eq!(over, [], "not written to the last byte");
-        tickets.answer(50);
-        tickets.look(at(1_100));
-        tickets.wrote(90, at(1_200), |spent| over.push(spent));
-        let first = Spent { queue_us: 10, local_us: 20, remote_us: 970, response_us: 200, total_us: 1_200, api_key: 0 };
-        let second =
-            Spent { queue_us: 25, local_us: 10, remote_us: 1_060, response_us: 100, total_us: 1_195, api_key: 0 };
-        assert_eq!(over, [first, second]);
+        let mut timings = RequestTimer::default();
+        let mut finished = Vec::new();
+        timings.begin(0, at(0), at(10));
+        timings.sample_clock(at(30));
+        timings.begin(0, at(5), at(30));
+        timings.sample_clock(at(40));
+        timings.respond(100);
+        timings.sample_clock(at(1_000));
+        timings.on_written(60, at(1_010), |timing| finished.push(timing));
+        assert_eq!(finished, [], "the response is only partly written");
+        timings.respond(50);
+        timings.sample_clock(at(1_100));
+        timings.on_written(90, at(1_200), |timing| finished.push(timing));
+        let first =
+            RequestTiming { queue_us: 10, local_us: 20, remote_us: 970, response_us: 200, total_us: 1_200, api_key: 0 };
+        let second = RequestTiming {
+            queue_us: 25,
+            local_us: 10,
+            remote_us: 1_060,
+            response_us: 100,
+            total_us: 1_195,
+            api_key: 0,
+        };
+        assert_eq!(finished, [first, second]);
     }
 
     #[test]
-    fn a_request_without_an_answer_is_over_when_it_is_done() {
+    fn request_without_response_finishes_with_its_handler() {
         let now = Instant::now();
-        let (mut tickets, mut over) = (Tickets::default(), 0);
-        tickets.begin(0, now, now);
-        tickets.answer(0);
-        tickets.wrote(0, now, |_| over += 1);
-        assert_eq!(over, 0, "nobody has looked at the clock");
-        tickets.look(now);
-        tickets.wrote(0, now, |_| over += 1);
-        assert_eq!(over, 1);
+        let (mut timings, mut finished) = (RequestTimer::default(), 0);
+        timings.begin(0, now, now);
+        timings.respond(0);
+        timings.on_written(0, now, |_| finished += 1);
+        assert_eq!(finished, 0, "the clock was not sampled yet");
+        timings.sample_clock(now);
+        timings.on_written(0, now, |_| finished += 1);
+        assert_eq!(finished, 1);
     }
 }

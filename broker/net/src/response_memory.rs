@@ -1,39 +1,37 @@
-//! A cap on the memory of answers that wait for slow readers.
+//! Limits the memory of responses that wait for slow readers.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::options::KIB;
 
-/// What a fetch may always answer with, however full it is.
-const LEAST_ALLOWANCE: usize = 1024 * KIB;
+/// Bytes that a fetch may return even when the memory is full.
+const MIN_ALLOWANCE: usize = 1024 * KIB;
 
-/// Part of the room that is left which one fetch may take.
-const SHARE: usize = 2;
+/// One fetch may take the free memory divided by this.
+const FREE_DIVISOR: usize = 2;
 
-/// Bytes of answers of all connections that wait for their sockets.
+/// Counts the unsent response bytes of all connections.
 ///
-/// Kafka lets every client have 50 MiB of answers outstanding, so that a few
-/// dozen that do not read take all memory. Here the answers get smaller while
-/// much is outstanding; a consumer takes what it gets and asks again.
+/// Kafka allows each client 50 MiB of unsent responses, so a few dozen stalled clients can exhaust its memory. Here
+/// fetch responses shrink under pressure, and consumers fetch the rest later.
 #[derive(Debug)]
-pub struct AnswerMemory {
+pub struct ResponseMemory {
     waiting: AtomicUsize,
     limit: usize,
 }
 
-impl AnswerMemory {
-    /// Aims at no more than `limit` bytes.
+impl ResponseMemory {
+    /// `limit` is a soft limit in bytes.
     pub fn new(limit: usize) -> Self {
         Self { waiting: AtomicUsize::new(0), limit }
     }
 
-    /// Whether more waits than there should.
     #[inline]
     pub fn is_full(&self) -> bool {
         self.waiting() >= self.limit
     }
 
-    /// How much of the `wanted` bytes an answer may have now.
+    /// How many of the `wanted` bytes a response may use now.
     #[inline]
     pub fn allowance(&self, wanted: usize) -> usize {
         self.share(self.waiting(), wanted)
@@ -41,11 +39,11 @@ impl AnswerMemory {
 
     fn share(&self, waiting: usize, wanted: usize) -> usize {
         let free = self.limit.saturating_sub(waiting);
-        wanted.min((free / SHARE).max(LEAST_ALLOWANCE))
+        wanted.min((free / FREE_DIVISOR).max(MIN_ALLOWANCE))
     }
 
-    /// An allowance that counts as waiting while a read may fill it: many reads at the same time would each take the
-    /// same room otherwise.
+    /// Reserves an allowance for the duration of a read. Otherwise concurrent reads would each count on the same free
+    /// memory.
     #[inline]
     pub fn hold(&self, wanted: usize) -> Hold<'_> {
         let mut waiting = self.waiting();
@@ -59,7 +57,7 @@ impl AnswerMemory {
         }
     }
 
-    /// Bytes that wait.
+    /// Unsent and reserved bytes.
     pub fn waiting(&self) -> usize {
         self.waiting.load(Ordering::Relaxed)
     }
@@ -73,15 +71,14 @@ impl AnswerMemory {
     }
 }
 
-/// Room for the answer of a read that is under way.
+/// Memory reserved for the response of a read in progress.
 #[derive(Debug)]
 pub struct Hold<'a> {
-    memory: &'a AnswerMemory,
+    memory: &'a ResponseMemory,
     bytes: usize,
 }
 
 impl Hold<'_> {
-    /// How much the answer may have.
     #[inline]
     pub fn bytes(&self) -> usize {
         self.bytes
@@ -99,26 +96,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_shrink_while_much_is_outstanding_and_never_to_nothing() {
-        let memory = AnswerMemory::new(256 * KIB * KIB);
+    fn allowance_shrinks_under_pressure_but_not_below_the_minimum() {
+        let memory = ResponseMemory::new(256 * KIB * KIB);
         assert_eq!(memory.allowance(50 * KIB * KIB), 50 * KIB * KIB);
         memory.add(200 * KIB * KIB);
         assert_eq!(memory.allowance(50 * KIB * KIB), 28 * KIB * KIB);
         memory.add(200 * KIB * KIB);
-        assert_eq!(memory.allowance(50 * KIB * KIB), LEAST_ALLOWANCE);
+        assert_eq!(memory.allowance(50 * KIB * KIB), MIN_ALLOWANCE);
         assert_eq!(memory.allowance(10), 10);
         memory.remove(400 * KIB * KIB);
         assert_eq!(memory.waiting(), 0);
     }
 
     #[test]
-    fn reads_at_the_same_time_share_the_room() {
+    fn concurrent_reads_share_the_memory() {
         const READERS: usize = 100;
-        let memory = AnswerMemory::new(64 * KIB * KIB);
+        let memory = ResponseMemory::new(64 * KIB * KIB);
         let holds: Vec<Hold<'_>> = (0..READERS).map(|_| memory.hold(50 * KIB * KIB)).collect();
         assert_eq!((holds[0].bytes(), holds[1].bytes()), (32 * KIB * KIB, 16 * KIB * KIB));
         let all: usize = holds.iter().map(Hold::bytes).sum();
-        assert!(all <= (64 + READERS) * KIB * KIB, "{all} bytes are promised");
+        assert!(all <= (64 + READERS) * KIB * KIB, "{all} bytes are reserved");
         assert_eq!(memory.waiting(), all);
         drop(holds);
         assert_eq!(memory.waiting(), 0);

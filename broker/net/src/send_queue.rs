@@ -1,4 +1,4 @@
-//! Answers on their way to the socket: several at a time in one vectored write.
+//! Queues responses and sends several in one vectored write.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -9,46 +9,42 @@ use bytes::{Buf, Bytes};
 use millrace_wire::Frame;
 use tokio::io::AsyncWrite;
 
-use crate::options::MAX_WRITE_PIECES;
+use crate::options::MAX_WRITE_SEGMENTS;
 
-/// Pieces that wait to be written, in order.
+/// Unsent response segments, in order.
 #[derive(Debug, Default)]
-pub struct Outbox {
-    pieces: VecDeque<Bytes>,
+pub struct SendQueue {
+    segments: VecDeque<Bytes>,
     bytes: usize,
 }
 
-impl Outbox {
-    /// Adds an answer.
+impl SendQueue {
     #[inline]
     pub fn push(&mut self, frame: Frame) {
-        for piece in frame.into_segments() {
-            if !piece.is_empty() {
-                self.bytes += piece.len();
-                self.pieces.push_back(piece);
+        for segment in frame.into_segments() {
+            if !segment.is_empty() {
+                self.bytes += segment.len();
+                self.segments.push_back(segment);
             }
         }
     }
 
-    /// Bytes that wait.
     #[inline]
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Whether everything is written.
     #[inline]
     pub fn is_empty(&self) -> bool {
-        self.pieces.is_empty()
+        self.segments.is_empty()
     }
 
-    /// Writes what the socket takes at once and returns the number of bytes.
-    /// Pending only when nothing could be written.
+    /// Writes as much as the socket accepts and returns the byte count. Pending only if nothing was written.
     pub fn poll_write<W: AsyncWrite + Unpin>(&mut self, cx: &mut Context<'_>, io: &mut W) -> Poll<io::Result<usize>> {
-        let mut slices = [IoSlice::new(&[]); MAX_WRITE_PIECES];
+        let mut slices = [IoSlice::new(&[]); MAX_WRITE_SEGMENTS];
         let mut used = 0;
-        for (slot, piece) in slices.iter_mut().zip(&self.pieces) {
-            *slot = IoSlice::new(piece);
+        for (slot, segment) in slices.iter_mut().zip(&self.segments) {
+            *slot = IoSlice::new(segment);
             used += 1;
         }
         let written = ready!(Pin::new(io).poll_write_vectored(cx, &slices[..used]))?;
@@ -62,7 +58,7 @@ impl Outbox {
     fn advance(&mut self, mut written: usize) {
         self.bytes -= written;
         while written > 0 {
-            let Some(front) = self.pieces.front_mut() else {
+            let Some(front) = self.segments.front_mut() else {
                 break;
             };
             if front.len() > written {
@@ -70,11 +66,11 @@ impl Outbox {
                 return;
             }
             written -= front.len();
-            self.pieces.pop_front();
+            self.segments.pop_front();
         }
-        // A burst must not leave its queue behind in an idle connection.
-        if self.pieces.is_empty() && self.pieces.capacity() > MAX_WRITE_PIECES {
-            self.pieces = VecDeque::new();
+        // Free the capacity that a burst left, so that idle connections stay small.
+        if self.segments.is_empty() && self.segments.capacity() > MAX_WRITE_SEGMENTS {
+            self.segments = VecDeque::new();
         }
     }
 }

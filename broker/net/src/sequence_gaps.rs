@@ -1,70 +1,68 @@
-//! Refused batches of idempotent producers that have not come again.
+//! Tracks rejected batches that an idempotent producer has not resent yet.
 //!
-//! A client has several batches on their way. Where the log knows the producer, what follows a refused batch is out of
-//! order. Where it does not, any batch would be a beginning, and the refused one could never be appended any more; librdkafka
-//! even reports it as delivered, as it takes a later success for that of all before. As a client goes on elsewhere only when
-//! it has all answers, it is enough to remember this for as long as its connection lives. (Apache Kafka does so for
-//! transactions alone: KAFKA-14920.)
+//! A producer has several batches in flight. If the log knows the producer, it rejects the batches after a rejected one
+//! as out of order. If it does not, it accepts any first sequence, and the rejected batch can never be appended.
+//! librdkafka even reports that batch as delivered, because it takes a later success as an acknowledgement of all
+//! earlier batches. A client switches brokers only after it has all responses, so per-connection state is enough.
+//! Apache Kafka has this check only for transactions (KAFKA-14920).
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
 use parking_lot::Mutex;
 
-/// Partitions of a connection of which this is remembered, some 32 bytes each. What is refused beyond is treated as in Kafka.
-const MAX: usize = 4096;
-/// Sequences begin again at 0 after the largest `i32`.
+/// Partitions tracked per connection, about 32 bytes each. Further partitions behave as in Kafka.
+const MAX_PARTITIONS: usize = 4096;
+/// Sequences wrap to 0 after `i32::MAX`.
 const SEQUENCES: i64 = 1 << 31;
 
-/// Where a batch stands among those of its producer.
+/// The position of a batch in its producer's sequence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Place {
+pub struct BatchSequence {
     /// The partition's [`key`].
     pub partition: u64,
-    /// The producer's id.
     pub producer_id: i64,
-    /// The producer's epoch.
     pub epoch: i16,
     /// First sequence of the batch.
     pub sequence: i32,
 }
 
-impl Place {
-    /// Whether the batch is one of the same producer's later ones.
-    fn follows(self, other: Place) -> bool {
+impl BatchSequence {
+    /// Whether this batch comes after `other`, from the same producer and epoch.
+    fn follows(self, other: BatchSequence) -> bool {
         let ahead = (i64::from(self.sequence) - i64::from(other.sequence)).rem_euclid(SEQUENCES);
         (self.producer_id, self.epoch) == (other.producer_id, other.epoch) && (1..SEQUENCES / 2).contains(&ahead)
     }
 }
 
-/// A short name of whatever names a partition in requests. If two ever shared one, a client would send a batch once more.
+/// Hashes a partition's identifier. A collision only makes a client resend a batch.
 pub fn key(partition: impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(partition)
 }
 
-/// The first batch of each partition that was refused and has not come again.
+/// The earliest rejected batch of each partition that has not been resent.
 #[derive(Debug, Default)]
-pub struct Gaps(Mutex<HashMap<u64, Place>>);
+pub struct SequenceGaps(Mutex<HashMap<u64, BatchSequence>>);
 
-impl Gaps {
+impl SequenceGaps {
     /// Whether a batch is missing before this one.
     #[inline]
-    pub fn precede(&self, batch: Place) -> bool {
+    pub fn precede(&self, batch: BatchSequence) -> bool {
         self.0.lock().get(&batch.partition).is_some_and(|gap| batch.follows(*gap))
     }
 
-    /// The batch was refused.
-    pub fn refused(&self, batch: Place) {
+    /// Records a rejected batch.
+    pub fn refused(&self, batch: BatchSequence) {
         let mut gaps = self.0.lock();
         let first = !gaps.get(&batch.partition).is_some_and(|gap| batch.follows(*gap));
-        if first && (gaps.len() < MAX || gaps.contains_key(&batch.partition)) {
+        if first && (gaps.len() < MAX_PARTITIONS || gaps.contains_key(&batch.partition)) {
             gaps.insert(batch.partition, batch);
         }
     }
 
-    /// The batch is in the log, and so is what comes before it.
+    /// Clears the gap: this batch and all earlier ones are in the log.
     #[inline]
-    pub fn taken(&self, batch: Place) {
+    pub fn taken(&self, batch: BatchSequence) {
         self.0.lock().remove(&batch.partition);
     }
 }
@@ -73,47 +71,47 @@ impl Gaps {
 mod tests {
     use super::*;
 
-    fn place(partition: i32, producer_id: i64, epoch: i16, sequence: i32) -> Place {
-        Place { partition: key(("topic", partition)), producer_id, epoch, sequence }
+    fn batch(partition: i32, producer_id: i64, epoch: i16, sequence: i32) -> BatchSequence {
+        BatchSequence { partition: key(("topic", partition)), producer_id, epoch, sequence }
     }
 
     #[test]
-    fn a_gap_is_there_until_a_batch_is_taken() {
-        let gaps = Gaps::default();
-        gaps.refused(place(0, 7, 0, 10));
-        gaps.refused(place(0, 7, 0, 11));
-        assert!(gaps.precede(place(0, 7, 0, 11)) && gaps.precede(place(0, 7, 0, 500)));
-        assert!(!gaps.precede(place(0, 7, 0, 10)) && !gaps.precede(place(0, 7, 0, 4)));
-        assert!(!gaps.precede(place(1, 7, 0, 11)), "another partition");
-        gaps.refused(place(0, 7, 0, 4));
-        assert!(gaps.precede(place(0, 7, 0, 10)));
-        gaps.taken(place(0, 7, 0, 4));
-        assert!(!gaps.precede(place(0, 7, 0, 10)));
+    fn gap_lasts_until_a_batch_is_appended() {
+        let gaps = SequenceGaps::default();
+        gaps.refused(batch(0, 7, 0, 10));
+        gaps.refused(batch(0, 7, 0, 11));
+        assert!(gaps.precede(batch(0, 7, 0, 11)) && gaps.precede(batch(0, 7, 0, 500)));
+        assert!(!gaps.precede(batch(0, 7, 0, 10)) && !gaps.precede(batch(0, 7, 0, 4)));
+        assert!(!gaps.precede(batch(1, 7, 0, 11)), "another partition");
+        gaps.refused(batch(0, 7, 0, 4));
+        assert!(gaps.precede(batch(0, 7, 0, 10)));
+        gaps.taken(batch(0, 7, 0, 4));
+        assert!(!gaps.precede(batch(0, 7, 0, 10)));
     }
 
     #[test]
-    fn a_client_that_begins_anew_misses_nothing() {
-        for anew in [place(0, 7, 1, 20), place(0, 8, 0, 20)] {
-            let gaps = Gaps::default();
-            gaps.refused(place(0, 7, 0, 10));
-            assert!(!gaps.precede(anew), "{anew:?}");
-            gaps.refused(anew);
-            assert!(gaps.precede(Place { sequence: 21, ..anew }), "{anew:?}");
+    fn new_epoch_or_producer_id_has_no_gap() {
+        for restarted in [batch(0, 7, 1, 20), batch(0, 8, 0, 20)] {
+            let gaps = SequenceGaps::default();
+            gaps.refused(batch(0, 7, 0, 10));
+            assert!(!gaps.precede(restarted), "{restarted:?}");
+            gaps.refused(restarted);
+            assert!(gaps.precede(BatchSequence { sequence: 21, ..restarted }), "{restarted:?}");
         }
     }
 
     #[test]
-    fn sequences_go_round() {
-        let gaps = Gaps::default();
-        gaps.refused(place(0, 7, 0, i32::MAX - 1));
-        assert!(gaps.precede(place(0, 7, 0, i32::MAX)) && gaps.precede(place(0, 7, 0, 3)));
-        assert!(!gaps.precede(place(0, 7, 0, i32::MAX - 2)));
+    fn sequences_wrap_around() {
+        let gaps = SequenceGaps::default();
+        gaps.refused(batch(0, 7, 0, i32::MAX - 1));
+        assert!(gaps.precede(batch(0, 7, 0, i32::MAX)) && gaps.precede(batch(0, 7, 0, 3)));
+        assert!(!gaps.precede(batch(0, 7, 0, i32::MAX - 2)));
     }
 
     #[test]
-    fn hostile_clients_fill_no_memory() {
-        let gaps = Gaps::default();
-        (0..2 * MAX as i32).for_each(|partition| gaps.refused(place(partition, 7, 0, 0)));
-        assert_eq!(gaps.0.lock().len(), MAX);
+    fn tracked_partitions_are_bounded() {
+        let gaps = SequenceGaps::default();
+        (0..2 * MAX_PARTITIONS as i32).for_each(|partition| gaps.refused(batch(partition, 7, 0, 0)));
+        assert_eq!(gaps.0.lock().len(), MAX_PARTITIONS);
     }
 }

@@ -1,4 +1,4 @@
-//! What a connection needs to know about the broker behind it.
+//! The interface between connections and request handlers.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -7,47 +7,44 @@ use std::time::Duration;
 use bytes::BytesMut;
 
 use crate::connection_state::{Conn, Outcome};
-use crate::request_timing::Spent;
-use crate::response_memory::AnswerMemory;
+use crate::request_timing::RequestTiming;
+use crate::response_memory::ResponseMemory;
 
-/// A request whose handler runs.
+/// A running handler.
 pub type Pending = std::pin::Pin<Box<dyn Future<Output = Outcome> + Send>>;
 
-/// What came of a frame at once.
+/// The immediate result of dispatching a frame.
 pub enum Dispatched {
-    /// It is answered already.
     Done(Outcome),
-    /// Its handler runs.
     Running(Pending),
 }
 
-/// How frames of one API are taken in.
+/// Limits for the frames of one API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FrameRule {
-    /// Longest frame, in bytes.
+    /// Maximum frame size in bytes.
     pub max_frame: usize,
-    /// Whether it may run while earlier requests that overlap too still run.
+    /// Whether the request may run concurrently with earlier requests that also allow it.
     pub overlaps: bool,
 }
 
-/// Takes frames to their handlers.
+/// Routes frames to their handlers.
 pub trait Service: Send + Sync + 'static {
-    /// Where the bytes of answers that wait for their sockets are counted.
-    fn answer_memory(&self) -> &AnswerMemory;
+    /// The counter of unsent response bytes.
+    fn answer_memory(&self) -> &ResponseMemory;
 
-    /// How frames of this API are taken in.
     fn frame_rule(&self, api_key: i16) -> FrameRule;
 
-    /// Whether one more connection from the address is served.
+    /// Decides whether to accept another connection from `ip`.
     ///
     /// # Errors
-    /// How long it is left waiting before it is closed.
+    /// The delay before the rejected connection is closed.
     fn admit(&self, _ip: IpAddr) -> Result<(), Duration> {
         Ok(())
     }
 
-    /// A request is answered to the last byte.
-    fn served(&self, _conn: &Conn, _spent: &Spent) {}
+    /// Called when the last byte of a response is written.
+    fn served(&self, _conn: &Conn, _spent: &RequestTiming) {}
 
     /// Starts the handler of a frame (without its size field).
     fn dispatch(self: &Arc<Self>, conn: &Arc<Conn>, frame: BytesMut) -> Dispatched;

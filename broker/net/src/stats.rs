@@ -1,10 +1,10 @@
-//! What the network layer counts.
+//! Metrics of the network layer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::close_reason::End;
+use crate::close_reason::CloseReason;
 
 /// Counters since the start, and the number of open connections.
 #[derive(Debug, Default)]
@@ -13,35 +13,32 @@ pub struct NetStats {
     pub accepted: AtomicU64,
     /// Connections open now.
     pub open: AtomicU64,
-    /// The same, by listener.
+    /// Open connections by listener.
     pub listeners: BTreeMap<Arc<str>, AtomicU64>,
-    /// Connections turned away for `max.connections.per.ip`.
+    /// Connections rejected by per-IP limits.
     pub turned_away: AtomicU64,
-    /// Connections that we ended because the client broke the protocol or
-    /// dawdled.
+    /// Connections closed for a protocol violation or a timeout other than the idle timeout.
     pub refused: AtomicU64,
-    /// Connections ended by a handler's panic.
+    /// Connections closed by a handler panic.
     pub panicked: AtomicU64,
-    /// Connections ended for silence.
+    /// Connections closed by the idle timeout.
     pub idle: AtomicU64,
-    /// TLS handshakes that came to their end.
+    /// Completed TLS handshakes.
     pub handshakes: AtomicU64,
-    /// Those that failed.
     pub handshakes_failed: AtomicU64,
-    /// Bytes of requests.
+    /// Request bytes.
     pub bytes_in: AtomicU64,
-    /// Bytes of answers.
+    /// Response bytes.
     pub bytes_out: AtomicU64,
 }
 
 impl NetStats {
-    /// Counters for these listeners.
     pub fn new(listeners: impl Iterator<Item = Arc<str>>) -> Self {
         let listeners = listeners.map(|listener| (listener, AtomicU64::new(0))).collect();
         Self { listeners, ..Self::default() }
     }
 
-    pub(super) fn count_begin(&self, listener: &str) {
+    pub(super) fn count_open(&self, listener: &str) {
         self.accepted.fetch_add(1, Ordering::Relaxed);
         self.open.fetch_add(1, Ordering::Relaxed);
         if let Some(open) = self.listeners.get(listener) {
@@ -49,16 +46,16 @@ impl NetStats {
         }
     }
 
-    pub(super) fn count_end(&self, listener: &str, end: &End) {
+    pub(super) fn count_close(&self, listener: &str, reason: &CloseReason) {
         self.open.fetch_sub(1, Ordering::Relaxed);
         if let Some(open) = self.listeners.get(listener) {
             open.fetch_sub(1, Ordering::Relaxed);
         }
-        let counter = match end {
-            End::Eof | End::Shutdown | End::Parted | End::Io(_) => return,
-            End::Idle => &self.idle,
-            End::Refused(_) => &self.refused,
-            End::Panic(_) => &self.panicked,
+        let counter = match reason {
+            CloseReason::Eof | CloseReason::Shutdown | CloseReason::Redirected | CloseReason::Io(_) => return,
+            CloseReason::Idle => &self.idle,
+            CloseReason::Refused(_) => &self.refused,
+            CloseReason::Panic(_) => &self.panicked,
         };
         counter.fetch_add(1, Ordering::Relaxed);
     }

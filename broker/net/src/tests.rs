@@ -1,6 +1,5 @@
-//! Connections over in-memory pipes and real sockets, with a service that
-//! echoes. Where a time decides, it is simulated: it passes when nobody has
-//! anything to do, so that a machine that stands still changes nothing.
+//! Tests connections over in-memory pipes and real sockets against an echo service. Tests of timeouts use a simulated
+//! clock that advances only when all tasks are idle, so a stalled machine cannot affect them.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,7 +14,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::close_reason::End;
+use crate::close_reason::CloseReason;
 use crate::connection::Connection;
 use crate::options::KIB;
 use crate::request_memory::RequestMemory;
@@ -32,28 +31,28 @@ mod key {
     pub const SERIAL: i16 = 6;
     pub const NEVER: i16 = 7;
     pub const LAST: i16 = 8;
-    /// The payload says how many ms nothing is read.
+    /// The payload is the throttle time in ms.
     pub const MUTE: i16 = 9;
-    pub const PART: i16 = 10;
+    pub const REDIRECT: i16 = 10;
 }
 
 struct Echo {
-    answers: AnswerMemory,
+    responses: ResponseMemory,
     slow: AtomicUsize,
-    slow_beside_serial: AtomicUsize,
+    slow_during_serial: AtomicUsize,
 }
 
 impl Default for Echo {
     fn default() -> Self {
         Self {
-            answers: AnswerMemory::new(64 * KIB * KIB),
+            responses: ResponseMemory::new(64 * KIB * KIB),
             slow: AtomicUsize::new(0),
-            slow_beside_serial: AtomicUsize::new(0),
+            slow_during_serial: AtomicUsize::new(0),
         }
     }
 }
 
-fn answer(frame: BytesMut) -> Outcome {
+fn respond(frame: BytesMut) -> Outcome {
     let mut out = BytesMut::with_capacity(frame.len() + 4);
     out.put_i32(frame.len() as i32);
     out.put_slice(&frame);
@@ -61,8 +60,8 @@ fn answer(frame: BytesMut) -> Outcome {
 }
 
 impl Service for Echo {
-    fn answer_memory(&self) -> &AnswerMemory {
-        &self.answers
+    fn answer_memory(&self) -> &ResponseMemory {
+        &self.responses
     }
 
     fn frame_rule(&self, api_key: i16) -> FrameRule {
@@ -78,24 +77,24 @@ impl Service for Echo {
                 Dispatched::Running(Box::pin(async move {
                     tokio::time::sleep(Duration::from_millis(5)).await;
                     echo.slow.fetch_sub(1, Ordering::SeqCst);
-                    answer(frame)
+                    respond(frame)
                 }))
             }
             key::SERIAL => {
-                let beside = self.slow.load(Ordering::SeqCst);
-                self.slow_beside_serial.fetch_add(beside, Ordering::SeqCst);
+                let concurrent = self.slow.load(Ordering::SeqCst);
+                self.slow_during_serial.fetch_add(concurrent, Ordering::SeqCst);
                 Dispatched::Running(Box::pin(async move {
                     tokio::task::yield_now().await;
-                    answer(frame)
+                    respond(frame)
                 }))
             }
             key::MUTE => {
                 conn.mute.hold(frame[2].into());
-                Dispatched::Done(answer(frame))
+                Dispatched::Done(respond(frame))
             }
-            key::PART => {
+            key::REDIRECT => {
                 conn.part();
-                Dispatched::Done(answer(frame))
+                Dispatched::Done(respond(frame))
             }
             key::CLOSE => Dispatched::Done(Outcome::Close("asked to".into())),
             key::SILENT => Dispatched::Done(Outcome::Silent),
@@ -104,32 +103,32 @@ impl Service for Echo {
                 tokio::task::yield_now().await;
                 panic!("a panic that the test asked for")
             })),
-            key::LAST => match answer(frame) {
+            key::LAST => match respond(frame) {
                 Outcome::Send(frame) => Dispatched::Done(Outcome::Last(frame, "done".into())),
                 other => Dispatched::Done(other),
             },
             key::NEVER => Dispatched::Running(Box::pin(std::future::pending())),
-            _ => Dispatched::Done(answer(frame)),
+            _ => Dispatched::Done(respond(frame)),
         }
     }
 }
 
-struct Link {
+struct TestConnection {
     peer: DuplexStream,
-    end: JoinHandle<End>,
+    end: JoinHandle<CloseReason>,
     shared: Arc<Shared<Echo>>,
 }
 
-fn link(pipe: usize) -> Link {
-    link_with(pipe, Times::default())
+fn connect(pipe: usize) -> TestConnection {
+    connect_with(pipe, Timeouts::default())
 }
 
-fn link_with(pipe: usize, times: Times) -> Link {
+fn connect_with(pipe: usize, times: Timeouts) -> TestConnection {
     let addr = ([127, 0, 0, 1], 9092).into();
-    link_as(Conn::plaintext(1, "TEST".into(), addr, addr), pipe, times)
+    connect_as(Conn::plaintext(1, "TEST".into(), addr, addr), pipe, times)
 }
 
-fn link_as(conn: Conn, pipe: usize, times: Times) -> Link {
+fn connect_as(conn: Conn, pipe: usize, times: Timeouts) -> TestConnection {
     let shared = Arc::new(Shared {
         service: Arc::new(Echo::default()),
         memory: RequestMemory::new(8 * KIB * KIB, 64 * KIB * KIB),
@@ -142,7 +141,7 @@ fn link_as(conn: Conn, pipe: usize, times: Times) -> Link {
     });
     let (peer, io) = duplex(pipe);
     let end = tokio::spawn(Connection::new(io, Arc::new(conn), shared.clone()));
-    Link { peer, end, shared }
+    TestConnection { peer, end, shared }
 }
 
 fn request(api: i16, payload: &[u8]) -> Bytes {
@@ -153,7 +152,7 @@ fn request(api: i16, payload: &[u8]) -> Bytes {
     out.freeze()
 }
 
-async fn read_answer<R: tokio::io::AsyncRead + Unpin>(peer: &mut R) -> Vec<u8> {
+async fn read_response<R: tokio::io::AsyncRead + Unpin>(peer: &mut R) -> Vec<u8> {
     let len = peer.read_i32().await.unwrap();
     let mut body = vec![0; len as usize];
     peer.read_exact(&mut body).await.unwrap();
@@ -161,8 +160,8 @@ async fn read_answer<R: tokio::io::AsyncRead + Unpin>(peer: &mut R) -> Vec<u8> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn answers_come_in_the_order_of_requests() {
-    let mut link = link(64 * KIB);
+async fn responses_keep_request_order() {
+    let mut client = connect(64 * KIB);
     let burst = [
         request(key::SLOW, b"first"),
         request(key::ECHO, b"second"),
@@ -170,60 +169,60 @@ async fn answers_come_in_the_order_of_requests() {
         request(key::ECHO, b"third"),
     ]
     .concat();
-    link.peer.write_all(&burst).await.unwrap();
+    client.peer.write_all(&burst).await.unwrap();
     for expected in [&b"first"[..], b"second", b"third"] {
-        assert_eq!(&read_answer(&mut link.peer).await[2..], expected);
+        assert_eq!(&read_response(&mut client.peer).await[2..], expected);
     }
-    drop(link.peer);
-    assert!(matches!(link.end.await.unwrap(), End::Eof));
+    drop(client.peer);
+    assert!(matches!(client.end.await.unwrap(), CloseReason::Eof));
 }
 
-/// Bytes of answers that wait for a client that asks and asks, and reads nothing.
-async fn unread(new: fn(u64, Arc<str>, SocketAddr, SocketAddr) -> Conn) -> usize {
+/// Unsent response bytes for a client that keeps sending and never reads.
+async fn unsent_bytes(new: fn(u64, Arc<str>, SocketAddr, SocketAddr) -> Conn) -> usize {
     let addr = ([127, 0, 0, 1], 9092).into();
-    let mut link = link_as(new(1, "TEST".into(), addr, addr), KIB, Times::default());
+    let mut client = connect_as(new(1, "TEST".into(), addr, addr), KIB, Timeouts::default());
     let flood = request(key::ECHO, &[7; 1000]).repeat(3000);
-    let sent = tokio::time::timeout(Duration::from_secs(1), link.peer.write_all(&flood)).await;
-    assert!(sent.is_err(), "everything was taken in");
-    link.shared.service.answers.waiting()
+    let sent = tokio::time::timeout(Duration::from_secs(1), client.peer.write_all(&flood)).await;
+    assert!(sent.is_err(), "the broker read every request");
+    client.shared.service.responses.waiting()
 }
 
 #[tokio::test(start_paused = true)]
-async fn little_waits_for_who_has_not_said_who_he_is() {
-    assert!((500 * KIB..1100 * KIB).contains(&unread(Conn::plaintext).await));
-    assert!(unread(Conn::unknown).await < 8 * KIB);
+async fn unauthenticated_connections_have_a_small_send_queue() {
+    assert!((500 * KIB..1100 * KIB).contains(&unsent_bytes(Conn::plaintext).await));
+    assert!(unsent_bytes(Conn::unknown).await < 8 * KIB);
 }
 
-/// How long the answers to a request that mutes the connection and to the one behind it take.
-async fn muted(link: &mut Link, ms: u8) -> [Duration; 2] {
+/// Response times of a request that mutes the connection, and of the next request.
+async fn muted(client: &mut TestConnection, ms: u8) -> [Duration; 2] {
     let begun = tokio::time::Instant::now();
-    link.peer.write_all(&[request(key::MUTE, &[ms]), request(key::ECHO, b"next")].concat()).await.unwrap();
-    read_answer(&mut link.peer).await;
+    client.peer.write_all(&[request(key::MUTE, &[ms]), request(key::ECHO, b"next")].concat()).await.unwrap();
+    read_response(&mut client.peer).await;
     let first = begun.elapsed();
-    read_answer(&mut link.peer).await;
+    read_response(&mut client.peer).await;
     [first, begun.elapsed()]
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_muted_connection_answers_at_once_and_is_read_later() {
-    let [first, next] = muted(&mut link(64 * KIB), 200).await;
+async fn muted_connection_responds_at_once_and_delays_reads() {
+    let [first, next] = muted(&mut connect(64 * KIB), 200).await;
     assert_eq!(first, Duration::ZERO);
     assert!((200..210).contains(&next.as_millis()), "{next:?}");
 }
 
-/// In real time, where a short one is over at any moment.
+/// Uses the real clock, so that a short throttle time can expire at any point of a poll.
 #[tokio::test]
 async fn a_muted_connection_is_always_read_again() {
-    let mut link = link(64 * KIB);
+    let mut client = connect(64 * KIB);
     for _ in 0..300 {
-        muted(&mut link, 1).await;
+        muted(&mut client, 1).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_flood_of_small_requests_is_answered_in_full() {
-    let link = link(16 * KIB);
-    let (mut read, mut write) = tokio::io::split(link.peer);
+async fn every_pipelined_request_gets_a_response() {
+    let client = connect(16 * KIB);
+    let (mut read, mut write) = tokio::io::split(client.peer);
     let writer = tokio::spawn(async move {
         for i in 0..5_000u32 {
             let api = if i % 7 == 0 { key::SLOW } else { key::ECHO };
@@ -232,16 +231,16 @@ async fn a_flood_of_small_requests_is_answered_in_full() {
         write
     });
     for i in 0..5_000u32 {
-        assert_eq!(read_answer(&mut read).await[2..], i.to_be_bytes());
+        assert_eq!(read_response(&mut read).await[2..], i.to_be_bytes());
     }
     drop((writer.await.unwrap(), read));
-    assert!(matches!(link.end.await.unwrap(), End::Eof));
+    assert!(matches!(client.end.await.unwrap(), CloseReason::Eof));
 }
 
 #[tokio::test(start_paused = true)]
-async fn large_frames_pass_and_their_memory_is_returned() {
-    let link = link(64 * KIB);
-    let (mut read, mut write) = tokio::io::split(link.peer);
+async fn large_frames_release_their_memory() {
+    let client = connect(64 * KIB);
+    let (mut read, mut write) = tokio::io::split(client.peer);
     let sizes = [17 * KIB, 300 * KIB, 1, 5 * KIB * KIB, 20 * KIB * KIB, 100];
     let writer = tokio::spawn(async move {
         for (i, size) in sizes.into_iter().enumerate() {
@@ -251,179 +250,178 @@ async fn large_frames_pass_and_their_memory_is_returned() {
         write
     });
     for (i, size) in sizes.into_iter().enumerate() {
-        let body = read_answer(&mut read).await;
+        let body = read_response(&mut read).await;
         assert_eq!(body.len(), size + 2);
         assert!(body[2..].iter().all(|&b| b == i as u8));
     }
-    assert_eq!(link.shared.memory.used(), 0);
+    assert_eq!(client.shared.memory.used(), 0);
     drop((writer.await.unwrap(), read));
-    assert!(matches!(link.end.await.unwrap(), End::Eof));
-    assert_eq!(link.shared.service.answers.waiting(), 0);
+    assert!(matches!(client.end.await.unwrap(), CloseReason::Eof));
+    assert_eq!(client.shared.service.responses.waiting(), 0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_does_not_read_is_held_back_and_then_forgotten() {
-    let mut link = link(64 * KIB);
+async fn stalled_reader_gets_backpressure_and_releases_memory_on_close() {
+    let mut client = connect(64 * KIB);
     let frame = request(key::ECHO, &vec![0; 900 * KIB]);
     let mut sent = 0;
     let brief = Duration::from_millis(200);
-    while tokio::time::timeout(brief, link.peer.write_all(&frame)).await.is_ok() {
+    while tokio::time::timeout(brief, client.peer.write_all(&frame)).await.is_ok() {
         sent += 1;
-        assert!(sent < 10, "nothing holds the client back");
+        assert!(sent < 10, "no backpressure");
     }
-    assert!(link.shared.service.answers.waiting() > 0);
-    drop(link.peer);
-    assert!(matches!(link.end.await.unwrap(), End::Io(_) | End::Eof));
-    assert_eq!(link.shared.service.answers.waiting(), 0);
+    assert!(client.shared.service.responses.waiting() > 0);
+    drop(client.peer);
+    assert!(matches!(client.end.await.unwrap(), CloseReason::Io(_) | CloseReason::Eof));
+    assert_eq!(client.shared.service.responses.waiting(), 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_serial_request_waits_for_those_before_it() {
-    let mut link = link(64 * KIB);
+    let mut client = connect(64 * KIB);
     let burst =
         [request(key::SLOW, b""), request(key::SLOW, b""), request(key::SERIAL, b""), request(key::SLOW, b"")].concat();
-    link.peer.write_all(&burst).await.unwrap();
+    client.peer.write_all(&burst).await.unwrap();
     for expected in [key::SLOW, key::SLOW, key::SERIAL, key::SLOW] {
-        assert_eq!(read_answer(&mut link.peer).await, expected.to_be_bytes());
+        assert_eq!(read_response(&mut client.peer).await, expected.to_be_bytes());
     }
-    let beside = &link.shared.service.slow_beside_serial;
-    assert_eq!(beside.load(Ordering::SeqCst), 0);
+    let concurrent = &client.shared.service.slow_during_serial;
+    assert_eq!(concurrent.load(Ordering::SeqCst), 0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_close_comes_after_the_answers_before_it() {
-    let mut link = link(64 * KIB);
+async fn close_follows_earlier_responses() {
+    let mut client = connect(64 * KIB);
     let burst = [request(key::SLOW, b"kept"), request(key::CLOSE, b""), request(key::ECHO, b"lost")].concat();
-    link.peer.write_all(&burst).await.unwrap();
-    assert_eq!(&read_answer(&mut link.peer).await[2..], b"kept");
-    assert_eq!(link.peer.read(&mut [0; 8]).await.unwrap(), 0);
-    assert!(matches!(link.end.await.unwrap(), End::Refused(_)));
+    client.peer.write_all(&burst).await.unwrap();
+    assert_eq!(&read_response(&mut client.peer).await[2..], b"kept");
+    assert_eq!(client.peer.read(&mut [0; 8]).await.unwrap(), 0);
+    assert!(matches!(client.end.await.unwrap(), CloseReason::Refused(_)));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_panic_ends_its_connection_and_nothing_else() {
+async fn handler_panic_closes_only_its_connection() {
     for api in [key::PANIC_AT_ONCE, key::PANIC_LATER] {
-        let mut link = link(64 * KIB);
+        let mut client = connect(64 * KIB);
         let burst = [request(key::ECHO, b"kept"), request(api, b"")].concat();
-        link.peer.write_all(&burst).await.unwrap();
-        assert_eq!(&read_answer(&mut link.peer).await[2..], b"kept");
-        assert!(matches!(link.end.await.unwrap(), End::Panic(_)));
+        client.peer.write_all(&burst).await.unwrap();
+        assert_eq!(&read_response(&mut client.peer).await[2..], b"kept");
+        assert!(matches!(client.end.await.unwrap(), CloseReason::Panic(_)));
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn impossible_sizes_close_the_connection() {
+async fn invalid_sizes_close_the_connection() {
     for size in [-1i32, 0, i32::MIN, i32::MAX, 33 * 1024 * 1024] {
-        let mut link = link(64 * KIB);
-        link.peer.write_i32(size).await.unwrap();
-        assert!(matches!(link.end.await.unwrap(), End::Refused(_)), "{size}");
+        let mut client = connect(64 * KIB);
+        client.peer.write_i32(size).await.unwrap();
+        assert!(matches!(client.end.await.unwrap(), CloseReason::Refused(_)), "{size}");
     }
 }
 
-/// Times that make a test short.
-fn brisk() -> Times {
-    Times {
+fn short_timeouts() -> Timeouts {
+    Timeouts {
         idle: Duration::from_millis(60),
-        frame: Pace { slack: Duration::from_millis(60), ..Times::default().frame },
+        frame: MinRate { grace: Duration::from_millis(60), ..Timeouts::default().frame },
         drain: Duration::from_millis(60),
         tick: Duration::from_millis(10),
-        ..Times::default()
+        ..Timeouts::default()
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_frame_that_dribbles_in_is_cut_off() {
-    let times = Times { idle: Duration::from_secs(600), ..brisk() };
-    let mut link = link_with(64 * KIB, times);
+async fn frame_below_the_minimum_rate_closes_the_connection() {
+    let times = Timeouts { idle: Duration::from_secs(600), ..short_timeouts() };
+    let mut client = connect_with(64 * KIB, times);
     let frame = request(key::ECHO, &[0; 1000]);
     for byte in frame.iter() {
         tokio::time::sleep(Duration::from_millis(1)).await;
-        if link.peer.write_all(&[*byte]).await.is_err() {
+        if client.peer.write_all(&[*byte]).await.is_err() {
             break;
         }
     }
-    let End::Refused(reason) = link.end.await.unwrap() else { panic!("not cut off") };
+    let CloseReason::Refused(reason) = client.end.await.unwrap() else { panic!("expected a timeout") };
     assert!(reason.contains("in time"), "{reason}");
 }
 
-/// Waits for most of the memory once a frame has some of it, and tells how long.
+/// Once a frame holds memory, reserves most of the pool and returns how long that took.
 async fn wait_for_memory(shared: Arc<Shared<Echo>>) -> Duration {
     while shared.memory.used() == 0 {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    let mut asking = shared.memory.ask(60 * KIB * KIB, true);
+    let mut reserving = shared.memory.reserve(60 * KIB * KIB, true);
     let asked = tokio::time::Instant::now();
-    drop(std::future::poll_fn(|cx| asking.poll(cx)).await);
+    drop(std::future::poll_fn(|cx| reserving.poll(cx)).await);
     asked.elapsed()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_large_frame_comes_over_a_slow_line_though_others_wait_for_its_memory() {
-    let mut link = link(64 * KIB);
-    let others = tokio::spawn(wait_for_memory(link.shared.clone()));
+async fn large_frame_survives_a_slow_link_under_contention() {
+    let mut client = connect(64 * KIB);
+    let others = tokio::spawn(wait_for_memory(client.shared.clone()));
     let frame = request(key::ECHO, &vec![7; 10 * KIB * KIB]);
-    for piece in frame.chunks(96 * KIB) {
+    for chunk in frame.chunks(96 * KIB) {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        link.peer.write_all(piece).await.unwrap();
+        client.peer.write_all(chunk).await.unwrap();
     }
-    assert!(read_answer(&mut link.peer).await == frame[4..]);
+    assert!(read_response(&mut client.peer).await == frame[4..]);
     assert!(others.await.unwrap() > Duration::from_secs(100));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_frame_that_stands_still_leaves_its_memory_to_others() {
-    let mut link = link(64 * KIB);
+async fn stalled_frame_releases_contended_memory() {
+    let mut client = connect(64 * KIB);
     let frame = request(key::ECHO, &vec![7; 10 * KIB * KIB]);
-    link.peer.write_all(&frame[..9 * KIB]).await.unwrap();
-    assert!(wait_for_memory(link.shared.clone()).await < Duration::from_secs(6));
-    assert!(matches!(link.end.await.unwrap(), End::Refused(_)));
+    client.peer.write_all(&frame[..9 * KIB]).await.unwrap();
+    assert!(wait_for_memory(client.shared.clone()).await < Duration::from_secs(6));
+    assert!(matches!(client.end.await.unwrap(), CloseReason::Refused(_)));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_half_sent_large_frame_is_cut_off_and_returns_its_memory() {
-    let times = Times { idle: Duration::from_secs(600), ..brisk() };
-    let mut link = link_with(64 * KIB, times);
+async fn partial_large_frame_times_out_and_releases_its_memory() {
+    let times = Timeouts { idle: Duration::from_secs(600), ..short_timeouts() };
+    let mut client = connect_with(64 * KIB, times);
     let frame = request(key::ECHO, &[0; 1_000_000]);
-    link.peer.write_all(&frame[..5_000]).await.unwrap();
-    assert!(matches!(link.end.await.unwrap(), End::Refused(_)));
-    assert_eq!(link.shared.memory.used(), 0);
+    client.peer.write_all(&frame[..5_000]).await.unwrap();
+    assert!(matches!(client.end.await.unwrap(), CloseReason::Refused(_)));
+    assert_eq!(client.shared.memory.used(), 0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_idle_connection_is_closed_and_a_waiting_one_is_not() {
-    let mut waiting = link_with(64 * KIB, brisk());
+async fn idle_timeout_spares_requests_in_flight() {
+    let mut waiting = connect_with(64 * KIB, short_timeouts());
     waiting.peer.write_all(&request(key::NEVER, b"")).await.unwrap();
-    let mut idle = link_with(64 * KIB, brisk());
-    assert!(matches!((&mut idle.end).await.unwrap(), End::Idle));
+    let mut idle = connect_with(64 * KIB, short_timeouts());
+    assert!(matches!((&mut idle.end).await.unwrap(), CloseReason::Idle));
     let long = Duration::from_millis(100);
     assert!(tokio::time::timeout(long, &mut waiting.end).await.is_err());
 }
 
 /// Sends one request, waits until its handler runs, and stops the service.
-async fn stop_during(api: i16) -> Link {
-    let mut link = link_with(64 * KIB, brisk());
+async fn stop_during(api: i16) -> TestConnection {
+    let mut client = connect_with(64 * KIB, short_timeouts());
     let burst = [request(key::ECHO, b""), request(api, b"kept")].concat();
-    link.peer.write_all(&burst).await.unwrap();
-    read_answer(&mut link.peer).await;
-    while api == key::SLOW && link.shared.service.slow.load(Ordering::SeqCst) == 0 {
+    client.peer.write_all(&burst).await.unwrap();
+    read_response(&mut client.peer).await;
+    while api == key::SLOW && client.shared.service.slow.load(Ordering::SeqCst) == 0 {
         tokio::task::yield_now().await;
     }
-    link.shared.stopping.store(true, Ordering::Release);
-    link.shared.shutdown.cancel();
-    link
+    client.shared.stopping.store(true, Ordering::Release);
+    client.shared.shutdown.cancel();
+    client
 }
 
 #[tokio::test(start_paused = true)]
-async fn shutdown_answers_what_is_in_flight() {
-    let mut link = stop_during(key::SLOW).await;
-    assert_eq!(&read_answer(&mut link.peer).await[2..], b"kept");
-    assert!(matches!(link.end.await.unwrap(), End::Shutdown));
+async fn shutdown_finishes_requests_in_flight() {
+    let mut client = stop_during(key::SLOW).await;
+    assert_eq!(&read_response(&mut client.peer).await[2..], b"kept");
+    assert!(matches!(client.end.await.unwrap(), CloseReason::Shutdown));
 }
 
 #[tokio::test(start_paused = true)]
-async fn shutdown_does_not_wait_for_what_never_ends() {
-    let link = stop_during(key::NEVER).await;
-    assert!(matches!(link.end.await.unwrap(), End::Shutdown));
+async fn shutdown_abandons_stuck_handlers() {
+    let client = stop_during(key::NEVER).await;
+    assert!(matches!(client.end.await.unwrap(), CloseReason::Shutdown));
 }
 
 #[tokio::test]
@@ -439,7 +437,7 @@ async fn connections_are_limited_per_address() {
     for _ in 0..2 {
         let mut stream = TcpStream::connect(addr).await.unwrap();
         stream.write_all(&request(key::ECHO, b"hi")).await.unwrap();
-        assert_eq!(&read_answer(&mut stream).await[2..], b"hi");
+        assert_eq!(&read_response(&mut stream).await[2..], b"hi");
         open.push(stream);
     }
     let mut third = TcpStream::connect(addr).await.unwrap();
@@ -450,7 +448,7 @@ async fn connections_are_limited_per_address() {
     assert!(TcpStream::connect(addr).await.is_err());
 }
 
-/// A service with the listeners A and B, and where they are.
+/// Starts a server with listeners A and B and returns their addresses.
 async fn serve_two(options: NetOptions) -> (Server<Echo>, [std::net::SocketAddr; 2]) {
     let spec = |name: &str| ListenerSpec { name: name.into(), host: "127.0.0.1".into(), port: 0 };
     let a = BoundListener::bind(&spec("A"), &options).await.unwrap();
@@ -459,78 +457,79 @@ async fn serve_two(options: NetOptions) -> (Server<Echo>, [std::net::SocketAddr;
     (Server::start(vec![a, b], options, Arc::new(Echo::default())), addrs)
 }
 
-async fn ask(addr: std::net::SocketAddr) -> TcpStream {
+async fn send_echo(addr: std::net::SocketAddr) -> TcpStream {
     let mut stream = TcpStream::connect(addr).await.unwrap();
     stream.write_all(&request(key::ECHO, b"hi")).await.unwrap();
     stream
 }
 
 #[tokio::test]
-async fn a_listener_without_clients_takes_no_place() {
+async fn unused_listener_holds_no_slot() {
     let limits = ConnLimits { total: 1, ..ConnLimits::default() };
     let (_server, addrs) = serve_two(NetOptions { limits, ..NetOptions::default() }).await;
     for addr in addrs {
-        assert_eq!(&read_answer(&mut ask(addr).await).await[2..], b"hi");
+        assert_eq!(&read_response(&mut send_echo(addr).await).await[2..], b"hi");
     }
 }
 
 #[tokio::test]
-async fn a_listener_has_limits_of_its_own() {
+async fn per_listener_limits_apply() {
     let one = ConnLimits { total: 1, ..ConnLimits::default() };
     let listener_limits = std::collections::BTreeMap::from([("A".to_owned(), one)]);
     let (_server, [a, b]) = serve_two(NetOptions { listener_limits, ..NetOptions::default() }).await;
-    let mut first = ask(a).await;
-    read_answer(&mut first).await;
-    let mut second = ask(a).await;
-    read_answer(&mut ask(b).await).await;
+    let mut first = send_echo(a).await;
+    read_response(&mut first).await;
+    let mut second = send_echo(a).await;
+    read_response(&mut send_echo(b).await).await;
     let brief = Duration::from_millis(100);
     assert!(tokio::time::timeout(brief, second.read_u8()).await.is_err(), "A has two connections");
     drop(first);
-    read_answer(&mut second).await;
+    read_response(&mut second).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_last_answer_is_written_before_the_end() {
-    let mut link = link(64 * KIB);
+async fn last_response_is_sent_before_the_close() {
+    let mut client = connect(64 * KIB);
     let burst = [request(key::SLOW, b"first"), request(key::LAST, b"second"), request(key::ECHO, b"third")].concat();
-    link.peer.write_all(&burst).await.unwrap();
+    client.peer.write_all(&burst).await.unwrap();
     for expected in [&b"first"[..], b"second"] {
-        assert_eq!(&read_answer(&mut link.peer).await[2..], expected);
+        assert_eq!(&read_response(&mut client.peer).await[2..], expected);
     }
-    assert!(link.peer.read_i32().await.is_err());
-    assert!(matches!(link.end.await.unwrap(), End::Refused(why) if why == "done"));
+    assert!(client.peer.read_i32().await.is_err());
+    assert!(matches!(client.end.await.unwrap(), CloseReason::Refused(why) if why == "done"));
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_does_not_say_who_it_is_gets_little_time_and_room() {
+async fn unauthenticated_connections_have_time_and_size_limits() {
     let addr = ([127, 0, 0, 1], 9092).into();
-    let times = Times { login: Duration::from_secs(5), ..Times::default() };
-    let stranger = || link_as(Conn::unknown(1, "TEST".into(), addr, addr), 64 * KIB, times);
-    let mut busy = stranger();
+    let times = Timeouts { auth: Duration::from_secs(5), ..Timeouts::default() };
+    let connect_unauthenticated = || connect_as(Conn::unknown(1, "TEST".into(), addr, addr), 64 * KIB, times);
+    let mut busy = connect_unauthenticated();
     let begin = tokio::time::Instant::now();
     while !busy.end.is_finished() {
         let _ = busy.peer.write_all(&request(key::ECHO, b"x")).await;
         tokio::time::sleep(Duration::from_millis(300)).await;
     }
-    assert!(matches!(busy.end.await.unwrap(), End::Refused(why) if why.contains("authenticate in time")));
+    assert!(matches!(busy.end.await.unwrap(), CloseReason::Refused(why) if why.contains("authenticate in time")));
     assert!(begin.elapsed() < Duration::from_secs(7), "{:?}", begin.elapsed());
-    let mut long = stranger();
+    let mut long = connect_unauthenticated();
     long.peer.write_all(&request(key::ECHO, &[0; 9 * KIB])).await.unwrap();
-    assert!(matches!(long.end.await.unwrap(), End::Refused(why) if why.contains("8192")));
+    assert!(matches!(long.end.await.unwrap(), CloseReason::Refused(why) if why.contains("8192")));
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_is_to_look_elsewhere_gets_all_answers_first() {
-    let mut link = link(64 * KIB);
-    let burst = [request(key::SLOW, b"first"), request(key::PART, b"second"), request(key::SLOW, b"third")].concat();
-    // Half of a further request: it is waited for as well.
+async fn redirected_client_gets_all_responses_before_the_close() {
+    let mut client = connect(64 * KIB);
+    let burst =
+        [request(key::SLOW, b"first"), request(key::REDIRECT, b"second"), request(key::SLOW, b"third")].concat();
+    // A partly received request also delays the close.
     let next = request(key::ECHO, b"fourth");
     let (begin, rest) = next.split_at(7);
-    link.peer.write_all(&[&burst, begin].concat()).await.unwrap();
+    client.peer.write_all(&[&burst, begin].concat()).await.unwrap();
     for expected in [&b"first"[..], b"second", b"third"] {
-        assert_eq!(&read_answer(&mut link.peer).await[2..], expected);
+        assert_eq!(&read_response(&mut client.peer).await[2..], expected);
     }
-    link.peer.write_all(rest).await.unwrap();
-    assert_eq!(&read_answer(&mut link.peer).await[2..], b"fourth");
-    assert!(matches!(link.end.await.unwrap(), End::Parted));
+    client.peer.write_all(rest).await.unwrap();
+    assert_eq!(&read_response(&mut client.peer).await[2..], b"fourth");
+    assert!(matches!(client.end.await.unwrap(), CloseReason::Redirected));
 }

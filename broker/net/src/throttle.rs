@@ -1,16 +1,16 @@
-//! A connection that is not read for a while (KIP-219): its client has its answer and is told how long that is. One that
-//! sends all the same fills its own buffers.
+//! Mutes a throttled connection (KIP-219). The client gets its response, which carries the throttle time, and the
+//! broker stops reading. A client that keeps sending only fills its own buffers.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Until when a connection is not read.
+/// The time until which a connection is not read.
 #[derive(Debug)]
 pub struct Mute {
     since: Instant,
-    /// Milliseconds after `since`; 0 as long as there was no reason.
+    /// Milliseconds after `since`, or 0 if the connection was never muted.
     until_ms: AtomicU64,
 }
 
@@ -21,14 +21,14 @@ impl Default for Mute {
 }
 
 impl Mute {
-    /// Not read for this long from now on, or longer if that was said before.
+    /// Mutes the connection for `ms` from now. Never shortens an earlier throttle time.
     pub fn hold(&self, ms: u64) {
         if ms > 0 {
             self.until_ms.fetch_max(self.now_ms().saturating_add(ms), Ordering::Relaxed);
         }
     }
 
-    /// How much of it is left, in ms; 0 if the connection is read.
+    /// Remaining throttle time, or 0 if the connection is not muted.
     pub fn left_ms(&self) -> u64 {
         match self.until_ms.load(Ordering::Relaxed) {
             0 => 0,
@@ -36,7 +36,7 @@ impl Mute {
         }
     }
 
-    /// When the connection is read again, if it is not now.
+    /// When reads resume, if the connection is muted.
     #[inline]
     pub fn until(&self) -> Option<Instant> {
         (self.left_ms() > 0).then(|| self.since + Duration::from_millis(self.until_ms.load(Ordering::Relaxed)))

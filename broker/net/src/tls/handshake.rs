@@ -1,5 +1,4 @@
-//! TLS handshakes of clients that connect: how long one may take, how many there may be, and what those probably wanted
-//! that send something else.
+//! Server-side TLS handshakes: timeouts, a concurrency limit, and diagnosis of clients that use another protocol.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,73 +13,69 @@ use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use super::{Ahead, ListenerTls};
+use super::{ListenerTls, ReadAhead};
 
-/// Handshakes under way at a time. One takes some 20 KiB and a millisecond of computing.
-const MOST: usize = 512;
-/// Longest time for a handshake, and for its first byte.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// The same while others wait for a place: who never finishes must not keep them out.
-const PATIENCE_UNDER_PRESSURE: Duration = Duration::from_secs(1);
-/// How often a handshake looks whether others wait.
+/// One handshake needs about 20 KiB and 1 ms of CPU time.
+const MAX_CONCURRENT: usize = 512;
+/// Applies to the first byte and to the handshake.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Applies while other clients wait for a permit, so that stalled handshakes cannot lock them out.
+const CONTENDED_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often a handshake checks for waiting clients.
 const TICK: Duration = Duration::from_millis(250);
-/// How a TLS record begins that holds a handshake.
+/// Content type of a TLS handshake record.
 const HANDSHAKE: u8 = 22;
 
-/// Why there is no TLS on a connection.
 #[derive(Debug, Error)]
 pub enum HandshakeError {
-    /// The client left before it sent anything: something looked whether the port is open.
-    #[error("the client closed the connection at once")]
-    Gone,
-    /// It did not finish.
-    #[error("the TLS handshake took too long")]
-    Late,
-    /// It does not speak TLS.
+    /// The client disconnected before sending anything, as port probes do.
+    #[error("the client disconnected before the TLS handshake")]
+    Closed,
+    #[error("the TLS handshake timed out")]
+    TimedOut,
     #[error("{0}")]
     NotTls(&'static str),
-    /// It does, and it came to nothing.
     #[error("the TLS handshake failed: {0}")]
     Failed(String),
-    /// Its certificate is good and stands for nobody.
+    /// The certificate is valid but maps to no principal.
     #[error("{0}")]
     NoPrincipal(String),
 }
 
-/// Places for handshakes, shared by all listeners.
+/// Limits concurrent handshakes across all listeners.
 #[derive(Debug)]
 pub struct Handshakes {
-    places: Semaphore,
+    permits: Semaphore,
     waiting: AtomicUsize,
 }
 
 impl Default for Handshakes {
     fn default() -> Self {
-        Self { places: Semaphore::new(MOST), waiting: AtomicUsize::new(0) }
+        Self { permits: Semaphore::new(MAX_CONCURRENT), waiting: AtomicUsize::new(0) }
     }
 }
 
 impl Handshakes {
-    /// Makes the connection secure, and tells who the client is by its certificate.
+    /// Performs the handshake and derives the principal from the client certificate.
     ///
     /// # Errors
-    /// After one the connection is closed.
-    pub async fn shake(
+    /// Any error closes the connection.
+    pub async fn accept(
         &self,
         tls: &ListenerTls,
         stream: TcpStream,
-    ) -> Result<(TlsStream<Ahead<TcpStream>>, Principal), HandshakeError> {
-        // Who sends nothing takes no place.
-        timeout(PATIENCE, first_byte(&stream)).await.map_err(|_| HandshakeError::Late)??;
-        let _place = self.place().await?;
+    ) -> Result<(TlsStream<ReadAhead<TcpStream>>, Principal), HandshakeError> {
+        // A client that sends nothing takes no permit.
+        timeout(TIMEOUT, first_byte(&stream)).await.map_err(|_| HandshakeError::TimedOut)??;
+        let _permit = self.permit().await?;
         let began = Instant::now();
         let context = tls.context();
         let acceptor = TlsAcceptor::from(Arc::clone(context.server()));
-        let mut accepting = acceptor.accept(Ahead::new(stream));
+        let mut accepting = acceptor.accept(ReadAhead::new(stream));
         let stream = loop {
             match timeout(TICK, &mut accepting).await {
                 Ok(accepted) => break accepted.map_err(|error| HandshakeError::Failed(explain(&error)))?,
-                Err(_) if began.elapsed() > self.patience() => return Err(HandshakeError::Late),
+                Err(_) if began.elapsed() > self.current_timeout() => return Err(HandshakeError::TimedOut),
                 Err(_) => {}
             }
         };
@@ -89,36 +84,34 @@ impl Handshakes {
         Ok((stream, principal))
     }
 
-    async fn place(&self) -> Result<SemaphorePermit<'_>, HandshakeError> {
-        if let Ok(place) = self.places.try_acquire() {
-            return Ok(place);
+    async fn permit(&self) -> Result<SemaphorePermit<'_>, HandshakeError> {
+        if let Ok(permit) = self.permits.try_acquire() {
+            return Ok(permit);
         }
         self.waiting.fetch_add(1, Ordering::Relaxed);
-        let place = timeout(PATIENCE, self.places.acquire()).await;
+        let permit = timeout(TIMEOUT, self.permits.acquire()).await;
         self.waiting.fetch_sub(1, Ordering::Relaxed);
         // The semaphore is never closed.
-        place.ok().and_then(Result::ok).ok_or(HandshakeError::Late)
+        permit.ok().and_then(Result::ok).ok_or(HandshakeError::TimedOut)
     }
 
-    fn patience(&self) -> Duration {
-        if self.waiting.load(Ordering::Relaxed) > 0 { PATIENCE_UNDER_PRESSURE } else { PATIENCE }
+    fn current_timeout(&self) -> Duration {
+        if self.waiting.load(Ordering::Relaxed) > 0 { CONTENDED_TIMEOUT } else { TIMEOUT }
     }
 }
 
-/// Waits for the client to begin, and sees whether it is TLS.
+/// Waits for the first byte and checks that it starts a TLS handshake.
 async fn first_byte(stream: &TcpStream) -> Result<(), HandshakeError> {
     let mut head = [0; 4];
-    let read = stream.peek(&mut head).await.map_err(|_| HandshakeError::Gone)?;
+    let read = stream.peek(&mut head).await.map_err(|_| HandshakeError::Closed)?;
     match &head[..read] {
-        [] => Err(HandshakeError::Gone),
+        [] => Err(HandshakeError::Closed),
         [HANDSHAKE, ..] => Ok(()),
-        // A Kafka request begins with its length, and the first one is short.
+        // A Kafka request starts with its size, and the first request is small.
         [0, ..] => Err(HandshakeError::NotTls(
-            "the client speaks Kafka without TLS on a listener with TLS; set security.protocol=SSL in the client, or let it use another listener",
+            "the client uses plaintext on a TLS listener; set security.protocol=SSL in the client, or use another listener",
         )),
-        _ => {
-            Err(HandshakeError::NotTls("the client speaks neither TLS nor Kafka; correct the port that it connects to"))
-        }
+        _ => Err(HandshakeError::NotTls("the client uses neither TLS nor the Kafka protocol; check its port")),
     }
 }
 
@@ -131,13 +124,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_handshake_timeout_shrinks_while_a_client_waits_for_a_permit() {
         let handshakes = Handshakes::default();
-        let held = handshakes.places.acquire_many(MOST as u32).await.unwrap();
-        assert_eq!(handshakes.patience(), PATIENCE);
-        let mut waiting = std::pin::pin!(handshakes.place());
+        let held = handshakes.permits.acquire_many(MAX_CONCURRENT as u32).await.unwrap();
+        assert_eq!(handshakes.current_timeout(), TIMEOUT);
+        let mut waiting = std::pin::pin!(handshakes.permit());
         assert!((&mut waiting).now_or_never().is_none());
-        assert_eq!(handshakes.patience(), PATIENCE_UNDER_PRESSURE);
+        assert_eq!(handshakes.current_timeout(), CONTENDED_TIMEOUT);
         drop(held);
         assert!(waiting.await.is_ok());
-        assert_eq!(handshakes.patience(), PATIENCE);
+        assert_eq!(handshakes.current_timeout(), TIMEOUT);
     }
 }

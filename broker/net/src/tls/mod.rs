@@ -1,4 +1,4 @@
-//! Certificates of the listeners that use TLS: loaded at the start, and again when their files or settings change.
+//! Certificates of TLS listeners, loaded at startup and reloaded when their files or settings change.
 
 mod fingerprint;
 pub(crate) mod handshake;
@@ -12,11 +12,15 @@ use arc_swap::ArcSwap;
 use millrace_security::tls::{TlsContext, TlsError, TlsSettings};
 use parking_lot::Mutex;
 
-use fingerprint::Stamp;
-pub use read_ahead::Ahead;
+use fingerprint::Fingerprint;
+pub use read_ahead::ReadAhead;
 pub use reload::watch;
 
-/// What one listener shows and trusts. Connections keep what they began with.
+// Former name.
+#[doc(hidden)]
+pub use ReadAhead as Ahead;
+
+/// The certificate and trust store of one listener. A reload does not affect existing connections.
 #[derive(Debug)]
 pub struct ListenerTls {
     listener: String,
@@ -24,11 +28,11 @@ pub struct ListenerTls {
     loaded: Mutex<Loaded>,
 }
 
-/// What the context was made from, or what failed last.
+/// The inputs of the latest load attempt, whether or not it succeeded.
 #[derive(Debug)]
 struct Loaded {
     settings: TlsSettings,
-    stamp: Stamp,
+    fingerprint: Fingerprint,
 }
 
 impl ListenerTls {
@@ -37,33 +41,32 @@ impl ListenerTls {
     /// # Errors
     /// Names the setting, the file and the remedy.
     pub fn load(listener: &str, settings: TlsSettings) -> Result<Self, TlsError> {
-        let stamp = Stamp::of(&settings);
+        let fingerprint = Fingerprint::of(&settings);
         let context = ArcSwap::from_pointee(TlsContext::load(&settings)?);
-        Ok(Self { listener: listener.to_owned(), context, loaded: Mutex::new(Loaded { settings, stamp }) })
+        Ok(Self { listener: listener.to_owned(), context, loaded: Mutex::new(Loaded { settings, fingerprint }) })
     }
 
-    /// Name of the listener.
     pub fn listener(&self) -> &str {
         &self.listener
     }
 
-    /// What new connections use.
+    /// The context for new connections.
     pub fn context(&self) -> Arc<TlsContext> {
         self.context.load_full()
     }
 
-    /// Takes changed settings and files over; returns whether there were any. Blocks on the disk.
+    /// Reloads if the settings or files changed, and returns whether they did. Blocks on disk I/O.
     ///
     /// # Errors
-    /// What is new cannot be used. The old certificates stay, and it is tried again when something changes.
+    /// The new certificates are unusable. The old ones stay in use, and the next change triggers a retry.
     pub fn refresh(&self, settings: &TlsSettings) -> Result<bool, TlsError> {
         let mut loaded = self.loaded.lock();
-        let stamp = loaded.stamp.renewed(settings);
-        if loaded.settings == *settings && loaded.stamp.same_content(&stamp) {
-            loaded.stamp = stamp;
+        let fingerprint = loaded.fingerprint.refreshed(settings);
+        if loaded.settings == *settings && loaded.fingerprint.same_content(&fingerprint) {
+            loaded.fingerprint = fingerprint;
             return Ok(false);
         }
-        *loaded = Loaded { settings: settings.clone(), stamp };
+        *loaded = Loaded { settings: settings.clone(), fingerprint };
         let new = TlsContext::load(settings)?;
         new.may_replace(&self.context.load(), settings)?;
         self.context.store(Arc::new(new));
@@ -71,15 +74,15 @@ impl ListenerTls {
     }
 }
 
-/// All listeners that use TLS, by their names.
+/// All TLS listeners, by name.
 #[derive(Debug, Default)]
 pub struct TlsListeners(BTreeMap<String, Arc<ListenerTls>>);
 
 impl TlsListeners {
-    /// Reads the certificates of all.
+    /// Loads the certificates of every listener.
     ///
     /// # Errors
-    /// The name of the listener, and why it has no TLS.
+    /// The name of the listener that failed, and the cause.
     pub fn load(settings: &BTreeMap<String, TlsSettings>) -> Result<Self, (String, TlsError)> {
         let load = |(name, settings): (&String, &TlsSettings)| match ListenerTls::load(name, settings.clone()) {
             Ok(tls) => Ok((name.clone(), Arc::new(tls))),
@@ -88,12 +91,11 @@ impl TlsListeners {
         settings.iter().map(load).collect::<Result<_, _>>().map(Self)
     }
 
-    /// That of one listener; `None` if it does not use TLS.
+    /// Returns `None` if the listener does not use TLS.
     pub fn get(&self, listener: &str) -> Option<&Arc<ListenerTls>> {
         self.0.get(listener)
     }
 
-    /// Each of them.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<ListenerTls>> {
         self.0.values()
     }

@@ -1,5 +1,5 @@
-//! Reads more from a socket than is asked for. `rustls` asks for 4 KiB at a time, and a system call for each would cost
-//! as much as the cryptography.
+//! Buffers socket reads. `rustls` reads 4 KiB at a time, and one system call per read would cost as much as the
+//! cryptography.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -9,24 +9,23 @@ use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_util::io::poll_read_buf;
 
-/// Bytes that one read takes: two full TLS records, and what the allocator hands out without a lock.
+/// Size of one read: two full TLS records, and small enough for the allocator's lock-free path.
 const READ_BYTES: usize = 32 * 1024;
 
-/// A socket, and what was read of it beyond what was asked for. One that is idle owns no buffer.
+/// A socket with a read buffer, which is freed whenever it is empty.
 #[derive(Debug)]
-pub struct Ahead<IO> {
+pub struct ReadAhead<IO> {
     io: IO,
     buffer: BytesMut,
 }
 
-impl<IO> Ahead<IO> {
-    /// Nothing is read yet.
+impl<IO> ReadAhead<IO> {
     pub fn new(io: IO) -> Self {
         Self { io, buffer: BytesMut::new() }
     }
 }
 
-impl<IO: AsyncRead + Unpin> AsyncRead for Ahead<IO> {
+impl<IO: AsyncRead + Unpin> AsyncRead for ReadAhead<IO> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let Self { io, buffer } = self.get_mut();
         if buffer.is_empty() {
@@ -44,7 +43,7 @@ impl<IO: AsyncRead + Unpin> AsyncRead for Ahead<IO> {
     }
 }
 
-impl<IO: AsyncWrite + Unpin> AsyncWrite for Ahead<IO> {
+impl<IO: AsyncWrite + Unpin> AsyncWrite for ReadAhead<IO> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.get_mut().io).poll_write(cx, bytes)
     }
@@ -77,15 +76,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn everything_arrives_in_order_and_the_buffer_goes() {
-        let (near, mut far) = tokio::io::duplex(100_000);
+    async fn bytes_arrive_in_order_and_the_buffer_is_freed() {
+        let (server, mut client) = tokio::io::duplex(100_000);
         let sent: Vec<u8> = (0..70_000u32).map(|n| n as u8).collect();
-        far.write_all(&sent).await.unwrap();
-        let mut ahead = Ahead::new(near);
+        client.write_all(&sent).await.unwrap();
+        let mut ahead = ReadAhead::new(server);
         let mut got = vec![0; 5];
         ahead.read_exact(&mut got).await.unwrap();
         assert_eq!(ahead.buffer.len(), READ_BYTES - 5);
-        drop(far);
+        drop(client);
         ahead.read_to_end(&mut got).await.unwrap();
         assert!(got == sent);
         assert_eq!(ahead.buffer.capacity(), 0);
