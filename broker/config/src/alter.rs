@@ -1,4 +1,4 @@
-//! Changes of configurations: what this broker checks before it asks the controller (`ConfigAdminManager.scala`).
+//! Validates config changes on the broker before they go to the controller (`ConfigAdminManager.scala`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,30 +9,37 @@ use millrace_metadata::{ApiError, ConfigResource, ErrorCode, Image, NodeId, Reso
 use crate::dynamic::LiveConfig;
 use crate::settings::definition;
 
-/// One resource of a request, not looked at yet. Codes are those of the wire.
+// Former names.
+#[doc(hidden)]
+pub use {
+    OpRequest as RequestedOp, ResourceRequest as Requested, check_broker_id as check_this_node,
+    duplicate_resources as repeated,
+};
+
+/// One unvalidated resource of a request, with wire codes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Requested {
+pub struct ResourceRequest {
     pub kind: i8,
     pub name: String,
-    pub ops: Vec<RequestedOp>,
-    /// The values named replace all others (the old AlterConfigs request).
+    pub ops: Vec<OpRequest>,
+    /// Replaces all existing values, as the legacy AlterConfigs API does.
     pub replace: bool,
 }
 
-/// One change of a key.
+/// One operation on a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RequestedOp {
+pub struct OpRequest {
     pub key: String,
     pub op: i8,
     pub value: Option<String>,
 }
 
-/// What the broker makes of a requested change.
+/// The action for a validated change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Plan {
-    /// For the controller.
+    /// Forward the change to the controller.
     Submit(ConfigChange),
-    /// Levels of this broker's loggers; `None` follows the root logger.
+    /// Set log levels on this broker. `None` inherits the root logger's level.
     Loggers(Vec<(String, Option<String>)>),
 }
 
@@ -50,75 +57,75 @@ fn invalid_config(text: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidConfig, text)
 }
 
-/// Resources that the request names more than once; each of their mentions is refused.
-pub fn repeated(requested: &[Requested]) -> BTreeSet<(i8, String)> {
+/// Resources that appear more than once in the request. Every occurrence is rejected.
+pub fn duplicate_resources(request: &[ResourceRequest]) -> BTreeSet<(i8, String)> {
     let mut seen = BTreeSet::new();
-    let key = |r: &Requested| (r.kind, r.name.clone());
-    requested.iter().map(key).filter(|key| !seen.insert(key.clone())).collect()
+    let key = |r: &ResourceRequest| (r.kind, r.name.clone());
+    request.iter().map(key).filter(|key| !seen.insert(key.clone())).collect()
 }
 
-/// Checks one resource in Kafka's order and says what is to be done.
-pub fn plan(requested: &Requested, node_id: NodeId, image: &Image, live: &LiveConfig) -> Result<Plan, ApiError> {
+/// Validates one resource, with the checks in Kafka's order.
+pub fn plan(request: &ResourceRequest, node_id: NodeId, image: &Image, live: &LiveConfig) -> Result<Plan, ApiError> {
     let mut keys = BTreeSet::new();
-    if requested.ops.iter().any(|op| !keys.insert(op.key.as_str())) {
+    if request.ops.iter().any(|op| !keys.insert(op.key.as_str())) {
         return Err(invalid_request("The request changes a key more than once."));
     }
     let nulls: Vec<&str> =
-        requested.ops.iter().filter(|op| op.op != DELETE && op.value.is_none()).map(|op| op.key.as_str()).collect();
+        request.ops.iter().filter(|op| op.op != DELETE && op.value.is_none()).map(|op| op.key.as_str()).collect();
     if !nulls.is_empty() {
         return Err(invalid_request(format!("The request has no value for {}.", nulls.join(", "))));
     }
-    let Some(kind) = ResourceKind::from_code(requested.kind) else {
-        return Err(unknown_kind(requested.kind));
+    let Some(kind) = ResourceKind::from_code(request.kind) else {
+        return Err(unknown_resource_type(request.kind));
     };
     match kind {
-        // The old request does not know loggers.
-        ResourceKind::BrokerLogger if requested.replace => Err(unknown_kind(requested.kind)),
+        // The legacy AlterConfigs API does not support loggers.
+        ResourceKind::BrokerLogger if request.replace => Err(unknown_resource_type(request.kind)),
         ResourceKind::BrokerLogger => {
-            check_this_node(&requested.name, node_id)?;
-            loggers(requested).map(Plan::Loggers)
+            check_broker_id(&request.name, node_id)?;
+            loggers(request).map(Plan::Loggers)
         }
         ResourceKind::Broker => {
-            if !requested.name.is_empty() {
-                check_this_node(&requested.name, node_id)?;
+            if !request.name.is_empty() {
+                check_broker_id(&request.name, node_id)?;
             }
-            let change = change(kind, requested)?;
+            let change = change(kind, request)?;
             check_broker(&change, live)?;
             Ok(Plan::Submit(change))
         }
         ResourceKind::Group => {
-            let change = change(kind, requested)?;
+            let change = change(kind, request)?;
             check_group(&change, image, live)?;
             Ok(Plan::Submit(change))
         }
         ResourceKind::Topic => {
-            let change = change(kind, requested)?;
+            let change = change(kind, request)?;
             let set = change.ops.iter().filter(|op| op.op == ConfigOpKind::Set);
             set.filter_map(|op| Some((op, op.value.as_ref()?)))
                 .try_for_each(|(op, value)| live.check_topic(&op.key, value))?;
             Ok(Plan::Submit(change))
         }
-        ResourceKind::ClientMetrics => Ok(Plan::Submit(change(kind, requested)?)),
+        ResourceKind::ClientMetrics => Ok(Plan::Submit(change(kind, request)?)),
     }
 }
 
-fn unknown_kind(code: i8) -> ApiError {
-    invalid_request(format!("There is no resource type {code} that could be changed."))
+fn unknown_resource_type(code: i8) -> ApiError {
+    invalid_request(format!("Resource type {code} is unknown or cannot be altered."))
 }
 
-/// A broker resource must name the broker that is asked: clients route these requests.
-pub fn check_this_node(name: &str, node_id: NodeId) -> Result<(), ApiError> {
+/// A broker resource must name this broker, because clients route these requests themselves.
+pub fn check_broker_id(name: &str, node_id: NodeId) -> Result<(), ApiError> {
     match name.parse::<NodeId>() {
         Err(_) => Err(invalid_request(format!("'{name}' is not a broker id."))),
         Ok(id) if id != node_id => {
-            Err(invalid_request(format!("This is broker {node_id}; changes of broker {id} must be sent to it.")))
+            Err(invalid_request(format!("This is broker {node_id}; send requests for broker {id} to that broker.")))
         }
         Ok(_) => Ok(()),
     }
 }
 
-fn change(kind: ResourceKind, requested: &Requested) -> Result<ConfigChange, ApiError> {
-    let op = |op: &RequestedOp| {
+fn change(kind: ResourceKind, request: &ResourceRequest) -> Result<ConfigChange, ApiError> {
+    let op = |op: &OpRequest| {
         Ok(ConfigOp {
             key: op.key.clone(),
             op: match op.op {
@@ -126,23 +133,23 @@ fn change(kind: ResourceKind, requested: &Requested) -> Result<ConfigChange, Api
                 DELETE => ConfigOpKind::Delete,
                 APPEND => ConfigOpKind::Append,
                 SUBTRACT => ConfigOpKind::Subtract,
-                other => return Err(invalid_request(format!("There is no operation {other}."))),
+                other => return Err(invalid_request(format!("Unknown config operation {other}."))),
             },
             value: op.value.clone(),
         })
     };
     Ok(ConfigChange {
-        resource: ConfigResource::new(kind, requested.name.clone()),
-        ops: requested.ops.iter().map(op).collect::<Result<_, ApiError>>()?,
-        replace: requested.replace,
+        resource: ConfigResource::new(kind, request.name.clone()),
+        ops: request.ops.iter().map(op).collect::<Result<_, ApiError>>()?,
+        replace: request.replace,
     })
 }
 
-/// Type and default of a setting, or why there is none.
+/// Looks up the type and default of a setting.
 type DefaultOf<'a> = &'a dyn Fn(&str) -> Result<(Kind, String), ApiError>;
 
-/// The values that the resource would have after the change, and the keys that the change sets.
-fn after(
+/// Returns the resource's values after the change, and the keys that the change sets.
+fn apply_ops(
     change: &ConfigChange,
     before: BTreeMap<String, String>,
     default_of: DefaultOf<'_>,
@@ -161,7 +168,7 @@ fn after(
                 let (kind, default) = default_of(&op.key)?;
                 if kind != Kind::List {
                     return Err(invalid_config(format!(
-                        "{} is not a list: nothing can be appended or subtracted.",
+                        "{} is not a list and does not support APPEND or SUBTRACT.",
                         op.key
                     )));
                 }
@@ -182,8 +189,8 @@ fn after(
 }
 
 fn check_broker(change: &ConfigChange, live: &LiveConfig) -> Result<(), ApiError> {
-    let one_broker = !change.resource.name.is_empty();
-    let before = if one_broker { live.broker_values() } else { live.cluster_values() };
+    let per_broker = !change.resource.name.is_empty();
+    let before = if per_broker { live.broker_values() } else { live.cluster_values() };
     let default_of = |key: &str| match definition(key) {
         Some(def) => {
             Ok((def.kind, live.settings().own(key).map_or(def.default.unwrap_or("").to_owned(), |s| s.value.clone())))
@@ -191,20 +198,20 @@ fn check_broker(change: &ConfigChange, live: &LiveConfig) -> Result<(), ApiError
         None => Err(invalid_config(format!("{key} is not a broker setting"))),
     };
     for op in change.ops.iter().filter(|op| op.op == ConfigOpKind::Delete) {
-        if let Some(why) = broker::refuse_dynamic(&op.key, one_broker) {
-            return Err(invalid_request(why));
+        if let Some(reason) = broker::refuse_dynamic(&op.key, per_broker) {
+            return Err(invalid_request(reason));
         }
     }
-    let (values, set) = after(change, before, &default_of)?;
+    let (values, set) = apply_ops(change, before, &default_of)?;
     for key in &set {
         if broker::of_listener(key).is_some_and(|(listener, _)| listener.contains(char::is_uppercase)) {
             return Err(invalid_config(format!("{key} would have no effect; write the listener's name in lower case")));
         }
         if let Some(value) = values.get(key) {
-            config::validate_broker(key, value, one_broker)?;
+            config::validate_broker(key, value, per_broker)?;
         }
     }
-    live.try_change(&values, one_broker).map_err(|error| invalid_request(error.to_string()))
+    live.try_change(&values, per_broker).map_err(|error| invalid_request(error.to_string()))
 }
 
 fn check_group(change: &ConfigChange, image: &Image, live: &LiveConfig) -> Result<(), ApiError> {
@@ -213,7 +220,7 @@ fn check_group(change: &ConfigChange, image: &Image, live: &LiveConfig) -> Resul
         Some(def) => Ok((def.kind, def.default.unwrap_or("").to_owned())),
         None => Err(invalid_config(format!("Unknown group config name: {key}"))),
     };
-    let (values, set) = after(change, before, &default_of)?;
+    let (values, set) = apply_ops(change, before, &default_of)?;
     let number = |key: &str| live.broker_number(key);
     for key in &set {
         let Some(value) = values.get(key) else {
@@ -224,8 +231,8 @@ fn check_group(change: &ConfigChange, image: &Image, live: &LiveConfig) -> Resul
         let Ok(given) = value.trim().parse::<i64>() else {
             continue;
         };
-        let outside = |bound: Option<&'static str>, wrong: &dyn Fn(i64) -> bool| {
-            bound.and_then(|name| Some((name, number(name)?))).filter(|(_, limit)| wrong(*limit))
+        let outside = |bound: Option<&'static str>, violates: &dyn Fn(i64) -> bool| {
+            bound.and_then(|name| Some((name, number(name)?))).filter(|(_, limit)| violates(*limit))
         };
         if let Some((name, limit)) = outside(low, &|limit| given < limit) {
             return Err(invalid_config(format!("{key} must not be less than {name}={limit}")));
@@ -240,30 +247,28 @@ fn check_group(change: &ConfigChange, image: &Image, live: &LiveConfig) -> Resul
 /// A member must be able to send more than one heartbeat within its session.
 fn check_sessions(values: &BTreeMap<String, String>, number: &dyn Fn(&str) -> Option<i64>) -> Result<(), ApiError> {
     for kind in ["consumer", "share", "streams"] {
-        let (session, beat) = (format!("{kind}.session.timeout.ms"), format!("{kind}.heartbeat.interval.ms"));
+        let (session, heartbeat) = (format!("{kind}.session.timeout.ms"), format!("{kind}.heartbeat.interval.ms"));
         let value = |key: &str| {
             let inherited = || group::synonym(key).and_then(number);
             values.get(key).and_then(|v| v.trim().parse::<i64>().ok()).or_else(inherited)
         };
-        if let (Some(a), Some(b)) = (value(&session), value(&beat))
+        if let (Some(a), Some(b)) = (value(&session), value(&heartbeat))
             && a <= b
         {
-            return Err(invalid_config(format!("{session}={a} must be greater than {beat}={b}")));
+            return Err(invalid_config(format!("{session}={a} must be greater than {heartbeat}={b}")));
         }
     }
     Ok(())
 }
 
-fn loggers(requested: &Requested) -> Result<Vec<(String, Option<String>)>, ApiError> {
-    let one = |op: &RequestedOp| match op.op {
+fn loggers(request: &ResourceRequest) -> Result<Vec<(String, Option<String>)>, ApiError> {
+    let one = |op: &OpRequest| match op.op {
         SET => Ok((op.key.clone(), op.value.clone())),
         DELETE => Ok((op.key.clone(), None)),
-        APPEND | SUBTRACT => {
-            Err(invalid_request("Levels of loggers can be set and deleted, not appended or subtracted."))
-        }
-        other => Err(invalid_request(format!("There is no operation {other}."))),
+        APPEND | SUBTRACT => Err(invalid_request("Log levels support only SET and DELETE.")),
+        other => Err(invalid_request(format!("Unknown config operation {other}."))),
     };
-    requested.ops.iter().map(one).collect()
+    request.ops.iter().map(one).collect()
 }
 
 #[cfg(test)]
@@ -275,22 +280,22 @@ mod tests {
         LiveConfig::new(Settings::gather(None, std::iter::empty(), &[]).unwrap()).unwrap()
     }
 
-    fn request(kind: i8, name: &str, ops: &[(&str, i8, Option<&str>)]) -> Requested {
-        let op = |(key, op, value): &(&str, i8, Option<&str>)| RequestedOp {
+    fn resource(kind: i8, name: &str, ops: &[(&str, i8, Option<&str>)]) -> ResourceRequest {
+        let op = |(key, op, value): &(&str, i8, Option<&str>)| OpRequest {
             key: (*key).to_owned(),
             op: *op,
             value: value.map(str::to_owned),
         };
-        Requested { kind, name: name.to_owned(), ops: ops.iter().map(op).collect(), replace: false }
+        ResourceRequest { kind, name: name.to_owned(), ops: ops.iter().map(op).collect(), replace: false }
     }
 
-    fn code(requested: &Requested) -> ErrorCode {
-        plan(requested, 1, &Image::default(), &live()).err().map_or(ErrorCode::None, |e| e.code)
+    fn code(request: &ResourceRequest) -> ErrorCode {
+        plan(request, 1, &Image::default(), &live()).err().map_or(ErrorCode::None, |e| e.code)
     }
 
     #[test]
     fn broker_changes() {
-        let broker = |name: &str, ops: &[(&str, i8, Option<&str>)]| code(&request(4, name, ops));
+        let broker = |name: &str, ops: &[(&str, i8, Option<&str>)]| code(&resource(4, name, ops));
         assert_eq!(broker("", &[("log.retention.ms", SET, Some("1000"))]), ErrorCode::None);
         assert_eq!(broker("1", &[("log.retention.ms", DELETE, None)]), ErrorCode::None);
         assert_eq!(broker("2", &[("log.retention.ms", SET, Some("1000"))]), ErrorCode::InvalidRequest);
@@ -302,16 +307,16 @@ mod tests {
         assert_eq!(broker("1", &[("log.retention.ms", 9, Some("1"))]), ErrorCode::InvalidRequest);
         assert_eq!(broker("1", &[("a", DELETE, None), ("a", DELETE, None)]), ErrorCode::InvalidRequest);
         assert_eq!(broker("1", &[("log.cleaner.max.compaction.lag.ms", SET, Some("1"))]), ErrorCode::None);
-        let clash = [
+        let conflict = [
             ("log.cleaner.max.compaction.lag.ms", SET, Some("1")),
             ("log.cleaner.min.compaction.lag.ms", SET, Some("2")),
         ];
-        assert_eq!(broker("1", &clash), ErrorCode::InvalidRequest);
+        assert_eq!(broker("1", &conflict), ErrorCode::InvalidRequest);
     }
 
     #[test]
     fn group_changes() {
-        let group = |ops: &[(&str, i8, Option<&str>)]| code(&request(32, "g", ops));
+        let group = |ops: &[(&str, i8, Option<&str>)]| code(&resource(32, "g", ops));
         assert_eq!(group(&[("consumer.session.timeout.ms", SET, Some("50000"))]), ErrorCode::None);
         assert_eq!(group(&[("consumer.session.timeout.ms", SET, Some("60001"))]), ErrorCode::InvalidConfig);
         assert_eq!(group(&[("consumer.session.timeout.ms", SET, Some("1"))]), ErrorCode::InvalidConfig);
@@ -320,12 +325,12 @@ mod tests {
     }
 
     #[test]
-    fn kinds_and_repetitions() {
-        assert_eq!(code(&request(99, "x", &[])), ErrorCode::InvalidRequest);
-        let logger = request(8, "1", &[("root", SET, Some("INFO")), ("millrace_log", DELETE, None)]);
+    fn resource_types_and_duplicates() {
+        assert_eq!(code(&resource(99, "x", &[])), ErrorCode::InvalidRequest);
+        let logger = resource(8, "1", &[("root", SET, Some("INFO")), ("millrace_log", DELETE, None)]);
         assert!(matches!(plan(&logger, 1, &Image::default(), &live()), Ok(Plan::Loggers(list)) if list.len() == 2));
-        assert_eq!(code(&Requested { replace: true, ..logger.clone() }), ErrorCode::InvalidRequest);
-        let twice = [request(2, "a", &[]), request(2, "b", &[]), request(2, "a", &[])];
-        assert_eq!(repeated(&twice), BTreeSet::from([(2, "a".to_owned())]));
+        assert_eq!(code(&ResourceRequest { replace: true, ..logger.clone() }), ErrorCode::InvalidRequest);
+        let twice = [resource(2, "a", &[]), resource(2, "b", &[]), resource(2, "a", &[])];
+        assert_eq!(duplicate_resources(&twice), BTreeSet::from([(2, "a".to_owned())]));
     }
 }

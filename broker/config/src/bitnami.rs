@@ -1,4 +1,4 @@
-//! The variables with which Bitnami's Kafka image defines users.
+//! Users defined through the environment variables of Bitnami's Kafka image.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ pub const CLUSTER_ID: [&str; 2] = ["KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID"]
 /// That image's default for `sasl.enabled.mechanisms`.
 pub const MECHANISMS: &str = "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512";
 
-pub fn is_own_variable(name: &str) -> bool {
+pub fn is_bitnami_variable(name: &str) -> bool {
     [CLIENTS, INTER_BROKER, CONTROLLER, CLUSTER_ID].as_flattened().contains(&name)
 }
 
@@ -60,7 +60,7 @@ impl Users {
         file
     }
 
-    /// The users of a new cluster, for the SCRAM mechanisms that `enabled` names.
+    /// The initial users of a new cluster, for the SCRAM mechanisms in `enabled`.
     pub fn scram_users(&self, enabled: &str) -> Vec<ScramUser> {
         let mechanisms =
             [ScramMechanism::Sha256, ScramMechanism::Sha512].into_iter().filter(|m| enabled.contains(m.name()));

@@ -1,4 +1,4 @@
-//! The broker's settings as the rest of the program uses them.
+//! The typed broker configuration.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -12,14 +12,14 @@ use millrace_security::quota::{QuotaWindows, Windows};
 use millrace_security::sasl::Secret;
 use millrace_security::tls::TlsSettings;
 
-use crate::listeners::{self, Listener, OF_LISTENERS};
+use crate::listeners::{self, LISTENER_KEYS, Listener};
 use crate::metrics::{Level, Names};
 use crate::quorum::Roles;
 use crate::reader::Reader;
 use crate::replication::ReplicationConfig;
 use crate::sasl::SaslConfig;
 
-/// When a write counts as stored.
+/// When a write is acknowledged: after fsync, or once the OS has it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FlushPolicy {
     Sync,
@@ -31,35 +31,35 @@ pub enum FlushPolicy {
 pub struct BrokerConfig {
     pub node_id: i32,
     pub roles: Roles,
-    /// `controller.quorum.voters`; empty if the quorum is found through `quorum_bootstrap` or is this node alone.
+    /// `controller.quorum.voters`. Empty with `quorum_bootstrap`, and on a single node.
     pub quorum_voters: Vec<VoterAddress>,
     /// `controller.quorum.bootstrap.servers`: host and port of each.
     pub quorum_bootstrap: Vec<(String, u16)>,
     /// Whether a new controller adds itself to the quorum that it finds.
     pub quorum_auto_join: bool,
     pub quorum_fetch_timeout_ms: u64,
-    /// How long the first registration may take, from the start on; `None`: as long as it takes.
+    /// Time from startup until the first registration must succeed. `None` waits forever.
     pub registration_timeout_ms: Option<u64>,
-    /// Where this node's own controller listens; empty without that role.
+    /// Empty without the controller role.
     pub controller_listeners: Vec<Listener>,
-    /// Where others reach this node's controller, where it is pinned.
+    /// Explicitly advertised addresses of this node's controller.
     pub controllers_advertised: Vec<Listener>,
     pub rack: Option<String>,
     pub log_dirs: Vec<PathBuf>,
-    /// Where the controller keeps its log; the first log directory if not set.
+    /// Directory of the metadata log. Defaults to the first log directory.
     pub metadata_dir: PathBuf,
-    /// Listeners for clients, in their order; those of the controller are not among them.
+    /// Broker listeners in configured order, without the controller listeners.
     pub listeners: Vec<Listener>,
-    /// Addresses to tell clients, where they are pinned.
+    /// Explicitly advertised addresses of the broker listeners.
     pub advertised: Vec<Listener>,
     pub inter_broker_listener: String,
-    /// The listener of the controllers, of this node or of others: connections to them are as it says.
+    /// Name of the controller listener. Its settings also apply to connections to other nodes' controllers.
     pub controllers_listener: String,
-    /// Of the listeners that use TLS, by their names; that of the controllers is among them.
+    /// TLS settings by listener name, including the controller listener.
     pub tls: BTreeMap<String, TlsSettings>,
     /// `host:port` each.
     pub http_listeners: Vec<String>,
-    /// Whether somebody chose them; if not, the node starts without them where they cannot be had.
+    /// Whether `http.listeners` was set explicitly. If not, the node starts even if it cannot bind them.
     pub http_pinned: bool,
     pub metrics: MetricsConfig,
     pub telemetry: TelemetryConfig,
@@ -73,7 +73,7 @@ pub struct BrokerConfig {
     pub network: NetworkConfig,
     pub sasl: SaslConfig,
     pub delegation: DelegationConfig,
-    /// SCRAM users that a new cluster begins with.
+    /// Initial SCRAM users of a new cluster.
     pub first_users: Vec<ScramUser>,
     pub topics: TopicsConfig,
     pub groups: GroupsConfig,
@@ -82,7 +82,7 @@ pub struct BrokerConfig {
     pub fetch_session_slots: usize,
     pub request_partition_limit: i32,
     pub request_timeout_ms: i32,
-    /// `controlled.shutdown.enable`: leaderships move away before this broker stops.
+    /// `controlled.shutdown.enable`: move leadership away before the broker stops.
     pub controlled_shutdown: bool,
     /// `leader.imbalance.check.interval.seconds`; `None` without `auto.leader.rebalance.enable`.
     pub balance_leaders_ms: Option<i64>,
@@ -92,67 +92,67 @@ pub struct BrokerConfig {
     pub retention_check_interval_ms: i64,
     pub producer_id_expiration_ms: i32,
     pub producer_id_check_interval_ms: i32,
-    /// Access rules decide, if there is one: the standard authorizer is set.
+    /// The authorization policy, if an authorizer is configured.
     pub access: Option<Policy>,
-    /// How much unused allowance clients with quotas can save up.
+    /// Quota sample windows, which bound the burst that a client can save up.
     pub quota_windows: QuotaWindows,
-    /// What topics get that do not say it themselves.
+    /// Defaults for settings that a topic does not override.
     pub topic_defaults: BrokerDefaults,
 }
 
 impl BrokerConfig {
-    /// Whether this node's controller has no others to agree with.
+    /// Whether this node is the only controller.
     pub fn is_alone(&self) -> bool {
         self.roles.controller && self.quorum_bootstrap.is_empty() && self.quorum_voters.len() <= 1
     }
 
-    /// The listener of this node's own controller, if it has one.
+    /// The controller listener, if this node has one.
     pub fn controller_listener(&self) -> Option<&Listener> {
         self.controller_listeners.iter().find(|listener| listener.name == self.controllers_listener)
     }
 }
 
-/// What a scrape shows (`metrics.…`).
+/// `metrics.*` settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetricsConfig {
     pub level: Level,
     pub names: Names,
-    /// Names of topics, and beginnings of names that end with `*`.
+    /// Topic names, or prefixes that end with `*`.
     pub excluded: Vec<String>,
     pub max_series: usize,
 }
 
-/// What an OpenTelemetry collector is sent (`otlp.…`).
+/// OpenTelemetry export (`otlp.*`).
 #[derive(Debug, Clone, PartialEq)]
 pub struct TelemetryConfig {
-    /// Its address, with `http://` or `https://`.
+    /// Collector URL, with `http://` or `https://`.
     pub endpoint: Option<String>,
-    /// Share of the requests that are traced.
+    /// Fraction of requests to trace.
     pub traced: f64,
 }
 
-/// Sockets and requests.
+/// Socket, connection and request limits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NetworkConfig {
     pub backlog: i32,
-    /// `None`: as the system has it.
+    /// `None` keeps the OS default.
     pub send_buffer: Option<usize>,
     pub receive_buffer: Option<usize>,
     pub request_max_bytes: usize,
-    /// Bytes of requests in memory at one time.
+    /// Memory limit for requests.
     pub queued_max_bytes: u64,
-    /// `None`: never closed for idleness.
+    /// `None` disables the idle timeout.
     pub max_idle_ms: Option<u64>,
     pub max_connections: usize,
     pub max_connections_per_ip: usize,
     pub per_ip_overrides: BTreeMap<IpAddr, usize>,
     /// Accepted connections per second.
     pub max_creation_rate: u32,
-    /// What single listeners have for themselves, by their names.
+    /// Per-listener limits, by listener name.
     pub of_listeners: BTreeMap<String, ListenerLimits>,
 }
 
-/// Limits of one listener (`listener.name.<name>.…`); those of the broker hold as well.
+/// Limits of one listener (`listener.name.<name>.*`), in addition to the broker's.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListenerLimits {
     pub max_connections: Option<usize>,
@@ -163,12 +163,12 @@ pub struct ListenerLimits {
 /// Delegation tokens (`delegation.token.…`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DelegationConfig {
-    /// What proves tokens follows from it; `None`: there are none.
+    /// Key for token HMACs. `None` disables delegation tokens.
     pub secret: Option<Secret>,
     pub max_lifetime_ms: i64,
-    /// How long a token lives from when it was made or renewed.
+    /// Validity of a token after its creation or renewal.
     pub renewal_ms: i64,
-    /// How often expired ones are looked for.
+    /// Interval between scans for expired tokens.
     pub check_interval_ms: i64,
 }
 
@@ -194,13 +194,13 @@ pub struct GroupsConfig {
     pub offsets_retention_check_interval_ms: i64,
     pub offsets_partitions: i32,
     pub offsets_replication_factor: i16,
-    /// Whether somebody chose the replication factor; if not, it is lowered to the number of brokers.
+    /// Whether the replication factor was set explicitly. If not, it is capped at the number of brokers.
     pub offsets_replication_pinned: bool,
     pub offsets_segment_bytes: i32,
 }
 
-/// Share of `memory.limit` that requests may take when `queued.max.request.bytes` is not set.
-const REQUEST_SHARE: u64 = 4;
+/// Without `queued.max.request.bytes`, requests may use `memory.limit` divided by this.
+const REQUEST_MEMORY_DIVISOR: u64 = 4;
 const MINUTE_MS: i64 = 60_000;
 
 pub(super) fn network(read: &Reader<'_>, listeners: &[Listener]) -> Result<NetworkConfig, String> {
@@ -212,7 +212,7 @@ pub(super) fn network(read: &Reader<'_>, listeners: &[Listener]) -> Result<Netwo
         send_buffer: buffer("socket.send.buffer.bytes"),
         receive_buffer: buffer("socket.receive.buffer.bytes"),
         request_max_bytes: read.limit("socket.request.max.bytes"),
-        queued_max_bytes: u64::try_from(queued).ok().filter(|n| *n > 0).unwrap_or(memory / REQUEST_SHARE),
+        queued_max_bytes: u64::try_from(queued).ok().filter(|n| *n > 0).unwrap_or(memory / REQUEST_MEMORY_DIVISOR),
         max_idle_ms: u64::try_from(read.number::<i64>("connections.max.idle.ms")).ok(),
         max_connections: read.limit("max.connections"),
         max_connections_per_ip: read.limit("max.connections.per.ip"),
@@ -223,7 +223,7 @@ pub(super) fn network(read: &Reader<'_>, listeners: &[Listener]) -> Result<Netwo
 }
 
 fn limits(read: &Reader<'_>, listener: &str) -> Option<ListenerLimits> {
-    let [rate, connections] = OF_LISTENERS.map(|key| {
+    let [rate, connections] = LISTENER_KEYS.map(|key| {
         let own = read.optional(&format!("listener.name.{}.{key}", listener.to_ascii_lowercase()))?;
         own.parse::<u32>().ok()
     });
@@ -238,7 +238,7 @@ fn per_ip(text: &str) -> Result<BTreeMap<IpAddr, usize>, String> {
             item.rsplit_once(':').and_then(|(ip, count)| Some((ip.trim().parse().ok()?, count.trim().parse().ok()?)));
         let Some((ip, count)) = parsed else {
             return Err(format!(
-                "max.connections.per.ip.overrides: {item} is not an address and a count, as 10.0.0.1:5"
+                "max.connections.per.ip.overrides: {item} is not address:count, for example 10.0.0.1:5"
             ));
         };
         map.insert(ip, count);
@@ -275,10 +275,9 @@ pub(super) fn telemetry(read: &Reader<'_>) -> Result<TelemetryConfig, String> {
         address.is_some_and(|address| listeners::is_address(address.trim_end_matches('/')))
     };
     match &endpoint {
-        // It would stand in the log, and mean nothing.
+        // Credentials in the URL would be logged and never used.
         Some(secret) if secret.contains('@') => {
-            Err("otlp.endpoint has no place for a user and a password; put them into OTEL_EXPORTER_OTLP_HEADERS"
-                .to_owned())
+            Err("otlp.endpoint must not contain credentials; put them in OTEL_EXPORTER_OTLP_HEADERS".to_owned())
         }
         Some(other) if !is_address(other) => {
             Err(format!("otlp.endpoint={other}: write it as http://host:4317, or https://host:4317 for TLS"))
@@ -321,7 +320,7 @@ pub(super) fn quota_windows(read: &Reader<'_>) -> QuotaWindows {
     QuotaWindows { clients: windows(""), mutations: windows("controller.") }
 }
 
-/// What `super.users` and `allow.everyone.if.no.acl.found` say, if an authorizer is set.
+/// The policy from `super.users` and `allow.everyone.if.no.acl.found`, if an authorizer is configured.
 pub(super) fn access(read: &Reader<'_>) -> Result<Option<Policy>, String> {
     let policy = Policy::new(&read.text("super.users"), read.flag("allow.everyone.if.no.acl.found"))?;
     Ok((!read.text("authorizer.class.name").is_empty()).then_some(policy))

@@ -1,4 +1,4 @@
-//! From settings to a [`BrokerConfig`], with the rules that join several settings.
+//! Builds a [`BrokerConfig`] and checks the constraints between settings.
 
 use std::path::PathBuf;
 
@@ -17,8 +17,8 @@ use crate::{flush, tls, unenforced};
 
 const PROTOCOL: &str = "security.inter.broker.protocol";
 
-/// Builds the effective configuration; dynamic values stand over the static ones. Errors name the settings that do not
-/// go together and the remedy.
+/// Builds the effective configuration. Dynamic values override static ones. Errors name the conflicting settings and
+/// the remedy.
 pub fn build(settings: &Settings, dynamic: Lookup<'_>) -> Result<BrokerConfig, ConfigError> {
     let set = |key: &str| dynamic(key).or_else(|| settings.own(key).map(|s| s.value.clone()));
     let value = |key: &str| set(key).or_else(|| fallback(key, &set).value);
@@ -37,24 +37,24 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         advertised,
         controllers: controller_listeners,
         controllers_advertised,
-        secure,
+        tls_listeners,
         controller_sasl,
     } = endpoints(settings, read, &controllers, roles)?;
-    quorum::reachable(&quorum, roles, &controller_listeners)?;
-    ranges(read)?;
+    quorum::check_reachable(&quorum, roles, &controller_listeners)?;
+    check_ranges(read)?;
     let topic_defaults = BrokerDefaults::from_broker(set);
-    check_together(&topic_defaults.0).map_err(|why| format!("broker defaults for topics: {why}"))?;
+    check_together(&topic_defaults.0).map_err(|reason| format!("broker defaults for topics: {reason}"))?;
     let flush_policy = if read.text("flush.policy") == "os" { FlushPolicy::Os } else { FlushPolicy::Sync };
-    for key in flush::OF_BROKER {
+    for key in flush::BROKER_KEYS {
         set(key).map_or(Ok(()), |value| flush::check(flush_policy, key, &value))?;
     }
     let log_dirs = log_dirs(read);
     let protocols = listeners.iter().chain(&controller_listeners).map(|listener| listener.protocol);
     let protocols: Vec<Protocol> = if roles.broker { protocols.collect() } else { Vec::new() };
-    let between = inter_broker(settings, read, &listeners)?;
-    let alone = roles.controller && quorum.voters.len() <= 1 && quorum.bootstrap.is_empty();
+    let inter_broker_listener = inter_broker(settings, read, &listeners)?;
+    let single_node = roles.controller && quorum.voters.len() <= 1 && quorum.bootstrap.is_empty();
     if !settings.first_users().is_empty() && !roles.controller {
-        return Err("--add-scram: this node is no controller; give it to those that begin the cluster".to_owned());
+        return Err("--add-scram: this node is not a controller; pass it to the initial controllers".to_owned());
     }
     Ok(BrokerConfig {
         node_id,
@@ -70,11 +70,11 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         metadata_dir: read.optional("metadata.log.dir").map_or_else(|| log_dirs[0].clone(), PathBuf::from),
         log_dirs,
         controllers_listener: controllers.into_iter().next().unwrap_or_default(),
-        tls: tls::tls(read, &secure),
+        tls: tls::tls(read, &tls_listeners),
         sasl: sasl(
             read,
             &listeners,
-            (&between, alone),
+            (&inter_broker_listener, single_node),
             controller_sasl.as_deref().map(|name| (name, roles.controller)),
         )?,
         unenforced: unenforced::find(settings, read, &protocols),
@@ -82,7 +82,7 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         scrub_rate: read.number("log.scrub.bytes.per.second"),
         delegation: broker_config::delegation(read),
         first_users: settings.first_users().to_vec(),
-        inter_broker_listener: between,
+        inter_broker_listener,
         network: broker_config::network(read, &listeners)?,
         listeners,
         advertised,
@@ -126,7 +126,7 @@ fn node_id(read: &Reader<'_>) -> Result<i32, String> {
     Ok(new)
 }
 
-/// One directory at least; `log.dirs` wins over `log.dir`.
+/// Returns at least one directory. `log.dirs` overrides `log.dir`.
 fn log_dirs(read: &Reader<'_>) -> Vec<PathBuf> {
     let mut dirs = read.list("log.dirs");
     if dirs.is_empty() {
@@ -135,14 +135,14 @@ fn log_dirs(read: &Reader<'_>) -> Vec<PathBuf> {
     dirs.into_iter().map(PathBuf::from).collect()
 }
 
-/// Listeners and what to tell others about them.
+/// Listeners and their advertised addresses.
 struct Endpoints {
     clients: Vec<Listener>,
     advertised: Vec<Listener>,
     controllers: Vec<Listener>,
     controllers_advertised: Vec<Listener>,
-    /// Names and protocols of those with TLS, also where another node has the listener.
-    secure: Vec<(String, Protocol)>,
+    /// Names and protocols of TLS listeners, including a controller listener on another node.
+    tls_listeners: Vec<(String, Protocol)>,
     /// The name of the controller listener, if it has SASL.
     controller_sasl: Option<String>,
 }
@@ -153,63 +153,74 @@ fn endpoints(
     controllers: &[String],
     roles: Roles,
 ) -> Result<Endpoints, String> {
-    let named = |key: &str, why: String| format!("{key}={}: {why}", read.text(key));
+    let invalid = |key: &str, reason: String| format!("{key}={}: {reason}", read.text(key));
     let map_key = "listener.security.protocol.map";
     let map = listeners::parse_map(&read.text(map_key), settings.own(map_key).is_some(), controllers)
-        .map_err(|why| named(map_key, why))?;
-    let all = listeners::parse(&read.text("listeners"), &map, true).map_err(|why| named("listeners", why))?;
+        .map_err(|reason| invalid(map_key, reason))?;
+    let all = listeners::parse(&read.text("listeners"), &map, true).map_err(|reason| invalid("listeners", reason))?;
     let is_controller = |l: &Listener| controllers.contains(&l.name);
     let advertised = listeners::parse(&read.text("advertised.listeners"), &map, false)
-        .map_err(|why| named("advertised.listeners", why))?;
+        .map_err(|reason| invalid("advertised.listeners", reason))?;
     for listener in &advertised {
         if matches!(listener.host.as_str(), "" | "0.0.0.0" | "::") {
-            let why = format!(
-                "{} cannot be reached at \"{}\"; name a host or leave the setting out",
+            let reason = format!(
+                "{} cannot be reached at \"{}\"; specify a host or remove the setting",
                 listener.name, listener.host
             );
-            return Err(named("advertised.listeners", why));
+            return Err(invalid("advertised.listeners", reason));
         }
         if !all.iter().any(|l| l.name == listener.name) {
-            return Err(named("advertised.listeners", format!("there is no listener {} in listeners", listener.name)));
+            return Err(invalid(
+                "advertised.listeners",
+                format!("there is no listener {} in listeners", listener.name),
+            ));
         }
     }
     let (controller, clients): (Vec<_>, Vec<_>) = all.iter().cloned().partition(is_controller);
-    quorum::listeners(controllers, &controller, &clients, roles).map_err(|(key, why)| named(key, why))?;
-    let of_controllers = controllers.first().and_then(|name| Some((name.clone(), *map.get(name)?)));
-    let controller_sasl = of_controllers.clone().filter(|(_, protocol)| protocol.has_sasl()).map(|(name, _)| name);
-    let secure = clients.iter().map(|listener| (listener.name.clone(), listener.protocol)).chain(of_controllers);
-    let secure = secure.filter(|(_, protocol)| protocol.has_tls()).collect();
+    quorum::check_listeners(controllers, &controller, &clients, roles).map_err(|(key, reason)| invalid(key, reason))?;
+    let controller_protocol = controllers.first().and_then(|name| Some((name.clone(), *map.get(name)?)));
+    let controller_sasl = controller_protocol.clone().filter(|(_, protocol)| protocol.has_sasl()).map(|(name, _)| name);
+    let tls_listeners =
+        clients.iter().map(|listener| (listener.name.clone(), listener.protocol)).chain(controller_protocol);
+    let tls_listeners = tls_listeners.filter(|(_, protocol)| protocol.has_tls()).collect();
     let (controllers_advertised, advertised) = advertised.into_iter().partition(is_controller);
-    Ok(Endpoints { clients, advertised, controllers: controller, controllers_advertised, secure, controller_sasl })
+    Ok(Endpoints {
+        clients,
+        advertised,
+        controllers: controller,
+        controllers_advertised,
+        tls_listeners,
+        controller_sasl,
+    })
 }
 
-/// The listener through which brokers reach each other.
+/// Name of the inter-broker listener.
 fn inter_broker(settings: &Settings, read: &Reader<'_>, listeners: &[Listener]) -> Result<String, String> {
     let Some(name) = read.optional("inter.broker.listener.name") else {
         return by_protocol(settings, read, listeners);
     };
     if settings.own(PROTOCOL).is_some() {
-        return Err(format!("inter.broker.listener.name and {PROTOCOL} exclude each other; keep the first"));
+        return Err(format!("inter.broker.listener.name and {PROTOCOL} are mutually exclusive; keep the first"));
     }
     let name = name.to_ascii_uppercase();
-    // A controller alone has no listener for brokers, whatever the shared file names.
+    // A controller-only node has no broker listener, even if a shared properties file names one.
     if listeners.is_empty() || listeners.iter().any(|l| l.name == name) {
         Ok(name)
     } else {
-        Err(format!("inter.broker.listener.name={name}: there is no such listener for clients in listeners"))
+        Err(format!("inter.broker.listener.name={name}: listeners has no broker listener of that name"))
     }
 }
 
-/// The listener that is called like the protocol between brokers, as in Kafka, or else speaks it; the first one if nobody
-/// named a protocol.
+/// Picks the listener named after the inter-broker protocol, as Kafka does, or else one that uses the protocol. If the
+/// protocol is not set, falls back to the first listener.
 fn by_protocol(settings: &Settings, read: &Reader<'_>, listeners: &[Listener]) -> Result<String, String> {
     let protocol = read.text(PROTOCOL);
-    let speaks = |l: &&Listener| Protocol::parse(&protocol) == Some(l.protocol);
-    let named = listeners.iter().find(|l| l.name == protocol);
-    let found = named.or_else(|| listeners.iter().find(speaks));
+    let has_protocol = |l: &&Listener| Protocol::parse(&protocol) == Some(l.protocol);
+    let by_name = listeners.iter().find(|l| l.name == protocol);
+    let found = by_name.or_else(|| listeners.iter().find(has_protocol));
     if found.is_none() && !listeners.is_empty() && settings.own(PROTOCOL).is_some() {
         return Err(format!(
-            "{PROTOCOL}={protocol}: no listener for clients has that protocol; name the one between brokers in inter.broker.listener.name"
+            "{PROTOCOL}={protocol}: no broker listener uses that protocol; set inter.broker.listener.name"
         ));
     }
     Ok(found.or(listeners.first()).map(|l| l.name.clone()).unwrap_or_default())
@@ -242,7 +253,7 @@ const ORDERED: &[(&str, &str)] = &[
     ("group.streams.session.timeout.ms", "group.streams.max.session.timeout.ms"),
 ];
 
-fn ranges(read: &Reader<'_>) -> Result<(), String> {
+fn check_ranges(read: &Reader<'_>) -> Result<(), String> {
     for (low, high) in ORDERED {
         let (a, b): (i64, i64) = (read.number(low), read.number(high));
         if a > b {
@@ -255,11 +266,11 @@ fn ranges(read: &Reader<'_>) -> Result<(), String> {
             return Err(format!("{key}={}: must be -1 for no limit, or at least 1", value.unwrap_or_default()));
         }
     }
-    let (beat, session): (i64, i64) =
+    let (heartbeat, session): (i64, i64) =
         (read.number("broker.heartbeat.interval.ms"), read.number("broker.session.timeout.ms"));
-    if beat < 1 || beat * 2 > session {
+    if heartbeat < 1 || heartbeat * 2 > session {
         return Err(format!(
-            "broker.heartbeat.interval.ms={beat} must be between 1 and half of broker.session.timeout.ms={session}"
+            "broker.heartbeat.interval.ms={heartbeat} must be between 1 and half of broker.session.timeout.ms={session}"
         ));
     }
     let (queued, largest): (i64, i64) =
@@ -271,7 +282,7 @@ fn ranges(read: &Reader<'_>) -> Result<(), String> {
     }
     let protocols = read.list("group.coordinator.rebalance.protocols");
     if !protocols.iter().any(|p| p == "classic") {
-        return Err("group.coordinator.rebalance.protocols: the classic protocol cannot be left out".to_owned());
+        return Err("group.coordinator.rebalance.protocols: the classic protocol is required".to_owned());
     }
     Ok(())
 }

@@ -1,9 +1,9 @@
-//! What holds where nobody set a value: the default, unless a setting that belongs to it was set. Some defaults are
-//! shorter than Kafka's, and one of them must not clash with a value that is fine beside Kafka's.
+//! Values of unset settings. Some defaults are shorter than Kafka's, so they scale with a related setting. Otherwise
+//! they could conflict with a value that is valid in Kafka.
 
 use millrace_metadata::config::broker;
 
-/// Answers with the value of a setting if somebody set it.
+/// Returns the value of a setting if it was set explicitly.
 pub type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 const HEARTBEAT: &str = "broker.heartbeat.interval.ms";
@@ -11,33 +11,35 @@ const SESSION: &str = "broker.session.timeout.ms";
 const FETCH_WAIT: &str = "replica.fetch.wait.max.ms";
 const SOCKET_TIMEOUT: &str = "replica.socket.timeout.ms";
 
-/// The value of a setting that nobody set.
+/// The value of an unset setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fallback {
     /// `None` is Kafka's null.
     pub value: Option<String>,
-    /// The setting that it follows from; `None` for the default.
-    pub follows: Option<&'static str>,
+    /// The setting that the value is derived from, or `None` for the plain default.
+    pub derived_from: Option<&'static str>,
 }
 
-/// What holds for `key` unless it is set itself.
+/// The value of `key` if it is not set.
 pub fn fallback(key: &str, set: Lookup<'_>) -> Fallback {
     let default = broker::find(key).and_then(|def| def.default);
     let given = |key: &'static str| Some((key, set(key)?.trim().parse::<i64>().ok()?));
-    let followed = default.and_then(|default| default.parse::<i64>().ok()).and_then(|default| {
+    let derived = default.and_then(|default| default.parse::<i64>().ok()).and_then(|default| {
         let (from, value) = match key {
-            // Kafka's defaults: a session is four and a half heartbeats long.
-            SESSION => given(HEARTBEAT).map(|(from, beat)| (from, default.max(beat.saturating_mul(9) / 2)))?,
+            // With Kafka's defaults, a session lasts 4.5 heartbeat intervals.
+            SESSION => {
+                given(HEARTBEAT).map(|(from, heartbeat)| (from, default.max(heartbeat.saturating_mul(9) / 2)))?
+            }
             HEARTBEAT => given(SESSION).map(|(from, session)| (from, default.min(session.saturating_mul(2) / 9)))?,
-            // The answer needs time beyond the wait that it was asked to take.
+            // The timeout must leave time for the response after the fetch wait.
             SOCKET_TIMEOUT => given(FETCH_WAIT).map(|(from, wait)| (from, default.max(wait.saturating_mul(2))))?,
             _ => return None,
         };
         (value != default).then(|| (from, value.clamp(1, i64::from(i32::MAX))))
     });
-    match followed {
-        Some((from, value)) => Fallback { value: Some(value.to_string()), follows: Some(from) },
-        None => Fallback { value: default.map(str::to_owned), follows: None },
+    match derived {
+        Some((from, value)) => Fallback { value: Some(value.to_string()), derived_from: Some(from) },
+        None => Fallback { value: default.map(str::to_owned), derived_from: None },
     }
 }
 
@@ -45,13 +47,13 @@ pub fn fallback(key: &str, set: Lookup<'_>) -> Fallback {
 mod tests {
     use super::*;
 
-    /// What holds for `key` if only `other` is set.
-    fn beside(key: &str, other: (&str, &str)) -> Option<String> {
+    /// The value of `key` if only `other` is set.
+    fn default_with(key: &str, other: (&str, &str)) -> Option<String> {
         fallback(key, &|name| (name == other.0).then(|| other.1.to_owned())).value
     }
 
     #[test]
-    fn the_partner_of_a_longer_time_is_longer() {
+    fn defaults_scale_with_related_settings() {
         for (key, other, value) in [
             (SESSION, (HEARTBEAT, "500"), "3000"),
             (SESSION, (HEARTBEAT, "2000"), "9000"),
@@ -63,8 +65,8 @@ mod tests {
             (SOCKET_TIMEOUT, (FETCH_WAIT, "6000"), "12000"),
             ("num.partitions", (FETCH_WAIT, "6000"), "1"),
         ] {
-            assert_eq!(beside(key, other).as_deref(), Some(value), "{key} beside {other:?}");
+            assert_eq!(default_with(key, other).as_deref(), Some(value), "{key} with {other:?}");
         }
-        assert_eq!(beside("log.roll.ms", (FETCH_WAIT, "6000")), None);
+        assert_eq!(default_with("log.roll.ms", (FETCH_WAIT, "6000")), None);
     }
 }

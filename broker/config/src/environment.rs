@@ -10,7 +10,7 @@ const PREFIX: &str = "KAFKA_";
 /// Bitnami's prefix.
 const CFG_PREFIX: &str = "KAFKA_CFG_";
 
-/// Variables of the official image and of Kafka's scripts that are no settings.
+/// Variables of the official image and Kafka's scripts that are not settings.
 const NOT_SETTINGS: &[&str] = &[
     "KAFKA_CLUSTERS",
     "KAFKA_DEBUG",
@@ -32,8 +32,8 @@ const NOT_SETTINGS: &[&str] = &[
     "KAFKA_VERSION",
 ];
 
-/// The variables as text. One that is no UTF-8 is no setting, unless its name says so: then it is an error.
-pub fn readable(all: impl Iterator<Item = (OsString, OsString)>) -> Result<Vec<(String, String)>, ConfigError> {
+/// Converts the variables to strings and skips those that are not UTF-8. A setting with such a value is an error.
+pub fn utf8_variables(all: impl Iterator<Item = (OsString, OsString)>) -> Result<Vec<(String, String)>, ConfigError> {
     let mut variables = Vec::new();
     for (name, value) in all {
         match (name.into_string(), value.into_string()) {
@@ -55,10 +55,10 @@ pub struct EnvSetting {
     pub value: String,
 }
 
-/// Finds the settings among the variables, sorted by variable. `KAFKA_X` follows `KAFKA_CFG_X`, and so wins.
+/// Extracts the settings, sorted by variable. `KAFKA_X` sorts after `KAFKA_CFG_X` and therefore overrides it.
 pub fn settings(variables: impl Iterator<Item = (String, String)>) -> Vec<EnvSetting> {
     let mut found: Vec<EnvSetting> = variables
-        .filter(|(name, _)| is_setting(name) && !bitnami::is_own_variable(name))
+        .filter(|(name, _)| is_setting(name) && !bitnami::is_bitnami_variable(name))
         .filter(|(name, value)| !(name.starts_with(CFG_PREFIX) && value.is_empty()))
         .filter(|(name, value)| !is_service_link(name, value))
         .map(|(variable, value)| EnvSetting { key: key_of(&variable), variable, value })
@@ -81,7 +81,7 @@ fn key_of(variable: &str) -> String {
 
 /// Whether ignoring this unknown setting could open the broker or delete data early. Clients' settings, which often
 /// share the environment, do not count.
-pub fn must_be_understood(key: &str) -> bool {
+pub fn is_safety_critical(key: &str) -> bool {
     const PREFIXES: [&str; 10] = [
         "allow.everyone",
         "authoriz",
@@ -94,7 +94,7 @@ pub fn must_be_understood(key: &str) -> bool {
         "super.",
         "tls.",
     ];
-    const OF_CLIENTS: [&str; 12] = [
+    const CLIENT_PREFIXES: [&str; 12] = [
         "sasl.client.",
         "sasl.mechanisms",
         "sasl.password",
@@ -108,11 +108,11 @@ pub fn must_be_understood(key: &str) -> bool {
         "tls.ca",
         "tls.skip",
     ];
-    let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| key.starts_with(prefix));
-    begins(&PREFIXES) && !begins(&OF_CLIENTS) && key != "sasl.mechanism"
+    let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|prefix| key.starts_with(prefix));
+    has_prefix(&PREFIXES) && !has_prefix(&CLIENT_PREFIXES) && key != "sasl.mechanism"
 }
 
-/// Kubernetes describes a service called "kafka" to every container in such variables.
+/// Kubernetes injects these variables into every container if a service is named "kafka".
 fn is_service_link(name: &str, value: &str) -> bool {
     name.contains("_SERVICE_HOST")
         || name.contains("_SERVICE_PORT")
@@ -142,17 +142,17 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_passed_over_unless_it_is_meant() {
+    fn non_utf8_variables_are_ignored_unless_they_are_settings() {
         use std::os::unix::ffi::OsStringExt;
-        let foreign = || OsString::from_vec(vec![b'a', 0xff]);
-        let all = [(OsString::from("OTHER"), foreign()), (foreign(), "x".into()), ("PATH".into(), "/bin".into())];
-        assert_eq!(readable(all.into_iter()).unwrap(), [("PATH".to_owned(), "/bin".to_owned())]);
-        let why = readable([("KAFKA_LOG_DIRS".into(), foreign())].into_iter()).unwrap_err().to_string();
-        assert!(why.contains("KAFKA_LOG_DIRS") && why.contains("UTF-8"), "{why}");
+        let invalid = || OsString::from_vec(vec![b'a', 0xff]);
+        let all = [(OsString::from("OTHER"), invalid()), (invalid(), "x".into()), ("PATH".into(), "/bin".into())];
+        assert_eq!(utf8_variables(all.into_iter()).unwrap(), [("PATH".to_owned(), "/bin".to_owned())]);
+        let reason = utf8_variables([("KAFKA_LOG_DIRS".into(), invalid())].into_iter()).unwrap_err().to_string();
+        assert!(reason.contains("KAFKA_LOG_DIRS") && reason.contains("UTF-8"), "{reason}");
     }
 
     #[test]
-    fn kubernetes_service_links_are_no_settings() {
+    fn kubernetes_service_links_are_ignored() {
         let links = [
             ("KAFKA_PORT", "tcp://10.0.0.1:9092"),
             ("KAFKA_SERVICE_HOST", "10.0.0.1"),

@@ -1,8 +1,8 @@
-//! Why the broker does not start.
+//! Configuration errors.
 
 use std::path::PathBuf;
 
-/// One clear line each: what is wrong, where, and what to do about it.
+/// Each message is one line with the problem, its location and the remedy.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     #[error("{path}: cannot be read: {why}", path = path.display())]
@@ -13,7 +13,7 @@ pub enum ConfigError {
     Unknown { key: String, from: String, hint: String },
     #[error("{key}={value} ({from}): {why}")]
     Value { key: String, value: String, from: String, why: String },
-    /// Settings that do not go together.
+    /// Conflicting settings, or another error without a single source.
     #[error("{0}")]
     Together(String),
 }

@@ -1,38 +1,44 @@
-//! Settings that force data to the disk from time to time. With `flush.policy=sync` every answer waits for the disk,
-//! which is more than any of them asks for. With `flush.policy=os` nothing is forced, so that they are refused there.
+//! Kafka's periodic flush settings. `flush.policy=sync` satisfies all of them, because every acknowledgement waits for
+//! fsync. `flush.policy=os` never calls fsync, so it rejects them.
 
 use millrace_metadata::{Image, ResourceKind};
 
 use crate::broker_config::FlushPolicy;
 
-/// Those of the broker; its topics' defaults.
-pub const OF_BROKER: [&str; 3] =
-    ["log.flush.interval.messages", "log.flush.interval.ms", "log.flush.scheduler.interval.ms"];
-const OF_TOPIC: [&str; 2] = ["flush.messages", "flush.ms"];
+// Former names.
+#[doc(hidden)]
+pub use {BROKER_KEYS as OF_BROKER, topics_with_ignored_settings as overruled};
 
-/// Refuses a value that would have to force data to the disk and does not.
+/// Broker-level defaults for topics.
+pub const BROKER_KEYS: [&str; 3] =
+    ["log.flush.interval.messages", "log.flush.interval.ms", "log.flush.scheduler.interval.ms"];
+const TOPIC_KEYS: [&str; 2] = ["flush.messages", "flush.ms"];
+
+/// Rejects a value that requires flushes which the policy does not perform.
 pub fn check(policy: FlushPolicy, key: &str, value: &str) -> Result<(), String> {
     let never = value.trim().parse() == Ok(i64::MAX);
-    let forces = OF_BROKER.contains(&key) || OF_TOPIC.contains(&key);
+    let forces = BROKER_KEYS.contains(&key) || TOPIC_KEYS.contains(&key);
     if policy == FlushPolicy::Sync || never || !forces {
         return Ok(());
     }
     Err(format!(
-        "{key}={value}: with flush.policy=os nothing is forced to the disk; remove {key}, or flush.policy, without which every write is on the disk before it is acknowledged"
+        "{key}={value}: flush.policy=os never flushes; remove {key}, or remove flush.policy to flush every write before it is acknowledged"
     ))
 }
 
-/// Names the topics that were made under another policy and ask for what this one does not do.
-pub fn overruled(policy: FlushPolicy, image: &Image) -> Option<String> {
-    const NAMED: usize = 5;
-    let asks = |(key, value): (&String, &String)| check(policy, key, value).is_err();
+/// Lists the topics whose flush settings, accepted under another policy, this policy ignores.
+pub fn topics_with_ignored_settings(policy: FlushPolicy, image: &Image) -> Option<String> {
+    const MAX_LISTED: usize = 5;
+    let is_ignored = |(key, value): (&String, &String)| check(policy, key, value).is_err();
     let topics = image.configs().filter(|(resource, _)| resource.kind == ResourceKind::Topic);
-    let asking: Vec<&str> =
-        topics.filter(|(_, configs)| configs.iter().any(asks)).map(|(resource, _)| resource.name.as_str()).collect();
-    let named = asking[..asking.len().min(NAMED)].join(", ");
-    match asking.len() {
+    let affected: Vec<&str> = topics
+        .filter(|(_, configs)| configs.iter().any(is_ignored))
+        .map(|(resource, _)| resource.name.as_str())
+        .collect();
+    let listed = affected[..affected.len().min(MAX_LISTED)].join(", ");
+    match affected.len() {
         0 => None,
-        few if few <= NAMED => Some(named),
-        many => Some(format!("{named} and {} more", many - NAMED)),
+        few if few <= MAX_LISTED => Some(listed),
+        many => Some(format!("{listed} and {} more", many - MAX_LISTED)),
     }
 }

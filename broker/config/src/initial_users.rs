@@ -1,9 +1,8 @@
-//! `--add-scram`: the users that a new cluster begins with, in the syntax of `kafka-storage.sh format`
-//! (`ScramParser.java`).
+//! `--add-scram`: the initial users of a new cluster, in the syntax of `kafka-storage.sh format` (`ScramParser.java`).
 //!
 //! ```text
 //! SCRAM-SHA-512=[name=admin,password=…]    also iterations=, salt= and saltedpassword= (both Base64)
-//! @/path/to/file                           the same in a file, whose content no list of processes shows
+//! @/path/to/file                           the same from a file, which keeps it out of the process list
 //! ```
 
 use std::collections::BTreeMap;
@@ -15,12 +14,12 @@ use millrace_metadata::limits::SCRAM_TEXT_MAX;
 use millrace_metadata::scram::{MAX_ITERATIONS, MIN_ITERATIONS, ScramMechanism, ScramUser};
 use millrace_security::sasl::{credential, random_text, salted_password};
 
-/// Reads one argument, or the file that it names; `random` makes the salt if none is given. Errors quote no value: it may
-/// be a password.
+/// Parses one argument, or the file that it names. `random` generates the salt if none is given. Errors never quote a
+/// value, which may be a password.
 pub fn read(argument: &str, random: [u8; 32]) -> Result<ScramUser, String> {
     let Some(path) = argument.strip_prefix('@') else { return parse(argument, random) };
-    let bytes = std::fs::read(path).map_err(|why| format!("{path} cannot be read: {why}"))?;
-    parse(&properties::decode(&bytes), random).map_err(|why| format!("{path}: {why}"))
+    let bytes = std::fs::read(path).map_err(|reason| format!("{path} cannot be read: {reason}"))?;
+    parse(&properties::decode(&bytes), random).map_err(|reason| format!("{path}: {reason}"))
 }
 
 fn parse(argument: &str, random: [u8; 32]) -> Result<ScramUser, String> {
@@ -28,19 +27,19 @@ fn parse(argument: &str, random: [u8; 32]) -> Result<ScramUser, String> {
     let mechanism = ScramMechanism::from_name(mechanism)
         .ok_or_else(|| format!("{mechanism} is not available; use SCRAM-SHA-256 or SCRAM-SHA-512"))?;
     let inside = inside.strip_prefix('[').and_then(|inside| inside.strip_suffix(']'));
-    let mut parts = parts(inside.ok_or("what follows the mechanism stands in square brackets")?)?;
-    let name = parts.remove("name").filter(|name| !name.is_empty() && name.len() <= SCRAM_TEXT_MAX);
+    let mut fields = fields(inside.ok_or("enclose the fields after the mechanism in square brackets")?)?;
+    let name = fields.remove("name").filter(|name| !name.is_empty() && name.len() <= SCRAM_TEXT_MAX);
     let name = name.ok_or("the user needs a name")?;
-    let iterations = match parts.remove("iterations") {
+    let iterations = match fields.remove("iterations") {
         Some(text) => text.parse().map_err(|_| "iterations must be a number")?,
         None => MIN_ITERATIONS,
     };
     if !(MIN_ITERATIONS..=MAX_ITERATIONS).contains(&iterations) {
         return Err(format!("iterations must be between {MIN_ITERATIONS} and {MAX_ITERATIONS}"));
     }
-    let salt = bytes(parts.remove("salt"), "salt")?;
-    let salted = bytes(parts.remove("saltedpassword"), "saltedpassword")?;
-    let (salt, salted) = match (parts.remove("password"), salt, salted) {
+    let salt = bytes(fields.remove("salt"), "salt")?;
+    let salted = bytes(fields.remove("saltedpassword"), "saltedpassword")?;
+    let (salt, salted) = match (fields.remove("password"), salt, salted) {
         (Some(password), salt, None) => {
             let salt = salt.unwrap_or_else(|| random_text(random).into_bytes());
             let salted = salted_password(mechanism, &password, &salt, iterations);
@@ -50,17 +49,16 @@ fn parse(argument: &str, random: [u8; 32]) -> Result<ScramUser, String> {
         (None, None, Some(_)) => return Err("saltedpassword needs the salt that it was made with".to_owned()),
         _ => return Err("the user needs a password or a saltedpassword".to_owned()),
     };
-    if let Some(other) = parts.keys().next() {
-        return Err(format!("{other} means nothing here"));
+    if let Some(other) = fields.keys().next() {
+        return Err(format!("unknown field {other}"));
     }
     Ok(ScramUser { name, mechanism, credential: credential(mechanism, &salted, &salt, iterations) })
 }
 
-/// `key=value` parted by commas; a value may stand in double quotes.
-fn parts(text: &str) -> Result<BTreeMap<&str, String>, String> {
+/// Parses comma-separated `key=value` pairs. Values may be in double quotes.
+fn fields(text: &str) -> Result<BTreeMap<&str, String>, String> {
     let one = |part| {
-        let (key, value) =
-            str::split_once(part, '=').ok_or("each part is written as key=value, without commas inside")?;
+        let (key, value) = str::split_once(part, '=').ok_or("each field must be key=value and contain no comma")?;
         let plain = value.strip_prefix('"').and_then(|value| value.strip_suffix('"')).unwrap_or(value);
         Ok((key.trim(), plain.to_owned()))
     };
@@ -82,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kafkas_forms() {
+    fn accepts_kafkas_syntax() {
         let user = |text: &str| parse(text, [1; 32]).unwrap();
         let admin = user("SCRAM-SHA-512=[name=admin,password=hush]");
         assert_eq!((admin.name.as_str(), admin.mechanism), ("admin", ScramMechanism::Sha512));
@@ -94,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_keeps_the_password_out_of_sight() {
+    fn reads_a_file_without_leaking_the_password() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("admin.scram");
         let argument = format!("@{}", path.display());
@@ -102,12 +100,12 @@ mod tests {
         std::fs::write(&path, "SCRAM-SHA-512=[name=admin,password=hush]\n").unwrap();
         assert_eq!(read(&argument, [1; 32]), parse("SCRAM-SHA-512=[name=admin,password=hush]", [1; 32]));
         std::fs::write(&path, "hush").unwrap();
-        let why = read(&argument, [1; 32]).unwrap_err();
-        assert!(why.contains("admin.scram: write it as") && !why.contains("hush"), "{why}");
+        let reason = read(&argument, [1; 32]).unwrap_err();
+        assert!(reason.contains("admin.scram: write it as") && !reason.contains("hush"), "{reason}");
     }
 
     #[test]
-    fn everything_else_is_refused_and_no_password_is_told() {
+    fn rejects_invalid_input_without_leaking_the_password() {
         for bad in [
             "SCRAM-SHA-512",
             "PLAIN=[name=a,password=hush]",
@@ -120,8 +118,8 @@ mod tests {
             "SCRAM-SHA-512=[name=a,password=hush,other=hush]",
             "SCRAM-SHA-512=[name=a,saltedpassword=aHVzaA==]",
         ] {
-            let why = parse(bad, [1; 32]).unwrap_err();
-            assert!(!why.contains("hush"), "{why}");
+            let reason = parse(bad, [1; 32]).unwrap_err();
+            assert!(!reason.contains("hush"), "{reason}");
         }
     }
 }

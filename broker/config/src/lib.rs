@@ -1,4 +1,4 @@
-//! The broker's configuration: where it comes from, what it means, how it changes while the broker runs.
+//! Loads, validates and dynamically updates the broker configuration.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod alter;
@@ -33,16 +33,20 @@ pub use broker_config::{
     TelemetryConfig, TopicsConfig,
 };
 pub use dynamic::LiveConfig;
-pub use environment::readable;
+pub use environment::utf8_variables;
 pub use error::ConfigError;
 pub use metrics::{Level, Names};
-pub use oauth::{KeyPlace, KeyServer, KeySource, TokenConfig};
+pub use oauth::{JwksLocation, JwksServer, JwksSource, TokenConfig};
 pub use print::print;
 pub use quorum::Roles;
 pub use replication::ReplicationConfig;
 pub use sasl::{ControllerSasl, SaslConfig, SaslListener};
 pub use settings::{Setting, Settings, Source, definition};
 pub use unenforced::Unenforced;
+
+// Former names.
+#[doc(hidden)]
+pub use {JwksLocation as KeyPlace, JwksServer as KeyServer, JwksSource as KeySource, utf8_variables as readable};
 
 #[cfg(test)]
 mod sasl_tests;

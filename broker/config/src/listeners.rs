@@ -1,4 +1,4 @@
-//! `listeners`, `advertised.listeners` and `listener.security.protocol.map`, read as Kafka does
+//! Parses `listeners`, `advertised.listeners` and `listener.security.protocol.map` as Kafka does
 //! (`SocketServerConfigs.java`, `KafkaConfig.scala`).
 
 use std::collections::BTreeMap;
@@ -6,7 +6,11 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use millrace_metadata::config::list_items;
 
-/// How clients of a listener talk to it. The numbers are Kafka's.
+// Former names.
+#[doc(hidden)]
+pub use {LISTENER_KEYS as OF_LISTENERS, is_loopback as is_this_machine};
+
+/// A security protocol, with Kafka's codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i16)]
 pub enum Protocol {
@@ -31,32 +35,30 @@ impl Protocol {
         self as i16
     }
 
-    /// Whether it is encrypted.
     pub fn has_tls(self) -> bool {
         matches!(self, Protocol::Ssl | Protocol::SaslSsl)
     }
 
-    /// Whether clients say who they are with SASL.
     pub fn has_sasl(self) -> bool {
         matches!(self, Protocol::SaslPlaintext | Protocol::SaslSsl)
     }
 }
 
-/// A listener: its name in upper case, where it listens or is reached, and how.
+/// A bound or advertised listener. The name is in upper case.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listener {
     pub name: String,
     /// Empty: all interfaces.
     pub host: String,
-    /// 0: the system chooses one.
+    /// 0: an ephemeral port.
     pub port: u16,
     pub protocol: Protocol,
 }
 
-/// Settings that a single listener can have for itself, under `listener.name.<name>.`.
-pub const OF_LISTENERS: [&str; 2] = ["max.connection.creation.rate", "max.connections"];
+/// Connection limits that a listener can override under `listener.name.<name>.`.
+pub const LISTENER_KEYS: [&str; 2] = ["max.connection.creation.rate", "max.connections"];
 
-/// Name to protocol. Without a map of one's own, controller listeners speak plaintext.
+/// Maps listener names to protocols. Unless the map `is_set` explicitly, controller listeners default to PLAINTEXT.
 pub fn parse_map(text: &str, is_set: bool, controllers: &[String]) -> Result<BTreeMap<String, Protocol>, String> {
     let mut map = BTreeMap::new();
     for item in list_items(text) {
@@ -76,16 +78,17 @@ pub fn parse_map(text: &str, is_set: bool, controllers: &[String]) -> Result<BTr
     Ok(map)
 }
 
-/// Reads a list of listeners. Names are distinct; ports too, if asked, except 0 and one IPv4 with one IPv6 address.
+/// Parses a list of listeners with unique names. With `distinct`, ports must be unique too, except for port 0 and for a
+/// port shared by one IPv4 and one IPv6 address.
 pub fn parse(text: &str, map: &BTreeMap<String, Protocol>, distinct: bool) -> Result<Vec<Listener>, String> {
     let mut listeners: Vec<Listener> = Vec::new();
     for item in list_items(text) {
         let listener = parse_one(item, map)?;
         if listeners.iter().any(|l| l.name == listener.name) {
-            return Err(format!("listener {} appears twice; each needs a name of its own", listener.name));
+            return Err(format!("listener {} appears twice; listener names must be unique", listener.name));
         }
-        let clash = listeners.iter().find(|l| distinct && same_port(l, &listener));
-        if let Some(other) = clash {
+        let conflict = listeners.iter().find(|l| distinct && same_port(l, &listener));
+        if let Some(other) = conflict {
             return Err(format!("{} and {} both use port {}", other.name, listener.name, listener.port));
         }
         listeners.push(listener);
@@ -125,7 +128,7 @@ pub fn is_address(text: &str) -> bool {
     host_port(text).is_some()
 }
 
-/// `host:port` as its two parts.
+/// Parses `host:port`.
 pub fn host_port(text: &str) -> Option<(String, u16)> {
     let (host, port) = split_address(text)?;
     Some((host.to_owned(), port.parse().ok()?))
@@ -137,8 +140,8 @@ fn same_port(a: &Listener, b: &Listener) -> bool {
     a.port == b.port && a.port != 0 && !((v4(a) && v6(b)) || (v6(a) && v4(b)))
 }
 
-/// Whether the host, an IPv6 address with or without its brackets, is this machine and reached by no other.
-pub fn is_this_machine(host: &str) -> bool {
+/// Whether the host is `localhost` or a loopback address. IPv6 brackets are optional.
+pub fn is_loopback(host: &str) -> bool {
     let address = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
     host == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }
@@ -152,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn kafka_forms() {
+    fn accepts_kafkas_syntax() {
         let got = parse("PLAINTEXT://:9092, controller://[::1]:0", &map(), true).unwrap();
         assert_eq!(
             got[0],
@@ -162,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn refused_forms() {
+    fn rejects_invalid_listeners() {
         for bad in
             ["localhost:9092", "PLAINTEXT://localhost", "PLAINTEXT://h:99999", "INTERNAL://h:1", "PLAINTEXT://a b:1"]
         {

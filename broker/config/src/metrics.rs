@@ -1,28 +1,27 @@
 //! Values of `metrics.level` and `metrics.names`.
 
-/// `metrics.level`: the levels of Amazon MSK, each with all of those before it.
+/// `metrics.level`: Amazon MSK's monitoring levels. Each includes the previous ones.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
-    /// The cluster, this broker, bytes by topic, and lag of groups.
+    /// Cluster and broker metrics, bytes per topic, and consumer lag.
     #[default]
     Default,
-    /// Where the time of requests goes, and what storage and network do.
+    /// Request phase timings, and storage and network metrics.
     PerBroker,
-    /// Everything that is counted by topic.
+    /// All per-topic metrics.
     PerTopicPerBroker,
-    /// Single partitions.
+    /// Per-partition metrics.
     PerTopicPerPartition,
 }
 
 impl Level {
-    /// By the name that `metrics.level` has for it.
     pub fn parse(name: &str) -> Option<Level> {
         [Level::Default, Level::PerBroker, Level::PerTopicPerBroker, Level::PerTopicPerPartition]
             .into_iter()
             .find(|level| level.name() == name)
     }
 
-    /// As `metrics.level` has it.
+    /// The value in `metrics.level`.
     pub fn name(self) -> &'static str {
         match self {
             Level::Default => "DEFAULT",
@@ -33,19 +32,19 @@ impl Level {
     }
 }
 
-/// `metrics.names`: under which names series are shown.
+/// `metrics.names`: the naming schemes to export.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Names {
-    /// Those of this room.
+    /// Millrace's names.
     pub own: bool,
-    /// Those that the usual rules of the JMX exporter make of Kafka's beans.
+    /// The names that the JMX exporter's usual rules give Kafka's MBeans.
     pub jmx: bool,
-    /// Those of Amazon MSK's open monitoring: the JMX exporter without rules.
+    /// The names of Amazon MSK's open monitoring, which is the JMX exporter without rules.
     pub msk: bool,
 }
 
 impl Names {
-    /// Whether anybody asks for what only Kafka has a name for.
+    /// Whether a Kafka-compatible naming scheme is enabled.
     pub fn has_foreign(self) -> bool {
         self.jmx || self.msk
     }

@@ -1,8 +1,8 @@
-//! What tokens of OAUTHBEARER must say, and where the keys are that sign them (`BrokerJwtValidator.java`,
-//! `RefreshingHttpsJwks.java`).
+//! OAUTHBEARER settings: required claims and the JWKS location (`BrokerJwtValidator.java`, `RefreshingHttpsJwks.java`).
 //!
-//! Kafka asks for a URL to be named once more in a system property, `org.apache.kafka.sasl.oauthbearer.allowed.urls`: there
-//! settings may come from others than who started the process. Here none of these can, so that no such list is needed.
+//! Kafka also requires the URL in the system property `org.apache.kafka.sasl.oauthbearer.allowed.urls`, because its
+//! settings can come from someone other than the operator who started the process. Here these settings cannot, so no
+//! allowlist is needed.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,95 +12,94 @@ use millrace_metadata::config::list_items;
 use millrace_security::sasl::Mechanism;
 use millrace_security::tls::TlsSettings;
 
-use crate::login_module::{HANDLER, UNSECURED, entry, names, strongest};
+use crate::login_module::{HANDLER, UNSECURED, entry, first_set, names};
 use crate::reader::Reader;
 
-const KEYS: &str = "sasl.oauthbearer.jwks.endpoint.url";
+const JWKS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const REFRESH: &str = "sasl.oauthbearer.jwks.endpoint.refresh.ms";
 const BACKOFF: &str = "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms";
-const PATIENCE: &str = "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms";
-const CONNECT: &str = "sasl.login.connect.timeout.ms";
-const ANSWER: &str = "sasl.login.read.timeout.ms";
+const BACKOFF_MAX: &str = "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms";
+const CONNECT_TIMEOUT: &str = "sasl.login.connect.timeout.ms";
+const READ_TIMEOUT: &str = "sasl.login.read.timeout.ms";
 const ISSUER: &str = "sasl.oauthbearer.expected.issuer";
 const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
 const USER_CLAIM: &str = "sasl.oauthbearer.sub.claim.name";
 const SKEW: &str = "sasl.oauthbearer.clock.skew.seconds";
 
-/// Settings of this file, which a single listener can have for itself, also for its mechanism alone.
-pub const OF_LISTENERS: [&str; 10] =
-    [KEYS, REFRESH, BACKOFF, PATIENCE, CONNECT, ANSWER, ISSUER, AUDIENCE, USER_CLAIM, SKEW];
+/// Settings that can be overridden per listener, or per listener and mechanism.
+pub const LISTENER_KEYS: [&str; 10] =
+    [JWKS_URL, REFRESH, BACKOFF, BACKOFF_MAX, CONNECT_TIMEOUT, READ_TIMEOUT, ISSUER, AUDIENCE, USER_CLAIM, SKEW];
 
-/// How long Kafka waits for a connection to the server with the keys, and for its answer, unless it is told.
-const WAIT_MS: u64 = 20_000;
+/// Kafka's default connect and read timeout for the JWKS endpoint.
+const DEFAULT_TIMEOUT_MS: u64 = 20_000;
 
-/// What tokens must say (`sasl.oauthbearer.…`).
+/// Token validation (`sasl.oauthbearer.*`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TokenConfig {
-    /// Where the keys are that sign them; `None`: nobody has to.
-    pub keys: Option<KeySource>,
+    /// The signing keys. `None` accepts unsigned tokens.
+    pub keys: Option<JwksSource>,
     pub issuer: Option<String>,
     pub audiences: Vec<String>,
     pub user_claim: String,
     pub skew_seconds: u64,
 }
 
-/// A JWK Set, and how it is kept fresh.
+/// A JWK Set and its refresh policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeySource {
-    pub place: KeyPlace,
-    /// How often it is read again.
+pub struct JwksSource {
+    pub place: JwksLocation,
+    /// Refresh interval.
     pub refresh: Duration,
-    /// The pause after the first attempt that fails; each one after it is twice as long.
+    /// Delay after the first failure. It doubles with each retry.
     pub backoff: Duration,
-    /// How long that goes on.
+    /// Total time to keep retrying.
     pub patience: Duration,
 }
 
-impl std::fmt::Display for KeySource {
+impl std::fmt::Display for JwksSource {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match &self.place {
-            KeyPlace::File(path) => write!(f, "{}", path.display()),
-            KeyPlace::Server(server) => write!(f, "{}", server.url),
+            JwksLocation::File(path) => write!(f, "{}", path.display()),
+            JwksLocation::Server(server) => write!(f, "{}", server.url),
         }
     }
 }
 
-/// Where a JWK Set is.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum KeyPlace {
+pub enum JwksLocation {
     File(PathBuf),
-    Server(Box<KeyServer>),
+    Server(Box<JwksServer>),
 }
 
-/// A server that is asked for it.
+/// An HTTP endpoint that serves a JWK Set.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeyServer {
-    /// With `http` or `https`, and a host.
+pub struct JwksServer {
+    /// Has a host and the scheme `http` or `https`.
     pub url: Uri,
-    /// Longest wait for the connection.
+    /// Connect timeout.
     pub connect: Duration,
-    /// Longest wait for the whole answer.
+    /// Timeout for the whole response.
     pub answer: Duration,
-    /// What the server's certificate is checked against; `ssl.…` options of the login module, as in Kafka.
+    /// Verifies the server certificate. Taken from the login module's `ssl.*` options, as in Kafka.
     pub tls: TlsSettings,
 }
 
-/// Reads what the listener asks of tokens. `None`: those that are signed with access keys are all that it takes, which it
-/// does besides if `by_access_keys`.
-pub(super) fn tokens(read: &Reader<'_>, listener: &str, by_access_keys: bool) -> Result<Option<TokenConfig>, String> {
-    let set = |setting| strongest(read, names(listener, Some(Mechanism::OauthBearer), setting));
+/// Reads the listener's token settings. With `iam_enabled`, the listener also accepts tokens signed with access keys;
+/// `None` means that it accepts only those.
+pub(super) fn tokens(read: &Reader<'_>, listener: &str, iam_enabled: bool) -> Result<Option<TokenConfig>, String> {
+    let set = |setting| first_set(read, names(listener, Some(Mechanism::OauthBearer), setting));
     let value = |setting| set(setting).map(|(_, value)| value);
     let unsecured = value(HANDLER).as_deref() == Some(UNSECURED);
-    let keys = match set(KEYS) {
+    let keys = match set(JWKS_URL) {
         Some((key, _)) if unsecured => {
             return Err(format!("{key}: unsecured tokens have no keys; remove one of the two settings"));
         }
         Some((key, url)) => Some(source(read, listener, (&key, &url))?),
         None if unsecured => None,
-        None if by_access_keys => return Ok(None),
+        None if iam_enabled => return Ok(None),
         None => {
             return Err(format!(
-                "listener {listener} has OAUTHBEARER enabled and no keys for its tokens; name a JWK Set in {KEYS}, or, to take unsecured tokens for a test, set {}={UNSECURED}",
+                "listener {listener} has OAUTHBEARER enabled and no keys for its tokens; set {JWKS_URL} to a JWK Set, or, to accept unsecured tokens in a test, set {}={UNSECURED}",
                 names(listener, Some(Mechanism::OauthBearer), HANDLER)[0]
             ));
         }
@@ -114,41 +113,41 @@ pub(super) fn tokens(read: &Reader<'_>, listener: &str, by_access_keys: bool) ->
     }))
 }
 
-fn source(read: &Reader<'_>, listener: &str, (key, url): (&str, &str)) -> Result<KeySource, String> {
+fn source(read: &Reader<'_>, listener: &str, (key, url): (&str, &str)) -> Result<JwksSource, String> {
     let ms = |setting| {
-        let set = strongest(read, names(listener, Some(Mechanism::OauthBearer), setting));
-        Duration::from_millis(set.and_then(|(_, ms)| ms.parse().ok()).unwrap_or(WAIT_MS))
+        let set = first_set(read, names(listener, Some(Mechanism::OauthBearer), setting));
+        Duration::from_millis(set.and_then(|(_, ms)| ms.parse().ok()).unwrap_or(DEFAULT_TIMEOUT_MS))
     };
     let place = match url.strip_prefix("file:") {
         Some(path) => {
             let path = path.strip_prefix("//").unwrap_or(path);
-            path.starts_with('/').then(|| KeyPlace::File(path.into()))
+            path.starts_with('/').then(|| JwksLocation::File(path.into()))
         }
         None => server_url(url)
             .map(|url| {
                 let tls = server_tls(read, listener)?;
-                let server = KeyServer { url, connect: ms(CONNECT), answer: ms(ANSWER), tls };
-                Ok::<_, String>(KeyPlace::Server(Box::new(server)))
+                let server = JwksServer { url, connect: ms(CONNECT_TIMEOUT), answer: ms(READ_TIMEOUT), tls };
+                Ok::<_, String>(JwksLocation::Server(Box::new(server)))
             })
             .transpose()?,
     };
     let place = place.ok_or_else(|| format!("{key}: write it as https://host/path or file:///path"))?;
-    let source = KeySource { place, refresh: ms(REFRESH), backoff: ms(BACKOFF), patience: ms(PATIENCE) };
+    let source = JwksSource { place, refresh: ms(REFRESH), backoff: ms(BACKOFF), patience: ms(BACKOFF_MAX) };
     if source.patience < source.backoff {
-        return Err(format!("{PATIENCE} is less than {BACKOFF}; raise it"));
+        return Err(format!("{BACKOFF_MAX} is less than {BACKOFF}; raise it"));
     }
     Ok(source)
 }
 
-/// `None` for what is no address of a server. A user's name in it would not be sent.
+/// Returns `None` unless this is an HTTP(S) URL with a host. User info is rejected, because it would not be sent.
 fn server_url(url: &str) -> Option<Uri> {
     let url: Uri = url.parse().ok()?;
     let known = matches!(url.scheme_str(), Some("http" | "https"));
-    let host = url.authority().is_some_and(|place| !place.host().is_empty() && !place.as_str().contains('@'));
+    let host = url.authority().is_some_and(|auth| !auth.host().is_empty() && !auth.as_str().contains('@'));
     (known && host).then_some(url)
 }
 
-/// Java checks the name in the certificate whatever the options say.
+/// Like Java, always verifies the host name, regardless of the options.
 fn server_tls(read: &Reader<'_>, listener: &str) -> Result<TlsSettings, String> {
     let module = entry(read, listener, Mechanism::OauthBearer)?;
     Ok(TlsSettings::read(&|key| match key {

@@ -1,4 +1,4 @@
-//! `--print-config`: every setting with its effective value and where that comes from.
+//! `--print-config`: every setting with its effective value and source.
 
 use std::fmt::Write;
 
@@ -9,8 +9,8 @@ use crate::settings::{Settings, definition};
 
 const HIDDEN: &str = "[hidden]";
 
-/// In the format of a properties file, sorted; sensitive values are hidden, settings without effect are marked. Of the
-/// internal settings those are shown that were set.
+/// Formats the settings as a sorted properties file. Hides sensitive values, marks settings without effect, and lists
+/// internal settings only if they were set.
 pub fn print(settings: &Settings) -> String {
     let mut out = String::new();
     let shown = |def: &&ConfigDef| !def.internal || settings.own(def.name).is_some();
@@ -20,7 +20,7 @@ pub fn print(settings: &Settings) -> String {
     for (key, _) in settings.iter().filter(|(key, _)| broker::find(key).is_none()) {
         match definition(key) {
             Some(def) => line(&mut out, key, def, settings),
-            None => extra(&mut out, key, settings),
+            None => plugin_line(&mut out, key, settings),
         }
     }
     out
@@ -41,19 +41,19 @@ fn line(out: &mut String, key: &str, def: &ConfigDef, settings: &Settings) {
     let _ = writeln!(out, "{key}={shown}    # {source}{null}{unused}");
 }
 
-/// What holds although nobody set it, and why.
+/// The value of an unset setting, and a description of its source.
 fn unset(def: &ConfigDef, settings: &Settings) -> (Option<String>, String) {
     let unset = fallback(def.name, &|key| settings.own(key).map(|set| set.value.clone()));
-    let why = match (unset.follows, def.kafka_default) {
+    let reason = match (unset.derived_from, def.kafka_default) {
         (Some(other), _) => format!("follows from {other}"),
         (None, Some(kafka)) => format!("default instead of Kafka's {kafka}"),
         (None, None) => "default".to_owned(),
     };
-    (unset.value, why)
+    (unset.value, reason)
 }
 
-/// Settings of plug-ins may be secrets, so that their values are not shown.
-fn extra(out: &mut String, key: &str, settings: &Settings) {
+/// Hides the value, because plugin settings may be secrets.
+fn plugin_line(out: &mut String, key: &str, settings: &Settings) {
     if let Some(set) = settings.own(key) {
         let _ = writeln!(out, "{key}={HIDDEN}    # {}, without effect", set.source);
     }

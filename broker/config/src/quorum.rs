@@ -1,18 +1,18 @@
-//! Roles of this node, and where the controllers are (`KafkaConfig.scala`, `QuorumConfig.java`).
+//! Node roles and controller quorum addresses (`KafkaConfig.scala`, `QuorumConfig.java`).
 
 use millrace_controller::VoterAddress;
 
 use crate::listeners::{Listener, host_port};
 use crate::reader::Reader;
 
-/// What this process is: `process.roles`.
+/// `process.roles`
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Roles {
     pub broker: bool,
     pub controller: bool,
 }
 
-/// Where the controllers are. Both empty: this node is the only one.
+/// Controller addresses. If both lists are empty, this node is the only controller.
 pub(super) struct Quorum {
     pub voters: Vec<VoterAddress>,
     pub bootstrap: Vec<(String, u16)>,
@@ -27,21 +27,21 @@ pub(super) fn roles(read: &Reader<'_>) -> Roles {
 pub(super) fn quorum(read: &Reader<'_>, node_id: i32, roles: Roles) -> Result<Quorum, String> {
     let voters = voters(&read.list("controller.quorum.voters"))?;
     let bootstrap = bootstrap(&read.list("controller.quorum.bootstrap.servers"))?;
-    let named = voters.iter().any(|v| v.node_id == node_id);
-    if roles.controller && !voters.is_empty() && !named {
+    let is_voter = voters.iter().any(|v| v.node_id == node_id);
+    if roles.controller && !voters.is_empty() && !is_voter {
         return Err(format!(
             "controller.quorum.voters={} does not name this node (node.id={node_id}), which has the controller role",
             read.text("controller.quorum.voters")
         ));
     }
-    if !roles.controller && named {
+    if !roles.controller && is_voter {
         return Err(format!(
             "controller.quorum.voters names this node (node.id={node_id}), which has no controller role; add controller to process.roles, or give this node another node.id"
         ));
     }
     if !roles.controller && voters.is_empty() && bootstrap.is_empty() {
         return Err(
-            "process.roles=broker needs controllers: name them in controller.quorum.bootstrap.servers or controller.quorum.voters"
+            "process.roles=broker needs controllers; set controller.quorum.bootstrap.servers or controller.quorum.voters"
                 .to_owned(),
         );
     }
@@ -74,7 +74,7 @@ fn bootstrap(items: &[String]) -> Result<Vec<(String, u16)>, String> {
 }
 
 /// Checks the listeners against the roles; an error names the setting.
-pub(super) fn listeners(
+pub(super) fn check_listeners(
     names: &[String],
     controllers: &[Listener],
     clients: &[Listener],
@@ -85,30 +85,31 @@ pub(super) fn listeners(
             return Err(("controller.listener.names", format!("there is no listener {name} in listeners")));
         }
     } else if let Some(listener) = controllers.first() {
-        let why = format!("{} is a listener of controllers, and this node is none; remove it", listener.name);
-        return Err(("listeners", why));
+        let reason =
+            format!("{} is a controller listener, but this node is not a controller; remove it", listener.name);
+        return Err(("listeners", reason));
     }
     if roles.broker && clients.is_empty() {
-        return Err(("listeners", "there is no listener for clients besides those of the controller".to_owned()));
+        return Err(("listeners", "a broker needs at least one listener that is not a controller listener".to_owned()));
     }
     if !roles.broker
         && let Some(listener) = clients.first()
     {
-        let why = format!(
+        let reason = format!(
             "process.roles=controller serves no clients; remove listener {}, or name it in controller.listener.names",
             listener.name
         );
-        return Err(("listeners", why));
+        return Err(("listeners", reason));
     }
     Ok(())
 }
 
-/// A controller that others must find needs a listener.
-pub(super) fn reachable(quorum: &Quorum, roles: Roles, controllers: &[Listener]) -> Result<(), String> {
+/// A controller in a multi-node quorum needs a listener.
+pub(super) fn check_reachable(quorum: &Quorum, roles: Roles, controllers: &[Listener]) -> Result<(), String> {
     let several = quorum.voters.len() > 1 || quorum.bootstrap.len() > 1;
     if roles.controller && several && controllers.is_empty() {
         return Err(
-            "controller.listener.names is empty, so that other controllers cannot reach this one; add a listener to listeners, as CONTROLLER://:9093, and name it there"
+            "controller.listener.names is empty, so other controllers cannot reach this one; add a listener such as CONTROLLER://:9093 to listeners, and its name to controller.listener.names"
                 .to_owned(),
         );
     }

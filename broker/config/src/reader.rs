@@ -1,9 +1,9 @@
-//! From the text of a setting to its value.
+//! Parses setting values.
 
 use millrace_metadata::config::{list_items, parse_bool};
 use millrace_security::sasl::jaas::JaasFile;
 
-/// Typed access to effective values; every value passed its check before, so that a fallback is never used.
+/// Typed access to effective values. They are already validated, so parsing does not fail.
 pub(super) struct Reader<'a> {
     pub value: &'a dyn Fn(&str) -> Option<String>,
     /// Login modules for listeners without `sasl.jaas.config`. An error counts only if a listener needs them.
@@ -31,7 +31,7 @@ impl Reader<'_> {
         list_items(&self.text(key)).into_iter().map(str::to_owned).collect()
     }
 
-    /// A limit whose largest value means none.
+    /// A limit whose maximum value means unlimited.
     pub fn limit(&self, key: &str) -> usize {
         self.number::<u32>(key) as usize
     }

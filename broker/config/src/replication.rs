@@ -1,34 +1,33 @@
-//! Settings of replication: how followers fetch, when a replica counts as behind, throttles (KIP-73), and the choice of
-//! a replica for consumers (KIP-392).
+//! Replication settings: follower fetching, ISR lag, throttles (KIP-73) and fetching from followers (KIP-392).
 
 use crate::reader::Reader;
 
-/// Fetching from leaders, and being fetched from. Times in ms, sizes in bytes.
+/// Times in ms, sizes in bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicationConfig {
-    /// Fetchers for each leader's broker (`num.replica.fetchers`).
+    /// Fetchers per source broker (`num.replica.fetchers`).
     pub fetchers: usize,
-    /// Of one partition in an answer.
+    /// Limit per partition in a fetch response.
     pub fetch_max_bytes: i32,
-    /// Of all partitions of an answer together.
+    /// Limit for a whole fetch response.
     pub response_max_bytes: i32,
     pub fetch_min_bytes: i32,
     pub fetch_wait_ms: u32,
     pub backoff_ms: u32,
-    /// How often high watermarks are written down.
+    /// Interval between high watermark checkpoints.
     pub checkpoint_interval_ms: u64,
-    /// Silence, or lag, after which a replica is not in sync.
+    /// A follower that has not caught up for this long leaves the ISR.
     pub lag_time_max_ms: i64,
     pub socket_timeout_ms: u32,
-    /// `None` leaves it to the system.
+    /// `None` keeps the OS default.
     pub receive_buffer: Option<usize>,
-    /// Sends consumers to a replica in their rack.
+    /// Directs consumers to a replica in their rack.
     pub rack_aware: bool,
-    /// Bytes per second of replication to throttled followers of this broker's leaders; `None` for no limit.
+    /// Leader-side replication throttle in bytes per second; `None` is unlimited.
     pub leader_rate: Option<u64>,
-    /// Bytes per second of replication to throttled replicas on this broker; `None` for no limit.
+    /// Follower-side replication throttle in bytes per second; `None` is unlimited.
     pub follower_rate: Option<u64>,
-    /// Bytes per second that are moved between log directories; `None` for no limit.
+    /// Throttle for moves between log directories in bytes per second; `None` is unlimited.
     pub move_rate: Option<u64>,
 }
 
@@ -61,7 +60,7 @@ fn rack_aware(read: &Reader<'_>) -> Result<bool, String> {
         "" | LEADER_SELECTOR => Ok(false),
         RACK_AWARE_SELECTOR => Ok(true),
         other => Err(format!(
-            "replica.selector.class={other}: classes cannot be loaded; use {RACK_AWARE_SELECTOR} or leave it out"
+            "replica.selector.class={other}: classes cannot be loaded; use {RACK_AWARE_SELECTOR} or remove the setting"
         )),
     }
 }

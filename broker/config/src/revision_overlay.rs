@@ -1,5 +1,5 @@
-//! What a revision of a configuration means for a broker while another one is in force for the cluster: it is this broker's
-//! turn in an operation, and what can change at run time changes here first.
+//! During a rolling configuration change, a broker whose turn has come applies the new revision's dynamic settings
+//! before the cluster does.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,23 +7,23 @@ use std::sync::Arc;
 use millrace_metadata::configuration::RevisionId;
 use millrace_metadata::{Image, NodeId};
 
-/// One number for the whole cluster, which the controllers keep (KIP-966).
+/// A single cluster-wide value that the controllers maintain (KIP-966).
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
 
-/// The revision that only some brokers run as yet, if this broker is one of them; `None` in it is no configuration.
-pub fn ahead(image: &Image, node_id: NodeId) -> Option<Option<RevisionId>> {
+/// This broker's revision, if it differs from the cluster's. The inner `None` means no configuration.
+pub fn pending_revision(image: &Image, node_id: NodeId) -> Option<Option<RevisionId>> {
     let (own, all) = (image.revision_for(node_id), image.configurations().applied().now.as_ref());
     (own != all).then(|| own.cloned())
 }
 
-/// The dynamic values of all brokers as they will be with this revision.
+/// The cluster-wide dynamic values that `revision` would produce.
 pub fn values(image: &Image, revision: Option<&RevisionId>) -> Arc<BTreeMap<String, String>> {
     let now = image.cluster_config().map(|values| (**values).clone()).unwrap_or_default();
-    let agreed = now.get(MIN_ISR).cloned();
+    let committed = now.get(MIN_ISR).cloned();
     let (mut values, _) = image.configurations().cluster_values(&now, revision);
-    // Leaders and controllers must have one number: it changes for all at the end.
-    match agreed {
-        Some(agreed) => drop(values.insert(MIN_ISR.to_owned(), agreed)),
+    // Leaders and controllers must agree on this value, so it changes everywhere at the end of the rollout.
+    match committed {
+        Some(committed) => drop(values.insert(MIN_ISR.to_owned(), committed)),
         None => drop(values.remove(MIN_ISR)),
     }
     Arc::new(values)

@@ -1,4 +1,4 @@
-//! Who may log in to which listener, and how this broker logs in to the others (`BrokerSecurityConfigs.java`).
+//! SASL settings of each listener, and this node's credentials for its peers (`BrokerSecurityConfigs.java`).
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -7,79 +7,78 @@ use millrace_metadata::config::list_items;
 use millrace_security::sasl::{Credentials, Mechanism, PlainUsers};
 
 use crate::listeners::Listener;
-use crate::login_module::{HANDLER, JAAS, entry, names, strongest};
+use crate::login_module::{HANDLER, JAAS, entry, first_set, names};
 use crate::oauth::{TokenConfig, tokens};
 use crate::reader::Reader;
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const REAUTH: &str = "connections.max.reauth.ms";
-const BETWEEN: &str = "sasl.mechanism.inter.broker.protocol";
-const TO_CONTROLLERS: &str = "sasl.mechanism.controller.protocol";
+const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
+const CONTROLLER_MECHANISM: &str = "sasl.mechanism.controller.protocol";
 
-/// Settings of this file that a single listener can have for itself, under `listener.name.<name>.`; all but the first
-/// also for one mechanism, under `listener.name.<name>.<mechanism>.`.
-pub const OF_LISTENERS: [&str; 4] = [MECHANISMS, JAAS, REAUTH, HANDLER];
+/// Settings that can be overridden under `listener.name.<name>.`. All but the first can also be overridden under
+/// `listener.name.<name>.<mechanism>.`.
+pub const LISTENER_KEYS: [&str; 4] = [MECHANISMS, JAAS, REAUTH, HANDLER];
 
-/// One file for the whole broker: it says who may do what as well.
+/// Broker-wide, because the file also holds the authorization policies.
 const ACCESS_KEYS: &str = "sasl.aws.msk.iam.keys.location";
 
-/// What SASL needs to know.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SaslConfig {
-    /// The listeners whose clients log in, by their names.
+    /// SASL listeners, by name.
     pub listeners: BTreeMap<String, SaslListener>,
-    /// How this broker logs in to others; `None` where they do not ask, or this node has none.
+    /// Inter-broker credentials. `None` if that listener has no SASL, or on a single node without credentials.
     pub between_brokers: Option<(Mechanism, Credentials)>,
     /// Set if the controller listener has SASL.
     pub controller: Option<ControllerSasl>,
-    /// Pause before a failure is answered.
+    /// Delay before the response to a failed authentication.
     pub failure_delay_ms: u64,
-    /// Longest frame of a client that has not said who it is.
+    /// Maximum frame size before authentication.
     pub max_receive_bytes: usize,
-    /// File with the access keys of AWS_MSK_IAM, where a listener has it.
+    /// The access key file, if a listener enables AWS_MSK_IAM.
     pub access_keys: Option<PathBuf>,
-    /// Whether others than this machine may log in where nothing is encrypted (`allow.sasl.without.tls`).
+    /// Whether remote clients may authenticate without TLS (`allow.sasl.without.tls`).
     pub readable: bool,
 }
 
-/// The controller listener.
+/// SASL settings of the controller listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ControllerSasl {
     /// How this node authenticates to controllers.
     pub mechanism: Mechanism,
     pub credentials: Credentials,
-    /// What this node's controller accepts.
+    /// Mechanisms that this node's controller accepts.
     pub enabled: Vec<Mechanism>,
     pub plain: PlainUsers,
 }
 
-/// One listener.
+/// SASL settings of one broker listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SaslListener {
     pub mechanisms: Vec<Mechanism>,
     pub plain: PlainUsers,
-    /// Ms that a session lasts; mechanisms that are not here: as long as the connection.
+    /// Session lifetime in ms. Sessions of other mechanisms last as long as the connection.
     pub lifetimes: BTreeMap<Mechanism, u64>,
-    /// With OAUTHBEARER, unless its tokens are signed with access keys alone.
+    /// Set with OAUTHBEARER, unless only tokens signed with access keys are accepted.
     pub tokens: Option<TokenConfig>,
 }
 
-/// Reads what the listeners need. `between` names the one between brokers, `alone` says that there are no others.
-/// `controller` names the controller listener if it has SASL, and says whether this node listens on it.
+/// Reads the SASL settings. `inter_broker` names the inter-broker listener. `controller` names the controller listener
+/// if it has SASL, and says whether this node listens on it.
 pub(super) fn sasl(
     read: &Reader<'_>,
     listeners: &[Listener],
-    (between, alone): (&str, bool),
+    (inter_broker, single_node): (&str, bool),
     controller: Option<(&str, bool)>,
 ) -> Result<SaslConfig, String> {
     let with_sasl = || listeners.iter().filter(|listener| listener.protocol.has_sasl());
-    let each = with_sasl().map(|l| Ok((l.name.clone(), listener(read, &l.name)?)));
-    let each = each.collect::<Result<BTreeMap<_, _>, String>>()?;
+    let by_name = with_sasl().map(|l| Ok((l.name.clone(), listener(read, &l.name)?)));
+    let by_name = by_name.collect::<Result<BTreeMap<_, _>, String>>()?;
     let config = SaslConfig {
-        access_keys: access_keys(read, &each)?,
-        listeners: each,
-        between_brokers: match with_sasl().find(|listener| listener.name == between) {
-            Some(listener) => between_brokers(read, &listener.name, alone)?,
+        access_keys: access_keys(read, &by_name)?,
+        listeners: by_name,
+        between_brokers: match with_sasl().find(|listener| listener.name == inter_broker) {
+            Some(listener) => between_brokers(read, &listener.name, single_node)?,
             None => None,
         },
         controller: controller.map(|(name, listens)| controller_listener(read, name, listens)).transpose()?,
@@ -98,7 +97,7 @@ pub(super) fn sasl(
 }
 
 fn listener(read: &Reader<'_>, name: &str) -> Result<SaslListener, String> {
-    let (key, value) = strongest(read, names(name, None, MECHANISMS)).unwrap_or_default();
+    let (key, value) = first_set(read, names(name, None, MECHANISMS)).unwrap_or_default();
     let mut mechanisms = Vec::new();
     for item in list_items(&value) {
         mechanisms.push(mechanism(&key, item)?);
@@ -113,8 +112,9 @@ fn listener(read: &Reader<'_>, name: &str) -> Result<SaslListener, String> {
         if *mechanism == Mechanism::Plain {
             plain = module.map(|entry| entry.users()).unwrap_or_default();
         }
-        let life = strongest(read, names(name, Some(*mechanism), REAUTH)).and_then(|(_, ms)| ms.parse::<u64>().ok());
-        lifetimes.extend(life.filter(|ms| *ms > 0).map(|ms| (*mechanism, ms)));
+        let lifetime =
+            first_set(read, names(name, Some(*mechanism), REAUTH)).and_then(|(_, ms)| ms.parse::<u64>().ok());
+        lifetimes.extend(lifetime.filter(|ms| *ms > 0).map(|ms| (*mechanism, ms)));
     }
     if mechanisms.contains(&Mechanism::Plain) && plain.is_empty() {
         let key = &names(name, Some(Mechanism::Plain), JAAS)[0];
@@ -132,9 +132,11 @@ fn listener(read: &Reader<'_>, name: &str) -> Result<SaslListener, String> {
 fn controller_listener(read: &Reader<'_>, name: &str, listens: bool) -> Result<ControllerSasl, String> {
     let with_password =
         |text: &str| Mechanism::from_name(text).filter(|m| matches!(m, Mechanism::Plain | Mechanism::Scram(_)));
-    let text = read.text(TO_CONTROLLERS);
+    let text = read.text(CONTROLLER_MECHANISM);
     let mechanism = with_password(&text).ok_or_else(|| {
-        format!("{TO_CONTROLLERS}={text}: listener {name} uses SASL; choose PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")
+        format!(
+            "{CONTROLLER_MECHANISM}={text}: listener {name} uses SASL; choose PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512"
+        )
     })?;
     let key = |mechanism| names(name, Some(mechanism), JAAS).swap_remove(0);
     let credentials = entry(read, name, mechanism)?.and_then(|entry| entry.own()).ok_or_else(|| {
@@ -143,11 +145,11 @@ fn controller_listener(read: &Reader<'_>, name: &str, listens: bool) -> Result<C
             key(mechanism)
         )
     })?;
-    let (_, enabled) = strongest(read, names(name, None, MECHANISMS)).unwrap_or_default();
+    let (_, enabled) = first_set(read, names(name, None, MECHANISMS)).unwrap_or_default();
     let enabled: Vec<Mechanism> = list_items(&enabled).into_iter().filter_map(with_password).collect();
     let plain = entry(read, name, Mechanism::Plain)?.map(|entry| entry.users()).unwrap_or_default();
     if listens && !enabled.contains(&mechanism) {
-        return Err(format!("{TO_CONTROLLERS}={text}: add it to {MECHANISMS} for listener {name}"));
+        return Err(format!("{CONTROLLER_MECHANISM}={text}: add it to {MECHANISMS} for listener {name}"));
     }
     if listens && mechanism == Mechanism::Plain && plain.is_empty() {
         return Err(format!("listener {name} has no PLAIN users; name them in {}, as user_node=\"…\"", key(mechanism)));
@@ -168,31 +170,42 @@ fn access_keys(read: &Reader<'_>, listeners: &BTreeMap<String, SaslListener>) ->
 
 fn mechanism(key: &str, name: &str) -> Result<Mechanism, String> {
     let known = || Mechanism::ALL.map(Mechanism::name).join(", ");
-    Mechanism::from_name(name).ok_or_else(|| format!("{key}: {name} is not available; there are {}", known()))
+    Mechanism::from_name(name)
+        .ok_or_else(|| format!("{key}: {name} is not available; supported mechanisms: {}", known()))
 }
 
-/// A node without others needs no credentials.
-fn between_brokers(read: &Reader<'_>, name: &str, alone: bool) -> Result<Option<(Mechanism, Credentials)>, String> {
-    let text = read.text(BETWEEN);
+/// A single node needs no credentials.
+fn between_brokers(
+    read: &Reader<'_>,
+    name: &str,
+    single_node: bool,
+) -> Result<Option<(Mechanism, Credentials)>, String> {
+    let text = read.text(INTER_BROKER_MECHANISM);
     let enabled = listener(read, name)?.mechanisms;
-    let chosen = match mechanism(BETWEEN, &text) {
+    let chosen = match mechanism(INTER_BROKER_MECHANISM, &text) {
         Ok(chosen) if enabled.contains(&chosen) => chosen,
-        _ if alone => return Ok(None),
-        Ok(_) => return Err(format!("{BETWEEN}={text}: listener {name}, between brokers, has it not in {MECHANISMS}")),
+        _ if single_node => return Ok(None),
+        Ok(_) => {
+            return Err(format!(
+                "{INTER_BROKER_MECHANISM}={text}: inter-broker listener {name} does not enable it in {MECHANISMS}"
+            ));
+        }
         Err(_) => {
             return Err(format!(
-                "{BETWEEN}={text}: brokers log in to each other on listener {name}; name one of its mechanisms"
+                "{INTER_BROKER_MECHANISM}={text}: inter-broker listener {name} uses SASL; choose one of its mechanisms"
             ));
         }
     };
     if matches!(chosen, Mechanism::OauthBearer | Mechanism::AwsMskIam) {
-        return Err(format!("{BETWEEN}={text}: brokers log in to each other with a password; name another mechanism"));
+        return Err(format!(
+            "{INTER_BROKER_MECHANISM}={text}: inter-broker authentication needs a password; choose PLAIN or SCRAM"
+        ));
     }
     let own = entry(read, name, chosen)?.and_then(|entry| entry.own());
-    if own.is_none() && !alone {
+    if own.is_none() && !single_node {
         let key = &names(name, Some(chosen), JAAS)[0];
         return Err(format!(
-            "brokers log in to each other on listener {name}, and this one has no credentials; add username and password to {key}"
+            "inter-broker listener {name} uses SASL, but this broker has no credentials; add username and password to {key}"
         ));
     }
     Ok(own.map(|own| (chosen, own)))

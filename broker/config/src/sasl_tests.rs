@@ -12,7 +12,7 @@ fn build(overrides: &[&str]) -> Result<std::sync::Arc<BrokerConfig>, String> {
     LiveConfig::new(settings).map(|live| live.current()).map_err(|error| error.to_string())
 }
 
-fn why(overrides: &[&str]) -> String {
+fn error(overrides: &[&str]) -> String {
     build(&[&[LISTENERS], overrides].concat()).unwrap_err()
 }
 
@@ -36,21 +36,21 @@ fn each_listener_has_its_mechanisms_users_and_sessions() {
         tokens: None,
     };
     assert_eq!(config.sasl.listeners, [("SASL_PLAINTEXT".to_owned(), listener)].into());
-    // A node without others has nobody to log in to.
+    // A single node has no peer to authenticate to.
     assert_eq!(config.sasl.between_brokers, None);
     assert!(!format!("{config:?}").contains("wonder"));
 }
 
 #[test]
-fn what_is_missing_or_not_available_is_named() {
-    assert!(why(&[]).contains("GSSAPI is not available"));
-    assert!(why(&["sasl.enabled.mechanisms=PLAIN"]).contains("listener.name.sasl_plaintext.plain.sasl.jaas.config"));
+fn errors_name_missing_or_unsupported_settings() {
+    assert!(error(&[]).contains("GSSAPI is not available"));
+    assert!(error(&["sasl.enabled.mechanisms=PLAIN"]).contains("listener.name.sasl_plaintext.plain.sasl.jaas.config"));
     let module = format!("listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config={PLAIN} user_a=\"hush\";");
-    let refused = why(&["sasl.enabled.mechanisms=SCRAM-SHA-512", &module]);
-    assert!(refused.contains("not the one for SCRAM-SHA-512") && !refused.contains("hush"), "{refused}");
+    let message = error(&["sasl.enabled.mechanisms=SCRAM-SHA-512", &module]);
+    assert!(message.contains("does not support SCRAM-SHA-512") && !message.contains("hush"), "{message}");
     let class = "listener.name.sasl_plaintext.scram-sha-512.sasl.server.callback.handler.class=com.example.Ldap";
-    assert!(why(&["sasl.enabled.mechanisms=SCRAM-SHA-512", class]).contains("classes cannot be loaded"));
-    assert!(why(&["connections.max.idle.ms=50", "sasl.enabled.mechanisms=SCRAM-SHA-512"]).contains("must be less"));
+    assert!(error(&["sasl.enabled.mechanisms=SCRAM-SHA-512", class]).contains("classes cannot be loaded"));
+    assert!(error(&["connections.max.idle.ms=50", "sasl.enabled.mechanisms=SCRAM-SHA-512"]).contains("must be less"));
     let controllers = [
         "controller.listener.names=C",
         "listeners=PLAINTEXT://:1,C://:2",
@@ -62,18 +62,18 @@ fn what_is_missing_or_not_available_is_named() {
 #[test]
 fn access_keys_come_from_a_file() {
     let enabled = "sasl.enabled.mechanisms=AWS_MSK_IAM";
-    assert!(why(&[enabled]).contains("name a file with them in sasl.aws.msk.iam.keys.location"));
+    assert!(error(&[enabled]).contains("name a file with them in sasl.aws.msk.iam.keys.location"));
     let keys = "sasl.aws.msk.iam.keys.location=/etc/keys.json";
     let module = "sasl.jaas.config=software.amazon.msk.auth.iam.IAMLoginModule required;";
     let config = build(&[LISTENERS, enabled, keys, module]).unwrap();
     assert_eq!(config.sasl.access_keys.as_deref(), Some(std::path::Path::new("/etc/keys.json")));
-    // Tokens that are signed with them need nothing else.
+    // Tokens signed with access keys need no JWKS.
     let config = build(&[LISTENERS, "sasl.enabled.mechanisms=AWS_MSK_IAM,OAUTHBEARER", keys]).unwrap();
     assert_eq!(config.sasl.listeners["SASL_PLAINTEXT"].tokens, None);
 }
 
 #[test]
-fn brokers_have_credentials_where_there_are_others() {
+fn multi_node_clusters_need_inter_broker_credentials() {
     let others = [
         "process.roles=broker",
         "controller.listener.names=C",
@@ -81,7 +81,7 @@ fn brokers_have_credentials_where_there_are_others() {
         LISTENERS,
         "sasl.enabled.mechanisms=SCRAM-SHA-512",
     ];
-    assert!(build(&others).is_ok(), "they reach each other without SASL");
+    assert!(build(&others).is_ok(), "the inter-broker listener has no SASL");
     let with = |more: &[&str]| build(&[&others[..], &["security.inter.broker.protocol=SASL_PLAINTEXT"], more].concat());
     assert!(with(&[]).unwrap_err().contains("sasl.mechanism.inter.broker.protocol=GSSAPI"));
     let scram = "sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512";
@@ -93,18 +93,18 @@ fn brokers_have_credentials_where_there_are_others() {
 }
 
 #[test]
-fn tokens_are_signed_unless_somebody_says_otherwise() {
+fn tokens_must_be_signed_by_default() {
     let oauth = "sasl.enabled.mechanisms=OAUTHBEARER";
     let handler = "listener.name.sasl_plaintext.oauthbearer.sasl.server.callback.handler.class=org.apache.kafka.common.security.oauthbearer";
     let unsecured = format!("{handler}.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler");
-    assert!(why(&[oauth]).contains("no keys for its tokens"));
+    assert!(error(&[oauth]).contains("no keys for its tokens"));
     for bad in ["keys.json", "ftp://idp/keys", "file:keys.json", "https:///keys", "https://me:secret@idp/keys"] {
-        let refused = why(&[oauth, &format!("sasl.oauthbearer.jwks.endpoint.url={bad}")]);
-        assert!(refused.contains("write it as https://"), "{refused}");
+        let message = error(&[oauth, &format!("sasl.oauthbearer.jwks.endpoint.url={bad}")]);
+        assert!(message.contains("write it as https://"), "{message}");
     }
-    assert!(why(&[oauth, "sasl.oauthbearer.jwks.endpoint.refresh.ms=999"]).contains("at least 1000"));
+    assert!(error(&[oauth, "sasl.oauthbearer.jwks.endpoint.refresh.ms=999"]).contains("at least 1000"));
     let keys = "sasl.oauthbearer.jwks.endpoint.url=file:///etc/keys.json";
-    assert!(why(&[oauth, keys, &unsecured]).contains("remove one"));
+    assert!(error(&[oauth, keys, &unsecured]).contains("remove one"));
     let tokens = |more: &[&str]| {
         let config = build(&[&[LISTENERS, oauth], more].concat()).unwrap();
         config.sasl.listeners["SASL_PLAINTEXT"].tokens.clone().unwrap()
@@ -113,12 +113,15 @@ fn tokens_are_signed_unless_somebody_says_otherwise() {
     let signed = format!("{handler}.OAuthBearerValidatorCallbackHandler");
     let own = "listener.name.sasl_plaintext.sasl.oauthbearer.expected.issuer=us";
     let got = tokens(&[keys, &signed, own, "sasl.oauthbearer.expected.audience=a,b"]);
-    assert_eq!((got.keys.unwrap().place, got.issuer.as_deref()), (KeyPlace::File("/etc/keys.json".into()), Some("us")));
+    assert_eq!(
+        (got.keys.unwrap().place, got.issuer.as_deref()),
+        (JwksLocation::File("/etc/keys.json".into()), Some("us"))
+    );
     assert_eq!((got.audiences.len(), got.user_claim.as_str(), got.skew_seconds), (2, "sub", 30));
 }
 
 #[test]
-fn a_server_with_keys_has_times_and_trust_of_its_own() {
+fn jwks_endpoint_has_its_own_timeouts_and_truststore() {
     let prefix = "listener.name.sasl_plaintext.oauthbearer.sasl";
     let module = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required";
     let of_mechanism = format!("{prefix}.oauthbearer.jwks.endpoint.url=HTTPS://idp:8443/keys?a=b");
@@ -127,10 +130,10 @@ fn a_server_with_keys_has_times_and_trust_of_its_own() {
     let config = build(&[&[LISTENERS], &common[..]].concat()).unwrap();
     let keys = config.sasl.listeners["SASL_PLAINTEXT"].tokens.clone().unwrap().keys.unwrap();
     assert_eq!((keys.refresh.as_secs(), keys.backoff.as_millis(), keys.patience.as_secs()), (3600, 100, 10));
-    let KeyPlace::Server(server) = keys.place else { panic!("{keys:?}") };
+    let JwksLocation::Server(server) = keys.place else { panic!("{keys:?}") };
     assert_eq!((server.connect.as_millis(), server.answer.as_secs()), (70, 20));
     assert_eq!((server.url.host(), server.url.port_u16(), server.url.path()), (Some("idp"), Some(8443), "/keys"));
     assert!(server.tls.has_truststore());
-    let impatient = "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms=99";
-    assert!(why(&[&common[..], &[impatient]].concat()).contains("less than"));
+    let below_backoff = "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms=99";
+    assert!(error(&[&common[..], &[below_backoff]].concat()).contains("less than"));
 }

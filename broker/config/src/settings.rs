@@ -1,4 +1,4 @@
-//! What was set, and where: the file, then the environment, then `--override`; the later one wins.
+//! Raw settings and their sources. `--override` takes precedence over the environment, and that over the file.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use millrace_security::tls::TLS_SETTINGS;
 
 use crate::environment::{self, EnvSetting};
 use crate::error::ConfigError;
-use crate::listeners::OF_LISTENERS;
+use crate::listeners::LISTENER_KEYS;
 use crate::{bitnami, initial_users, jaas_file, oauth, sasl};
 
 /// Where a value comes from.
@@ -25,7 +25,7 @@ pub enum Source {
     Override,
     /// A default of the container image.
     Image,
-    /// A revision of a configuration of the cluster, as `name:number`.
+    /// A revision of a cluster configuration, as `name:number`.
     Revision(String),
 }
 
@@ -42,14 +42,14 @@ impl std::fmt::Display for Source {
     }
 }
 
-/// One value that somebody set.
+/// An explicitly set value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Setting {
     pub value: String,
     pub source: Source,
 }
 
-/// Everything that was set before the start, checked one by one.
+/// The static settings, each validated individually.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Settings {
     values: BTreeMap<String, Setting>,
@@ -61,7 +61,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Gathers and checks the settings. `overrides` are `key=value` texts.
+    /// Loads and validates the settings. Each of `overrides` is `key=value`.
     pub fn gather(
         file: Option<&Path>,
         variables: impl Iterator<Item = (String, String)>,
@@ -83,7 +83,7 @@ impl Settings {
             settings.set(key.trim().to_owned(), value.trim().to_owned(), Source::Override);
         }
         settings.check()?;
-        settings.share_node_id();
+        settings.populate_node_id_synonyms();
         settings.read_users(&variables).map_err(ConfigError::Together)?;
         settings.cluster_id =
             bitnami::CLUSTER_ID.iter().find_map(|name| variables.get(*name).filter(|id| !id.is_empty())).cloned();
@@ -114,15 +114,15 @@ impl Settings {
     pub fn with_container_defaults(mut self) -> Settings {
         if self.value("process.roles").trim() != "controller" && self.own("listeners").is_none() {
             self.set_default("advertised.listeners", "PLAINTEXT://localhost:9092", Source::Image);
-            let everywhere = |item: &str| match item.split_once("://").zip(item.rsplit_once(':')) {
+            let bind_all = |item: &str| match item.split_once("://").zip(item.rsplit_once(':')) {
                 Some(((name, _), (_, port))) => format!("{name}://0.0.0.0:{port}"),
                 None => item.to_owned(),
             };
             let listeners: Vec<_> =
-                config::list_items(self.value("advertised.listeners")).into_iter().map(everywhere).collect();
+                config::list_items(self.value("advertised.listeners")).into_iter().map(bind_all).collect();
             self.set_default("listeners", &listeners.join(","), Source::Image);
         }
-        // Who can reach the container is decided outside of it.
+        // Network access to a container is controlled outside of it.
         self.set_default("allow.sasl.without.tls", "true", Source::Image);
         if self.own("log.dir").is_none() {
             self.set_default("log.dirs", "/var/lib/kafka/data", Source::Image);
@@ -134,7 +134,7 @@ impl Settings {
         self.values.entry(key.to_owned()).or_insert_with(|| Setting { value: value.to_owned(), source });
     }
 
-    /// What was set, or the default.
+    /// The explicit value, or the default.
     fn value(&self, key: &str) -> &str {
         self.own(key).map(|set| set.value.as_str()).or_else(|| broker::find(key)?.default).unwrap_or_default()
     }
@@ -148,10 +148,10 @@ impl Settings {
         self.cluster_id.as_deref()
     }
 
-    /// With the SCRAM users that a new cluster begins with, from the arguments of `--add-scram`.
+    /// Adds the initial SCRAM users from the `--add-scram` arguments.
     ///
     /// # Errors
-    /// An argument that makes no user.
+    /// An argument is invalid.
     pub fn with_first_users(mut self, arguments: &[String]) -> Result<Settings, ConfigError> {
         let named = |why| ConfigError::Together(format!("--add-scram: {why}"));
         let users = arguments.iter().map(|argument| initial_users::read(argument, rand::random()).map_err(named));
@@ -159,10 +159,10 @@ impl Settings {
         Ok(self)
     }
 
-    /// With the settings of a revision over those that the node was given.
+    /// Overrides the node's settings with those of a revision.
     ///
     /// # Errors
-    /// A setting that this software does not know, or a value that it does not take.
+    /// A setting is unknown to this version, or its value is invalid.
     pub fn under(mut self, revision: &str, values: BTreeMap<String, String>) -> Result<Settings, ConfigError> {
         for (key, value) in values {
             self.set(key, value, Source::Revision(revision.to_owned()));
@@ -171,7 +171,7 @@ impl Settings {
         Ok(self)
     }
 
-    /// The SCRAM users that a new cluster begins with.
+    /// The initial SCRAM users of a new cluster.
     pub fn first_users(&self) -> &[ScramUser] {
         &self.first_users
     }
@@ -188,8 +188,8 @@ impl Settings {
         Ok(())
     }
 
-    /// `broker.id` is the old name of `node.id`: who sets one of them has set both (`KafkaConfig.populateSynonyms`).
-    fn share_node_id(&mut self) {
+    /// `broker.id` is the old name of `node.id`, so setting one sets both (`KafkaConfig.populateSynonyms`).
+    fn populate_node_id_synonyms(&mut self) {
         for (name, other) in [("broker.id", "node.id"), ("node.id", "broker.id")] {
             let is_id = |set: &&Setting| set.value.trim().parse::<i32>().is_ok_and(|id| id >= 0);
             if let Some(set) = self.own(name).filter(is_id).cloned() {
@@ -207,69 +207,68 @@ impl Settings {
         self.values.insert(key, Setting { value, source });
     }
 
-    /// What was set under this very name.
+    /// The explicit value of this exact key, ignoring synonyms and defaults.
     pub fn own(&self, key: &str) -> Option<&Setting> {
         self.values.get(key)
     }
 
-    /// Everything that was set, sorted.
+    /// All explicit values, sorted by key.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &Setting)> {
         self.values.iter().map(|(key, setting)| (key.as_str(), setting))
     }
 
-    /// Settings that were set but change nothing, sorted; for the one warning at start.
+    /// Explicit settings that have no effect, sorted, for the startup warning.
     pub fn without_effect(&self) -> Vec<&str> {
-        let missed = |key: &str, set: &Setting| match definition(key) {
-            // Who writes the default down expects nothing.
+        let is_non_default = |key: &str, set: &Setting| match definition(key) {
+            // Setting the default explicitly needs no warning.
             Some(def) if def.support == Support::KnownUnused => Some(set.value.trim()) != def.default,
             _ => true,
         };
         let known = self.iter().filter(|(key, set)| !is_unknown_variable(key, set));
-        known.filter(|(key, set)| !self.has_effect(key) && missed(key, set)).map(|(key, _)| key).collect()
+        known.filter(|(key, set)| !self.has_effect(key) && is_non_default(key, set)).map(|(key, _)| key).collect()
     }
 
-    /// Variables that begin as those for settings do, and stand for none; with what may have been meant.
+    /// `KAFKA_*` variables that match no setting, each with a suggestion.
     pub fn unknown_variables(&self) -> Vec<String> {
         let unknown = self.iter().filter(|(key, set)| is_unknown_variable(key, set));
         unknown.map(|(key, set)| format!("{}{}", set.source, hint(key))).collect()
     }
 
-    /// Whether anything here depends on the setting. Of those for a single listener some do, if there is the listener.
+    /// Whether Millrace uses the setting. A per-listener setting must be supported and its listener must exist.
     pub fn has_effect(&self, key: &str) -> bool {
         let used = |def: &ConfigDef| def.support != Support::KnownUnused;
         match broker::of_listener(key) {
             Some((listener, setting)) => {
-                let known = [&OF_LISTENERS[..], &sasl::OF_LISTENERS, &oauth::OF_LISTENERS, &TLS_SETTINGS];
-                known.iter().any(|settings| settings.contains(&setting)) && self.names_listener(listener)
+                let known = [&LISTENER_KEYS[..], &sasl::LISTENER_KEYS, &oauth::LISTENER_KEYS, &TLS_SETTINGS];
+                known.iter().any(|settings| settings.contains(&setting)) && self.has_listener(listener)
             }
             None => broker::find(key).is_some_and(used),
         }
     }
 
-    fn names_listener(&self, name: &str) -> bool {
+    fn has_listener(&self, name: &str) -> bool {
         let value = |key: &str| self.value(key);
         let named = |item: &str| item.split_once("://").is_some_and(|(own, _)| own.trim().eq_ignore_ascii_case(name));
-        // A broker alone has no listener of controllers, and connects to theirs.
-        let is_theirs = |own: &str| own.eq_ignore_ascii_case(name);
+        // A broker-only node has no controller listener, but uses its settings to connect to the controllers.
+        let is_controller_listener = |own: &str| own.eq_ignore_ascii_case(name);
         config::list_items(value("listeners")).into_iter().any(named)
-            || config::list_items(value("controller.listener.names")).into_iter().any(is_theirs)
+            || config::list_items(value("controller.listener.names")).into_iter().any(is_controller_listener)
     }
 
     fn check(&self) -> Result<(), ConfigError> {
         for (key, setting) in self.iter() {
             let from = setting.source.to_string();
             let Some(def) = definition(key) else {
-                // Other programs have variables that begin in the same way: Kafka passes over them, and here a warning names
-                // them.
+                // Other programs use `KAFKA_*` variables too. Kafka ignores them, and Millrace logs a warning.
                 if broker::is_passed_over(key)
-                    || (is_unknown_variable(key, setting) && !environment::must_be_understood(key))
+                    || (is_unknown_variable(key, setting) && !environment::is_safety_critical(key))
                 {
                     continue;
                 }
                 return Err(ConfigError::Unknown { key: key.to_owned(), from, hint: hint(key) });
             };
             if broker::dynamic_only(key) {
-                let hint = "; it can only be set while the broker runs, with kafka-configs.sh".to_owned();
+                let hint = "; it can only be set dynamically, with kafka-configs.sh".to_owned();
                 return Err(ConfigError::Unknown { key: key.to_owned(), from, hint });
             }
             config::check(def, &setting.value, true).map_err(|why| ConfigError::Value {
@@ -309,18 +308,18 @@ mod tests {
     }
 
     #[test]
-    fn unknown_variables_are_named_and_passed_over() {
+    fn unknown_variables_are_reported_and_ignored() {
         let variables = [("KAFKA_NUM_PARTITION", "1"), ("KAFKA_NUM_PARTITIONS", "3")];
         let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let settings = Settings::gather(None, variables.into_iter(), &[]).unwrap();
-        let told = settings.unknown_variables();
-        assert_eq!(told, ["environment variable KAFKA_NUM_PARTITION; did you mean num.partitions?"]);
+        let warnings = settings.unknown_variables();
+        assert_eq!(warnings, ["environment variable KAFKA_NUM_PARTITION; did you mean num.partitions?"]);
         assert!(settings.without_effect().is_empty());
         assert!(gather(&["log.retention.hour=1"]).is_err());
     }
 
     #[test]
-    fn unknown_security_and_retention_variables_stop_the_start() {
+    fn unknown_security_and_retention_variables_fail_startup() {
         let with = |name: &str| Settings::gather(None, [(name.to_owned(), "1".to_owned())].into_iter(), &[]);
         for name in ["KAFKA_LOG_RETENTION_HOUR", "KAFKA_CFG_AUTHORIZER_CLASS", "KAFKA_TLS_TYPE", "KAFKA_SUPER_USER"] {
             assert!(with(name).unwrap_err().to_string().contains(name), "{name}");
@@ -347,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_names_are_refused_with_the_nearest() {
+    fn unknown_keys_are_rejected_with_a_suggestion() {
         let error = gather(&["log.retention.hour=1"]).unwrap_err().to_string();
         assert!(error.contains("did you mean log.retention.hours?"), "{error}");
         assert!(gather(&["xyzzy=1"]).unwrap_err().to_string().contains("xyzzy"));

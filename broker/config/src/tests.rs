@@ -4,7 +4,7 @@ use millrace_metadata::config::broker;
 use millrace_metadata::{ConfigResource, Image, Record, ResourceKind};
 
 use super::*;
-use crate::dynamic::overruled;
+use crate::dynamic::min_isr_warning;
 
 fn settings(overrides: &[&str]) -> Settings {
     let overrides: Vec<String> = overrides.iter().map(|s| (*s).to_owned()).collect();
@@ -20,7 +20,7 @@ fn error(overrides: &[&str]) -> String {
 }
 
 #[test]
-fn nothing_configured_is_a_single_node_on_localhost() {
+fn defaults_give_a_single_node_on_localhost() {
     let config = live(&[]).unwrap().current();
     assert_eq!(config.node_id, 1);
     assert_eq!(config.log_dirs, [PathBuf::from("./millrace-data")]);
@@ -61,7 +61,7 @@ log.retention.check.interval.ms=300000
 ";
 
 #[test]
-fn kafkas_own_file_is_accepted() {
+fn kafkas_default_file_is_accepted() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("server.properties");
     std::fs::write(&path, KAFKA_DEFAULT_FILE).unwrap();
@@ -73,7 +73,7 @@ fn kafkas_own_file_is_accepted() {
     assert!(config.groups.offsets_replication_pinned);
 }
 
-/// Some defaults are not Kafka's; a file that has Kafka's written out starts all the same.
+/// Some defaults differ from Kafka's, but a file that spells out Kafka's must still be valid.
 #[test]
 fn each_setting_may_have_kafkas_default() {
     let known = broker::all().iter().filter(|def| !broker::dynamic_only(def.name));
@@ -88,7 +88,7 @@ fn each_setting_may_have_kafkas_default() {
 }
 
 #[test]
-fn what_was_not_set_follows_from_what_was() {
+fn defaults_derive_from_explicit_settings() {
     let config = live(&["broker.heartbeat.interval.ms=2000", "replica.fetch.wait.max.ms=6000"]).unwrap().current();
     assert_eq!((config.heartbeat_interval_ms, config.session_timeout_ms), (2000, 9000));
     assert_eq!((config.replication.fetch_wait_ms, config.replication.socket_timeout_ms), (6000, 12000));
@@ -103,12 +103,12 @@ fn what_was_not_set_follows_from_what_was() {
 }
 
 #[test]
-fn nothing_pretends_to_force_data_to_the_disk() {
+fn os_flush_policy_rejects_flush_intervals() {
     let os = "flush.policy=os";
     for own in ["log.flush.interval.messages=1", "log.flush.interval.ms=1000"] {
         assert!(live(&[own]).is_ok());
-        let why = error(&[os, own]);
-        assert!(why.contains(own) && why.contains("remove log.flush.interval.m"), "{why}");
+        let reason = error(&[os, own]);
+        assert!(reason.contains(own) && reason.contains("remove log.flush.interval.m"), "{reason}");
     }
     assert!(live(&[os, "log.flush.interval.messages=9223372036854775807"]).is_ok());
     assert!(live(&[]).unwrap().check_topic("flush.messages", "1").is_ok());
@@ -118,7 +118,7 @@ fn nothing_pretends_to_force_data_to_the_disk() {
 }
 
 #[test]
-fn settings_of_single_listeners() {
+fn per_listener_settings() {
     let limits = [
         "listener.name.plaintext.max.connections=5",
         "listener.name.other.max.connections=5",
@@ -134,7 +134,7 @@ fn settings_of_single_listeners() {
 }
 
 #[test]
-fn listeners_with_tls_have_settings_of_their_own() {
+fn tls_settings_are_per_listener() {
     let base = [
         "listeners=PLAINTEXT://:1,SSL://:2,INNER://:3",
         "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,INNER:SSL",
@@ -152,7 +152,7 @@ fn listeners_with_tls_have_settings_of_their_own() {
 }
 
 #[test]
-fn the_listener_of_the_controllers_may_have_tls() {
+fn controller_listener_supports_tls() {
     let node = |protocol: &str, more: &[&str]| {
         let map = format!("listener.security.protocol.map=C:{protocol},PLAINTEXT:PLAINTEXT");
         let common = ["controller.listener.names=C", "ssl.keystore.location=/a", &map];
@@ -167,14 +167,14 @@ fn the_listener_of_the_controllers_may_have_tls() {
         assert_eq!(config.tls["C"].files().collect::<Vec<_>>(), [&PathBuf::from("/c")]);
         assert!(LiveConfig::new(node("PLAINTEXT", more)).unwrap().current().tls.is_empty());
         for sasl in ["SASL_SSL", "SASL_PLAINTEXT"] {
-            let refused = LiveConfig::new(node(sasl, more)).unwrap_err().to_string();
-            assert!(refused.contains("sasl.mechanism.controller.protocol"), "{refused}");
+            let message = LiveConfig::new(node(sasl, more)).unwrap_err().to_string();
+            assert!(message.contains("sasl.mechanism.controller.protocol"), "{message}");
         }
     }
 }
 
 #[test]
-fn times_of_the_quorum() {
+fn quorum_timeouts() {
     let of = |overrides: &[&str]| {
         let config = live(overrides).unwrap().current();
         (config.quorum_fetch_timeout_ms, config.registration_timeout_ms)
@@ -189,14 +189,14 @@ fn times_of_the_quorum() {
 }
 
 #[test]
-fn quorums_of_one_and_of_several() {
+fn single_node_and_multi_node_quorums() {
     let base = ["controller.listener.names=C", "listeners=PLAINTEXT://:9092,C://:9093"];
     let with = |extra: &str| live(&[base[0], base[1], extra]);
-    let why = |extra: &str| with(extra).unwrap_err().to_string();
+    let reason = |extra: &str| with(extra).unwrap_err().to_string();
     assert!(with("controller.quorum.voters=1@localhost:9093").is_ok());
-    assert!(why("controller.quorum.voters=2@localhost:9093").contains("does not name this node"));
-    assert!(why("controller.quorum.voters=1@a:1,1@b:2").contains("twice"));
-    assert!(why("controller.quorum.voters=1:a:1").contains("id@host:port"));
+    assert!(reason("controller.quorum.voters=2@localhost:9093").contains("does not name this node"));
+    assert!(reason("controller.quorum.voters=1@a:1,1@b:2").contains("twice"));
+    assert!(reason("controller.quorum.voters=1:a:1").contains("id@host:port"));
     let three = with("controller.quorum.voters=1@a:9093,2@b:9093,3@[::1]:9093").unwrap().current();
     assert_eq!(three.quorum_voters[2].host, "::1");
     assert_eq!((three.controller_listeners[0].name.as_str(), three.controller_listeners[0].port), ("C", 9093));
@@ -211,7 +211,10 @@ fn each_role_has_its_listeners() {
     let servers = "controller.quorum.bootstrap.servers=a:1";
     let broker = live(&["process.roles=broker", servers, names]).unwrap().current();
     assert_eq!(broker.roles, Roles { broker: true, controller: false });
-    assert!(error(&["process.roles=broker", servers, names, "listeners=PLAINTEXT://:1,C://:2"]).contains("none"));
+    assert!(
+        error(&["process.roles=broker", servers, names, "listeners=PLAINTEXT://:1,C://:2"])
+            .contains("is not a controller")
+    );
     assert!(error(&["process.roles=broker", "controller.quorum.voters=1@a:1"]).contains("no controller role"));
     let controller = live(&["process.roles=controller", names, "listeners=C://:9093"]).unwrap().current();
     assert!(controller.listeners.is_empty() && !controller.roles.broker);
@@ -219,12 +222,12 @@ fn each_role_has_its_listeners() {
 }
 
 #[test]
-fn contradictions_are_named() {
+fn errors_name_conflicting_settings() {
     assert!(error(&["node.id=1", "broker.id=2"]).contains("contradict"));
     assert!(error(&["log.retention.hours=0"]).contains("log.retention.hours=0"));
     assert!(error(&["group.min.session.timeout.ms=10", "group.max.session.timeout.ms=5"]).contains("=10"));
     assert!(error(&["listeners=SASL_SSL://:9093"]).contains("GSSAPI is not available"));
-    assert!(error(&["security.inter.broker.protocol=SSL"]).contains("no listener for clients has that protocol"));
+    assert!(error(&["security.inter.broker.protocol=SSL"]).contains("no broker listener uses that protocol"));
     assert!(error(&["listeners=FOO://:9093"]).contains("listener.security.protocol.map"));
     assert!(error(&["advertised.listeners=PLAINTEXT://0.0.0.0:9092"]).contains("cannot be reached"));
     assert!(error(&["advertised.listeners=SSL://h:9092"]).contains("no listener SSL"));
@@ -245,7 +248,7 @@ fn image(values: &[(&str, &str, &str)]) -> Image {
 }
 
 #[test]
-fn dynamic_values_win_and_are_announced() {
+fn dynamic_values_override_static_ones_and_notify() {
     let live = live(&["log.retention.ms=1000", "message.max.bytes=5000"]).unwrap();
     let mut changes = live.subscribe();
     assert!(!live.update(&Image::default()));
@@ -264,19 +267,19 @@ fn dynamic_values_win_and_are_announced() {
 }
 
 #[test]
-fn the_clusters_minimum_stands_over_the_files() {
+fn cluster_min_isr_overrides_the_static_value() {
     let live = live(&["min.insync.replicas=1"]).unwrap();
-    let agreed = image(&[("", "min.insync.replicas", "2")]);
-    live.update(&agreed);
-    assert_eq!(live.topic_config(&agreed, "t").min_insync_replicas, 2);
-    let told = overruled(live.settings(), agreed.cluster_config().unwrap()).unwrap();
-    assert!(told.contains("min.insync.replicas=1 (--override) has no effect, the cluster's is 2"), "{told}");
+    let committed = image(&[("", "min.insync.replicas", "2")]);
+    live.update(&committed);
+    assert_eq!(live.topic_config(&committed, "t").min_insync_replicas, 2);
+    let warning = min_isr_warning(live.settings(), committed.cluster_config().unwrap()).unwrap();
+    assert!(warning.contains("min.insync.replicas=1 (--override) has no effect, the cluster's is 2"), "{warning}");
     let same = image(&[("", "min.insync.replicas", "1")]);
-    assert_eq!(overruled(live.settings(), same.cluster_config().unwrap()), None);
+    assert_eq!(min_isr_warning(live.settings(), same.cluster_config().unwrap()), None);
 }
 
 #[test]
-fn printed_settings_hide_secrets_and_tell_sources() {
+fn printed_settings_hide_secrets_and_show_sources() {
     let internal = "producer.id.expiration.check.interval.ms=5";
     assert!(!print(&settings(&[])).contains("producer.id.expiration.check.interval.ms"));
     let text =

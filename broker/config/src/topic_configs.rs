@@ -1,43 +1,28 @@
-//! A topic's settings with the place that each comes from, as CreateTopics answers them
+//! A topic's effective settings and their sources, for CreateTopics responses
 //! (`KafkaConfigSchema.resolveEffectiveTopicConfig`).
 
 use millrace_metadata::config::{Kind, topic};
 
 use crate::LiveConfig;
-
-/// Where a setting comes from, by Kafka's numbers (`DescribeConfigsResponse.ConfigSource`).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[repr(i8)]
-pub enum Origin {
-    /// Set for the topic.
-    Topic = 1,
-    /// Set dynamically for this broker.
-    Broker = 2,
-    /// Set dynamically for all brokers.
-    Cluster = 3,
-    /// Set in the broker's file, environment or arguments.
-    Static = 4,
-    /// Kafka's default.
-    Default = 5,
-}
+use crate::describe::ConfigSource;
+// Former name.
+#[doc(hidden)]
+pub use crate::describe::ConfigSource as Origin;
 
 /// One setting of a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicSetting {
-    /// Its name.
     pub name: &'static str,
-    /// Its value, `None` if it must not be shown.
+    /// `None` if the setting is sensitive.
     pub value: Option<String>,
-    /// Where it comes from.
-    pub origin: Origin,
-    /// Whether its value must not be shown.
+    pub origin: ConfigSource,
     pub sensitive: bool,
 }
 
-/// Settings for tests alone, which Kafka does not show.
+/// Prefix of test-only settings, which Kafka hides.
 const INTERNAL: &str = "internal.";
 
-/// All settings of a topic that has the given values of its own, sorted by name.
+/// All settings of a topic that has the overrides `own`, sorted by name.
 pub fn effective(config: &LiveConfig, own: &[(String, String)]) -> Vec<TopicSetting> {
     topic::TABLE
         .iter()
@@ -45,9 +30,9 @@ pub fn effective(config: &LiveConfig, own: &[(String, String)]) -> Vec<TopicSett
         .map(|def| {
             let set = own.iter().find(|(key, _)| key == def.name);
             let (value, origin) = match set {
-                Some((_, value)) => (value.clone(), Origin::Topic),
+                Some((_, value)) => (value.clone(), ConfigSource::Topic),
                 None => inherited(config, def.name)
-                    .unwrap_or_else(|| (def.default.unwrap_or_default().to_owned(), Origin::Default)),
+                    .unwrap_or_else(|| (def.default.unwrap_or_default().to_owned(), ConfigSource::Default)),
             };
             let sensitive = def.kind == Kind::Password;
             TopicSetting { name: def.name, value: (!sensitive).then_some(value), origin, sensitive }
@@ -55,14 +40,14 @@ pub fn effective(config: &LiveConfig, own: &[(String, String)]) -> Vec<TopicSett
         .collect()
 }
 
-fn inherited(config: &LiveConfig, key: &str) -> Option<(String, Origin)> {
+fn inherited(config: &LiveConfig, key: &str) -> Option<(String, ConfigSource)> {
     topic::synonyms(key).iter().find_map(|(synonym, unit)| {
         let (value, origin) = if let Some(value) = config.of_broker(synonym) {
-            (value, Origin::Broker)
+            (value, ConfigSource::Broker)
         } else if let Some(value) = config.of_cluster(synonym) {
-            (value, Origin::Cluster)
+            (value, ConfigSource::Cluster)
         } else {
-            (config.settings().own(synonym)?.value.clone(), Origin::Static)
+            (config.settings().own(synonym)?.value.clone(), ConfigSource::Static)
         };
         Some((topic::scale(&value, *unit), origin))
     })
