@@ -39,7 +39,8 @@ const CRATES: &[(&str, &str)] = &[
     ("broker/api", "metadata state controller records wire log replica groups security config net core"),
     (
         "broker/server",
-        "metadata state controller records wire store log replica groups transactions security config net core api",
+        "metadata state kv controller records wire store log replica coordinator groups transactions security config net \
+         core api",
     ),
     ("admin-cli", "metadata records wire security client"),
 ];

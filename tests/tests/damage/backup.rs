@@ -119,6 +119,6 @@ fn unreadable_restored_metadata_stops_the_start() -> Result<()> {
     let dir = cluster.spec(1).data_dir();
     fs::create_dir_all(&dir)?;
     std::os::unix::fs::symlink("nowhere", dir.join("restored-metadata"))?;
-    assert!(cluster.start_failing(1, TIMEOUT)?.contains("give the restored files to the user"));
+    assert!(cluster.start_failing(1, TIMEOUT)?.contains("the owner of the restored files"));
     Ok(())
 }

@@ -159,7 +159,7 @@ fn connections_leave_file_descriptors_for_storage() {
     survives(limited(spec), |broker| {
         let mut conn = Conn::open(broker.port()).unwrap();
         let idle: Vec<Conn> = (0..CONNECTIONS).map(|_| Conn::open(broker.port()).unwrap()).collect();
-        let crowded = || Ok(broker.log_text().contains("as many connections as there may be").then_some(()));
+        let crowded = || Ok(broker.log_text().contains("connection limit reached").then_some(()));
         proc::wait_for("the connection limit", Duration::from_secs(20), crowded).unwrap();
         conn.create_and_wait("busy", 1, &[("max.message.bytes", "10000000"), NO_RETENTION]).unwrap();
         let mut value = vec![0; 1 << 20];

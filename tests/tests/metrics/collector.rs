@@ -22,7 +22,7 @@ use tonic::{Request, Response, Status};
 use super::{TIMEOUT, produce, set, start};
 
 /// Logged when the collector is unreachable.
-const UNREACHABLE: &str = "takes no metrics and traces";
+const UNREACHABLE: &str = "dropping metrics and traces";
 
 #[derive(Clone, Default)]
 struct Received {
@@ -175,7 +175,7 @@ fn an_absent_collector_is_logged_once_and_used_when_it_appears() {
     let (received, _runtime) = collect(port);
     let came = || Ok((received.value("millrace_produced_records_total") == Some(REQUESTS as f64)).then_some(()));
     proc::wait_for("metrics", TIMEOUT, came).unwrap();
-    let back = || Ok(broker.log_text().contains("takes metrics and traces again").then_some(()));
+    let back = || Ok(broker.log_text().contains("has recovered").then_some(()));
     proc::wait_for("the recovery message", TIMEOUT, back).unwrap();
     assert_eq!(broker.log_text().matches(UNREACHABLE).count(), 1, "{}", broker.log_text());
     broker.stop().unwrap();

@@ -36,7 +36,7 @@ fn readiness_follows_the_broker_lifecycle() {
     // Brokers keep serving without controllers, so readiness probes must not take them all out of service.
     cluster.pause(controller).unwrap();
     let is_alone =
-        |cluster: &mut Cluster| Ok(cluster.log_text(1).contains("no active controller answered").then_some(()));
+        |cluster: &mut Cluster| Ok(cluster.log_text(1).contains("no response from an active controller").then_some(()));
     cluster.wait("silence of the controllers", TIMEOUT, is_alone).unwrap();
     assert_eq!((response("/readyz"), response("/startedz")), (200, 200));
     cluster.resume(controller).unwrap();
@@ -45,7 +45,7 @@ fn readiness_follows_the_broker_lifecycle() {
     proc::signal(cluster.pid(1).unwrap(), Signal::TERM).unwrap();
     wait("/readyz", 503);
     assert_eq!((response("/livez"), response("/startedz")), (200, 503));
-    assert_eq!(http_get(http, "/readyz", "*/*").unwrap().1, "not ready: it stops\n");
+    assert_eq!(http_get(http, "/readyz", "*/*").unwrap().1, "not ready: shutting down\n");
     cluster.resume(controller).unwrap();
 }
 

@@ -38,6 +38,6 @@ fn a_profile_of_a_busy_broker_names_its_functions() {
         named.unwrap();
     });
     let (status, why) = http_get(http, "/debug/pprof?seconds=600", "*/*").unwrap();
-    assert_eq!((status, why.as_str()), (400, "seconds: a number from 1 to 60\n"));
+    assert_eq!((status, why.as_str()), (400, "seconds must be a number from 1 to 60\n"));
     broker.stop().unwrap();
 }

@@ -50,7 +50,7 @@ fn a_revision_is_rolled_out_and_back_under_load() -> anyhow::Result<()> {
     assert_eq!(explained[0]["synonyms"][0]["place"], "configuration small:1", "{explained}");
     producer.wait_for_acks(&mut cluster, 200)?;
     for id in cluster.ids() {
-        assert!(cluster.log_text(id).contains("starts again, with small:1"), "{}", cluster.log_text(id));
+        assert!(cluster.log_text(id).contains("restarting to apply small:1"), "{}", cluster.log_text(id));
     }
     // The process ids are unchanged, so no supervisor is involved.
     assert_eq!(cluster.pids(), before);

@@ -42,9 +42,9 @@ fn denials_are_logged_and_counted() -> anyhow::Result<()> {
     assert_eq!(paul.fetch(&part, 0)?.error, DENIED);
     let log = broker.log_text();
     for words in [
-        ["Produce", "Write", "bills", "no rule covers the resource", "count=1"],
-        ["Produce", "Write", "orders", "no rule allows it", "count=2"],
-        ["Fetch", "Read", "orders", "rule Deny Read for User:paul from * on Literal Topic orders", "count=3"],
+        ["Produce", "Write", "bills", "no ACL matches the resource", "count=1"],
+        ["Produce", "Write", "orders", "no ACL allows it", "count=2"],
+        ["Fetch", "Read", "orders", "ACL Deny Read for User:paul from * on Literal Topic orders", "count=3"],
     ] {
         let is_it = |line: &str| {
             let same = ["millrace::audit", "denied", "principal=User:paul", "host=127.0.0.1"];

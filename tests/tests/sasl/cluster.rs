@@ -68,7 +68,7 @@ fn brokers_authenticate_to_each_other() -> anyhow::Result<()> {
     *cluster.spec_mut(id)? = cluster.spec(id).clone().set(key, &wrong);
     cluster.start_node(id)?;
     cluster.wait("an authentication failure", TIMEOUT, |cluster| {
-        Ok(cluster.log_texts().contains("cannot log in").then_some(()))
+        Ok(cluster.log_texts().contains("SASL authentication failed").then_some(()))
     })?;
     cluster.stop(id)?;
     *cluster.spec_mut(id)? = cluster.spec(id).clone().set(key, &right);

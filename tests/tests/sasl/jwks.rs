@@ -84,7 +84,7 @@ fn cached_keys_stay_in_use_while_the_server_fails() -> anyhow::Result<()> {
     let (address, backoff) = (server.port, "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms");
     let short = [(REFRESH, "1000"), (backoff, "200"), ("sasl.login.read.timeout.ms", "500")];
     let (spec, port) = jwks_spec(&format!("http://127.0.0.1:{address}/keys"), &short)?;
-    let broker = Broker::start(&spec.expect_log("the former ones stay"))?;
+    let broker = Broker::start(&spec.expect_log("keeping the previous keys"))?;
     let expect_logged = |what: &str| {
         proc::wait_for(what, TIMEOUT, || Ok(broker.log_text().contains(what).then_some(())))?;
         assert!(authenticates(port, &old.token())?, "{what}");
@@ -93,7 +93,7 @@ fn cached_keys_stay_in_use_while_the_server_fails() -> anyhow::Result<()> {
     server.set(Reply::Endless);
     expect_logged("longer than 524288 bytes")?;
     server.set(Reply::Silence);
-    expect_logged("no whole answer within 500ms")?;
+    expect_logged("response timed out after 500ms")?;
     server.set(Reply::Keys("{\"keys\":[]}".to_owned()));
     expect_logged("no RSA key")?;
     drop(server);

@@ -117,7 +117,7 @@ fn protocol_mismatches_are_logged() {
     send(none, &[0, 0, 0, 20, 0, 18, 0, 3]);
     send(none, b"GET / HTTP/1.1\r\n\r\n");
     send(spec.port, &[22, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3]);
-    for part in ["without TLS on a listener with TLS", "neither TLS nor Kafka", "TLS on a listener without it"] {
+    for part in ["plaintext on a TLS listener", "neither TLS nor the Kafka protocol", "TLS on a plaintext listener"] {
         let seen = || Ok(broker.log_text().contains(part).then_some(()));
         proc::wait_for(part, TIMEOUT, seen).unwrap();
     }
@@ -176,7 +176,7 @@ fn certificates_are_reloaded_under_load() {
     const LATER: u64 = 2_500_000_000;
     let (spec, [none, ..], authority) = secured();
     let http = free_port().unwrap();
-    let spec = spec.set("http.listeners", &format!("127.0.0.1:{http}")).expect_log("former ones stay in use");
+    let spec = spec.set("http.listeners", &format!("127.0.0.1:{http}")).expect_log("failed to reload certificates");
     let broker = Broker::start(&spec).unwrap();
     let client = Client { port: none, ca_file: &authority.file, certificate: None, user: None };
     let (done, begin) = (AtomicBool::new(false), Instant::now());
@@ -194,7 +194,7 @@ fn certificates_are_reloaded_under_load() {
         until(LATER).unwrap();
         // An invalid file is ignored, and a later valid one is loaded.
         std::fs::write(spec.setting("ssl.keystore.location").unwrap(), "nonsense").unwrap();
-        let logged = || Ok(broker.log_text().contains("former ones stay in use").then_some(()));
+        let logged = || Ok(broker.log_text().contains("failed to reload certificates").then_some(()));
         proc::wait_for("the warning", TIMEOUT, logged).unwrap();
         assert_eq!(expiry(http).unwrap(), LATER);
         authority.issue_until("broker", Duration::from_secs(LATER + 1));
