@@ -46,7 +46,7 @@ final class Runner {
 
     /** Topics made in one request. Kafka shows no other change before it has made the logs of all of them. */
     private static final int POOL = 10;
-    private static final int LOOKS = 100;
+    private static final int LOOKS = 1200;
     private static final int LOOK_PAUSE_MS = 50;
     /** After this time a case goes on beside the next ones. */
     private static final int TURN_MS = 500;
