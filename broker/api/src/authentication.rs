@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::{BufMut, Bytes, BytesMut};
 use millrace_core::Broker;
 use millrace_net::{Conn, Outcome};
-use millrace_security::sasl::{Admission, Call, Refusal, Session, Welcome, random_text};
+use millrace_security::sasl::{Admission, AuthError, AuthProgress, RequestKind, Session, random_text};
 use millrace_wire::Frame;
 
 use crate::{Cx, Response};
@@ -18,12 +18,12 @@ const AUTHENTICATE: i16 = 36;
 
 /// Whether the session's current state admits this API.
 pub fn admission(conn: &Conn, api_key: i16) -> Admission {
-    let Some(session) = conn.login() else { return Admission::Served };
+    let Some(session) = conn.sasl_session() else { return Admission::Served };
     let call = match api_key {
-        HANDSHAKE => Call::Handshake,
-        VERSIONS => Call::Versions,
-        AUTHENTICATE => Call::Authenticate,
-        _ => Call::Other,
+        HANDSHAKE => RequestKind::Handshake,
+        VERSIONS => RequestKind::Versions,
+        AUTHENTICATE => RequestKind::Authenticate,
+        _ => RequestKind::Other,
     };
     session.lock().admits(call, Instant::now())
 }
@@ -35,11 +35,11 @@ pub fn admission(conn: &Conn, api_key: i16) -> Admission {
 fn with_session<T>(
     conn: &Conn,
     request: &str,
-    action: impl FnOnce(&mut Session) -> Result<T, Refusal>,
-) -> Result<T, Refusal> {
-    match conn.login() {
+    action: impl FnOnce(&mut Session) -> Result<T, AuthError>,
+) -> Result<T, AuthError> {
+    match conn.sasl_session() {
         Some(session) => action(&mut session.lock()),
-        None => Err(Refusal::late(request)),
+        None => Err(AuthError::already_authenticated(request)),
     }
 }
 
@@ -47,7 +47,7 @@ fn with_session<T>(
 ///
 /// # Errors
 /// See [`Session::handshake`].
-pub fn handshake(conn: &Conn, mechanism: &str, framed: bool) -> Result<(), Refusal> {
+pub fn handshake(conn: &Conn, mechanism: &str, framed: bool) -> Result<(), AuthError> {
     let nonce = random_text(rand::random());
     with_session(conn, "SaslHandshake", |session| session.handshake(mechanism, framed, Instant::now(), nonce))
 }
@@ -56,11 +56,11 @@ pub fn handshake(conn: &Conn, mechanism: &str, framed: bool) -> Result<(), Refus
 ///
 /// # Errors
 /// See [`Session::token`].
-pub fn authenticate(broker: &Broker, conn: &Conn, token: &[u8]) -> Result<Welcome, Refusal> {
+pub fn authenticate(broker: &Broker, conn: &Conn, token: &[u8]) -> Result<AuthProgress, AuthError> {
     let step = with_session(conn, "SaslAuthenticate", |session| session.token(token, Instant::now()))?;
     if let Some(user) = &step.user {
-        conn.authenticated(user.clone());
-        broker.metrics.logins.succeeded.fetch_add(1, Ordering::Relaxed);
+        conn.set_principal(user.clone());
+        broker.metrics.authentications.succeeded.fetch_add(1, Ordering::Relaxed);
         tracing::debug!(conn = conn.id, peer = %conn.peer_addr, %user, "authenticated");
     }
     Ok(step)
@@ -68,17 +68,17 @@ pub fn authenticate(broker: &Broker, conn: &Conn, token: &[u8]) -> Result<Welcom
 
 /// Counts a failure and sleeps for `connection.failed.authentication.delay.ms` to slow down password guessing.
 async fn delay_failure(broker: &Broker) {
-    broker.metrics.logins.failed.fetch_add(1, Ordering::Relaxed);
+    broker.metrics.authentications.failed.fetch_add(1, Ordering::Relaxed);
     tokio::time::sleep(Duration::from_millis(broker.config.current().sasl.failure_delay_ms)).await;
 }
 
 /// Sends the error response. A fatal error also delays it and closes the connection.
-pub async fn reject<T>(cx: Cx, response: T, refusal: Refusal) -> Response<T> {
-    if refusal.stays {
+pub async fn reject<T>(cx: Cx, response: T, refusal: AuthError) -> Response<T> {
+    if refusal.keep_open {
         return Response::Send(response);
     }
     delay_failure(&cx.broker).await;
-    Response::SendAndClose(response, refusal.why)
+    Response::SendAndClose(response, refusal.reason)
 }
 
 /// Handles a token without a request header, as sent by clients that predate SaslAuthenticate. As in Kafka, a failure
@@ -88,7 +88,7 @@ pub async fn raw_token(broker: &Broker, conn: &Conn, token: &[u8]) -> Outcome {
         Ok(step) => Outcome::Send(length_prefixed(&step.token)),
         Err(refusal) => {
             delay_failure(broker).await;
-            Outcome::Close(refusal.why)
+            Outcome::Close(refusal.reason)
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use millrace_groups::GroupCoordinator;
-use millrace_groups::types::{ListFilter, Listed};
+use millrace_groups::types::{GroupListing, ListFilter};
 use millrace_metadata::ErrorCode;
 use millrace_metadata::image::TopicImage;
 use millrace_replica::Partition;
@@ -61,7 +61,7 @@ impl Cx {
     ///
     /// # Errors
     /// The coordinator has not loaded its groups yet.
-    pub fn visible_groups(&self, filter: &ListFilter) -> Result<Vec<Listed>, ErrorCode> {
+    pub fn visible_groups(&self, filter: &ListFilter) -> Result<Vec<GroupListing>, ErrorCode> {
         let mut groups = self.broker.groups.list(filter)?;
         if !self.allows_cluster_wide(Operation::Describe) {
             groups.retain(|group| self.is_group_visible(&group.group_id));

@@ -1,6 +1,6 @@
 //! Applies the changes of AlterConfigs and IncrementalAlterConfigs, with one result per resource.
 
-use millrace_config::alter::{Plan, Requested, plan, repeated};
+use millrace_config::alter::{Plan, ResourceRequest, duplicate_resources, plan};
 use millrace_core::logging::{ROOT, find, level_names};
 use millrace_metadata::command::{Command, ConfigChange, Reply};
 use millrace_metadata::{ApiError, ErrorCode, ResourceKind};
@@ -9,8 +9,8 @@ use millrace_security::Operation;
 use crate::Cx;
 
 /// Alters each resource atomically. Results are in request order.
-pub async fn alter(cx: &Cx, requested: Vec<Requested>, validate_only: bool) -> Vec<Result<(), ApiError>> {
-    let duplicates = repeated(&requested);
+pub async fn alter(cx: &Cx, requested: Vec<ResourceRequest>, validate_only: bool) -> Vec<Result<(), ApiError>> {
+    let duplicates = duplicate_resources(&requested);
     let image = cx.broker.image();
     let mut results: Vec<Option<Result<(), ApiError>>> = Vec::with_capacity(requested.len());
     let mut changes: Vec<ConfigChange> = Vec::new();
@@ -35,7 +35,7 @@ pub async fn alter(cx: &Cx, requested: Vec<Requested>, validate_only: bool) -> V
     results.into_iter().map(|result| result.or_else(|| submitted.next()).unwrap_or_else(missing)).collect()
 }
 
-fn authorize(cx: &Cx, resource: &Requested) -> Result<(), ApiError> {
+fn authorize(cx: &Cx, resource: &ResourceRequest) -> Result<(), ApiError> {
     let operation = Operation::AlterConfigs;
     let (allowed, code) = match ResourceKind::from_code(resource.kind) {
         Some(ResourceKind::Topic) => (cx.allows_topic(operation, &resource.name), ErrorCode::TopicAuthorizationFailed),
@@ -54,7 +54,7 @@ async fn submit(cx: &Cx, changes: Vec<ConfigChange>, validate_only: bool) -> Vec
     if count == 0 {
         return Vec::new();
     }
-    match cx.broker.submit_and_serve(Command::AlterConfigs { changes, validate_only }).await {
+    match cx.broker.submit_and_apply(Command::AlterConfigs { changes, validate_only }).await {
         Ok(Reply::AlterConfigs(results)) => results.into_iter().map(|(_, result)| result).collect(),
         Ok(_) => vec![Err(ErrorCode::UnknownServerError.into()); count],
         Err(error) => vec![Err(error); count],

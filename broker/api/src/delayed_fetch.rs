@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use millrace_core::fetch_sessions::Wanted;
+use millrace_core::fetch_sessions::PartitionRequest;
 use millrace_metadata::error::ErrorCode;
-use millrace_net::AnswerMemory;
+use millrace_net::ResponseMemory;
 use millrace_replica::{
     ChangeFeed, DelayedFetch, FetchData, FetchSpec, Isolation, Partition, ReadError, Reader, Subscriber,
 };
@@ -45,7 +45,7 @@ pub enum Requester {
 }
 
 impl Requester {
-    fn reader<'a>(self, params: &Wanted, subscriber: Option<Subscriber<'a>>) -> Reader<'a> {
+    fn reader<'a>(self, params: &PartitionRequest, subscriber: Option<Subscriber<'a>>) -> Reader<'a> {
         match self {
             Requester::Consumer => Reader::Consumer,
             Requester::ConsumerAnywhere => Reader::ConsumerAnywhere,
@@ -60,7 +60,7 @@ impl Requester {
 #[derive(Debug)]
 pub struct PartitionRead {
     partition: Result<Arc<Partition>, ErrorCode>,
-    params: Wanted,
+    params: PartitionRequest,
     /// Whether the replica lookup was attempted. Only then does Kafka return a null list of aborted transactions.
     looked_up: bool,
     /// Whether to return no records because the follower is throttled.
@@ -75,7 +75,7 @@ pub struct PartitionRead {
 
 impl PartitionRead {
     /// A local partition.
-    pub fn new(partition: Arc<Partition>, params: Wanted) -> Self {
+    pub fn new(partition: Arc<Partition>, params: PartitionRequest) -> Self {
         Self { partition: Ok(partition), ..Self::failed(ErrorCode::None, params) }
     }
 
@@ -104,12 +104,12 @@ impl PartitionRead {
     }
 
     /// A partition that does not exist or that the client is not authorized to read.
-    pub fn unreadable(error: ErrorCode, params: Wanted) -> Self {
+    pub fn unreadable(error: ErrorCode, params: PartitionRequest) -> Self {
         Self { looked_up: false, ..Self::failed(error, params) }
     }
 
     /// A partition that exists but cannot be read on this broker.
-    pub fn failed(error: ErrorCode, params: Wanted) -> Self {
+    pub fn failed(error: ErrorCode, params: PartitionRequest) -> Self {
         Self {
             partition: Err(error),
             params,
@@ -197,7 +197,7 @@ impl ReadResult {
 
 /// Reads all partitions in order. If they return less than `min_bytes` in total, waits once for enough data, a
 /// partition state change or the timeout, and reads again.
-pub async fn read(items: &[PartitionRead], limits: Limits, memory: &AnswerMemory) -> Vec<ReadResult> {
+pub async fn read(items: &[PartitionRead], limits: Limits, memory: &ResponseMemory) -> Vec<ReadResult> {
     let deadline = Instant::now() + limits.max_wait;
     let results = read_once(items, limits, memory).await;
     let bytes: usize = results.iter().map(|result| result.bytes).sum();
@@ -234,7 +234,7 @@ pub fn is_enough(results: &[ReadResult], limits: Limits) -> bool {
 }
 
 /// Reads all partitions in order, without waiting for new data.
-pub async fn read_once(items: &[PartitionRead], limits: Limits, memory: &AnswerMemory) -> Vec<ReadResult> {
+pub async fn read_once(items: &[PartitionRead], limits: Limits, memory: &ResponseMemory) -> Vec<ReadResult> {
     let max_bytes = |item: &PartitionRead| usize::try_from(item.params.max_bytes).unwrap_or(0);
     let requested_bytes = items.iter().map(max_bytes).fold(0, usize::saturating_add);
     let reservation = memory.hold(requested_bytes.min(limits.max_bytes));

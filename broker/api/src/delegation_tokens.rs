@@ -15,8 +15,8 @@ impl Cx {
     /// Whether the client authenticated by other means than a token (`KafkaApis.allowTokenRequests`). A token that
     /// could create tokens would never expire.
     pub fn allows_token_requests(&self) -> bool {
-        match self.conn.login() {
-            Some(session) => !session.lock().is_by_token(),
+        match self.conn.sasl_session() {
+            Some(session) => !session.lock().is_token_authenticated(),
             None => *self.conn.principal() != Principal::anonymous(),
         }
     }
@@ -30,7 +30,7 @@ impl Cx {
     pub fn is_token_visible(&self, token: &DelegationToken) -> bool {
         let allows =
             |operation, kind, name: &str| self.broker.authorizer.would_allow(self.subject(), operation, kind, name);
-        token.concerns(&self.conn.principal().to_string())
+        token.involves(&self.conn.principal().to_string())
             || allows(Operation::Describe, ResourceKind::DelegationToken, &token.id.to_string())
             || allows(Operation::DescribeTokens, ResourceKind::User, &token.owner)
     }
@@ -51,7 +51,8 @@ impl Cx {
     pub async fn change_token(&self, action: TokenAction) -> Result<DelegationToken, ApiError> {
         self.require_tokens()?;
         let requester = self.conn.principal().to_string();
-        match self.broker.submit_and_serve(Command::DelegationToken(TokenCommand { requester, wish: action })).await? {
+        match self.broker.submit_and_apply(Command::DelegationToken(TokenCommand { requester, action: action })).await?
+        {
             Reply::DelegationToken(result) => result,
             _ => Err(ErrorCode::UnknownServerError.into()),
         }
@@ -64,7 +65,7 @@ impl Cx {
         }
         let changed = async {
             self.require_tokens()?;
-            let id = self.broker.tokens.proved_by(hmac).ok_or(ErrorCode::DelegationTokenNotFound)?;
+            let id = self.broker.tokens.find_by_hmac(hmac).ok_or(ErrorCode::DelegationTokenNotFound)?;
             self.change_token(action(id)).await
         };
         match changed.await {

@@ -9,7 +9,7 @@ use bytes::BytesMut;
 use millrace_core::Broker;
 use millrace_core::quotas::Charge;
 use millrace_metadata::error::ErrorCode;
-use millrace_net::{AnswerMemory, Conn, Dispatched, FrameRule, Outcome, Service, Spent};
+use millrace_net::{Conn, Dispatched, FrameRule, Outcome, RequestTiming, ResponseMemory, Service};
 use millrace_security::ResourceKind;
 use millrace_security::sasl::Admission;
 use millrace_wire::RequestHeader;
@@ -23,8 +23,8 @@ pub struct Dispatcher(pub Arc<Broker>);
 
 impl Service for Dispatcher {
     #[inline]
-    fn answer_memory(&self) -> &AnswerMemory {
-        &self.0.answers
+    fn answer_memory(&self) -> &ResponseMemory {
+        &self.0.response_memory
     }
 
     #[inline]
@@ -41,9 +41,9 @@ impl Service for Dispatcher {
     }
 
     #[inline]
-    fn served(&self, conn: &Conn, timing: &Spent) {
-        self.0.metrics.requests.served(timing, conn.follows());
-        self.0.tracer.served(conn, timing);
+    fn served(&self, conn: &Conn, timing: &RequestTiming) {
+        self.0.metrics.requests.record(timing, conn.is_follower());
+        self.0.tracer.sample(conn, timing);
     }
 
     fn dispatch(self: &Arc<Self>, conn: &Arc<Conn>, frame: BytesMut) -> Dispatched {
@@ -57,7 +57,7 @@ impl Service for Dispatcher {
 
 /// Dispatches one frame, given without its size prefix.
 pub fn dispatch(broker: &Arc<Broker>, conn: &Arc<Conn>, mut frame: BytesMut) -> Dispatched {
-    if conn.login().is_some_and(|session| session.lock().takes_raw_token()) {
+    if conn.sasl_session().is_some_and(|session| session.lock().takes_raw_token()) {
         let (broker, conn) = (broker.clone(), conn.clone());
         return Dispatched::Running(Box::pin(async move { authentication::raw_token(&broker, &conn, &frame).await }));
     }
@@ -127,7 +127,7 @@ fn close(reason: String) -> Dispatched {
 }
 
 fn check_cluster_acl(row: &Row, cx: &Cx) -> Option<ErrorCode> {
-    let Rule::Cluster(operation) = row.rule else {
+    let Rule::Cluster(operation) = row.acls else {
         return None;
     };
     let allowed =

@@ -37,7 +37,7 @@ impl ProduceError {
 pub fn lookup(error: &PartitionError) -> ErrorCode {
     match error {
         PartitionError::Unknown => ErrorCode::UnknownTopicOrPartition,
-        PartitionError::NotHere => ErrorCode::NotLeaderOrFollower,
+        PartitionError::NotLocal => ErrorCode::NotLeaderOrFollower,
         PartitionError::Offline(_) => ErrorCode::KafkaStorageError,
     }
 }
@@ -65,7 +65,7 @@ fn log_append(error: &LogAppendError) -> ProduceError {
         LogAppendError::Corrupt(_) => ProduceError::new(ErrorCode::CorruptMessage),
         LogAppendError::InvalidRecord { records, .. } => with_records(ErrorCode::InvalidRecord, error, records),
         LogAppendError::InvalidTimestamp { records } => with_records(ErrorCode::InvalidTimestamp, error, records),
-        LogAppendError::TooLarge { .. } | LogAppendError::ExpandsTooFar => {
+        LogAppendError::TooLarge { .. } | LogAppendError::DecompressionLimitExceeded => {
             ProduceError::new(ErrorCode::MessageTooLarge)
         }
         LogAppendError::LargerThanSegment { .. } => ProduceError::new(ErrorCode::RecordListTooLarge),
@@ -73,8 +73,8 @@ fn log_append(error: &LogAppendError) -> ProduceError {
         LogAppendError::OutOfOrderSequence { .. } => ProduceError::validated(ErrorCode::OutOfOrderSequenceNumber),
         LogAppendError::InvalidProducerEpoch { .. } => ProduceError::validated(ErrorCode::InvalidProducerEpoch),
         LogAppendError::InvalidTxnState { .. } => ProduceError::validated(ErrorCode::InvalidTxnState),
-        // Only followers get `UnexpectedOffset`, and Produce retries after `TakesLong`.
-        LogAppendError::UnexpectedOffset { .. } | LogAppendError::TakesLong(_) => {
+        // Only followers get `UnexpectedOffset`, and Produce retries after `NeedsBlockingValidation`.
+        LogAppendError::UnexpectedOffset { .. } | LogAppendError::NeedsBlockingValidation(_) => {
             ProduceError::new(ErrorCode::UnknownServerError)
         }
         LogAppendError::Storage(_) => ProduceError::new(ErrorCode::KafkaStorageError),
@@ -126,7 +126,7 @@ pub fn move_dir(error: &MoveError) -> ErrorCode {
         MoveError::NoSuchDir => ErrorCode::LogDirNotFound,
         MoveError::Unknown => ErrorCode::UnknownTopicOrPartition,
         // Kafka keeps this code for compatibility with old clients.
-        MoveError::NotHere => ErrorCode::ReplicaNotAvailable,
+        MoveError::NotLocal => ErrorCode::ReplicaNotAvailable,
         MoveError::Storage(_) => ErrorCode::KafkaStorageError,
     }
 }

@@ -76,7 +76,7 @@ impl Stopwatch {
 
     /// Records the time against the quota and returns the throttle time in ms.
     fn settle(self, api_key: i16) -> i32 {
-        self.charge.settle(self.elapsed, api_key)
+        self.charge.charge_request_time(self.elapsed, api_key)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Verifies that a client that fetches as a follower is the node it claims to be.
 
-use millrace_security::tls::NotTheNode;
+use millrace_security::tls::NodeCertError;
 
 use crate::Cx;
 
@@ -22,7 +22,7 @@ impl Cx {
             let hosts: Vec<&str> = endpoint.iter().map(|endpoint| endpoint.host.as_str()).collect();
             tls.context().check_node(certificate, node, &hosts)
         };
-        let describe = |reason: NotTheNode| format!("it fetches as node {node}: {reason}");
+        let describe = |reason: NodeCertError| format!("it fetches as node {node}: {reason}");
         self.conn.is_node(node, check).map_err(describe)
     }
 }

@@ -8,7 +8,7 @@ impl Cx {
     /// Exempts a request that comes from a broker.
     pub fn exempt_from_quotas(&self) {
         if let Some(charge) = &self.charge {
-            charge.waive();
+            charge.exempt_request_time();
         }
     }
 
@@ -16,8 +16,8 @@ impl Cx {
     pub fn is_fetch_throttled(&self) -> bool {
         let Some(charge) = &self.charge else { return false };
         let Some(meter) = charge.meters.consumed() else { return false };
-        let wait_ms = meter.wait_ms(self.broker.clock.steady_ms());
-        charge.hold(wait_ms);
+        let wait_ms = meter.wait_ms(self.broker.clock.monotonic_ms());
+        charge.mute(wait_ms);
         wait_ms > 0
     }
 
@@ -30,7 +30,7 @@ impl Cx {
     /// Records fetched bytes. Any excess throttles the next fetch.
     pub fn record_fetch_bytes(&self, bytes: usize) {
         if let Some(meter) = self.charge.as_ref().and_then(|charge| charge.meters.consumed()) {
-            meter.take(bytes as f64, self.broker.clock.steady_ms());
+            meter.take(bytes as f64, self.broker.clock.monotonic_ms());
         }
     }
 
@@ -53,8 +53,8 @@ impl Cx {
             self.record_mutations(partitions);
             return Ok(());
         }
-        meter.take_if_open(partitions as f64, self.broker.clock.steady_ms()).map_err(|wait_ms| {
-            charge.hold(wait_ms);
+        meter.take_unless_exhausted(partitions as f64, self.broker.clock.monotonic_ms()).map_err(|wait_ms| {
+            charge.mute(wait_ms);
             ErrorCode::ThrottlingQuotaExceeded.into()
         })
     }

@@ -1,8 +1,8 @@
 //! Sets `throttle_time_ms` in responses: the time for which the connection is muted (KIP-219).
 
+use millrace_wire::extensions::*;
 use millrace_wire::fetch::FetchResponse;
 use millrace_wire::kp::messages::*;
-use millrace_wire::own::*;
 
 #[diagnostic::on_unimplemented(message = "add {Self} to one of the lists in broker/api/src/throttle_time.rs")]
 pub trait SetThrottleTime {

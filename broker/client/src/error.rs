@@ -138,8 +138,8 @@ pub enum ConnectError {
     #[error("TLS handshake failed: {0}")]
     Tls(String),
     #[error("the listener requires TLS")]
-    SpeaksTls,
+    TlsRequired,
     /// `code` is the Kafka error code, or 0 if the client aborted the exchange.
     #[error("SASL authentication failed: {text}")]
-    Login { code: i16, text: String },
+    Sasl { code: i16, text: String },
 }

@@ -70,8 +70,8 @@ impl Pipeline {
                 return Ok(());
             }
             Err(ConnectError::Io(error)) => return Err(ClientError::Io(error).into()),
-            Err(ConnectError::SpeaksTls) => HandshakeError::TlsRequired,
-            Err(ConnectError::Login { code, text }) => HandshakeError::Sasl { code, message: text },
+            Err(ConnectError::TlsRequired) => HandshakeError::TlsRequired,
+            Err(ConnectError::Sasl { code, text }) => HandshakeError::Sasl { code, message: text },
             Err(error) => HandshakeError::Protocol(error.to_string()),
         };
         Err(config.security.mismatch(&self.address, cause))

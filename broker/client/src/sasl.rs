@@ -6,7 +6,7 @@ use bytes::Bytes;
 use millrace_metadata::ErrorCode;
 use millrace_security::sasl::{Credentials, Login, LoginStep, Mechanism, random_text};
 use millrace_wire::client::is_tls_alert;
-use millrace_wire::login as codec;
+use millrace_wire::sasl as codec;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::error::ConnectError;
@@ -67,17 +67,17 @@ where
 
 fn rejected(error: i16, message: String) -> ConnectError {
     let code = ErrorCode::from_code(error).unwrap_or(ErrorCode::UnknownServerError);
-    ConnectError::Login { code: error, text: format!("{message} ({})", code.name()) }
+    ConnectError::Sasl { code: error, text: format!("{message} ({})", code.name()) }
 }
 
 fn aborted(text: String) -> ConnectError {
-    ConnectError::Login { code: 0, text }
+    ConnectError::Sasl { code: 0, text }
 }
 
 async fn read_frame<S: AsyncRead + Unpin + ?Sized>(stream: &mut S) -> Result<Bytes, ConnectError> {
     let size = stream.read_i32().await?;
     if is_tls_alert(size) {
-        return Err(ConnectError::SpeaksTls);
+        return Err(ConnectError::TlsRequired);
     }
     let size = usize::try_from(size).unwrap_or(usize::MAX);
     if size > MAX_RESPONSE_BYTES {

@@ -192,19 +192,20 @@ fn check_broker(change: &ConfigChange, live: &LiveConfig) -> Result<(), ApiError
     let per_broker = !change.resource.name.is_empty();
     let before = if per_broker { live.broker_values() } else { live.cluster_values() };
     let default_of = |key: &str| match definition(key) {
-        Some(def) => {
-            Ok((def.kind, live.settings().own(key).map_or(def.default.unwrap_or("").to_owned(), |s| s.value.clone())))
-        }
+        Some(def) => Ok((
+            def.kind,
+            live.settings().explicit(key).map_or(def.default.unwrap_or("").to_owned(), |s| s.value.clone()),
+        )),
         None => Err(invalid_config(format!("{key} is not a broker setting"))),
     };
     for op in change.ops.iter().filter(|op| op.op == ConfigOpKind::Delete) {
-        if let Some(reason) = broker::refuse_dynamic(&op.key, per_broker) {
+        if let Some(reason) = broker::dynamic_update_error(&op.key, per_broker) {
             return Err(invalid_request(reason));
         }
     }
     let (values, set) = apply_ops(change, before, &default_of)?;
     for key in &set {
-        if broker::of_listener(key).is_some_and(|(listener, _)| listener.contains(char::is_uppercase)) {
+        if broker::split_listener_prefix(key).is_some_and(|(listener, _)| listener.contains(char::is_uppercase)) {
             return Err(invalid_config(format!("{key} would have no effect; write the listener's name in lower case")));
         }
         if let Some(value) = values.get(key) {
@@ -277,7 +278,7 @@ mod tests {
     use crate::Settings;
 
     fn live() -> LiveConfig {
-        LiveConfig::new(Settings::gather(None, std::iter::empty(), &[]).unwrap()).unwrap()
+        LiveConfig::new(Settings::load(None, std::iter::empty(), &[]).unwrap()).unwrap()
     }
 
     fn resource(kind: i8, name: &str, ops: &[(&str, i8, Option<&str>)]) -> ResourceRequest {

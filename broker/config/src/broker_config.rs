@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use millrace_controller::VoterAddress;
 use millrace_metadata::config::{BrokerDefaults, list_items};
 use millrace_metadata::scram::ScramUser;
-use millrace_security::Policy;
+use millrace_security::AuthorizerConfig;
 use millrace_security::quota::{QuotaWindows, Windows};
 use millrace_security::sasl::Secret;
 use millrace_security::tls::TlsSettings;
@@ -54,13 +54,13 @@ pub struct BrokerConfig {
     pub advertised: Vec<Listener>,
     pub inter_broker_listener: String,
     /// Name of the controller listener. Its settings also apply to connections to other nodes' controllers.
-    pub controllers_listener: String,
+    pub controller_listener_name: String,
     /// TLS settings by listener name, including the controller listener.
     pub tls: BTreeMap<String, TlsSettings>,
     /// `host:port` each.
     pub http_listeners: Vec<String>,
     /// Whether `http.listeners` was set explicitly. If not, the node starts even if it cannot bind them.
-    pub http_pinned: bool,
+    pub http_explicit: bool,
     pub metrics: MetricsConfig,
     pub telemetry: TelemetryConfig,
     pub flush_policy: FlushPolicy,
@@ -74,7 +74,7 @@ pub struct BrokerConfig {
     pub sasl: SaslConfig,
     pub delegation: DelegationConfig,
     /// Initial SCRAM users of a new cluster.
-    pub first_users: Vec<ScramUser>,
+    pub initial_users: Vec<ScramUser>,
     pub topics: TopicsConfig,
     pub groups: GroupsConfig,
     pub replication: ReplicationConfig,
@@ -93,7 +93,7 @@ pub struct BrokerConfig {
     pub producer_id_expiration_ms: i32,
     pub producer_id_check_interval_ms: i32,
     /// The authorization policy, if an authorizer is configured.
-    pub access: Option<Policy>,
+    pub authorizer: Option<AuthorizerConfig>,
     /// Quota sample windows, which bound the burst that a client can save up.
     pub quota_windows: QuotaWindows,
     /// Defaults for settings that a topic does not override.
@@ -102,13 +102,13 @@ pub struct BrokerConfig {
 
 impl BrokerConfig {
     /// Whether this node is the only controller.
-    pub fn is_alone(&self) -> bool {
+    pub fn is_only_controller(&self) -> bool {
         self.roles.controller && self.quorum_bootstrap.is_empty() && self.quorum_voters.len() <= 1
     }
 
     /// The controller listener, if this node has one.
     pub fn controller_listener(&self) -> Option<&Listener> {
-        self.controller_listeners.iter().find(|listener| listener.name == self.controllers_listener)
+        self.controller_listeners.iter().find(|listener| listener.name == self.controller_listener_name)
     }
 }
 
@@ -128,7 +128,7 @@ pub struct TelemetryConfig {
     /// Collector URL, with `http://` or `https://`.
     pub endpoint: Option<String>,
     /// Fraction of requests to trace.
-    pub traced: f64,
+    pub trace_ratio: f64,
 }
 
 /// Socket, connection and request limits.
@@ -149,7 +149,7 @@ pub struct NetworkConfig {
     /// Accepted connections per second.
     pub max_creation_rate: u32,
     /// Per-listener limits, by listener name.
-    pub of_listeners: BTreeMap<String, ListenerLimits>,
+    pub listener_limits: BTreeMap<String, ListenerLimits>,
 }
 
 /// Limits of one listener (`listener.name.<name>.*`), in addition to the broker's.
@@ -195,7 +195,7 @@ pub struct GroupsConfig {
     pub offsets_partitions: i32,
     pub offsets_replication_factor: i16,
     /// Whether the replication factor was set explicitly. If not, it is capped at the number of brokers.
-    pub offsets_replication_pinned: bool,
+    pub offsets_replication_explicit: bool,
     pub offsets_segment_bytes: i32,
 }
 
@@ -218,7 +218,7 @@ pub(super) fn network(read: &Reader<'_>, listeners: &[Listener]) -> Result<Netwo
         max_connections_per_ip: read.limit("max.connections.per.ip"),
         per_ip_overrides: per_ip(&read.text("max.connections.per.ip.overrides"))?,
         max_creation_rate: read.number("max.connection.creation.rate"),
-        of_listeners: listeners.iter().filter_map(|l| Some((l.name.clone(), limits(read, &l.name)?))).collect(),
+        listener_limits: listeners.iter().filter_map(|l| Some((l.name.clone(), limits(read, &l.name)?))).collect(),
     })
 }
 
@@ -262,7 +262,7 @@ pub(super) fn metrics(read: &Reader<'_>) -> MetricsConfig {
     let has = |name: &str| names.iter().any(|item| item == name);
     MetricsConfig {
         level: Level::parse(&read.text("metrics.level")).unwrap_or_default(),
-        names: Names { own: has("millrace"), jmx: has("jmx"), msk: has("msk") },
+        names: Names { millrace: has("millrace"), jmx: has("jmx"), msk: has("msk") },
         excluded: read.list("metrics.exclude.topics"),
         max_series: read.number("metrics.max.series"),
     }
@@ -282,7 +282,7 @@ pub(super) fn telemetry(read: &Reader<'_>) -> Result<TelemetryConfig, String> {
         Some(other) if !is_address(other) => {
             Err(format!("otlp.endpoint={other}: write it as http://host:4317, or https://host:4317 for TLS"))
         }
-        _ => Ok(TelemetryConfig { endpoint, traced: read.number("otlp.traces.ratio") }),
+        _ => Ok(TelemetryConfig { endpoint, trace_ratio: read.number("otlp.traces.ratio") }),
     }
 }
 
@@ -307,7 +307,7 @@ pub(super) fn groups(read: &Reader<'_>, replication_pinned: bool) -> GroupsConfi
         offsets_retention_check_interval_ms: read.number("offsets.retention.check.interval.ms"),
         offsets_partitions: read.number("offsets.topic.num.partitions"),
         offsets_replication_factor: read.number("offsets.topic.replication.factor"),
-        offsets_replication_pinned: replication_pinned,
+        offsets_replication_explicit: replication_pinned,
         offsets_segment_bytes: read.number("offsets.topic.segment.bytes"),
     }
 }
@@ -321,7 +321,7 @@ pub(super) fn quota_windows(read: &Reader<'_>) -> QuotaWindows {
 }
 
 /// The policy from `super.users` and `allow.everyone.if.no.acl.found`, if an authorizer is configured.
-pub(super) fn access(read: &Reader<'_>) -> Result<Option<Policy>, String> {
-    let policy = Policy::new(&read.text("super.users"), read.flag("allow.everyone.if.no.acl.found"))?;
+pub(super) fn access(read: &Reader<'_>) -> Result<Option<AuthorizerConfig>, String> {
+    let policy = AuthorizerConfig::new(&read.text("super.users"), read.flag("allow.everyone.if.no.acl.found"))?;
     Ok((!read.text("authorizer.class.name").is_empty()).then_some(policy))
 }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use millrace_metadata::config::{BrokerDefaults, check_together};
+use millrace_metadata::config::{BrokerDefaults, check_consistency};
 
 use crate::broker_config::{self, BrokerConfig, FlushPolicy};
 use crate::defaults::{Lookup, fallback};
@@ -20,10 +20,10 @@ const PROTOCOL: &str = "security.inter.broker.protocol";
 /// Builds the effective configuration. Dynamic values override static ones. Errors name the conflicting settings and
 /// the remedy.
 pub fn build(settings: &Settings, dynamic: Lookup<'_>) -> Result<BrokerConfig, ConfigError> {
-    let set = |key: &str| dynamic(key).or_else(|| settings.own(key).map(|s| s.value.clone()));
+    let set = |key: &str| dynamic(key).or_else(|| settings.explicit(key).map(|s| s.value.clone()));
     let value = |key: &str| set(key).or_else(|| fallback(key, &set).value);
     let read = Reader { value: &value, jaas: settings.jaas() };
-    assemble(settings, &read, &set).map_err(ConfigError::Together)
+    assemble(settings, &read, &set).map_err(ConfigError::Invalid)
 }
 
 fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<BrokerConfig, String> {
@@ -43,7 +43,7 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
     quorum::check_reachable(&quorum, roles, &controller_listeners)?;
     check_ranges(read)?;
     let topic_defaults = BrokerDefaults::from_broker(set);
-    check_together(&topic_defaults.0).map_err(|reason| format!("broker defaults for topics: {reason}"))?;
+    check_consistency(&topic_defaults.0).map_err(|reason| format!("broker defaults for topics: {reason}"))?;
     let flush_policy = if read.text("flush.policy") == "os" { FlushPolicy::Os } else { FlushPolicy::Sync };
     for key in flush::BROKER_KEYS {
         set(key).map_or(Ok(()), |value| flush::check(flush_policy, key, &value))?;
@@ -69,7 +69,7 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         rack: read.optional("broker.rack"),
         metadata_dir: read.optional("metadata.log.dir").map_or_else(|| log_dirs[0].clone(), PathBuf::from),
         log_dirs,
-        controllers_listener: controllers.into_iter().next().unwrap_or_default(),
+        controller_listener_name: controllers.into_iter().next().unwrap_or_default(),
         tls: tls::tls(read, &tls_listeners),
         sasl: sasl(
             read,
@@ -81,13 +81,13 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         accepted_lost_dirs: read.list("accept.lost.log.dirs"),
         scrub_rate: read.number("log.scrub.bytes.per.second"),
         delegation: broker_config::delegation(read),
-        first_users: settings.first_users().to_vec(),
+        initial_users: settings.first_users().to_vec(),
         inter_broker_listener,
         network: broker_config::network(read, &listeners)?,
         listeners,
         advertised,
         http_listeners: http(read)?,
-        http_pinned: set("http.listeners").is_some(),
+        http_explicit: set("http.listeners").is_some(),
         metrics: broker_config::metrics(read),
         telemetry: broker_config::telemetry(read)?,
         flush_policy,
@@ -109,7 +109,7 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         retention_check_interval_ms: read.number("log.retention.check.interval.ms"),
         producer_id_expiration_ms: read.number("producer.id.expiration.ms"),
         producer_id_check_interval_ms: read.number("producer.id.expiration.check.interval.ms"),
-        access: broker_config::access(read)?,
+        authorizer: broker_config::access(read)?,
         quota_windows: broker_config::quota_windows(read),
         topic_defaults,
     })
@@ -155,7 +155,7 @@ fn endpoints(
 ) -> Result<Endpoints, String> {
     let invalid = |key: &str, reason: String| format!("{key}={}: {reason}", read.text(key));
     let map_key = "listener.security.protocol.map";
-    let map = listeners::parse_map(&read.text(map_key), settings.own(map_key).is_some(), controllers)
+    let map = listeners::parse_map(&read.text(map_key), settings.explicit(map_key).is_some(), controllers)
         .map_err(|reason| invalid(map_key, reason))?;
     let all = listeners::parse(&read.text("listeners"), &map, true).map_err(|reason| invalid("listeners", reason))?;
     let is_controller = |l: &Listener| controllers.contains(&l.name);
@@ -199,7 +199,7 @@ fn inter_broker(settings: &Settings, read: &Reader<'_>, listeners: &[Listener]) 
     let Some(name) = read.optional("inter.broker.listener.name") else {
         return by_protocol(settings, read, listeners);
     };
-    if settings.own(PROTOCOL).is_some() {
+    if settings.explicit(PROTOCOL).is_some() {
         return Err(format!("inter.broker.listener.name and {PROTOCOL} are mutually exclusive; keep the first"));
     }
     let name = name.to_ascii_uppercase();
@@ -218,7 +218,7 @@ fn by_protocol(settings: &Settings, read: &Reader<'_>, listeners: &[Listener]) -
     let has_protocol = |l: &&Listener| Protocol::parse(&protocol) == Some(l.protocol);
     let by_name = listeners.iter().find(|l| l.name == protocol);
     let found = by_name.or_else(|| listeners.iter().find(has_protocol));
-    if found.is_none() && !listeners.is_empty() && settings.own(PROTOCOL).is_some() {
+    if found.is_none() && !listeners.is_empty() && settings.explicit(PROTOCOL).is_some() {
         return Err(format!(
             "{PROTOCOL}={protocol}: no broker listener uses that protocol; set inter.broker.listener.name"
         ));

@@ -35,12 +35,12 @@ pub struct Synonym {
     pub value: Option<String>,
     pub origin: ConfigSource,
     /// For a static value: the file and line, variable or flag that set it.
-    pub place: Option<String>,
+    pub location: Option<String>,
 }
 
 impl Synonym {
     fn new(name: &str, value: Option<String>, origin: ConfigSource) -> Synonym {
-        Synonym { name: name.to_owned(), value, origin, place: None }
+        Synonym { name: name.to_owned(), value, origin, location: None }
     }
 }
 
@@ -124,7 +124,7 @@ pub fn broker(config: &LiveConfig) -> Vec<Entry> {
         entries.push(match def {
             Some(def) => {
                 let value = effective(config, key).map(|value| normalize(def.kind, &value));
-                entry(def, key, value, synonyms, broker::refuse_dynamic(key, true).is_some())
+                entry(def, key, value, synonyms, broker::dynamic_update_error(key, true).is_some())
             }
             None => plugin_entry(key, synonyms),
         });
@@ -177,11 +177,11 @@ fn plugin_entry(name: &str, synonyms: Vec<Synonym>) -> Entry {
 fn broker_synonyms(config: &LiveConfig, name: &str, hide: bool) -> Vec<Synonym> {
     let names = broker::synonyms(name);
     let unset = |key: &str| fallback(key, &|key| effective(config, key)).value;
-    let own = |key: &str| config.settings().own(key).map(|set| set.value.clone());
+    let own = |key: &str| config.settings().explicit(key).map(|set| set.value.clone());
     type Layer<'a> = (&'a dyn Fn(&str) -> Option<String>, ConfigSource);
     let layers: [Layer<'_>; 4] = [
-        (&|key| config.of_broker(key), ConfigSource::Broker),
-        (&|key| config.of_cluster(key), ConfigSource::Cluster),
+        (&|key| config.broker_value(key), ConfigSource::Broker),
+        (&|key| config.cluster_value(key), ConfigSource::Cluster),
         (&own, ConfigSource::Static),
         (&unset, ConfigSource::Default),
     ];
@@ -191,7 +191,7 @@ fn broker_synonyms(config: &LiveConfig, name: &str, hide: bool) -> Vec<Synonym> 
             if let Some(value) = value(name) {
                 let mut synonym = Synonym::new(name, (!hide).then_some(value), origin);
                 if origin == ConfigSource::Static {
-                    synonym.place = config.settings().own(name).map(|set| set.source.to_string());
+                    synonym.location = config.settings().explicit(name).map(|set| set.source.to_string());
                 }
                 found.push(synonym);
             }
@@ -203,8 +203,8 @@ fn broker_synonyms(config: &LiveConfig, name: &str, hide: bool) -> Vec<Synonym> 
 
 /// The explicit value with the highest precedence, ignoring synonyms.
 fn effective(config: &LiveConfig, key: &str) -> Option<String> {
-    let own = || config.settings().own(key).map(|set| set.value.clone());
-    config.of_broker(key).or_else(|| config.of_cluster(key)).or_else(own)
+    let own = || config.settings().explicit(key).map(|set| set.value.clone());
+    config.broker_value(key).or_else(|| config.cluster_value(key)).or_else(own)
 }
 
 fn effective_or_default(config: &LiveConfig, key: &str) -> Option<String> {
@@ -233,7 +233,7 @@ mod tests {
 
     fn live(overrides: &[&str], dynamic: &[(&str, &str, &str)]) -> LiveConfig {
         let overrides: Vec<String> = overrides.iter().map(|s| (*s).to_owned()).collect();
-        let live = LiveConfig::new(Settings::gather(None, std::iter::empty(), &overrides).unwrap()).unwrap();
+        let live = LiveConfig::new(Settings::load(None, std::iter::empty(), &overrides).unwrap()).unwrap();
         let mut image = Image::default();
         for (broker, key, value) in dynamic {
             let resource = ConfigResource::new(ResourceKind::Broker, *broker);
@@ -304,7 +304,7 @@ mod tests {
         assert_eq!((users.value.as_deref(), users.sensitive), (None, true));
         // DescribeConfigs returns the value in a tagged field and leaves Kafka's field empty.
         let synonym = &users.synonyms[0];
-        assert_eq!((synonym.value.as_deref(), synonym.place.as_deref()), (Some("User:admin"), Some("--override")));
+        assert_eq!((synonym.value.as_deref(), synonym.location.as_deref()), (Some("User:admin"), Some("--override")));
         assert!(!entries.iter().any(|e| e.name == "allow.everyone.if.no.acl.found"), "it is not set");
         let secret = get(entries.clone(), "ssl.key.password");
         assert_eq!((secret.value.as_deref(), secret.sensitive), (None, true));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use millrace_metadata::config::{Dynamic, TopicConfig, revision};
-use millrace_metadata::configuration::RevisionId;
+use millrace_metadata::named_config::RevisionId;
 use millrace_metadata::{ApiError, ErrorCode, Image};
 use millrace_security::tls::TlsContext;
 use tokio::sync::watch;
@@ -129,27 +129,27 @@ impl LiveConfig {
             let old = current.tls.get(name).and_then(|old| TlsContext::load(old).ok());
             let new = TlsContext::load(tls);
             let usable = new.and_then(|new| old.map_or(Ok(()), |old| new.may_replace(&old, tls)));
-            usable.map_err(|reason| ConfigError::Together(format!("listener {name}: {reason}")))?;
+            usable.map_err(|reason| ConfigError::Invalid(format!("listener {name}: {reason}")))?;
         }
         Ok(())
     }
 
     /// The conflict, if any, that keeps the latest image's dynamic settings from taking effect.
-    pub fn clash(&self) -> Option<Arc<String>> {
+    pub fn conflict(&self) -> Option<Arc<String>> {
         self.clash.load_full()
     }
 
     /// Checks that this broker could start and run with the properties of a revision.
     pub fn try_revision(&self, properties: &str) -> Result<(), ConfigError> {
         let parts = revision::parts(properties);
-        let settings = self.settings.clone().under("this one", parts.at_start)?;
+        let settings = self.settings.clone().with_revision("this one", parts.at_start)?;
         let dynamic = self.dynamic.load();
         let value = |key: &str| {
-            let revised = parts.live.get(key).filter(|_| !dynamic.broker.contains_key(key));
+            let revised = parts.dynamic.get(key).filter(|_| !dynamic.broker.contains_key(key));
             revised.cloned().or_else(|| dynamic_value(&dynamic, key))
         };
         match build(&settings, &value)?.unenforced.iter().find(|setting| setting.leaves_open()) {
-            Some(setting) => Err(ConfigError::Together(format!("{}. {}", setting.what(), setting.remedy()))),
+            Some(setting) => Err(ConfigError::Invalid(format!("{}. {}", setting.what(), setting.remedy()))),
             None => Ok(()),
         }
     }
@@ -170,19 +170,19 @@ impl LiveConfig {
     }
 
     /// The per-broker dynamic value.
-    pub fn of_broker(&self, key: &str) -> Option<String> {
+    pub fn broker_value(&self, key: &str) -> Option<String> {
         self.dynamic.load().broker.get(key).cloned()
     }
 
     /// The cluster-wide dynamic value.
-    pub fn of_cluster(&self, key: &str) -> Option<String> {
+    pub fn cluster_value(&self, key: &str) -> Option<String> {
         self.dynamic.load().cluster.get(key).cloned()
     }
 
     /// The effective value of a numeric broker setting.
     pub fn broker_number(&self, key: &str) -> Option<i64> {
         let dynamic = self.dynamic.load();
-        let own = |key: &str| self.settings.own(key).map(|set| set.value.clone());
+        let own = |key: &str| self.settings.explicit(key).map(|set| set.value.clone());
         let set = |key: &str| dynamic_value(&dynamic, key).or_else(|| own(key));
         set(key).or_else(|| fallback(key, &set).value)?.trim().parse().ok()
     }
@@ -200,7 +200,7 @@ impl LiveConfig {
 
 /// A warning if the cluster-wide `min.insync.replicas` overrides a different static value.
 pub(super) fn min_isr_warning(settings: &Settings, cluster: &BTreeMap<String, String>) -> Option<String> {
-    let (own, committed) = (settings.own(MIN_ISR)?, cluster.get(MIN_ISR)?);
+    let (own, committed) = (settings.explicit(MIN_ISR)?, cluster.get(MIN_ISR)?);
     let (value, source) = (own.value.trim(), &own.source);
     (value != committed.trim()).then(|| {
         format!(

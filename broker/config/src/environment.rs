@@ -39,7 +39,7 @@ pub fn utf8_variables(all: impl Iterator<Item = (OsString, OsString)>) -> Result
         match (name.into_string(), value.into_string()) {
             (Ok(name), Ok(value)) => variables.push((name, value)),
             (Ok(name), Err(_)) if is_setting(&name) => {
-                return Err(ConfigError::Together(format!("environment variable {name}: its value is not UTF-8 text")));
+                return Err(ConfigError::Invalid(format!("environment variable {name}: its value is not UTF-8 text")));
             }
             _ => {}
         }

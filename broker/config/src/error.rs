@@ -15,5 +15,5 @@ pub enum ConfigError {
     Value { key: String, value: String, from: String, why: String },
     /// Conflicting settings, or another error without a single source.
     #[error("{0}")]
-    Together(String),
+    Invalid(String),
 }

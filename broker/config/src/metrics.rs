@@ -36,7 +36,7 @@ impl Level {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Names {
     /// Millrace's names.
-    pub own: bool,
+    pub millrace: bool,
     /// The names that the JMX exporter's usual rules give Kafka's MBeans.
     pub jmx: bool,
     /// The names of Amazon MSK's open monitoring, which is the JMX exporter without rules.
@@ -45,7 +45,7 @@ pub struct Names {
 
 impl Names {
     /// Whether a Kafka-compatible naming scheme is enabled.
-    pub fn has_foreign(self) -> bool {
+    pub fn has_kafka_names(self) -> bool {
         self.jmx || self.msk
     }
 }

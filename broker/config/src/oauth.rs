@@ -47,18 +47,18 @@ pub struct TokenConfig {
 /// A JWK Set and its refresh policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JwksSource {
-    pub place: JwksLocation,
+    pub location: JwksLocation,
     /// Refresh interval.
     pub refresh: Duration,
     /// Delay after the first failure. It doubles with each retry.
     pub backoff: Duration,
     /// Total time to keep retrying.
-    pub patience: Duration,
+    pub backoff_max: Duration,
 }
 
 impl std::fmt::Display for JwksSource {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match &self.place {
+        match &self.location {
             JwksLocation::File(path) => write!(f, "{}", path.display()),
             JwksLocation::Server(server) => write!(f, "{}", server.url),
         }
@@ -77,9 +77,9 @@ pub struct JwksServer {
     /// Has a host and the scheme `http` or `https`.
     pub url: Uri,
     /// Connect timeout.
-    pub connect: Duration,
+    pub connect_timeout: Duration,
     /// Timeout for the whole response.
-    pub answer: Duration,
+    pub read_timeout: Duration,
     /// Verifies the server certificate. Taken from the login module's `ssl.*` options, as in Kafka.
     pub tls: TlsSettings,
 }
@@ -126,14 +126,16 @@ fn source(read: &Reader<'_>, listener: &str, (key, url): (&str, &str)) -> Result
         None => server_url(url)
             .map(|url| {
                 let tls = server_tls(read, listener)?;
-                let server = JwksServer { url, connect: ms(CONNECT_TIMEOUT), answer: ms(READ_TIMEOUT), tls };
+                let server =
+                    JwksServer { url, connect_timeout: ms(CONNECT_TIMEOUT), read_timeout: ms(READ_TIMEOUT), tls };
                 Ok::<_, String>(JwksLocation::Server(Box::new(server)))
             })
             .transpose()?,
     };
     let place = place.ok_or_else(|| format!("{key}: write it as https://host/path or file:///path"))?;
-    let source = JwksSource { place, refresh: ms(REFRESH), backoff: ms(BACKOFF), patience: ms(BACKOFF_MAX) };
-    if source.patience < source.backoff {
+    let source =
+        JwksSource { location: place, refresh: ms(REFRESH), backoff: ms(BACKOFF), backoff_max: ms(BACKOFF_MAX) };
+    if source.backoff_max < source.backoff {
         return Err(format!("{BACKOFF_MAX} is less than {BACKOFF}; raise it"));
     }
     Ok(source)

@@ -13,7 +13,7 @@ const HIDDEN: &str = "[hidden]";
 /// internal settings only if they were set.
 pub fn print(settings: &Settings) -> String {
     let mut out = String::new();
-    let shown = |def: &&ConfigDef| !def.internal || settings.own(def.name).is_some();
+    let shown = |def: &&ConfigDef| !def.internal || settings.explicit(def.name).is_some();
     for def in broker::all().iter().copied().filter(shown).filter(|def| !broker::dynamic_only(def.name)) {
         line(&mut out, def.name, def, settings);
     }
@@ -27,7 +27,7 @@ pub fn print(settings: &Settings) -> String {
 }
 
 fn line(out: &mut String, key: &str, def: &ConfigDef, settings: &Settings) {
-    let (value, source) = match settings.own(key) {
+    let (value, source) = match settings.explicit(key) {
         Some(set) => (Some(set.value.clone()), set.source.to_string()),
         None => unset(def, settings),
     };
@@ -43,7 +43,7 @@ fn line(out: &mut String, key: &str, def: &ConfigDef, settings: &Settings) {
 
 /// The value of an unset setting, and a description of its source.
 fn unset(def: &ConfigDef, settings: &Settings) -> (Option<String>, String) {
-    let unset = fallback(def.name, &|key| settings.own(key).map(|set| set.value.clone()));
+    let unset = fallback(def.name, &|key| settings.explicit(key).map(|set| set.value.clone()));
     let reason = match (unset.derived_from, def.kafka_default) {
         (Some(other), _) => format!("follows from {other}"),
         (None, Some(kafka)) => format!("default instead of Kafka's {kafka}"),
@@ -54,7 +54,7 @@ fn unset(def: &ConfigDef, settings: &Settings) -> (Option<String>, String) {
 
 /// Hides the value, because plugin settings may be secrets.
 fn plugin_line(out: &mut String, key: &str, settings: &Settings) {
-    if let Some(set) = settings.own(key) {
+    if let Some(set) = settings.explicit(key) {
         let _ = writeln!(out, "{key}={HIDDEN}    # {}, without effect", set.source);
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use millrace_metadata::configuration::RevisionId;
+use millrace_metadata::named_config::RevisionId;
 use millrace_metadata::{Image, NodeId};
 
 /// A single cluster-wide value that the controllers maintain (KIP-966).
@@ -12,7 +12,7 @@ pub(super) const MIN_ISR: &str = "min.insync.replicas";
 
 /// This broker's revision, if it differs from the cluster's. The inner `None` means no configuration.
 pub fn pending_revision(image: &Image, node_id: NodeId) -> Option<Option<RevisionId>> {
-    let (own, all) = (image.revision_for(node_id), image.configurations().applied().now.as_ref());
+    let (own, all) = (image.revision_for(node_id), image.configurations().applied().current.as_ref());
     (own != all).then(|| own.cloned())
 }
 

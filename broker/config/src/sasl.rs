@@ -28,7 +28,7 @@ pub struct SaslConfig {
     /// SASL listeners, by name.
     pub listeners: BTreeMap<String, SaslListener>,
     /// Inter-broker credentials. `None` if that listener has no SASL, or on a single node without credentials.
-    pub between_brokers: Option<(Mechanism, Credentials)>,
+    pub inter_broker: Option<(Mechanism, Credentials)>,
     /// Set if the controller listener has SASL.
     pub controller: Option<ControllerSasl>,
     /// Delay before the response to a failed authentication.
@@ -38,7 +38,7 @@ pub struct SaslConfig {
     /// The access key file, if a listener enables AWS_MSK_IAM.
     pub access_keys: Option<PathBuf>,
     /// Whether remote clients may authenticate without TLS (`allow.sasl.without.tls`).
-    pub readable: bool,
+    pub allow_without_tls: bool,
 }
 
 /// SASL settings of the controller listener.
@@ -77,14 +77,14 @@ pub(super) fn sasl(
     let config = SaslConfig {
         access_keys: access_keys(read, &by_name)?,
         listeners: by_name,
-        between_brokers: match with_sasl().find(|listener| listener.name == inter_broker) {
+        inter_broker: match with_sasl().find(|listener| listener.name == inter_broker) {
             Some(listener) => between_brokers(read, &listener.name, single_node)?,
             None => None,
         },
         controller: controller.map(|(name, listens)| controller_listener(read, name, listens)).transpose()?,
         failure_delay_ms: read.number("connection.failed.authentication.delay.ms"),
         max_receive_bytes: read.number("sasl.server.max.receive.size"),
-        readable: read.flag("allow.sasl.without.tls"),
+        allow_without_tls: read.flag("allow.sasl.without.tls"),
     };
     let idle: i64 = read.number("connections.max.idle.ms");
     if !config.listeners.is_empty() && idle >= 0 && config.failure_delay_ms >= idle.unsigned_abs() {

@@ -8,7 +8,7 @@ const LISTENERS: &str = "listeners=SASL_PLAINTEXT://localhost:9092,PLAINTEXT://l
 
 fn build(overrides: &[&str]) -> Result<std::sync::Arc<BrokerConfig>, String> {
     let overrides: Vec<String> = overrides.iter().map(|text| (*text).to_owned()).collect();
-    let settings = Settings::gather(None, std::iter::empty(), &overrides).map_err(|error| error.to_string())?;
+    let settings = Settings::load(None, std::iter::empty(), &overrides).map_err(|error| error.to_string())?;
     LiveConfig::new(settings).map(|live| live.current()).map_err(|error| error.to_string())
 }
 
@@ -37,7 +37,7 @@ fn each_listener_has_its_mechanisms_users_and_sessions() {
     };
     assert_eq!(config.sasl.listeners, [("SASL_PLAINTEXT".to_owned(), listener)].into());
     // A single node has no peer to authenticate to.
-    assert_eq!(config.sasl.between_brokers, None);
+    assert_eq!(config.sasl.inter_broker, None);
     assert!(!format!("{config:?}").contains("wonder"));
 }
 
@@ -88,7 +88,7 @@ fn multi_node_clusters_need_inter_broker_credentials() {
     assert!(with(&[scram]).unwrap_err().contains("add username and password to"));
     let jaas = format!("sasl.jaas.config={SCRAM} username=\"broker\" password=\"us\";");
     let config = with(&[scram, &jaas]).unwrap();
-    let (_, own) = config.sasl.between_brokers.clone().unwrap();
+    let (_, own) = config.sasl.inter_broker.clone().unwrap();
     assert_eq!((own.user.as_str(), own.password.expose()), ("broker", "us"));
 }
 
@@ -114,7 +114,7 @@ fn tokens_must_be_signed_by_default() {
     let own = "listener.name.sasl_plaintext.sasl.oauthbearer.expected.issuer=us";
     let got = tokens(&[keys, &signed, own, "sasl.oauthbearer.expected.audience=a,b"]);
     assert_eq!(
-        (got.keys.unwrap().place, got.issuer.as_deref()),
+        (got.keys.unwrap().location, got.issuer.as_deref()),
         (JwksLocation::File("/etc/keys.json".into()), Some("us"))
     );
     assert_eq!((got.audiences.len(), got.user_claim.as_str(), got.skew_seconds), (2, "sub", 30));
@@ -129,9 +129,9 @@ fn jwks_endpoint_has_its_own_timeouts_and_truststore() {
     let common = ["sasl.enabled.mechanisms=OAUTHBEARER", "sasl.login.connect.timeout.ms=70", &of_mechanism, &jaas];
     let config = build(&[&[LISTENERS], &common[..]].concat()).unwrap();
     let keys = config.sasl.listeners["SASL_PLAINTEXT"].tokens.clone().unwrap().keys.unwrap();
-    assert_eq!((keys.refresh.as_secs(), keys.backoff.as_millis(), keys.patience.as_secs()), (3600, 100, 10));
-    let JwksLocation::Server(server) = keys.place else { panic!("{keys:?}") };
-    assert_eq!((server.connect.as_millis(), server.answer.as_secs()), (70, 20));
+    assert_eq!((keys.refresh.as_secs(), keys.backoff.as_millis(), keys.backoff_max.as_secs()), (3600, 100, 10));
+    let JwksLocation::Server(server) = keys.location else { panic!("{keys:?}") };
+    assert_eq!((server.connect_timeout.as_millis(), server.read_timeout.as_secs()), (70, 20));
     assert_eq!((server.url.host(), server.url.port_u16(), server.url.path()), (Some("idp"), Some(8443), "/keys"));
     assert!(server.tls.has_truststore());
     let below_backoff = "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms=99";

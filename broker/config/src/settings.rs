@@ -62,7 +62,7 @@ pub struct Settings {
 
 impl Settings {
     /// Loads and validates the settings. Each of `overrides` is `key=value`.
-    pub fn gather(
+    pub fn load(
         file: Option<&Path>,
         variables: impl Iterator<Item = (String, String)>,
         overrides: &[String],
@@ -78,13 +78,13 @@ impl Settings {
         for text in overrides {
             let Some((key, value)) = text.split_once('=') else {
                 let why = format!("--override {text}: write it as key=value");
-                return Err(ConfigError::Together(why));
+                return Err(ConfigError::Invalid(why));
             };
             settings.set(key.trim().to_owned(), value.trim().to_owned(), Source::Override);
         }
         settings.check()?;
         settings.populate_node_id_synonyms();
-        settings.read_users(&variables).map_err(ConfigError::Together)?;
+        settings.read_users(&variables).map_err(ConfigError::Invalid)?;
         settings.cluster_id =
             bitnami::CLUSTER_ID.iter().find_map(|name| variables.get(*name).filter(|id| !id.is_empty())).cloned();
         Ok(settings)
@@ -112,7 +112,7 @@ impl Settings {
     /// Adds the container image's defaults, which rank below the file and the environment.
     #[must_use]
     pub fn with_container_defaults(mut self) -> Settings {
-        if self.value("process.roles").trim() != "controller" && self.own("listeners").is_none() {
+        if self.value("process.roles").trim() != "controller" && self.explicit("listeners").is_none() {
             self.set_default("advertised.listeners", "PLAINTEXT://localhost:9092", Source::Image);
             let bind_all = |item: &str| match item.split_once("://").zip(item.rsplit_once(':')) {
                 Some(((name, _), (_, port))) => format!("{name}://0.0.0.0:{port}"),
@@ -124,7 +124,7 @@ impl Settings {
         }
         // Network access to a container is controlled outside of it.
         self.set_default("allow.sasl.without.tls", "true", Source::Image);
-        if self.own("log.dir").is_none() {
+        if self.explicit("log.dir").is_none() {
             self.set_default("log.dirs", "/var/lib/kafka/data", Source::Image);
         }
         self
@@ -136,7 +136,7 @@ impl Settings {
 
     /// The explicit value, or the default.
     fn value(&self, key: &str) -> &str {
-        self.own(key).map(|set| set.value.as_str()).or_else(|| broker::find(key)?.default).unwrap_or_default()
+        self.explicit(key).map(|set| set.value.as_str()).or_else(|| broker::find(key)?.default).unwrap_or_default()
     }
 
     pub(super) fn jaas(&self) -> Option<&Result<JaasFile, String>> {
@@ -152,8 +152,8 @@ impl Settings {
     ///
     /// # Errors
     /// An argument is invalid.
-    pub fn with_first_users(mut self, arguments: &[String]) -> Result<Settings, ConfigError> {
-        let named = |why| ConfigError::Together(format!("--add-scram: {why}"));
+    pub fn with_initial_users(mut self, arguments: &[String]) -> Result<Settings, ConfigError> {
+        let named = |why| ConfigError::Invalid(format!("--add-scram: {why}"));
         let users = arguments.iter().map(|argument| initial_users::read(argument, rand::random()).map_err(named));
         self.first_users.extend(users.collect::<Result<Vec<_>, _>>()?);
         Ok(self)
@@ -163,7 +163,7 @@ impl Settings {
     ///
     /// # Errors
     /// A setting is unknown to this version, or its value is invalid.
-    pub fn under(mut self, revision: &str, values: BTreeMap<String, String>) -> Result<Settings, ConfigError> {
+    pub fn with_revision(mut self, revision: &str, values: BTreeMap<String, String>) -> Result<Settings, ConfigError> {
         for (key, value) in values {
             self.set(key, value, Source::Revision(revision.to_owned()));
         }
@@ -192,7 +192,7 @@ impl Settings {
     fn populate_node_id_synonyms(&mut self) {
         for (name, other) in [("broker.id", "node.id"), ("node.id", "broker.id")] {
             let is_id = |set: &&Setting| set.value.trim().parse::<i32>().is_ok_and(|id| id >= 0);
-            if let Some(set) = self.own(name).filter(is_id).cloned() {
+            if let Some(set) = self.explicit(name).filter(is_id).cloned() {
                 self.values.entry(other.to_owned()).or_insert(set);
             }
         }
@@ -208,7 +208,7 @@ impl Settings {
     }
 
     /// The explicit value of this exact key, ignoring synonyms and defaults.
-    pub fn own(&self, key: &str) -> Option<&Setting> {
+    pub fn explicit(&self, key: &str) -> Option<&Setting> {
         self.values.get(key)
     }
 
@@ -237,7 +237,7 @@ impl Settings {
     /// Whether Millrace uses the setting. A per-listener setting must be supported and its listener must exist.
     pub fn has_effect(&self, key: &str) -> bool {
         let used = |def: &ConfigDef| def.support != Support::KnownUnused;
-        match broker::of_listener(key) {
+        match broker::split_listener_prefix(key) {
             Some((listener, setting)) => {
                 let known = [&LISTENER_KEYS[..], &sasl::LISTENER_KEYS, &oauth::LISTENER_KEYS, &TLS_SETTINGS];
                 known.iter().any(|settings| settings.contains(&setting)) && self.has_listener(listener)
@@ -260,7 +260,7 @@ impl Settings {
             let from = setting.source.to_string();
             let Some(def) = definition(key) else {
                 // Other programs use `KAFKA_*` variables too. Kafka ignores them, and Millrace logs a warning.
-                if broker::is_passed_over(key)
+                if broker::is_ignored(key)
                     || (is_unknown_variable(key, setting) && !environment::is_safety_critical(key))
                 {
                     continue;
@@ -283,7 +283,7 @@ impl Settings {
 }
 
 fn is_unknown_variable(key: &str, set: &Setting) -> bool {
-    matches!(set.source, Source::Environment(_)) && definition(key).is_none() && !broker::is_passed_over(key)
+    matches!(set.source, Source::Environment(_)) && definition(key).is_none() && !broker::is_ignored(key)
 }
 
 /// The definition of a setting, with or without a listener prefix.
@@ -304,14 +304,14 @@ mod tests {
 
     fn gather(overrides: &[&str]) -> Result<Settings, ConfigError> {
         let overrides: Vec<String> = overrides.iter().map(|s| (*s).to_owned()).collect();
-        Settings::gather(None, std::iter::empty(), &overrides)
+        Settings::load(None, std::iter::empty(), &overrides)
     }
 
     #[test]
     fn unknown_variables_are_reported_and_ignored() {
         let variables = [("KAFKA_NUM_PARTITION", "1"), ("KAFKA_NUM_PARTITIONS", "3")];
         let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let settings = Settings::gather(None, variables.into_iter(), &[]).unwrap();
+        let settings = Settings::load(None, variables.into_iter(), &[]).unwrap();
         let warnings = settings.unknown_variables();
         assert_eq!(warnings, ["environment variable KAFKA_NUM_PARTITION; did you mean num.partitions?"]);
         assert!(settings.without_effect().is_empty());
@@ -320,7 +320,7 @@ mod tests {
 
     #[test]
     fn unknown_security_and_retention_variables_fail_startup() {
-        let with = |name: &str| Settings::gather(None, [(name.to_owned(), "1".to_owned())].into_iter(), &[]);
+        let with = |name: &str| Settings::load(None, [(name.to_owned(), "1".to_owned())].into_iter(), &[]);
         for name in ["KAFKA_LOG_RETENTION_HOUR", "KAFKA_CFG_AUTHORIZER_CLASS", "KAFKA_TLS_TYPE", "KAFKA_SUPER_USER"] {
             assert!(with(name).unwrap_err().to_string().contains(name), "{name}");
         }
@@ -337,12 +337,12 @@ mod tests {
         std::fs::write(&path, "num.partitions=2\nnode.id=7\nlog.retention.hours=1\n").unwrap();
         let env = [("KAFKA_NUM_PARTITIONS", "3"), ("KAFKA_NODE_ID", "8")];
         let env = env.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
-        let settings = Settings::gather(Some(&path), env, &["node.id=9".to_owned()]).unwrap();
-        let value = |key| settings.own(key).unwrap().value.clone();
+        let settings = Settings::load(Some(&path), env, &["node.id=9".to_owned()]).unwrap();
+        let value = |key| settings.explicit(key).unwrap().value.clone();
         assert_eq!((value("log.retention.hours"), value("num.partitions"), value("node.id")), {
             ("1".to_owned(), "3".to_owned(), "9".to_owned())
         });
-        assert_eq!(settings.own("node.id").unwrap().source, Source::Override);
+        assert_eq!(settings.explicit("node.id").unwrap().source, Source::Override);
     }
 
     #[test]

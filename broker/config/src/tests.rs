@@ -8,7 +8,7 @@ use crate::dynamic::min_isr_warning;
 
 fn settings(overrides: &[&str]) -> Settings {
     let overrides: Vec<String> = overrides.iter().map(|s| (*s).to_owned()).collect();
-    Settings::gather(None, std::iter::empty(), &overrides).unwrap()
+    Settings::load(None, std::iter::empty(), &overrides).unwrap()
 }
 
 fn live(overrides: &[&str]) -> Result<LiveConfig, ConfigError> {
@@ -29,7 +29,7 @@ fn defaults_give_a_single_node_on_localhost() {
     assert!(config.advertised.is_empty());
     assert_eq!(config.flush_policy, FlushPolicy::Sync);
     assert_eq!(config.topic_defaults, Default::default());
-    assert!(!config.groups.offsets_replication_pinned);
+    assert!(!config.groups.offsets_replication_explicit);
 }
 
 /// The file that comes with Kafka 4.
@@ -65,12 +65,12 @@ fn kafkas_default_file_is_accepted() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("server.properties");
     std::fs::write(&path, KAFKA_DEFAULT_FILE).unwrap();
-    let settings = Settings::gather(Some(&path), std::iter::empty(), &[]).unwrap();
+    let settings = Settings::load(Some(&path), std::iter::empty(), &[]).unwrap();
     let config = LiveConfig::new(settings).unwrap().current();
     assert_eq!(config.listeners.len(), 1);
     assert_eq!(config.listeners[0].host, "");
     assert_eq!(config.advertised.len(), 1);
-    assert!(config.groups.offsets_replication_pinned);
+    assert!(config.groups.offsets_replication_explicit);
 }
 
 /// Some defaults differ from Kafka's, but a file that spells out Kafka's must still be valid.
@@ -129,7 +129,7 @@ fn per_listener_settings() {
     assert_eq!(settings(&limits).without_effect(), unused);
     let network = live(&limits).unwrap().current().network.clone();
     let own = ListenerLimits { max_connections: Some(5), max_creation_rate: None };
-    assert_eq!(network.of_listeners, [("PLAINTEXT".to_owned(), own)].into());
+    assert_eq!(network.listener_limits, [("PLAINTEXT".to_owned(), own)].into());
     assert!(print(&settings(&limits)).contains("num.partitions=5    # --override, without effect\n"));
 }
 
@@ -184,7 +184,7 @@ fn quorum_timeouts() {
     assert_eq!(of(&set), (5000, Some(20000)));
     let all = settings(&[set[0], set[1], "controller.quorum.election.timeout.ms=2000"]);
     assert_eq!(all.without_effect(), ["controller.quorum.election.timeout.ms"]);
-    let wrong = Settings::gather(None, std::iter::empty(), &["controller.quorum.fetch.timeout.ms=100".to_owned()]);
+    let wrong = Settings::load(None, std::iter::empty(), &["controller.quorum.fetch.timeout.ms=100".to_owned()]);
     assert!(wrong.unwrap_err().to_string().contains("controller.quorum.fetch.timeout.ms"));
 }
 
@@ -259,8 +259,8 @@ fn dynamic_values_override_static_ones_and_notify() {
     assert_eq!(changes.borrow_and_update().topic_defaults.0.retention_ms, 3000);
     assert_eq!(live.topic_config(&image, "t").max_message_bytes, 5000);
     assert_eq!(live.current().topics.num_partitions, 1, "not dynamic");
-    assert_eq!(live.of_broker("log.retention.ms").as_deref(), Some("3000"));
-    assert_eq!(live.of_cluster("log.retention.ms").as_deref(), Some("2000"));
+    assert_eq!(live.broker_value("log.retention.ms").as_deref(), Some("3000"));
+    assert_eq!(live.cluster_value("log.retention.ms").as_deref(), Some("2000"));
     assert!(!live.update(&image), "the same image again");
     assert!(live.update(&Image::default()));
     assert_eq!(live.current().topic_defaults.0.retention_ms, 1000);

@@ -42,12 +42,12 @@ pub fn effective(config: &LiveConfig, own: &[(String, String)]) -> Vec<TopicSett
 
 fn inherited(config: &LiveConfig, key: &str) -> Option<(String, ConfigSource)> {
     topic::synonyms(key).iter().find_map(|(synonym, unit)| {
-        let (value, origin) = if let Some(value) = config.of_broker(synonym) {
+        let (value, origin) = if let Some(value) = config.broker_value(synonym) {
             (value, ConfigSource::Broker)
-        } else if let Some(value) = config.of_cluster(synonym) {
+        } else if let Some(value) = config.cluster_value(synonym) {
             (value, ConfigSource::Cluster)
         } else {
-            (config.settings().own(synonym)?.value.clone(), ConfigSource::Static)
+            (config.settings().explicit(synonym)?.value.clone(), ConfigSource::Static)
         };
         Some((topic::scale(&value, *unit), origin))
     })

@@ -32,7 +32,7 @@ impl Unenforced {
 
 /// `protocols` are those of a broker's listeners. A controller has none: it often shares the brokers' settings.
 pub(super) fn find(settings: &Settings, read: &Reader<'_>, protocols: &[Protocol]) -> Vec<Unenforced> {
-    let is_set = |key: &str| settings.own(key).is_some_and(|set| !set.value.is_empty());
+    let is_set = |key: &str| settings.explicit(key).is_some_and(|set| !set.value.is_empty());
     let no_authorizer = read.optional("authorizer.class.name").is_none();
     let no_listener = |has: fn(Protocol) -> bool| !protocols.is_empty() && !protocols.iter().copied().any(has);
     let (no_tls, no_sasl) = (no_listener(Protocol::has_tls), no_listener(Protocol::has_sasl));
@@ -45,6 +45,6 @@ pub(super) fn find(settings: &Settings, read: &Reader<'_>, protocols: &[Protocol
         ("sasl.aws.msk.iam.keys.location", sasl, no_sasl),
     ];
     let found = rules.into_iter().filter(|(key, _, applies)| *applies && is_set(key));
-    let is_local = |key: &str| settings.own(key).is_some_and(|set| !matches!(set.source, Source::Revision(_)));
+    let is_local = |key: &str| settings.explicit(key).is_some_and(|set| !matches!(set.source, Source::Revision(_)));
     found.map(|(key, needs, _)| Unenforced { key, needs, is_local: is_local(key) }).collect()
 }

@@ -57,7 +57,7 @@ impl MemoryLog {
     }
 
     /// Sets whether the high watermark has reached the log end offset.
-    pub fn commit(&self, on: bool) {
+    pub fn set_committing(&self, on: bool) {
         self.committing.send_replace(on);
     }
 
@@ -118,7 +118,7 @@ impl CoordinatorLog for MemoryLog {
         .boxed()
     }
 
-    fn has_enough_in_sync(&self, _: i32) -> bool {
+    fn has_min_isr(&self, _: i32) -> bool {
         !self.under_min_isr.load(Ordering::Relaxed)
     }
 

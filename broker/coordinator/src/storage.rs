@@ -14,7 +14,7 @@ pub trait CoordinatorLog: Send + Sync + 'static {
     fn append(&self, partition: i32, epoch: i32, batch: BytesMut) -> BoxFuture<'static, Result<i64, LogError>>;
 
     /// Whether the ISR currently satisfies `min.insync.replicas`.
-    fn has_enough_in_sync(&self, partition: i32) -> bool;
+    fn has_min_isr(&self, partition: i32) -> bool;
 
     /// Resolves when the high watermark reaches `offset`. Records that a new leader finds above it can still be lost.
     fn committed(&self, partition: i32, offset: i64) -> BoxFuture<'static, Result<(), LogError>>;

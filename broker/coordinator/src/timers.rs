@@ -10,7 +10,7 @@ pub struct Now {
     /// Milliseconds since the Unix epoch, for stored timestamps.
     pub wall_ms: i64,
     /// Milliseconds on the monotonic clock, for deadlines.
-    pub steady_ms: i64,
+    pub monotonic_ms: i64,
 }
 
 /// The runtime's source of time.

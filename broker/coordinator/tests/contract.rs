@@ -100,7 +100,7 @@ impl StateMachine for Counters {
     }
 
     fn tick(&mut self, now: Now, out: &mut Effects<Response>) {
-        while let Some((_, (name, waiter))) = self.delayed.pop(now.steady_ms) {
+        while let Some((_, (name, waiter))) = self.delayed.pop(now.monotonic_ms) {
             let value = self.increment(name, out);
             out.responses.push((Response(waiter, Ok(value)), Release::Committed));
         }
@@ -146,7 +146,8 @@ struct Fixture {
 impl Fixture {
     async fn start(config: Config) -> Fixture {
         let (log, start) = (Arc::new(MemoryLog::default()), Instant::now());
-        let clock = Arc::new(move || Now { wall_ms: 1_700_000_000_000, steady_ms: start.elapsed().as_millis() as i64 });
+        let clock =
+            Arc::new(move || Now { wall_ms: 1_700_000_000_000, monotonic_ms: start.elapsed().as_millis() as i64 });
         let new_state = |config| Counters {
             config,
             values: BTreeMap::new(),
@@ -176,7 +177,7 @@ impl Fixture {
 
     fn increment_after(&self, name: &'static str, delay_ms: i64) -> oneshot::Receiver<Result<u8, ErrorCode>> {
         let (waiter, response) = oneshot::channel();
-        self.partition().run(|state, now, _| state.delayed.set(now.steady_ms + delay_ms, (name, waiter))).unwrap();
+        self.partition().run(|state, now, _| state.delayed.set(now.monotonic_ms + delay_ms, (name, waiter))).unwrap();
         response
     }
 
@@ -262,13 +263,13 @@ async fn unloading_fails_uncommitted_and_parked_requests() {
 #[tokio::test(start_paused = true)]
 async fn loading_waits_for_the_high_watermark_and_then_applies_the_current_config() {
     let f = Fixture::start(CONFIG).await;
-    f.log.commit(false);
+    f.log.set_committing(false);
     assert!(is_pending(&mut pin!(f.reload(1))).await);
     assert_eq!(f.get("a").await, Err(CoordinatorLoadInProgress));
     sleep(COMMIT_TIMEOUT).await;
     assert_eq!(f.get("a").await, Err(NotCoordinator));
     f.runtime.configure(Config { step: 5, ..CONFIG });
-    f.log.commit(true);
+    f.log.set_committing(true);
     f.runtime.loaded().await;
     assert_eq!(f.increment("a").await, Ok(5));
     f.runtime.configure(CONFIG);
@@ -358,8 +359,8 @@ async fn transaction_markers_are_replayed_in_log_order() {
     ] {
         let mut records = BatchBuilder::new();
         records.append(0, Some(key), Some(&[7]));
-        let header = BatchHeader { attributes, producer_id, ..BatchHeader::plain(1, 0) };
-        f.log.append(0, 0, header.batch(&records.finish()[HEADER_LEN..])).await.unwrap();
+        let header = BatchHeader { attributes, producer_id, ..BatchHeader::new(1, 0) };
+        f.log.append(0, 0, header.encode(&records.finish()[HEADER_LEN..])).await.unwrap();
     }
     f.reload(1).await;
     let state = f.partition().run(|state, _, _| (state.values.clone(), Vec::from_iter(state.open.keys().copied())));

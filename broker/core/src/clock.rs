@@ -22,7 +22,7 @@ impl Clock {
     /// Monotonic milliseconds, comparable only within this process. Replication uses them so that a wall clock jump
     /// cannot shrink an ISR.
     #[inline]
-    pub fn steady_ms(&self) -> i64 {
+    pub fn monotonic_ms(&self) -> i64 {
         MONOTONIC_BASE_MS + START.elapsed().as_millis() as i64
     }
 }

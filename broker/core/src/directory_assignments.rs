@@ -75,7 +75,7 @@ impl DirectoryAssignments {
         if !self.replicas.dirs().iter().any(|dir| dir.is_drained()) {
             return;
         }
-        let has_space = self.replicas.leave_drained().await;
+        let has_space = self.replicas.move_out_of_drained_dirs().await;
         if self.had_space && !has_space {
             tracing::warn!(
                 "cannot drain a log directory: the broker's other directories lack the space for its replicas"

@@ -25,7 +25,7 @@ impl Charge {
     #[inline]
     pub fn of(broker: &Arc<Broker>, conn: &Arc<Conn>, client: Option<&str>) -> Option<Arc<Self>> {
         let client = client.unwrap_or_default();
-        let now_ms = || broker.clock.steady_ms();
+        let now_ms = || broker.clock.monotonic_ms();
         let meters = broker.quotas.meters(&conn.meters, conn.principal().name(), client, now_ms)?;
         let (broker, conn) = (broker.clone(), conn.clone());
         Some(Arc::new(Self { broker, conn, meters, waived: AtomicBool::new(false) }))
@@ -34,17 +34,17 @@ impl Charge {
     /// Charges `units`, and mutes the connection if they exceed the quota.
     pub fn count(&self, meter: Option<&Meter>, units: f64) {
         if let Some(meter) = meter {
-            self.hold(meter.take(units, self.broker.clock.steady_ms()));
+            self.mute(meter.take(units, self.broker.clock.monotonic_ms()));
         }
     }
 
     /// Exempts the request from the request time quota.
-    pub fn waive(&self) {
+    pub fn exempt_request_time(&self) {
         self.waived.store(true, Ordering::Relaxed);
     }
 
     /// Stops reading from the connection for `ms`.
-    pub fn hold(&self, ms: u64) {
+    pub fn mute(&self, ms: u64) {
         if ms > 0 {
             self.broker.metrics.count_throttled();
             self.conn.mute.hold(ms);
@@ -57,7 +57,7 @@ impl Charge {
     }
 
     /// Charges the handler's time. Returns the connection's remaining throttle time in ms.
-    pub fn settle(&self, spent: Duration, api_key: i16) -> i32 {
+    pub fn charge_request_time(&self, spent: Duration, api_key: i16) -> i32 {
         /// The request quota is a percentage of each second.
         const PERCENT: f64 = 100.0;
         if !self.waived.load(Ordering::Relaxed) {
@@ -77,6 +77,6 @@ impl Broker {
     /// # Errors
     /// The quota is exceeded: close the connection after this delay.
     pub fn count_connection(&self, ip: IpAddr) -> Result<(), Duration> {
-        self.quotas.connect(ip, || self.clock.steady_ms()).map_err(Duration::from_millis)
+        self.quotas.connect(ip, || self.clock.monotonic_ms()).map_err(Duration::from_millis)
     }
 }

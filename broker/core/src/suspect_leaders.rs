@@ -32,7 +32,11 @@ impl SuspectLeaders {
     }
 
     /// Waits until `affects` is false for every recent suspect, or until the wait times out.
-    pub async fn settled(&self, images: &watch::Receiver<Arc<Image>>, affects: impl Fn(&Image, NodeId) -> bool) {
+    pub async fn wait_for_election(
+        &self,
+        images: &watch::Receiver<Arc<Image>>,
+        affects: impl Fn(&Image, NodeId) -> bool,
+    ) {
         let now = Instant::now();
         let recent: Vec<(NodeId, Instant)> = {
             let since = self.since.lock();
@@ -63,22 +67,22 @@ mod tests {
         let (sender, images) = watch::channel(Arc::new(Image::at(1, 1)));
         let undecided = |image: &Image, id: NodeId| image.index == 1 && id == 7;
         let ready = |future: &mut (dyn Future<Output = ()> + Unpin)| future.now_or_never().is_some();
-        assert!(ready(&mut Box::pin(suspects.settled(&images, undecided))), "there are no suspects");
+        assert!(ready(&mut Box::pin(suspects.wait_for_election(&images, undecided))), "there are no suspects");
         suspects.suspect(7);
         assert!(
-            ready(&mut Box::pin(suspects.settled(&images, |_, id| id == 8))),
+            ready(&mut Box::pin(suspects.wait_for_election(&images, |_, id| id == 8))),
             "the suspect leads no requested partition"
         );
-        let mut waiting = Box::pin(suspects.settled(&images, undecided));
+        let mut waiting = Box::pin(suspects.wait_for_election(&images, undecided));
         assert!(!ready(&mut waiting));
         sender.send_replace(Arc::new(Image::at(2, 1)));
         waiting.await;
         sender.send_replace(Arc::new(Image::at(1, 1)));
-        suspects.settled(&images, undecided).await;
+        suspects.wait_for_election(&images, undecided).await;
         suspects.suspect(7);
-        assert!(ready(&mut Box::pin(suspects.settled(&images, undecided))), "the wait has timed out");
+        assert!(ready(&mut Box::pin(suspects.wait_for_election(&images, undecided))), "the wait has timed out");
         suspects.clear(7);
         suspects.suspect(7);
-        assert!(!ready(&mut Box::pin(suspects.settled(&images, undecided))));
+        assert!(!ready(&mut Box::pin(suspects.wait_for_election(&images, undecided))));
     }
 }

@@ -16,7 +16,7 @@ const COMMITS: usize = 400_000;
 
 fn now() -> Now {
     let ms = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64);
-    Now { wall_ms: ms, steady_ms: ms }
+    Now { wall_ms: ms, monotonic_ms: ms }
 }
 
 fn commit(client: usize, offset: i64) -> OffsetCommit {
@@ -26,7 +26,7 @@ fn commit(client: usize, offset: i64) -> OffsetCommit {
         member_id: String::new(),
         instance_id: None,
         retention_ms: None,
-        missing_group: ErrorCode::IllegalGeneration,
+        unknown_group_error: ErrorCode::IllegalGeneration,
         topics: vec![CommitTopic {
             name: "orders".to_owned(),
             id: TopicId([1; 16]),
@@ -43,7 +43,7 @@ async fn run(clients: usize) {
         clock: Arc::new(now),
         uuids: Box::new(|| Box::new(|| [7; 16])),
     });
-    (0..PARTITIONS).for_each(|partition| groups.lead(partition, 0));
+    (0..PARTITIONS).for_each(|partition| groups.on_election(partition, 0));
     groups.loaded().await;
     let started_at = Instant::now();
     let each = COMMITS / clients;

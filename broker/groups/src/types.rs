@@ -132,7 +132,7 @@ pub struct OffsetCommit {
     /// The retention time that versions 2–4 may request.
     pub retention_ms: Option<i64>,
     /// The error for an unknown group: GROUP_ID_NOT_FOUND from version 9, ILLEGAL_GENERATION before.
-    pub missing_group: ErrorCode,
+    pub unknown_group_error: ErrorCode,
     pub topics: Vec<CommitTopic>,
 }
 

@@ -50,7 +50,7 @@ impl Plog for NullLog {
         false
     }
     fn read_tail(&self, _: ReadSpec) -> TailRead {
-        TailRead::Below
+        TailRead::Miss
     }
     fn read(&self, _: ReadSpec) -> Result<ReadChunk, StoreError> {
         Ok(ReadChunk::default())

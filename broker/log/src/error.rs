@@ -27,7 +27,7 @@ pub enum AppendError {
     TooLarge { size: usize, limit: usize },
     /// The batch exceeds the decompression limit (MESSAGE_TOO_LARGE, so that the client splits it).
     #[error("the decompressed records exceed the size limit for a batch")]
-    ExpandsTooFar,
+    DecompressionLimitExceeded,
     /// Larger than a segment (RECORD_LIST_TOO_LARGE).
     #[error("the record batch has {size} bytes; segment.bytes is {limit}")]
     LargerThanSegment { size: usize, limit: usize },
@@ -37,7 +37,7 @@ pub enum AppendError {
     /// Validation is too slow to run inline, so the batch is returned for [`crate::PartitionLog::check`]. Never sent to
     /// clients.
     #[error("the record batch is too expensive to validate inline")]
-    TakesLong(BytesMut),
+    NeedsBlockingValidation(BytesMut),
     /// OUT_OF_ORDER_SEQUENCE_NUMBER
     #[error("producer {producer_id}: sequence number {sequence} does not follow {last}")]
     OutOfOrderSequence { producer_id: i64, sequence: i32, last: i32 },

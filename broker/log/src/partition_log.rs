@@ -171,14 +171,14 @@ impl PartitionLog {
     }
 
     /// Validates one batch, assigns its offsets and queues it. Returns before it is durable. A client batch that is too
-    /// slow to validate inline is returned in [`AppendError::TakesLong`].
+    /// slow to validate inline is returned in [`AppendError::NeedsBlockingValidation`].
     pub fn append_as_leader(&self, records: impl Into<Incoming>, cx: LeaderAppend) -> Result<Appended, AppendError> {
         let (mut records, validated) = match (records.into(), cx.origin) {
             (Incoming::Checked(records, validated), _) => (records, validated),
             (Incoming::Raw(mut records), Origin::Client) => {
                 match validate_inline(&mut records, cx.validation(&self.config.load()))? {
                     Some(validated) => (records, validated),
-                    None => return Err(AppendError::TakesLong(records)),
+                    None => return Err(AppendError::NeedsBlockingValidation(records)),
                 }
             }
             (Incoming::Raw(mut records), Origin::Coordinator) => {

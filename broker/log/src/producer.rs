@@ -371,9 +371,9 @@ mod tests {
             producer_id: 7,
             producer_epoch: epoch,
             base_sequence: sequence,
-            ..BatchHeader::plain(count, 1000)
+            ..BatchHeader::new(count, 1000)
         };
-        fields.batch(&[])
+        fields.encode(&[])
     }
 
     fn append(
@@ -461,9 +461,9 @@ mod tests {
             producer_id: 7,
             producer_epoch: 0,
             base_sequence: 0,
-            ..BatchHeader::plain(1, 0)
+            ..BatchHeader::new(1, 0)
         };
-        let bytes = fields.batch(&[]);
+        let bytes = fields.encode(&[]);
         let view = BatchView::new(&bytes).unwrap();
         let mut p = Producers::default();
         assert!(matches!(p.check(view, Origin::Client, false), Err(AppendError::InvalidTxnState { .. })));

@@ -254,7 +254,7 @@ pub fn put_next_plog(out: &mut KvBatch, next: PlogId) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_store::MemoryKv;
+    use millrace_kv::MemoryKv;
 
     #[test]
     fn rows_round_trip_and_are_grouped_by_log() {

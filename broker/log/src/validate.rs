@@ -57,7 +57,7 @@ pub struct Validated {
 /// Validates `records`, which must hold exactly one v2 batch, and sets timestamp type, max timestamp and codec
 /// according to the topic. Drops a partial trailing batch, as Kafka does.
 pub fn validate(records: &mut BytesMut, spec: ValidateSpec<'_>) -> Result<Validated, AppendError> {
-    check(records, spec, u64::MAX, u64::MAX)?.ok_or(AppendError::ExpandsTooFar)
+    check(records, spec, u64::MAX, u64::MAX)?.ok_or(AppendError::DecompressionLimitExceeded)
 }
 
 /// As [`validate`], with bounded work, for threads that serve other requests. Returns `None` and changes nothing if the
@@ -84,11 +84,11 @@ fn check(
         _ => {
             let limit = decompression_limit(size, usize::try_from(spec.config.max_message_bytes).unwrap_or(0));
             if view.count() as u64 > limit / MIN_RECORD_BYTES {
-                return Err(AppendError::ExpandsTooFar);
+                return Err(AppendError::DecompressionLimitExceeded);
             }
             let mut source = StreamSource::new(codec, view.payload(), limit.min(max_scanned)).map_err(malformed)?;
             match validate_records(&mut source, view, spec) {
-                Err(AppendError::ExpandsTooFar) if max_scanned < limit => return Ok(None),
+                Err(AppendError::DecompressionLimitExceeded) if max_scanned < limit => return Ok(None),
                 summary => summary?,
             }
         }
@@ -276,7 +276,7 @@ fn malformed(error: DecodeError) -> AppendError {
         DecodeError::Size => AppendError::invalid("a record's size does not match its content"),
         DecodeError::NegativeLength => AppendError::invalid("a record contains a negative length"),
         DecodeError::Compression => AppendError::invalid("the compressed records are corrupt"),
-        DecodeError::LimitExceeded => AppendError::ExpandsTooFar,
+        DecodeError::LimitExceeded => AppendError::DecompressionLimitExceeded,
     }
 }
 

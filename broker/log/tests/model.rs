@@ -147,8 +147,8 @@ fn records_are_found_by_time_in_compressed_batches() {
         let base_timestamp = i * 1000;
         let attributes = i16::from(codec.id());
         let fields =
-            BatchHeader { attributes, max_timestamp: base_timestamp + 300, ..BatchHeader::plain(3, base_timestamp) };
-        log.append_as_leader(fields.batch(&payload), cx(0)).unwrap();
+            BatchHeader { attributes, max_timestamp: base_timestamp + 300, ..BatchHeader::new(3, base_timestamp) };
+        log.append_as_leader(fields.encode(&payload), cx(0)).unwrap();
     }
     for i in 0..5 {
         for (target, want) in [(0, (100, 0)), (100, (100, 0)), (101, (300, 1)), (201, (300, 1))] {

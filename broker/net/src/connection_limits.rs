@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use millrace_security::LogLimit;
+use millrace_security::LogRateLimit;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -42,7 +42,7 @@ pub struct ConnectionLimiter {
     /// Notified when a connection closes or the limits change.
     capacity_changed: Notify,
     window: Duration,
-    log_limit: LogLimit,
+    log_limit: LogRateLimit,
 }
 
 #[derive(Debug)]
@@ -61,7 +61,7 @@ impl ConnectionLimiter {
     fn with_window(limits: ConnLimits, window: Duration) -> Arc<Self> {
         let counts = Counts { open: 0, per_ip: HashMap::new(), window: Instant::now(), accepted: 0 };
         let (limits, counts) = (ArcSwap::from_pointee(limits), Mutex::new(counts));
-        Arc::new(Self { limits, counts, capacity_changed: Notify::new(), window, log_limit: LogLimit::new() })
+        Arc::new(Self { limits, counts, capacity_changed: Notify::new(), window, log_limit: LogRateLimit::new() })
     }
 
     /// Replaces the limits. Existing connections stay open.

@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
 
-use millrace_security::quota::Remembered;
+use millrace_security::quota::MeterCache;
 use millrace_security::sasl::Session;
-use millrace_security::{Allowed, Principal};
+use millrace_security::{AclCache, Principal};
 use millrace_wire::Frame;
 use parking_lot::Mutex;
 use tokio_rustls::rustls::pki_types::CertificateDer;
@@ -25,9 +25,9 @@ pub struct Conn {
     pub local_addr: SocketAddr,
     pub peer_addr: SocketAddr,
     /// Cached quota meters of the client.
-    pub meters: Remembered,
+    pub meters: MeterCache,
     /// Cached authorization results.
-    pub allowed: Allowed,
+    pub allowed: AclCache,
     /// Suspends reads while the client is throttled.
     pub mute: Mute,
     /// Rejected batches that the idempotent producer has not resent yet.
@@ -76,20 +76,20 @@ impl Software {
 impl Conn {
     /// A connection on a listener without authentication.
     pub fn plaintext(id: u64, listener: Arc<str>, local_addr: SocketAddr, peer_addr: SocketAddr) -> Self {
-        let conn = Self::unknown(id, listener, local_addr, peer_addr);
-        conn.authenticated(Principal::anonymous());
+        let conn = Self::unauthenticated(id, listener, local_addr, peer_addr);
+        conn.set_principal(Principal::anonymous());
         conn
     }
 
     /// A connection that has not authenticated yet.
-    pub fn unknown(id: u64, listener: Arc<str>, local_addr: SocketAddr, peer_addr: SocketAddr) -> Self {
+    pub fn unauthenticated(id: u64, listener: Arc<str>, local_addr: SocketAddr, peer_addr: SocketAddr) -> Self {
         Self {
             id,
             listener,
             local_addr,
             peer_addr,
-            meters: Remembered::default(),
-            allowed: Allowed::default(),
+            meters: MeterCache::default(),
+            allowed: AclCache::default(),
             mute: Mute::default(),
             gaps: SequenceGaps::default(),
             principal: OnceLock::new(),
@@ -135,18 +135,18 @@ impl Conn {
 
     /// Whether the client is a follower replica.
     #[inline]
-    pub fn follows(&self) -> bool {
+    pub fn is_follower(&self) -> bool {
         self.node.get().is_some()
     }
 
     /// The session on a SASL listener. Never block or await while holding the lock.
     #[inline]
-    pub fn login(&self) -> Option<&Mutex<Session>> {
+    pub fn sasl_session(&self) -> Option<&Mutex<Session>> {
         self.sasl.as_ref()
     }
 
     /// Records the authenticated principal. Returns false, and changes nothing, if a different one is already set.
-    pub fn authenticated(&self, principal: Principal) -> bool {
+    pub fn set_principal(&self, principal: Principal) -> bool {
         *self.principal.get_or_init(|| principal.clone()) == principal
     }
 
@@ -180,7 +180,7 @@ impl Conn {
 
     /// Closes the connection once it is idle, because leadership has moved. The disconnect makes the client refresh the
     /// metadata of all partitions at once.
-    pub fn part(&self) {
+    pub fn redirect(&self) {
         self.redirected.store(true, Ordering::Release);
     }
 

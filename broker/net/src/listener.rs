@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use millrace_security::sasl::Session;
-use millrace_security::{LogLimit, Principal};
+use millrace_security::{LogRateLimit, Principal};
 use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -156,7 +156,7 @@ struct Inner<S> {
     limiter: Arc<ConnectionLimiter>,
     handshakes: Handshakes,
     next_id: AtomicU64,
-    log_limit: LogLimit,
+    log_limit: LogRateLimit,
 }
 
 impl<S: Service> Server<S> {
@@ -167,9 +167,9 @@ impl<S: Service> Server<S> {
                 service,
                 memory: RequestMemory::new(options.request_memory, options.max_request_bytes),
                 max_request_bytes: options.max_request_bytes,
-                max_login_bytes: options.max_login_bytes,
+                max_login_bytes: options.max_unauthenticated_bytes,
                 stats: Arc::new(NetStats::new(listeners.iter().map(|listener| listener.name.clone()))),
-                times: options.times,
+                times: options.timeouts,
                 stopping: AtomicBool::new(false),
                 shutdown: CancellationToken::new(),
             }),
@@ -177,14 +177,17 @@ impl<S: Service> Server<S> {
             handshakes: Handshakes::default(),
             options,
             next_id: AtomicU64::new(1),
-            log_limit: LogLimit::new(),
+            log_limit: LogRateLimit::new(),
         });
         let tasks = TaskTracker::new();
         for BoundListener { name, sockets, tls, .. } in listeners {
             let listener_limiter = inner.options.listener_limits.get(&*name).cloned().map(ConnectionLimiter::new);
             for socket in sockets {
-                let reserve =
-                    if inner.options.between_brokers.as_deref() == Some(&*name) { INTER_BROKER_RESERVE } else { 0 };
+                let reserve = if inner.options.inter_broker_listener.as_deref() == Some(&*name) {
+                    INTER_BROKER_RESERVE
+                } else {
+                    0
+                };
                 let acceptor = Acceptor {
                     listener: name.clone(),
                     socket,
@@ -343,12 +346,12 @@ impl<S: Service> Inner<S> {
     /// On a SASL listener, the connection starts unauthenticated even if it has a client certificate.
     fn conn(&self, listener: Arc<str>, (local, peer): (SocketAddr, SocketAddr), principal: Principal) -> Conn {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
-        let sasl = self.options.entrances.get(&*listener).cloned();
-        let conn = Conn::unknown(id, listener, local, peer);
+        let sasl = self.options.sasl_listeners.get(&*listener).cloned();
+        let conn = Conn::unauthenticated(id, listener, local, peer);
         match sasl {
             Some(sasl) => conn.with_sasl(Session::new(sasl)),
             None => {
-                conn.authenticated(principal);
+                conn.set_principal(principal);
                 conn
             }
         }
@@ -383,7 +386,7 @@ impl<S> Inner<S> {
     }
 
     fn log_refused(&self, peer: SocketAddr, reason: &str) {
-        let turned_away = &self.shared.stats.turned_away;
+        let turned_away = &self.shared.stats.rejected_per_ip;
         turned_away.fetch_add(1, Ordering::Relaxed);
         if self.log_limit.allows() {
             tracing::info!(%peer, reason, "connection refused");

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use millrace_security::sasl::Entrance;
+use millrace_security::sasl::SaslConfig;
 
 use crate::connection_limits::ConnLimits;
 use crate::min_rate::MinRate;
@@ -83,17 +83,17 @@ pub struct NetOptions {
     /// Maximum frame size (`socket.request.max.bytes`).
     pub max_request_bytes: usize,
     /// Maximum frame size before authentication (`sasl.server.max.receive.size`).
-    pub max_login_bytes: usize,
+    pub max_unauthenticated_bytes: usize,
     /// SASL settings, by listener name.
-    pub entrances: BTreeMap<String, Arc<Entrance>>,
+    pub sasl_listeners: BTreeMap<String, Arc<SaslConfig>>,
     /// Initial broker-wide connection limits.
     pub limits: ConnLimits,
     /// Additional limits, by listener name.
     pub listener_limits: BTreeMap<String, ConnLimits>,
     /// The inter-broker listener, if clients use others. It has reserved slots, so that clients cannot lock brokers
     /// out.
-    pub between_brokers: Option<String>,
-    pub times: Timeouts,
+    pub inter_broker_listener: Option<String>,
+    pub timeouts: Timeouts,
     /// `socket.send.buffer.bytes`; `None` keeps the OS default.
     pub send_buffer: Option<usize>,
     /// `socket.receive.buffer.bytes`; `None` keeps the OS default.
@@ -108,12 +108,12 @@ impl Default for NetOptions {
     fn default() -> Self {
         Self {
             max_request_bytes: 100 * KIB * KIB,
-            max_login_bytes: 512 * KIB,
-            entrances: BTreeMap::new(),
+            max_unauthenticated_bytes: 512 * KIB,
+            sasl_listeners: BTreeMap::new(),
             limits: ConnLimits::default(),
             listener_limits: BTreeMap::new(),
-            between_brokers: None,
-            times: Timeouts::default(),
+            inter_broker_listener: None,
+            timeouts: Timeouts::default(),
             send_buffer: None,
             receive_buffer: None,
             backlog: 1024,

@@ -47,12 +47,12 @@ pub struct SequenceGaps(Mutex<HashMap<u64, BatchSequence>>);
 impl SequenceGaps {
     /// Whether a batch is missing before this one.
     #[inline]
-    pub fn precede(&self, batch: BatchSequence) -> bool {
+    pub fn has_gap_before(&self, batch: BatchSequence) -> bool {
         self.0.lock().get(&batch.partition).is_some_and(|gap| batch.follows(*gap))
     }
 
     /// Records a rejected batch.
-    pub fn refused(&self, batch: BatchSequence) {
+    pub fn on_rejected(&self, batch: BatchSequence) {
         let mut gaps = self.0.lock();
         let first = !gaps.get(&batch.partition).is_some_and(|gap| batch.follows(*gap));
         if first && (gaps.len() < MAX_PARTITIONS || gaps.contains_key(&batch.partition)) {
@@ -62,7 +62,7 @@ impl SequenceGaps {
 
     /// Clears the gap: this batch and all earlier ones are in the log.
     #[inline]
-    pub fn taken(&self, batch: BatchSequence) {
+    pub fn on_appended(&self, batch: BatchSequence) {
         self.0.lock().remove(&batch.partition);
     }
 }
@@ -78,40 +78,40 @@ mod tests {
     #[test]
     fn gap_lasts_until_a_batch_is_appended() {
         let gaps = SequenceGaps::default();
-        gaps.refused(batch(0, 7, 0, 10));
-        gaps.refused(batch(0, 7, 0, 11));
-        assert!(gaps.precede(batch(0, 7, 0, 11)) && gaps.precede(batch(0, 7, 0, 500)));
-        assert!(!gaps.precede(batch(0, 7, 0, 10)) && !gaps.precede(batch(0, 7, 0, 4)));
-        assert!(!gaps.precede(batch(1, 7, 0, 11)), "another partition");
-        gaps.refused(batch(0, 7, 0, 4));
-        assert!(gaps.precede(batch(0, 7, 0, 10)));
-        gaps.taken(batch(0, 7, 0, 4));
-        assert!(!gaps.precede(batch(0, 7, 0, 10)));
+        gaps.on_rejected(batch(0, 7, 0, 10));
+        gaps.on_rejected(batch(0, 7, 0, 11));
+        assert!(gaps.has_gap_before(batch(0, 7, 0, 11)) && gaps.has_gap_before(batch(0, 7, 0, 500)));
+        assert!(!gaps.has_gap_before(batch(0, 7, 0, 10)) && !gaps.has_gap_before(batch(0, 7, 0, 4)));
+        assert!(!gaps.has_gap_before(batch(1, 7, 0, 11)), "another partition");
+        gaps.on_rejected(batch(0, 7, 0, 4));
+        assert!(gaps.has_gap_before(batch(0, 7, 0, 10)));
+        gaps.on_appended(batch(0, 7, 0, 4));
+        assert!(!gaps.has_gap_before(batch(0, 7, 0, 10)));
     }
 
     #[test]
     fn new_epoch_or_producer_id_has_no_gap() {
         for restarted in [batch(0, 7, 1, 20), batch(0, 8, 0, 20)] {
             let gaps = SequenceGaps::default();
-            gaps.refused(batch(0, 7, 0, 10));
-            assert!(!gaps.precede(restarted), "{restarted:?}");
-            gaps.refused(restarted);
-            assert!(gaps.precede(BatchSequence { sequence: 21, ..restarted }), "{restarted:?}");
+            gaps.on_rejected(batch(0, 7, 0, 10));
+            assert!(!gaps.has_gap_before(restarted), "{restarted:?}");
+            gaps.on_rejected(restarted);
+            assert!(gaps.has_gap_before(BatchSequence { sequence: 21, ..restarted }), "{restarted:?}");
         }
     }
 
     #[test]
     fn sequences_wrap_around() {
         let gaps = SequenceGaps::default();
-        gaps.refused(batch(0, 7, 0, i32::MAX - 1));
-        assert!(gaps.precede(batch(0, 7, 0, i32::MAX)) && gaps.precede(batch(0, 7, 0, 3)));
-        assert!(!gaps.precede(batch(0, 7, 0, i32::MAX - 2)));
+        gaps.on_rejected(batch(0, 7, 0, i32::MAX - 1));
+        assert!(gaps.has_gap_before(batch(0, 7, 0, i32::MAX)) && gaps.has_gap_before(batch(0, 7, 0, 3)));
+        assert!(!gaps.has_gap_before(batch(0, 7, 0, i32::MAX - 2)));
     }
 
     #[test]
     fn tracked_partitions_are_bounded() {
         let gaps = SequenceGaps::default();
-        (0..2 * MAX_PARTITIONS as i32).for_each(|partition| gaps.refused(batch(partition, 7, 0, 0)));
+        (0..2 * MAX_PARTITIONS as i32).for_each(|partition| gaps.on_rejected(batch(partition, 7, 0, 0)));
         assert_eq!(gaps.0.lock().len(), MAX_PARTITIONS);
     }
 }

@@ -16,7 +16,7 @@ pub struct NetStats {
     /// Open connections by listener.
     pub listeners: BTreeMap<Arc<str>, AtomicU64>,
     /// Connections rejected by per-IP limits.
-    pub turned_away: AtomicU64,
+    pub rejected_per_ip: AtomicU64,
     /// Connections closed for a protocol violation or a timeout other than the idle timeout.
     pub refused: AtomicU64,
     /// Connections closed by a handler panic.

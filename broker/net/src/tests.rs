@@ -93,7 +93,7 @@ impl Service for Echo {
                 Dispatched::Done(respond(frame))
             }
             key::REDIRECT => {
-                conn.part();
+                conn.redirect();
                 Dispatched::Done(respond(frame))
             }
             key::CLOSE => Dispatched::Done(Outcome::Close("asked to".into())),
@@ -190,7 +190,7 @@ async fn unsent_bytes(new: fn(u64, Arc<str>, SocketAddr, SocketAddr) -> Conn) ->
 #[tokio::test(start_paused = true)]
 async fn unauthenticated_connections_have_a_small_send_queue() {
     assert!((500 * KIB..1100 * KIB).contains(&unsent_bytes(Conn::plaintext).await));
-    assert!(unsent_bytes(Conn::unknown).await < 8 * KIB);
+    assert!(unsent_bytes(Conn::unauthenticated).await < 8 * KIB);
 }
 
 /// Response times of a request that mutes the connection, and of the next request.
@@ -503,7 +503,7 @@ async fn last_response_is_sent_before_the_close() {
 async fn unauthenticated_connections_have_time_and_size_limits() {
     let addr = ([127, 0, 0, 1], 9092).into();
     let times = Timeouts { auth: Duration::from_secs(5), ..Timeouts::default() };
-    let connect_unauthenticated = || connect_as(Conn::unknown(1, "TEST".into(), addr, addr), 64 * KIB, times);
+    let connect_unauthenticated = || connect_as(Conn::unauthenticated(1, "TEST".into(), addr, addr), 64 * KIB, times);
     let mut busy = connect_unauthenticated();
     let begin = tokio::time::Instant::now();
     while !busy.end.is_finished() {

@@ -239,7 +239,7 @@ pub struct BatchHeader {
 
 impl BatchHeader {
     /// The header for `count` uncompressed records at `timestamp`, without a producer id.
-    pub fn plain(count: i32, timestamp: i64) -> BatchHeader {
+    pub fn new(count: i32, timestamp: i64) -> BatchHeader {
         BatchHeader {
             base_offset: 0,
             leader_epoch: NO_LEADER_EPOCH,
@@ -255,7 +255,7 @@ impl BatchHeader {
     }
 
     /// Encodes this header and `payload` as one batch with a valid CRC.
-    pub fn batch(&self, payload: &[u8]) -> BytesMut {
+    pub fn encode(&self, payload: &[u8]) -> BytesMut {
         let mut out = BytesMut::with_capacity(HEADER_LEN + payload.len());
         out.resize(HEADER_LEN, 0);
         out.put_slice(payload);

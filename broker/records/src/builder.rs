@@ -30,7 +30,7 @@ impl BatchBuilder {
 
     /// Reserves `bytes` for the whole uncompressed batch.
     pub fn with_capacity(bytes: usize) -> BatchBuilder {
-        BatchBuilder { buf: BytesMut::with_capacity(bytes), header: BatchHeader::plain(0, NO_TIMESTAMP) }
+        BatchBuilder { buf: BytesMut::with_capacity(bytes), header: BatchHeader::new(0, NO_TIMESTAMP) }
     }
 
     /// Marks the batch as written by an idempotent producer (KIP-98). May be called before or after appending.

@@ -146,8 +146,8 @@ mod tests {
 
         #[test]
         fn arbitrary_payloads_never_panic(payload in prop::collection::vec(any::<u8>(), 0..200), count: i32, attributes in 0i16..8) {
-            let header = BatchHeader { attributes, count, ..BatchHeader::plain(1, 0) };
-            let _ = first(header.batch(&payload)).unwrap().records(1 << 20);
+            let header = BatchHeader { attributes, count, ..BatchHeader::new(1, 0) };
+            let _ = first(header.encode(&payload)).unwrap().records(1 << 20);
         }
     }
 
@@ -182,7 +182,7 @@ mod tests {
 
     #[test]
     fn an_empty_compressed_control_batch_has_no_records() {
-        let batch = first(BatchHeader { attributes: 0x21, ..BatchHeader::plain(0, 0) }.batch(&[])).unwrap();
+        let batch = first(BatchHeader { attributes: 0x21, ..BatchHeader::new(0, 0) }.encode(&[])).unwrap();
         assert!(batch.view().is_control());
         assert_eq!(batch.records(0), Ok(Vec::new()));
     }

@@ -38,7 +38,7 @@ fn error_action(error: ErrorCode) -> ErrorAction {
 
 impl ReplicaManager {
     /// Resolves when there is an ISR change to propose. Only one task may wait at a time.
-    pub async fn isr_wanted(&self) {
+    pub async fn wait_for_isr_changes(&self) {
         self.shared().isr.non_empty().await;
     }
 
@@ -63,7 +63,7 @@ impl ReplicaManager {
     /// Handles the response to `sent`; an accepted change takes effect with its metadata image. With `None`, the
     /// request failed or its outcome is unknown. The changes then stay pending, which keeps acknowledged records safe
     /// either way, and are retried. True if there is something to retry after a backoff.
-    pub fn isr_answered(&self, sent: Vec<IsrChange>, response: Option<PerPartition<IsrState>>) -> bool {
+    pub fn handle_isr_response(&self, sent: Vec<IsrChange>, response: Option<PerPartition<IsrState>>) -> bool {
         let response = response.unwrap_or_default();
         let mut retry = false;
         for change in &sent {

@@ -10,7 +10,7 @@ pub enum PartitionError {
     Unknown,
     /// The partition exists and has no replica on this broker (NOT_LEADER_OR_FOLLOWER).
     #[error("this broker has no replica of the partition")]
-    NotHere,
+    NotLocal,
     /// Its log directory is offline (KAFKA_STORAGE_ERROR).
     #[error("the partition's log directory is offline: {0}")]
     Offline(StoreError),
@@ -91,7 +91,7 @@ pub enum MoveError {
     Unknown,
     /// The partition has no replica on this broker (REPLICA_NOT_AVAILABLE).
     #[error("this broker has no replica of the partition")]
-    NotHere,
+    NotLocal,
     /// KAFKA_STORAGE_ERROR
     #[error(transparent)]
     Storage(#[from] StoreError),

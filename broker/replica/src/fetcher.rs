@@ -333,12 +333,12 @@ impl Fetcher {
 
     /// Cancels the in-flight request without a backoff. The caller must discard its response; the next request is a
     /// full one.
-    pub fn abandoned(&self) {
+    pub fn cancel_request(&self) {
         self.inner.lock().full = true;
     }
 
     /// Pauses the partitions until `until_ms`, for replication throttling.
-    pub fn hold(&self, keys: &BTreeSet<PartitionKey>, until_ms: i64) {
+    pub fn throttle_until(&self, keys: &BTreeSet<PartitionKey>, until_ms: i64) {
         let mut inner = self.inner.lock();
         keys.iter().for_each(|key| inner.pause_until(*key, until_ms));
     }

@@ -93,7 +93,7 @@ impl ReplicaManager {
         dir.store()?;
         let partition = self.partition(topic, index).map_err(|error| match error {
             PartitionError::Unknown => MoveError::Unknown,
-            PartitionError::NotHere => MoveError::NotHere,
+            PartitionError::NotLocal => MoveError::NotLocal,
             PartitionError::Offline(error) => MoveError::Storage(error),
         })?;
         let next = Arc::new(Move {
@@ -131,7 +131,7 @@ impl ReplicaManager {
 
     /// Starts moving a limited number of replicas out of drained directories, each to the directory with the most free
     /// space. False if a replica fits in no other directory.
-    pub async fn leave_drained(self: &Arc<Self>) -> bool {
+    pub async fn move_out_of_drained_dirs(self: &Arc<Self>) -> bool {
         let manager = self.clone();
         let planned = tokio::task::spawn_blocking(move || manager.plan_drain()).await;
         let (moves, all_fit) = planned.unwrap_or((Vec::new(), true));

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use millrace_log::{DirSetup, LogDir, LogManager, LogRequest, PartitionKey, Slot};
 use millrace_metadata::config::TopicConfig;
-use millrace_metadata::operation::Holder;
+use millrace_metadata::operation::ReplicaLocation;
 use millrace_metadata::{DirId, Image, NodeId, PartitionImage, ResourceKind, TopicId, TopicImage, diff};
 use millrace_store::StoreError;
 use parking_lot::{Mutex, RwLock};
@@ -167,7 +167,7 @@ impl ReplicaManager {
         let mut applied = self.applied.lock();
         let brokers_changed = self.shared.set_brokers(image);
         for dir in self.dirs() {
-            dir.set_drained(image.drained().contains(&Holder { broker: self.node_id, dir: Some(dir.id()) }));
+            dir.set_drained(image.drained().contains(&ReplicaLocation { broker: self.node_id, dir: Some(dir.id()) }));
         }
         let empty = Arc::new(Image::default());
         let first = applied.is_none();
@@ -452,7 +452,7 @@ fn find(replicas: Option<&Replicas>, index: i32) -> Result<Arc<Partition>, Parti
     match replicas.partitions.get(&index) {
         Some(Replica::Online(partition)) => Ok(partition.clone()),
         Some(Replica::Offline(error)) => Err(PartitionError::Offline((**error).clone())),
-        None if usize::try_from(index).is_ok_and(|i| i < replicas.count) => Err(PartitionError::NotHere),
+        None if usize::try_from(index).is_ok_and(|i| i < replicas.count) => Err(PartitionError::NotLocal),
         None => Err(PartitionError::Unknown),
     }
 }

@@ -159,7 +159,7 @@ impl Partition {
     }
 
     /// Whether the ISR satisfies `min.insync.replicas`, so that acks=all is accepted.
-    pub fn has_enough_in_sync(&self) -> bool {
+    pub fn has_min_isr(&self) -> bool {
         let state = self.state.read();
         state.isr.len() >= self.effective_min_isr(state.replicas.len())
     }
@@ -327,7 +327,7 @@ impl Partition {
         Ok(Accepted { appended, ack: Acknowledgement { wait } })
     }
 
-    /// Validates a batch that was returned in [`millrace_log::AppendError::TakesLong`], for a second call of
+    /// Validates a batch that was returned in [`millrace_log::AppendError::NeedsBlockingValidation`], for a second call of
     /// [`Partition::append_as_leader`]. Holds no lock.
     pub fn check(&self, records: BytesMut, cx: AppendCx) -> Result<Incoming, AppendError> {
         let AppendCx { origin, api_version, now_ms, after_gap, .. } = cx;
@@ -380,7 +380,7 @@ impl Partition {
     }
 
     /// In-sync followers that can serve `offset` to a consumer; empty unless this broker is the leader.
-    pub fn holders(&self, offset: i64) -> Vec<ReadReplica> {
+    pub fn read_replicas(&self, offset: i64) -> Vec<ReadReplica> {
         self.progress.with_isr_tracker(|tracker, _| tracker.read_replicas(offset)).unwrap_or_default()
     }
 
@@ -410,7 +410,7 @@ impl Partition {
     }
 
     /// Resolves when every live replica's log start offset is at least `start` (`DelayedDeleteRecords.scala`).
-    pub async fn trimmed_everywhere(&self, start: i64, timeout: Duration) -> Result<(), CommitError> {
+    pub async fn wait_for_low_watermark(&self, start: i64, timeout: Duration) -> Result<(), CommitError> {
         let brokers = self.shared.brokers();
         match self.progress.wait_for_low_watermark(start, &brokers)? {
             None => Ok(()),

@@ -143,7 +143,7 @@ impl Partition {
     }
 
     /// As [`Partition::read`], but blocks on disk in the calling thread.
-    pub fn read_now(&self, spec: FetchSpec<'_>) -> Result<FetchData, ReadError> {
+    pub fn read_blocking(&self, spec: FetchSpec<'_>) -> Result<FetchData, ReadError> {
         let found = loop {
             match self.begin_read(spec) {
                 Ok(ReadStep::Disk(data, read)) => {
@@ -244,7 +244,7 @@ impl Partition {
         let read = ReadSpec { from: spec.offset, until, max_bytes, at_least_one, copy: false };
         match self.log().read_tail(read)? {
             TailRead::Hit(chunk) => Ok(ReadStep::Done(with_batches(data, chunk))),
-            TailRead::Below => {
+            TailRead::Miss => {
                 // Only a follower outside the ISR makes a bulk copy; in-sync followers all read the same recent data.
                 let copy = matches!(spec.reader, Reader::Replica { id, .. } if self.is_out_of_sync(id));
                 Ok(ReadStep::Disk(data, ReadSpec { copy, ..read }))

@@ -85,7 +85,7 @@ impl Run {
             Step::IsrUnknown(id) if c.is_up(id) => {
                 let manager = c.node(id).manager.clone();
                 let sent = manager.isr_changes(c.now_ms);
-                manager.isr_answered(sent, None);
+                manager.handle_isr_response(sent, None);
             }
             Step::Tick(id) if c.is_up(id) => c.node(id).manager.tick(c.now_ms),
             Step::ExceedLagTime => c.now_ms += LONG_MS,

@@ -37,8 +37,8 @@ async fn the_high_watermark_waits_for_durability_on_the_whole_isr() {
     acked.await.unwrap();
     c.fetch(2, true);
     assert_eq!(c.p(2).high_watermark(), 1);
-    assert!(matches!(c.p(2).read_now(consumer(Reader::Consumer, 0)), Err(ReadError::NotLeader)));
-    assert_eq!(c.p(2).read_now(consumer(Reader::ConsumerAnywhere, 0)).unwrap().batches.len(), 1);
+    assert!(matches!(c.p(2).read_blocking(consumer(Reader::Consumer, 0)), Err(ReadError::NotLeader)));
+    assert_eq!(c.p(2).read_blocking(consumer(Reader::ConsumerAnywhere, 0)).unwrap().batches.len(), 1);
 }
 
 #[tokio::test]
@@ -52,13 +52,13 @@ async fn only_the_leader_reports_out_of_range_or_divergence_to_consumers() {
     c.settle();
     let at =
         |offset, last_fetched_epoch| FetchSpec { last_fetched_epoch, ..consumer(Reader::ConsumerAnywhere, offset) };
-    assert!(c.p(2).read_now(at(1, 0)).unwrap().bytes > 0);
+    assert!(c.p(2).read_blocking(at(1, 0)).unwrap().bytes > 0);
     for spec in [at(4, -1), at(0, -1), at(4, 0), at(3, 1)] {
-        let leader = c.p(1).read_now(spec);
+        let leader = c.p(1).read_blocking(spec);
         let rejected =
             leader.as_ref().map_or_else(|e| matches!(e, ReadError::OutOfRange { .. }), |d| d.diverging.is_some());
         assert!(rejected, "{spec:?}: {leader:?}");
-        assert!(matches!(c.p(2).read_now(spec), Err(ReadError::NotLeader)), "{spec:?}");
+        assert!(matches!(c.p(2).read_blocking(spec), Err(ReadError::NotLeader)), "{spec:?}");
         assert!(matches!(c.p(2).read(spec).await, Err(ReadError::NotLeader)), "{spec:?}");
     }
 }
@@ -202,11 +202,11 @@ async fn an_isr_change_stays_pending_after_an_unknown_outcome_but_not_after_a_re
     assert_eq!(sent.len(), 1);
     assert_eq!(sent[0].isr, vec![(1, 1)]);
     assert!(manager.isr_changes(c.now_ms).is_empty(), "one in flight");
-    manager.isr_answered(sent.clone(), None);
+    manager.handle_isr_response(sent.clone(), None);
     assert_eq!(manager.isr_changes(c.now_ms), sent, "retried");
     assert_eq!(c.p(1).high_watermark(), 0);
     let rejected = vec![(KEY, Err(millrace_metadata::ErrorCode::IneligibleReplica.into()))];
-    manager.isr_answered(sent, Some(rejected));
+    manager.handle_isr_response(sent, Some(rejected));
     assert!(manager.isr_changes(c.now_ms).is_empty());
     manager.tick(c.now_ms);
     assert_eq!(manager.isr_changes(c.now_ms).len(), 1);
@@ -224,11 +224,11 @@ async fn a_delayed_isr_expansion_limits_the_high_watermark_after_its_retry_is_re
     let manager = c.node(1).manager.clone();
     let late = manager.isr_changes(c.now_ms);
     assert_eq!(late[0].isr.len(), 3);
-    assert!(manager.isr_answered(late.clone(), None));
+    assert!(manager.handle_isr_response(late.clone(), None));
     let retry = manager.isr_changes(c.now_ms);
     assert_eq!(retry, late);
     let rejected = vec![(KEY, Err(millrace_metadata::ErrorCode::IneligibleReplica.into()))];
-    assert!(manager.isr_answered(retry, Some(rejected)));
+    assert!(manager.handle_isr_response(retry, Some(rejected)));
     let end = append_on_two(&mut c, 1001);
     assert_eq!(c.p(1).high_watermark(), end - 1, "broker 3 may still join the ISR");
     // Once the leader has fenced its earlier proposal, it continues without broker 3.
@@ -325,7 +325,7 @@ async fn a_new_replica_starts_where_the_leader_does_even_within_a_batch() {
     assert_eq!(c.state().isr.len(), 2);
     c.kill(1);
     c.apply(2);
-    let data = c.p(2).read_now(consumer(Reader::Consumer, 14)).unwrap();
+    let data = c.p(2).read_blocking(consumer(Reader::Consumer, 14)).unwrap();
     assert_eq!((data.batches.len(), data.high_watermark), (1, 20));
 }
 
@@ -341,8 +341,8 @@ async fn delete_records_waits_for_all_live_replicas() {
     assert_eq!(c.p(1).low_watermark(), 0);
     assert_eq!(c.p(1).trim(3).await.unwrap(), 3);
     let partition = c.p(1);
-    assert_eq!(partition.trimmed_everywhere(3, SOON).await, Err(CommitError::TimedOut));
-    let everywhere = tokio::spawn(async move { partition.trimmed_everywhere(3, LATE).await });
+    assert_eq!(partition.wait_for_low_watermark(3, SOON).await, Err(CommitError::TimedOut));
+    let everywhere = tokio::spawn(async move { partition.wait_for_low_watermark(3, LATE).await });
     c.settle();
     assert_eq!(everywhere.await.unwrap(), Ok(()));
     assert_eq!((c.p(2).log_start_offset(), c.p(3).log_start_offset(), c.p(1).low_watermark()), (3, 3, 3));
@@ -351,14 +351,14 @@ async fn delete_records_waits_for_all_live_replicas() {
     c.fetch(2, true);
     c.fetch(2, true);
     let partition = c.p(1);
-    assert_eq!(partition.trimmed_everywhere(4, SOON).await, Err(CommitError::TimedOut));
+    assert_eq!(partition.wait_for_low_watermark(4, SOON).await, Err(CommitError::TimedOut));
     c.kill(3);
     c.apply(1);
-    assert_eq!(partition.trimmed_everywhere(4, SOON).await, Ok(()));
+    assert_eq!(partition.wait_for_low_watermark(4, SOON).await, Ok(()));
     assert_eq!(partition.low_watermark(), 4);
     // A leader change fails the wait.
     assert_eq!(partition.trim(5).await.unwrap(), 5);
-    let ended = tokio::spawn(async move { partition.trimmed_everywhere(5, LATE).await });
+    let ended = tokio::spawn(async move { partition.wait_for_low_watermark(5, LATE).await });
     tokio::task::yield_now().await;
     c.change(PartitionDelta { leader: Some(2), ..PartitionDelta::default() });
     c.apply(1);
@@ -452,7 +452,7 @@ async fn the_high_watermark_checkpoint_survives_a_restart() {
     c.restart(1);
     // Below min.insync.replicas it commits nothing new, but still serves committed records.
     assert!(c.p(1).is_leader() && c.p(1).is_high_watermark_current());
-    assert_eq!(c.p(1).read_now(consumer(Reader::Consumer, 0)).unwrap().batches.len(), 1);
+    assert_eq!(c.p(1).read_blocking(consumer(Reader::Consumer, 0)).unwrap().batches.len(), 1);
 }
 
 #[tokio::test]
@@ -476,7 +476,7 @@ async fn leadership_of_an_earlier_incarnation_is_ignored() {
 fn follow(partition: &Partition, feed: &Arc<ChangeFeed>, offset: i64) -> Result<FetchData, ReadError> {
     let subscriber = Some(Subscriber { feed, slot: 7 });
     let reader = Reader::Replica { id: 2, broker_epoch: -1, log_start: 0, now_ms: 0, subscriber };
-    partition.read_now(consumer(reader, offset))
+    partition.read_blocking(consumer(reader, offset))
 }
 
 fn feed(connection: u64) -> Arc<ChangeFeed> {

@@ -45,7 +45,7 @@ async fn pair(partitions: i32, lag: Duration) -> Pair {
         "broker.session.timeout.ms=600000".to_owned(),
         format!("replica.lag.time.max.ms={}", lag.as_millis()),
     ];
-    let settings = Settings::gather(None, std::iter::empty(), &overrides).unwrap();
+    let settings = Settings::load(None, std::iter::empty(), &overrides).unwrap();
     let live = Arc::new(LiveConfig::new(settings).unwrap());
     let running = start(live, None, Arc::new(Loggers::default())).await.unwrap();
     let broker = running.broker().clone();
@@ -54,7 +54,7 @@ async fn pair(partitions: i32, lag: Duration) -> Pair {
     let mut topic = NewTopic::new(TOPIC, -1, -1);
     topic.assignments = (0..partitions).map(|index| (index, vec![broker.node_id, FOLLOWER])).collect();
     let command = Command::CreateTopics { topics: vec![topic], validate_only: false };
-    let created = broker.submit_and_serve(command).await.unwrap();
+    let created = broker.submit_and_apply(command).await.unwrap();
     assert!(matches!(&created, Reply::CreateTopics(all) if all[0].is_ok()), "{created:?}");
     Pair { running, broker, follower, _dir: dir, _following: following }
 }
@@ -73,11 +73,11 @@ async fn join(broker: &Broker) -> i64 {
     };
     let cluster_id = broker.cluster_id.clone();
     let command = Command::RegisterBroker { cluster_id, registration, unclean: false };
-    let Reply::RegisterBroker(Ok(registered)) = broker.submit_and_serve(command).await.unwrap() else {
+    let Reply::RegisterBroker(Ok(registered)) = broker.submit_and_apply(command).await.unwrap() else {
         panic!("not registered");
     };
     let heartbeat = Heartbeat::new(FOLLOWER, registered.epoch, u64::MAX);
-    broker.submit_and_serve(Command::BrokerHeartbeat(heartbeat)).await.unwrap();
+    broker.submit_and_apply(Command::BrokerHeartbeat(heartbeat)).await.unwrap();
     assert!(!broker.image().broker(FOLLOWER).unwrap().fenced);
     registered.epoch
 }
@@ -123,7 +123,7 @@ impl Pair {
         let mut payload = Vec::new();
         let value = vec![7; bytes];
         put_record(&mut payload, Record { timestamp_delta: 0, offset_delta: 0, key: None, value: Some(&value) }, &[]);
-        let batch = BatchHeader::plain(1, 1_000).batch(&payload);
+        let batch = BatchHeader::new(1, 1_000).encode(&payload);
         let cx = AppendCx { acks: -1, origin: Origin::Client, api_version: 9, now_ms: 1_000, after_gap: false };
         self.leader(index).append_as_leader(batch, cx).unwrap().appended.last_offset + 1
     }
@@ -163,7 +163,7 @@ async fn records_are_acknowledged_when_the_follower_has_them() {
         assert_eq!(follower.durable_end_offset(), pair.leader(index).log_end_offset());
     }
     assert!(pair.follower.meters.bytes_in() > 100_000);
-    assert_eq!(pair.broker.meters.bytes_out(), pair.follower.meters.bytes_in());
+    assert_eq!(pair.broker.replication_metrics.bytes_out(), pair.follower.meters.bytes_in());
     fetching.abort();
     pair.stop().await;
 }

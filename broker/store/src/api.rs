@@ -103,7 +103,7 @@ pub enum TailRead {
     /// The read was served from memory. The chunk is empty at the log end.
     Hit(ReadChunk),
     /// `from` lies before the in-memory tail: use [`Plog::read`], which may block on the disk.
-    Below,
+    Miss,
 }
 
 /// Limits of a read.

@@ -247,7 +247,7 @@ impl Plog for Handle {
         let state = self.log.state.lock();
         let from = spec.from.max(state.log_start);
         if from < state.stored_end {
-            return TailRead::Below;
+            return TailRead::Miss;
         }
         let mut chunk = ReadChunk::default();
         state.read(from, &mut ReadBudget::new(&spec), &mut chunk);

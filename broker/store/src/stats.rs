@@ -37,7 +37,7 @@ pub struct StoreStats {
     /// Duration of ingestion, per segment.
     pub ingest: Latency,
     /// Live bytes that merges have copied.
-    pub evacuated_bytes: u64,
+    pub merged_bytes: u64,
     pub dropped_buckets: u64,
     /// Gauges.
     pub queued_ops: u64,
@@ -137,7 +137,7 @@ impl Stats {
             ingests: ingest.count(),
             ingested_bytes: get(&self.ingested),
             ingest,
-            evacuated_bytes: get(&self.merged),
+            merged_bytes: get(&self.merged),
             dropped_buckets: get(&self.dropped),
             tail_bytes: get(&self.tail),
             ..StoreStats::default()

@@ -47,7 +47,7 @@ fn append_and_read(s: &mut dyn Subject) {
         assert_eq!(extents.last().unwrap().max_timestamp, 1_045);
         match log.read_tail(spec(0, i64::MAX)) {
             TailRead::Hit(chunk) => assert_eq!((chunk.batches.len(), round), (10, 0)),
-            TailRead::Below => assert_eq!(round, 1),
+            TailRead::Miss => assert_eq!(round, 1),
         }
         assert!(matches!(log.read_tail(spec(50, i64::MAX)), TailRead::Hit(c) if c.batches.is_empty()));
         assert_eq!(log.tail().len(), if round == 0 { 10 } else { 0 });

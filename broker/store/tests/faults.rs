@@ -411,7 +411,7 @@ fn retention_reclaims_space_and_keeps_live_batches() {
     fast.set_log_start(990).unwrap();
     wait_size_below(&s, 1_500_000);
     let stats = s.get().stats();
-    assert!(stats.evacuated_bytes > 0 && stats.dropped_buckets > 0, "{stats:?}");
+    assert!(stats.merged_bytes > 0 && stats.dropped_buckets > 0, "{stats:?}");
     assert_eq!(bases(&*fast, 0), (990..1_000).collect::<Vec<_>>());
     assert_eq!(end_of(&s), 20);
     drop((slow, fast));

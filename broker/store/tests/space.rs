@@ -88,7 +88,7 @@ fn data_that_expires_in_write_order_is_never_merged() {
     }
     s.get().roll().unwrap();
     wait_within_bound(&s, 5 * KEPT as u64 * BATCH as u64);
-    assert_eq!(s.get().stats().evacuated_bytes, 0);
+    assert_eq!(s.get().stats().merged_bytes, 0);
     for (log, _) in &logs {
         assert_eq!(bases(&**log, 0), (2_000 - KEPT..2_000).collect::<Vec<_>>());
     }
@@ -162,10 +162,10 @@ fn merges_wait_for_further_deletions() {
     // The ingester checks for merges after each segment.
     fill(std::slice::from_ref(&kept), 200, BATCH);
     s.get().roll().unwrap();
-    assert_eq!(s.get().stats().evacuated_bytes, 0);
+    assert_eq!(s.get().stats().merged_bytes, 0);
     // An explicit reclaim does not wait.
     s.get().reclaim().unwrap();
-    assert!(s.get().stats().evacuated_bytes > 0);
+    assert!(s.get().stats().merged_bytes > 0);
     assert_eq!(bases(&*kept.0, 0), (0..700).collect::<Vec<_>>());
 }
 

@@ -93,7 +93,7 @@ impl Client {
     }
 
     /// The underlying stream, for SASL authentication. Use it only between requests.
-    pub fn line(&mut self) -> &mut (dyn Transport + 'static) {
+    pub fn stream_mut(&mut self) -> &mut (dyn Transport + 'static) {
         &mut *self.stream
     }
 

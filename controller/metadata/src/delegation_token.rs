@@ -38,7 +38,7 @@ impl DelegationToken {
 
     /// Whether the principal is the token's owner, requester or one of its renewers
     /// (`TokenInformation.ownerOrRenewer`).
-    pub fn concerns(&self, principal: &str) -> bool {
+    pub fn involves(&self, principal: &str) -> bool {
         self.requester == principal || self.is_renewable_by(principal)
     }
 }
@@ -48,7 +48,7 @@ impl DelegationToken {
 pub struct TokenCommand {
     /// The authenticated principal.
     pub requester: String,
-    pub wish: TokenAction,
+    pub action: TokenAction,
 }
 
 /// See [`TokenCommand`]. Periods are in ms.

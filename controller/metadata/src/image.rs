@@ -238,7 +238,7 @@ impl Image {
     pub fn revision_for(&self, broker: NodeId) -> Option<&RevisionId> {
         match self.operations().open().and_then(|operation| operation.revision_for(broker)) {
             Some(to) => to.as_ref(),
-            None => self.configurations().applied().now.as_ref(),
+            None => self.configurations().applied().current.as_ref(),
         }
     }
 
@@ -332,8 +332,8 @@ impl Image {
             Record::RevisionReport(report) => Arc::make_mut(&mut self.configurations).set_report(report),
             Record::Operation(operation) => Arc::make_mut(&mut self.operations).set(operation),
             Record::RemoveOperation { id } => Arc::make_mut(&mut self.operations).remove(*id),
-            Record::Drained { holder, drained: true } => drop(Arc::make_mut(&mut self.drained).insert(*holder)),
-            Record::Drained { holder, drained: false } => drop(Arc::make_mut(&mut self.drained).remove(holder)),
+            Record::Drained { location, drained: true } => _ = Arc::make_mut(&mut self.drained).insert(*location),
+            Record::Drained { location, drained: false } => _ = Arc::make_mut(&mut self.drained).remove(location),
         }
     }
 

@@ -47,11 +47,11 @@ pub struct NewRevision {
 /// The currently applied revision.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Applied {
-    pub now: Option<RevisionId>,
+    pub current: Option<RevisionId>,
     /// The previous revision, which a rollback restores.
-    pub before: Option<RevisionId>,
+    pub previous: Option<RevisionId>,
     /// The cluster-wide values that this revision overwrote; `None` for a key that was unset.
-    pub covered: BTreeMap<String, Option<String>>,
+    pub overwritten: BTreeMap<String, Option<String>>,
 }
 
 /// A broker's report on its target revision.
@@ -60,9 +60,9 @@ pub struct RevisionReport {
     pub broker: NodeId,
     /// The epoch of the reporting incarnation.
     pub broker_epoch: i64,
-    pub runs: Option<RevisionId>,
+    pub running: Option<RevisionId>,
     /// The revision that the broker rejected (`None` for no configuration), and why.
-    pub refused: Option<(Option<RevisionId>, String)>,
+    pub rejected: Option<(Option<RevisionId>, String)>,
 }
 
 /// All named configurations, the applied revision and the brokers' reports.
@@ -133,7 +133,7 @@ impl Configurations {
     /// The dynamic settings of a revision. Empty if the revision does not exist.
     fn live(&self, id: Option<&RevisionId>) -> ConfigMap {
         let revision = id.and_then(|id| self.revision(id));
-        revision.map(|r| revision::parts(&r.properties).live).unwrap_or_default()
+        revision.map(|r| revision::parts(&r.properties).dynamic).unwrap_or_default()
     }
 
     /// Returns the cluster-wide dynamic config after revision `to` replaces the applied one, and the values that `to`
@@ -144,9 +144,9 @@ impl Configurations {
         now: &ConfigMap,
         to: Option<&RevisionId>,
     ) -> (ConfigMap, BTreeMap<String, Option<String>>) {
-        let (old, new) = (self.live(self.applied.now.as_ref()), self.live(to));
+        let (old, new) = (self.live(self.applied.current.as_ref()), self.live(to));
         let mut values = now.clone();
-        for (key, before) in &self.applied.covered {
+        for (key, before) in &self.applied.overwritten {
             if now.get(key).is_none() || now.get(key) != old.get(key) {
                 continue;
             }
@@ -207,10 +207,10 @@ mod tests {
         let first = map(&[("log.retention.ms", "7")]);
         let (second, covered) = all.cluster_values(&first, Some(&id(1)));
         assert_eq!(second, map(&[("log.retention.ms", "5"), ("message.max.bytes", "9")]));
-        all.apply(&Applied { now: Some(id(1)), before: None, covered });
+        all.apply(&Applied { current: Some(id(1)), previous: None, overwritten: covered });
         let (third, covered) = all.cluster_values(&second, Some(&id(2)));
         assert_eq!(third, map(&[("log.retention.ms", "7"), ("message.max.bytes", "8")]));
-        all.apply(&Applied { now: Some(id(2)), before: Some(id(1)), covered });
+        all.apply(&Applied { current: Some(id(2)), previous: Some(id(1)), overwritten: covered });
         assert_eq!(all.cluster_values(&third, None).0, first);
     }
 
@@ -218,7 +218,7 @@ mod tests {
     fn values_changed_after_the_rollout_are_kept() {
         let mut all = with(&["log.retention.ms=5"]);
         let (_, covered) = all.cluster_values(&map(&[]), Some(&id(1)));
-        all.apply(&Applied { now: Some(id(1)), before: None, covered });
+        all.apply(&Applied { current: Some(id(1)), previous: None, overwritten: covered });
         let changed = map(&[("log.retention.ms", "6")]);
         assert_eq!(all.cluster_values(&changed, None).0, changed);
         assert_eq!(all.cluster_values(&map(&[]), None).0, map(&[]));

@@ -18,7 +18,7 @@ pub struct ReplicaLocation {
 
 impl ReplicaLocation {
     /// Whether a replica of the partition is here, or may be: a broker chooses a directory before it reports it.
-    pub fn holds(&self, partition: &PartitionImage) -> bool {
+    pub fn has_replica(&self, partition: &PartitionImage) -> bool {
         match (partition.dir_of(self.broker), self.dir) {
             (None, _) => false,
             (Some(_), None) => true,
@@ -39,7 +39,7 @@ pub struct Placement {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RebalanceLimits {
     /// Partitions that move concurrently, at least 1.
-    pub at_once: i32,
+    pub concurrency: i32,
     /// The inbound and the outbound replication throttle of each broker; 0 for no limit (KIP-73).
     pub bytes_per_second: i64,
 }
@@ -50,7 +50,7 @@ pub enum OperationKind {
     Apply { to: Option<RevisionId> },
     /// Moves all replicas away in batches and blocks new ones. `path` is the directory's path on its broker. `held`
     /// lists the topics that are currently throttled.
-    Drain { holder: ReplicaLocation, path: String, bytes_per_second: i64, held: Vec<String> },
+    Drain { location: ReplicaLocation, path: String, bytes_per_second: i64, throttled_topics: Vec<String> },
     /// Reassigns `partitions` partitions according to a plan. `left` holds the unfinished placements and is updated
     /// when the operation ends.
     Rebalance { partitions: i32, left: Arc<[Placement]>, pace: RebalanceLimits },
@@ -68,7 +68,9 @@ impl OperationKind {
     /// Whether both operations have the same goal.
     pub fn has_same_goal(&self, other: &OperationKind) -> bool {
         match (self, other) {
-            (OperationKind::Drain { holder, .. }, OperationKind::Drain { holder: same, .. }) => holder == same,
+            (OperationKind::Drain { location: holder, .. }, OperationKind::Drain { location: same, .. }) => {
+                holder == same
+            }
             _ => self == other,
         }
     }
@@ -77,8 +79,8 @@ impl OperationKind {
     pub fn target(&self) -> Option<String> {
         match self {
             OperationKind::Apply { to } => to.as_ref().map(RevisionId::to_string),
-            OperationKind::Drain { holder: ReplicaLocation { broker, dir: None }, .. } => Some(broker.to_string()),
-            OperationKind::Drain { holder, path, .. } => Some(format!("{}:{path}", holder.broker)),
+            OperationKind::Drain { location: ReplicaLocation { broker, dir: None }, .. } => Some(broker.to_string()),
+            OperationKind::Drain { location: holder, path, .. } => Some(format!("{}:{path}", holder.broker)),
             OperationKind::Rebalance { partitions, .. } => Some(partitions.to_string()),
         }
     }
@@ -88,10 +90,12 @@ impl fmt::Display for OperationKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             OperationKind::Apply { to } => write!(f, "apply {}", display_revision(to.as_ref())),
-            OperationKind::Drain { holder: ReplicaLocation { broker, dir: None }, .. } => {
+            OperationKind::Drain { location: ReplicaLocation { broker, dir: None }, .. } => {
                 write!(f, "drain broker {broker}")
             }
-            OperationKind::Drain { holder, path, .. } => write!(f, "drain {path} of broker {}", holder.broker),
+            OperationKind::Drain { location: holder, path, .. } => {
+                write!(f, "drain {path} of broker {}", holder.broker)
+            }
             OperationKind::Rebalance { partitions, .. } => write!(f, "rebalance {partitions} partition(s)"),
         }
     }
@@ -106,7 +110,7 @@ pub enum IgnoredBrokers {
 }
 
 impl IgnoredBrokers {
-    pub fn has(&self, broker: NodeId) -> bool {
+    pub fn contains(&self, broker: NodeId) -> bool {
         match self {
             IgnoredBrokers::None => false,
             IgnoredBrokers::One(one) => *one == broker,
@@ -141,7 +145,7 @@ impl OperationState {
     ];
 
     /// Whether this is a terminal state.
-    pub fn is_over(self) -> bool {
+    pub fn is_finished(self) -> bool {
         matches!(self, OperationState::Done | OperationState::Cancelled | OperationState::Failed)
     }
 
@@ -209,7 +213,7 @@ pub struct Operation {
     /// The requesting principal, such as `User:alice`.
     pub requester: String,
     pub created_ms: i64,
-    pub begun_ms: i64,
+    pub started_ms: i64,
     pub ended_ms: i64,
 }
 
@@ -229,7 +233,7 @@ pub struct Operations(BTreeMap<i64, Arc<Operation>>);
 impl Operations {
     /// The first unfinished operation. All others wait for it, except one that replaces a lost broker.
     pub fn open(&self) -> Option<&Arc<Operation>> {
-        self.0.values().find(|operation| !operation.state.is_over())
+        self.0.values().find(|operation| !operation.state.is_finished())
     }
 
     pub fn get(&self, id: i64) -> Option<&Arc<Operation>> {
@@ -268,7 +272,7 @@ impl Operations {
 pub struct OperationCommand {
     /// The requesting principal, such as `User:alice`.
     pub requester: String,
-    pub wish: OperationAction,
+    pub action: OperationAction,
     /// Creates the operation paused; it starts when it is resumed.
     pub paused: bool,
 }

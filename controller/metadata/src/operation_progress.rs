@@ -8,7 +8,7 @@ use crate::partition::PartitionImage;
 
 impl Placement {
     /// Whether the partition has its target replicas. True for a deleted partition.
-    pub fn is_reached(&self, image: &Image) -> bool {
+    pub fn is_complete(&self, image: &Image) -> bool {
         let topic = image.topic(&self.topic);
         let partition = topic.as_ref().and_then(|topic| topic.partition(self.partition));
         partition.is_none_or(|p| !p.is_reassigning() && p.replicas[..] == self.replicas[..])
@@ -26,11 +26,13 @@ impl Placement {
 impl OperationKind {
     /// The brokers whose health this operation ignores, because moving replicas off a lost broker is what repairs the
     /// cluster. Completed placements need no broker.
-    pub fn does_without(&self, image: &Image) -> IgnoredBrokers {
+    pub fn ignored_brokers(&self, image: &Image) -> IgnoredBrokers {
         match self {
-            OperationKind::Drain { holder: ReplicaLocation { broker, dir: None }, .. } => IgnoredBrokers::One(*broker),
+            OperationKind::Drain { location: ReplicaLocation { broker, dir: None }, .. } => {
+                IgnoredBrokers::One(*broker)
+            }
             OperationKind::Rebalance { left, .. } => {
-                let left = left.iter().filter(|placement| !placement.is_reached(image));
+                let left = left.iter().filter(|placement| !placement.is_complete(image));
                 IgnoredBrokers::AllExcept(left.flat_map(|placement| placement.replicas.iter().copied()).collect())
             }
             OperationKind::Apply { .. } | OperationKind::Drain { .. } => IgnoredBrokers::None,
@@ -47,14 +49,14 @@ impl Operation {
                 let changed = self.steps.iter().filter(|step| step.state == StepState::Changed).count();
                 (changed, self.steps.len())
             }
-            OperationKind::Drain { holder, .. } => {
+            OperationKind::Drain { location: holder, .. } => {
                 let left = image.topics_by_id().flat_map(|topic| &topic.partitions);
-                let left = left.filter(|partition| holder.holds(partition)).count();
+                let left = left.filter(|partition| holder.has_replica(partition)).count();
                 let all = usize::try_from(self.replicas).unwrap_or(0);
                 (all.saturating_sub(left), all)
             }
             OperationKind::Rebalance { partitions, left, .. } => {
-                let left = left.iter().filter(|placement| !placement.is_reached(image)).count();
+                let left = left.iter().filter(|placement| !placement.is_complete(image)).count();
                 let all = usize::try_from(*partitions).unwrap_or(0);
                 (all.saturating_sub(left), all)
             }

@@ -217,7 +217,7 @@ pub enum Record {
     },
     /// A drained broker or directory gets a new replica only if there is no alternative.
     Drained {
-        holder: ReplicaLocation,
+        location: ReplicaLocation,
         drained: bool,
     },
 }

@@ -2,7 +2,7 @@
 
 use millrace_kv::StoreError;
 use millrace_metadata::NodeId;
-use millrace_metadata::features::TooNew;
+use millrace_metadata::features::UnknownLevel;
 
 /// Why a controller failed to start. Nothing has been changed.
 #[derive(Debug, thiserror::Error)]
@@ -52,9 +52,9 @@ impl From<StoreError> for StartError {
     }
 }
 
-impl From<TooNew> for StartError {
-    fn from(newer: TooNew) -> Self {
-        let TooNew { name, level, known } = newer;
+impl From<UnknownLevel> for StartError {
+    fn from(newer: UnknownLevel) -> Self {
+        let UnknownLevel { name, level, known } = newer;
         StartError::TooNew { name, level, known }
     }
 }

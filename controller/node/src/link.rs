@@ -76,21 +76,21 @@ impl ControllerLink {
     /// `NOT_CONTROLLER` if there is no active controller.
     pub async fn quorum(&self) -> Result<QuorumInfo, ApiError> {
         match self.controller() {
-            Some(controller) if controller.leads() => Ok(controller.quorum()),
+            Some(controller) if controller.is_active() => Ok(controller.quorum()),
             _ => self.active().quorum().await,
         }
     }
 
     /// Whether the controller in this process is the only one, so that nothing can commit without it.
-    pub fn decides_alone(&self) -> bool {
-        self.controller().is_some_and(|controller| controller.leads() && controller.active().is_standalone())
+    pub fn is_sole_controller(&self) -> bool {
+        self.controller().is_some_and(|controller| controller.is_active() && controller.active().is_standalone())
     }
 
     /// Opens a [`HeartbeatSession`] with the active controller.
     ///
     /// # Errors
     /// `NOT_CONTROLLER` if there is none.
-    pub async fn attend(&self) -> Result<HeartbeatSession, ApiError> {
+    pub async fn open_heartbeat_session(&self) -> Result<HeartbeatSession, ApiError> {
         self.active().open_heartbeat_session().await
     }
 
@@ -119,7 +119,7 @@ impl ControllerLink {
     }
 
     /// Transfers Raft leadership to another voter, if the controller in this process is the leader.
-    pub async fn hand_over(&self) {
+    pub async fn transfer_leadership(&self) {
         if let Some(controller) = self.controller() {
             controller.hand_over().await;
         }

@@ -68,7 +68,7 @@ pub struct ControllerOptions {
     pub cluster_id: Option<String>,
     /// The node has belonged to a cluster before. A standalone controller must then find its metadata, because a new
     /// cluster would know no topic.
-    pub continues: bool,
+    pub had_cluster: bool,
     pub defaults: Defaults,
     /// The initial SCRAM users; ignored unless the cluster is new.
     pub first_users: Vec<ScramUser>,
@@ -93,7 +93,7 @@ pub struct ControllerOptions {
     pub fetch_timeout_ms: u64,
     /// A broker that sends no heartbeat for this long is fenced.
     pub broker_session_timeout_ms: i64,
-    pub duties: PeriodicTaskOptions,
+    pub periodic_tasks: PeriodicTaskOptions,
     pub clock: Clock,
     /// Seeds the generated ids; random in production.
     pub seed: u64,
@@ -111,7 +111,7 @@ impl ControllerOptions {
 
     /// Whether the metadata must already exist.
     pub(crate) fn requires_metadata(&self) -> bool {
-        self.continues && self.restored.is_none() && self.is_standalone()
+        self.had_cluster && self.restored.is_none() && self.is_standalone()
     }
 
     /// The address at which other nodes reach this controller, if it has one.
@@ -158,7 +158,7 @@ impl ControllerOptions {
             node_id,
             dir: dir.into(),
             cluster_id: None,
-            continues: false,
+            had_cluster: false,
             defaults: Defaults::default(),
             first_users: Vec::new(),
             voters: Vec::new(),
@@ -172,7 +172,7 @@ impl ControllerOptions {
             restored: None,
             fetch_timeout_ms: FETCH_TIMEOUT_MS,
             broker_session_timeout_ms: 3000,
-            duties: PeriodicTaskOptions::default(),
+            periodic_tasks: PeriodicTaskOptions::default(),
             clock: Arc::new(move || since_1970().map_or(0, |d| i64::try_from(d.as_millis()).unwrap_or(i64::MAX))),
             seed: rand::random(),
         }

@@ -3,7 +3,7 @@
 use millrace_metadata::Command;
 use millrace_metadata::command::{
     ConfigChange, ConfigOp, ConfigOpKind, DirAssignment, FeatureChange, FeatureChangeKind, Heartbeat, IsrChange,
-    MorePartitions, NewTopic, Reassignment, TopicRef,
+    NewPartitions, NewTopic, Reassignment, TopicRef,
 };
 
 use crate::acl::{acl_from_pb, acl_to_pb, filter_from_pb, filter_to_pb};
@@ -150,7 +150,7 @@ pub(crate) fn topic_ref_from_pb(topic: pb::TopicRef) -> Result<TopicRef, DecodeE
     }
 }
 
-fn more_partitions(t: &MorePartitions) -> pb::MorePartitions {
+fn more_partitions(t: &NewPartitions) -> pb::MorePartitions {
     let assignments =
         |list: &Vec<Vec<i32>>| pb::Assignments { replicas: map(list, |ids| pb::Nodes { ids: ids.clone() }) };
     pb::MorePartitions { name: t.name.clone(), count: t.count, assignments: t.assignments.as_ref().map(assignments) }
@@ -283,9 +283,9 @@ fn new_topic_from_pb(t: pb::NewTopic) -> Result<NewTopic, DecodeError> {
     })
 }
 
-fn more_partitions_from_pb(t: pb::MorePartitions) -> MorePartitions {
+fn more_partitions_from_pb(t: pb::MorePartitions) -> NewPartitions {
     let assignments = |list: pb::Assignments| list.replicas.into_iter().map(|n| n.ids).collect();
-    MorePartitions { name: t.name, count: t.count, assignments: t.assignments.map(assignments) }
+    NewPartitions { name: t.name, count: t.count, assignments: t.assignments.map(assignments) }
 }
 
 fn config_change_from_pb(change: pb::ConfigChange) -> Result<ConfigChange, DecodeError> {

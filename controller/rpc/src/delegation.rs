@@ -1,7 +1,7 @@
 //! Converts delegation tokens to and from protobuf.
 
 use millrace_metadata::TokenId;
-use millrace_metadata::delegation::{DelegationToken, TokenCommand, TokenWish};
+use millrace_metadata::delegation_token::{DelegationToken, TokenAction, TokenCommand};
 
 use crate::ids::id_bytes;
 use crate::pb::token_command::Action;
@@ -37,14 +37,14 @@ pub(crate) fn token_from_pb(token: pb::DelegationToken) -> Result<DelegationToke
 
 pub(crate) fn command_to_pb(command: &TokenCommand) -> pb::TokenCommand {
     let period = |id: &TokenId, period_ms: &i64| pb::TokenPeriod { id: id.0.to_vec(), period_ms: *period_ms };
-    let action = match &command.wish {
-        TokenWish::Create { owner, renewers, max_lifetime_ms } => Action::Create(pb::NewToken {
+    let action = match &command.action {
+        TokenAction::Create { owner, renewers, max_lifetime_ms } => Action::Create(pb::NewToken {
             owner: owner.clone(),
             renewers: renewers.clone(),
             max_lifetime_ms: *max_lifetime_ms,
         }),
-        TokenWish::Renew { id, period_ms } => Action::Renew(period(id, period_ms)),
-        TokenWish::Expire { id, period_ms } => Action::Expire(period(id, period_ms)),
+        TokenAction::Renew { id, period_ms } => Action::Renew(period(id, period_ms)),
+        TokenAction::Expire { id, period_ms } => Action::Expire(period(id, period_ms)),
     };
     pb::TokenCommand { requester: command.requester.clone(), action: Some(action) }
 }
@@ -52,10 +52,10 @@ pub(crate) fn command_to_pb(command: &TokenCommand) -> pb::TokenCommand {
 pub(crate) fn command_from_pb(command: pb::TokenCommand) -> Result<TokenCommand, DecodeError> {
     let wish = match command.action.ok_or(DecodeError::Unknown("delegation token action"))? {
         Action::Create(new) => {
-            TokenWish::Create { owner: new.owner, renewers: new.renewers, max_lifetime_ms: new.max_lifetime_ms }
+            TokenAction::Create { owner: new.owner, renewers: new.renewers, max_lifetime_ms: new.max_lifetime_ms }
         }
-        Action::Renew(period) => TokenWish::Renew { id: id_from_pb(&period.id)?, period_ms: period.period_ms },
-        Action::Expire(period) => TokenWish::Expire { id: id_from_pb(&period.id)?, period_ms: period.period_ms },
+        Action::Renew(period) => TokenAction::Renew { id: id_from_pb(&period.id)?, period_ms: period.period_ms },
+        Action::Expire(period) => TokenAction::Expire { id: id_from_pb(&period.id)?, period_ms: period.period_ms },
     };
-    Ok(TokenCommand { requester: command.requester, wish })
+    Ok(TokenCommand { requester: command.requester, action: wish })
 }

@@ -1,10 +1,11 @@
 //! Converts configurations and operations to and from protobuf.
 
-use millrace_metadata::configuration::{
+use millrace_metadata::named_config::{
     Applied, ConfigurationCommand, NewRevision, Revision, RevisionId, RevisionReport,
 };
 use millrace_metadata::operation::{
-    Holder, Operation, OperationCommand, OperationKind, OperationState, OperationWish, Pace, Placement, Step, StepState,
+    Operation, OperationAction, OperationCommand, OperationKind, OperationState, Placement, RebalanceLimits,
+    ReplicaLocation, Step, StepState,
 };
 
 use crate::pb::configuration_command::Action as ConfigurationAction;
@@ -35,28 +36,28 @@ pub(crate) fn revision_from_pb(new: pb::NewRevision) -> Result<NewRevision, Deco
 }
 
 pub(crate) fn applied_to_pb(applied: &Applied) -> pb::AppliedRevision {
-    let covered = applied.covered.iter().map(|(key, value)| pb::Covered { key: key.clone(), value: value.clone() });
+    let covered = applied.overwritten.iter().map(|(key, value)| pb::Covered { key: key.clone(), value: value.clone() });
     pb::AppliedRevision {
-        now: applied.now.as_ref().map(id_to_pb),
-        before: applied.before.as_ref().map(id_to_pb),
+        now: applied.current.as_ref().map(id_to_pb),
+        before: applied.previous.as_ref().map(id_to_pb),
         covered: covered.collect(),
     }
 }
 
 pub(crate) fn applied_from_pb(applied: pb::AppliedRevision) -> Applied {
     Applied {
-        now: applied.now.map(id_from_pb),
-        before: applied.before.map(id_from_pb),
-        covered: applied.covered.into_iter().map(|c| (c.key, c.value)).collect(),
+        current: applied.now.map(id_from_pb),
+        previous: applied.before.map(id_from_pb),
+        overwritten: applied.covered.into_iter().map(|c| (c.key, c.value)).collect(),
     }
 }
 
 pub(crate) fn report_to_pb(report: &RevisionReport) -> pb::RevisionReport {
-    let refused = report.refused.as_ref();
+    let refused = report.rejected.as_ref();
     pb::RevisionReport {
         broker: report.broker,
         broker_epoch: report.broker_epoch,
-        runs: report.runs.as_ref().map(id_to_pb),
+        runs: report.running.as_ref().map(id_to_pb),
         refused: refused.map(|(id, why)| pb::RefusedRevision { revision: id.as_ref().map(id_to_pb), why: why.clone() }),
     }
 }
@@ -65,39 +66,39 @@ pub(crate) fn report_from_pb(report: pb::RevisionReport) -> RevisionReport {
     RevisionReport {
         broker: report.broker,
         broker_epoch: report.broker_epoch,
-        runs: report.runs.map(id_from_pb),
-        refused: report.refused.map(|r| (r.revision.map(id_from_pb), r.why)),
+        running: report.runs.map(id_from_pb),
+        rejected: report.refused.map(|r| (r.revision.map(id_from_pb), r.why)),
     }
 }
 
-pub(crate) fn holder_to_pb(holder: &Holder) -> pb::Holder {
+pub(crate) fn holder_to_pb(holder: &ReplicaLocation) -> pb::Holder {
     pb::Holder { broker: holder.broker, dir: holder.dir.map(|dir| dir.0.to_vec()) }
 }
 
-pub(crate) fn holder_from_pb(holder: Option<pb::Holder>) -> Result<Holder, DecodeError> {
+pub(crate) fn holder_from_pb(holder: Option<pb::Holder>) -> Result<ReplicaLocation, DecodeError> {
     let holder = holder.ok_or(DecodeError::Unknown("broker or directory"))?;
-    Ok(Holder { broker: holder.broker, dir: holder.dir.map(|dir| dir_id(&dir)).transpose()? })
+    Ok(ReplicaLocation { broker: holder.broker, dir: holder.dir.map(|dir| dir_id(&dir)).transpose()? })
 }
 
-fn drain_to_pb(holder: &Holder, path: &str, bytes_per_second: i64, held: &[String]) -> pb::Drain {
+fn drain_to_pb(holder: &ReplicaLocation, path: &str, bytes_per_second: i64, held: &[String]) -> pb::Drain {
     pb::Drain { holder: Some(holder_to_pb(holder)), path: path.to_owned(), bytes_per_second, held: held.to_vec() }
 }
 
-fn rebalance_to_pb(partitions: i32, left: &[Placement], pace: &Pace) -> pb::Rebalance {
+fn rebalance_to_pb(partitions: i32, left: &[Placement], pace: &RebalanceLimits) -> pb::Rebalance {
     let placement =
         |p: &Placement| pb::Placement { topic: p.topic.clone(), partition: p.partition, replicas: p.replicas.clone() };
     pb::Rebalance {
         partitions,
         left: left.iter().map(placement).collect(),
-        at_once: pace.at_once,
+        at_once: pace.concurrency,
         bytes_per_second: pace.bytes_per_second,
     }
 }
 
-fn rebalance_from_pb(rebalance: pb::Rebalance) -> (i32, Vec<Placement>, Pace) {
+fn rebalance_from_pb(rebalance: pb::Rebalance) -> (i32, Vec<Placement>, RebalanceLimits) {
     let pb::Rebalance { partitions, left, at_once, bytes_per_second } = rebalance;
     let placement = |p: pb::Placement| Placement { topic: p.topic, partition: p.partition, replicas: p.replicas };
-    (partitions, left.into_iter().map(placement).collect(), Pace { at_once, bytes_per_second })
+    (partitions, left.into_iter().map(placement).collect(), RebalanceLimits { concurrency: at_once, bytes_per_second })
 }
 
 fn state_to_pb(state: OperationState) -> pb::OperationState {
@@ -125,7 +126,7 @@ fn step_to_pb(state: StepState) -> pb::StepState {
 pub(crate) fn operation_to_pb(operation: &Operation) -> pb::Operation {
     let kind = match &operation.kind {
         OperationKind::Apply { to } => Kind::Apply(pb::ApplyRevision { to: to.as_ref().map(id_to_pb) }),
-        OperationKind::Drain { holder, path, bytes_per_second, held } => {
+        OperationKind::Drain { location: holder, path, bytes_per_second, throttled_topics: held } => {
             Kind::Drain(drain_to_pb(holder, path, *bytes_per_second, held))
         }
         OperationKind::Rebalance { partitions, left, pace } => {
@@ -142,7 +143,7 @@ pub(crate) fn operation_to_pb(operation: &Operation) -> pb::Operation {
         reason: operation.reason.clone(),
         requester: operation.requester.clone(),
         created_ms: operation.created_ms,
-        begun_ms: operation.begun_ms,
+        begun_ms: operation.started_ms,
         ended_ms: operation.ended_ms,
         replicas: operation.replicas,
     }
@@ -152,10 +153,10 @@ pub(crate) fn operation_from_pb(operation: pb::Operation) -> Result<Operation, D
     let kind = match operation.kind.ok_or(DecodeError::Unknown("kind of operation"))? {
         Kind::Apply(apply) => OperationKind::Apply { to: apply.to.map(id_from_pb) },
         Kind::Drain(drain) => OperationKind::Drain {
-            holder: holder_from_pb(drain.holder)?,
+            location: holder_from_pb(drain.holder)?,
             path: drain.path,
             bytes_per_second: drain.bytes_per_second,
-            held: drain.held,
+            throttled_topics: drain.held,
         },
         Kind::Rebalance(rebalance) => {
             let (partitions, left, pace) = rebalance_from_pb(rebalance);
@@ -177,7 +178,7 @@ pub(crate) fn operation_from_pb(operation: pb::Operation) -> Result<Operation, D
         reason: operation.reason,
         requester: operation.requester,
         created_ms: operation.created_ms,
-        begun_ms: operation.begun_ms,
+        started_ms: operation.begun_ms,
         ended_ms: operation.ended_ms,
         replicas: operation.replicas,
     })
@@ -216,17 +217,17 @@ pub(crate) fn configuration_from_pb(command: pb::ConfigurationCommand) -> Result
 }
 
 pub(crate) fn command_to_pb(command: &OperationCommand, validate_only: bool) -> pb::OperationCommand {
-    let action = match &command.wish {
-        OperationWish::Apply(id) => Action::Apply(id_to_pb(id)),
-        OperationWish::RollBack => Action::RollBack(true),
-        OperationWish::Drain { holder, path, bytes_per_second } => {
+    let action = match &command.action {
+        OperationAction::Apply(id) => Action::Apply(id_to_pb(id)),
+        OperationAction::RollBack => Action::RollBack(true),
+        OperationAction::Drain { holder, path, bytes_per_second } => {
             Action::Drain(drain_to_pb(holder, path, *bytes_per_second, &[]))
         }
-        OperationWish::Undrain(holder) => Action::Undrain(holder_to_pb(holder)),
-        OperationWish::Pause(id) => Action::Pause(*id),
-        OperationWish::Resume(id) => Action::Resume(*id),
-        OperationWish::Cancel(id) => Action::Cancel(*id),
-        OperationWish::Rebalance { plan, pace } => Action::Rebalance(rebalance_to_pb(0, plan, pace)),
+        OperationAction::Undrain(holder) => Action::Undrain(holder_to_pb(holder)),
+        OperationAction::Pause(id) => Action::Pause(*id),
+        OperationAction::Resume(id) => Action::Resume(*id),
+        OperationAction::Cancel(id) => Action::Cancel(*id),
+        OperationAction::Rebalance { plan, pace } => Action::Rebalance(rebalance_to_pb(0, plan, pace)),
     };
     let (requester, paused) = (command.requester.clone(), command.paused);
     pb::OperationCommand { requester, action: Some(action), validate_only, paused }
@@ -234,21 +235,21 @@ pub(crate) fn command_to_pb(command: &OperationCommand, validate_only: bool) -> 
 
 pub(crate) fn command_from_pb(command: pb::OperationCommand) -> Result<OperationCommand, DecodeError> {
     let wish = match command.action.ok_or(DecodeError::Unknown("operation action"))? {
-        Action::Apply(id) => OperationWish::Apply(id_from_pb(id)),
-        Action::RollBack(_) => OperationWish::RollBack,
-        Action::Drain(drain) => OperationWish::Drain {
+        Action::Apply(id) => OperationAction::Apply(id_from_pb(id)),
+        Action::RollBack(_) => OperationAction::RollBack,
+        Action::Drain(drain) => OperationAction::Drain {
             holder: holder_from_pb(drain.holder)?,
             path: drain.path,
             bytes_per_second: drain.bytes_per_second,
         },
-        Action::Undrain(holder) => OperationWish::Undrain(holder_from_pb(Some(holder))?),
-        Action::Pause(id) => OperationWish::Pause(id),
-        Action::Resume(id) => OperationWish::Resume(id),
-        Action::Cancel(id) => OperationWish::Cancel(id),
+        Action::Undrain(holder) => OperationAction::Undrain(holder_from_pb(Some(holder))?),
+        Action::Pause(id) => OperationAction::Pause(id),
+        Action::Resume(id) => OperationAction::Resume(id),
+        Action::Cancel(id) => OperationAction::Cancel(id),
         Action::Rebalance(rebalance) => {
             let (_, plan, pace) = rebalance_from_pb(rebalance);
-            OperationWish::Rebalance { plan, pace }
+            OperationAction::Rebalance { plan, pace }
         }
     };
-    Ok(OperationCommand { requester: command.requester, wish, paused: command.paused })
+    Ok(OperationCommand { requester: command.requester, action: wish, paused: command.paused })
 }

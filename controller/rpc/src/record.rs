@@ -92,7 +92,7 @@ pub fn record_to_pb(record: &Record) -> pb::Record {
         Record::RevisionReport(report) => Kind::RevisionReport(report_to_pb(report)),
         Record::Operation(operation) => Kind::Operation(operation_to_pb(operation)),
         Record::RemoveOperation { id } => Kind::RemoveOperation(*id),
-        Record::Drained { holder, drained } => {
+        Record::Drained { location: holder, drained } => {
             Kind::Drained(pb::Drained { holder: Some(holder_to_pb(holder)), drained: *drained })
         }
     };
@@ -150,7 +150,7 @@ pub fn record_from_pb(record: pb::Record) -> Result<Record, DecodeError> {
         Kind::RevisionReport(r) => Record::RevisionReport(Box::new(report_from_pb(r))),
         Kind::Operation(r) => Record::Operation(Box::new(operation_from_pb(r)?)),
         Kind::RemoveOperation(id) => Record::RemoveOperation { id },
-        Kind::Drained(r) => Record::Drained { holder: holder_from_pb(r.holder)?, drained: r.drained },
+        Kind::Drained(r) => Record::Drained { location: holder_from_pb(r.holder)?, drained: r.drained },
     })
 }
 

@@ -4,7 +4,7 @@ use millrace_metadata::acl::Acl;
 use millrace_metadata::command::{
     CreatedTopic, DeletedTopic, HeartbeatState, IsrState, PartitionKey, ProducerIdBlock, Registered, TopicResult,
 };
-use millrace_metadata::delegation::DelegationToken;
+use millrace_metadata::delegation_token::DelegationToken;
 use millrace_metadata::record::Nodes;
 use millrace_metadata::{ApiError, ErrorCode, Reply, TopicId};
 

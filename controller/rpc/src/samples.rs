@@ -1,10 +1,11 @@
 //! Samples of every configuration and operation message, for the round-trip tests.
 
-use millrace_metadata::configuration::{
+use millrace_metadata::named_config::{
     Applied, ConfigurationCommand, NewRevision, Revision, RevisionId, RevisionReport,
 };
 use millrace_metadata::operation::{
-    Holder, Operation, OperationCommand, OperationKind, OperationState, OperationWish, Pace, Placement, Step, StepState,
+    Operation, OperationAction, OperationCommand, OperationKind, OperationState, Placement, RebalanceLimits,
+    ReplicaLocation, Step, StepState,
 };
 use millrace_metadata::{Command, DirId, Record};
 
@@ -16,14 +17,15 @@ fn report() -> RevisionReport {
     RevisionReport {
         broker: 2,
         broker_epoch: 8,
-        runs: Some(revision(1)),
-        refused: Some((Some(revision(2)), "why".into())),
+        running: Some(revision(1)),
+        rejected: Some((Some(revision(2)), "why".into())),
     }
 }
 
-const HOLDERS: [Holder; 2] = [Holder { broker: 4, dir: None }, Holder { broker: 4, dir: Some(DirId([5; 16])) }];
+const HOLDERS: [ReplicaLocation; 2] =
+    [ReplicaLocation { broker: 4, dir: None }, ReplicaLocation { broker: 4, dir: Some(DirId([5; 16])) }];
 
-const PACE: Pace = Pace { at_once: 7, bytes_per_second: 8 };
+const PACE: RebalanceLimits = RebalanceLimits { concurrency: 7, bytes_per_second: 8 };
 
 fn placements() -> Vec<Placement> {
     (1..3).map(|partition| Placement { topic: "t".into(), partition, replicas: vec![partition, 3] }).collect()
@@ -46,13 +48,13 @@ pub fn records() -> Vec<Record> {
             reason,
             requester,
             created_ms,
-            begun_ms,
+            started_ms: begun_ms,
             ended_ms,
         }
     };
     let apply = OperationKind::Apply { to: Some(revision(3)) };
     let (bytes_per_second, held) = (4, vec!["t".to_owned()]);
-    let drain = |holder| OperationKind::Drain { holder, path: "/d".into(), bytes_per_second, held: held.clone() };
+    let drain = |holder| OperationKind::Drain { location: holder, path: "/d".into(), bytes_per_second, throttled_topics: held.clone() };
     let drains = HOLDERS.map(|holder| operation(OperationState::Done, drain(holder)));
     let operations = OperationState::ALL.map(|state| operation(state, apply.clone())).into_iter();
     let rebalance = OperationKind::Rebalance { partitions: 4, left: placements().into(), pace: PACE };
@@ -61,11 +63,11 @@ pub fn records() -> Vec<Record> {
     let others = [
         Record::Revision(Box::new(NewRevision { id: revision(1), revision: revised })),
         Record::RemoveConfiguration { name: "c".into() },
-        Record::AppliedRevision(Box::new(Applied { now: Some(revision(1)), before: None, covered })),
+        Record::AppliedRevision(Box::new(Applied { current: Some(revision(1)), previous: None, overwritten: covered })),
         Record::RevisionReport(Box::new(report())),
         Record::RemoveOperation { id: 7 },
-        Record::Drained { holder: HOLDERS[0], drained: true },
-        Record::Drained { holder: HOLDERS[1], drained: false },
+        Record::Drained { location: HOLDERS[0], drained: true },
+        Record::Drained { location: HOLDERS[1], drained: false },
     ];
     operations.chain(others).collect()
 }
@@ -84,22 +86,22 @@ fn configurations() -> [ConfigurationCommand; 4] {
     ]
 }
 
-fn operation_actions() -> [OperationWish; 8] {
+fn operation_actions() -> [OperationAction; 8] {
     [
-        OperationWish::Apply(revision(2)),
-        OperationWish::RollBack,
-        OperationWish::Drain { holder: HOLDERS[1], path: "/d".into(), bytes_per_second: 4 },
-        OperationWish::Undrain(HOLDERS[0]),
-        OperationWish::Pause(4),
-        OperationWish::Resume(5),
-        OperationWish::Cancel(6),
-        OperationWish::Rebalance { plan: placements(), pace: PACE },
+        OperationAction::Apply(revision(2)),
+        OperationAction::RollBack,
+        OperationAction::Drain { holder: HOLDERS[1], path: "/d".into(), bytes_per_second: 4 },
+        OperationAction::Undrain(HOLDERS[0]),
+        OperationAction::Pause(4),
+        OperationAction::Resume(5),
+        OperationAction::Cancel(6),
+        OperationAction::Rebalance { plan: placements(), pace: PACE },
     ]
 }
 
 pub fn commands() -> impl Iterator<Item = Command> {
     let operations = operation_actions().map(|wish| {
-        let command = OperationCommand { requester: "User:a".into(), wish, paused: true };
+        let command = OperationCommand { requester: "User:a".into(), action: wish, paused: true };
         Command::Operation { command, validate_only: true }
     });
     let configurations = configurations().map(|command| Command::Configuration { command, validate_only: true });

@@ -2,7 +2,7 @@
 
 use millrace_metadata::acl::{self, Acl, AclFilter, Operation, Pattern, PatternFilter, Permission};
 use millrace_metadata::command::*;
-use millrace_metadata::delegation::{DelegationToken, TokenCommand, TokenWish};
+use millrace_metadata::delegation_token::{DelegationToken, TokenAction, TokenCommand};
 use millrace_metadata::ids::IncarnationId;
 use millrace_metadata::quota::{ClientQuota, QuotaChange, QuotaEntity, QuotaKey};
 use millrace_metadata::record::{
@@ -250,13 +250,13 @@ fn commands() -> Vec<Command> {
         }),
         Command::AlterClientQuotas { changes: vec![quota("alice"), quota("bob")], validate_only: true },
         Command::CreateAcls { acls: vec![sample_acl(Pattern::Literal, "*"), sample_acl(Pattern::Prefixed, "t")] },
-        token_command(TokenWish::Create {
+        token_command(TokenAction::Create {
             owner: "User:a".into(),
             renewers: vec!["User:b".into()],
             max_lifetime_ms: -1,
         }),
-        token_command(TokenWish::Renew { id: TokenId([1; 16]), period_ms: 5 }),
-        token_command(TokenWish::Expire { id: TokenId([2; 16]), period_ms: -1 }),
+        token_command(TokenAction::Renew { id: TokenId([1; 16]), period_ms: 5 }),
+        token_command(TokenAction::Expire { id: TokenId([2; 16]), period_ms: -1 }),
         Command::AlterScram {
             deletions: vec![ScramDeletion { name: "alice".into(), mechanism: 7 }],
             upsertions: vec![ScramUpsertion { name: "bob".into(), mechanism: -1, credential: credential(4096) }],
@@ -293,8 +293,8 @@ fn token(owner: &str) -> DelegationToken {
     }
 }
 
-fn token_command(wish: TokenWish) -> Command {
-    Command::DelegationToken(TokenCommand { requester: "User:r".into(), wish })
+fn token_command(wish: TokenAction) -> Command {
+    Command::DelegationToken(TokenCommand { requester: "User:r".into(), action: wish })
 }
 
 /// One limit is removed, and one set.

@@ -48,7 +48,7 @@ pub(crate) fn topics(draft: &mut Draft, requested: &[NewTopic], cx: &mut Cx<'_>)
 /// configuration is applied.
 fn effective_defaults(image: &Image, own: &Defaults) -> Defaults {
     let all = image.configurations();
-    let revision = all.applied().now.as_ref().and_then(|id| all.revision(id));
+    let revision = all.applied().current.as_ref().and_then(|id| all.revision(id));
     let values = revision.map(|r| parts(&r.properties).at_start).unwrap_or_default();
     let number = |key: &str| values.get(key).and_then(|value| value.trim().parse::<i32>().ok());
     let factor = number("default.replication.factor").and_then(|n| i16::try_from(n).ok());

@@ -21,7 +21,7 @@ impl Draft {
     }
 
     /// Adds the full directories from `sessions`. A replica on one leads only if no other replica can.
-    pub fn hearing(self, sessions: &Sessions) -> Draft {
+    pub fn with_full_dirs(self, sessions: &Sessions) -> Draft {
         Draft { full: sessions.full_dirs().collect(), ..self }
     }
 

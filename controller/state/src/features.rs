@@ -13,9 +13,9 @@ use crate::{Cx, Draft};
 pub struct QuorumMember {
     pub id: NodeId,
     pub dir: DirId,
-    pub votes: bool,
+    pub is_voter: bool,
     /// The ranges that it just reported. If it did not respond, this is `None` and its registration applies.
-    pub said: Option<Vec<FeatureRange>>,
+    pub reported: Option<Vec<FeatureRange>>,
 }
 
 /// The first records of a new cluster: the default feature levels and, if they allow it, the registration of the
@@ -97,10 +97,10 @@ fn check_nodes(image: &Image, change: &FeatureChange, (current, quorum): (i16, &
     }
     for member in quorum {
         let registered = image.controller(member.id).filter(|c| c.dir == member.dir).map(|c| &c.features);
-        match member.said.as_ref().or(registered) {
+        match member.reported.as_ref().or(registered) {
             Some(ranges) => check_range("Controller", member.id, ranges)?,
             // A non-voter is checked before its promotion.
-            None if !member.votes || level <= current => {}
+            None if !member.is_voter || level <= current => {}
             None => {
                 let id = member.id;
                 return Err(format!(

@@ -91,7 +91,7 @@ pub struct Cx<'a> {
 ///
 /// A rejected command generates no records. A batch generates the records of its accepted items.
 pub fn decide(image: &Image, command: &Command, cx: &mut Cx<'_>) -> (Vec<Record>, Reply) {
-    let mut draft = Draft::new(image.clone()).hearing(cx.sessions);
+    let mut draft = Draft::new(image.clone()).with_full_dirs(cx.sessions);
     let reply = decide_into(&mut draft, command, cx);
     (draft.into_records(), reply)
 }

@@ -101,10 +101,10 @@ fn delete(draft: &mut Draft, name: &str) -> Result<(), ApiError> {
 
 fn in_use(image: &Image, name: &str) -> Option<String> {
     let belongs = |id: &Option<RevisionId>| id.as_ref().is_some_and(|id| id.configuration == name);
-    if belongs(&image.configurations().applied().now) {
+    if belongs(&image.configurations().applied().current) {
         return Some("one of its revisions is applied".to_owned());
     }
-    let unfinished = image.operations().iter().filter(|operation| !operation.state.is_over());
+    let unfinished = image.operations().iter().filter(|operation| !operation.state.is_finished());
     let mut applies = unfinished.filter(|o| matches!(&o.kind, OperationKind::Apply { to } if belongs(to)));
     applies.next().map(|operation| format!("operation {} applies it", operation.id))
 }
@@ -112,7 +112,7 @@ fn in_use(image: &Image, name: &str) -> Option<String> {
 fn record_report(draft: &mut Draft, report: &RevisionReport) -> Result<(), ApiError> {
     draft.broker_at(report.broker, report.broker_epoch)?;
     let mut report = report.clone();
-    if let Some((_, why)) = &mut report.refused {
+    if let Some((_, why)) = &mut report.rejected {
         why.truncate(why.floor_char_boundary(DESCRIPTION_BYTES_MAX));
     }
     if draft.image().configurations().report(report.broker).is_none_or(|known| **known != report) {

@@ -12,7 +12,7 @@ const RECONNECT_DIVISOR: i64 = 3;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Session {
     pub broker_epoch: i64,
-    pub last_heard_ms: i64,
+    pub last_heartbeat_ms: i64,
     /// Raft index up to which the broker has applied the metadata.
     pub applied: u64,
 }
@@ -34,7 +34,7 @@ impl Sessions {
         Sessions { timeout_ms, ..Sessions::default() }
     }
 
-    pub fn heard(&mut self, broker: NodeId, session: Session) {
+    pub fn record_heartbeat(&mut self, broker: NodeId, session: Session) {
         self.presumed.remove(&broker);
         self.suspects.remove(&broker);
         self.brokers.insert(broker, session);
@@ -50,7 +50,7 @@ impl Sessions {
     }
 
     /// Records the full directories that the broker reported.
-    pub fn heard_full(&mut self, broker: NodeId, dirs: &[DirId]) {
+    pub fn set_full_dirs(&mut self, broker: NodeId, dirs: &[DirId]) {
         if dirs.is_empty() {
             self.full.remove(&broker);
         } else {
@@ -65,11 +65,11 @@ impl Sessions {
     /// Assumes that a broker is alive after a controller failover. It gets a session in which to reconnect, but a new
     /// incarnation need not wait for that session to expire. Earlier `silence` shortens the session, down to a minimum.
     /// Silence longer than the session timeout is ignored, because this controller may itself have been unreachable.
-    pub fn presume(&mut self, broker: NodeId, broker_epoch: i64, now_ms: i64, silence: Duration) {
+    pub fn assume_alive(&mut self, broker: NodeId, broker_epoch: i64, now_ms: i64, silence: Duration) {
         let max_silent_ms = self.timeout_ms - self.timeout_ms / RECONNECT_DIVISOR;
         let silent_ms = i64::try_from(silence.as_millis()).unwrap_or(i64::MAX);
         let silent_ms = if silent_ms < self.timeout_ms { silent_ms.min(max_silent_ms) } else { 0 };
-        self.presumed.insert(broker, Session { broker_epoch, last_heard_ms: now_ms - silent_ms, applied: 0 });
+        self.presumed.insert(broker, Session { broker_epoch, last_heartbeat_ms: now_ms - silent_ms, applied: 0 });
     }
 
     pub fn get(&self, broker: NodeId) -> Option<&Session> {
@@ -77,7 +77,7 @@ impl Sessions {
     }
 
     /// Ends the session of a broker whose process is known to be dead.
-    pub fn lost(&mut self, broker: NodeId) {
+    pub fn remove(&mut self, broker: NodeId) {
         self.brokers.remove(&broker);
         self.presumed.remove(&broker);
         self.full.remove(&broker);
@@ -92,26 +92,26 @@ impl Sessions {
     }
 
     /// Extends every session by `ms`, the time during which the controller itself was stalled.
-    pub fn forgive(&mut self, ms: i64) {
-        self.brokers.values_mut().chain(self.presumed.values_mut()).for_each(|s| s.last_heard_ms += ms);
+    pub fn extend_all(&mut self, ms: i64) {
+        self.brokers.values_mut().chain(self.presumed.values_mut()).for_each(|s| s.last_heartbeat_ms += ms);
     }
 
     /// Whether the broker sent a heartbeat within the session timeout.
     pub fn is_live(&self, broker: NodeId, now_ms: i64) -> bool {
-        self.brokers.get(&broker).is_some_and(|s| now_ms - s.last_heard_ms < self.timeout_ms)
+        self.brokers.get(&broker).is_some_and(|s| now_ms - s.last_heartbeat_ms < self.timeout_ms)
     }
 
     /// The broker whose session expired first, with its epoch. Brokers are fenced one at a time, so that each decision
     /// sees the previous one.
     pub fn expired(&self, now_ms: i64) -> Option<(NodeId, i64)> {
         let stale =
-            self.brokers.iter().chain(&self.presumed).filter(|(_, s)| now_ms - s.last_heard_ms >= self.timeout_ms);
-        stale.min_by_key(|(_, s)| s.last_heard_ms).map(|(id, s)| (*id, s.broker_epoch))
+            self.brokers.iter().chain(&self.presumed).filter(|(_, s)| now_ms - s.last_heartbeat_ms >= self.timeout_ms);
+        stale.min_by_key(|(_, s)| s.last_heartbeat_ms).map(|(id, s)| (*id, s.broker_epoch))
     }
 
     /// When the next session expires.
     pub fn next_expiry_ms(&self) -> Option<i64> {
-        self.brokers.values().chain(self.presumed.values()).map(|s| s.last_heard_ms + self.timeout_ms).min()
+        self.brokers.values().chain(self.presumed.values()).map(|s| s.last_heartbeat_ms + self.timeout_ms).min()
     }
 
     /// The lowest applied index among these brokers, or `u64::MAX` if there are none.
@@ -129,7 +129,7 @@ mod tests {
     /// When the session expires if the broker was silent for `silent_ms` before the controller became active at 10 s.
     fn expiry_ms(silent_ms: u64) -> i64 {
         let mut sessions = Sessions::new(TIMEOUT_MS);
-        sessions.presume(1, 7, 10_000, Duration::from_millis(silent_ms));
+        sessions.assume_alive(1, 7, 10_000, Duration::from_millis(silent_ms));
         let at = sessions.next_expiry_ms().unwrap();
         assert_eq!((sessions.expired(at - 1), sessions.expired(at)), (None, Some((1, 7))));
         at
@@ -148,9 +148,9 @@ mod tests {
     #[test]
     fn a_heartbeat_restores_the_full_session() {
         let mut sessions = Sessions::new(TIMEOUT_MS);
-        sessions.presume(1, 7, 10_000, Duration::from_secs(2));
+        sessions.assume_alive(1, 7, 10_000, Duration::from_secs(2));
         assert!(!sessions.is_live(1, 10_000), "a new incarnation need not wait");
-        sessions.heard(1, Session { broker_epoch: 7, last_heard_ms: 10_900, applied: 0 });
+        sessions.record_heartbeat(1, Session { broker_epoch: 7, last_heartbeat_ms: 10_900, applied: 0 });
         assert_eq!(sessions.expired(13_899), None);
         assert_eq!(sessions.expired(13_900), Some((1, 7)));
     }

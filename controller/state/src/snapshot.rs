@@ -32,7 +32,7 @@ pub fn records(image: &Image) -> impl Iterator<Item = Record> + '_ {
         .chain(image.delegation_tokens().values().map(|token| Record::DelegationToken(Box::new((**token).clone()))))
         .chain(configurations(image))
         .chain(image.operations().iter().map(|operation| Record::Operation(Box::new((**operation).clone()))))
-        .chain(image.drained().iter().map(|holder| Record::Drained { holder: *holder, drained: true }))
+        .chain(image.drained().iter().map(|holder| Record::Drained { location: *holder, drained: true }))
 }
 
 fn configurations(image: &Image) -> impl Iterator<Item = Record> + '_ {

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use millrace_log::BatchView;
-use millrace_log::record::Records;
 use millrace_metadata::{DirId, Image, NodeId, PartitionImage};
+use millrace_records::BatchView;
+use millrace_records::record::Records;
 use millrace_replica::Partition;
 use millrace_store::ReadSpec;
 

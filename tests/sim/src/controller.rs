@@ -71,7 +71,7 @@ impl Controller {
         self.sessions = Sessions::new(SESSION_MS);
         let brokers: Vec<(NodeId, i64)> = self.image().brokers().map(|b| (b.id, b.epoch)).collect();
         for (id, broker_epoch) in brokers {
-            self.sessions.heard(id, Session { broker_epoch, last_heard_ms: now_ms, applied: 0 });
+            self.sessions.record_heartbeat(id, Session { broker_epoch, last_heartbeat_ms: now_ms, applied: 0 });
             // In every second term the controller has just started and suspects all brokers.
             if self.term.is_multiple_of(2) {
                 self.sessions.suspect(id);
@@ -87,15 +87,15 @@ impl Controller {
         let reply = decide_into(&mut draft, command, &mut cx);
         match (command, &reply) {
             (Command::RegisterBroker { registration, .. }, Reply::RegisterBroker(Ok(registered))) => {
-                let session = Session { broker_epoch: registered.epoch, last_heard_ms: now_ms, applied: 0 };
-                self.sessions.heard(registration.id, session);
+                let session = Session { broker_epoch: registered.epoch, last_heartbeat_ms: now_ms, applied: 0 };
+                self.sessions.record_heartbeat(registration.id, session);
             }
             (
                 Command::BrokerHeartbeat(Heartbeat { broker, broker_epoch, applied, .. }),
                 Reply::BrokerHeartbeat(Ok(_)),
             ) => {
-                let session = Session { broker_epoch: *broker_epoch, last_heard_ms: now_ms, applied: *applied };
-                self.sessions.heard(*broker, session);
+                let session = Session { broker_epoch: *broker_epoch, last_heartbeat_ms: now_ms, applied: *applied };
+                self.sessions.record_heartbeat(*broker, session);
             }
             _ => {}
         }
@@ -131,7 +131,7 @@ impl Controller {
     pub fn fence_expired(&mut self, now_ms: i64) {
         if let Some((broker, broker_epoch)) = self.sessions.expired(now_ms) {
             self.submit(&Command::FenceBroker { broker, broker_epoch }, now_ms);
-            self.sessions.lost(broker);
+            self.sessions.remove(broker);
         }
     }
 
@@ -139,7 +139,7 @@ impl Controller {
     pub fn suspect(&mut self, broker: NodeId, broker_epoch: i64, now_ms: i64) {
         if self.image().broker(broker).is_some_and(|b| b.epoch == broker_epoch) {
             self.submit(&Command::FenceBroker { broker, broker_epoch }, now_ms);
-            self.sessions.lost(broker);
+            self.sessions.remove(broker);
         }
     }
 }

@@ -7,9 +7,11 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
-use millrace_groups::{Bounds, GroupCoordinator, GroupSettings, LogError, Now, OffsetsLog, Parts, TOPIC};
-use millrace_log::batch::LENGTH_PREFIX;
-use millrace_log::{BatchView, Origin};
+use millrace_coordinator::{Bounds, CoordinatorLog, LogError, Now};
+use millrace_groups::{Dependencies, GroupCoordinator, GroupSettings, OFFSETS_TOPIC};
+use millrace_log::Origin;
+use millrace_records::BatchView;
+use millrace_records::LOG_OVERHEAD;
 use millrace_replica::{
     Accepted, AppendCx, AppendError, CommitError, FetchSpec, Isolation, Partition, ReadError, Reader, ReplicaManager,
 };
@@ -44,9 +46,9 @@ impl Groups {
         let clock_ms = now_ms.clone();
         let clock = move || {
             let now = clock_ms.load(Ordering::Relaxed);
-            Now { wall_ms: now, steady_ms: now }
+            Now { wall_ms: now, monotonic_ms: now }
         };
-        let coordinator = GroupCoordinator::start(Parts {
+        let coordinator = GroupCoordinator::start(Dependencies {
             settings: Arc::new(GroupSettings::default()),
             partitions: 1,
             log: Arc::new(Offsets { manager, now_ms: now_ms.clone() }),
@@ -60,17 +62,17 @@ impl Groups {
     pub fn follow(&self, manager: &ReplicaManager, partitions: i32) {
         self.coordinator.set_partitions(partitions);
         let leads = |index: i32| {
-            let partition = manager.partition(TOPIC, index).ok()?;
+            let partition = manager.partition(OFFSETS_TOPIC, index).ok()?;
             partition.is_leader().then(|| partition.leader_epoch())
         };
-        for (index, _) in self.coordinator.led() {
+        for (index, _) in self.coordinator.leader_epochs() {
             if leads(index).is_none() {
-                self.coordinator.resign(index);
+                self.coordinator.on_resignation(index);
             }
         }
         for index in 0..partitions {
             if let Some(epoch) = leads(index) {
-                self.coordinator.lead(index, epoch);
+                self.coordinator.on_election(index, epoch);
             }
         }
     }
@@ -78,11 +80,11 @@ impl Groups {
 
 impl Offsets {
     fn partition(&self, index: i32) -> Result<Arc<Partition>, LogError> {
-        self.manager.partition(TOPIC, index).map_err(|_| LogError::NotLeader)
+        self.manager.partition(OFFSETS_TOPIC, index).map_err(|_| LogError::NotLeader)
     }
 }
 
-impl OffsetsLog for Offsets {
+impl CoordinatorLog for Offsets {
     fn append(&self, partition: i32, epoch: i32, batch: BytesMut) -> BoxFuture<'static, Result<i64, LogError>> {
         let now_ms = self.now_ms.load(Ordering::Relaxed);
         let (origin, api_version) = (Origin::Coordinator, i16::MAX);
@@ -101,8 +103,8 @@ impl OffsetsLog for Offsets {
         .boxed()
     }
 
-    fn has_enough_in_sync(&self, partition: i32) -> bool {
-        self.partition(partition).is_ok_and(|partition| !partition.is_leader() || partition.has_enough_in_sync())
+    fn has_min_isr(&self, partition: i32) -> bool {
+        self.partition(partition).is_ok_and(|partition| !partition.is_leader() || partition.has_min_isr())
     }
 
     fn committed(&self, partition: i32, offset: i64) -> BoxFuture<'static, Result<(), LogError>> {
@@ -120,7 +122,7 @@ impl OffsetsLog for Offsets {
             current_leader_epoch: -1,
             last_fetched_epoch: -1,
         };
-        let read = self.partition(partition).and_then(|p| p.read_now(spec).map_err(|error| read_error(&error)));
+        let read = self.partition(partition).and_then(|p| p.read_blocking(spec).map_err(|error| read_error(&error)));
         ready(read.map(|data| data.batches.into_iter().flat_map(split).collect())).boxed()
     }
 
@@ -143,7 +145,7 @@ impl OffsetsLog for Offsets {
 fn split(mut run: Bytes) -> Vec<Bytes> {
     let mut batches = Vec::new();
     while let Some(view) = BatchView::new(&run) {
-        let size = view.length_field() as usize + LENGTH_PREFIX;
+        let size = view.length_field() as usize + LOG_OVERHEAD;
         batches.push(run.split_to(size.min(run.len())));
     }
     batches

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use millrace_groups::TOPIC;
+use millrace_groups::OFFSETS_TOPIC;
 use millrace_log::{DirSetup, LogDerive};
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::ids::IncarnationId;
@@ -162,7 +162,7 @@ impl Process {
             Arc::new(config)
         };
         self.manager.apply(&image, &config);
-        let partitions = image.topic(TOPIC).map_or(0, |topic| topic.partitions.len());
+        let partitions = image.topic(OFFSETS_TOPIC).map_or(0, |topic| topic.partitions.len());
         self.groups.follow(&self.manager, partitions as i32);
         self.image = image;
     }

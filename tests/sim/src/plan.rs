@@ -1,6 +1,6 @@
 //! Derives a plan from a seed: the cluster, its topics and a fault schedule.
 
-use millrace_groups::TOPIC;
+use millrace_groups::OFFSETS_TOPIC;
 use millrace_metadata::NodeId;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -215,7 +215,7 @@ fn topic(index: usize, rng: &mut StdRng) -> TopicPlan {
 
 fn offsets_topic(rng: &mut StdRng) -> TopicPlan {
     let partitions = rng.random_range(1..=2);
-    TopicPlan { name: TOPIC.to_owned(), partitions, factor: 3, min_isr: *pick(&[1, 2], rng), unclean: false }
+    TopicPlan { name: OFFSETS_TOPIC.to_owned(), partitions, factor: 3, min_isr: *pick(&[1, 2], rng), unclean: false }
 }
 
 fn fault(plan: &Plan, rng: &mut StdRng) -> Fault {
@@ -262,7 +262,7 @@ fn admin(plan: &Plan, rng: &mut StdRng) -> Fault {
         50..65 => Fault::ElectPreferred,
         65..85 => Fault::MinIsr { topic, value: rng.random_range(1..=3) },
         // Never enable unclean elections for the offsets topic or recreate it.
-        85.. if plan.topics[topic].name == TOPIC => Fault::ElectPreferred,
+        85.. if plan.topics[topic].name == OFFSETS_TOPIC => Fault::ElectPreferred,
         85..90 => Fault::Unclean { topic, on: rng.random_bool(0.5) },
         _ => Fault::Recreate { topic },
     }

@@ -59,7 +59,8 @@ fn a_broker_exits_with_an_error_when_its_last_disk_fails() -> anyhow::Result<()>
     assert_eq!(status.code(), Some(1), "{status}");
     let log = broker.log_text();
     let last = log.lines().last().unwrap_or_default();
-    let reported = ["millrace-broker: data directories: ", "no data directory is left"].iter().all(|part| last.contains(part));
+    let reported =
+        ["millrace-broker: data directories: ", "no data directory is left"].iter().all(|part| last.contains(part));
     assert!(reported, "{log}");
     Ok(())
 }

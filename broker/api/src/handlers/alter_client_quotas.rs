@@ -26,7 +26,7 @@ pub fn handle(
             Vec::new()
         } else {
             let (count, validate_only) = (changes.len(), request.validate_only);
-            match cx.broker.submit_and_serve(Command::AlterClientQuotas { changes, validate_only }).await {
+            match cx.broker.submit_and_apply(Command::AlterClientQuotas { changes, validate_only }).await {
                 Ok(Reply::AlterClientQuotas(results)) => results,
                 Ok(_) => vec![Err(ErrorCode::UnknownServerError.into()); count],
                 Err(error) => vec![Err(error); count],

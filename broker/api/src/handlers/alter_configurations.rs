@@ -4,7 +4,7 @@ use millrace_metadata::command::{Command, Reply};
 use millrace_metadata::config::revision;
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_metadata::named_config::ConfigurationCommand;
-use millrace_wire::own::{AlterConfigurationsRequest, AlterConfigurationsResponse, configuration_action};
+use millrace_wire::extensions::{AlterConfigurationsRequest, AlterConfigurationsResponse, configuration_action};
 
 use crate::{Cx, Response};
 
@@ -35,7 +35,7 @@ async fn alter(cx: &Cx, request: AlterConfigurationsRequest) -> Result<i32, ApiE
         configuration_action::DELETE => ConfigurationCommand::Delete { name },
         other => return Err(ApiError::new(ErrorCode::InvalidRequest, format!("Unknown action {other}."))),
     };
-    match cx.broker.submit_and_serve(Command::Configuration { command, validate_only }).await? {
+    match cx.broker.submit_and_apply(Command::Configuration { command, validate_only }).await? {
         Reply::Configuration(result) => result,
         _ => Err(ErrorCode::UnknownServerError.into()),
     }

@@ -6,7 +6,9 @@ use millrace_metadata::command::{Command, Reply};
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_metadata::named_config::RevisionId;
 use millrace_metadata::operation::{OperationAction, OperationCommand, Placement, RebalanceLimits, ReplicaLocation};
-use millrace_wire::own::{AlterOperationsRequest, AlterOperationsResponse, PartitionPlacement, operation_action};
+use millrace_wire::extensions::{
+    AlterOperationsRequest, AlterOperationsResponse, PartitionPlacement, operation_action,
+};
 
 use crate::{Cx, Response};
 
@@ -25,8 +27,8 @@ pub fn handle(
 
 async fn alter(cx: &Cx, request: &AlterOperationsRequest) -> Result<i64, ApiError> {
     let (requester, paused) = (cx.conn.principal().to_string(), request.paused);
-    let command = OperationCommand { requester, wish: action(cx, request)?, paused };
-    match cx.broker.submit_and_serve(Command::Operation { command, validate_only: request.validate_only }).await? {
+    let command = OperationCommand { requester, action: action(cx, request)?, paused };
+    match cx.broker.submit_and_apply(Command::Operation { command, validate_only: request.validate_only }).await? {
         Reply::Operation(result) => result,
         _ => Err(ErrorCode::UnknownServerError.into()),
     }
@@ -57,7 +59,7 @@ fn action(cx: &Cx, request: &AlterOperationsRequest) -> Result<OperationAction, 
         operation_action::CANCEL => OperationAction::Cancel(number),
         operation_action::REBALANCE => OperationAction::Rebalance {
             plan: request.plan.iter().map(placement).collect(),
-            pace: RebalanceLimits { at_once: request.at_once, bytes_per_second: request.bytes_per_second },
+            pace: RebalanceLimits { concurrency: request.at_once, bytes_per_second: request.bytes_per_second },
         },
         other => return Err(ApiError::new(ErrorCode::InvalidRequest, format!("Unknown action {other}."))),
     })

@@ -27,7 +27,7 @@ pub fn handle(
         let deletions = request.deletions.iter().map(deletion).collect();
         let upsertions = request.upsertions.iter().map(upsertion).collect();
         Response::Send(response(
-            match cx.broker.submit_and_serve(Command::AlterScram { deletions, upsertions }).await {
+            match cx.broker.submit_and_apply(Command::AlterScram { deletions, upsertions }).await {
                 Ok(Reply::AlterScram(results)) => results,
                 Ok(_) => fail_all(&request, &ErrorCode::UnknownServerError.into()),
                 Err(error) => fail_all(&request, &error),

@@ -3,7 +3,7 @@
 use millrace_controller::export_metadata;
 use millrace_core::Broker;
 use millrace_metadata::{ApiError, Command, ErrorCode};
-use millrace_wire::own::{BackupFile, BackupRequest, BackupResponse, backup_action};
+use millrace_wire::extensions::{BackupFile, BackupRequest, BackupResponse, backup_action};
 
 use crate::{Cx, Response};
 
@@ -15,7 +15,7 @@ pub fn handle(cx: Cx, request: BackupRequest) -> impl Future<Output = Response<B
 async fn run(cx: &Cx, request: BackupRequest) -> Result<BackupResponse, ApiError> {
     if request.action == backup_action::ADD_METADATA {
         // The metadata must be at least as new as every broker's snapshot.
-        cx.broker.submit_and_serve(Command::BARRIER).await?;
+        cx.broker.submit_and_apply(Command::BARRIER).await?;
     }
     let broker = cx.broker.clone();
     let result = tokio::task::spawn_blocking(move || run_blocking(&broker, &request)).await;

@@ -20,7 +20,7 @@ pub fn handle(
         if request.creations.iter().any(|creation| codes(creation).has_unknown()) {
             return Response::Close("CreateAcls request contains UNKNOWN elements".to_owned());
         }
-        if !cx.broker.authorizer.has_rules() {
+        if !cx.broker.authorizer.has_acls() {
             let error = ApiError::new(ErrorCode::SecurityDisabled, NO_AUTHORIZER);
             return Response::Send(response(request.creations.iter().map(|_| Err(error.clone()))));
         }
@@ -62,7 +62,7 @@ async fn create(cx: &Cx, acls: Vec<Acl>) -> Vec<Result<(), ApiError>> {
     if count == 0 {
         return Vec::new();
     }
-    match cx.broker.submit_and_serve(Command::CreateAcls { acls }).await {
+    match cx.broker.submit_and_apply(Command::CreateAcls { acls }).await {
         Ok(Reply::CreateAcls(results)) => results,
         Ok(_) => vec![Err(ErrorCode::UnknownServerError.into()); count],
         Err(error) => vec![Err(error); count],

@@ -21,13 +21,13 @@ pub fn handle(
         }
         let count = request.filters.len();
         let failed = |code, reason| Response::Send(response(vec![Err(ApiError::new(code, reason)); count]));
-        if !cx.broker.authorizer.has_rules() {
+        if !cx.broker.authorizer.has_acls() {
             return failed(ErrorCode::SecurityDisabled, NO_AUTHORIZER);
         }
         let Some(filters) = request.filters.iter().map(parse).collect::<Option<Vec<AclFilter>>>() else {
             return failed(ErrorCode::InvalidRequest, UNKNOWN_ELEMENT);
         };
-        Response::Send(response(match cx.broker.submit_and_serve(Command::DeleteAcls { filters }).await {
+        Response::Send(response(match cx.broker.submit_and_apply(Command::DeleteAcls { filters }).await {
             Ok(Reply::DeleteAcls(results)) => results,
             Ok(_) => vec![Err(ErrorCode::UnknownServerError.into()); count],
             Err(error) => vec![Err(error); count],

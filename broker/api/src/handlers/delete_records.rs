@@ -86,7 +86,7 @@ async fn await_replicas(
     start: i64,
     deadline: Instant,
 ) -> DeleteRecordsPartitionResult {
-    let outcome = partition.trimmed_everywhere(start, deadline.saturating_duration_since(Instant::now())).await;
+    let outcome = partition.wait_for_low_watermark(start, deadline.saturating_duration_since(Instant::now())).await;
     result(index, outcome.map_err(|error| error_codes::commit(&error)), partition.low_watermark())
 }
 

@@ -27,7 +27,7 @@ pub fn handle(
         return ready(Response::Close("DescribeAcls request contains UNKNOWN elements".to_owned()));
     }
     ready(Response::Send(match filter(codes, name, principal, host) {
-        _ if !cx.broker.authorizer.has_rules() => {
+        _ if !cx.broker.authorizer.has_acls() => {
             failed(ErrorCode::SecurityDisabled, "No Authorizer is configured on the broker")
         }
         None => failed(ErrorCode::InvalidRequest, UNKNOWN_ELEMENT),

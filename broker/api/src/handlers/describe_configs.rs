@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 use std::future::ready;
 
-use millrace_config::alter::check_this_node;
-use millrace_config::describe::{self, Entry, Origin, Synonym};
+use millrace_config::alter::check_broker_id;
+use millrace_config::describe;
+use millrace_config::describe::{ConfigSource, Entry, Synonym};
 use millrace_metadata::names::validate_topic_name;
 use millrace_metadata::{ApiError, ConfigResource, ErrorCode, ResourceKind};
 use millrace_security::Operation;
+use millrace_wire::extensions::{SettingOrigin, Tagged};
 use millrace_wire::kp::messages::describe_configs_request::DescribeConfigsResource;
 use millrace_wire::kp::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
 };
 use millrace_wire::kp::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
-use millrace_wire::own::{SettingOrigin, Tagged};
 
 use crate::convert::text;
 use crate::{Cx, Response};
@@ -100,18 +101,18 @@ fn entries(cx: &Cx, resource: &DescribeConfigsResource) -> Result<Vec<Entry>, Ap
         }
         ResourceKind::Broker if name.is_empty() => Ok(describe::cluster(config)),
         ResourceKind::Broker => {
-            check_this_node(name, cx.broker.node_id)?;
+            check_broker_id(name, cx.broker.node_id)?;
             Ok(describe::broker(config))
         }
         ResourceKind::BrokerLogger => {
             require_name("The broker id")?;
-            check_this_node(name, cx.broker.node_id)?;
+            check_broker_id(name, cx.broker.node_id)?;
             Ok(cx
                 .broker
                 .loggers
                 .levels()
                 .into_iter()
-                .map(|(logger, level)| plain(logger, level, Origin::Logger))
+                .map(|(logger, level)| plain(logger, level, ConfigSource::Logger))
                 .collect())
         }
         ResourceKind::Group => {
@@ -127,10 +128,10 @@ fn entries(cx: &Cx, resource: &DescribeConfigsResource) -> Result<Vec<Entry>, Ap
 
 /// Client metrics subscriptions are not stored, so there is nothing to describe.
 fn metrics(overrides: BTreeMap<String, String>) -> Vec<Entry> {
-    overrides.iter().map(|(key, value)| plain(key, value, Origin::Default)).collect()
+    overrides.iter().map(|(key, value)| plain(key, value, ConfigSource::Default)).collect()
 }
 
-fn plain(name: &str, value: &str, origin: Origin) -> Entry {
+fn plain(name: &str, value: &str, origin: ConfigSource) -> Entry {
     Entry {
         name: name.to_owned(),
         value: Some(value.to_owned()),
@@ -162,7 +163,7 @@ fn config(request: &DescribeConfigsRequest, entry: Entry) -> DescribeConfigsReso
 
 /// The value of a config that Kafka considers sensitive goes in a tagged field, which Kafka clients ignore.
 fn synonym(synonym: Synonym, sensitive: bool) -> DescribeConfigsSynonym {
-    let Synonym { name, value, origin, place } = synonym;
+    let Synonym { name, value, origin, location: place } = synonym;
     let (value, tagged_value) = if sensitive { (None, value) } else { (value, None) };
     let mut out = DescribeConfigsSynonym::default();
     out.name = text(&name);
@@ -195,7 +196,7 @@ mod tests {
     fn sensitive_values_appear_only_in_the_tagged_field() {
         let values = |sensitive| {
             let (name, value) = ("super.users".to_owned(), Some("User:admin".to_owned()));
-            let out = synonym(Synonym { name, value, origin: Origin::Static, place: None }, sensitive);
+            let out = synonym(Synonym { name, value, origin: ConfigSource::Static, location: None }, sensitive);
             let tagged_value = SettingOrigin::among(&out.unknown_tagged_fields).and_then(|origin| origin.value);
             (out.value.map(|value| value.to_string()), tagged_value)
         };

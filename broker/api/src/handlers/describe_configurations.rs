@@ -7,7 +7,7 @@ use millrace_metadata::Image;
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_metadata::features::require_configurations;
 use millrace_metadata::named_config::RevisionId;
-use millrace_wire::own::{
+use millrace_wire::extensions::{
     BrokerRevision, Configuration, ConfigurationRevision, DescribeConfigurationsRequest, DescribeConfigurationsResponse,
 };
 
@@ -41,18 +41,18 @@ fn describe(image: &Image, name: Option<&str>) -> Result<DescribeConfigurationsR
     let text = |id: Option<&RevisionId>| id.map(RevisionId::to_string);
     let brokers = image.brokers().map(|broker| {
         let report = all.report(broker.id);
-        let refused = report.and_then(|report| report.refused.as_ref());
+        let refused = report.and_then(|report| report.rejected.as_ref());
         BrokerRevision {
             broker: broker.id,
             wanted: text(image.revision_for(broker.id)),
-            runs: text(report.and_then(|report| report.runs.as_ref())),
+            runs: text(report.and_then(|report| report.running.as_ref())),
             refused: refused.and_then(|(id, _)| text(id.as_ref())),
             reason: refused.map(|(_, reason)| reason.clone()),
         }
     });
     Ok(DescribeConfigurationsResponse {
-        in_force: text(all.applied().now.as_ref()),
-        before: text(all.applied().before.as_ref()),
+        in_force: text(all.applied().current.as_ref()),
+        before: text(all.applied().previous.as_ref()),
         configurations: configurations.collect(),
         brokers: brokers.collect(),
         ..DescribeConfigurationsResponse::default()

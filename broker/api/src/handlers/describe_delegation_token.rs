@@ -31,7 +31,7 @@ pub fn handle(
             |owner: &DescribeDelegationTokenOwner| format!("{}:{}", &*owner.principal_type, &*owner.principal_name);
         let owners: Option<Vec<String>> = request.owners.as_ref().map(|owners| owners.iter().map(principal).collect());
         let is_requested =
-            |token: &DelegationToken| owners.as_ref().is_none_or(|o| o.iter().any(|owner| token.concerns(owner)));
+            |token: &DelegationToken| owners.as_ref().is_none_or(|o| o.iter().any(|owner| token.involves(owner)));
         let image = cx.broker.image();
         let visible =
             image.delegation_tokens().values().filter(|token| is_requested(token) && cx.is_token_visible(token));

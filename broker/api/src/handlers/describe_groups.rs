@@ -2,13 +2,13 @@
 
 use std::future::ready;
 
-use millrace_groups::types::{Described, DescribedMember};
+use millrace_groups::types::{GroupDescription, MemberDescription};
 use millrace_metadata::error::ErrorCode;
 use millrace_security::{Operation, OperationSet};
+use millrace_wire::extensions::{GroupRebalance, Tagged};
 use millrace_wire::kp::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use millrace_wire::kp::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
 use millrace_wire::kp::protocol::StrBytes;
-use millrace_wire::own::{GroupRebalance, Tagged};
 
 use crate::convert::text;
 use crate::{Cx, Response};
@@ -50,7 +50,7 @@ fn describe(cx: &Cx, id: &GroupId) -> DescribedGroup {
     }
 }
 
-fn described(id: &GroupId, group: Described, version: i16) -> DescribedGroup {
+fn described(id: &GroupId, group: GroupDescription, version: i16) -> DescribedGroup {
     let members = group.members.into_iter().map(|member| described_member(member, version));
     let rebalance = group.last_rebalance.map(|last| GroupRebalance { at_ms: last.at_ms, reason: last.reason });
     empty(id)
@@ -61,7 +61,7 @@ fn described(id: &GroupId, group: Described, version: i16) -> DescribedGroup {
         .with_unknown_tagged_fields(rebalance.map(|last| last.tagged()).unwrap_or_default())
 }
 
-fn described_member(member: DescribedMember, version: i16) -> DescribedGroupMember {
+fn described_member(member: MemberDescription, version: i16) -> DescribedGroupMember {
     let instance = member.instance_id.filter(|_| version >= INSTANCE_IDS);
     DescribedGroupMember::default()
         .with_member_id(StrBytes::from_string(member.member_id))

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, HashSet};
 
 use millrace_metadata::error::ErrorCode;
 use millrace_replica::{DirReport, ReplicaReport};
+use millrace_wire::extensions::{BrokerClock, BrokerFault, BrokerFaults, Tagged};
 use millrace_wire::kp::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use millrace_wire::kp::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
-use millrace_wire::own::{BrokerClock, BrokerFault, BrokerFaults, Tagged};
 
 use crate::convert::{text, topic_name};
 use crate::{Cx, Response};

@@ -8,7 +8,7 @@ use millrace_metadata::features::require_configurations;
 use millrace_metadata::operation::{Operation, OperationKind, OperationState, ReplicaLocation};
 use millrace_metadata::{Image, NodeId, PartitionImage};
 use millrace_state::{Defaults, current_operation, health_problem};
-use millrace_wire::own::{
+use millrace_wire::extensions::{
     DescribeOperationsRequest, DescribeOperationsResponse, OperationDescription, OperationStep, PartitionPlacement,
 };
 
@@ -61,7 +61,7 @@ fn description(image: &Image, operation: &Operation) -> OperationDescription {
         reason: Some(operation.reason.clone()).filter(|reason| !reason.is_empty()),
         requester: operation.requester.clone(),
         created_ms: operation.created_ms,
-        begun_ms: operation.begun_ms,
+        begun_ms: operation.started_ms,
         ended_ms: operation.ended_ms,
         steps: steps.collect(),
         left: Vec::new(),
@@ -74,7 +74,7 @@ fn remaining_moves(image: &Image, operation: &Operation) -> Vec<PartitionPlaceme
         |topic: &str, partition, replicas| PartitionPlacement { topic: topic.to_owned(), partition, replicas };
     match &operation.kind {
         _ if operation.state != OperationState::Running => Vec::new(),
-        OperationKind::Drain { holder: ReplicaLocation { broker, dir: None }, .. } => {
+        OperationKind::Drain { location: ReplicaLocation { broker, dir: None }, .. } => {
             let mut left = Vec::new();
             for topic in image.topics() {
                 let hosted = (0..).zip(&topic.partitions).filter(|(_, partition)| partition.replicas.contains(broker));
@@ -85,7 +85,7 @@ fn remaining_moves(image: &Image, operation: &Operation) -> Vec<PartitionPlaceme
             left
         }
         OperationKind::Rebalance { left, .. } => {
-            let left = left.iter().filter(|at| !at.is_reached(image));
+            let left = left.iter().filter(|at| !at.is_complete(image));
             left.map(|at| placement(&at.topic, at.partition, at.replicas.clone())).collect()
         }
         OperationKind::Apply { .. } | OperationKind::Drain { .. } => Vec::new(),
@@ -104,16 +104,16 @@ fn replicas_without(partition: &PartitionImage, drained: NodeId) -> Vec<NodeId> 
 
 /// The progress of replica moves per broker. It is not stored, but derived from the partitions.
 fn move_progress(image: &Image, operation: &Operation) -> Vec<OperationStep> {
-    if operation.begun_ms == 0 {
+    if operation.started_ms == 0 {
         return Vec::new();
     }
-    let step = |broker: NodeId, state: String| OperationStep { broker, state, since_ms: operation.begun_ms };
+    let step = |broker: NodeId, state: String| OperationStep { broker, state, since_ms: operation.started_ms };
     match &operation.kind {
         OperationKind::Apply { .. } => Vec::new(),
-        OperationKind::Drain { holder, .. } => {
+        OperationKind::Drain { location: holder, .. } => {
             let all = usize::try_from(operation.replicas).unwrap_or(0);
             let partitions = image.topics_by_id().flat_map(|topic| &topic.partitions);
-            let remaining = partitions.filter(|partition| holder.holds(partition)).count();
+            let remaining = partitions.filter(|partition| holder.has_replica(partition)).count();
             // More replicas may have been placed there since the drain started.
             let moved = if operation.state == OperationState::Done { all } else { all.saturating_sub(remaining) };
             vec![step(holder.broker, format!("{moved} of {all} replica(s) moved away"))]
@@ -121,7 +121,7 @@ fn move_progress(image: &Image, operation: &Operation) -> Vec<OperationStep> {
         OperationKind::Rebalance { left, .. } => {
             let mut per_broker: BTreeMap<NodeId, (usize, usize)> = BTreeMap::new();
             for placement in left.iter() {
-                let is_placed = usize::from(placement.is_reached(image));
+                let is_placed = usize::from(placement.is_complete(image));
                 for broker in &placement.replicas {
                     let (placed, all) = per_broker.entry(*broker).or_default();
                     (*placed, *all) = (*placed + is_placed, *all + 1);
@@ -138,7 +138,7 @@ fn move_progress(image: &Image, operation: &Operation) -> Vec<OperationStep> {
 /// Why the operation is blocked. The controller applies the same rule, and reads the required minimum ISR from the
 /// cluster metadata.
 fn waits_for(image: &Image, operation: &Operation) -> Option<String> {
-    if operation.state.is_over() || operation.paused {
+    if operation.state.is_finished() || operation.paused {
         return None;
     }
     match current_operation(image) {
@@ -146,7 +146,7 @@ fn waits_for(image: &Image, operation: &Operation) -> Option<String> {
             Some(format!("operation {} comes first, and is paused: resume or cancel it", first.id))
         }
         Some(first) if first.id != operation.id => Some(format!("operation {} comes first", first.id)),
-        _ => health_problem(image, &operation.kind.does_without(image), &Defaults::default()),
+        _ => health_problem(image, &operation.kind.ignored_brokers(image), &Defaults::default()),
     }
 }
 

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millrace_core::fetch_sessions::{
-    Ask, Context, Follower, Outcome, Target, TargetTopic, Targets, TopicKey, Verdict, Wanted,
+    FetchContext, Follower, Outcome, PartitionRequest, SessionRequest, SessionResponse, Target, TargetTopic, Targets,
+    TopicKey,
 };
 use millrace_core::throttle;
 use millrace_metadata::error::ErrorCode;
@@ -13,7 +14,7 @@ use millrace_metadata::image::{Image, TopicImage};
 use millrace_replica::{ChangeFeed, Isolation, Partition};
 use millrace_security::{Granted, Operation};
 use millrace_wire::fetch::{EpochEnd, FetchPartition, FetchResponse, FetchTopic, Leader, NodeEndpoint};
-use millrace_wire::follow::REPAIR_REPLICA_ID;
+use millrace_wire::follower_fetch::REPAIR_REPLICA_ID;
 use millrace_wire::kp::messages::FetchRequest;
 use tokio::time::Instant;
 
@@ -63,7 +64,7 @@ pub fn handle(cx: Cx, request: FetchRequest) -> impl Future<Output = Response<Fe
     async move {
         match opened {
             Ok(context) if over_quota => {
-                Response::Send(respond(&cx, context.nothing(), Targets::default(), Vec::new()))
+                Response::Send(respond(&cx, context.throttled_response(), Targets::default(), Vec::new()))
             }
             Ok(context) => Response::Send(fetch(&cx, context, params).await),
             Err((error, reason)) => {
@@ -103,9 +104,9 @@ fn open_session(
     request: &FetchRequest,
     replica: i32,
     is_broker: bool,
-) -> Result<Context, (ErrorCode, Option<String>)> {
+) -> Result<FetchContext, (ErrorCode, Option<String>)> {
     cx.check_node(replica).map_err(|reason| (ErrorCode::ClusterAuthorizationFailed, Some(reason)))?;
-    let opened = cx.broker.sessions.open(cx.broker.clock.steady_ms(), session_request(cx, request, is_broker));
+    let opened = cx.broker.sessions.open(cx.broker.clock.monotonic_ms(), session_request(cx, request, is_broker));
     opened.map_err(|error| (error_codes::fetch_session(error), None))
 }
 
@@ -153,12 +154,12 @@ struct ReplicationThrottle {
 
 impl ReplicationThrottle {
     fn now(cx: &Cx) -> Self {
-        let (throttles, now_ms) = (&cx.broker.throttles, cx.broker.clock.steady_ms());
+        let (throttles, now_ms) = (&cx.broker.throttles, cx.broker.clock.monotonic_ms());
         let wait = |ms: u64| (ms > 0).then(|| Duration::from_millis(ms));
         let rate = cx.broker.config.current().replication.leader_rate;
         Self {
             throttled: rate.and_then(|rate| wait(throttles.leader.wait_ms(rate, now_ms))),
-            slice: rate.map(|rate| throttles.leader.slice(rate, now_ms)),
+            slice: rate.map(|rate| throttles.leader.max_response_bytes(rate, now_ms)),
             catching_up: wait(throttles.catch_up.wait_ms(now_ms)),
         }
     }
@@ -171,7 +172,7 @@ impl ReplicationThrottle {
 
 /// Whether the topic lists the leader's own replica of the partition as throttled.
 fn is_leader_throttled(image: &Image, topic: &str, partition: i32, leader: i32) -> bool {
-    throttle::lists(image, topic, throttle::LEADER_REPLICAS, partition, leader)
+    throttle::is_throttled_replica(image, topic, throttle::LEADER_REPLICAS, partition, leader)
 }
 
 fn replica_id(cx: &Cx, request: &FetchRequest) -> i32 {
@@ -193,14 +194,14 @@ fn limits(cx: &Cx, request: &FetchRequest, replica: i32) -> Limits {
     let requester = match replica {
         id @ 0.. => {
             let broker_epoch = request.replica_state.replica_epoch;
-            Requester::Replica { id, broker_epoch, now_ms: cx.broker.clock.steady_ms() }
+            Requester::Replica { id, broker_epoch, now_ms: cx.broker.clock.monotonic_ms() }
         }
         CONSUMER | REPAIR_REPLICA_ID if cx.version() >= RACKS => Requester::ConsumerAnywhere,
         _ => Requester::Consumer,
     };
     let max_bytes = request.max_bytes.max(0).min(cx.broker.config.current().fetch_max_bytes) as usize;
     let max_bytes = if replica < 0 { cx.cap_fetch_bytes(max_bytes) } else { max_bytes };
-    let max_bytes = cx.broker.answers.allowance(max_bytes);
+    let max_bytes = cx.broker.response_memory.allowance(max_bytes);
     Limits {
         max_bytes,
         throttled_bytes: usize::MAX,
@@ -215,7 +216,7 @@ fn limits(cx: &Cx, request: &FetchRequest, replica: i32) -> Limits {
     }
 }
 
-fn session_request(cx: &Cx, request: &FetchRequest, is_broker: bool) -> Ask {
+fn session_request(cx: &Cx, request: &FetchRequest, is_broker: bool) -> SessionRequest {
     let by_topic_id = cx.version() >= TOPIC_IDS;
     let key = |name: &str, id| match by_topic_id {
         true => TopicKey::Id(topic_id(id)),
@@ -225,7 +226,7 @@ fn session_request(cx: &Cx, request: &FetchRequest, is_broker: bool) -> Ask {
     for topic in &request.topics {
         let key = key(&topic.topic, topic.topic_id);
         for partition in &topic.partitions {
-            let position = Wanted {
+            let position = PartitionRequest {
                 offset: partition.fetch_offset,
                 max_bytes: partition.partition_max_bytes,
                 leader_epoch: partition.current_leader_epoch,
@@ -243,21 +244,28 @@ fn session_request(cx: &Cx, request: &FetchRequest, is_broker: bool) -> Ask {
     let eager = cx.broker.config.current().replication.rack_aware;
     let fetcher = || cx.header.client_id.clone().unwrap_or_default();
     let follower = is_broker.then(|| Follower { fetcher: fetcher(), eager, connection: cx.conn.id });
-    Ask { id: request.session_id, epoch: request.session_epoch, by_topic_id, follower, wanted, forgotten }
+    SessionRequest {
+        id: request.session_id,
+        epoch: request.session_epoch,
+        by_topic_id,
+        follower,
+        partitions: wanted,
+        forgotten,
+    }
 }
 
-async fn fetch(cx: &Cx, mut context: Context, params: FetchParams) -> FetchResponse {
+async fn fetch(cx: &Cx, mut context: FetchContext, params: FetchParams) -> FetchResponse {
     if let Some(feed) = context.feed() {
         return fetch_for_follower(cx, context, &feed, params).await;
     }
     let targets = context.targets();
-    let acl_version = cx.broker.authorizer.turn();
+    let acl_version = cx.broker.authorizer.version();
     let mut reads = items(cx, &mut context, &targets, &params);
-    let mut found = delayed_fetch::read(&reads, params.limits, &cx.broker.answers).await;
-    if cx.broker.authorizer.turn() != acl_version {
+    let mut found = delayed_fetch::read(&reads, params.limits, &cx.broker.response_memory).await;
+    if cx.broker.authorizer.version() != acl_version {
         // ACLs changed during the wait. Authorize again, so that a revoked permission takes effect.
         reads = items(cx, &mut context, &targets, &params);
-        found = delayed_fetch::read_once(&reads, params.limits, &cx.broker.answers).await;
+        found = delayed_fetch::read_once(&reads, params.limits, &cx.broker.response_memory).await;
     }
     if found.iter().any(|found| found.needs_leader_check) {
         found = confirm_leadership(cx, &reads, &params, found).await;
@@ -265,7 +273,7 @@ async fn fetch(cx: &Cx, mut context: Context, params: FetchParams) -> FetchRespo
     cx.record_fetch_bytes(found.iter().map(|found| found.bytes).sum());
     delayed_fetch::record_metrics(&reads, &found);
     let outcomes: Vec<Outcome> = found.iter().map(outcome).collect();
-    let verdict = context.finish(&cx.broker.sessions, cx.broker.clock.steady_ms(), &targets, &outcomes);
+    let verdict = context.finish(&cx.broker.sessions, cx.broker.clock.monotonic_ms(), &targets, &outcomes);
     respond(cx, verdict, targets, found)
 }
 
@@ -277,8 +285,8 @@ async fn confirm_leadership(
     params: &FetchParams,
     mut found: Vec<ReadResult>,
 ) -> Vec<ReadResult> {
-    if cx.broker.is_current().await {
-        return delayed_fetch::read_once(items, params.limits, &cx.broker.answers).await;
+    if cx.broker.confirm_metadata_current().await {
+        return delayed_fetch::read_once(items, params.limits, &cx.broker.response_memory).await;
     }
     found.iter_mut().filter(|found| found.needs_leader_check).for_each(ReadResult::redirect_to_leader);
     found
@@ -288,7 +296,7 @@ async fn confirm_leadership(
 /// thousands of idle partitions cost almost nothing.
 async fn fetch_for_follower(
     cx: &Cx,
-    mut context: Context,
+    mut context: FetchContext,
     feed: &Arc<ChangeFeed>,
     mut params: FetchParams,
 ) -> FetchResponse {
@@ -307,7 +315,7 @@ async fn fetch_for_follower(
     }
     let (targets, found) = read;
     let outcomes: Vec<Outcome> = found.iter().map(outcome).collect();
-    let verdict = context.finish(&cx.broker.sessions, cx.broker.clock.steady_ms(), &targets, &outcomes);
+    let verdict = context.finish(&cx.broker.sessions, cx.broker.clock.monotonic_ms(), &targets, &outcomes);
     for (target, found) in targets.partitions.iter().zip(&found) {
         if found.starved || verdict.error.is_some() {
             feed.put_back(target.slot);
@@ -336,19 +344,24 @@ fn record_replicated_bytes(cx: &Cx, targets: &Targets, found: &[ReadResult], par
             throttled += found.bytes;
         }
     }
-    let now_ms = cx.broker.clock.steady_ms();
-    cx.broker.meters.replicated_out(all);
+    let now_ms = cx.broker.clock.monotonic_ms();
+    cx.broker.replication_metrics.replicated_out(all);
     cx.broker.throttles.catch_up.sent(behind, now_ms);
     if let Some(rate) = rate {
         cx.broker.throttles.leader.record(throttled, rate, now_ms);
     }
 }
 
-async fn read_slots(cx: &Cx, context: &mut Context, slots: &[u32], params: &FetchParams) -> (Targets, Vec<ReadResult>) {
+async fn read_slots(
+    cx: &Cx,
+    context: &mut FetchContext,
+    slots: &[u32],
+    params: &FetchParams,
+) -> (Targets, Vec<ReadResult>) {
     let targets = context.targets_of(slots);
     let items = items(cx, context, &targets, params);
     let limits = Limits { throttled_bytes: params.throttle.slice.unwrap_or(usize::MAX), ..params.limits };
-    let found = delayed_fetch::read_once(&items, limits, &cx.broker.answers).await;
+    let found = delayed_fetch::read_once(&items, limits, &cx.broker.response_memory).await;
     (targets, found)
 }
 
@@ -375,7 +388,7 @@ fn outcome(found: &ReadResult) -> Outcome {
 }
 
 /// Resolves each target to a partition or an error.
-fn items(cx: &Cx, context: &mut Context, targets: &Targets, params: &FetchParams) -> Vec<PartitionRead> {
+fn items(cx: &Cx, context: &mut FetchContext, targets: &Targets, params: &FetchParams) -> Vec<PartitionRead> {
     let image = cx.broker.image();
     let topics: Vec<_> = targets.topics.iter().map(|topic| resolve(cx, &image, context, topic, params)).collect();
     let feed = context.feed();
@@ -388,7 +401,7 @@ fn items(cx: &Cx, context: &mut Context, targets: &Targets, params: &FetchParams
         .partitions
         .iter()
         .map(|target| match &topics[target.topic as usize] {
-            Err(error) => PartitionRead::unreadable(*error, target.wanted),
+            Err(error) => PartitionRead::unreadable(*error, target.request),
             Ok(topic) => item(cx, topic, target, params)
                 .paused(params.is_paused(&image, topic, target))
                 .throttled(throttled(target))
@@ -400,7 +413,7 @@ fn items(cx: &Cx, context: &mut Context, targets: &Targets, params: &FetchParams
 fn resolve<'a>(
     cx: &Cx,
     image: &'a Image,
-    context: &mut Context,
+    context: &mut FetchContext,
     topic: &TargetTopic,
     params: &FetchParams,
 ) -> Result<Granted<&'a TopicImage>, ErrorCode> {
@@ -409,7 +422,7 @@ fn resolve<'a>(
         (TopicKey::Id(id), Some(name)) => (name, Some(*id)),
         (TopicKey::Id(id), None) => {
             let known = image.topic_by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
-            context.learn_name(&topic.key, &known.name);
+            context.cache_topic_name(&topic.key, &known.name);
             (&known.name, Some(*id))
         }
     };
@@ -429,27 +442,27 @@ fn resolve<'a>(
 
 fn item(cx: &Cx, topic: &Granted<&TopicImage>, target: &Target, params: &FetchParams) -> PartitionRead {
     let Some(partition) = topic.partition(target.partition) else {
-        return PartitionRead::unreadable(ErrorCode::UnknownTopicOrPartition, target.wanted);
+        return PartitionRead::unreadable(ErrorCode::UnknownTopicOrPartition, target.request);
     };
     if params.replica >= 0 && (params.replica == cx.broker.node_id || !partition.replicas.contains(&params.replica)) {
         // The requester is not a follower of this partition. If it sent an epoch, its metadata may be newer, so it
         // retries.
-        let error = match target.wanted.leader_epoch {
+        let error = match target.request.leader_epoch {
             -1 => ErrorCode::NotLeaderOrFollower,
             older if older < partition.leader_epoch => ErrorCode::FencedLeaderEpoch,
             _ => ErrorCode::UnknownLeaderEpoch,
         };
-        return PartitionRead::failed(error, target.wanted);
+        return PartitionRead::failed(error, target.request);
     }
     match cx.partition_by_id(topic, target.partition) {
         Ok(partition) => {
             let preferred_replica = params
                 .rack
                 .as_ref()
-                .and_then(|rack| preferred_read_replica(cx, &partition, target.wanted.offset, rack));
-            PartitionRead::new(partition, target.wanted).preferred_replica(preferred_replica)
+                .and_then(|rack| preferred_read_replica(cx, &partition, target.request.offset, rack));
+            PartitionRead::new(partition, target.request).preferred_replica(preferred_replica)
         }
-        Err(error) => PartitionRead::failed(error, target.wanted),
+        Err(error) => PartitionRead::failed(error, target.request),
     }
 }
 
@@ -458,11 +471,11 @@ fn preferred_read_replica(cx: &Cx, partition: &Partition, offset: i64, rack: &st
     let image = cx.broker.image();
     let in_rack =
         |id| broker_endpoints::live_one(cx, &image, id).is_some_and(|node| node.rack.as_deref() == Some(rack));
-    let candidates = partition.holders(offset).into_iter().filter(|replica| in_rack(replica.id));
+    let candidates = partition.read_replicas(offset).into_iter().filter(|replica| in_rack(replica.id));
     candidates.max_by_key(|replica| (replica.end, replica.caught_up_ms, replica.id)).map(|replica| replica.id)
 }
 
-fn respond(cx: &Cx, verdict: Verdict, targets: Targets, found: Vec<ReadResult>) -> FetchResponse {
+fn respond(cx: &Cx, verdict: SessionResponse, targets: Targets, found: Vec<ReadResult>) -> FetchResponse {
     let mut response = FetchResponse {
         error: verdict.error.map_or(ErrorCode::None, error_codes::fetch_session).code(),
         session_id: verdict.session_id,
@@ -474,7 +487,7 @@ fn respond(cx: &Cx, verdict: Verdict, targets: Targets, found: Vec<ReadResult>) 
     let mut hints = LeaderHints { cx, image: None, nodes: Vec::new() };
     let mut last_topic = None;
     for (index, (target, found)) in targets.partitions.iter().zip(found).enumerate() {
-        if verdict.answer.as_ref().is_some_and(|answer| !answer[index]) {
+        if verdict.included.as_ref().is_some_and(|answer| !answer[index]) {
             continue;
         }
         let topic = &targets.topics[target.topic as usize];

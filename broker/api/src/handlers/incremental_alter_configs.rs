@@ -1,6 +1,6 @@
 //! IncrementalAlterConfigs (KIP-339, KIP-412; `ConfigAdminManager.scala`).
 
-use millrace_config::alter::{Requested, RequestedOp};
+use millrace_config::alter::{OpRequest, ResourceRequest};
 use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::incremental_alter_configs_request::AlterConfigsResource;
 use millrace_wire::kp::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
@@ -30,13 +30,13 @@ pub fn handle(
     }
 }
 
-fn requested(resource: &AlterConfigsResource) -> Requested {
-    let ops = resource.configs.iter().map(|config| RequestedOp {
+fn requested(resource: &AlterConfigsResource) -> ResourceRequest {
+    let ops = resource.configs.iter().map(|config| OpRequest {
         key: config.name.to_string(),
         op: config.config_operation,
         value: config.value.as_ref().map(|value| value.to_string()),
     });
-    Requested {
+    ResourceRequest {
         kind: resource.resource_type,
         name: resource.resource_name.to_string(),
         ops: ops.collect(),

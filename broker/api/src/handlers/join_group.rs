@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures::future::{Either, ready};
-use millrace_groups::types::{Join, JoinAnswer, Protocol};
+use millrace_groups::types::{JoinRequest, JoinResponse, Protocol};
 use millrace_metadata::error::ErrorCode;
 use millrace_security::Operation;
 use millrace_wire::kp::messages::join_group_response::JoinGroupResponseMember;
@@ -35,17 +35,17 @@ pub fn handle(cx: Cx, request: JoinGroupRequest) -> impl Future<Output = Respons
 }
 
 pub fn refuse(request: &JoinGroupRequest, version: i16, error: ErrorCode) -> JoinGroupResponse {
-    response(JoinAnswer::error(error, &*request.member_id), version)
+    response(JoinResponse::error(error, &*request.member_id), version)
 }
 
-fn join(cx: &Cx, request: JoinGroupRequest) -> Join {
+fn join(cx: &Cx, request: JoinGroupRequest) -> JoinRequest {
     let version = cx.version();
     let protocols = request.protocols.iter().map(|protocol| Protocol {
         name: protocol.name.to_string(),
         // Copy, because the metadata outlives the request buffer by hours.
         metadata: Bytes::copy_from_slice(&protocol.metadata),
     });
-    Join {
+    JoinRequest {
         group_id: request.group_id.to_string(),
         member_id: request.member_id.to_string(),
         instance_id: owned(&request.group_instance_id),
@@ -66,7 +66,7 @@ fn join(cx: &Cx, request: JoinGroupRequest) -> Join {
     }
 }
 
-fn response(result: JoinAnswer, version: i16) -> JoinGroupResponse {
+fn response(result: JoinResponse, version: i16) -> JoinGroupResponse {
     let mut response = JoinGroupResponse::default()
         .with_error_code(result.error.code())
         .with_generation_id(result.generation)

@@ -1,7 +1,7 @@
 //! LeaveGroup (`KafkaApis.handleLeaveGroupRequest`): removes members by member id or instance id.
 
 use futures::future::{Either, ready};
-use millrace_groups::types::{Leaver, LeftMember};
+use millrace_groups::types::{LeavingMember, LeftMember};
 use millrace_metadata::error::ErrorCode;
 use millrace_security::Operation;
 use millrace_wire::kp::messages::leave_group_response::MemberResponse;
@@ -32,11 +32,11 @@ pub fn refuse(_request: &LeaveGroupRequest, _version: i16, error: ErrorCode) -> 
     LeaveGroupResponse::default().with_error_code(error.code())
 }
 
-fn leavers(request: &LeaveGroupRequest, version: i16) -> Vec<Leaver> {
+fn leavers(request: &LeaveGroupRequest, version: i16) -> Vec<LeavingMember> {
     if version < MEMBERS {
-        return vec![Leaver { member_id: request.member_id.to_string(), instance_id: None, reason: None }];
+        return vec![LeavingMember { member_id: request.member_id.to_string(), instance_id: None, reason: None }];
     }
-    let members = request.members.iter().map(|member| Leaver {
+    let members = request.members.iter().map(|member| LeavingMember {
         member_id: member.member_id.to_string(),
         instance_id: owned(&member.group_instance_id),
         reason: owned(&member.reason),

@@ -2,7 +2,7 @@
 
 use std::future::ready;
 
-use millrace_groups::types::{ListFilter, Listed};
+use millrace_groups::types::{GroupListing, ListFilter};
 use millrace_metadata::error::ErrorCode;
 use millrace_wire::kp::messages::list_groups_response::ListedGroup;
 use millrace_wire::kp::messages::{GroupId, ListGroupsRequest, ListGroupsResponse};
@@ -36,7 +36,7 @@ pub fn refuse(_request: &ListGroupsRequest, _version: i16, error: ErrorCode) -> 
     ListGroupsResponse::default().with_error_code(error.code())
 }
 
-fn listed(group: Listed, version: i16) -> ListedGroup {
+fn listed(group: GroupListing, version: i16) -> ListedGroup {
     let mut listed = ListedGroup::default()
         .with_group_id(GroupId(StrBytes::from_string(group.group_id)))
         .with_protocol_type(StrBytes::from_string(group.protocol_type));

@@ -37,7 +37,7 @@ pub fn handle(cx: Cx, request: MetadataRequest) -> impl Future<Output = Response
             return Response::Send(refuse(&request, cx.version(), error));
         }
         let requested = RequestedTopics::of(&request, cx.version());
-        cx.broker.suspects.settled(&cx.broker.images, |image, node| requested.is_led_by(image, node)).await;
+        cx.broker.suspects.wait_for_election(&cx.broker.images, |image, node| requested.is_led_by(image, node)).await;
         let mut topics = Vec::new();
         match &requested {
             RequestedTopics::All => all(&cx, &mut topics),

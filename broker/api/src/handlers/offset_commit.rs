@@ -1,7 +1,7 @@
 //! OffsetCommit (`KafkaApis.handleOffsetCommitRequest`).
 
 use futures::future::{Either, ready};
-use millrace_groups::types::{Commit, CommitPartition, CommitTopic, TopicResult};
+use millrace_groups::types::{CommitPartition, CommitTopic, OffsetCommit, TopicResult};
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::Image;
 use millrace_security::Operation;
@@ -31,13 +31,13 @@ pub fn handle(
     if topics.is_empty() {
         return Either::Left(ready(Response::Send(plan.response(Ok(Vec::new())))));
     }
-    let committed = groups.commit(Commit {
+    let committed = groups.commit(OffsetCommit {
         group_id: request.group_id.to_string(),
         generation: request.generation_id_or_member_epoch,
         member_id: request.member_id.to_string(),
         instance_id: owned(&request.group_instance_id),
         retention_ms: (request.retention_time_ms != DEFAULT_RETENTION).then_some(request.retention_time_ms),
-        missing_group: if version >= GROUP_ID_NOT_FOUND {
+        unknown_group_error: if version >= GROUP_ID_NOT_FOUND {
             ErrorCode::GroupIdNotFound
         } else {
             ErrorCode::IllegalGeneration

@@ -3,7 +3,7 @@
 //! leadership before it responds.
 
 use futures::future::join_all;
-use millrace_groups::types::{Fetch, FetchTopic, FetchedOffset, FetchedTopic};
+use millrace_groups::types::{FetchTopic, FetchedOffset, FetchedTopic, OffsetFetch};
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::Image;
 use millrace_security::Operation;
@@ -25,7 +25,7 @@ pub fn handle(
 ) -> impl Future<Output = Response<OffsetFetchResponse>> + Send + 'static {
     let version = cx.version();
     let image = cx.broker.image();
-    let trusted = cx.broker.is_trusted();
+    let trusted = cx.broker.has_lease();
     let lookups: Vec<_> = requested(&request, version)
         .into_iter()
         .map(|requested| {
@@ -92,7 +92,7 @@ fn requested(request: &OffsetFetchRequest, version: i16) -> Vec<RequestedGroup> 
 
 impl RequestedGroup {
     /// The coordinator query, restricted to topics that the client may describe.
-    fn fetch(&self, cx: &Cx, image: &Image) -> Fetch {
+    fn fetch(&self, cx: &Cx, image: &Image) -> OffsetFetch {
         let topics = self.topics.as_ref().map(|topics| {
             let visible = topics.iter().filter(|(name, _)| cx.is_topic_visible(name));
             let fetch = |(name, partitions): &(TopicName, Vec<i32>)| FetchTopic {
@@ -102,7 +102,7 @@ impl RequestedGroup {
             };
             visible.map(fetch).collect()
         });
-        Fetch { group_id: self.group_id.to_string(), topics }
+        OffsetFetch { group_id: self.group_id.to_string(), topics }
     }
 
     /// The coordinator's results, followed by errors for the unauthorized topics.

@@ -60,7 +60,7 @@ async fn find_confirmed(
         return Ok(found);
     }
     if is_current.is_none() {
-        *is_current = Some(cx.broker.is_current().await);
+        *is_current = Some(cx.broker.confirm_metadata_current().await);
     }
     match is_current {
         Some(true) => find(cx, &cx.broker.image(), topic, requested).await,

@@ -14,7 +14,7 @@ use millrace_metadata::ids::TopicId;
 use millrace_metadata::image::Image;
 use millrace_metadata::names::is_internal;
 use millrace_metadata::operation::ReplicaLocation;
-use millrace_net::{Hold, Place, partition_key};
+use millrace_net::{BatchSequence, Hold, partition_key};
 use millrace_records::BatchView;
 use millrace_replica::{Accepted, Acknowledgement, AppendCx, AppendError, Origin, Partition};
 use millrace_security::{Granted, Operation};
@@ -65,7 +65,7 @@ struct Topic {
 struct PartitionAppend {
     index: i32,
     /// The batch's producer id, epoch and sequence, if the producer is idempotent.
-    place: Option<Place>,
+    place: Option<BatchSequence>,
     state: State,
 }
 
@@ -159,7 +159,7 @@ impl Appender<'_> {
         Topic { partitions: slots.collect(), name: topic.name, id: topic.topic_id }
     }
 
-    fn partition(&self, topic: &Granted<&str>, part: ProducePartition, place: Option<Place>) -> State {
+    fn partition(&self, topic: &Granted<&str>, part: ProducePartition, place: Option<BatchSequence>) -> State {
         if self.image.partition(topic, part.index).is_none() {
             return ErrorCode::UnknownTopicOrPartition.into();
         }
@@ -175,7 +175,7 @@ impl Appender<'_> {
         if is_internal(topic) && self.cx.header.client_id.as_deref() != Some(ADMIN_CLIENT) {
             return ErrorCode::InvalidTopicException.into();
         }
-        let after_gap = place.is_some_and(|place| self.cx.conn.gaps.precede(place));
+        let after_gap = place.is_some_and(|place| self.cx.conn.gaps.has_gap_before(place));
         let partition = match self.cx.partition(topic, part.index) {
             Ok(partition) => partition,
             Err(error) => return error.into(),
@@ -192,9 +192,9 @@ impl Appender<'_> {
 }
 
 /// The sequence position of an idempotent producer's batch.
-fn place(topic: &str, id: &[u8; 16], partition: &ProducePartition) -> Option<Place> {
+fn place(topic: &str, id: &[u8; 16], partition: &ProducePartition) -> Option<BatchSequence> {
     let batch = BatchView::new(partition.records.as_ref()?).filter(|batch| batch.has_producer_id())?;
-    Some(Place {
+    Some(BatchSequence {
         partition: partition_key((topic, id, partition.index)),
         producer_id: batch.producer_id(),
         epoch: batch.producer_epoch(),
@@ -205,7 +205,7 @@ fn place(topic: &str, id: &[u8; 16], partition: &ProducePartition) -> Option<Pla
 impl State {
     fn from_append(appended: Result<Accepted, AppendError>, partition: Arc<Partition>, append_cx: AppendCx) -> State {
         match appended {
-            Err(AppendError::Log(LogAppendError::TakesLong(records))) => {
+            Err(AppendError::Log(LogAppendError::NeedsBlockingValidation(records))) => {
                 // Returned if the broker shuts down before the append.
                 let outcome = Outcome::failed(ProduceError::new(ErrorCode::UnknownServerError));
                 State::Deferred { partition, records, append_cx, outcome }
@@ -287,7 +287,7 @@ impl PendingProduce {
         // All partitions of a drained broker change leader together. Closing the connection makes the client refresh
         // them at once, instead of waiting for each in turn.
         if hints.image.is_some_and(|image| is_drained_of_leaders(&image, cx.broker.node_id)) {
-            cx.conn.part();
+            cx.conn.redirect();
         }
         response.node_endpoints = hints.nodes;
         response
@@ -298,8 +298,8 @@ impl PartitionAppend {
     /// Records whether this batch leaves a sequence gap for later batches.
     fn track_sequence_gap(&self, cx: &Cx) {
         match (self.place, &self.state) {
-            (Some(place), State::Done(_)) => cx.conn.gaps.refused(place),
-            (Some(place), State::Waiting { .. }) => cx.conn.gaps.taken(place),
+            (Some(place), State::Done(_)) => cx.conn.gaps.on_rejected(place),
+            (Some(place), State::Waiting { .. }) => cx.conn.gaps.on_appended(place),
             (_, State::Deferred { .. }) | (None, _) => {}
         }
     }
@@ -310,7 +310,7 @@ impl PartitionAppend {
             return;
         };
         let (partition, records, append_cx) = (partition.clone(), std::mem::take(records), *append_cx);
-        let permit = cx.broker.long_checks.clone().acquire_owned().await;
+        let permit = cx.broker.validation_permits.clone().acquire_owned().await;
         let target = partition.clone();
         let work = move || {
             let _permit = permit;

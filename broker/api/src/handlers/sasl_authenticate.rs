@@ -21,7 +21,7 @@ pub fn handle(
             ),
             Err(refusal) => {
                 let response =
-                    refuse(&request, cx.version(), refusal.code).with_error_message(Some(text(&refusal.told)));
+                    refuse(&request, cx.version(), refusal.code).with_error_message(Some(text(&refusal.message)));
                 authentication::reject(cx, response, refusal).await
             }
         }

@@ -18,7 +18,7 @@ pub fn handle(
     async move {
         let mut response = SaslHandshakeResponse::default();
         match result {
-            Err(refusal) if refusal.stays => Response::Send(refuse(&request, cx.version(), refusal.code)),
+            Err(refusal) if refusal.keep_open => Response::Send(refuse(&request, cx.version(), refusal.code)),
             result => {
                 response.mechanisms = mechanisms(&cx);
                 let Err(refusal) = result else { return Response::Send(response) };
@@ -30,7 +30,7 @@ pub fn handle(
 }
 
 fn mechanisms(cx: &Cx) -> Vec<millrace_wire::kp::protocol::StrBytes> {
-    cx.conn.login().map(|session| session.lock().mechanisms().map(text).collect()).unwrap_or_default()
+    cx.conn.sasl_session().map(|session| session.lock().mechanisms().map(text).collect()).unwrap_or_default()
 }
 
 pub fn refuse(_: &SaslHandshakeRequest, _: i16, error: ErrorCode) -> SaslHandshakeResponse {

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use futures::future::{Either, ready};
-use millrace_groups::types::{Sync, SyncAnswer};
+use millrace_groups::types::{SyncRequest, SyncResponse};
 use millrace_metadata::error::ErrorCode;
 use millrace_security::Operation;
 use millrace_wire::kp::messages::{SyncGroupRequest, SyncGroupResponse};
@@ -31,7 +31,7 @@ pub fn handle(cx: Cx, request: SyncGroupRequest) -> impl Future<Output = Respons
         // Copy, because the assignment outlives the request buffer by hours.
         (assignment.member_id.to_string(), Bytes::copy_from_slice(&assignment.assignment))
     });
-    let synced = groups.sync(Sync {
+    let synced = groups.sync(SyncRequest {
         group_id: request.group_id.to_string(),
         generation: request.generation_id,
         member_id: request.member_id.to_string(),
@@ -44,10 +44,10 @@ pub fn handle(cx: Cx, request: SyncGroupRequest) -> impl Future<Output = Respons
 }
 
 pub fn refuse(_request: &SyncGroupRequest, version: i16, error: ErrorCode) -> SyncGroupResponse {
-    response(SyncAnswer::error(error), version)
+    response(SyncResponse::error(error), version)
 }
 
-fn response(result: SyncAnswer, version: i16) -> SyncGroupResponse {
+fn response(result: SyncResponse, version: i16) -> SyncGroupResponse {
     let mut response =
         SyncGroupResponse::default().with_error_code(result.error.code()).with_assignment(result.assignment);
     if version >= PROTOCOL {

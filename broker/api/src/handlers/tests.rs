@@ -1,8 +1,8 @@
 //! Every error response encodes in every served version: it sets no field that the version lacks.
 
 use millrace_metadata::error::ErrorCode;
+use millrace_wire::extensions::*;
 use millrace_wire::kp::messages::*;
-use millrace_wire::own::*;
 use millrace_wire::produce::{ProducePartition, ProduceRequest, ProduceTopic};
 use millrace_wire::{WireRequest, WireResponse};
 

@@ -15,7 +15,7 @@ pub fn handle(
 ) -> impl Future<Output = Response<UnregisterBrokerResponse>> + Send + 'static {
     async move {
         let command = Command::UnregisterBroker { broker: request.broker_id.0 };
-        let result = match cx.broker.submit_and_serve(command).await {
+        let result = match cx.broker.submit_and_apply(command).await {
             Ok(Reply::UnregisterBroker(result)) => result,
             Ok(_) => Err(ErrorCode::UnknownServerError.into()),
             Err(error) => Err(error),

@@ -11,8 +11,9 @@ use millrace_metadata::error::ErrorCode;
 use millrace_net::Pending;
 use millrace_security::Operation::{self, *};
 use millrace_security::ResourceKind::{self, *};
+use millrace_wire::extensions;
+use millrace_wire::extensions::*;
 use millrace_wire::kp::messages::*;
-use millrace_wire::own::{self, *};
 use millrace_wire::produce::ProduceRequest;
 use millrace_wire::{CodecError, Frame, WireRequest};
 
@@ -99,7 +100,7 @@ pub struct Row {
     /// The lowest and highest version that the codec supports.
     pub codec_versions: (i16, i16),
     pub access: Access,
-    pub rule: Rule,
+    pub acls: Rule,
     pub load: Load,
     /// Decodes a body and starts its handler.
     pub start: fn(Cx, BytesMut) -> Result<Pending, CodecError>,
@@ -129,7 +130,7 @@ macro_rules! rows {
             max: $max,
             codec_versions: <$request as WireRequest>::VERSIONS,
             access: Access::$access,
-            rule: $rule,
+            acls: $rule,
             load: Load::$load,
             start: |cx, body| start(cx, body, $module::handle),
             refuse: |cx, body, error| refuse_with(cx, body, error, $module::refuse),
@@ -203,13 +204,13 @@ const fn api_name(request: &'static str) -> &'static str {
 }
 
 /// The rows, indexed by [`own::slot`].
-static INDEX: [Option<&'static Row>; own::SLOTS] = index();
+static INDEX: [Option<&'static Row>; extensions::SLOTS] = index();
 
-const fn index() -> [Option<&'static Row>; own::SLOTS] {
-    let mut index = [None; own::SLOTS];
+const fn index() -> [Option<&'static Row>; extensions::SLOTS] {
+    let mut index = [None; extensions::SLOTS];
     let mut i = 0;
     while i < ROWS.len() {
-        if let Some(slot) = own::slot(ROWS[i].key) {
+        if let Some(slot) = extensions::slot(ROWS[i].key) {
             index[slot] = Some(&ROWS[i]);
         }
         i += 1;
@@ -219,7 +220,7 @@ const fn index() -> [Option<&'static Row>; own::SLOTS] {
 
 /// The row of an API, or `None` if it is not served.
 pub fn row(api_key: i16) -> Option<&'static Row> {
-    INDEX[own::slot(api_key)?]
+    INDEX[extensions::slot(api_key)?]
 }
 
 #[cfg(test)]
@@ -241,7 +242,7 @@ mod tests {
     fn every_request_can_be_checked_before_it_is_decoded() {
         for r in ROWS {
             let own_decoder = r.key == ApiKey::Produce as i16;
-            assert!(own_decoder || millrace_wire::guard::knows(r.key), "{}", r.name);
+            assert!(own_decoder || millrace_wire::validate::knows(r.key), "{}", r.name);
         }
     }
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use millrace_metadata::ErrorCode;
+use millrace_wire::extensions::{GroupRebalance, Tagged};
 use millrace_wire::kp::messages::consumer_group_describe_response::{Assignment, Member as ConsumerMember};
 use millrace_wire::kp::messages::describe_groups_response::DescribedGroupMember;
 use millrace_wire::kp::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use millrace_wire::kp::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest, OffsetFetchRequest};
-use millrace_wire::own::{GroupRebalance, Tagged};
 
 use crate::client::Client;
 use crate::coordinator::retry_while_loading;

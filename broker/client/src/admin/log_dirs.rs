@@ -1,8 +1,8 @@
 //! DescribeLogDirs, and Millrace's tagged fields in its response.
 
 use millrace_metadata::ErrorCode;
+use millrace_wire::extensions::{BrokerClock, BrokerFault, BrokerFaults, Tagged};
 use millrace_wire::kp::messages::DescribeLogDirsRequest;
-use millrace_wire::own::{BrokerClock, BrokerFault, BrokerFaults, Tagged};
 
 use crate::client::Client;
 use crate::error::{Error, check};

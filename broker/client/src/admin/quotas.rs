@@ -1,6 +1,6 @@
 //! Client quotas (KIP-546).
 
-use millrace_metadata::quota::{QuotaEntity, Who};
+use millrace_metadata::quota::{EntityName, QuotaEntity};
 use millrace_wire::kp::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use millrace_wire::kp::messages::describe_client_quotas_request::ComponentData;
 use millrace_wire::kp::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
@@ -24,7 +24,7 @@ pub struct Quota {
 impl Client {
     /// The quotas of one entity, or of all, sorted by entity.
     pub async fn describe_quotas(&self, entity: Option<&QuotaEntity>) -> Result<Vec<Quota>, Error> {
-        let component = |(kind, name): (&str, &Who)| {
+        let component = |(kind, name): (&str, &EntityName)| {
             ComponentData::default()
                 .with_entity_type(str_bytes(kind))
                 .with_match_type(if name.is_some() { EXACT } else { DEFAULT })
@@ -56,7 +56,7 @@ impl Client {
         limits: &[(String, Option<f64>)],
         validate_only: bool,
     ) -> Result<(), Error> {
-        let part = |(kind, name): (&str, &Who)| {
+        let part = |(kind, name): (&str, &EntityName)| {
             EntityData::default().with_entity_type(str_bytes(kind)).with_entity_name(name.as_deref().map(str_bytes))
         };
         let op = |(key, value): &(String, Option<f64>)| {

@@ -74,7 +74,7 @@ mod tests {
         fn corrupt_batches_do_not_panic(
             payload in vec(any::<u8>(), 0..140), len in 1usize..400, attributes: i16, count: i32
         ) {
-            let mut bytes = BatchHeader { attributes, count, ..BatchHeader::plain(1, 0) }.batch(&payload);
+            let mut bytes = BatchHeader { attributes, count, ..BatchHeader::new(1, 0) }.encode(&payload);
             bytes.truncate(len);
             let _ = decode(bytes.freeze(), |_, _| ());
         }

@@ -27,7 +27,7 @@ impl<'a, S: StateMachine> PartitionHandle<'a, S> {
     /// Fails with COORDINATOR_NOT_AVAILABLE if the queue is full or the ISR is too small. Call it before a write,
     /// because a rejected append reloads the whole partition.
     pub fn writable(self) -> Result<Self, ErrorCode> {
-        if self.partition.is_queue_full() || !self.shared.log.has_enough_in_sync(self.partition.index) {
+        if self.partition.is_queue_full() || !self.shared.log.has_min_isr(self.partition.index) {
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
         Ok(self)

@@ -36,7 +36,7 @@ pub async fn run<S: StateMachine>(shared: Weak<Shared<S>>) {
         // From here on every earlier deadline notifies the task. Deadlines are read afterwards, so none is missed.
         shared.timers.sleeping_until_ms.store(NO_DEADLINE, Ordering::Release);
         let partitions = shared.partitions();
-        let now_ms = shared.now().steady_ms;
+        let now_ms = shared.now().monotonic_ms;
         let interval_ms = shared.runtime_config().expiration_interval_ms.max(1);
         let expiration_ms = next_expiration_ms.get_or_insert(now_ms + interval_ms);
         if *expiration_ms <= now_ms {
@@ -51,7 +51,7 @@ pub async fn run<S: StateMachine>(shared: Weak<Shared<S>>) {
         let next_ms = partitions.into_iter().map(|partition| partition.next_deadline_ms.load(Ordering::Acquire)).min();
         let until_ms = next_ms.unwrap_or(NO_DEADLINE).min(*expiration_ms).min(now_ms + MAX_SLEEP_MS);
         shared.timers.sleeping_until_ms.store(until_ms, Ordering::Release);
-        let sleep_ms = (until_ms - shared.now().steady_ms).max(0) as u64;
+        let sleep_ms = (until_ms - shared.now().monotonic_ms).max(0) as u64;
         tokio::select! {
             () = tokio::time::sleep(Duration::from_millis(sleep_ms)) => {}
             () = shared.timers.notify.notified() => {}

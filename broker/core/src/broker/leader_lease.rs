@@ -23,25 +23,25 @@ pub struct LeaderLease {
     pub at: Instant,
     pub index: u64,
     /// Whether the heartbeat connection is still open. The controller fences a broker shortly after it closes.
-    pub attended: bool,
+    pub connected: bool,
 }
 
 impl LeaderLease {
     /// The state before the first heartbeat response.
-    pub fn nothing() -> watch::Sender<LeaderLease> {
-        watch::Sender::new(LeaderLease { at: Instant::now(), index: 0, attended: false })
+    pub fn channel() -> watch::Sender<LeaderLease> {
+        watch::Sender::new(LeaderLease { at: Instant::now(), index: 0, connected: false })
     }
 }
 
 impl Broker {
     /// Returns true once this broker has applied all metadata that was committed before the call, or false on timeout,
     /// as during a network partition. Waits for the next regular heartbeat, unless this node is the only controller.
-    pub async fn is_current(&self) -> bool {
+    pub async fn confirm_metadata_current(&self) -> bool {
         let called_at = Instant::now();
         let heartbeat = u64::try_from(self.config.current().heartbeat_interval_ms).unwrap_or_default();
-        let (mut lease, mut served) = (self.agreed.clone(), self.served.clone());
+        let (mut lease, mut served) = (self.lease.clone(), self.applied_index.clone());
         let current = async {
-            let index = match self.controller.decides_alone() {
+            let index = match self.controller.is_sole_controller() {
                 true => self.controller.images().borrow().index,
                 false => lease.wait_for(|lease| lease.at > called_at).await.ok()?.index,
             };
@@ -53,11 +53,11 @@ impl Broker {
 
     /// Whether the lease holds, so that no other broker can have accepted writes for a partition that this one leads.
     /// Never waits. False means "unknown". `README.md` has the argument and its gaps.
-    pub fn is_trusted(&self) -> bool {
-        let lease = *self.agreed.borrow();
+    pub fn has_lease(&self) -> bool {
+        let lease = *self.lease.borrow();
         let session = u64::try_from(self.config.current().session_timeout_ms).unwrap_or_default();
         let duration = (Duration::from_millis(session) / LEASE_DIVISOR).min(MAX_LEASE);
         let known = self.controller.images().borrow().index.max(lease.index);
-        lease.attended && lease.at.elapsed() < duration && *self.served.borrow() >= known
+        lease.connected && lease.at.elapsed() < duration && *self.applied_index.borrow() >= known
     }
 }

@@ -10,12 +10,12 @@ use millrace_controller::ControllerLink;
 use millrace_groups::GroupCoordinator;
 use millrace_metadata::config::CompressionType;
 use millrace_metadata::{ApiError, Command, ErrorCode, Image, Reply};
-use millrace_net::AnswerMemory;
+use millrace_net::ResponseMemory;
 use millrace_net::tls::TlsListeners;
 use millrace_replica::ReplicaManager;
 use millrace_security::Authorizer;
 use millrace_security::quota::Quotas;
-use millrace_security::sasl::TokenDirectory;
+use millrace_security::sasl::DelegationTokenCache;
 use millrace_transactions::ProducerIds;
 use tokio::sync::{Semaphore, watch};
 
@@ -41,8 +41,8 @@ pub struct Broker {
     /// The cluster metadata that this broker serves.
     pub images: watch::Receiver<Arc<Image>>,
     /// Index of the last image that was applied to the local replicas.
-    pub served: watch::Receiver<u64>,
-    pub agreed: watch::Receiver<LeaderLease>,
+    pub applied_index: watch::Receiver<u64>,
+    pub lease: watch::Receiver<LeaderLease>,
     pub replicas: Arc<ReplicaManager>,
     pub groups: GroupCoordinator,
     pub producer_ids: ProducerIds,
@@ -50,17 +50,17 @@ pub struct Broker {
     pub clock: Clock,
     pub loggers: Arc<Loggers>,
     pub authorizer: Arc<Authorizer>,
-    pub tokens: Arc<TokenDirectory>,
+    pub tokens: Arc<DelegationTokenCache>,
     /// Delegation tokens and their credentials.
     pub quotas: Arc<Quotas>,
     pub metrics: Metrics,
     pub tracer: Arc<Tracer>,
-    pub meters: Arc<ReplicationMetrics>,
+    pub replication_metrics: Arc<ReplicationMetrics>,
     pub throttles: Arc<Throttles>,
     pub suspects: Arc<SuspectLeaders>,
-    pub answers: AnswerMemory,
+    pub response_memory: ResponseMemory,
     /// Accounts for response bytes that are queued for slow readers.
-    pub long_checks: Arc<Semaphore>,
+    pub validation_permits: Arc<Semaphore>,
     /// Limits concurrent validation of expensive batches, so that they cannot starve other requests.
     pub storage: Arc<StorageHealth>,
     pub backups: Backups,
@@ -79,7 +79,7 @@ impl Broker {
     ///
     /// # Errors
     /// See [`Broker::submit_within`].
-    pub async fn submit_and_serve(&self, command: Command) -> Result<Reply, ApiError> {
+    pub async fn submit_and_apply(&self, command: Command) -> Result<Reply, ApiError> {
         self.submit_within(command, 0).await
     }
 
@@ -92,7 +92,7 @@ impl Broker {
             let reply = self.controller.submit(command).await?;
             let index = self.controller.images().borrow().index;
             // The sender is dropped only when the broker shuts down.
-            drop(self.served.clone().wait_for(|served| *served >= index).await);
+            drop(self.applied_index.clone().wait_for(|served| *served >= index).await);
             Ok(reply)
         };
         let ms = if timeout_ms > 0 { timeout_ms } else { self.config.current().request_timeout_ms };

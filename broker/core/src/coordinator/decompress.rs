@@ -2,7 +2,7 @@
 //! `compression.type` was changed.
 
 use bytes::{Bytes, BytesMut};
-use millrace_groups::LogError;
+use millrace_coordinator::LogError;
 use millrace_records::batch::set_codec;
 use millrace_records::compression::decompress;
 use millrace_records::{BatchView, HEADER_LEN, LOG_OVERHEAD, decompression_limit};

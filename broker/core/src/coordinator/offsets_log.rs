@@ -6,7 +6,8 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
-use millrace_groups::{Bounds, LogError, OffsetsLog, TOPIC};
+use millrace_coordinator::{Bounds, CoordinatorLog, LogError};
+use millrace_groups::OFFSETS_TOPIC;
 use millrace_replica::{
     Accepted, AppendCx, AppendError, CommitError, DeleteRecordsError, FetchSpec, Isolation, Origin, Partition,
     PartitionError, ReadError, Reader, ReplicaManager,
@@ -35,14 +36,14 @@ impl OffsetsPartitions {
     }
 
     fn partition(&self, index: i32) -> Result<Arc<Partition>, LogError> {
-        self.replicas.partition(TOPIC, index).map_err(|error| match error {
-            PartitionError::Unknown | PartitionError::NotHere => LogError::NotLeader,
+        self.replicas.partition(OFFSETS_TOPIC, index).map_err(|error| match error {
+            PartitionError::Unknown | PartitionError::NotLocal => LogError::NotLeader,
             PartitionError::Offline(error) => LogError::Storage(error.to_string()),
         })
     }
 }
 
-impl OffsetsLog for OffsetsPartitions {
+impl CoordinatorLog for OffsetsPartitions {
     fn append(&self, partition: i32, led_since: i32, batch: BytesMut) -> BoxFuture<'static, Result<i64, LogError>> {
         let (origin, api_version, now_ms) = (Origin::Coordinator, i16::MAX, self.clock.now_ms());
         let cx = AppendCx { acks: -1, origin, api_version, now_ms, after_gap: false };
@@ -55,9 +56,9 @@ impl OffsetsLog for OffsetsPartitions {
         .boxed()
     }
 
-    fn has_enough_in_sync(&self, partition: i32) -> bool {
+    fn has_min_isr(&self, partition: i32) -> bool {
         // On a follower, the append itself fails with `NotLeader`.
-        self.partition(partition).is_ok_and(|partition| !partition.is_leader() || partition.has_enough_in_sync())
+        self.partition(partition).is_ok_and(|partition| !partition.is_leader() || partition.has_min_isr())
     }
 
     fn committed(&self, partition: i32, offset: i64) -> BoxFuture<'static, Result<(), LogError>> {

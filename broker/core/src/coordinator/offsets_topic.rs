@@ -27,7 +27,7 @@ pub async fn ensure_topic(broker: &Broker) -> Result<(), ErrorCode> {
         return Err(ErrorCode::CoordinatorNotAvailable);
     }
     let command = Command::CreateTopics { topics: vec![topic], validate_only: false };
-    let failure = match broker.submit_and_serve(command).await {
+    let failure = match broker.submit_and_apply(command).await {
         Ok(Reply::CreateTopics(results)) => results.into_iter().find_map(|result| match result {
             Err((_, error)) if error.code != ErrorCode::TopicAlreadyExists => Some(error),
             Ok(_) | Err(_) => None,
@@ -54,7 +54,7 @@ fn offsets_topic(config: &BrokerConfig, brokers: usize) -> NewTopic {
     let sole_controller =
         config.roles.controller && config.quorum_voters.len() <= 1 && config.quorum_bootstrap.len() <= 1;
     let factor =
-        if groups.offsets_replication_pinned || !sole_controller { configured } else { configured.min(possible) };
+        if groups.offsets_replication_explicit || !sole_controller { configured } else { configured.min(possible) };
     let mut topic = NewTopic::new(CONSUMER_OFFSETS.to_owned(), groups.offsets_partitions, factor);
     topic.configs = [
         ("cleanup.policy", "compact".to_owned()),

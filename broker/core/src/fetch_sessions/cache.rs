@@ -132,13 +132,13 @@ impl Cache {
         if session.by_topic_id != request.by_topic_id {
             return Err(SessionError::TopicIdMismatch);
         }
-        if self.partitions + request.wanted.len() > MAX_CACHED_PARTITIONS {
+        if self.partitions + request.partitions.len() > MAX_CACHED_PARTITIONS {
             drop(state);
             self.remove(request.id);
             return Err(SessionError::NotFound);
         }
         let upsert = |(key, partition, wanted): &(_, i32, _)| state.partitions.upsert(key, *partition, *wanted);
-        let mut due = request.wanted.iter().map(upsert).collect();
+        let mut due = request.partitions.iter().map(upsert).collect();
         state.partitions.remove_all(request.forgotten.iter().map(|(key, partition)| (key, *partition)));
         if state.partitions.is_empty() {
             drop(state);
@@ -234,7 +234,7 @@ fn new_feed(follower: Follower) -> Arc<ChangeFeed> {
 
 fn requested_partitions(request: &SessionRequest) -> PartitionMap {
     let mut partitions = PartitionMap::default();
-    for (key, partition, wanted) in &request.wanted {
+    for (key, partition, wanted) in &request.partitions {
         partitions.upsert(key, *partition, *wanted);
     }
     partitions

@@ -35,7 +35,7 @@ pub struct SessionRequest {
     /// Set for a follower. Consumers cannot evict its session, which also tracks the changed partitions.
     pub follower: Option<Follower>,
     /// The partitions in request order. The last of several duplicates wins.
-    pub wanted: Vec<(TopicKey, i32, PartitionRequest)>,
+    pub partitions: Vec<(TopicKey, i32, PartitionRequest)>,
     /// Partitions to remove from the session.
     pub forgotten: Vec<(TopicKey, i32)>,
 }
@@ -105,7 +105,7 @@ pub struct SessionResponse {
     /// A top-level error. The response then has no partitions.
     pub error: Option<SessionError>,
     /// Which partitions to include, in the order of [`Targets`]. `None` includes all.
-    pub answer: Option<Vec<bool>>,
+    pub included: Option<Vec<bool>>,
 }
 
 #[derive(Debug)]
@@ -171,7 +171,7 @@ impl FetchContext {
     }
 
     /// Caches the name that a topic id resolved to.
-    pub fn learn_name(&mut self, key: &TopicKey, name: &Arc<str>) {
+    pub fn cache_topic_name(&mut self, key: &TopicKey, name: &Arc<str>) {
         match self {
             FetchContext::Sessionless(_) => {}
             FetchContext::Full { partitions, .. } => partitions.learn_name(key, name),
@@ -180,10 +180,10 @@ impl FetchContext {
     }
 
     /// The empty response for a client over its quota. Creates no session (`FetchContext.getThrottledResponse`).
-    pub fn nothing(self) -> SessionResponse {
+    pub fn throttled_response(self) -> SessionResponse {
         match self {
             FetchContext::Sessionless(_) | FetchContext::Full { .. } => {
-                SessionResponse { session_id: NO_SESSION, error: None, answer: Some(Vec::new()) }
+                SessionResponse { session_id: NO_SESSION, error: None, included: Some(Vec::new()) }
             }
             FetchContext::Incremental { session, epoch, .. } => {
                 session.incremental_response(epoch, &Targets::default(), &[])
@@ -200,7 +200,7 @@ impl FetchContext {
         outcomes: &[Outcome],
     ) -> SessionResponse {
         match self {
-            FetchContext::Sessionless(_) => SessionResponse { session_id: NO_SESSION, error: None, answer: None },
+            FetchContext::Sessionless(_) => SessionResponse { session_id: NO_SESSION, error: None, included: None },
             FetchContext::Full { mut partitions, by_topic_id, feed } => {
                 for (target, outcome) in targets.partitions.iter().zip(outcomes) {
                     if let Some(sent) = partitions.sent(target.slot) {
@@ -209,7 +209,7 @@ impl FetchContext {
                     }
                 }
                 let session_id = sessions.create(now_ms, feed, by_topic_id, partitions);
-                SessionResponse { session_id, error: None, answer: None }
+                SessionResponse { session_id, error: None, included: None }
             }
             FetchContext::Incremental { session, epoch, .. } => session.incremental_response(epoch, targets, outcomes),
         }
@@ -228,7 +228,7 @@ impl Session {
             return SessionResponse {
                 session_id: self.id,
                 error: Some(SessionError::InvalidEpoch),
-                answer: Some(Vec::new()),
+                included: Some(Vec::new()),
             };
         }
         let mut included = Vec::with_capacity(outcomes.len());
@@ -246,7 +246,7 @@ impl Session {
         if self.feed.is_none() {
             state.partitions.move_to_end(&returned_data);
         }
-        SessionResponse { session_id: self.id, error: None, answer: Some(included) }
+        SessionResponse { session_id: self.id, error: None, included: Some(included) }
     }
 }
 

@@ -64,7 +64,7 @@ pub struct Target {
     /// Index into [`Targets::topics`].
     pub topic: u32,
     pub partition: i32,
-    pub wanted: PartitionRequest,
+    pub request: PartitionRequest,
 }
 
 #[derive(Debug, Clone)]
@@ -278,7 +278,7 @@ impl PartitionMap {
 
 impl Row {
     fn target(&self, slot: u32, topic: u32) -> Target {
-        Target { slot, topic, partition: self.partition, wanted: self.wanted }
+        Target { slot, topic, partition: self.partition, wanted: self.request }
     }
 }
 
@@ -301,7 +301,7 @@ mod tests {
 
     fn listing(partitions: &PartitionMap) -> Vec<(TopicKey, i32, i64)> {
         let targets = partitions.targets();
-        let of = |t: &Target| (targets.topics[t.topic as usize].key.clone(), t.partition, t.wanted.offset);
+        let of = |t: &Target| (targets.topics[t.topic as usize].key.clone(), t.partition, t.request.offset);
         targets.partitions.iter().map(of).collect()
     }
 

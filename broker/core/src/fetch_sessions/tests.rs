@@ -10,7 +10,7 @@ fn name(n: &str) -> TopicKey {
 
 fn request(id: i32, epoch: i32, partitions: &[i32]) -> SessionRequest {
     let wanted = partitions.iter().map(|p| (name("t"), *p, at_offset(0))).collect();
-    SessionRequest { id, epoch, by_topic_id: false, follower: None, wanted, forgotten: Vec::new() }
+    SessionRequest { id, epoch, by_topic_id: false, follower: None, partitions: wanted, forgotten: Vec::new() }
 }
 
 fn outcome(high_watermark: i64, data: bool) -> Outcome {
@@ -32,11 +32,11 @@ fn incremental_responses_contain_only_changes() {
     let sessions = FetchSessions::new(10, 1);
     let first = run(&sessions, 0, request(0, 0, &[0, 1]), &[outcome(5, false), outcome(7, false)]);
     assert_ne!(first.session_id, NO_SESSION);
-    assert_eq!(first.answer, None);
+    assert_eq!(first.included, None);
     let second = run(&sessions, 1, request(first.session_id, 1, &[]), &[outcome(5, false), outcome(8, false)]);
-    assert_eq!(second.answer, Some(vec![false, true]));
+    assert_eq!(second.included, Some(vec![false, true]));
     let third = run(&sessions, 1, request(first.session_id, 2, &[]), &[outcome(5, false), outcome(8, false)]);
-    assert_eq!(third.answer, Some(vec![false, false]));
+    assert_eq!(third.included, Some(vec![false, false]));
 }
 
 #[test]
@@ -44,10 +44,10 @@ fn errors_and_the_first_result_after_them_are_always_sent() {
     let sessions = FetchSessions::new(10, 1);
     let id = run(&sessions, 0, request(0, 0, &[0]), &[outcome(5, false)]).session_id;
     let bad = Outcome { high_watermark: -1, log_start: -1, data: false, error: true, urgent: false };
-    assert_eq!(run(&sessions, 1, request(id, 1, &[]), &[bad]).answer, Some(vec![true]));
-    assert_eq!(run(&sessions, 1, request(id, 2, &[]), &[bad]).answer, Some(vec![true]));
-    assert_eq!(run(&sessions, 1, request(id, 3, &[]), &[outcome(5, false)]).answer, Some(vec![true]));
-    assert_eq!(run(&sessions, 1, request(id, 4, &[]), &[outcome(5, false)]).answer, Some(vec![false]));
+    assert_eq!(run(&sessions, 1, request(id, 1, &[]), &[bad]).included, Some(vec![true]));
+    assert_eq!(run(&sessions, 1, request(id, 2, &[]), &[bad]).included, Some(vec![true]));
+    assert_eq!(run(&sessions, 1, request(id, 3, &[]), &[outcome(5, false)]).included, Some(vec![true]));
+    assert_eq!(run(&sessions, 1, request(id, 4, &[]), &[outcome(5, false)]).included, Some(vec![false]));
 }
 
 #[test]

@@ -15,7 +15,7 @@ pub use traces::{TracedRequest, Tracer};
 #[derive(Debug, Default)]
 pub struct Metrics {
     pub requests: RequestMetrics,
-    pub logins: AuthenticationCounts,
+    pub authentications: AuthenticationCounts,
     /// Requests that failed to decode or are unsupported.
     pub malformed: AtomicU64,
     /// Requests that exceeded a quota.

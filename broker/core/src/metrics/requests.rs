@@ -6,19 +6,19 @@
 
 use std::sync::OnceLock;
 
-use millrace_net::Spent;
-use millrace_wire::own;
+use millrace_net::RequestTiming;
+use millrace_wire::extensions;
 
 use super::histogram::{Histogram, HistogramSnapshot, PerThread, sum};
 
 /// Follower fetches are counted apart from consumer fetches, in a slot that no API uses.
-pub const FOLLOWER_FETCH_SLOT: usize = own::SLOTS;
+pub const FOLLOWER_FETCH_SLOT: usize = extensions::SLOTS;
 pub const FETCH: i16 = 1;
 
 /// The histogram slot of an API. Only supported APIs are counted.
 #[inline]
 pub fn api_slot(api_key: i16) -> usize {
-    own::slot(api_key).unwrap_or(FOLLOWER_FETCH_SLOT)
+    extensions::slot(api_key).unwrap_or(FOLLOWER_FETCH_SLOT)
 }
 
 #[derive(Debug, Default)]
@@ -36,11 +36,11 @@ pub type Phase = fn(&Phases) -> &Histogram;
 
 /// An API's histograms are allocated on its first request.
 #[derive(Debug)]
-struct ByApi([OnceLock<Box<Phases>>; own::SLOTS + 1]);
+struct ByApi([OnceLock<Box<Phases>>; extensions::SLOTS + 1]);
 
 impl Default for ByApi {
     fn default() -> Self {
-        Self([const { OnceLock::new() }; own::SLOTS + 1])
+        Self([const { OnceLock::new() }; extensions::SLOTS + 1])
     }
 }
 
@@ -58,7 +58,7 @@ pub struct RequestMetrics {
 
 impl RequestMetrics {
     /// Records a completed request.
-    pub fn served(&self, spent: &Spent, from_follower: bool) {
+    pub fn record(&self, spent: &RequestTiming, from_follower: bool) {
         let slot = if from_follower && spent.api_key == FETCH { FOLLOWER_FETCH_SLOT } else { api_slot(spent.api_key) };
         let phases = self.threads.local().of(slot);
         // Never zero: the count of `total` supplies the number of zeros in the other phases.

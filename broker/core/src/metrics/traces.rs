@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 
-use millrace_net::{Conn, Spent};
+use millrace_net::{Conn, RequestTiming};
 use parking_lot::Mutex;
 
 /// Samples are dropped while the queue is full.
@@ -20,16 +20,16 @@ pub struct Tracer {
 /// A completed request that was sampled.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TracedRequest {
-    pub spent: Spent,
+    pub spent: RequestTiming,
     /// Whether a follower sent it.
-    pub follows: bool,
+    pub from_follower: bool,
     pub client: SocketAddr,
     pub ended: SystemTime,
 }
 
 impl Tracer {
     /// Sets the fraction of requests to sample. Zero also discards the queue.
-    pub fn choose(&self, ratio: f64) {
+    pub fn set_sample_ratio(&self, ratio: f64) {
         // The cast saturates at `u64::MAX`.
         self.threshold.store((ratio * u64::MAX as f64) as u64, Ordering::Relaxed);
         if ratio == 0.0 {
@@ -39,11 +39,16 @@ impl Tracer {
 
     /// Samples a request that has just completed. Nearly free if the request is not selected.
     #[inline]
-    pub fn served(&self, conn: &Conn, spent: &Spent) {
+    pub fn sample(&self, conn: &Conn, spent: &RequestTiming) {
         let threshold = self.threshold.load(Ordering::Relaxed);
         if threshold > 0 && rand::random::<u64>() <= threshold {
-            let follows = conn.follows();
-            self.enqueue(TracedRequest { spent: *spent, follows, client: conn.peer_addr, ended: SystemTime::now() });
+            let follows = conn.is_follower();
+            self.enqueue(TracedRequest {
+                spent: *spent,
+                from_follower: follows,
+                client: conn.peer_addr,
+                ended: SystemTime::now(),
+            });
         }
     }
 
@@ -69,8 +74,9 @@ mod tests {
     fn serve(tracer: &Tracer, times: usize) -> usize {
         let address = "127.0.0.1:9".parse().unwrap();
         let conn = Conn::plaintext(1, "PLAINTEXT".into(), address, address);
-        let spent = Spent { api_key: PRODUCE, queue_us: 1, local_us: 2, remote_us: 3, response_us: 4, total_us: 10 };
-        (0..times).for_each(|_| tracer.served(&conn, &spent));
+        let spent =
+            RequestTiming { api_key: PRODUCE, queue_us: 1, local_us: 2, remote_us: 3, response_us: 4, total_us: 10 };
+        (0..times).for_each(|_| tracer.sample(&conn, &spent));
         tracer.take().len()
     }
 
@@ -78,12 +84,12 @@ mod tests {
     fn samples_at_the_ratio_up_to_the_queue_limit() {
         let tracer = Tracer::default();
         assert_eq!(serve(&tracer, 100), 0);
-        tracer.choose(1.0);
+        tracer.set_sample_ratio(1.0);
         assert_eq!((serve(&tracer, 100), serve(&tracer, MAX_QUEUED + 1)), (100, MAX_QUEUED));
-        tracer.choose(0.1);
+        tracer.set_sample_ratio(0.1);
         let sampled = serve(&tracer, 10_000);
         assert!((800..1200).contains(&sampled), "{sampled}");
-        tracer.choose(0.0);
+        tracer.set_sample_ratio(0.0);
         assert_eq!(serve(&tracer, 100), 0);
     }
 }

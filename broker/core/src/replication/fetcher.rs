@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use millrace_metadata::{ErrorCode, TopicId};
 use millrace_replica::{EpochEnd, Fetcher, ReplicaFetch, ReplicaFetched, ReplicaFetchedPartition};
-use millrace_wire::follow::{FetchedPartition, FollowedPartition, FollowerFetch, FollowerFetched};
+use millrace_wire::follower_fetch::{FetchedPartition, FollowedPartition, FollowerFetchRequest, FollowerFetchResponse};
 use tokio::time::sleep;
 
 use super::Replication;
@@ -36,7 +36,7 @@ enum FetchError {
 }
 
 enum FetchOutcome {
-    Response(FollowerFetched),
+    Response(FollowerFetchResponse),
     /// Partitions were added while the leader was still holding the fetch.
     Cancelled,
 }
@@ -52,7 +52,7 @@ pub async fn run(replication: Replication, fetcher: Arc<Fetcher>) {
         task.check_address();
         // The next request includes all assignments so far, so their wakeup must not cancel it.
         let _ = task.fetcher.woken().now_or_never();
-        let now = task.replication.clock.steady_ms();
+        let now = task.replication.clock.monotonic_ms();
         match task.fetcher.request(now, task.session.is_new()) {
             None => task.wait_for_work().await,
             Some(fetch) => task.fetch_once(&fetch).await,
@@ -78,7 +78,7 @@ impl FetchTask {
             // A new partition's log end is not durable yet. The caller waits for that sync instead of a wakeup.
             return;
         }
-        let now = self.replication.clock.steady_ms();
+        let now = self.replication.clock.monotonic_ms();
         let backoff = async {
             match self.fetcher.wake_at() {
                 Some(at) => sleep(Duration::from_millis(u64::try_from(at - now).unwrap_or(0).max(1))).await,
@@ -96,7 +96,7 @@ impl FetchTask {
             Ok(FetchOutcome::Response(response)) => self.handle_response(response).await,
             Ok(FetchOutcome::Cancelled) => {
                 self.disconnect();
-                self.fetcher.abandoned();
+                self.fetcher.cancel_request();
                 sleep(BATCH_DELAY).await;
             }
             Err(failure) => self.fail(&failure),
@@ -120,7 +120,7 @@ impl FetchTask {
             tracing::info!(leader, %failure, "fetch from the leader failed; retrying");
         }
         self.failing = true;
-        self.fetcher.failed(self.replication.clock.steady_ms());
+        self.fetcher.failed(self.replication.clock.monotonic_ms());
     }
 
     async fn fetch(&mut self, fetch: &ReplicaFetch) -> Result<FetchOutcome, FetchError> {
@@ -129,10 +129,12 @@ impl FetchTask {
         let partitions = partitions(fetch);
         let forgotten = forgotten(fetch);
         // Paused partitions are not in this request, so it must return by the time they resume.
-        let pause =
-            self.fetcher.wake_at().map(|at| u64::try_from(at - self.replication.clock.steady_ms()).unwrap_or(0).max(1));
+        let pause = self
+            .fetcher
+            .wake_at()
+            .map(|at| u64::try_from(at - self.replication.clock.monotonic_ms()).unwrap_or(0).max(1));
         let wait_ms = u64::from(settings.fetch_wait_ms).min(pause.unwrap_or(u64::MAX));
-        let request = FollowerFetch {
+        let request = FollowerFetchRequest {
             max_wait_ms: i32::try_from(wait_ms).unwrap_or(i32::MAX),
             min_bytes: settings.fetch_min_bytes,
             max_bytes: settings.response_max_bytes,
@@ -191,7 +193,7 @@ impl FetchTask {
         address.ok_or_else(|| FetchError::NoEndpoint(listener.clone()))
     }
 
-    async fn handle_response(&mut self, response: FollowerFetched) {
+    async fn handle_response(&mut self, response: FollowerFetchResponse) {
         match code(response.error) {
             ErrorCode::None => {}
             // The leader evicted the session or restarted. The partitions themselves have no error.
@@ -199,7 +201,7 @@ impl FetchTask {
             | ErrorCode::InvalidFetchSessionEpoch
             | ErrorCode::FetchSessionTopicIdError => {
                 self.session.reset();
-                return self.fetcher.abandoned();
+                return self.fetcher.cancel_request();
             }
             error => return self.fail(&FetchError::ErrorResponse(error)),
         }
@@ -224,7 +226,7 @@ impl FetchTask {
     /// Appends do not block on the disk, but truncation and error handling do.
     fn apply(&self, fetched: ReplicaFetched) {
         let may_block = |p: &ReplicaFetchedPartition| p.error != ErrorCode::None || p.diverging.is_some();
-        let now = self.replication.clock.steady_ms();
+        let now = self.replication.clock.monotonic_ms();
         match fetched.partitions.iter().any(may_block) {
             true => tokio::task::block_in_place(|| self.fetcher.response(now, fetched)),
             false => self.fetcher.response(now, fetched),
@@ -242,7 +244,7 @@ impl FetchTask {
     }
 
     /// Charges the records of throttled replicas outside the ISR to the follower rate (KIP-73).
-    fn count_throttled(&mut self, response: &FollowerFetched) {
+    fn count_throttled(&mut self, response: &FollowerFetchResponse) {
         let Some(rate) = self.replication.settings().replication.follower_rate else {
             return;
         };
@@ -260,19 +262,19 @@ impl FetchTask {
             bytes += partition.records.len();
             self.throttled.insert((TopicId(partition.topic_id), partition.index));
         }
-        self.replication.throttles.follower.record(bytes, rate, self.replication.clock.steady_ms());
+        self.replication.throttles.follower.record(bytes, rate, self.replication.clock.monotonic_ms());
     }
 
     /// Pauses the throttled partitions until the rate allows more, while the others keep fetching. The pause is capped
     /// because the rate may be reconfigured.
     fn pause_throttled(&mut self) {
-        let now = self.replication.clock.steady_ms();
+        let now = self.replication.clock.monotonic_ms();
         let rate = self.replication.settings().replication.follower_rate;
         match rate.map_or(0, |rate| self.replication.throttles.follower.wait_ms(rate, now)) {
             0 => self.throttled.clear(),
             wait_ms => {
                 let until = now + i64::try_from(wait_ms).unwrap_or(i64::MAX).min(THROTTLE_RECHECK_MS);
-                self.fetcher.hold(&self.throttled, until);
+                self.fetcher.throttle_until(&self.throttled, until);
             }
         }
     }

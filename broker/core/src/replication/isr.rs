@@ -14,14 +14,14 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 /// Proposes ISR changes until the future is dropped.
 pub async fn run(replication: Replication) {
     loop {
-        replication.replicas.isr_wanted().await;
+        replication.replicas.wait_for_isr_changes().await;
         loop {
-            let changes = replication.replicas.isr_changes(replication.clock.steady_ms());
+            let changes = replication.replicas.isr_changes(replication.clock.monotonic_ms());
             if changes.is_empty() {
                 break;
             }
             let response = propose(&replication, &changes).await;
-            if replication.replicas.isr_answered(changes, response) {
+            if replication.replicas.handle_isr_response(changes, response) {
                 sleep(RETRY_BACKOFF).await;
             }
         }

@@ -6,13 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use millrace_client::ConnectError;
+use millrace_client::sasl;
+use millrace_client::tls::secure;
 use millrace_config::BrokerConfig;
-use millrace_connect::{ConnectError, log_in, secure};
 use millrace_metadata::{Image, NodeId};
-use millrace_net::tls::{Ahead, ListenerTls, TlsListeners};
+use millrace_net::tls::{ListenerTls, ReadAhead, TlsListeners};
 use millrace_security::sasl::{Credentials, Mechanism};
 use millrace_wire::CodecError;
-use millrace_wire::follow::{FollowerFetch, FollowerFetched, LAST_VERSION, take_frame_size};
+use millrace_wire::follower_fetch::{FollowerFetchRequest, FollowerFetchResponse, LAST_VERSION, take_frame_size};
 use socket2::SockRef;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -66,7 +68,7 @@ impl SocketOptions {
             timeout: Duration::from_millis(config.replication.socket_timeout_ms.into()),
             receive_buffer: config.replication.receive_buffer,
             tls: tls.get(&config.inter_broker_listener).cloned(),
-            sasl: config.sasl.between_brokers.clone(),
+            sasl: config.sasl.inter_broker.clone(),
         }
     }
 }
@@ -96,7 +98,7 @@ impl From<ConnectError> for ConnectionError {
 }
 
 type Stream = Either<TcpStream, Box<SecureStream>>;
-type SecureStream = TlsStream<Ahead<TcpStream>>;
+type SecureStream = TlsStream<ReadAhead<TcpStream>>;
 
 /// Presents this broker's certificate and verifies the leader's.
 async fn tls_handshake(tls: &ListenerTls, host: &str, stream: TcpStream) -> Result<SecureStream, ConnectionError> {
@@ -105,7 +107,7 @@ async fn tls_handshake(tls: &ListenerTls, host: &str, stream: TcpStream) -> Resu
         let reason = "no CA to verify the leader's certificate; set ssl.truststore.location on this broker";
         ConnectError::Tls(reason.to_owned())
     })?;
-    let handshake = tokio::time::timeout(HANDSHAKE_TIMEOUT, secure(config, host, Ahead::new(stream))).await;
+    let handshake = tokio::time::timeout(HANDSHAKE_TIMEOUT, secure(config, host, ReadAhead::new(stream))).await;
     Ok(handshake.map_err(|_| ConnectionError::Timeout(HANDSHAKE_TIMEOUT))??)
 }
 
@@ -160,7 +162,8 @@ impl LeaderConnection {
 
     async fn authenticate(&mut self) -> Result<(), ConnectionError> {
         if let Some(sasl) = &self.sasl {
-            let done = tokio::time::timeout(self.timeout, log_in(&mut self.stream, &self.client_id, sasl)).await;
+            let done =
+                tokio::time::timeout(self.timeout, sasl::authenticate(&mut self.stream, &self.client_id, sasl)).await;
             let lifetime = done.map_err(|_| ConnectionError::Timeout(self.timeout))??;
             self.reauthenticate_at = lifetime.map(|lifetime| Instant::now() + lifetime);
         }
@@ -171,7 +174,7 @@ impl LeaderConnection {
     ///
     /// # Errors
     /// Any error makes the connection unusable.
-    pub async fn send(&mut self, request: &FollowerFetch<'_>) -> Result<(), ConnectionError> {
+    pub async fn send(&mut self, request: &FollowerFetchRequest<'_>) -> Result<(), ConnectionError> {
         if self.reauthenticate_at.is_some_and(|at| Instant::now() >= at) {
             self.authenticate().await?;
         }
@@ -190,9 +193,9 @@ impl LeaderConnection {
     ///
     /// # Errors
     /// Any error makes the connection unusable.
-    pub async fn receive(&mut self, max_wait: Duration) -> Result<FollowerFetched, ConnectionError> {
+    pub async fn receive(&mut self, max_wait: Duration) -> Result<FollowerFetchResponse, ConnectionError> {
         let frame = self.read_frame(self.timeout + max_wait).await?;
-        let (correlation_id, response) = FollowerFetched::decode_frame(frame)?;
+        let (correlation_id, response) = FollowerFetchResponse::decode_frame(frame)?;
         if correlation_id != self.correlation_id {
             return Err(ConnectionError::Correlation);
         }

@@ -73,10 +73,10 @@ impl Replication {
             replicas: broker.replicas.clone(),
             controller: broker.controller.clone(),
             images: broker.images.clone(),
-            served: broker.served.clone(),
+            served: broker.applied_index.clone(),
             epoch: broker.epoch.clone(),
             clock: broker.clock,
-            meters: broker.meters.clone(),
+            meters: broker.replication_metrics.clone(),
             throttles: broker.throttles.clone(),
             suspects: broker.suspects.clone(),
             tls: broker.tls.clone(),
@@ -111,7 +111,7 @@ async fn check_follower_lag(replication: Replication) {
     loop {
         let lag_ms = replication.settings().replication.lag_time_max_ms.max(0) as u64;
         sleep(Duration::from_millis((lag_ms / 2).max(MIN_TICK_MS))).await;
-        replication.replicas.tick(replication.clock.steady_ms());
+        replication.replicas.tick(replication.clock.monotonic_ms());
     }
 }
 

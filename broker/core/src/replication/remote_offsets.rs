@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use millrace_metadata::{NodeId, TopicId};
 use millrace_records::BatchView;
-use millrace_wire::follow::{FetchedPartition, FollowedPartition, FollowerFetch};
+use millrace_wire::follower_fetch::{FetchedPartition, FollowedPartition, FollowerFetchRequest};
 use tokio::time::timeout;
 
 use super::leader_connection::{Address, ConnectionError, LeaderConnection, SocketOptions};
@@ -32,7 +32,7 @@ pub struct OffsetLookup {
 pub struct OffsetInfo {
     pub high_watermark: i64,
     /// Largest timestamp of the record's batch, in Unix milliseconds. `None` if the batch was not fetched.
-    pub ms: Option<i64>,
+    pub timestamp_ms: Option<i64>,
 }
 
 type CachedConnection = (Address, LeaderConnection);
@@ -45,7 +45,7 @@ pub struct RemoteOffsets {
 
 impl RemoteOffsets {
     /// Queries the leaders. `lookups` must name each partition at most once. Failed lookups are omitted.
-    pub async fn look(&mut self, broker: &Broker, lookups: &[OffsetLookup]) -> Vec<(OffsetLookup, OffsetInfo)> {
+    pub async fn look_up(&mut self, broker: &Broker, lookups: &[OffsetLookup]) -> Vec<(OffsetLookup, OffsetInfo)> {
         let image = broker.image();
         let mut leaders: BTreeMap<NodeId, Vec<OffsetLookup>> = BTreeMap::new();
         for lookup in lookups {
@@ -95,7 +95,7 @@ async fn query_leader(
         pending.sort_unstable();
         for (lookup, info) in fetch(&mut connection, &pending).await? {
             // At the high watermark there is no record to fetch.
-            if info.ms.is_some() || info.high_watermark <= lookup.offset {
+            if info.timestamp_ms.is_some() || info.high_watermark <= lookup.offset {
                 pending.retain(|other| *other != lookup);
             }
             found.insert(lookup, info);
@@ -123,7 +123,7 @@ async fn fetch(
         high_watermark: None,
     };
     let partitions: Vec<FollowedPartition> = lookups.iter().map(partition).collect();
-    let request = FollowerFetch {
+    let request = FollowerFetchRequest {
         max_wait_ms: 0,
         min_bytes: 0,
         // The leader returns the first batch regardless of this limit.
@@ -141,7 +141,8 @@ async fn fetch(
         let lookup =
             lookups.iter().find(|lookup| (lookup.topic.0, lookup.index) == (fetched.topic_id, fetched.index))?;
         let ms = BatchView::new(&fetched.records).map(|batch| batch.max_timestamp());
-        (fetched.high_watermark >= 0).then_some((*lookup, OffsetInfo { high_watermark: fetched.high_watermark, ms }))
+        (fetched.high_watermark >= 0)
+            .then_some((*lookup, OffsetInfo { high_watermark: fetched.high_watermark, timestamp_ms: ms }))
     };
     Ok(response.partitions.into_iter().filter_map(to_info).collect())
 }

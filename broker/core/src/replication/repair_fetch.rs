@@ -7,7 +7,7 @@ use millrace_log::PartitionKey;
 use millrace_metadata::NodeId;
 use millrace_records::{BatchView, LOG_OVERHEAD};
 use millrace_store::BatchMeta;
-use millrace_wire::follow::{FollowedPartition, FollowerFetch, REPAIR_REPLICA_ID};
+use millrace_wire::follower_fetch::{FollowedPartition, FollowerFetchRequest, REPAIR_REPLICA_ID};
 
 use super::leader_connection::{Address, ConnectionError, LeaderConnection, SocketOptions};
 use crate::Broker;
@@ -46,7 +46,7 @@ pub async fn fetch_copies(
             max_bytes: MAX_BYTES,
             high_watermark: None,
         };
-        let request = FollowerFetch {
+        let request = FollowerFetchRequest {
             max_wait_ms: 0,
             min_bytes: 0,
             max_bytes: MAX_BYTES,

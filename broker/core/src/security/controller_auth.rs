@@ -12,9 +12,9 @@ use millrace_metadata::image::AclSet;
 use millrace_metadata::scram::{MIN_ITERATIONS, ScramUser};
 use millrace_net::tls::ListenerTls;
 use millrace_security::sasl::{
-    Entrance, Login, LoginStep, Mechanism, ScramDirectory, Session, credential, random_text, salted_password,
+    Login, LoginStep, Mechanism, SaslConfig, ScramCredentialCache, Session, credential, random_text, salted_password,
 };
-use millrace_security::{Authorizer, CLUSTER_NAME, Operation, Policy, Principal, ResourceKind, Subject};
+use millrace_security::{Authorizer, AuthorizerConfig, CLUSTER_NAME, Operation, Principal, ResourceKind, Subject};
 use parking_lot::Mutex;
 
 /// Requires `ClusterAction`, as Kafka's `ControllerApis` do.
@@ -27,7 +27,7 @@ pub struct ControllerAuthorizer {
 }
 
 impl ControllerAuthorizer {
-    pub fn new(policy: Policy, tls: Option<Arc<ListenerTls>>) -> ControllerAuthorizer {
+    pub fn new(policy: AuthorizerConfig, tls: Option<Arc<ListenerTls>>) -> ControllerAuthorizer {
         ControllerAuthorizer { tls, authorizer: Authorizer::acls(policy), acls: Mutex::default() }
     }
 
@@ -106,9 +106,9 @@ impl NodeSasl for ControllerLogin {
             }
         }
         self.own_user.iter().for_each(|own_user| users.set(own_user));
-        let scram = Arc::new(ScramDirectory::new(rand::random()));
-        scram.follow(&users);
-        let mut session = Session::new(Arc::new(Entrance {
+        let scram = Arc::new(ScramCredentialCache::new(rand::random()));
+        scram.update(&users);
+        let mut session = Session::new(Arc::new(SaslConfig {
             mechanisms: self.config.enabled.clone(),
             plain: self.config.plain.clone(),
             scram,
@@ -117,7 +117,9 @@ impl NodeSasl for ControllerLogin {
             access_keys: None,
             clock: Duration::default,
         }));
-        session.handshake(mechanism, true, Instant::now(), random_text(rand::random())).map_err(|error| error.why)?;
+        session
+            .handshake(mechanism, true, Instant::now(), random_text(rand::random()))
+            .map_err(|error| error.reason)?;
         Ok(Box::new(Server(session)))
     }
 }
@@ -138,7 +140,7 @@ struct Server(Session);
 impl SaslExchange for Server {
     fn step(&mut self, token: &[u8]) -> Result<SaslStep, String> {
         // The peer sees this text too, so it must not say whether the user exists.
-        let progress = self.0.token(token, Instant::now()).map_err(|error| error.told)?;
+        let progress = self.0.token(token, Instant::now()).map_err(|error| error.message)?;
         Ok(match progress.user {
             None => SaslStep::Continue(progress.token),
             Some(user) => SaslStep::Done { token: progress.token, user: user.name().to_owned() },

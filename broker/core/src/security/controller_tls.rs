@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use millrace_connect::explain;
+use millrace_client::tls::explain;
 use millrace_controller::{Caller, NodeTls};
 use millrace_metadata::Image;
 use millrace_net::tls::ListenerTls;

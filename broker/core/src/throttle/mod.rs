@@ -80,7 +80,7 @@ impl Throttle {
     }
 
     /// Byte limit of the next response: the allowance accumulated since the last one.
-    pub fn slice(&self, rate: u64, now_ms: i64) -> usize {
+    pub fn max_response_bytes(&self, rate: u64, now_ms: i64) -> usize {
         let mut state = self.state.lock();
         state.refill(rate, now_ms, self.burst_ms);
         usize::try_from((state.allowance / UNITS_PER_BYTE).max(MIN_RESPONSE_BYTES)).unwrap_or(usize::MAX)
@@ -137,7 +137,7 @@ mod tests {
                 let (throttle, mut now_ms, mut sent) = (Throttle::default(), 0, 0);
                 while now_ms < 60_000 {
                     // A response holds whole batches, and at least one.
-                    let bytes = (throttle.slice(rate, now_ms) / batch_bytes).max(1) * batch_bytes;
+                    let bytes = (throttle.max_response_bytes(rate, now_ms) / batch_bytes).max(1) * batch_bytes;
                     throttle.record(bytes, rate, now_ms);
                     sent += bytes as u64;
                     now_ms += ROUND_TRIP_MS;

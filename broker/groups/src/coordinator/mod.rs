@@ -44,7 +44,7 @@ struct Inner {
 
 impl std::fmt::Debug for GroupCoordinator {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("GroupCoordinator").field("partitions", &self.led().len()).finish()
+        f.debug_struct("GroupCoordinator").field("partitions", &self.leader_epochs().len()).finish()
     }
 }
 
@@ -75,17 +75,17 @@ impl GroupCoordinator {
     }
 
     /// Loads the groups of a partition that this broker has led since `epoch`. See [`Runtime::load`].
-    pub fn lead(&self, partition: i32, epoch: i32) {
+    pub fn on_election(&self, partition: i32, epoch: i32) {
         self.inner.runtime.load(partition, epoch);
     }
 
     /// Unloads the groups of a partition that this broker no longer leads. See [`Runtime::unload`].
-    pub fn resign(&self, partition: i32) {
+    pub fn on_resignation(&self, partition: i32) {
         self.inner.runtime.unload(partition);
     }
 
     /// The partitions that this broker leads, with their leader epochs.
-    pub fn led(&self) -> Vec<(i32, i32)> {
+    pub fn leader_epochs(&self) -> Vec<(i32, i32)> {
         self.inner.runtime.leader_epochs()
     }
 

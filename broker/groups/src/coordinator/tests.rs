@@ -23,7 +23,7 @@ fn start(log: &Arc<MemoryLog>) -> GroupCoordinator {
         log: log.clone(),
         clock: Arc::new(move || {
             let steady_ms = started_at.elapsed().as_millis() as i64;
-            Now { wall_ms: 1_700_000_000_000 + steady_ms, steady_ms }
+            Now { wall_ms: 1_700_000_000_000 + steady_ms, monotonic_ms: steady_ms }
         }),
         uuids: Box::new(|| {
             let mut count = 0u8;
@@ -37,7 +37,7 @@ fn start(log: &Arc<MemoryLog>) -> GroupCoordinator {
 
 async fn started(log: &Arc<MemoryLog>) -> GroupCoordinator {
     let groups = start(log);
-    groups.lead(0, 0);
+    groups.on_election(0, 0);
     groups.loaded().await;
     groups
 }
@@ -187,7 +187,7 @@ async fn new_coordinator_reports_load_in_progress_until_loaded() {
     log.pause();
     let groups = start(&log);
     assert_eq!(groups.describe(GROUP), Err(ErrorCode::NotCoordinator));
-    groups.lead(0, 0);
+    groups.on_election(0, 0);
     sleep(Duration::from_millis(1)).await;
     assert_eq!(groups.describe(GROUP), Err(ErrorCode::CoordinatorLoadInProgress));
     assert_eq!(groups.join(join_request()).await.error, ErrorCode::CoordinatorLoadInProgress);
@@ -205,11 +205,11 @@ async fn resignation_fails_requests_with_not_coordinator() {
     let groups = started(&log).await;
     let waiting = tokio::spawn(groups.join(join_request()));
     tokio::task::yield_now().await;
-    groups.resign(0);
+    groups.on_resignation(0);
     assert_eq!(waiting.await.unwrap().error, ErrorCode::NotCoordinator);
     assert_eq!(groups.commit(commit_of("t", 1, "")).await, Err(ErrorCode::NotCoordinator));
     assert_eq!(groups.list(&ListFilter::default()).unwrap(), []);
-    groups.lead(0, 0);
+    groups.on_election(0, 0);
     groups.loaded().await;
     groups.commit(commit_of("t", 1, "")).await.unwrap();
 }
@@ -221,9 +221,9 @@ async fn reload_waits_for_in_flight_appends() {
     log.pause();
     let mut committed = Box::pin(groups.commit(commit_of("t", 1, "")));
     assert!(is_pending(&mut committed).await);
-    groups.resign(0);
+    groups.on_resignation(0);
     assert_eq!(committed.await, Err(ErrorCode::NotCoordinator));
-    groups.lead(0, 0);
+    groups.on_election(0, 0);
     sleep(Duration::from_millis(10)).await;
     assert_eq!(groups.describe(GROUP), Err(ErrorCode::CoordinatorLoadInProgress));
     log.resume();
@@ -236,15 +236,15 @@ async fn new_coordinator_waits_until_the_loaded_records_are_committed() {
     let log = Arc::new(MemoryLog::default());
     let groups = started(&log).await;
     groups.commit(commit_of("t", 1, "")).await.unwrap();
-    groups.resign(0);
-    log.commit(false);
-    groups.lead(0, 1);
+    groups.on_resignation(0);
+    log.set_committing(false);
+    groups.on_election(0, 1);
     sleep(Duration::from_secs(4)).await;
     assert_eq!(groups.describe(GROUP), Err(ErrorCode::CoordinatorLoadInProgress));
     // Another broker may be the coordinator by now, so clients must rediscover it.
     sleep(Duration::from_secs(100)).await;
     assert_eq!(groups.describe(GROUP), Err(ErrorCode::NotCoordinator));
-    log.commit(true);
+    log.set_committing(true);
     groups.loaded().await;
     assert_eq!(fetched(&groups, "t").await, 1);
 }
@@ -254,7 +254,7 @@ async fn fenced_coordinator_cannot_append() {
     let log = Arc::new(MemoryLog::default());
     log.set_epoch(0, 1);
     let groups = start(&log);
-    groups.lead(0, 1);
+    groups.on_election(0, 1);
     groups.loaded().await;
     groups.commit(commit_of("t", 1, "")).await.unwrap();
     // Leadership moved away and back, and the coordinator was not notified.
@@ -262,8 +262,8 @@ async fn fenced_coordinator_cannot_append() {
     let batches = log.batches(0);
     assert_eq!(groups.commit(commit_of("t", 2, "")).await, Err(ErrorCode::NotCoordinator));
     assert_eq!(log.batches(0), batches);
-    groups.resign(0);
-    groups.lead(0, 3);
+    groups.on_resignation(0);
+    groups.on_election(0, 3);
     groups.loaded().await;
     assert_eq!(fetched(&groups, "t").await, 1);
     groups.commit(commit_of("t", 3, "")).await.unwrap();
@@ -315,7 +315,7 @@ async fn settings_changed_during_a_load_apply() {
     let log = Arc::new(MemoryLog::default());
     let groups = start(&log);
     log.pause();
-    groups.lead(0, 1);
+    groups.on_election(0, 1);
     tokio::task::yield_now().await;
     groups.configure(GroupSettings { min_session_timeout_ms: 1_000_000, ..GroupSettings::default() });
     log.resume();
@@ -328,13 +328,13 @@ async fn repeated_election_does_not_reload() {
     let log = Arc::new(MemoryLog::default());
     log.set_epoch(0, 1);
     let groups = start(&log);
-    groups.lead(0, 1);
+    groups.on_election(0, 1);
     groups.loaded().await;
     let joined = groups.join(join_request()).await;
     groups.sync(sync_request(&joined.member_id, 1)).await;
-    groups.lead(0, 1);
+    groups.on_election(0, 1);
     assert_eq!(heartbeat(&groups, &joined.member_id, 1), ErrorCode::None);
-    assert_eq!(groups.led(), [(0, 1)]);
+    assert_eq!(groups.leader_epochs(), [(0, 1)]);
     let member = OffsetCommit { generation: 1, member_id: joined.member_id.clone(), ..commit_of("t", 7, "") };
     groups.commit(member).await.unwrap();
 }

@@ -138,7 +138,7 @@ impl<W: Waiters> Transition<'_, W> {
         } else if join.require_known_member_id {
             let mut session = SlidingDeadline::default();
             let key = || TimerKey::Session { group: self.id.clone(), member: id.clone() };
-            session.reset(self.timers, self.now.steady_ms + i64::from(join.session_timeout_ms), key);
+            session.reset(self.timers, self.now.monotonic_ms + i64::from(join.session_timeout_ms), key);
             self.reject_join(waiter, ErrorCode::MemberIdRequired, &id);
             self.group.pending_joins.insert(id, session);
         } else {

@@ -124,7 +124,7 @@ impl<W: Waiters> Shard<W> {
         }
         let Some(mut transition) = self.transition(&commit.group_id, now, out) else {
             // A commit from an admin tool or a consumer without membership creates the group.
-            return if commit.generation < 0 { Ok(()) } else { Err(commit.missing_group) };
+            return if commit.generation < 0 { Ok(()) } else { Err(commit.unknown_group_error) };
         };
         check_commit(transition.group, commit)?;
         if matches!(transition.group.state, State::Stable | State::PreparingRebalance) {

@@ -46,7 +46,7 @@ impl<W: Waiters> Transition<'_, W> {
             return;
         };
         let timeout_ms = timeout_ms.unwrap_or(member.session_timeout_ms);
-        let at_ms = self.now.steady_ms + i64::from(timeout_ms.max(0));
+        let at_ms = self.now.monotonic_ms + i64::from(timeout_ms.max(0));
         let key = || TimerKey::Session { group: self.id.clone(), member: member.id.clone() };
         member.session.reset(self.timers, at_ms, key);
     }
@@ -138,14 +138,14 @@ impl<W: Waiters> Transition<'_, W> {
     pub fn wait_for_initial_joins(&mut self, delay_ms: i32, remaining_ms: i32) {
         self.cancel_join_timer();
         let timer =
-            self.timers.set(self.now.steady_ms + i64::from(delay_ms), TimerKey::Join { group: self.id.clone() });
+            self.timers.set(self.now.monotonic_ms + i64::from(delay_ms), TimerKey::Join { group: self.id.clone() });
         self.group.join_phase = Some(JoinPhase::Initial { delay_ms, remaining_ms, timer });
     }
 
     fn wait_for_joins(&mut self, timeout_ms: i32) {
         self.cancel_join_timer();
         let timer =
-            self.timers.set(self.now.steady_ms + i64::from(timeout_ms), TimerKey::Join { group: self.id.clone() });
+            self.timers.set(self.now.monotonic_ms + i64::from(timeout_ms), TimerKey::Join { group: self.id.clone() });
         self.group.join_phase = Some(JoinPhase::Rebalance { timer });
     }
 
@@ -190,7 +190,7 @@ impl<W: Waiters> Transition<'_, W> {
             self.restart_session(&id, None);
             self.group.pending_syncs.insert(id);
         }
-        let at_ms = self.now.steady_ms + i64::from(self.group.rebalance_timeout_ms());
+        let at_ms = self.now.monotonic_ms + i64::from(self.group.rebalance_timeout_ms());
         self.cancel_sync_timer();
         self.group.sync_timer = Some(self.timers.set(at_ms, TimerKey::Sync { group: self.id.clone() }));
     }

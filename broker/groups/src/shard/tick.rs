@@ -12,7 +12,7 @@ use crate::effects::{Effects, Waiters};
 impl<W: Waiters> Shard<W> {
     /// Handles all expired timers.
     pub fn tick(&mut self, now: Now, out: &mut Effects<W>) {
-        while let Some((timer, key)) = self.timers.pop(now.steady_ms) {
+        while let Some((timer, key)) = self.timers.pop(now.monotonic_ms) {
             let (TimerKey::Session { group, .. } | TimerKey::Join { group } | TimerKey::Sync { group }) = &key;
             let group = group.clone();
             if let Some(mut transition) = self.transition(&group, now, out) {
@@ -31,11 +31,11 @@ impl<W: Waiters> Transition<'_, W> {
     fn on_session_timeout(&mut self, timer: TimerId, member: &Arc<str>) {
         let again = || TimerKey::Session { group: self.id.clone(), member: member.clone() };
         if let Some(pending) = self.group.pending_joins.get_mut(member) {
-            if pending.fire(self.timers, timer, self.now.steady_ms, again) {
+            if pending.fire(self.timers, timer, self.now.monotonic_ms, again) {
                 self.expire_pending(member);
             }
         } else if let Some(found) = self.group.members.get_mut(member)
-            && found.session.fire(self.timers, timer, self.now.steady_ms, again)
+            && found.session.fire(self.timers, timer, self.now.monotonic_ms, again)
             && !found.has_satisfied_heartbeat()
         {
             self.expire_member(member);

@@ -28,9 +28,9 @@ fn is_invalid(result: Result<Validated, AppendError>) -> bool {
 fn forged(change: impl FnOnce(&mut BatchHeader)) -> BytesMut {
     let good = encode(Compression::None, &entries(3));
     let view = BatchView::new(&good).unwrap();
-    let mut fields = BatchHeader::plain(3, NOW);
+    let mut fields = BatchHeader::new(3, NOW);
     change(&mut fields);
-    fields.batch(view.payload())
+    fields.encode(view.payload())
 }
 
 #[test]
@@ -204,14 +204,14 @@ fn decompression_bombs_are_rejected() {
     let list: Vec<Entry> = (0..64).map(|_| (None, Some(vec![0; 1 << 20]), NOW)).collect();
     for codec in [Compression::Gzip(9), Compression::Zstd(3)] {
         let mut records = encode(codec, &list);
-        assert!(matches!(check(&mut records), Err(AppendError::ExpandsTooFar)), "{codec:?}");
+        assert!(matches!(check(&mut records), Err(AppendError::DecompressionLimitExceeded)), "{codec:?}");
     }
     // A count that cannot fit within the limit is rejected before decompression.
     let mut claims = encode(Compression::Gzip(-1), &entries(3));
     claims[23..27].copy_from_slice(&(i32::MAX - 1).to_be_bytes());
     claims[57..61].copy_from_slice(&i32::MAX.to_be_bytes());
     millrace_records::batch::update_crc(&mut claims);
-    assert!(matches!(check(&mut claims), Err(AppendError::ExpandsTooFar)));
+    assert!(matches!(check(&mut claims), Err(AppendError::DecompressionLimitExceeded)));
 }
 
 fn arbitrary_entries() -> impl Strategy<Value = Vec<Entry>> {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use millrace_connect::explain;
+use millrace_client::tls::explain;
 use millrace_security::Principal;
 use thiserror::Error;
 use tokio::net::TcpStream;

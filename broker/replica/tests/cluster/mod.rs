@@ -258,7 +258,7 @@ impl Cluster {
                     current_leader_epoch: position.leader_epoch,
                     last_fetched_epoch: position.last_fetched_epoch,
                 };
-                fetch_response(position, found.map_err(|_| ReadError::NotLeader).and_then(|p| p.read_now(spec)))
+                fetch_response(position, found.map_err(|_| ReadError::NotLeader).and_then(|p| p.read_blocking(spec)))
             })
             .collect()
     }
@@ -296,7 +296,7 @@ impl Cluster {
             };
             results.push(((change.topic, change.partition), result.map_err(ApiError::from)));
         }
-        manager.isr_answered(changes, Some(results));
+        manager.handle_isr_response(changes, Some(results));
     }
 
     /// Restarts all stopped brokers, then calls [`Cluster::run`].

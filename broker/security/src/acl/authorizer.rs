@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
-use millrace_metadata::acl::{Acl, EVERYBODY, Operation, ResourceKind};
+use millrace_metadata::acl::{Acl, Operation, ResourceKind, WILDCARD_PRINCIPAL};
 
 use super::cache::AclCache;
 use super::denials::Denials;
@@ -53,7 +53,7 @@ pub struct AuthorizerConfig {
     /// Principals that bypass ACLs (`super.users`).
     pub super_users: Vec<Principal>,
     /// Allows access to resources without any ACL (`allow.everyone.if.no.acl.found`).
-    pub open: bool,
+    pub allow_if_no_acl: bool,
 }
 
 impl AuthorizerConfig {
@@ -64,7 +64,7 @@ impl AuthorizerConfig {
     pub fn new(super_users: &str, open: bool) -> Result<AuthorizerConfig, String> {
         let mut users = Vec::new();
         for name in super_users.split(';').map(str::trim).filter(|name| !name.is_empty()) {
-            if name == EVERYBODY {
+            if name == WILDCARD_PRINCIPAL {
                 let reason = "would make every user a super user; list the principals individually";
                 return Err(format!("super.users={super_users}: {name} {reason}"));
             }
@@ -73,7 +73,7 @@ impl AuthorizerConfig {
             }
             users.push(Principal::read(name));
         }
-        Ok(AuthorizerConfig { super_users: users, open })
+        Ok(AuthorizerConfig { super_users: users, allow_if_no_acl: open })
     }
 }
 
@@ -206,14 +206,14 @@ impl Authorizer {
         let (keys, owner) = (self.access_keys.as_ref()?, subject.principal.as_iam()?);
         match check(keys, owner) {
             IamDecision::Open => None,
-            IamDecision::NoPolicy => (!self.has_rules()).then_some(Decision::NoPolicy),
+            IamDecision::NoPolicy => (!self.has_acls()).then_some(Decision::NoPolicy),
             IamDecision::NoKey => Some(Decision::NoKey),
             IamDecision::Policy(allows) => Some(Decision::Policy(allows)),
         }
     }
 
     /// Whether an ACL authorizer is configured.
-    pub fn has_rules(&self) -> bool {
+    pub fn has_acls(&self) -> bool {
         matches!(self.mode, Mode::Acls { .. })
     }
 
@@ -227,7 +227,7 @@ impl Authorizer {
 
     /// A version that changes with every ACL or policy update. A request that waited after its authorization compares
     /// it to know whether to authorize again.
-    pub fn turn(&self) -> u64 {
+    pub fn version(&self) -> u64 {
         self.version.load(Ordering::Acquire) + self.access_keys.as_ref().map_or(0, |keys| keys.version())
     }
 
@@ -286,7 +286,7 @@ impl Authorizer {
         }
         consume(match index.load().decide(subject, operation, kind, name) {
             Verdict::Allowed(acl) => Decision::Allowed(acl),
-            Verdict::Uncovered if config.open => Decision::Open,
+            Verdict::Uncovered if config.allow_if_no_acl => Decision::Open,
             Verdict::Uncovered => Decision::Uncovered,
             Verdict::NotAllowed => Decision::NotAllowed,
             Verdict::Denied(acl) => Decision::Denied(acl),
@@ -341,10 +341,10 @@ impl Authorizer {
         cache: &AclCache,
     ) -> Result<Granted<&'a str>, Denied<&'a str>> {
         let check = || self.grant(subject, operation, ResourceKind::Topic, topic);
-        if !self.has_rules() || !matches!(operation, Operation::Read | Operation::Write) {
+        if !self.has_acls() || !matches!(operation, Operation::Read | Operation::Write) {
             return check();
         }
-        let version = self.turn();
+        let version = self.version();
         if cache.contains(version, operation, topic) {
             return Ok(Granted { value: topic, operation });
         }
@@ -407,7 +407,8 @@ mod tests {
             authorizer.allows(subject(principal), Operation::Read, ResourceKind::Topic, topic)
         };
         for open in [true, false] {
-            let authorizer = Authorizer::acls(AuthorizerConfig { super_users: vec![admin.clone()], open });
+            let authorizer =
+                Authorizer::acls(AuthorizerConfig { super_users: vec![admin.clone()], allow_if_no_acl: open });
             assert_eq!(reads(&authorizer, &alice, "orders"), open);
             authorizer.follow(&[Arc::new(acl.clone())]);
             assert!(reads(&authorizer, &admin, "orders"));

@@ -43,7 +43,7 @@ impl Denials {
     }
 
     /// Denials since startup, sorted by principal. The last entry, `None`, is the shared counter.
-    pub fn each(&self) -> Vec<(Option<Principal>, u64)> {
+    pub fn counts(&self) -> Vec<(Option<Principal>, u64)> {
         let counters = self.counters.lock();
         let named = counters.named.iter().map(|(principal, counter)| (Some(principal.clone()), counter.count));
         named.chain([(None, counters.others.count)]).collect()
@@ -64,7 +64,7 @@ mod tests {
         for n in 0..MAX_PRINCIPALS {
             denials.count(&Principal::user(format!("user-{n}")));
         }
-        let counts = denials.each();
+        let counts = denials.counts();
         assert_eq!(counts.len(), MAX_PRINCIPALS + 1);
         assert!(counts.contains(&(Some(noisy), 1_000)));
         assert_eq!(counts.last(), Some(&(None, 2)));

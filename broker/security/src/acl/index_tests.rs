@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use millrace_metadata::acl::{Acl, EVERYBODY, Pattern, Permission};
+use millrace_metadata::acl::{Acl, Pattern, Permission, WILDCARD_PRINCIPAL};
 use proptest::prelude::*;
 use proptest::sample::select;
 
@@ -24,7 +24,7 @@ const HOSTS: [&str; 5] = ["*", "10.0.0.1", "10.0.0.0/24", "::1", "somewhere"];
 
 fn arb_acl() -> impl Strategy<Value = Acl> {
     let kinds = [ResourceKind::Topic, ResourceKind::Topic, ResourceKind::Group];
-    let principals = [EVERYBODY, "User:alice", "User:bob"];
+    let principals = [WILDCARD_PRINCIPAL, "User:alice", "User:bob"];
     let parts = (select(kinds.to_vec()), any::<bool>(), select(NAMES.to_vec()), select(principals.to_vec()));
     (parts, select(HOSTS.to_vec()), select(OPERATIONS.to_vec()), prop::bool::weighted(0.25)).prop_map(
         |((kind, prefixed, name, principal), host, operation, deny)| Acl {
@@ -61,7 +61,8 @@ fn linear_scan(
         "10.0.0.0/24" => host.starts_with("10.0.0."),
         text => text == host,
     };
-    let subject_matches = |acl: &&&Acl| (acl.principal == user || acl.principal == EVERYBODY) && host_matches(acl);
+    let subject_matches =
+        |acl: &&&Acl| (acl.principal == user || acl.principal == WILDCARD_PRINCIPAL) && host_matches(acl);
     let same = |acl: &Acl| acl.operation == operation || acl.operation == Operation::All;
     let implied = |acl: &Acl| match operation {
         Operation::Describe => {

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
-use millrace_metadata::acl::{Acl, EVERYBODY, Operation, Permission, WILDCARD};
+use millrace_metadata::acl::{Acl, Operation, Permission, WILDCARD, WILDCARD_PRINCIPAL};
 
 use super::subject::Subject;
 use crate::principal::Principal;
@@ -38,7 +38,7 @@ impl Host {
 
 impl AclMatcher {
     pub fn new(acl: Arc<Acl>) -> AclMatcher {
-        let principal = (acl.principal != EVERYBODY).then(|| Principal::read(&acl.principal));
+        let principal = (acl.principal != WILDCARD_PRINCIPAL).then(|| Principal::read(&acl.principal));
         AclMatcher { principal, host: Host::read(&acl.host), acl }
     }
 

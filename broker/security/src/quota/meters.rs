@@ -44,7 +44,7 @@ impl Meter {
     ///
     /// # Errors
     /// The throttle time in ms.
-    pub fn take_if_open(&self, units: f64, now_ms: i64) -> Result<(), u64> {
+    pub fn take_unless_exhausted(&self, units: f64, now_ms: i64) -> Result<(), u64> {
         self.take_if(units, 0.0, now_ms)
     }
 

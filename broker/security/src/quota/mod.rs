@@ -70,7 +70,7 @@ impl Quotas {
     }
 
     /// Replaces all quotas. Earlier usage still counts.
-    pub fn follow(&self, metadata: &Arc<QuotaMetadata>) {
+    pub fn update(&self, metadata: &Arc<QuotaMetadata>) {
         let version = self.config.load().version + 1;
         let addresses = AddressRates::of(metadata);
         let has_client_quotas =

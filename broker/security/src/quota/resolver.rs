@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 
-use millrace_metadata::quota::{QuotaEntity, QuotaKey, Quotas, Who};
+use millrace_metadata::quota::{EntityName, QuotaEntity, QuotaKey, Quotas};
 
 /// A quota and the entity whose connections share it.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -18,9 +18,10 @@ pub struct Resolved<'a> {
 
 /// The most specific quota for the user and client id. A default quota applies to each user or client id separately.
 pub fn find<'a>(quotas: &Quotas, key: QuotaKey, user: &'a str, client: &'a str) -> Option<Resolved<'a>> {
-    let (by_user, by_client): (Who, Who) = (Some(user.to_owned()), Some(client.to_owned()));
+    let (by_user, by_client): (EntityName, EntityName) = (Some(user.to_owned()), Some(client.to_owned()));
     let (one, all) = ((Some(user), Some(client)), (Some(user), None));
-    let both = |user: &Who, client: &Who| QuotaEntity::UserClient { user: user.clone(), client: client.clone() };
+    let both =
+        |user: &EntityName, client: &EntityName| QuotaEntity::UserClient { user: user.clone(), client: client.clone() };
     let ranked = [
         (both(&by_user, &by_client), one),
         (both(&by_user, &None), one),

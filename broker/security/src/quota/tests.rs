@@ -6,7 +6,7 @@ const WINDOWS: QuotaWindows =
 
 fn quotas(of: &[(QuotaEntity, QuotaKey, f64)]) -> Quotas {
     let quotas = Quotas::new(WINDOWS);
-    quotas.follow(&metadata(of));
+    quotas.update(&metadata(of));
     quotas
 }
 
@@ -64,11 +64,11 @@ fn quota_updates_apply_to_open_connections_and_keep_usage() {
     let before = meters("a").unwrap();
     assert!(Arc::ptr_eq(&before, &meters("a").unwrap()));
     assert_eq!(before.produced().unwrap().take(10_500.0, 0), 10_000);
-    quotas.follow(&metadata(&[(user("alice"), key, 5000.0)]));
+    quotas.update(&metadata(&[(user("alice"), key, 5000.0)]));
     assert_eq!(meters("a").unwrap().produced().unwrap().wait_ms(0), 2_000);
-    quotas.follow(&metadata(&[(user("bob"), key, 5000.0)]));
+    quotas.update(&metadata(&[(user("bob"), key, 5000.0)]));
     assert!(meters("a").is_none());
-    quotas.follow(&metadata(&[]));
+    quotas.update(&metadata(&[]));
     assert!(meters("a").is_none());
 }
 
@@ -77,9 +77,9 @@ fn strict_quota_rejects_only_when_exhausted() {
     let quotas = quotas(&[(user("alice"), QuotaKey::ControllerMutationRate, 2.0)]);
     let meters = quotas.meters(&MeterCache::default(), "alice", "", || 0).unwrap();
     let meter = meters.mutations().unwrap();
-    assert_eq!(meter.take_if_open(30.0, 0), Ok(()));
-    assert_eq!(meter.take_if_open(1.0, 0), Err(4_000));
-    assert_eq!(meter.take_if_open(1.0, 4_000), Ok(()));
+    assert_eq!(meter.take_unless_exhausted(30.0, 0), Ok(()));
+    assert_eq!(meter.take_unless_exhausted(1.0, 0), Err(4_000));
+    assert_eq!(meter.take_unless_exhausted(1.0, 4_000), Ok(()));
 }
 
 #[test]

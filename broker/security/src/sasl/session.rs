@@ -83,18 +83,18 @@ pub struct AuthProgress {
 pub struct AuthError {
     pub code: ErrorCode,
     /// The error message for the client.
-    pub told: String,
+    pub message: String,
     /// The log message. It contains no secrets.
-    pub why: String,
+    pub reason: String,
     /// No authentication was attempted, so the connection stays open and unchanged.
-    pub stays: bool,
+    pub keep_open: bool,
 }
 
 impl AuthError {
     /// Kafka's error for a SASL request after authentication, or on a listener without SASL.
-    pub fn late(request: &str) -> AuthError {
+    pub fn already_authenticated(request: &str) -> AuthError {
         let told = format!("{request} request received after successful authentication");
-        AuthError { code: ErrorCode::IllegalSaslState, why: told.clone(), told, stays: true }
+        AuthError { code: ErrorCode::IllegalSaslState, reason: told.clone(), message: told, keep_open: true }
     }
 }
 
@@ -145,7 +145,7 @@ impl Session {
     }
 
     /// Whether the client authenticated with a delegation token (`KafkaPrincipal.tokenAuthenticated`).
-    pub fn is_by_token(&self) -> bool {
+    pub fn is_token_authenticated(&self) -> bool {
         self.by_token
     }
 
@@ -187,7 +187,12 @@ impl Session {
             self.phase = Phase::Failed;
             let told = format!("Unsupported SASL mechanism {name}");
             let why = format!("SASL mechanism {} is not enabled", sanitize(name));
-            return Err(AuthError { code: ErrorCode::UnsupportedSaslMechanism, told, why, stays: false });
+            return Err(AuthError {
+                code: ErrorCode::UnsupportedSaslMechanism,
+                message: told,
+                reason: why,
+                keep_open: false,
+            });
         };
         self.phase = Phase::Authenticating { mechanism, exchange, framed };
         Ok(())
@@ -215,7 +220,7 @@ impl Session {
     fn begin_reauthentication(&mut self, now: Instant) -> Result<(), AuthError> {
         let too_soon = self.last_reauth.is_some_and(|at| now < at + MIN_REAUTH_INTERVAL);
         if self.expires.is_none() || too_soon {
-            return Err(AuthError::late("SaslHandshake"));
+            return Err(AuthError::already_authenticated("SaslHandshake"));
         }
         self.last_reauth = Some(now);
         Ok(())
@@ -227,7 +232,7 @@ impl Session {
     /// Invalid credentials, a malformed token, a changed principal or mechanism, or no exchange in progress.
     pub fn token(&mut self, token: &[u8], now: Instant) -> Result<AuthProgress, AuthError> {
         let Phase::Authenticating { mechanism, exchange, .. } = &mut self.phase else {
-            return Err(AuthError::late("SaslAuthenticate"));
+            return Err(AuthError::already_authenticated("SaslAuthenticate"));
         };
         let mechanism = *mechanism;
         let step = match &self.identity {
@@ -287,9 +292,9 @@ impl Session {
         let user = user.map(|user| format!(" of user {}", sanitize(&user)));
         AuthError {
             code: ErrorCode::SaslAuthenticationFailed,
-            told: client_message.unwrap_or_else(generic),
-            why: format!("{stage}{} failed: {reason} ({mechanism})", user.unwrap_or_default()),
-            stays: false,
+            message: client_message.unwrap_or_else(generic),
+            reason: format!("{stage}{} failed: {reason} ({mechanism})", user.unwrap_or_default()),
+            keep_open: false,
         }
     }
 }

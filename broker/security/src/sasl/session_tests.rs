@@ -49,7 +49,7 @@ fn each_phase_admits_only_its_requests() {
     assert_eq!(admitted(&session, now + 100 * LIFETIME), [true; 4]);
     // As in Kafka, a session without an expiry cannot re-authenticate.
     let errors = [handshake(&mut session, "PLAIN", now).unwrap_err(), session.token(b"", now).unwrap_err()];
-    assert!(errors.iter().all(|error| error.code == ErrorCode::IllegalSaslState && error.stays));
+    assert!(errors.iter().all(|error| error.code == ErrorCode::IllegalSaslState && error.keep_open));
     assert_eq!(admitted(&session, now), [true; 4]);
 }
 
@@ -58,8 +58,8 @@ fn failed_authentication_ends_the_session() {
     let now = Instant::now();
     let mut session = session(None);
     let error = authenticate(&mut session, b"\0alice\0builder", now).unwrap_err();
-    assert_eq!((error.code, error.stays), (ErrorCode::SaslAuthenticationFailed, false));
-    assert!(error.why.contains("alice") && !error.why.contains("builder"), "{}", error.why);
+    assert_eq!((error.code, error.keep_open), (ErrorCode::SaslAuthenticationFailed, false));
+    assert!(error.reason.contains("alice") && !error.reason.contains("builder"), "{}", error.reason);
     assert_eq!(admitted(&session, now), [false; 4]);
     assert!(session.token(b"\0alice\0wonder", now).is_err());
 }
@@ -87,10 +87,10 @@ fn session_expires_unless_the_same_principal_reauthenticates() {
     assert_eq!(admitted(&session, late + LIFETIME), [true; 4]);
     // A second re-authentication within one second is rejected, and the session is unaffected.
     let error = authenticate(&mut session, b"\0alice\0wonder", late + Duration::from_millis(999)).unwrap_err();
-    assert_eq!((error.code, error.stays), (ErrorCode::IllegalSaslState, true));
+    assert_eq!((error.code, error.keep_open), (ErrorCode::IllegalSaslState, true));
     assert_eq!(admitted(&session, late + LIFETIME), [true; 4]);
     let error = authenticate(&mut session, b"\0bob\0builder", late + LIFETIME).unwrap_err();
-    assert_eq!(error.told, "Cannot change principals during re-authentication from User.alice: User.bob");
+    assert_eq!(error.message, "Cannot change principals during re-authentication from User.alice: User.bob");
     assert_eq!(admitted(&session, late + LIFETIME), [false; 4]);
 }
 
@@ -101,7 +101,7 @@ fn reauthentication_cannot_change_the_mechanism() {
     authenticate(&mut session, b"\0alice\0wonder", now).unwrap();
     handshake(&mut session, "SCRAM-SHA-256", now).unwrap();
     let error = session.token(b"n,,n=alice,r=x", now).unwrap_err();
-    assert!(error.told.contains("'SCRAM-SHA-256'") && error.told.contains("'PLAIN'"), "{}", error.told);
+    assert!(error.message.contains("'SCRAM-SHA-256'") && error.message.contains("'PLAIN'"), "{}", error.message);
 }
 
 #[test]

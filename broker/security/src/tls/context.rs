@@ -43,7 +43,7 @@ pub enum NodeAuth {
     /// The certificate must be valid for the node.
     Certificate,
     /// No client certificate is requested (`ssl.client.auth=none`).
-    NotAsked,
+    NotRequested,
     /// Any trusted certificate passes (`ssl.endpoint.identification.algorithm` is empty).
     AnyCertificate,
 }
@@ -95,7 +95,7 @@ impl TlsContext {
         let server = Arc::new(shared.server(settings.client_auth)?);
         let client = shared.client(settings.check_host)?.map(Arc::new);
         let proof = match (settings.client_auth, settings.check_host) {
-            (ClientAuth::None, _) => NodeAuth::NotAsked,
+            (ClientAuth::None, _) => NodeAuth::NotRequested,
             (_, false) => NodeAuth::AnyCertificate,
             (_, true) => NodeAuth::Certificate,
         };
@@ -148,7 +148,7 @@ impl TlsContext {
     }
 
     /// How peers prove that they are cluster nodes.
-    pub fn proof(&self) -> NodeAuth {
+    pub fn node_auth(&self) -> NodeAuth {
         self.proof
     }
 
@@ -164,7 +164,7 @@ impl TlsContext {
         hosts: &[H],
     ) -> Result<(), NodeCertError> {
         match (self.proof, certificate) {
-            (NodeAuth::NotAsked, _) | (NodeAuth::AnyCertificate, Some(_)) => Ok(()),
+            (NodeAuth::NotRequested, _) | (NodeAuth::AnyCertificate, Some(_)) => Ok(()),
             (NodeAuth::AnyCertificate | NodeAuth::Certificate, None) => Err(NodeCertError::Missing),
             (NodeAuth::Certificate, Some(certificate)) => node_identity::check(certificate, node, hosts),
         }

@@ -75,7 +75,7 @@ impl HttpServer {
                     let serve = axum::serve(listener, serve);
                     servers.spawn(async move { drop(serve.await) });
                 }
-                Err(why) if config.http_pinned => return Err(HttpBindError { address: address.clone(), why }),
+                Err(why) if config.http_explicit => return Err(HttpBindError { address: address.clone(), why }),
                 Err(why) => tracing::warn!(
                     "health checks and metrics are disabled: cannot listen on {address}: {why}; set another address in http.listeners, or leave it empty"
                 ),

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use millrace_config::Level;
 use millrace_core::Broker;
-use millrace_core::replication::{Afar, Sight, Wanted};
+use millrace_core::replication::{OffsetInfo, OffsetLookup, RemoteOffsets};
 use millrace_groups::types::{GroupReport, TopicReport};
 use millrace_metadata::{Image, TopicId};
 use millrace_replica::Partition;
@@ -71,9 +71,9 @@ struct CachedTimestamp {
 pub struct Lags {
     scrape: u64,
     known: HashMap<(Arc<str>, PartitionKey), CachedTimestamp>,
-    remote: Afar,
+    remote: RemoteOffsets,
     /// The last results from remote leaders, each for the lowest committed offset.
-    remote_results: BTreeMap<PartitionKey, (i64, Sight)>,
+    remote_results: BTreeMap<PartitionKey, (i64, OffsetInfo)>,
     last_query: Option<Instant>,
 }
 
@@ -120,11 +120,14 @@ impl Lags {
         }
         let is_due = self.last_query.is_none_or(|last_query| last_query.elapsed() >= REMOTE_QUERY_INTERVAL);
         if is_due && !lowest.is_empty() {
-            let wanted =
-                lowest.iter().map(|((topic, index), offset)| Wanted { topic: *topic, index: *index, offset: *offset });
-            let wanted: Vec<Wanted> = wanted.collect();
+            let wanted = lowest.iter().map(|((topic, index), offset)| OffsetLookup {
+                topic: *topic,
+                index: *index,
+                offset: *offset,
+            });
+            let wanted: Vec<OffsetLookup> = wanted.collect();
             // A scrape runs on its own thread, so it may block.
-            let seen = Handle::current().block_on(self.remote.look(broker, &wanted));
+            let seen = Handle::current().block_on(self.remote.look_up(broker, &wanted));
             self.remote_results =
                 seen.into_iter().map(|(one, result)| ((one.topic, one.index), (one.offset, result))).collect();
             self.last_query = Some(Instant::now());
@@ -176,7 +179,7 @@ impl Lags {
         let ms = match &position.local {
             Some(partition) => partition.log().timestamp_near(position.offset).ok()?,
             None => match self.remote_results.get(&position.key) {
-                Some((offset, result)) if *offset == position.offset => Some(result.ms?),
+                Some((offset, result)) if *offset == position.offset => Some(result.timestamp_ms?),
                 _ => return None,
             },
         };

@@ -64,7 +64,7 @@ pub fn collect(page: &mut Page<'_>, link: &ControllerLink, counted: &mut PerImag
     page.one(&COMMITTED, (quorum.high_watermark - 1).max(0));
     // Standby controllers report this too, so that a new active controller's first election shows as an increase.
     page.one(&UNCLEAN, controller.unclean_elections());
-    if !controller.leads() {
+    if !controller.is_active() {
         return;
     }
     cluster_gauges(page, counted.of(&image, ClusterCounts::of));

@@ -1,7 +1,7 @@
 //! Builds a scrape response in the Prometheus or OpenMetrics text format.
 
 use millrace_config::{Level, MetricsConfig};
-use millrace_core::metrics::Spread;
+use millrace_core::metrics::HistogramSnapshot;
 use prometheus::proto::{Bucket, Counter, Gauge, Histogram, Metric, MetricFamily, MetricType};
 use prometheus::{Encoder, TextEncoder};
 
@@ -65,8 +65,8 @@ impl<'a> Page<'a> {
 
     /// Adds a series with labels. `fill` is not called if the series is disabled.
     pub fn many(&mut self, series: &Series, fill: impl FnOnce(&mut Samples<'_>)) {
-        let is_own = self.config.names.own && !series.name.is_empty();
-        if !self.shows(series.level) || !(is_own || self.config.names.has_foreign()) {
+        let is_own = self.config.names.millrace && !series.name.is_empty();
+        if !self.shows(series.level) || !(is_own || self.config.names.has_kafka_names()) {
             return;
         }
         let before = self.budget;
@@ -158,7 +158,7 @@ impl Samples<'_> {
         self.metrics.push(metric);
     }
 
-    pub fn spread(&mut self, labels: Labels<'_>, spread: &Spread) {
+    pub fn spread(&mut self, labels: Labels<'_>, spread: &HistogramSnapshot) {
         let Some(mut metric) = self.next(spread.buckets.len() + HISTOGRAM_EXTRA_LINES, labels) else { return };
         let mut seen = 0;
         let bucket = |(bound, count): &(f64, u64)| {
@@ -218,7 +218,7 @@ mod tests {
     const FINE: Series = Series::gauge("millrace_fine", "Fine.").at(Level::PerTopicPerBroker);
 
     fn config(level: Level, max_series: usize) -> MetricsConfig {
-        let names = Names { own: true, jmx: false, msk: false };
+        let names = Names { millrace: true, jmx: false, msk: false };
         MetricsConfig { level, names, excluded: vec!["secret".into(), "tmp-*".into()], max_series }
     }
 

@@ -43,7 +43,7 @@ impl<'a> Aliases<'a> {
 
     /// Adds a series' samples under its Kafka names, if it has any.
     pub fn add(&mut self, series: &Series, metrics: &[Metric], budget: &mut Budget) {
-        if series.bean.is_none() || !self.names.has_foreign() {
+        if series.bean.is_none() || !self.names.has_kafka_names() {
             return;
         }
         for metric in metrics {
@@ -208,7 +208,7 @@ mod tests {
     use crate::metrics::exposition::Page;
     use millrace_config::Level;
     use millrace_config::MetricsConfig;
-    use millrace_core::metrics::Spread;
+    use millrace_core::metrics::HistogramSnapshot;
 
     const LEADERS: Series =
         Series::gauge("millrace_leader_partitions", "Led.").bean("kafka.server", "ReplicaManager", "LeaderCount");
@@ -238,7 +238,7 @@ mod tests {
         let mut page = Page::new(&config, Aliases::new(names, &mut history));
         page.one(&LEADERS, 7u64);
         page.many(&BYTES, |out| out.put(&[("topic", "t")], 50u64));
-        let spread = Spread { buckets: vec![(0.001, 0), (0.002, 100)], above: 0, sum: 0.15 };
+        let spread = HistogramSnapshot { buckets: vec![(0.001, 0), (0.002, 100)], above: 0, sum: 0.15 };
         page.many(&TIME, |out| out.spread(&[("request", "Produce")], &spread));
         page.many(&LAG, |out| out.put(&[("group", "g"), ("topic", "t")], 4u64));
         page.many(&STATES, |out| out.put(&[("state", "Stable")], 2u64));
@@ -254,7 +254,7 @@ mod tests {
 
     #[test]
     fn jmx_exporter_names() {
-        let text = page(Names { own: false, jmx: true, msk: false });
+        let text = page(Names { millrace: false, jmx: true, msk: false });
         has(&text, "kafka_server_replicamanager_leadercount 7");
         has(&text, "# TYPE kafka_server_brokertopicmetrics_bytesin_total counter");
         has(&text, "kafka_server_brokertopicmetrics_bytesin_total{topic=\"t\"} 50");
@@ -272,7 +272,7 @@ mod tests {
 
     #[test]
     fn msk_open_monitoring_names() {
-        let text = page(Names { own: true, jmx: false, msk: true });
+        let text = page(Names { millrace: true, jmx: false, msk: true });
         has(&text, "kafka_server_ReplicaManager_Value{name=\"LeaderCount\"} 7");
         has(&text, "kafka_server_BrokerTopicMetrics_Count{name=\"BytesInPerSec\",topic=\"t\"} 50");
         has(&text, "kafka_network_RequestMetrics_Mean{name=\"TotalTimeMs\",request=\"Produce\"} 1.5");
@@ -284,7 +284,7 @@ mod tests {
 
     #[test]
     fn alias_only_series_are_absent_under_native_names() {
-        let text = page(Names { own: true, jmx: false, msk: false });
+        let text = page(Names { millrace: true, jmx: false, msk: false });
         assert!(
             text.contains("millrace_leader_partitions 7") && !text.contains("kafka_") && !text.contains("# HELP  ")
         );

@@ -43,7 +43,7 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker, server: &Server<Dispatcher>
     });
     let counters = [
         (&ACCEPTED, &net.accepted),
-        (&TURNED_AWAY, &net.turned_away),
+        (&TURNED_AWAY, &net.rejected_per_ip),
         (&REFUSED, &net.refused),
         (&PANICKED, &net.panicked),
         (&IDLE, &net.idle),
@@ -52,5 +52,5 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker, server: &Server<Dispatcher>
     ];
     counters.into_iter().for_each(|(series, counter)| page.one(series, get(counter)));
     page.one(&REQUEST_MEMORY, server.request_bytes());
-    page.one(&RESPONSE_MEMORY, broker.answers.waiting());
+    page.one(&RESPONSE_MEMORY, broker.response_memory.waiting());
 }

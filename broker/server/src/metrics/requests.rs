@@ -2,8 +2,8 @@
 
 use millrace_api::table::{ROWS, row};
 use millrace_config::Level;
-use millrace_core::metrics::Spread;
-use millrace_core::metrics::requests::{FETCH, FOLLOWERS, Phase, Requests, place};
+use millrace_core::metrics::HistogramSnapshot;
+use millrace_core::metrics::requests::{FETCH, FOLLOWER_FETCH_SLOT, Phase, RequestMetrics, api_slot};
 
 use super::exposition::Page;
 use super::series::Series;
@@ -55,10 +55,10 @@ pub fn name_of(api_key: i16, follows: bool) -> &'static str {
 }
 
 /// Adds the series of requests.
-pub fn collect(page: &mut Page<'_>, requests: &Requests, malformed: u64) {
-    let apis = ROWS.iter().map(|row| (name_of(row.key, false), place(row.key)));
-    let served: Vec<(&str, usize, Spread)> = apis
-        .chain([(name_of(FETCH, true), FOLLOWERS)])
+pub fn collect(page: &mut Page<'_>, requests: &RequestMetrics, malformed: u64) {
+    let apis = ROWS.iter().map(|row| (name_of(row.key, false), api_slot(row.key)));
+    let served: Vec<(&str, usize, HistogramSnapshot)> = apis
+        .chain([(name_of(FETCH, true), FOLLOWER_FETCH_SLOT)])
         .map(|(name, place)| (name, place, requests.sum(place, |phases| &phases.total, None)))
         .filter(|(.., total)| total.count() > 0)
         .collect();

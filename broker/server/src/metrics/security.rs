@@ -39,7 +39,7 @@ pub fn certificates(page: &mut Page<'_>, listeners: &TlsListeners) {
 
 /// Adds the series of TLS, authentication, ACLs and quotas.
 pub fn collect(page: &mut Page<'_>, broker: &Broker, net: &NetStats) {
-    let logins = &broker.metrics.logins;
+    let logins = &broker.metrics.authentications;
     let counters = [
         (&HANDSHAKES, &net.handshakes),
         (&FAILED_HANDSHAKES, &net.handshakes_failed),
@@ -49,7 +49,7 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker, net: &NetStats) {
     ];
     counters.into_iter().for_each(|(series, counter)| page.one(series, counter.load(Ordering::Relaxed)));
     page.many(&DENIALS, |out| {
-        for (principal, count) in broker.authorizer.denials().each() {
+        for (principal, count) in broker.authorizer.denials().counts() {
             let name = principal.map(|principal| principal.to_string()).unwrap_or_default();
             out.put(&[("principal", &name)], count);
         }

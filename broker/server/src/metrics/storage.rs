@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use millrace_config::Level;
 use millrace_core::Broker;
-use millrace_core::metrics::Spread;
+use millrace_core::metrics::HistogramSnapshot;
 use millrace_core::storage::Fault;
 use millrace_replica::LogDir;
 use millrace_store::{LATENCY_BUCKETS_US, Latency, StoreStats};
@@ -74,7 +74,7 @@ const STORE: [(Series, Value); 12] = [
         s.sealed_segments
     }),
     (counter("millrace_store_ingested_bytes_total", "Bytes ingested into RocksDB."), |s| s.ingested_bytes),
-    (counter("millrace_store_copied_bytes_total", "Live bytes copied to reclaim disk space."), |s| s.evacuated_bytes),
+    (counter("millrace_store_copied_bytes_total", "Live bytes copied to reclaim disk space."), |s| s.merged_bytes),
     (gauge("millrace_store_bytes", "Size of the RocksDB files that hold records."), |s| s.bucket_bytes),
     (gauge("millrace_store_live_bytes", "Live bytes in the RocksDB files that hold records."), |s| s.bucket_live_bytes),
     (gauge("millrace_rocksdb_cache_bytes", "Memory of RocksDB's block caches."), |s| s.engine.cache_bytes),
@@ -93,10 +93,10 @@ fn snapshot(dir: &LogDir) -> Option<Dir> {
     Some(Dir { path: dir.path().display().to_string(), stats: store.stats() })
 }
 
-fn spread(latency: &Latency) -> Spread {
+fn spread(latency: &Latency) -> HistogramSnapshot {
     let bounds = LATENCY_BUCKETS_US.iter().map(|us| *us as f64 / MICROS);
     let (buckets, above) = latency.counts.split_at(LATENCY_BUCKETS_US.len());
-    Spread {
+    HistogramSnapshot {
         buckets: bounds.zip(buckets.iter().copied()).collect(),
         above: above.iter().sum(),
         sum: latency.sum_us as f64 / MICROS,

@@ -86,7 +86,7 @@ impl RevisionFollower {
         if self.copy.rejected().is_some_and(|(refused, _)| refused == target.as_ref()) {
             return Ok(false);
         }
-        if let Some(why) = self.live.clash() {
+        if let Some(why) = self.live.conflict() {
             tracing::warn!(%why, "this broker cannot run {}", display_revision(id));
             self.copy.reject_without_restart(target, &why)?;
             return Ok(false);
@@ -106,7 +106,7 @@ impl RevisionFollower {
     async fn report(&self, image: &Image) -> bool {
         let all = image.configurations();
         let is_needed =
-            image.operations().open().is_some() || all.applied().now.is_some() || self.copy.running().is_some();
+            image.operations().open().is_some() || all.applied().current.is_some() || self.copy.running().is_some();
         if !is_needed || require_configurations(image).is_err() {
             return true;
         }
@@ -114,8 +114,8 @@ impl RevisionFollower {
         let report = RevisionReport {
             broker: self.node_id,
             broker_epoch: *self.epoch.borrow(),
-            runs: self.copy.running().map(StoredRevision::id),
-            refused: refused.map(|(revision, why)| (revision.map(StoredRevision::id), why.to_owned())),
+            running: self.copy.running().map(StoredRevision::id),
+            rejected: refused.map(|(revision, why)| (revision.map(StoredRevision::id), why.to_owned())),
         };
         if all.report(self.node_id).is_some_and(|known| **known == report) {
             return true;

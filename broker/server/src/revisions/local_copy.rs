@@ -106,7 +106,9 @@ impl LocalRevision {
             None => self.state.runs.as_ref(),
         };
         match stored {
-            Some(stored) => settings.under(&stored.id().to_string(), revision::parts(&stored.properties).at_start),
+            Some(stored) => {
+                settings.with_revision(&stored.id().to_string(), revision::parts(&stored.properties).at_start)
+            }
             None => Ok(settings),
         }
     }
@@ -201,8 +203,8 @@ mod tests {
     }
 
     fn partitions(copy: &LocalRevision) -> Option<String> {
-        let settings = Settings::gather(None, std::iter::empty(), &["num.partitions=9".to_owned()]).unwrap();
-        copy.overlay(settings).unwrap().own("num.partitions").map(|set| format!("{} {}", set.value, set.source))
+        let settings = Settings::load(None, std::iter::empty(), &["num.partitions=9".to_owned()]).unwrap();
+        copy.overlay(settings).unwrap().explicit("num.partitions").map(|set| format!("{} {}", set.value, set.source))
     }
 
     #[test]

@@ -101,7 +101,7 @@ impl ControllerNode {
     pub async fn stop(self) {
         self.http.readiness().stopping();
         // Transfer explicitly: the shutdown below is skipped if a scrape still holds the link.
-        self.link.hand_over().await;
+        self.link.transfer_leadership().await;
         self.http.close().await;
         if let Some(link) = Arc::into_inner(self.link) {
             link.shutdown().await;

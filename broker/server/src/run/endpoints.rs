@@ -4,14 +4,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use millrace_config::BrokerConfig;
-use millrace_config::listeners::{Listener, Protocol, is_this_machine};
+use millrace_config::listeners::{Listener, Protocol, is_loopback};
 use millrace_controller::{NodeAuthorizer, NodeSasl, NodeTls};
 use millrace_core::security::controller_auth::{ControllerAuthorizer, ControllerLogin};
 use millrace_core::security::controller_tls::NodeCertificates;
 use millrace_metadata::record::Endpoint;
 use millrace_net::tls::TlsListeners;
 use millrace_net::{BindError, BoundListener, ListenerSpec, NetOptions};
-use millrace_security::tls::{Proof, TlsError};
+use millrace_security::tls::{NodeAuth, TlsError};
 
 use super::StartError;
 
@@ -43,10 +43,10 @@ pub async fn bind(
 pub fn load_tls(config: &BrokerConfig) -> Result<TlsListeners, StartError> {
     let others = [
         (&config.inter_broker_listener, "brokers", ", or choose another listener with inter.broker.listener.name"),
-        (&config.controllers_listener, "controllers", ""),
+        (&config.controller_listener_name, "controllers", ""),
     ];
     let lacks_truststore = |name: &String| config.tls.get(name).is_some_and(|tls| !tls.has_truststore());
-    let unverified = others.into_iter().find(|(name, ..)| !config.is_alone() && lacks_truststore(name));
+    let unverified = others.into_iter().find(|(name, ..)| !config.is_only_controller() && lacks_truststore(name));
     if let Some((listener, peers, alternative)) = unverified {
         let why = format!(
             "this listener connects to the other {peers}, but has no truststore to verify their certificates; set ssl.truststore.location{alternative}"
@@ -90,10 +90,10 @@ impl ControllerTransport {
             check_unencrypted(config, listener, &[address])?;
         }
         warn_if_unauthenticated(config, tls);
-        let tls = tls.get(&config.controllers_listener).cloned();
+        let tls = tls.get(&config.controller_listener_name).cloned();
         let authorizer =
-            config.access.clone().map(|policy| Arc::new(ControllerAuthorizer::new(policy, tls.clone())) as _);
-        let sasl = config.sasl.controller.clone().map(|sasl| ControllerLogin::new(sasl, config.first_users.clone()));
+            config.authorizer.clone().map(|policy| Arc::new(ControllerAuthorizer::new(policy, tls.clone())) as _);
+        let sasl = config.sasl.controller.clone().map(|sasl| ControllerLogin::new(sasl, config.initial_users.clone()));
         let tls = tls.map(|tls| Arc::new(NodeCertificates::new(tls)) as _);
         Ok(Self { socket, tls, sasl: sasl.map(|sasl| Arc::new(sasl) as _), authorizer })
     }
@@ -158,18 +158,18 @@ pub fn display_addresses(config: &BrokerConfig, bound: &[BoundListener]) -> Stri
 fn warn_if_unauthenticated(config: &BrokerConfig, tls: &TlsListeners) {
     let Some(listener) = config.controller_listener().filter(|listener| !listener.protocol.has_sasl()) else { return };
     let name = listener.name.as_str();
-    let is_secured = tls.iter().next().is_some() || !config.sasl.listeners.is_empty() || config.access.is_some();
-    match tls.get(name).map(|tls| tls.context().proof()) {
-        None if is_secured && !is_this_machine(&listener.host) => tracing::warn!(
+    let is_secured = tls.iter().next().is_some() || !config.sasl.listeners.is_empty() || config.authorizer.is_some();
+    match tls.get(name).map(|tls| tls.context().node_auth()) {
+        None if is_secured && !is_loopback(&listener.host) => tracing::warn!(
             listener = name,
             "the controller listener is plaintext and unauthenticated; map it to SSL or SASL_SSL in listener.security.protocol.map, or keep it on a trusted network"
         ),
-        Some(Proof::NotAsked) => tracing::warn!(
+        Some(NodeAuth::NotRequested) => tracing::warn!(
             listener = name,
             "the controller listener requests no client certificate, so any client is trusted as a node; set listener.name.{}.ssl.client.auth=required",
             name.to_ascii_lowercase()
         ),
-        Some(Proof::AnyCertificate) if config.access.is_none() => tracing::warn!(
+        Some(NodeAuth::AnyCertificate) if config.authorizer.is_none() => tracing::warn!(
             listener = name,
             "any certificate from the CA is trusted as a node; do not leave ssl.endpoint.identification.algorithm empty, or set authorizer.class.name and list the nodes in super.users"
         ),
@@ -186,7 +186,7 @@ pub fn check_sasl_plaintext(config: &BrokerConfig, bound: &[BoundListener]) -> R
 fn check_unencrypted(config: &BrokerConfig, listener: &Listener, addresses: &[SocketAddr]) -> Result<(), StartError> {
     let open = addresses.iter().find(|address| !address.ip().to_canonical().is_loopback());
     let Some(address) = open.filter(|_| listener.protocol == Protocol::SaslPlaintext) else { return Ok(()) };
-    if !config.sasl.readable {
+    if !config.sasl.allow_without_tls {
         let why = format!(
             "{address} is reachable from other machines and SASL_PLAINTEXT encrypts nothing: an eavesdropper can read all data, including PLAIN passwords; use SASL_SSL, or set allow.sasl.without.tls=true on a trusted network"
         );

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use millrace_config::LiveConfig;
 use millrace_controller::{ControllerLink, HeartbeatResponse, HeartbeatSession};
-use millrace_core::Agreed;
+use millrace_core::LeaderLease;
 use millrace_metadata::command::{Command, Heartbeat, HeartbeatState, Reply};
 use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::{ApiError, DirId, ErrorCode, NodeId};
@@ -64,7 +64,7 @@ pub struct Lifecycle {
     pub state: watch::Sender<BrokerState>,
     /// When the active controller last responded.
     pub last_response: watch::Sender<Instant>,
-    pub agreed: watch::Sender<Agreed>,
+    pub agreed: watch::Sender<LeaderLease>,
     /// Whether controlled shutdown was requested.
     pub shutting_down: watch::Receiver<bool>,
 }
@@ -150,9 +150,9 @@ impl Lifecycle {
     pub async fn run(mut self) {
         let mut disconnected = false;
         loop {
-            if let Ok(session) = self.controller.attend().await {
+            if let Ok(session) = self.controller.open_heartbeat_session().await {
                 let stale = self.send_heartbeats(session).await;
-                self.agreed.send_modify(|agreed| agreed.attended = false);
+                self.agreed.send_modify(|agreed| agreed.connected = false);
                 if stale {
                     self.register_again().await;
                 }
@@ -175,11 +175,11 @@ impl Lifecycle {
     async fn send_heartbeats(&mut self, mut session: HeartbeatSession) -> bool {
         loop {
             let at = Instant::now();
-            match session.beat(self.heartbeat()).await {
-                Ok(HeartbeatResponse { state, agreed }) => {
+            match session.send(self.heartbeat()).await {
+                Ok(HeartbeatResponse { state, committed_index: agreed }) => {
                     self.last_response.send_replace(Instant::now());
                     if let Some(index) = agreed {
-                        self.agreed.send_replace(Agreed { at, index, attended: true });
+                        self.agreed.send_replace(LeaderLease { at, index, connected: true });
                     }
                     self.update_state(state);
                 }
@@ -191,7 +191,7 @@ impl Lifecycle {
             let fast = *self.shutting_down.borrow() || *self.state.borrow() == BrokerState::Fenced;
             tokio::select! {
                 () = tokio::time::sleep(if fast { FAST_HEARTBEAT } else { self.timing.heartbeat }) => {}
-                () = session.ended() => return false,
+                () = session.closed() => return false,
                 // The sender lives as long as the broker.
                 changed = self.shutting_down.changed() => if changed.is_err() { return false },
             }

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 
 use millrace_config::LiveConfig;
-use millrace_groups::{GroupCoordinator, TOPIC};
+use millrace_groups::{GroupCoordinator, OFFSETS_TOPIC};
 use millrace_metadata::{Image, diff};
 use millrace_replica::ReplicaManager;
 use millrace_security::Authorizer;
 use millrace_security::quota::Quotas;
-use millrace_security::sasl::{ScramDirectory, TokenDirectory};
+use millrace_security::sasl::{DelegationTokenCache, ScramCredentialCache};
 use tokio::sync::watch;
 
 use super::options::group_settings;
@@ -18,8 +18,8 @@ use super::options::group_settings;
 pub struct MetadataApplier {
     pub config: Arc<LiveConfig>,
     pub authorizer: Arc<Authorizer>,
-    pub scram: Arc<ScramDirectory>,
-    pub tokens: Arc<TokenDirectory>,
+    pub scram: Arc<ScramCredentialCache>,
+    pub tokens: Arc<DelegationTokenCache>,
     pub quotas: Arc<Quotas>,
     pub replicas: Arc<ReplicaManager>,
     pub groups: GroupCoordinator,
@@ -45,12 +45,12 @@ impl MetadataApplier {
         if !Arc::ptr_eq(before.acls(), image.acls()) {
             self.authorizer.follow(image.acls().iter());
         }
-        self.scram.follow(image.scram());
+        self.scram.update(image.scram());
         if !Arc::ptr_eq(before.delegation_tokens(), image.delegation_tokens()) {
-            self.tokens.follow(image.delegation_tokens());
+            self.tokens.update(image.delegation_tokens());
         }
         if !Arc::ptr_eq(before.quotas(), image.quotas()) {
-            self.quotas.follow(image.quotas());
+            self.quotas.update(image.quotas());
         }
         let (replicas, config, target) = (self.replicas.clone(), self.config.clone(), image.clone());
         let applied = tokio::task::spawn_blocking(move || {
@@ -68,21 +68,21 @@ impl MetadataApplier {
     /// Loads and unloads group shards to match the leadership of the offsets topic. Leadership comes from the replicas,
     /// which have just applied the image and know whether it refers to this incarnation of the broker.
     fn update_group_leadership(&self, before: &Image, image: &Image) {
-        self.groups.configure(group_settings(&self.config.current(), &self.config.topic_config(image, TOPIC)));
-        let topic = image.topic(TOPIC);
+        self.groups.configure(group_settings(&self.config.current(), &self.config.topic_config(image, OFFSETS_TOPIC)));
+        let topic = image.topic(OFFSETS_TOPIC);
         if let Some(topic) = topic {
             self.groups.set_partitions(topic.partitions.len() as i32);
         }
-        let recreated = before.topic_id(TOPIC) != image.topic_id(TOPIC);
-        let leads = |index: i32| self.replicas.partition(TOPIC, index).ok()?.led_since();
-        for (index, since) in self.groups.led() {
+        let recreated = before.topic_id(OFFSETS_TOPIC) != image.topic_id(OFFSETS_TOPIC);
+        let leads = |index: i32| self.replicas.partition(OFFSETS_TOPIC, index).ok()?.led_since();
+        for (index, since) in self.groups.leader_epochs() {
             if recreated || leads(index) != Some(since) {
-                self.groups.resign(index);
+                self.groups.on_resignation(index);
             }
         }
         for index in 0..topic.map_or(0, |topic| topic.partitions.len() as i32) {
             if let Some(since) = leads(index) {
-                self.groups.lead(index, since);
+                self.groups.on_election(index, since);
             }
         }
         let gone = |id| before.topic_name(id).filter(|name| image.topic(name).is_none()).map(str::to_owned);

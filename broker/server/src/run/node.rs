@@ -34,7 +34,7 @@ pub async fn start(settings: Settings, cluster_id: Option<String>, loggers: Arc<
 fn check_unenforced_security(config: &BrokerConfig) -> Result<(), ConfigError> {
     let is_new = || !identity::configured_dirs(config).iter().any(|config_dir| config_dir.path.join(IDENTITY).exists());
     match config.unenforced.iter().find(|setting| setting.leaves_open() && setting.is_local && is_new()) {
-        Some(setting) => Err(ConfigError::Together(format!("{}. {}", setting.what(), setting.remedy()))),
+        Some(setting) => Err(ConfigError::Invalid(format!("{}. {}", setting.what(), setting.remedy()))),
         None => Ok(()),
     }
 }

@@ -15,10 +15,10 @@ use millrace_metadata::config::TopicConfig;
 use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::scram::ScramUser;
 use millrace_metadata::{IncarnationId, features};
-use millrace_net::{BoundListener, ConnLimits, NetOptions, Server, Times};
+use millrace_net::{BoundListener, ConnLimits, NetOptions, Server, Timeouts};
 use millrace_replica::{LogDir, MaintenanceOptions, ReplicaManager};
 use millrace_security::iam::AccessKeys;
-use millrace_security::sasl::{Entrance, ScramDirectory};
+use millrace_security::sasl::{SaslConfig, ScramCredentialCache};
 use millrace_state::Defaults;
 
 use super::endpoints::{self, ControllerTransport};
@@ -32,11 +32,11 @@ pub fn net_options(config: &BrokerConfig) -> NetOptions {
     let net = &config.network;
     NetOptions {
         max_request_bytes: net.request_max_bytes,
-        max_login_bytes: config.sasl.max_receive_bytes,
+        max_unauthenticated_bytes: config.sasl.max_receive_bytes,
         limits: conn_limits(config),
-        listener_limits: net.of_listeners.iter().map(|(name, own)| (name.clone(), listener_limits(own))).collect(),
-        between_brokers: (config.listeners.len() > 1).then(|| config.inter_broker_listener.clone()),
-        times: Times { idle: net.max_idle_ms.map_or(IDLE_NEVER, Duration::from_millis), ..Times::default() },
+        listener_limits: net.listener_limits.iter().map(|(name, own)| (name.clone(), listener_limits(own))).collect(),
+        inter_broker_listener: (config.listeners.len() > 1).then(|| config.inter_broker_listener.clone()),
+        timeouts: Timeouts { idle: net.max_idle_ms.map_or(IDLE_NEVER, Duration::from_millis), ..Timeouts::default() },
         send_buffer: net.send_buffer,
         receive_buffer: net.receive_buffer,
         backlog: u32::try_from(net.backlog).unwrap_or_default(),
@@ -48,13 +48,13 @@ pub fn net_options(config: &BrokerConfig) -> NetOptions {
 /// The SASL configuration of each SASL listener.
 pub fn sasl_configs(
     config: &BrokerConfig,
-    scram: &Arc<ScramDirectory>,
+    scram: &Arc<ScramCredentialCache>,
     keys: &TokenKeys,
     access_keys: Option<&Arc<AccessKeys>>,
-) -> BTreeMap<String, Arc<Entrance>> {
+) -> BTreeMap<String, Arc<SaslConfig>> {
     let one = |(name, listener): (&String, &SaslListener)| {
         let lifetimes = listener.lifetimes.iter().map(|(mechanism, ms)| (*mechanism, Duration::from_millis(*ms)));
-        let sasl = Entrance {
+        let sasl = SaslConfig {
             mechanisms: listener.mechanisms.clone(),
             plain: listener.plain.clone(),
             scram: scram.clone(),
@@ -110,7 +110,7 @@ pub fn controller_options(
 ) -> ControllerOptions {
     ControllerOptions {
         cluster_id: claimed.cluster_id.clone(),
-        continues: claimed.was_used(),
+        had_cluster: claimed.was_used(),
         defaults: Defaults {
             num_partitions: config.topics.num_partitions,
             replication_factor: config.topics.default_replication_factor,
@@ -131,7 +131,7 @@ pub fn controller_options(
         restored: std::fs::read(config.metadata_dir.join(RESTORED_METADATA)).ok().map(Arc::from),
         fetch_timeout_ms: config.quorum_fetch_timeout_ms,
         broker_session_timeout_ms: i64::from(config.session_timeout_ms),
-        duties: PeriodicTaskOptions {
+        periodic_tasks: PeriodicTaskOptions {
             balance_every_ms: config.balance_leaders_ms,
             unclean_every_ms: config.unclean_election_interval_ms,
             tokens_every_ms: config.delegation.check_interval_ms,
@@ -143,11 +143,11 @@ pub fn controller_options(
 
 /// `--add-scram` applies only when the cluster is bootstrapped.
 fn first_users(config: &BrokerConfig, claimed: &Claimed) -> Vec<ScramUser> {
-    if claimed.was_used() && !config.first_users.is_empty() {
+    if claimed.was_used() && !config.initial_users.is_empty() {
         tracing::info!("--add-scram has no effect: the cluster already exists; change users with kafka-configs.sh");
         return Vec::new();
     }
-    config.first_users.clone()
+    config.initial_users.clone()
 }
 
 /// How a broker-only node connects to the controllers.

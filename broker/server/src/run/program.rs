@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{CommandFactory, FromArgMatches};
-use millrace_config::{ConfigError, LiveConfig, Settings, print, readable};
-use millrace_core::logging::{Loggers, ROOT, as_line};
+use millrace_config::{ConfigError, LiveConfig, Settings, print, utf8_variables};
+use millrace_core::logging::{Loggers, ROOT, format_line};
 use millrace_store::{allocator_options, end_process};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -95,16 +95,16 @@ pub fn settings(
     variables: &[(String, String)],
     overrides: &[String],
 ) -> Result<Settings, ConfigError> {
-    let gather = |overrides: &[String]| Settings::gather(file, variables.iter().cloned(), overrides);
+    let gather = |overrides: &[String]| Settings::load(file, variables.iter().cloned(), overrides);
     let settings = gather(overrides)?;
     if program == Program::Broker {
         return Ok(settings);
     }
-    let missing = CONTROLLER_DEFAULTS.iter().filter(|(key, _)| settings.own(key).is_none());
+    let missing = CONTROLLER_DEFAULTS.iter().filter(|(key, _)| settings.explicit(key).is_none());
     let given = missing.map(|(key, value)| format!("{key}={value}"));
     let settings = gather(&overrides.iter().cloned().chain(given).collect::<Vec<_>>())?;
-    match settings.own("process.roles") {
-        Some(roles) if roles.value.trim() != "controller" => Err(ConfigError::Together(format!(
+    match settings.explicit("process.roles") {
+        Some(roles) if roles.value.trim() != "controller" => Err(ConfigError::Invalid(format!(
             "process.roles={}: this program runs only a controller; start millrace-broker for other roles",
             roles.value
         ))),
@@ -116,11 +116,11 @@ fn run(program: Program, args: Args) -> Result<Exit, StartError> {
     if let Some(request) = &args.storage_tool {
         return storage_tool::run(request).map(|()| Exit::Stopped);
     }
-    let variables = readable(std::env::vars_os())?;
+    let variables = utf8_variables(std::env::vars_os())?;
     let settings = settings(program, args.file.as_deref(), &variables, &args.overrides)?;
     let settings = if args.container { settings.with_container_defaults() } else { settings };
     let cluster_id = args.cluster_id.or_else(|| settings.cluster_id().map(str::to_owned));
-    let settings = settings.with_first_users(&args.add_scram)?;
+    let settings = settings.with_initial_users(&args.add_scram)?;
     let own = LiveConfig::new(settings.clone())?.current();
     let mut copy = LocalRevision::read(&own)?;
     if args.print_config {
@@ -173,7 +173,7 @@ fn install_log(settings: &Settings, variables: &[(String, String)]) -> Loggers {
 }
 
 fn is_json(settings: &Settings) -> bool {
-    settings.own("logging.format").is_some_and(|format| format.value.trim() == "json")
+    settings.explicit("logging.format").is_some_and(|format| format.value.trim() == "json")
 }
 
 async fn serve(
@@ -193,7 +193,7 @@ async fn serve(
         why = startup_timeout(limit) => return Err(why),
     };
     let print_ready = async {
-        println!("{}", as_line(running.ready().await, json));
+        println!("{}", format_line(running.ready().await, json));
         std::future::pending::<()>().await;
     };
     let end = tokio::select! {
@@ -239,9 +239,9 @@ mod tests {
     #[test]
     fn the_controller_binary_has_defaults_and_rejects_other_roles() {
         let settings = given(&[]).unwrap();
-        assert_eq!(settings.own("listeners").unwrap().value, "CONTROLLER://localhost:9093");
+        assert_eq!(settings.explicit("listeners").unwrap().value, "CONTROLLER://localhost:9093");
         let settings = given(&["listeners=CONTROLLER://:7"]).unwrap();
-        assert_eq!(settings.own("listeners").unwrap().value, "CONTROLLER://:7");
+        assert_eq!(settings.explicit("listeners").unwrap().value, "CONTROLLER://:7");
         let error = given(&["process.roles=broker,controller"]).unwrap_err().to_string();
         assert!(error.contains("millrace-broker"), "{error}");
     }

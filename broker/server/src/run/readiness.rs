@@ -89,19 +89,20 @@ impl BrokerReadiness {
 
 #[cfg(test)]
 mod tests {
-    use millrace_groups::memory::MemoryLog;
-    use millrace_groups::{GroupSettings, Now, Parts};
+    use millrace_coordinator::Now;
+    use millrace_coordinator::memory::MemoryLog;
+    use millrace_groups::{Dependencies, GroupSettings};
 
     use super::*;
 
     #[tokio::test(start_paused = true)]
     async fn readiness_follows_the_current_state() {
         let log = Arc::new(MemoryLog::default());
-        let groups = GroupCoordinator::start(Parts {
+        let groups = GroupCoordinator::start(Dependencies {
             settings: Arc::new(GroupSettings::default()),
             partitions: 1,
             log: log.clone(),
-            clock: Arc::new(|| Now { wall_ms: 0, steady_ms: 0 }),
+            clock: Arc::new(|| Now { wall_ms: 0, monotonic_ms: 0 }),
             uuids: Box::new(|| Box::new(rand::random)),
         });
         let (state, state_rx) = watch::channel(BrokerState::Active);
@@ -119,10 +120,10 @@ mod tests {
         assert!(check().await.unwrap_err().contains("latest metadata"));
         serving.send_replace(1);
         // The broker takes over the groups of a failed broker.
-        log.commit(false);
-        groups.lead(0, 1);
+        log.set_committing(false);
+        groups.on_election(0, 1);
         assert!(check().await.unwrap_err().contains("committed offsets"));
-        log.commit(true);
+        log.set_committing(true);
         assert_eq!(check().await, Ok(()));
     }
 }

@@ -18,28 +18,29 @@ use std::time::{Duration, Instant};
 use millrace_api::dispatch::Dispatcher;
 use millrace_config::{BrokerConfig, LiveConfig, flush};
 use millrace_controller::{Controller, ControllerLink, StartError as ControllerError};
+use millrace_coordinator::Now;
 use millrace_core::clock::Clock;
 use millrace_core::coordinator::OffsetsPartitions;
-use millrace_core::directory_assignments::Directories;
+use millrace_core::directory_assignments::DirectoryAssignments;
 use millrace_core::fetch_sessions::FetchSessions;
 use millrace_core::integrity::monitor::{StorageMonitor, write_partition_lists};
 use millrace_core::integrity::scrub;
 use millrace_core::logging::Loggers;
-use millrace_core::metrics::{Meters, Metrics};
+use millrace_core::metrics::{Metrics, ReplicationMetrics};
 use millrace_core::producer_id_blocks::ProducerIdBlocks;
 use millrace_core::replication::{self, Replication};
 use millrace_core::security::jwks::TokenKeys;
 use millrace_core::storage::Backups;
-use millrace_core::{Agreed, Broker};
-use millrace_groups::{GroupCoordinator, Now, Parts};
+use millrace_core::{Broker, LeaderLease};
+use millrace_groups::{Dependencies, GroupCoordinator};
 use millrace_metadata::Image;
 use millrace_metadata::record::BrokerRegistration;
 use millrace_net::tls::{self, TlsListeners};
-use millrace_net::{AnswerMemory, BoundListener, NetOptions, Server};
+use millrace_net::{BoundListener, NetOptions, ResponseMemory, Server};
 use millrace_replica::{ReplicaManager, ReplicaOptions};
 use millrace_security::Authorizer;
 use millrace_security::quota::Quotas;
-use millrace_security::sasl::{ScramDirectory, TokenDirectory};
+use millrace_security::sasl::{DelegationTokenCache, ScramCredentialCache};
 use millrace_transactions::ProducerIds;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
@@ -99,7 +100,7 @@ struct Components {
     authorizer: Arc<Authorizer>,
     access_keys: Option<KeyFile>,
     quotas: Arc<Quotas>,
-    tokens: Arc<TokenDirectory>,
+    tokens: Arc<DelegationTokenCache>,
     clean: bool,
     deadline: Option<Deadline>,
     tls: Arc<TlsListeners>,
@@ -192,7 +193,7 @@ async fn open_components(
     let config = live.current();
     let access_keys = KeyFile::open(config.sasl.access_keys.as_deref())?;
     let open = || tokio::task::block_in_place(|| stores::open(&claimed.dirs, &config));
-    let (controller, attempts) = if claimed.cluster_id.is_some() || config.is_alone() {
+    let (controller, attempts) = if claimed.cluster_id.is_some() || config.is_only_controller() {
         // The order matters: opening blocks this task.
         let (link, stores) = tokio::join!(connect_controllers(&config, &claimed, transport), async { open() });
         (link?, stores)
@@ -206,10 +207,10 @@ async fn open_components(
     let node_id = config.node_id;
     let replicas = tokio::task::spawn_blocking(move || ReplicaManager::start(ReplicaOptions { node_id, dirs })).await;
     let replicas = Arc::new(replicas.map_err(|error| StartError::part("partitions", error))?);
-    let authorizer = config.access.clone().map_or_else(Authorizer::allow_all, Authorizer::acls);
+    let authorizer = config.authorizer.clone().map_or_else(Authorizer::allow_all, Authorizer::acls);
     let authorizer = Arc::new(authorizer.with_access_keys(access_keys.as_ref().map(|file| file.keys.clone())));
     let quotas = Arc::new(Quotas::new(config.quota_windows));
-    let tokens = Arc::new(TokenDirectory::new(config.delegation.secret.as_ref(), options::unix_time));
+    let tokens = Arc::new(DelegationTokenCache::new(config.delegation.secret.as_ref(), options::unix_time));
     let controller = Arc::new(controller);
     Ok((
         Components {
@@ -240,10 +241,10 @@ async fn serve(
     loggers: Arc<Loggers>,
 ) -> Result<Running, StartError> {
     let config = base.config.clone();
-    let scram = Arc::new(ScramDirectory::new(rand::random()).with_tokens(base.tokens.clone()));
+    let scram = Arc::new(ScramCredentialCache::new(rand::random()).with_tokens(base.tokens.clone()));
     let keys = std::mem::take(&mut base.keys);
     let access_keys = base.access_keys.take();
-    net.entrances = options::sasl_configs(&config, &scram, &keys, access_keys.as_ref().map(|file| &file.keys));
+    net.sasl_listeners = options::sasl_configs(&config, &scram, &keys, access_keys.as_ref().map(|file| &file.keys));
     let groups = start_groups(&base);
     replication::configure(&base.replicas, &config);
     let (images, images_rx) = watch::channel(Arc::new(Image::default()));
@@ -259,14 +260,14 @@ async fn serve(
         images,
         served,
     };
-    let agreed = Agreed::nothing();
+    let agreed = LeaderLease::channel();
     let metadata = Metadata { images: images_rx, served: served_rx.clone(), agreed: agreed.subscribe() };
     let registration = options::registration(&config, base.replicas.dirs(), &bound, recorder.incarnation);
     let (lifecycle, mut handle) = lifecycle(&base, registration, (served_rx.clone(), agreed));
     within(base.deadline, lifecycle.register(!base.clean)).await?;
     let mut tasks = Tasks(vec![tokio::spawn(applier.run(base.controller.images())), tokio::spawn(lifecycle.run())]);
     handle.wait_until_active(&base.controller, &served_rx).await;
-    if let Some(topics) = flush::overruled(config.flush_policy, &metadata.images.borrow()) {
+    if let Some(topics) = flush::topics_with_ignored_settings(config.flush_policy, &metadata.images.borrow()) {
         tracing::warn!("flush.messages and flush.ms of {topics} have no effect, as flush.policy is os");
     }
     let addresses = endpoints::display_addresses(&config, &bound);
@@ -302,7 +303,7 @@ async fn serve(
 fn storage_tasks(broker: &Arc<Broker>, data: &DataDirs) -> Vec<JoinHandle<()>> {
     let (withdraw, withdrawn) = watch::channel(Default::default());
     let mut tasks = vec![
-        tokio::spawn(Directories::of(broker, withdrawn).run()),
+        tokio::spawn(DirectoryAssignments::of(broker, withdrawn).run()),
         tokio::spawn(StorageMonitor::new(broker.clone(), &data.paths()).run(withdraw)),
         tokio::spawn(ballast::keep(data.paths())),
     ];
@@ -313,7 +314,7 @@ fn storage_tasks(broker: &Arc<Broker>, data: &DataDirs) -> Vec<JoinHandle<()>> {
 fn lifecycle(
     base: &Components,
     registration: BrokerRegistration,
-    (served, agreed): (watch::Receiver<u64>, watch::Sender<Agreed>),
+    (served, agreed): (watch::Receiver<u64>, watch::Sender<LeaderLease>),
 ) -> (Lifecycle, LifecycleHandle) {
     let (epoch, epoch_rx) = watch::channel(-1);
     let (state, state_rx) = watch::channel(BrokerState::Fenced);
@@ -343,11 +344,11 @@ fn start_groups(base: &Components) -> GroupCoordinator {
     let clock = Clock;
     let started = Instant::now();
     let steady_ms = move || i64::try_from(started.elapsed().as_millis()).unwrap_or(i64::MAX);
-    GroupCoordinator::start(Parts {
+    GroupCoordinator::start(Dependencies {
         settings: Arc::new(options::group_settings(&base.config, &base.config.topic_defaults.0)),
         partitions: base.config.groups.offsets_partitions,
         log: Arc::new(OffsetsPartitions::new(base.replicas.clone(), clock)),
-        clock: Arc::new(move || Now { wall_ms: clock.now_ms(), steady_ms: steady_ms() }),
+        clock: Arc::new(move || Now { wall_ms: clock.now_ms(), monotonic_ms: steady_ms() }),
         uuids: Box::new(|| Box::new(rand::random)),
     })
 }
@@ -356,7 +357,7 @@ fn start_groups(base: &Components) -> GroupCoordinator {
 struct Metadata {
     images: watch::Receiver<Arc<Image>>,
     served: watch::Receiver<u64>,
-    agreed: watch::Receiver<Agreed>,
+    agreed: watch::Receiver<LeaderLease>,
 }
 
 fn half_of_the_cores() -> usize {
@@ -380,8 +381,8 @@ fn assemble(
         epoch,
         controller: base.controller.clone(),
         images: metadata.images,
-        served: metadata.served,
-        agreed: metadata.agreed,
+        applied_index: metadata.served,
+        lease: metadata.agreed,
         replicas: base.replicas.clone(),
         groups,
         sessions: FetchSessions::new(config.fetch_session_slots, rand::random()),
@@ -389,11 +390,11 @@ fn assemble(
         loggers,
         metrics: Metrics::default(),
         tracer: Arc::default(),
-        meters: Arc::new(Meters::default()),
+        replication_metrics: Arc::new(ReplicationMetrics::default()),
         throttles: Arc::default(),
         suspects: Arc::default(),
-        answers: AnswerMemory::new(answers),
-        long_checks: Arc::new(Semaphore::new(half_of_the_cores())),
+        response_memory: ResponseMemory::new(answers),
+        validation_permits: Arc::new(Semaphore::new(half_of_the_cores())),
         authorizer: base.authorizer.clone(),
         storage: Arc::default(),
         backups: Backups::default(),
@@ -480,7 +481,7 @@ impl Running {
         if self.broker.config.current().controlled_shutdown {
             self.handle.shut_down(&self.broker.controller).await;
         }
-        self.broker.controller.hand_over().await;
+        self.broker.controller.transfer_leadership().await;
         self.server.shutdown().await;
         self.http.close().await;
         self.groups.shutdown();

@@ -48,7 +48,7 @@ pub fn open(data: &[DataDir], config: &BrokerConfig) -> Vec<Attempt> {
 
 fn open_store(dir: &DataDir, options: StoreOptions) -> Attempt {
     let opened = open_log_store(dir.config_dir.path.join(STORE), options, Arc::new(LogDerive));
-    opened.inspect(|_| layout::note_store(&dir.config_dir.path))
+    opened.inspect(|_| layout::mark_broker_dir(&dir.config_dir.path))
 }
 
 /// Fails if the store of a directory without an identity did not open.

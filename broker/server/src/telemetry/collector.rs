@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::time::Duration;
 
-use millrace_core::metrics::Traced;
+use millrace_core::metrics::TracedRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::metrics_service_client::MetricsServiceClient;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
@@ -60,7 +60,7 @@ impl Collector {
     }
 
     /// Exports the sampled requests, if any.
-    pub async fn send_spans(&mut self, traced: Vec<Traced>) {
+    pub async fn send_spans(&mut self, traced: Vec<TracedRequest>) {
         if traced.is_empty() {
             return;
         }

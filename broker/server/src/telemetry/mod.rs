@@ -46,7 +46,7 @@ impl Export {
                 () = self.export(&config) => false,
                 keep_running = config_changed(&mut settings, &config) => keep_running,
             };
-            self.tracer.choose(0.0);
+            self.tracer.set_sample_ratio(0.0);
             if !keep_running {
                 return;
             }
@@ -63,7 +63,7 @@ impl Export {
             }
         };
         tracing::info!(%endpoint, "exporting metrics and traces");
-        self.tracer.choose(config.traced);
+        self.tracer.set_sample_ratio(config.trace_ratio);
         let [mut traces, mut metrics] = [TRACE_INTERVAL, self.identity.metrics_interval].map(interval);
         // Do not catch up on missed ticks.
         traces.set_missed_tick_behavior(MissedTickBehavior::Delay);

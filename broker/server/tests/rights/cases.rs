@@ -7,9 +7,9 @@ use std::pin::Pin;
 
 use millrace_metadata::acl::{CLUSTER_NAME, Operation, ResourceKind};
 use millrace_metadata::error::ErrorCode;
+use millrace_wire::extensions::*;
 use millrace_wire::kp::messages::*;
 use millrace_wire::kp::protocol::{Request, StrBytes};
-use millrace_wire::own::*;
 use uuid::Uuid;
 
 use super::Client;

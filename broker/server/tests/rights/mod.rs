@@ -40,9 +40,9 @@ impl Client {
     fn connect(broker: &Arc<Broker>, name: Option<&str>) -> Client {
         static NEXT: AtomicU64 = AtomicU64::new(1_000);
         let address = SocketAddr::from(([127, 0, 0, 1], 9092));
-        let conn = Conn::unknown(NEXT.fetch_add(1, Ordering::Relaxed), "PLAINTEXT".into(), address, address);
+        let conn = Conn::unauthenticated(NEXT.fetch_add(1, Ordering::Relaxed), "PLAINTEXT".into(), address, address);
         if let Some(name) = name {
-            assert!(conn.authenticated(Principal::user(name)));
+            assert!(conn.set_principal(Principal::user(name)));
         }
         Client { broker: broker.clone(), conn: Arc::new(conn) }
     }
@@ -146,7 +146,7 @@ async fn try_case(broker: &Arc<Broker>, case: &Case) -> Vec<String> {
 /// The permissions that appear in only one of the API table and the cases.
 fn mismatches(row: &Row, cases: &[Case]) -> BTreeSet<String> {
     let name = |operation: Operation, kind: ResourceKind| format!("{}: {operation:?} {kind:?}", row.name);
-    let declared: BTreeSet<_> = match row.rule {
+    let declared: BTreeSet<_> = match row.acls {
         Rule::Anyone => BTreeSet::new(),
         Rule::Each(grants) => grants.iter().map(|(operation, kind)| name(*operation, *kind)).collect(),
         Rule::Cluster(operation) => [name(operation, ResourceKind::Cluster)].into(),
@@ -184,7 +184,7 @@ async fn every_api_requires_exactly_its_permissions() {
         "group.initial.rebalance.delay.ms=0".to_owned(),
         "delegation.token.secret.key=secret".to_owned(),
     ];
-    let settings = Settings::gather(None, std::iter::empty(), &overrides).unwrap();
+    let settings = Settings::load(None, std::iter::empty(), &overrides).unwrap();
     let node = node::start(settings, None, Arc::new(Loggers::default())).await.unwrap();
     let Node::Broker(running) = &node else { panic!("expected a broker") };
     let broker = running.broker().clone();

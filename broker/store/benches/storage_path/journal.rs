@@ -110,9 +110,9 @@ pub fn run(args: &Args, load: &Load, mut meter: Meter) {
     if args.delete {
         logs.iter().step_by(2).for_each(|(log, _)| log.delete().unwrap());
         store.sync().unwrap();
-        let (copied, deleted) = (store.stats().evacuated_bytes, Instant::now());
+        let (copied, deleted) = (store.stats().merged_bytes, Instant::now());
         store.reclaim().unwrap();
-        let (copied, seconds) = (store.stats().evacuated_bytes - copied, deleted.elapsed().as_secs_f64());
+        let (copied, seconds) = (store.stats().merged_bytes - copied, deleted.elapsed().as_secs_f64());
         println!("journal: every second log deleted: {:.2} GB copied in {seconds:.1} s", copied as f64 / 1e9);
         print_space(&store);
     }
@@ -146,7 +146,7 @@ fn print_space(store: &RocksLogStore) {
         total / 1e9,
         live / 1e9,
         total / live,
-        stats.evacuated_bytes as f64 / stats.payload_bytes as f64,
+        stats.merged_bytes as f64 / stats.payload_bytes as f64,
     );
 }
 

@@ -241,11 +241,11 @@ impl Plog for MemoryPlog {
         let result = self.read_image(|image| {
             let stored_end = image.batches[..image.stored].last().map_or(0, |b| b.last_offset + 1);
             if spec.from.max(image.log_start) < stored_end {
-                return TailRead::Below;
+                return TailRead::Miss;
             }
             TailRead::Hit(image.read(&spec))
         });
-        result.unwrap_or(TailRead::Below)
+        result.unwrap_or(TailRead::Miss)
     }
 
     fn read(&self, spec: ReadSpec) -> Result<ReadChunk, StoreError> {

@@ -42,7 +42,7 @@ type Values = BTreeMap<String, String>;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Parts {
     /// Applied dynamically.
-    pub live: Values,
+    pub dynamic: Values,
     /// Applied at broker startup.
     pub at_start: Values,
     /// Accepted, but without effect.
@@ -55,7 +55,7 @@ pub fn parts(text: &str) -> Parts {
     let mut parts = Parts::default();
     for (other, key, scale) in UNIT_SYNONYMS {
         if let Some(value) = given.get(*other) {
-            parts.live.insert((*key).to_owned(), topic::scale(value, *scale));
+            parts.dynamic.insert((*key).to_owned(), topic::scale(value, *scale));
         }
     }
     for (key, value) in given {
@@ -70,7 +70,7 @@ pub fn parts(text: &str) -> Parts {
             continue;
         }
         match def.dynamic {
-            Dynamic::ClusterWide => drop(parts.live.insert(key, value)),
+            Dynamic::ClusterWide => drop(parts.dynamic.insert(key, value)),
             Dynamic::ReadOnly | Dynamic::PerBroker if def.support != Support::KnownUnused => {
                 parts.at_start.insert(key, value);
             }
@@ -169,7 +169,7 @@ mod tests {
         let map = |pairs: &[(&str, &str)]| -> Values {
             pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect()
         };
-        assert_eq!(parts.live, map(&[("log.retention.ms", "60000"), ("num.io.threads", "8")]));
+        assert_eq!(parts.dynamic, map(&[("log.retention.ms", "60000"), ("num.io.threads", "8")]));
         assert_eq!(parts.at_start, map(&[("num.partitions", "3")]));
         assert_eq!(parts.without_effect, ["num.io.threads", "zookeeper.x"]);
     }

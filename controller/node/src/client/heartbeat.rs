@@ -38,7 +38,7 @@ pub struct HeartbeatResponse {
     pub state: HeartbeatState,
     /// An image at this index includes everything committed before the response. `None` if the controller held no
     /// leader lease, so that another one may have taken over.
-    pub agreed: Option<u64>,
+    pub committed_index: Option<u64>,
 }
 
 enum Route {
@@ -84,7 +84,7 @@ impl HeartbeatSession {
     ///
     /// # Errors
     /// `STALE_BROKER_EPOCH` if the broker must register again. Any error ends the session.
-    pub async fn beat(&mut self, beat: Heartbeat) -> Result<HeartbeatResponse, ApiError> {
+    pub async fn send(&mut self, beat: Heartbeat) -> Result<HeartbeatResponse, ApiError> {
         let result = async {
             match &mut self.route {
                 Route::Local(decisions, images) => {
@@ -108,13 +108,13 @@ impl HeartbeatSession {
         let result: Result<(Reply, Option<u64>), ApiError> =
             tokio::time::timeout(HEARTBEAT_TIMEOUT, result).await.map_err(|_| disconnected("the request timed out"))?;
         match result? {
-            (Reply::BrokerHeartbeat(state), agreed) => Ok(HeartbeatResponse { state: state?, agreed }),
+            (Reply::BrokerHeartbeat(state), agreed) => Ok(HeartbeatResponse { state: state?, committed_index: agreed }),
             _ => Err(unexpected()),
         }
     }
 
     /// Returns when the stream closes or the leader changes. Call it only between heartbeats.
-    pub async fn ended(&mut self) {
+    pub async fn closed(&mut self) {
         let leader_id = match &self.route {
             Route::Local(decisions, _) => decisions.node,
             Route::Remote { leader_id, .. } => *leader_id,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use millrace_metadata::Image;
-use millrace_metadata::features::{Feature, TooNew, too_new};
+use millrace_metadata::features::{Feature, UnknownLevel, unknown_level};
 use millrace_rpc::pb::controller_client::ControllerClient;
 use millrace_rpc::pb::watch_event::Kind;
 use millrace_rpc::{DecodeError, levels_from_pb, pb, records_from_pb};
@@ -70,7 +70,7 @@ enum WatchEnd {
     #[error("it belongs to cluster {0}")]
     WrongCluster(String),
     #[error("its cluster runs at {}={}", .0.name, .0.level)]
-    TooNew(TooNew),
+    TooNew(UnknownLevel),
 }
 
 impl From<Status> for WatchEnd {
@@ -262,7 +262,7 @@ impl Follower {
             }
             Kind::LeaderInfo(mut leader_view) => {
                 let levels = levels_from_pb(std::mem::take(&mut leader_view.levels))?;
-                if let Some(newer) = too_new(self.options.features, &levels) {
+                if let Some(newer) = unknown_level(self.options.features, &levels) {
                     return Err(WatchEnd::TooNew(newer));
                 }
                 let leader_view = LeaderInfo::from_pb(leader_view)?;

@@ -71,7 +71,7 @@ impl Controller {
     }
 
     /// Whether this node is the active controller and in contact with a majority.
-    pub fn leads(&self) -> bool {
+    pub fn is_active(&self) -> bool {
         leader_term_with_quorum(&self.raft, self.lease).is_some()
     }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use millrace_kv::{Kv, KvStore, StoreError};
 use millrace_metadata::Record;
-use millrace_metadata::features::too_new;
-use millrace_state::{bootstrap, first_users};
+use millrace_metadata::features::unknown_level;
+use millrace_state::{bootstrap, bootstrap_users};
 use tokio::sync::oneshot;
 
 use crate::backup::import_metadata;
@@ -95,7 +95,7 @@ impl Controller {
             Ok(error) = fatal_error => return Err(error),
         }
         let image = Arc::clone(&self.images.borrow());
-        if let Some(newer) = too_new(self.features, &image.features) {
+        if let Some(newer) = unknown_level(self.features, &image.features) {
             return Err(newer.into());
         }
         let found = image.cluster_id.to_string();
@@ -154,6 +154,6 @@ async fn discover_quorum(
 fn initial_records(identity: &Identity, options: &ControllerOptions) -> Vec<Record> {
     let features = options.defaults.features;
     let mut records = bootstrap(&identity.cluster_id, features, Some(registration(identity, features)));
-    records.extend(first_users(&options.first_users, rand::random()));
+    records.extend(bootstrap_users(&options.first_users, rand::random()));
     records
 }

@@ -7,13 +7,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use millrace_metadata::command::Heartbeat;
-use millrace_metadata::features::too_early;
+use millrace_metadata::features::missing_level;
 use millrace_metadata::limits::{ELECTIONS_PER_SWEEP_MAX, RECORDS_PER_DECISION_MAX};
 use millrace_metadata::{ApiError, Command, ErrorCode, Image, NodeId, Record, Reply};
 use millrace_rpc::{encoded_len, record_to_pb};
 use millrace_state::{
-    Cx, Defaults, Draft, Member, Session, Sessions, advance_operation, balance_leaders, decide_into, elect_unclean,
-    remove_expired_tokens,
+    Cx, Defaults, Draft, QuorumMember, Session, Sessions, advance_operation, balance_leaders, decide_into,
+    elect_unclean, remove_expired_tokens,
 };
 use rand::rngs::StdRng;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -44,7 +44,7 @@ const STALL_MS: i64 = 1000;
 pub struct PendingCommand {
     pub command: Command,
     /// The controllers' supported features; filled in only for `UpdateFeatures`.
-    pub quorum: Vec<Member>,
+    pub quorum: Vec<QuorumMember>,
     pub responder: oneshot::Sender<Result<Reply, ApiError>>,
 }
 
@@ -142,7 +142,7 @@ impl DecisionLoop {
     fn compensate_for_stall(&mut self, wake_ms: i64) {
         let late_ms = self.clock.now_ms() - wake_ms;
         if late_ms > STALL_MS {
-            self.sessions.forgive(late_ms);
+            self.sessions.extend_all(late_ms);
         }
     }
 
@@ -179,7 +179,7 @@ impl DecisionLoop {
             self.activity.leader_after(previous_term).map(|(leader, silence)| (controller_id(leader), silence));
         for broker in image.live_brokers() {
             let silence = silent.filter(|(id, _)| *id == broker.id && *id != me).map_or(Duration::ZERO, |(_, s)| s);
-            self.sessions.presume(broker.id, broker.epoch, now_ms, silence);
+            self.sessions.assume_alive(broker.id, broker.epoch, now_ms, silence);
             // The first leader since this process started: the whole cluster was probably down.
             if previous_term == 0 && silent.is_none() {
                 self.sessions.suspect(broker.id);
@@ -191,7 +191,7 @@ impl DecisionLoop {
     }
 
     async fn commit_batch(&mut self, image: Arc<Image>, first: PendingCommand) {
-        let mut draft = Draft::new((*image).clone()).hearing(&self.sessions);
+        let mut draft = Draft::new((*image).clone()).with_full_dirs(&self.sessions);
         let mut replies: Replies = Vec::new();
         let mut next = Some(first);
         let (mut requested, mut bytes) = (false, 0);
@@ -228,7 +228,7 @@ impl DecisionLoop {
             return Ok(());
         }
         let records = draft.into_records();
-        if let Some((name, level)) = too_early(&image.features, &records) {
+        if let Some((name, level)) = missing_level(&image.features, &records) {
             // A bug in the state machine. Once committed, these records would permanently stop every older node.
             let text =
                 format!("This change requires {name} at level {level}, but the cluster runs at {}.", image.level(name));
@@ -243,12 +243,12 @@ impl DecisionLoop {
         Ok(())
     }
 
-    fn decide(&mut self, draft: &mut Draft, command: &Command, quorum: &[Member]) -> Reply {
+    fn decide(&mut self, draft: &mut Draft, command: &Command, quorum: &[QuorumMember]) -> Reply {
         let now_ms = self.clock.now_ms();
         let reply = decide_into(draft, command, &mut self.cx(quorum));
         let mut renew_session = |broker: NodeId, broker_epoch, applied| {
             self.liveness.record_heartbeat(broker, broker_epoch, applied);
-            self.sessions.heard(broker, Session { broker_epoch, last_heard_ms: now_ms, applied });
+            self.sessions.record_heartbeat(broker, Session { broker_epoch, last_heartbeat_ms: now_ms, applied });
         };
         match (command, &reply) {
             (Command::RegisterBroker { registration, .. }, Reply::RegisterBroker(Ok(registered))) => {
@@ -259,15 +259,15 @@ impl DecisionLoop {
                 Reply::BrokerHeartbeat(Ok(_)),
             ) => {
                 renew_session(*broker, *broker_epoch, *applied);
-                self.sessions.heard_full(*broker, full_dirs);
+                self.sessions.set_full_dirs(*broker, full_dirs);
             }
-            (Command::UnregisterBroker { broker }, Reply::UnregisterBroker(Ok(()))) => self.sessions.lost(*broker),
+            (Command::UnregisterBroker { broker }, Reply::UnregisterBroker(Ok(()))) => self.sessions.remove(*broker),
             _ => {}
         }
         reply
     }
 
-    fn cx<'a>(&'a mut self, quorum: &'a [Member]) -> Cx<'a> {
+    fn cx<'a>(&'a mut self, quorum: &'a [QuorumMember]) -> Cx<'a> {
         let (now_ms, wall_ms) = (self.clock.now_ms(), (self.wall_clock)());
         let me = controller_id(*self.raft.node_id());
         let DecisionLoop { rng, defaults, sessions, .. } = self;
@@ -278,7 +278,7 @@ impl DecisionLoop {
     async fn run_due_task(&mut self, image: Arc<Image>) {
         let now_ms = self.clock.now_ms();
         let Some(task) = self.tasks.next(&self.sessions, &self.liveness, now_ms) else { return };
-        let mut draft = Draft::new((*image).clone()).hearing(&self.sessions);
+        let mut draft = Draft::new((*image).clone()).with_full_dirs(&self.sessions);
         match task {
             Task::Fence { broker, epoch, session_expired } => self.fence(&mut draft, (broker, epoch), session_expired),
             Task::Balance => balance_leaders(&mut draft, &self.defaults),
@@ -297,8 +297,8 @@ impl DecisionLoop {
                 tracing::info!(?task, %error, "failed to commit a periodic task");
                 if let Task::Fence { broker, epoch, .. } = task {
                     // If this controller stays active, it retries after another session timeout.
-                    let session = Session { broker_epoch: epoch, last_heard_ms: now_ms, applied: 0 };
-                    self.sessions.heard(broker, session);
+                    let session = Session { broker_epoch: epoch, last_heartbeat_ms: now_ms, applied: 0 };
+                    self.sessions.record_heartbeat(broker, session);
                 }
             }
         }
@@ -306,7 +306,7 @@ impl DecisionLoop {
 
     fn fence(&mut self, draft: &mut Draft, (broker, epoch): (NodeId, i64), session_expired: bool) {
         if self.sessions.get(broker).is_some_and(|s| s.broker_epoch == epoch) {
-            self.sessions.lost(broker);
+            self.sessions.remove(broker);
         }
         let live = draft.image().broker(broker).is_some_and(|b| b.epoch == epoch && !b.fenced);
         if live {

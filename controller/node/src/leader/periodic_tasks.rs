@@ -103,7 +103,8 @@ mod tests {
         let liveness = Arc::new(BrokerLiveness::new(MonotonicClock::frozen(), 200));
         let mut sessions = Sessions::new(3000);
         for (broker, last_heard_ms) in [(1, 0), (2, 500)] {
-            sessions.heard(broker, Session { broker_epoch: 10, last_heard_ms, applied: 0 });
+            sessions
+                .record_heartbeat(broker, Session { broker_epoch: 10, last_heartbeat_ms: last_heard_ms, applied: 0 });
         }
         let options = PeriodicTaskOptions {
             balance_every_ms: Some(3100),
@@ -121,13 +122,13 @@ mod tests {
         let fence = |broker, epoch, session_expired| Some(Task::Fence { broker, epoch, session_expired });
         assert_eq!(tasks.next(&sessions, &liveness, 3000), fence(3, 11, false));
         assert_eq!(tasks.next(&sessions, &liveness, 3000), fence(1, 10, true));
-        sessions.lost(1);
+        sessions.remove(1);
         assert_eq!(tasks.next(&sessions, &liveness, 3200), Some(Task::Balance));
         assert_eq!(tasks.next(&sessions, &liveness, 3200), Some(Task::ElectUnclean));
         assert_eq!(tasks.next(&sessions, &liveness, 3200), None);
         tasks.reschedule_now(Task::Balance, 3201);
         assert_eq!(tasks.next(&sessions, &liveness, 3201), Some(Task::Balance));
-        sessions.forgive(500);
+        sessions.extend_all(500);
         assert_eq!(tasks.next(&sessions, &liveness, 3700), None);
         sessions.clear();
         assert_eq!(tasks.next(&sessions, &liveness, 5000), Some(Task::RemoveTokens));

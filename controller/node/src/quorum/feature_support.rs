@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use millrace_state::Member;
+use millrace_state::QuorumMember;
 use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::quorum::identify::{Address, identify};
@@ -17,7 +17,7 @@ pub struct FeatureSupport {
 
 impl FeatureSupport {
     /// The other voters and observers. A controller that does not respond within a second is listed without features.
-    pub async fn collect(&self) -> Vec<Member> {
+    pub async fn collect(&self) -> Vec<QuorumMember> {
         let others: Vec<(RaftId, Peer, bool)> = {
             let metrics = self.raft.metrics();
             let now = metrics.borrow_watched();
@@ -29,10 +29,10 @@ impl FeatureSupport {
         futures::future::join_all(others.iter().map(|(id, peer, votes)| self.query(*id, peer, *votes))).await
     }
 
-    async fn query(&self, id: RaftId, peer: &Peer, votes: bool) -> Member {
+    async fn query(&self, id: RaftId, peer: &Peer, votes: bool) -> QuorumMember {
         let (host, port) = self.address_book.address_of(peer);
         let address = Address { node: Some(peer.controller), host: host.to_owned(), port };
         let info = identify(&self.address_book.dialer, &address).await.ok().filter(|info| info.id() == id);
-        Member { id: peer.controller, dir: peer.dir, votes, said: info.map(|info| info.features) }
+        QuorumMember { id: peer.controller, dir: peer.dir, is_voter: votes, reported: info.map(|info| info.features) }
     }
 }

@@ -78,7 +78,7 @@ impl PeerInfo {
             leader: (info.leader != 0).then_some(info.leader),
             last: (info.last_term, info.last_index),
             features: match info.features.is_empty() {
-                true => features::ranges(features::UNSAID),
+                true => features::ranges(features::LEGACY_TABLE),
                 false => ranges_from_pb(info.features)?,
             },
             levels: levels_from_pb(info.levels)?,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millrace_metadata::ApiError;
-use millrace_metadata::features::{Feature, too_new};
+use millrace_metadata::features::{Feature, unknown_level};
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -182,7 +182,7 @@ impl QuorumJoiner {
         if let Some(found) = foreign.first() {
             self.report_wrong_cluster(found, foreign.len() == peers.len() && foreign.len() * 2 >= addresses.len());
         }
-        if let Some(newer) = peers.iter().filter(ours).find_map(|info| too_new(self.features, &info.levels)) {
+        if let Some(newer) = peers.iter().filter(ours).find_map(|info| unknown_level(self.features, &info.levels)) {
             self.fail(newer.into());
             return;
         }

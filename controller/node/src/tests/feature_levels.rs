@@ -1,7 +1,7 @@
 //! A mixed-version quorum, and the feature level that gates new records.
 
 use millrace_metadata::command::{FeatureChange, FeatureChangeKind};
-use millrace_metadata::features::{Feature, MILLRACE_VERSION, TABLE, UNSAID};
+use millrace_metadata::features::{Feature, LEGACY_TABLE, MILLRACE_VERSION, TABLE};
 use millrace_metadata::{Command, ErrorCode, Reply};
 
 use super::process::{Process, has_marker, leader, machines, ports, start_all, wait_for, write_marker};
@@ -42,11 +42,11 @@ fn registered(process: &Process) -> Vec<i32> {
 #[test]
 fn new_records_need_all_controllers_upgraded_and_the_level_raised() {
     let mut processes = machines(3);
-    processes.iter_mut().for_each(|p| p.options.defaults.features = UNSAID);
+    processes.iter_mut().for_each(|p| p.options.defaults.features = LEGACY_TABLE);
     start_all(&mut processes);
     write(&processes, "before");
     // A rolling upgrade, with one rollback of the first controller.
-    for (at, table) in [(0, TABLE), (0, UNSAID), (0, TABLE), (1, TABLE), (2, TABLE)] {
+    for (at, table) in [(0, TABLE), (0, LEGACY_TABLE), (0, TABLE), (1, TABLE), (2, TABLE)] {
         assert!(raise(&processes, at).is_some());
         restart(&mut processes[at], table);
         write(&processes, &format!("{at} of {}", table.len()));
@@ -64,14 +64,14 @@ fn new_records_need_all_controllers_upgraded_and_the_level_raised() {
 
     // The old version can no longer start, with its own directory or as a new node.
     processes[1].kill();
-    processes[1].options.defaults.features = UNSAID;
+    processes[1].options.defaults.features = LEGACY_TABLE;
     let too_new = |error| matches!(error, StartError::TooNew { name, level: 1, known: 0 } if name == MILLRACE_VERSION);
     assert!(too_new(processes[1].start_error()));
     let port = ports(1).remove(0);
     let bootstrap = vec![("127.0.0.1".to_owned(), processes[0].port.number)];
     let advertised = Some(("127.0.0.1".to_owned(), port.number));
     let mut late = ControllerOptions { bootstrap, advertised, ..ControllerOptions::new(4, "memory") };
-    late.defaults.features = UNSAID;
+    late.defaults.features = LEGACY_TABLE;
     assert!(too_new(Process::new(late.clone(), port.clone()).start_error()));
     // The new version joins as an observer and registers.
     late.defaults.features = TABLE;

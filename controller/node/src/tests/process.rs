@@ -194,7 +194,7 @@ pub fn leader(processes: &[Process]) -> Option<usize> {
         }
     }
     let (id, _) = votes.into_iter().find(|(_, count)| count * 2 > running.len())?;
-    processes.iter().position(|p| p.id() == id && p.runs() && p.controller().leads())
+    processes.iter().position(|p| p.id() == id && p.runs() && p.controller().is_active())
 }
 
 pub fn wait_for<T>(what: &str, mut check: impl FnMut() -> Option<T>) -> T {

@@ -65,7 +65,7 @@ pub(super) async fn leader_of(controllers: &[Controller]) -> usize {
     let agreed = async {
         loop {
             let leaders: BTreeSet<Option<i32>> = controllers.iter().map(|c| c.quorum().leader).collect();
-            if let Some(at) = controllers.iter().position(Controller::leads)
+            if let Some(at) = controllers.iter().position(Controller::is_active)
                 && leaders.len() == 1
             {
                 return at;

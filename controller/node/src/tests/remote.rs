@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millrace_metadata::command::{Heartbeat, NewTopic};
-use millrace_metadata::features::{CONFIGURATIONS, MILLRACE_VERSION, TABLE, UNSAID};
+use millrace_metadata::features::{CONFIGURATIONS, LEGACY_TABLE, MILLRACE_VERSION, TABLE};
 use millrace_metadata::{Command, ErrorCode, Image, Reply};
 use tokio::sync::watch;
 
@@ -55,8 +55,8 @@ fn beat(link: &ControllerLink, broker_epoch: i64) -> Heartbeat {
 async fn attend(link: &ControllerLink, epoch: i64) -> HeartbeatSession {
     let opened = async {
         loop {
-            if let Ok(mut session) = link.attend().await
-                && session.beat(beat(link, epoch)).await.is_ok()
+            if let Ok(mut session) = link.open_heartbeat_session().await
+                && session.send(beat(link, epoch)).await.is_ok()
             {
                 return session;
             }
@@ -111,7 +111,7 @@ async fn lagging_watcher_gets_an_image_and_then_entries() {
     let start = || Controller::start_on(nodes[0].kv.clone(), options.clone(), nodes[0].snapshot_after);
     let first = ControllerLink::local(start().await.unwrap());
     let epoch = register(&first, 1).await;
-    assert!(first.attend().await.unwrap().beat(beat(&first, epoch)).await.is_ok());
+    assert!(first.open_heartbeat_session().await.unwrap().send(beat(&first, epoch)).await.is_ok());
     for n in 0..30 {
         create(&first, &format!("t{n}")).await;
     }
@@ -140,7 +140,8 @@ async fn wrong_cluster_id_or_old_version_is_rejected() {
     };
     let refused = ControllerLink::connect(options).await;
     assert!(matches!(refused, Err(StartError::WrongCluster { found, .. }) if found == "cluster"));
-    let old = RemoteOptions { servers: servers(&nodes), cluster_id: None, features: UNSAID, dialer: Dialer::default() };
+    let old =
+        RemoteOptions { servers: servers(&nodes), cluster_id: None, features: LEGACY_TABLE, dialer: Dialer::default() };
     let refused = ControllerLink::connect(old).await;
     assert!(
         matches!(refused, Err(StartError::TooNew { name, level: CONFIGURATIONS, known: 0 }) if name == MILLRACE_VERSION)
@@ -162,7 +163,7 @@ async fn a_broken_connection_fences_and_a_change_of_controllers_does_not() {
     // The active controller stops; the broker notices and reconnects within its grace period.
     let leader = leader_of(&controllers).await;
     let ended = tokio::spawn(async move {
-        tokio::time::timeout(TIMEOUT, session.ended()).await.expect("the broker did not notice the shutdown");
+        tokio::time::timeout(TIMEOUT, session.closed()).await.expect("the broker did not notice the shutdown");
     });
     controllers.remove(leader).shutdown().await;
     ended.await.unwrap();
@@ -174,7 +175,7 @@ async fn a_broken_connection_fences_and_a_change_of_controllers_does_not() {
     until(&mut images, |image| is_fenced(image)).await;
     // The next incarnation need not wait for the old session to expire.
     assert!(register(&link, 2).await > epoch);
-    let error = link.attend().await.unwrap().beat(beat(&link, epoch)).await.unwrap_err();
+    let error = link.open_heartbeat_session().await.unwrap().send(beat(&link, epoch)).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::StaleBrokerEpoch);
     for controller in controllers {
         controller.shutdown().await;

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use millrace_metadata::configuration::ConfigurationCommand;
+use millrace_metadata::named_config::ConfigurationCommand;
 use millrace_metadata::{ApiError, Command, ErrorCode, NodeId};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tonic::{Request, Status};
@@ -101,7 +101,7 @@ mod tests {
     use std::net::Ipv4Addr;
 
     use millrace_metadata::command::Heartbeat;
-    use millrace_metadata::configuration::RevisionReport;
+    use millrace_metadata::named_config::RevisionReport;
 
     use super::*;
 
@@ -116,7 +116,7 @@ mod tests {
         let beat = |id| Command::BrokerHeartbeat(Heartbeat::new(id, 7, 0));
         assert!(identity.authorize_command(&beat(2)).is_ok() && identity.authorize_command(&beat(1)).is_err());
         let report = |broker| {
-            let report = RevisionReport { broker, broker_epoch: 7, runs: None, refused: None };
+            let report = RevisionReport { broker, broker_epoch: 7, running: None, rejected: None };
             Command::Configuration { command: ConfigurationCommand::Report(report), validate_only: false }
         };
         assert!(identity.authorize_command(&report(2)).is_ok() && identity.authorize_command(&report(1)).is_err());

@@ -19,7 +19,7 @@ pub(super) fn advance(draft: &mut Draft, operation: &mut Operation, to: Option<&
         OperationState::Planned
             if !operation.paused && health_problem(image, &IgnoredBrokers::None, cx.defaults).is_none() =>
         {
-            (operation.state, operation.begun_ms) = (OperationState::Running, cx.wall_ms);
+            (operation.state, operation.started_ms) = (OperationState::Running, cx.wall_ms);
             plan_brokers(draft, operation, cx.wall_ms);
         }
         OperationState::Running => roll_forward(draft, operation, to, cx),
@@ -55,9 +55,9 @@ fn revision_status(draft: &Draft, broker: NodeId, target: Option<&RevisionId>) -
     let Some(report) = report.filter(|report| active.is_some_and(|b| b.epoch == report.broker_epoch)) else {
         return RevisionStatus::Pending;
     };
-    match &report.refused {
+    match &report.rejected {
         Some((id, why)) if id.as_ref() == target => RevisionStatus::Rejected(why.clone()),
-        _ if report.runs.as_ref() == target => RevisionStatus::Running,
+        _ if report.running.as_ref() == target => RevisionStatus::Running,
         _ => RevisionStatus::Pending,
     }
 }
@@ -119,14 +119,14 @@ fn mark_applied(draft: &mut Draft, to: Option<&RevisionId>, cx: &Cx<'_>) -> Resu
         let changes = [ConfigChange { resource, ops, replace: false }];
         configs::alter(draft, &changes, cx.defaults).into_iter().try_for_each(|(_, result)| result)?;
     }
-    let applied = Applied { now: to.cloned(), before: all.applied().now.clone(), covered };
+    let applied = Applied { current: to.cloned(), previous: all.applied().current.clone(), overwritten: covered };
     draft.push(Record::AppliedRevision(Box::new(applied)));
     Ok(())
 }
 
 fn roll_back(draft: &Draft, operation: &mut Operation, cx: &Cx<'_>) {
     let image = draft.image();
-    let previous = image.configurations().applied().now.as_ref();
+    let previous = image.configurations().applied().current.as_ref();
     if let Some(step) = operation.steps.iter_mut().find(|step| step.state == StepState::Reverting) {
         match revision_status(draft, step.broker, previous) {
             RevisionStatus::Running => set(step, StepState::Reverted, cx.wall_ms),

@@ -48,7 +48,7 @@ pub(super) fn plan(
     if bytes_per_second < 0 {
         return Err(invalid_request(format!("The throttle cannot be negative: {bytes_per_second} bytes per second.")));
     }
-    Ok(OperationKind::Drain { holder, path: path.to_owned(), bytes_per_second, held: Vec::new() })
+    Ok(OperationKind::Drain { location: holder, path: path.to_owned(), bytes_per_second, throttled_topics: Vec::new() })
 }
 
 /// The first partition that already has a replica on every other available broker, with its replica count.
@@ -64,12 +64,12 @@ fn unmovable_partition(image: &Image, leaving: NodeId) -> Option<(String, usize)
 }
 
 fn count(image: &Image, holder: ReplicaLocation) -> usize {
-    image.topics_by_id().flat_map(|topic| &topic.partitions).filter(|p| holder.holds(p)).count()
+    image.topics_by_id().flat_map(|topic| &topic.partitions).filter(|p| holder.has_replica(p)).count()
 }
 
 fn mark(draft: &mut Draft, holder: ReplicaLocation, drained: bool) {
     if draft.image().drained().contains(&holder) != drained {
-        draft.push(Record::Drained { holder, drained });
+        draft.push(Record::Drained { location: holder, drained });
     }
 }
 
@@ -88,9 +88,9 @@ pub(super) fn advance(
     }
     if operation.state == OperationState::Planned {
         if !operation.paused
-            && health_problem(draft.image(), &operation.kind.does_without(draft.image()), cx.defaults).is_none()
+            && health_problem(draft.image(), &operation.kind.ignored_brokers(draft.image()), cx.defaults).is_none()
         {
-            (operation.state, operation.begun_ms) = (OperationState::Running, cx.wall_ms);
+            (operation.state, operation.started_ms) = (OperationState::Running, cx.wall_ms);
             operation.replicas = i32::try_from(count(draft.image(), holder)).unwrap_or(i32::MAX);
             mark(draft, holder, true);
             match holder.dir {
@@ -126,7 +126,7 @@ fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: No
     let moving = draft.image().topics_by_id().any(|topic| topic.partitions.iter().any(moves));
     if moving
         || operation.paused
-        || health_problem(draft.image(), &operation.kind.does_without(draft.image()), cx.defaults).is_some()
+        || health_problem(draft.image(), &operation.kind.ignored_brokers(draft.image()), cx.defaults).is_some()
     {
         return;
     }
@@ -150,7 +150,7 @@ fn is_full(draft: &Draft, broker: NodeId) -> bool {
 
 /// Throttles exactly these topics.
 fn throttle_topics(draft: &mut Draft, operation: &mut Operation, topics: BTreeSet<String>, defaults: &Defaults) {
-    let OperationKind::Drain { bytes_per_second, held, .. } = &mut operation.kind else { return };
+    let OperationKind::Drain { bytes_per_second, throttled_topics: held, .. } = &mut operation.kind else { return };
     if *bytes_per_second > 0 {
         let finished = held.iter().filter(|topic| !topics.contains(*topic));
         throttle::topics(draft, finished.map(String::as_str), None, defaults);
@@ -191,7 +191,7 @@ fn start_batch(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Opt
 
 /// Cancels the moves in progress and allows new replicas again.
 pub(super) fn stop(draft: &mut Draft, kind: &OperationKind, defaults: &Defaults) {
-    let OperationKind::Drain { holder, .. } = kind else { return };
+    let OperationKind::Drain { location: holder, .. } = kind else { return };
     if holder.dir.is_none() {
         cancel_reassignments(draft, defaults, |_, _, p| p.removing.contains(&holder.broker));
     }
@@ -206,10 +206,12 @@ pub(super) fn stop(draft: &mut Draft, kind: &OperationKind, defaults: &Defaults)
 /// Removes the throttle only if this operation set one.
 pub(super) fn remove_throttle(draft: &mut Draft, kind: &OperationKind, defaults: &Defaults) {
     match kind {
-        OperationKind::Drain { holder, bytes_per_second: 1.., held, .. } if holder.dir.is_none() => {
+        OperationKind::Drain { location: holder, bytes_per_second: 1.., throttled_topics: held, .. }
+            if holder.dir.is_none() =>
+        {
             throttle::topics(draft, held.iter().map(String::as_str), None, defaults);
         }
-        OperationKind::Drain { holder, bytes_per_second: 1.., .. } => {
+        OperationKind::Drain { location: holder, bytes_per_second: 1.., .. } => {
             throttle::moves(draft, holder.broker, None, defaults);
         }
         _ => {}
@@ -218,9 +220,9 @@ pub(super) fn remove_throttle(draft: &mut Draft, kind: &OperationKind, defaults:
 
 /// Allows new replicas again. A no-op if the target is not drained.
 pub(super) fn undrain(draft: &mut Draft, holder: ReplicaLocation) -> Result<(), ApiError> {
-    let drains_it = |kind: &OperationKind| matches!(kind, OperationKind::Drain { holder: h, .. } if *h == holder);
+    let drains_it = |kind: &OperationKind| matches!(kind, OperationKind::Drain { location: h, .. } if *h == holder);
     let mut all = draft.image().operations().iter();
-    if let Some(operation) = all.find(|operation| !operation.state.is_over() && drains_it(&operation.kind)) {
+    if let Some(operation) = all.find(|operation| !operation.state.is_finished() && drains_it(&operation.kind)) {
         return Err(invalid_request(format!("Operation {} is draining it; cancel the operation.", operation.id)));
     }
     drop(all);

@@ -9,7 +9,7 @@ use crate::draft::min_isr;
 /// Returns why an operation must wait, or `None` if the cluster is healthy: every registered broker is active, and
 /// every partition has a leader and all replicas in sync, except those being added. Brokers in `ignored` are exempt.
 pub fn health_problem(image: &Image, ignored: &IgnoredBrokers, defaults: &Defaults) -> Option<String> {
-    if let Some(broker) = image.brokers().find(|broker| !broker.is_active() && !ignored.has(broker.id)) {
+    if let Some(broker) = image.brokers().find(|broker| !broker.is_active() && !ignored.contains(broker.id)) {
         let id = broker.id;
         return Some(format!("broker {id} is not active; start it, or drain and remove it if it is permanently lost"));
     }
@@ -27,7 +27,7 @@ fn partition_problem(
     ignored: &IgnoredBrokers,
     defaults: &Defaults,
 ) -> Option<String> {
-    let is_ignored = |r: &NodeId| ignored.has(*r);
+    let is_ignored = |r: &NodeId| ignored.contains(*r);
     if matches!(ignored, IgnoredBrokers::AllExcept(_)) && partition.replicas.iter().all(is_ignored) {
         return None;
     }

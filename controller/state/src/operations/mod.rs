@@ -28,7 +28,7 @@ pub fn advance_operation(draft: &mut Draft, cx: &mut Cx<'_>) {
     let mut operation = Operation::clone(&before);
     match before.kind.clone() {
         OperationKind::Apply { to } => apply::advance(draft, &mut operation, to.as_ref(), cx),
-        OperationKind::Drain { holder, bytes_per_second, .. } => {
+        OperationKind::Drain { location: holder, bytes_per_second, .. } => {
             drain::advance(draft, &mut operation, (holder, bytes_per_second), cx);
         }
         OperationKind::Rebalance { left, pace, .. } => {
@@ -50,7 +50,7 @@ pub fn current_operation(image: &Image) -> Option<Arc<Operation>> {
         return Some(Arc::clone(first));
     }
     let is_rebalance =
-        |o: &&Arc<Operation>| !o.state.is_over() && !o.paused && matches!(o.kind, OperationKind::Rebalance { .. });
+        |o: &&Arc<Operation>| !o.state.is_finished() && !o.paused && matches!(o.kind, OperationKind::Rebalance { .. });
     let running = image.operations().iter().find(|o| is_rebalance(o) && o.state == OperationState::Running);
     let next = || image.operations().iter().find(is_rebalance).filter(|_| has_orphaned_replica(image));
     Some(Arc::clone(running.or_else(next).unwrap_or(first)))
@@ -65,8 +65,8 @@ fn has_orphaned_replica(image: &Image) -> bool {
 /// Removes the directory throttles that operations set on a broker that is about to be unregistered.
 pub(crate) fn release_broker(draft: &mut Draft, broker: NodeId, defaults: &Defaults) {
     let operations = Arc::clone(draft.image().operations());
-    for operation in operations.iter().filter(|operation| !operation.state.is_over()) {
-        if matches!(&operation.kind, OperationKind::Drain { holder, .. } if holder.broker == broker && holder.dir.is_some())
+    for operation in operations.iter().filter(|operation| !operation.state.is_finished()) {
+        if matches!(&operation.kind, OperationKind::Drain { location: holder, .. } if holder.broker == broker && holder.dir.is_some())
         {
             drain::remove_throttle(draft, &operation.kind, defaults);
         }
@@ -88,7 +88,7 @@ pub(crate) fn apply_manual_reassignments(
         let Some(left) = rebalance::amended_plan(draft.image(), left, &accepted) else { continue };
         let mut operation = Operation::clone(operation);
         if accepted.iter().any(|request| request.replicas.is_none())
-            && left.iter().all(|at| at.is_reached(draft.image()))
+            && left.iter().all(|at| at.is_complete(draft.image()))
         {
             // The remaining moves were cancelled. End the operation, and keep them in the history.
             rebalance::stop(draft, &left, *pace, cx.defaults);
@@ -101,11 +101,11 @@ pub(crate) fn apply_manual_reassignments(
 }
 
 fn save(draft: &mut Draft, mut operation: Operation, now_ms: i64) {
-    if operation.state.is_over() {
+    if operation.state.is_finished() {
         (operation.ended_ms, operation.paused) = (now_ms, false);
         // The history omits completed placements.
         if let OperationKind::Rebalance { left, .. } = &mut operation.kind {
-            *left = left.iter().filter(|placement| !placement.is_reached(draft.image())).cloned().collect();
+            *left = left.iter().filter(|placement| !placement.is_complete(draft.image())).cloned().collect();
         }
     }
     draft.push(Record::Operation(Box::new(operation)));
@@ -133,7 +133,7 @@ fn invalid_request(why: String) -> ApiError {
 
 pub(crate) fn decide(draft: &mut Draft, command: &OperationCommand, cx: &mut Cx<'_>) -> Result<i64, ApiError> {
     require_configurations(draft.image())?;
-    let kind = match &command.wish {
+    let kind = match &command.action {
         OperationAction::Apply(id) => to_apply(draft, id)?,
         OperationAction::RollBack => to_roll_back(draft)?,
         OperationAction::Drain { holder, path, bytes_per_second } => {
@@ -142,7 +142,7 @@ pub(crate) fn decide(draft: &mut Draft, command: &OperationCommand, cx: &mut Cx<
         OperationAction::Undrain(holder) => return drain::undrain(draft, *holder).map(|()| 0),
         OperationAction::Pause(id) | OperationAction::Resume(id) => {
             let operation = find(draft, *id)?;
-            let paused = matches!(command.wish, OperationAction::Pause(_));
+            let paused = matches!(command.action, OperationAction::Pause(_));
             if operation.paused != paused {
                 save(draft, Operation { paused, ..Operation::clone(&operation) }, cx.wall_ms);
             }
@@ -162,7 +162,7 @@ fn find(draft: &Draft, id: i64) -> Result<Arc<Operation>, ApiError> {
             format!("There is no operation {id}; it may have been removed from the history."),
         )
     })?;
-    match operation.state.is_over() {
+    match operation.state.is_finished() {
         true => Err(invalid_request(format!("Operation {id} has ended: {}.", operation.state.name()))),
         false => Ok(Arc::clone(operation)),
     }
@@ -173,7 +173,7 @@ fn to_apply(draft: &Draft, id: &RevisionId) -> Result<OperationKind, ApiError> {
     if image.configurations().revision(id).is_none() {
         return Err(ApiError::new(ErrorCode::ResourceNotFound, format!("There is no revision {id}.")));
     }
-    if image.operations().open().is_none() && image.configurations().applied().now.as_ref() == Some(id) {
+    if image.operations().open().is_none() && image.configurations().applied().current.as_ref() == Some(id) {
         return Err(invalid_request(format!("{id} is already applied.")));
     }
     Ok(OperationKind::Apply { to: Some(id.clone()) })
@@ -186,18 +186,18 @@ fn to_roll_back(draft: &Draft) -> Result<OperationKind, ApiError> {
         return Err(invalid_request(why));
     }
     let applied = image.configurations().applied();
-    if applied.now.is_none() {
+    if applied.current.is_none() {
         return Err(invalid_request("No configuration is applied.".to_owned()));
     }
-    if let Some(before) = applied.before.as_ref().filter(|id| image.configurations().revision(id).is_none()) {
+    if let Some(before) = applied.previous.as_ref().filter(|id| image.configurations().revision(id).is_none()) {
         return Err(invalid_request(format!("The previous revision, {before}, was deleted; apply another revision.")));
     }
-    Ok(OperationKind::Apply { to: applied.before.clone() })
+    Ok(OperationKind::Apply { to: applied.previous.clone() })
 }
 
 fn plan(draft: &mut Draft, kind: OperationKind, command: &OperationCommand, now_ms: i64) -> Result<i64, ApiError> {
     let operations = Arc::clone(draft.image().operations());
-    let (over, open): (Vec<_>, Vec<_>) = operations.iter().partition(|operation| operation.state.is_over());
+    let (over, open): (Vec<_>, Vec<_>) = operations.iter().partition(|operation| operation.state.is_finished());
     if open.len() >= OPERATIONS_OPEN_MAX {
         let why = format!("The limit of {OPERATIONS_OPEN_MAX} unfinished operations is reached.");
         return Err(ApiError::new(ErrorCode::PolicyViolation, why));
@@ -218,7 +218,7 @@ fn plan(draft: &mut Draft, kind: OperationKind, command: &OperationCommand, now_
         reason: String::new(),
         requester: command.requester.clone(),
         created_ms: now_ms,
-        begun_ms: 0,
+        started_ms: 0,
         ended_ms: 0,
     };
     if matches!(operation.kind, OperationKind::Apply { .. }) {
@@ -243,7 +243,7 @@ fn cancel(draft: &mut Draft, id: i64, cx: &Cx<'_>) -> Result<(), ApiError> {
             OperationState::Cancelled
         }
         (OperationState::Cancelling | OperationState::Failing, _) => {
-            let back = display_revision(draft.image().configurations().applied().now.as_ref());
+            let back = display_revision(draft.image().configurations().applied().current.as_ref());
             return Err(invalid_request(format!("Operation {id} is already rolling back to {back}.")));
         }
         (state, _) => state,

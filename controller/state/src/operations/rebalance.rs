@@ -22,7 +22,7 @@ pub(super) fn plan(image: &Image, plan: &[Placement], pace: RebalanceLimits) -> 
         let why = format!("One operation rebalances at most {REBALANCED_MAX} partitions, not {}.", plan.len());
         return Err(ApiError::new(ErrorCode::PolicyViolation, why));
     }
-    if plan.is_empty() || pace.at_once < 1 || pace.bytes_per_second < 0 {
+    if plan.is_empty() || pace.concurrency < 1 || pace.bytes_per_second < 0 {
         let why = "A plan needs at least one partition, at least one concurrent move and a non-negative throttle.";
         return Err(invalid_request(why.to_owned()));
     }
@@ -53,12 +53,12 @@ pub(super) fn advance(
         return;
     }
     if operation.paused
-        || health_problem(draft.image(), &operation.kind.does_without(draft.image()), cx.defaults).is_some()
+        || health_problem(draft.image(), &operation.kind.ignored_brokers(draft.image()), cx.defaults).is_some()
     {
         return;
     }
     if operation.state == OperationState::Planned {
-        (operation.state, operation.begun_ms) = (OperationState::Running, cx.wall_ms);
+        (operation.state, operation.started_ms) = (OperationState::Running, cx.wall_ms);
         throttle::topics(draft, topics(plan), Some(pace.bytes_per_second), cx.defaults);
     }
     match start_moves(draft, plan, pace, cx.defaults) {
@@ -77,10 +77,12 @@ pub(super) fn advance(
 
 /// Returns the failure reason if the plan needs a broker that is no longer registered.
 fn missing_broker(image: &Image, plan: &[Placement]) -> Option<String> {
-    plan.iter().filter(|placement| !placement.is_reached(image)).find_map(|Placement { topic, partition, replicas }| {
-        let broker = replicas.iter().find(|broker| image.broker(**broker).is_none())?;
-        Some(format!("{topic}-{partition} cannot move: broker {broker} is not registered any more"))
-    })
+    plan.iter().filter(|placement| !placement.is_complete(image)).find_map(
+        |Placement { topic, partition, replicas }| {
+            let broker = replicas.iter().find(|broker| image.broker(**broker).is_none())?;
+            Some(format!("{topic}-{partition} cannot move: broker {broker} is not registered any more"))
+        },
+    )
 }
 
 /// Starts the next moves, or returns false if the plan is complete. Overrides reassignments to other replicas.
@@ -90,9 +92,9 @@ fn start_moves(
     pace: RebalanceLimits,
     defaults: &Defaults,
 ) -> Result<bool, String> {
-    let left: Vec<&Placement> = plan.iter().filter(|placement| !placement.is_reached(draft.image())).collect();
+    let left: Vec<&Placement> = plan.iter().filter(|placement| !placement.is_complete(draft.image())).collect();
     let (in_progress, waiting): (Vec<_>, Vec<_>) = left.into_iter().partition(|at| at.is_in_progress(draft.image()));
-    let mut slots = usize::try_from(pace.at_once).unwrap_or(1).saturating_sub(in_progress.len());
+    let mut slots = usize::try_from(pace.concurrency).unwrap_or(1).saturating_sub(in_progress.len());
     for placement in &waiting {
         if slots == 0 {
             return Ok(true);
@@ -106,7 +108,7 @@ fn start_moves(
         // Reordering the same replicas completes immediately.
         slots -= usize::from(placement.is_in_progress(draft.image()));
     }
-    Ok(plan.iter().any(|placement| !placement.is_reached(draft.image())))
+    Ok(plan.iter().any(|placement| !placement.is_complete(draft.image())))
 }
 
 /// Elects the preferred leaders where possible.

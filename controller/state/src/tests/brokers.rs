@@ -85,8 +85,8 @@ fn invalid_registrations_are_rejected() {
     let Reply::RegisterBroker(refused) = cluster.run(&elsewhere) else { panic!() };
     assert_eq!(code(refused), Some(InconsistentClusterId));
     // A live broker already has this id.
-    let session = Session { broker_epoch: cluster.epoch(1), last_heard_ms: cluster.now_ms, applied: 0 };
-    cluster.sessions.heard(1, session);
+    let session = Session { broker_epoch: cluster.epoch(1), last_heartbeat_ms: cluster.now_ms, applied: 0 };
+    cluster.sessions.record_heartbeat(1, session);
     assert_eq!(code(cluster.register(registration(1, 2), false)), Some(DuplicateBrokerRegistration));
     cluster.now_ms += 9000;
     assert!(cluster.register(registration(1, 2), false).is_ok());
@@ -129,12 +129,12 @@ fn controlled_shutdown_moves_leaderships_first() {
     let partition = cluster.partition("a");
     assert_eq!((partition.leader, &partition.isr[..]), (2, &[2, 3][..]));
     // Not every broker has applied the leader change yet.
-    let behind = Session { broker_epoch: 0, last_heard_ms: cluster.now_ms, applied: at };
+    let behind = Session { broker_epoch: 0, last_heartbeat_ms: cluster.now_ms, applied: at };
     let ahead = Session { applied: cluster.image.index, ..behind };
-    cluster.sessions.heard(2, ahead);
-    cluster.sessions.heard(3, behind);
+    cluster.sessions.record_heartbeat(2, ahead);
+    cluster.sessions.record_heartbeat(3, behind);
     assert!(!heartbeat_state(cluster.heartbeat(1, stop)).should_shutdown);
-    cluster.sessions.heard(3, ahead);
+    cluster.sessions.record_heartbeat(3, ahead);
     // Later metadata changes do not delay the shutdown.
     cluster.create(NewTopic::new("b", 1, 1)).unwrap();
     let state = heartbeat_state(cluster.heartbeat(1, stop));
@@ -177,13 +177,13 @@ fn replica_on_a_full_disk_leads_only_as_a_last_resort() {
     let dirs = |id| registration(id, 1).dirs;
     let lead = |cluster: &Cluster| (cluster.partition("a").leader, cluster.partition("a").isr.to_vec());
     let balance = |cluster: &mut Cluster| {
-        let mut draft = Draft::new(cluster.image.clone()).hearing(&cluster.sessions);
+        let mut draft = Draft::new(cluster.image.clone()).with_full_dirs(&cluster.sessions);
         balance_leaders(&mut draft, &cluster.defaults);
         cluster.commit_records(draft.into_records());
     };
     let full = |cluster: &mut Cluster, id, dirs: Vec<DirId>| {
         heartbeat_state(cluster.heartbeat(id, |b| b.full_dirs = dirs.clone()));
-        cluster.sessions.heard_full(id, &dirs);
+        cluster.sessions.set_full_dirs(id, &dirs);
     };
     full(&mut cluster, 1, dirs(1));
     assert_eq!((lead(&cluster), cluster.partition("alone").leader), ((2, vec![2, 3]), 1));
@@ -237,12 +237,12 @@ fn brokers_that_crashed_together_are_all_eligible() {
 #[test]
 fn sessions_expire_one_at_a_time_oldest_first() {
     let mut sessions = Sessions::new(100);
-    let at = |last_heard_ms| Session { broker_epoch: 1, last_heard_ms, applied: 0 };
-    sessions.heard(1, at(50));
-    sessions.heard(2, at(20));
+    let at = |last_heard_ms| Session { broker_epoch: 1, last_heartbeat_ms: last_heard_ms, applied: 0 };
+    sessions.record_heartbeat(1, at(50));
+    sessions.record_heartbeat(2, at(20));
     assert_eq!(sessions.expired(119), None);
     assert_eq!(sessions.expired(160), Some((2, 1)));
-    sessions.lost(2);
+    sessions.remove(2);
     assert_eq!(sessions.expired(160), Some((1, 1)));
     assert!(sessions.is_live(1, 149) && !sessions.is_live(1, 150) && !sessions.is_live(2, 0));
 }

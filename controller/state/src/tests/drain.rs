@@ -144,7 +144,7 @@ fn drain_avoids_full_brokers() {
     names.iter().for_each(|name| cluster.assigned(name, &[1, 2]));
     let full = |cluster: &mut Cluster, id: NodeId| {
         let dirs = cluster.image.broker(id).unwrap().dirs.to_vec();
-        cluster.sessions.heard_full(id, &dirs);
+        cluster.sessions.set_full_dirs(id, &dirs);
     };
     full(&mut cluster, 3);
     let operation = cluster.operate(drain(2)).unwrap();
@@ -172,7 +172,7 @@ fn repairing_rebalance_overtakes_a_drain() {
     cluster.advance();
     let replicas = vec![1, 4, 5];
     let plan = vec![Placement { topic: "t".to_owned(), partition: 0, replicas: replicas.clone() }];
-    let pace = RebalanceLimits { at_once: 1, bytes_per_second: 0 };
+    let pace = RebalanceLimits { concurrency: 1, bytes_per_second: 0 };
     let rebalance = cluster.operate(OperationAction::Rebalance { plan, pace }).unwrap();
     for _ in 0..10 {
         cluster.advance();

@@ -17,7 +17,7 @@ const NEXT: &[Feature] = &[
 
 fn broker(cluster: &mut Cluster, id: NodeId, table: &[Feature]) -> Option<ErrorCode> {
     let incarnation = cluster.image.broker(id).map_or(1, |b| b.incarnation.0[0] + 1);
-    cluster.sessions.lost(id);
+    cluster.sessions.remove(id);
     let registration = BrokerRegistration { features: ranges(table), ..registration(id, incarnation) };
     let done = cluster.register(registration, false);
     if done.is_ok() {
@@ -57,7 +57,7 @@ fn error_message(done: Result<(), ApiError>) -> String {
 }
 
 fn member(id: NodeId, said: Option<&[Feature]>) -> QuorumMember {
-    QuorumMember { id, dir: DirId([id as u8; 16]), votes: true, said: said.map(ranges) }
+    QuorumMember { id, dir: DirId([id as u8; 16]), is_voter: true, reported: said.map(ranges) }
 }
 
 /// Two brokers of the oldest version and an active controller of this version.
@@ -87,11 +87,11 @@ fn level_needs_every_node_and_gates_its_records() {
     // The controllers are checked too.
     cluster.quorum = vec![member(2, Some(TABLE)), member(3, Some(LEGACY_TABLE))];
     assert!(error_message(raise(&mut cluster, 1)).contains("Controller 3 supports levels 0 to 0."));
-    cluster.quorum[1].said = None;
+    cluster.quorum[1].reported = None;
     assert!(error_message(raise(&mut cluster, 1)).contains("Controller 3 did not report"));
     // An unchanged level needs no check, and a non-voter may be unreachable.
     assert_eq!(update(&mut cluster, 0, FeatureChangeKind::SafeDowngrade, false), Ok(()));
-    cluster.quorum[1].votes = false;
+    cluster.quorum[1].is_voter = false;
     assert_eq!(update(&mut cluster, 1, FeatureChangeKind::Upgrade, true), Ok(()));
     assert_eq!(cluster.image.level(MILLRACE_VERSION), 0);
     cluster.quorum[1] = member(3, Some(TABLE));
@@ -128,8 +128,8 @@ fn registration_stands_in_for_an_unreachable_controller() {
     assert!(error_message(raise(&mut cluster, CONFIGURATIONS + 1)).contains("Controller 2 did not report"));
     cluster.quorum[0].dir = DirId([2; 16]);
     // A current report overrides the registration.
-    cluster.quorum[0].said = Some(ranges(TABLE));
+    cluster.quorum[0].reported = Some(ranges(TABLE));
     assert!(error_message(raise(&mut cluster, CONFIGURATIONS + 1)).contains("Controller 2 supports levels 0 to 5."));
-    cluster.quorum[0].said = None;
+    cluster.quorum[0].reported = None;
     assert_eq!(raise(&mut cluster, CONFIGURATIONS + 1), Ok(()));
 }

@@ -35,7 +35,7 @@ pub(super) fn revise(properties: &str) -> Command {
 }
 
 pub(super) fn command_for(action: OperationAction) -> Command {
-    let command = OperationCommand { requester: "User:alice".to_owned(), wish: action, paused: false };
+    let command = OperationCommand { requester: "User:alice".to_owned(), action: action, paused: false };
     Command::Operation { command, validate_only: false }
 }
 
@@ -52,7 +52,7 @@ impl Cluster {
 
     /// Advances the current operation as the active controller, node 1.
     pub(super) fn advance(&mut self) {
-        let mut draft = Draft::new(self.image.clone()).hearing(&self.sessions);
+        let mut draft = Draft::new(self.image.clone()).with_full_dirs(&self.sessions);
         let Cluster { defaults, sessions, now_ms, wall_ms, rng, quorum, .. } = self;
         let (now_ms, wall_ms) = (*now_ms, *wall_ms);
         advance_operation(&mut draft, &mut Cx { me: 1, now_ms, wall_ms, rng, defaults, sessions, quorum });
@@ -67,10 +67,10 @@ impl Cluster {
     pub(super) fn report(&mut self, broker: NodeId, refuses: Option<&str>) {
         let Some(known) = self.image.broker(broker) else { return };
         let wanted = self.image.revision_for(broker).cloned();
-        let before = self.image.configurations().report(broker).and_then(|report| report.runs.clone());
+        let before = self.image.configurations().report(broker).and_then(|report| report.running.clone());
         let refused = refuses.map(|why| (wanted.clone(), why.to_owned()));
         let runs = if refused.is_some() { before } else { wanted };
-        let report = RevisionReport { broker, broker_epoch: known.epoch, runs, refused };
+        let report = RevisionReport { broker, broker_epoch: known.epoch, running: runs, rejected: refused };
         self.run(&configuration(ConfigurationCommand::Report(report)));
     }
 
@@ -111,7 +111,7 @@ fn value(cluster: &Cluster, key: &str) -> Option<String> {
 fn finish(cluster: &mut Cluster, id: i64) -> OperationState {
     for _ in 0..100 {
         let state = cluster.operation(id).state;
-        if state.is_over() {
+        if state.is_finished() {
             return state;
         }
         cluster.advance();
@@ -284,7 +284,7 @@ fn repairing_rebalance_overtakes_a_rollout() {
     cluster.join(4, None);
     let replicas: Vec<NodeId> = (1..=4).filter(|id| *id != lost).collect();
     let plan = vec![Placement { topic: "t".to_owned(), partition: 0, replicas: replicas.clone() }];
-    let pace = RebalanceLimits { at_once: 1, bytes_per_second: 0 };
+    let pace = RebalanceLimits { concurrency: 1, bytes_per_second: 0 };
     let rebalance = cluster.operate(OperationAction::Rebalance { plan, pace }).unwrap();
     cluster.advance();
     assert_eq!(cluster.operation(rebalance).state, OperationState::Running);
@@ -303,7 +303,7 @@ fn repairing_rebalance_overtakes_a_rollout() {
 fn paused_operation_starts_on_resume() {
     let mut cluster = configured();
     let action = OperationAction::Apply(id(1));
-    let command = OperationCommand { requester: "User:alice".to_owned(), wish: action, paused: true };
+    let command = OperationCommand { requester: "User:alice".to_owned(), action: action, paused: true };
     let Reply::Operation(Ok(operation)) = cluster.run(&Command::Operation { command, validate_only: false }) else {
         panic!("the operation was rejected")
     };
@@ -397,7 +397,7 @@ proptest! {
             }
         }
         let open: Vec<i64> =
-            cluster.image.operations().iter().filter(|o| !o.state.is_over()).map(|o| o.id).collect();
+            cluster.image.operations().iter().filter(|o| !o.state.is_finished()).map(|o| o.id).collect();
         (1..=3).for_each(|broker| drop(cluster.heartbeat(broker, |_| {})));
         for operation in open {
             cluster.operate(OperationAction::Resume(operation)).unwrap();
@@ -406,8 +406,8 @@ proptest! {
         }
         (1..=3).for_each(|broker| cluster.report(broker, None));
         let all = cluster.image.configurations();
-        prop_assert!(all.reports().all(|report| report.runs == all.applied().now));
-        let (kept, _) = all.cluster_values(&cluster.image.cluster_config().map(|c| (**c).clone()).unwrap_or_default(), all.applied().now.as_ref());
+        prop_assert!(all.reports().all(|report| report.running == all.applied().current));
+        let (kept, _) = all.cluster_values(&cluster.image.cluster_config().map(|c| (**c).clone()).unwrap_or_default(), all.applied().current.as_ref());
         prop_assert_eq!(Some(&kept).filter(|c| !c.is_empty()), cluster.image.cluster_config().map(|c| &**c));
     }
 }

@@ -13,7 +13,7 @@ fn placement(partition: i32, replicas: &[NodeId]) -> Placement {
 }
 
 fn rebalance(plan: Vec<Placement>, at_once: i32) -> OperationAction {
-    OperationAction::Rebalance { plan, pace: RebalanceLimits { at_once, bytes_per_second: 1_000_000 } }
+    OperationAction::Rebalance { plan, pace: RebalanceLimits { concurrency: at_once, bytes_per_second: 1_000_000 } }
 }
 
 /// Brokers 1 to 4, and a topic whose ten partitions are on 1 and 2.

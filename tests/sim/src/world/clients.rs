@@ -2,10 +2,10 @@
 //! clients.
 
 use bytes::BytesMut;
-use millrace_groups::{TOPIC, java_string_hash};
-use millrace_log::batch::HeaderFields;
-use millrace_log::record::{Record, put_record};
+use millrace_groups::{OFFSETS_TOPIC, java_string_hash};
 use millrace_metadata::NodeId;
+use millrace_records::BatchHeader;
+use millrace_records::record::{Record, put_record};
 use rand::Rng;
 
 use crate::invariants::Violation;
@@ -75,7 +75,7 @@ impl Client {
     fn committer(number: usize) -> Client {
         let request = OffsetRequest { group: String::new(), commit: None };
         let work = Work::Group(Committer { number, group: 0, request, floor: 0 });
-        Client { topic: TOPIC.to_owned(), partition: 0, leader: None, busy: false, work }
+        Client { topic: OFFSETS_TOPIC.to_owned(), partition: 0, leader: None, busy: false, work }
     }
 
     pub fn consumer((topic, partition): (String, i32)) -> Client {
@@ -100,14 +100,14 @@ impl Producer {
             let record = Record { timestamp_delta: 0, offset_delta: i as i32, key: None, value: Some(&value) };
             put_record(&mut payload, record, &[]);
         }
-        let plain = HeaderFields::plain(self.sending.len() as i32, now_ms);
+        let plain = BatchHeader::new(self.sending.len() as i32, now_ms);
         let fields = match self.idempotent {
             true => {
-                HeaderFields { producer_id: self.id, producer_epoch: self.epoch, base_sequence: self.sequence, ..plain }
+                BatchHeader { producer_id: self.id, producer_epoch: self.epoch, base_sequence: self.sequence, ..plain }
             }
             false => plain,
         };
-        fields.batch(&payload)
+        fields.encode(&payload)
     }
 
     /// Completes the in-flight batch.
@@ -127,7 +127,7 @@ impl Producer {
 impl World {
     pub fn add_clients(&mut self) {
         let mut targets: Vec<(String, i32)> = Vec::new();
-        for topic in self.plan.topics.iter().filter(|t| t.name != TOPIC) {
+        for topic in self.plan.topics.iter().filter(|t| t.name != OFFSETS_TOPIC) {
             targets.extend((0..topic.partitions).map(|p| (topic.name.clone(), p)));
         }
         for number in 0..self.plan.producers {

@@ -210,7 +210,7 @@ fn read(
         last_fetched_epoch: requested.last_fetched_epoch,
         ..spec(requested.offset, reader)
     };
-    match partition.read_now(spec) {
+    match partition.read_blocking(spec) {
         Ok(data) => {
             result.high_watermark = data.high_watermark;
             result.log_start = data.log_start_offset;
@@ -228,7 +228,7 @@ fn read(
 fn partition_code(error: &PartitionError) -> ErrorCode {
     match error {
         PartitionError::Unknown => ErrorCode::UnknownTopicId,
-        PartitionError::NotHere => ErrorCode::NotLeaderOrFollower,
+        PartitionError::NotLocal => ErrorCode::NotLeaderOrFollower,
         PartitionError::Offline(_) => ErrorCode::KafkaStorageError,
     }
 }

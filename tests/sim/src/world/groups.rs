@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::FutureExt;
-use millrace_groups::TOPIC;
-use millrace_groups::types::{Commit, CommitPartition, CommitTopic, Fetch, FetchTopic};
+use millrace_groups::OFFSETS_TOPIC;
+use millrace_groups::types::{CommitPartition, CommitTopic, FetchTopic, OffsetCommit, OffsetFetch};
 use millrace_metadata::{ErrorCode, NodeId, TopicId};
 
 use crate::invariants::Violation;
@@ -83,9 +83,10 @@ impl World {
             None => {
                 let topic = FetchTopic { name: WORK.to_owned(), id: TopicId::ZERO, partitions: vec![0] };
                 // A deposed coordinator that is unaware of it must verify its leadership.
-                let is_leader = skip_check || image.partition(TOPIC, partition).is_some_and(|p| p.leader == id);
-                let fetch =
-                    groups.coordinator.fetch(&Fetch { group_id: request.group, topics: Some(vec![topic]) }, is_leader);
+                let is_leader = skip_check || image.partition(OFFSETS_TOPIC, partition).is_some_and(|p| p.leader == id);
+                let fetch = groups
+                    .coordinator
+                    .fetch(&OffsetFetch { group_id: request.group, topics: Some(vec![topic]) }, is_leader);
                 async move {
                     let topics = fetch.await.map_err(to_error)?;
                     let found = topics.iter().flat_map(|t| t.partitions.iter()).next();
@@ -104,15 +105,15 @@ impl World {
         let Some(process) = &mut self.nodes[id as usize - 1].process else {
             return;
         };
-        if process.groups.coordinator.led().is_empty() && process.groups.waits.is_empty() {
+        if process.groups.coordinator.leader_epochs().is_empty() && process.groups.waits.is_empty() {
             return;
         }
         process.groups.now_ms.store(now_ms, Ordering::Relaxed);
         let started = self.started;
-        let led = process.groups.coordinator.led();
+        let led = process.groups.coordinator.leader_epochs();
         let manager = process.manager.clone();
         let ends = || -> i64 {
-            led.iter().filter_map(|(p, _)| manager.partition(TOPIC, *p).ok()).map(|p| p.log_end_offset()).sum()
+            led.iter().filter_map(|(p, _)| manager.partition(OFFSETS_TOPIC, *p).ok()).map(|p| p.log_end_offset()).sum()
         };
         let before = ends();
         let waits = &mut process.groups.waits;
@@ -134,7 +135,7 @@ impl World {
             });
         });
         for (call, partition, result) in done {
-            let topic = self.controller.image().topic_id(TOPIC);
+            let topic = self.controller.image().topic_id(OFFSETS_TOPIC);
             let lost = topic.is_some_and(|topic| self.check.is_loss_allowed(&(topic, partition)));
             self.respond(call, Response::Group { lost, result });
         }
@@ -144,16 +145,16 @@ impl World {
     }
 }
 
-fn commit_of(group_id: String, offset: i64) -> Commit {
+fn commit_of(group_id: String, offset: i64) -> OffsetCommit {
     let partition = CommitPartition { index: 0, offset, leader_epoch: -1, metadata: String::new() };
     let topic = CommitTopic { name: WORK.to_owned(), id: TopicId::ZERO, partitions: vec![partition] };
-    Commit {
+    OffsetCommit {
         group_id,
         generation: -1,
         member_id: String::new(),
         instance_id: None,
         retention_ms: None,
-        missing_group: ErrorCode::IllegalGeneration,
+        unknown_group_error: ErrorCode::IllegalGeneration,
         topics: vec![topic],
     }
 }

@@ -87,7 +87,7 @@ impl World {
         };
         let partition = process.manager.partition_by_id(&tp.0, tp.1);
         let result = partition.map_err(|_| ClientError::Retry).and_then(|partition| {
-            let data = partition.read_now(spec(offset, reader)).map_err(|e| read_error(&e))?;
+            let data = partition.read_blocking(spec(offset, reader)).map_err(|e| read_error(&e))?;
             let mut out = Vec::new();
             for batch in &data.batches {
                 let records = records(batch).map_err(|_| ClientError::Unknown)?;
@@ -185,7 +185,7 @@ impl World {
             Some(Response::Reply(Reply::AlterPartition(Ok(results)))) => Some(results),
             _ => None,
         };
-        process.manager.isr_answered(changes, results);
+        process.manager.handle_isr_response(changes, results);
         // A later tick proposes any remaining changes.
         self.touch(id);
     }
@@ -209,7 +209,7 @@ impl World {
             {
                 let reader = Reader::Replica { id, broker_epoch, log_start: 0, now_ms, subscriber: None };
                 // Only the fetch offset that the leader records matters, not the data.
-                drop(leading.read_now(spec(partition.log_end_offset(), reader)));
+                drop(leading.read_blocking(spec(partition.log_end_offset(), reader)));
             }
         }
         self.touch(leader);

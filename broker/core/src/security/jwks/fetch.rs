@@ -7,8 +7,8 @@ use http_body_util::{BodyExt, Empty, LengthLimitError, Limited};
 use hyper::header::{ACCEPT, HOST, LOCATION, USER_AGENT};
 use hyper::{Request, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
-use millrace_config::KeyServer;
-use millrace_connect::secure;
+use millrace_client::tls::secure;
+use millrace_config::JwksServer;
 use millrace_security::tls::client_config;
 use tokio::net::TcpStream;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -32,14 +32,14 @@ enum Response {
 ///
 /// # Errors
 /// The cause of the failure, for the log.
-pub async fn fetch(server: &KeyServer) -> Result<String, String> {
+pub async fn fetch(server: &JwksServer) -> Result<String, String> {
     let tls = load_tls_config(server).await?;
     let mut url = server.url.clone();
     for _ in 0..=MAX_REDIRECTS {
-        let connected = timeout(server.connect, connect(&url, tls.as_ref())).await;
-        let stream = connected.map_err(|_| format!("connection timed out after {:?}", server.connect))??;
-        let response = timeout(server.answer, get(stream, &url)).await;
-        match response.map_err(|_| format!("response timed out after {:?}", server.answer))?? {
+        let connected = timeout(server.connect_timeout, connect(&url, tls.as_ref())).await;
+        let stream = connected.map_err(|_| format!("connection timed out after {:?}", server.connect_timeout))??;
+        let response = timeout(server.read_timeout, get(stream, &url)).await;
+        match response.map_err(|_| format!("response timed out after {:?}", server.read_timeout))?? {
             Response::Body(text) => return Ok(text),
             Response::Redirect(to) => {
                 url = resolve_redirect(&url, &to)
@@ -51,7 +51,7 @@ pub async fn fetch(server: &KeyServer) -> Result<String, String> {
 }
 
 /// Reloads the configuration for each download, because certificate files can change at runtime.
-async fn load_tls_config(server: &KeyServer) -> Result<Option<Arc<ClientConfig>>, String> {
+async fn load_tls_config(server: &JwksServer) -> Result<Option<Arc<ClientConfig>>, String> {
     if !is_secure(&server.url) {
         return Ok(None);
     }

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use millrace_config::listeners::is_this_machine;
-use millrace_config::{KeyPlace, KeySource, TokenConfig};
-use millrace_security::sasl::{KeyError, KeySet, TokenRules};
+use millrace_config::listeners::is_loopback;
+use millrace_config::{JwksLocation, JwksSource, TokenConfig};
+use millrace_security::sasl::{JwksError, JwtValidator, KeySet};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
@@ -26,14 +26,14 @@ const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// The token validation rules of each OAUTHBEARER listener, and the refreshers of their keys.
 #[derive(Debug, Default)]
 pub struct TokenKeys {
-    rules: BTreeMap<String, Arc<TokenRules>>,
+    rules: BTreeMap<String, Arc<JwtValidator>>,
     refreshers: Vec<Refresher>,
 }
 
 #[derive(Debug)]
 struct Refresher {
-    source: KeySource,
-    rules: Arc<TokenRules>,
+    source: JwksSource,
+    rules: Arc<JwtValidator>,
     /// Notified when a token carries an unknown key id.
     unknown_key: Arc<Notify>,
 }
@@ -59,7 +59,7 @@ impl TokenKeys {
                     }
                 });
             }
-            let rules = Arc::new(TokenRules {
+            let rules = Arc::new(JwtValidator {
                 keys,
                 issuer: config.issuer.clone(),
                 audiences: config.audiences.clone(),
@@ -74,7 +74,7 @@ impl TokenKeys {
     }
 
     /// `None` if the listener does not accept tokens.
-    pub fn rules(&self, listener: &str) -> Option<Arc<TokenRules>> {
+    pub fn rules(&self, listener: &str) -> Option<Arc<JwtValidator>> {
         self.rules.get(listener).cloned()
     }
 
@@ -84,17 +84,17 @@ impl TokenKeys {
     }
 }
 
-async fn load_initial(source: &KeySource) -> Result<KeySet, String> {
-    let retry_for = match &source.place {
-        KeyPlace::File(_) => Duration::ZERO,
-        KeyPlace::Server(server) => {
-            if server.url.scheme_str() == Some("http") && !server.url.host().is_some_and(is_this_machine) {
+async fn load_initial(source: &JwksSource) -> Result<KeySet, String> {
+    let retry_for = match &source.location {
+        JwksLocation::File(_) => Duration::ZERO,
+        JwksLocation::Server(server) => {
+            if server.url.scheme_str() == Some("http") && !server.url.host().is_some_and(is_loopback) {
                 tracing::warn!(
                     url = %server.url,
                     "the JWKS endpoint does not use TLS, so an attacker on the network path can authenticate as any user; use an https URL"
                 );
             }
-            source.patience.min(STARTUP_RETRY_TIME)
+            source.backoff_max.min(STARTUP_RETRY_TIME)
         }
     };
     read(source, retry_for, KeySet::read).await.map_err(|why| {
@@ -104,16 +104,16 @@ async fn load_initial(source: &KeySource) -> Result<KeySet, String> {
 
 /// Reads and parses the key set. Retries with exponential backoff for `retry_for` (`Retry.java`).
 async fn read<T>(
-    source: &KeySource,
+    source: &JwksSource,
     retry_for: Duration,
-    parse: impl Fn(&str) -> Result<T, KeyError>,
+    parse: impl Fn(&str) -> Result<T, JwksError>,
 ) -> Result<T, String> {
     let deadline = Instant::now() + retry_for;
     let mut backoff = source.backoff;
     loop {
-        let text = match &source.place {
-            KeyPlace::File(path) => tokio::fs::read_to_string(path).await.map_err(|error| error.to_string()),
-            KeyPlace::Server(server) => fetch::fetch(server).await,
+        let text = match &source.location {
+            JwksLocation::File(path) => tokio::fs::read_to_string(path).await.map_err(|error| error.to_string()),
+            JwksLocation::Server(server) => fetch::fetch(server).await,
         };
         let why = match text.and_then(|text| parse(&text).map_err(|error| error.to_string())) {
             Ok(parsed) => return Ok(parsed),
@@ -137,7 +137,7 @@ impl Refresher {
                 () = sleep(self.source.refresh.saturating_sub(MIN_REFRESH_INTERVAL)) => {}
                 () = self.unknown_key.notified() => {}
             }
-            match read(&self.source, self.source.patience, |text| keys.replace(text)).await {
+            match read(&self.source, self.source.backoff_max, |text| keys.replace(text)).await {
                 Ok(()) => tracing::debug!(from = %self.source, "refreshed the JWKS"),
                 Err(why) => {
                     tracing::warn!(from = %self.source, why, "failed to refresh the JWKS; keeping the previous keys");

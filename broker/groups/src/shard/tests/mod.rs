@@ -38,7 +38,7 @@ pub fn settings() -> GroupSettings {
 
 /// Keeps the wall clock far from the monotonic clock, so that tests fail if the shard confuses them.
 pub fn at(ms: i64) -> Now {
-    Now { wall_ms: ms, steady_ms: ms - 900_000 }
+    Now { wall_ms: ms, monotonic_ms: ms - 900_000 }
 }
 
 pub fn counting_uuids() -> UuidSource {
@@ -106,7 +106,7 @@ pub fn commit(member: &str, generation: i32, offset: i64) -> OffsetCommit {
         member_id: member.into(),
         instance_id: None,
         retention_ms: None,
-        missing_group: ErrorCode::IllegalGeneration,
+        unknown_group_error: ErrorCode::IllegalGeneration,
         topics: vec![CommitTopic {
             name: "t".into(),
             id: TopicId::ZERO,
@@ -192,9 +192,9 @@ impl Harness {
     /// Advances the clock and fires each timer at its deadline.
     pub fn advance(&mut self, ms: i64) {
         let end = self.now_ms + ms;
-        let until = at(end).steady_ms;
+        let until = at(end).monotonic_ms;
         while let Some(deadline) = self.shard.next_deadline().filter(|deadline| *deadline <= until) {
-            self.now_ms += (deadline - at(self.now_ms).steady_ms).max(0);
+            self.now_ms += (deadline - at(self.now_ms).monotonic_ms).max(0);
             self.collect(|shard, now, out| shard.tick(now, out));
         }
         self.now_ms = end;

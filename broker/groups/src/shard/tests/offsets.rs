@@ -16,7 +16,7 @@ fn a_simple_consumer_commits_without_a_group() {
     assert_eq!(h.commit(commit("m", 1, 6)), ErrorCode::UnknownMemberId);
     let other = OffsetCommit { group_id: "other".into(), ..commit("m", 1, 6) };
     assert_eq!(h.commit(other.clone()), ErrorCode::IllegalGeneration);
-    let newer = OffsetCommit { missing_group: ErrorCode::GroupIdNotFound, ..other };
+    let newer = OffsetCommit { unknown_group_error: ErrorCode::GroupIdNotFound, ..other };
     assert_eq!(h.commit(newer), ErrorCode::GroupIdNotFound);
     assert_eq!(h.committed("t"), 5);
 }

@@ -45,7 +45,7 @@ impl ScramCredentialCache {
     }
 
     /// Replaces all users.
-    pub fn follow(&self, users: &ScramUsers) {
+    pub fn update(&self, users: &ScramUsers) {
         self.users.store(Arc::new(users.clone()));
     }
 
@@ -106,12 +106,12 @@ mod tests {
         let mut users = ScramUsers::default();
         users.decoy = Some(Decoy([2; 32]));
         users.set(&ScramUser { name: "alice".into(), mechanism: MECHANISM, credential });
-        cache.follow(&users);
+        cache.update(&users);
         assert!(cache.find("alice", MECHANISM).real);
         let unknown = cache.find("mallory", MECHANISM);
         assert_eq!((unknown.real, unknown.credential.iterations), (false, 8192));
         let restarted = ScramCredentialCache::new([3; 32]);
-        restarted.follow(&users);
+        restarted.update(&users);
         assert_eq!(restarted.find("mallory", MECHANISM).credential, unknown.credential);
         assert!(!cache.find("alice", ScramMechanism::Sha256).real);
     }

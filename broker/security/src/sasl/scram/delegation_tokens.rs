@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use millrace_metadata::TokenId;
-use millrace_metadata::delegation::{DelegationToken, DelegationTokens};
+use millrace_metadata::delegation_token::{DelegationToken, DelegationTokens};
 use millrace_metadata::scram::{MIN_ITERATIONS, ScramCredential, ScramMechanism};
 use parking_lot::RwLock;
 use ring::hmac::{self, HMAC_SHA512};
@@ -81,7 +81,7 @@ impl DelegationTokenCache {
     }
 
     /// Replaces all tokens.
-    pub fn follow(&self, tokens: &Arc<DelegationTokens>) {
+    pub fn update(&self, tokens: &Arc<DelegationTokens>) {
         if !self.is_enabled() {
             return;
         }
@@ -106,7 +106,7 @@ impl DelegationTokenCache {
     }
 
     /// Finds the token that has this HMAC.
-    pub fn proved_by(&self, hmac: &[u8]) -> Option<TokenId> {
+    pub fn find_by_hmac(&self, hmac: &[u8]) -> Option<TokenId> {
         let hmac: &Hmac = hmac.try_into().ok()?;
         self.state.read().ids.get(hmac).copied()
     }
@@ -170,7 +170,7 @@ mod tests {
     fn cache(secret: Option<&str>, tokens: &[DelegationToken]) -> DelegationTokenCache {
         let secret = secret.map(Secret::new);
         let cache = DelegationTokenCache::new(secret.as_ref(), || Duration::from_millis(1000));
-        cache.follow(&Arc::new(tokens.iter().map(|token| (token.id, Arc::new(token.clone()))).collect()));
+        cache.update(&Arc::new(tokens.iter().map(|token| (token.id, Arc::new(token.clone()))).collect()));
         cache
     }
 
@@ -183,9 +183,9 @@ mod tests {
             encoded(&hmac),
             "SZCLlhU5wnQFKbKO9X4zYY70xDyZ50wlHVIW65PEYJom/pXVJBN5RsMAIXO1Mad0f3LcH+vqHFy93svY0VK91A=="
         );
-        assert_eq!(cache.proved_by(&hmac), Some(TokenId::ZERO));
-        assert_eq!(cache.proved_by(&hmac[1..]), None);
-        assert_eq!(cache.proved_by(&[0; 64]), None);
+        assert_eq!(cache.find_by_hmac(&hmac), Some(TokenId::ZERO));
+        assert_eq!(cache.find_by_hmac(&hmac[1..]), None);
+        assert_eq!(cache.find_by_hmac(&[0; 64]), None);
         assert!(!format!("{cache:?}").contains("secret"));
     }
 
@@ -200,8 +200,8 @@ mod tests {
         assert_eq!(find(2).err(), Some("the delegation token has expired"));
         assert_eq!(find(3).map(|bearer| bearer.lifetime), Ok(Duration::from_secs(9)));
         let hmac = cache.hmac(TokenId([1; 16])).unwrap();
-        cache.follow(&Arc::default());
-        assert_eq!((find(1).err(), cache.proved_by(&hmac)), (Some("no such delegation token"), None));
+        cache.update(&Arc::default());
+        assert_eq!((find(1).err(), cache.find_by_hmac(&hmac)), (Some("no such delegation token"), None));
         assert_eq!(cache.find("alice", ScramMechanism::Sha256).err(), Some("no such delegation token"));
     }
 

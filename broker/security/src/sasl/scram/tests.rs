@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millrace_metadata::TokenId;
-use millrace_metadata::delegation::DelegationToken;
+use millrace_metadata::delegation_token::DelegationToken;
 use millrace_metadata::scram::{ScramMechanism, ScramUser, ScramUsers};
 use proptest::prelude::*;
 
@@ -50,7 +50,7 @@ fn scram_users(mechanism: ScramMechanism, salt: &[u8], users: &[(&str, &str)]) -
 
 fn cache(mechanism: ScramMechanism, salt: &[u8], users: &[(&str, &str)]) -> Arc<ScramCredentialCache> {
     let cache = ScramCredentialCache::new([7; 32]);
-    cache.follow(&scram_users(mechanism, salt, users));
+    cache.update(&scram_users(mechanism, salt, users));
     Arc::new(cache)
 }
 
@@ -152,9 +152,9 @@ fn password_changed_during_the_exchange_is_rejected() {
         let Ok(LoginStep::Send(first)) = client.step(b"") else { panic!() };
         let Ok(Step::Challenge(challenge)) = server.step(&first) else { panic!() };
         let Ok(LoginStep::Send(last)) = client.step(&challenge) else { panic!() };
-        users.follow(&scram_users(ScramMechanism::Sha256, b"salt", changed));
+        users.update(&scram_users(ScramMechanism::Sha256, b"salt", changed));
         assert!(server.step(&last).is_err());
-        users.follow(&scram_users(ScramMechanism::Sha256, b"salt", &[("alice", "old")]));
+        users.update(&scram_users(ScramMechanism::Sha256, b"salt", &[("alice", "old")]));
     }
 }
 
@@ -177,7 +177,7 @@ fn with_token(mechanism: ScramMechanism, id: TokenId, password: &str) -> Result<
         max_ms: 10_000,
         expires_ms: 8_000,
     };
-    tokens.follow(&Arc::new([(token.id, Arc::new(token))].into()));
+    tokens.update(&Arc::new([(token.id, Arc::new(token))].into()));
     let password = if password.is_empty() { encoded(&tokens.hmac(id).unwrap()) } else { password.to_owned() };
     let cache = ScramCredentialCache::new([7; 32]).with_tokens(Arc::new(tokens));
     let mut server = ScramServer::new(mechanism, Arc::new(cache), "server".into());

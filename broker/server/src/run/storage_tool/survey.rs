@@ -5,8 +5,9 @@ use std::path::Path;
 
 use millrace_core::storage::layout::{self, METADATA, STORE};
 use millrace_core::storage::partition_list::{self, Entry};
+use millrace_kv::KvStore;
 use millrace_log::rows::{self, Assignment, Role};
-use millrace_store::{KvStore, OfflineStore, PlogId, StoreError, StoredLog};
+use millrace_store::{OfflineStore, PlogId, StoreError, StoredLog};
 use serde::Serialize;
 
 pub struct Survey {
