@@ -9,11 +9,11 @@ use crate::command::{Cx, Example, Verb, example};
 use crate::error::Error;
 use crate::output::{Columns, Row};
 
-/// Show which APIs the broker serves, and in which versions.
+/// Show the APIs and versions that the broker supports.
 #[derive(Debug, Args)]
 pub struct ApiVersions {}
 
-/// An API; `name` is null if this program does not know it.
+/// A supported API. `name` is null if this program does not know the key.
 #[derive(Debug, Serialize)]
 pub struct Api {
     key: i16,

@@ -20,52 +20,53 @@ use crate::records::{Acks, Bounds, Codec, Position, between};
 use crate::terminal::DryRun;
 use crate::timestamp::now_ms;
 
-/// Bytes out of which values are cut; letters as in Kafka's own test, so that compression finds what it finds there.
+/// Size of the pool that values are sliced from. It holds letters, as in Kafka's perf test, so compression ratios
+/// match.
 const POOL: usize = 1024 * 1024;
-/// Microseconds of a millisecond.
 const MICROS: f64 = 1000.0;
-/// An hour in microseconds; who waits longer is counted as if it were that.
+/// One hour in microseconds. Longer latencies are clamped to it.
 const LONGEST: u64 = 3_600_000_000;
-/// Between two looks at the clock.
+/// The progress update interval.
 const TICK: Duration = Duration::from_millis(250);
 
-/// Measure how fast the cluster takes records and gives them back.
+/// Measure produce and consume throughput and latency.
 ///
-/// Each client has one request under way. With --rate, latency counts from the moment at which a record was due, so that
-/// it also tells of waiting; without, from the moment at which its batch was sent. A topic is made for it and deleted.
+/// Each client keeps one request in flight. With --rate, latency is measured from a record's scheduled time, so it
+/// includes queueing; otherwise from the time its batch was sent. The command creates a temporary topic and deletes it
+/// afterwards.
 #[derive(Debug, Args)]
 pub struct Bench {
-    /// Write to this topic instead; the records stay there
+    /// Use this topic instead of a temporary one; the records are kept
     topic: Option<String>,
-    /// How long records are written
+    /// Duration of the produce phase
     #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
-    /// Bytes of a value
+    /// Value size in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=900_000))]
     size: u32,
-    /// Records per second, of all clients together; as many as possible when left out
+    /// Total records per second [default: unlimited]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     rate: Option<u64>,
-    /// Bytes of a batch, at the most
+    /// Maximum batch size in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 64 * 1024, value_parser = clap::value_parser!(u32).range(1..=900_000))]
     batch: u32,
-    /// Clients, and partitions of the topic that is made
+    /// Number of clients, and of partitions in the temporary topic
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(i32).range(1..=1000))]
     clients: i32,
-    /// Replicas of the topic that is made
+    /// Replication factor of the temporary topic
     #[arg(long, short, value_parser = clap::value_parser!(i16).range(1..), conflicts_with = "topic")]
     replication_factor: Option<i16>,
-    /// Which replicas must have a record
+    /// Required acknowledgements
     #[arg(long, value_enum, default_value_t)]
     acks: Acks,
-    /// How batches are compressed
+    /// Compression codec
     #[arg(long, short = 'z', value_enum, default_value_t)]
     compression: Codec,
     #[command(flatten)]
     only: DryRun,
 }
 
-/// What comes of it; in JSON what was measured is an array, and a plan an object.
+/// In JSON, measurements are an array and a plan is an object.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 pub enum Outcome {
@@ -73,7 +74,7 @@ pub enum Outcome {
     Measured(Vec<Measured>),
 }
 
-/// What would be done.
+/// The result of a dry run.
 #[derive(Debug, Serialize)]
 pub struct Plan {
     dry_run: bool,
@@ -101,7 +102,6 @@ impl Answer for Outcome {
     }
 }
 
-/// What was measured.
 #[derive(Debug, Serialize)]
 pub struct Measured {
     /// `write` or `read`.
@@ -111,11 +111,11 @@ pub struct Measured {
     records_per_second: f64,
     /// Megabytes of values, 1,000,000 bytes each.
     mb_per_second: f64,
-    /// Null where it has no meaning.
+    /// Null if not applicable.
     latency_ms: Option<Latency>,
 }
 
-/// Milliseconds until a record was acknowledged, for so many percent of them.
+/// Percentiles of the acknowledgement latency in milliseconds.
 #[derive(Debug, Serialize)]
 struct Latency {
     p50: f64,
@@ -193,7 +193,7 @@ impl Bench {
         Ok(Plan { dry_run: true, topic, partitions, clients: self.clients, seconds: self.seconds })
     }
 
-    /// Makes the topic, or only finds out whether that could be done.
+    /// Creates the topic, or only validates the request.
     async fn create(&self, client: &Client, dry_run: bool) -> Result<String, Error> {
         let wanted = NewTopic {
             name: format!("millrace-bench-{}", now_ms()),
@@ -257,8 +257,9 @@ impl Bench {
                 }
             };
             let Some(done) = done else { break };
-            let done = done.map_err(|error| Error::failed(format!("a client stopped: {error}"), ""))?;
-            all.add(done?).map_err(|error| Error::failed(format!("cannot add up: {error}"), ""))?;
+            let done = done.map_err(|error| Error::failed(format!("a client failed: {error}"), ""))?;
+            all.add(done?)
+                .map_err(|error| Error::failed(format!("failed to merge latency histograms: {error}"), ""))?;
         }
         drop(progress);
         let ms = |percent: f64| all.value_at_quantile(percent / 100.0) as f64 / MICROS;
@@ -269,7 +270,7 @@ impl Bench {
         Ok(self.measured("write", records, begun.elapsed(), latency))
     }
 
-    /// Reads what was written, with everything that a consumer does.
+    /// Consumes the written records through the full consumer path.
     async fn read(&self, client: &Client, from: &Offsets, to: &Offsets) -> Result<Measured, Error> {
         let begun = Instant::now();
         let mut reader = PartitionReader::new(client, between(from, to), IsolationLevel::ReadCommitted);
@@ -291,7 +292,7 @@ impl Bench {
     }
 }
 
-/// Tokio's own clock goes in milliseconds, which are longer than an answer takes: a thread waits for the last two.
+/// Tokio's timer has millisecond resolution, coarser than a round trip, so a thread sleeps for the last 2 ms.
 async fn sleep_until(moment: Instant) -> Result<(), Error> {
     const FINE: Duration = Duration::from_millis(2);
     let left = move || moment.saturating_duration_since(Instant::now());
@@ -302,12 +303,13 @@ async fn sleep_until(moment: Instant) -> Result<(), Error> {
         return Ok(());
     }
     let slept = tokio::task::spawn_blocking(move || std::thread::sleep(left())).await;
-    slept.map_err(|error| Error::failed(format!("a client stopped: {error}"), ""))
+    slept.map_err(|error| Error::failed(format!("a client failed: {error}"), ""))
 }
 
-/// Microseconds up to [`LONGEST`], with three digits.
+/// Records microseconds up to [`LONGEST`] with three significant digits.
 fn histogram() -> Result<Histogram<u64>, Error> {
-    Histogram::new_with_max(LONGEST, 3).map_err(|error| Error::failed(format!("cannot measure: {error}"), ""))
+    Histogram::new_with_max(LONGEST, 3)
+        .map_err(|error| Error::failed(format!("failed to create the latency histogram: {error}"), ""))
 }
 
 /// Writes to one partition.
@@ -319,7 +321,7 @@ struct Worker {
     codec: Codec,
     pool: Bytes,
     size: usize,
-    /// Records of a batch, at the most.
+    /// Maximum records per batch.
     most: u32,
     /// Records per second.
     rate: Option<f64>,
@@ -338,7 +340,7 @@ impl Worker {
             if now >= until {
                 return Ok(latencies);
             }
-            // What is due by now goes together.
+            // Batch all records that are due.
             let count = (1..u64::from(self.most)).find(|more| due(sent + more).is_some_and(|at| at > now));
             let count = count.unwrap_or(u64::from(self.most));
             let records: Vec<Record> = (0..count).map(|at| self.record(sent + at)).collect();
@@ -356,7 +358,7 @@ impl Worker {
     }
 
     fn record(&self, number: u64) -> Record {
-        // Values differ, so that compression does not find the same one again and again.
+        // Vary the values, so that compression does not see duplicates.
         let at = (number as usize).wrapping_mul(997) % POOL;
         let value = self.pool.slice(at..at + self.size);
         Record { timestamp: now_ms(), value: Some(value), ..Record::default() }
@@ -367,7 +369,7 @@ impl Worker {
 mod tests {
     use super::*;
 
-    /// Time goes on between two looks at the clock.
+    /// Time advances between two clock reads.
     #[test]
     fn what_is_nearly_due_is_waited_for() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();

@@ -1,4 +1,4 @@
-//! The command line: what holds for every verb, and the nouns.
+//! Global options and the command tree.
 
 use clap::{ArgMatches, Args, CommandFactory, Parser};
 
@@ -13,7 +13,7 @@ use crate::{
 
 const HEADING: &str = "Output";
 
-/// Administers a cluster that speaks Kafka's protocol.
+/// Administer a Millrace or Apache Kafka cluster.
 #[derive(Debug, Parser)]
 #[command(name = "millrace", version, about, after_help = after_help(), max_term_width = 120)]
 pub struct Cli {
@@ -25,20 +25,20 @@ pub struct Cli {
     pub command: Command,
 }
 
-/// How answers are shown.
+/// Output options.
 #[derive(Debug, Clone, Copy, Args)]
 struct Show {
-    /// Format of the answer; that of json and yaml stays as it is from version to version
+    /// Output format; json and yaml are stable across versions
     #[arg(long, short, global = true, help_heading = HEADING, value_name = "FORMAT", value_enum, default_value_t)]
     output: Format,
 
-    /// Never use colors; the same as NO_COLOR=1
+    /// Disable colors, like NO_COLOR=1
     #[arg(long, global = true, help_heading = HEADING)]
     no_color: bool,
 }
 
 noun! {
-    /// What to do.
+    /// The top-level commands.
     Command {
         Produce(produce::Produce),
         Consume(consume::Consume),
@@ -69,7 +69,7 @@ noun! {
 }
 
 impl Cli {
-    /// What the verb works with.
+    /// Builds the subcommand's context.
     pub fn cx(&self, typed: &ArgMatches) -> Cx {
         let definition = Definition { command: Cli::command, examples: Command::examples };
         Cx::new(self.access.clone().settle(typed), Output::new(self.show.output, self.show.no_color), definition)
@@ -91,7 +91,7 @@ mod tests {
         Cli::command().debug_assert();
     }
 
-    /// Verbs below a command, with their words.
+    /// Collects the paths of all subcommands below `command`.
     fn verbs(command: &clap::Command, before: &[String], found: &mut Vec<Vec<String>>) {
         for inner in command.get_subcommands() {
             let words = [before, &[inner.get_name().to_owned()]].concat();
@@ -104,7 +104,7 @@ mod tests {
         }
     }
 
-    /// Verbs that only look.
+    /// Read-only subcommands.
     const LOOK: &str = "list describe explain get diff test plan status history brokers controllers features log-dirs \
                         doctor api-versions completion reference verify dump";
 
@@ -131,7 +131,7 @@ mod tests {
         for (words, examples) in examples {
             assert!(!examples.is_empty(), "{words:?} has no example");
             let typed = format!("millrace {}", words.join(" "));
-            // `cluster brokers` is `broker list` too, and both are shown.
+            // `cluster brokers` is an alias of `broker list`, and shows examples of both.
             assert!(examples.iter().any(|example| example.line.contains(&typed)), "{typed}: {examples:?}");
         }
     }

@@ -7,7 +7,7 @@ use crate::command::{Cx, Example, Verb, example};
 use crate::error::Error;
 use crate::output::{Silent, print};
 
-/// Print a script that completes commands and options in a shell.
+/// Print a shell completion script.
 #[derive(Debug, Args)]
 pub struct Completion {
     shell: Shell,

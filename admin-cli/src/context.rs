@@ -1,4 +1,4 @@
-//! `millrace context`: clusters by name.
+//! `millrace context`.
 
 use clap::Args;
 use serde::Serialize;
@@ -11,18 +11,18 @@ use crate::output::{Answer, Columns, Page, Row};
 use crate::terminal::{Consent, DryRun};
 
 noun! {
-    /// Know several clusters by name, with their settings and passwords.
+    /// Save connection settings and credentials of clusters under a name.
     ///
-    /// They are kept in millrace/contexts.yaml under $XDG_CONFIG_HOME or ~/.config, which only you can read.
+    /// Contexts are stored in millrace/contexts.yaml under $XDG_CONFIG_HOME or ~/.config, readable only by you.
     Context { List(List), Add(Add), Use(Use), Remove(Remove) }
 }
 
-/// What was done to a context, or would be.
+/// The result of a context change.
 #[derive(Debug, Serialize)]
 pub struct Done {
     name: String,
     dry_run: bool,
-    /// Whether it is the one in use then.
+    /// Whether it is the default context afterwards.
     current: bool,
     #[serde(skip)]
     told: String,
@@ -39,7 +39,7 @@ impl Answer for Done {
     }
 }
 
-/// Writes the contexts, unless they are only tried.
+/// Saves the contexts, except in a dry run.
 fn settle(contexts: &Contexts, only: DryRun, (name, current, told): (String, bool, String)) -> Result<Done, Error> {
     if !only.dry_run {
         contexts.write()?;
@@ -47,15 +47,15 @@ fn settle(contexts: &Contexts, only: DryRun, (name, current, told): (String, boo
     Ok(Done { name, dry_run: only.dry_run, current, told })
 }
 
-/// Remember a cluster: its address, and the settings of --command-config.
+/// Save a cluster's address and the settings of --command-config as a context.
 #[derive(Debug, Args)]
 pub struct Add {
-    /// How it shall be called
+    /// Context name
     name: String,
-    /// A further setting of a Kafka client, may be repeated
+    /// An additional Kafka client setting (repeatable)
     #[arg(long, short = 'c', value_name = "KEY=VALUE", value_parser = setting)]
     config: Vec<(String, String)>,
-    /// Replace the context if it is there
+    /// Replace the context if it exists
     #[arg(long)]
     replace: bool,
     #[command(flatten)]
@@ -74,14 +74,14 @@ impl Verb for Add {
     async fn run(self, cx: &mut Cx) -> Result<Done, Error> {
         let mut contexts = Contexts::read()?;
         if contexts.contexts.contains_key(&self.name) && !self.replace {
-            let remedy = "--replace puts the new settings in its place.";
-            return Err(Error::failed(format!("context {} is there already", self.name), remedy));
+            let remedy = "Use --replace to overwrite it.";
+            return Err(Error::failed(format!("context {} already exists", self.name), remedy));
         }
         let mut properties = cx.access().given()?;
         properties.extend(self.config);
         absolute(&mut properties)?;
         if !properties.contains_key("bootstrap.servers") {
-            let remedy = "Name it with --bootstrap-server host:port.";
+            let remedy = "Set it with --bootstrap-server host:port.";
             return Err(Error::usage(format!("context {} has no address", self.name), remedy));
         }
         contexts.contexts.insert(self.name.clone(), properties);
@@ -94,7 +94,7 @@ impl Verb for Add {
     }
 }
 
-/// Choose the cluster that is meant where nothing else is said.
+/// Select the default context.
 #[derive(Debug, Args)]
 pub struct Use {
     name: String,
@@ -123,7 +123,7 @@ impl Verb for Use {
     }
 }
 
-/// Forget a cluster, its settings and its passwords.
+/// Delete a context with its settings and credentials.
 #[derive(Debug, Args)]
 pub struct Remove {
     name: String,
@@ -145,18 +145,18 @@ impl Verb for Remove {
             return Err(unknown_context(&self.name));
         }
         if !self.only.dry_run {
-            self.consent.ask(&format!("The settings of context {} and its passwords will be gone.", self.name))?;
+            self.consent.ask(&format!("The settings and credentials of context {} will be deleted.", self.name))?;
         }
         contexts.current = contexts.current.filter(|current| *current != self.name);
         settle(&contexts, self.only, (self.name, false, "forgotten".to_owned()))
     }
 }
 
-/// List the clusters that are known.
+/// List contexts.
 #[derive(Debug, Args)]
 pub struct List {}
 
-/// A context; its other settings are secrets, or may be.
+/// A context. Its other settings are omitted because they may be secrets.
 #[derive(Debug, Serialize)]
 pub struct Listed {
     name: String,

@@ -15,16 +15,16 @@ use crate::output::{Answer, Page};
 use crate::terminal::{Consent, DryRun};
 
 noun! {
-    /// Choose who leads partitions.
+    /// Elect partition leaders.
     Leader { Elect(Elect) }
 }
 
-/// Give leadership back to the preferred replicas.
+/// Elect the preferred replicas as leaders.
 #[derive(Debug, Args)]
 pub struct Elect {
-    /// The topics; all of them when none is named
+    /// Topic names [default: all topics]
     topics: Vec<String>,
-    /// Let a replica lead that may lack records, where no other can; such records are lost
+    /// Elect an out-of-sync replica if no other is available; this can lose records
     #[arg(long, requires = "topics")]
     unclean: bool,
     #[command(flatten)]
@@ -33,12 +33,12 @@ pub struct Elect {
     only: DryRun,
 }
 
-/// Partitions that have a new leader, or would have one.
+/// The partitions that got a new leader, or would in a dry run.
 #[derive(Debug, Serialize)]
 pub struct Elected {
     dry_run: bool,
     partitions: Vec<Partition>,
-    /// How many could not get one.
+    /// The number of failed elections.
     refused: usize,
 }
 
@@ -103,8 +103,9 @@ impl Elect {
     async fn hold(&self, client: &Client) -> Result<ElectLeadersResponse, Error> {
         if self.unclean {
             let topics = self.topics.join(", ");
-            self.consent
-                .ask(&format!("Where no replica of {topics} has everything, acknowledged records will be lost."))?;
+            self.consent.ask(&format!(
+                "Partitions of {topics} without an up-to-date replica will lose acknowledged records."
+            ))?;
         }
         let wanted = match self.topics.is_empty() {
             true => None,

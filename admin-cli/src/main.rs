@@ -1,4 +1,4 @@
-//! `millrace`: administers a cluster that speaks Kafka's protocol.
+//! `millrace`: the administration CLI for Millrace and Apache Kafka clusters.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod acl;
@@ -61,14 +61,14 @@ fn main() -> ExitCode {
     exit.into()
 }
 
-/// Does what one command line says.
+/// Runs one command line.
 fn run(typed: Vec<OsString>) -> Exit {
     let typed = Cli::command().get_matches_from(typed);
     let cli = Cli::from_arg_matches(&typed).unwrap_or_else(|error| error.exit());
     let mut cx = cli.cx(&typed);
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return complain(&Error::failed(format!("cannot start: {error}"), "")),
+        Err(error) => return complain(&Error::failed(format!("failed to start: {error}"), "")),
     };
     let interrupts = cx.interrupts();
     let outcome = runtime.block_on(async {
@@ -78,7 +78,7 @@ fn run(typed: Vec<OsString>) -> Exit {
             outcome = cli.command.run(&mut cx) => outcome,
         }
     });
-    // A thread that still reads from a terminal is not waited for.
+    // Do not wait for a thread that is blocked reading the terminal.
     runtime.shutdown_background();
     cx.end(outcome)
 }

@@ -19,20 +19,20 @@ use crate::rebalance::{How, Pace, place};
 use crate::terminal::DryRun;
 
 noun! {
-    /// Give partitions other replicas.
+    /// Reassign partition replicas.
     Reassign { Start(Start), Status(Status), Cancel(Cancel) }
 }
 
-/// Give a partition other replicas; the first one is to lead.
+/// Reassign a partition. The first replica is the preferred leader.
 ///
-/// The cluster goes on with it when this command ends. Apache Kafka does, too, but without a limit when `--no-wait` is given.
+/// The reassignment continues if this command exits. On Apache Kafka, it is not throttled with `--no-wait`.
 #[derive(Debug, Args)]
 pub struct Start {
-    /// The topic
+    /// Topic name
     topic: String,
-    /// Index of the partition
+    /// Partition number
     partition: i32,
-    /// Ids of brokers, separated by commas
+    /// Comma-separated broker IDs
     #[arg(long, value_delimiter = ',', required = true)]
     replicas: Vec<i32>,
     #[command(flatten)]
@@ -41,15 +41,15 @@ pub struct Start {
     way: Way,
 }
 
-/// A partition that has moved, moves now, or would.
+/// The result of starting a reassignment.
 #[derive(Debug, Serialize)]
 pub struct Started {
     #[serde(flatten)]
     placed: Placed,
     dry_run: bool,
-    /// Whether the replicas are there.
+    /// Whether the reassignment has completed.
     arrived: bool,
-    /// The operation that goes on; null if nothing does, and for Apache Kafka.
+    /// The running operation; null if there is none, and on Apache Kafka.
     operation: Option<i64>,
 }
 
@@ -62,7 +62,7 @@ impl Answer for Started {
         };
         page.say(format_args!("partition {} {moves} to {}", self.placed.name(), list(&self.placed.replicas)));
         if let Some(id) = self.operation {
-            page.say(format_args!("`millrace operation describe {id}` shows how far it is"));
+            page.say(format_args!("check its progress with `millrace operation describe {id}`"));
         }
     }
 
@@ -98,10 +98,11 @@ impl Verb for Start {
     }
 }
 
-/// Where the cluster does not do it by itself. Limits that somebody else has set for copying stay as they are.
+/// Runs the reassignment from the client, for clusters without operations. Leaves other throttles unchanged.
 async fn by_hand(cx: &mut Cx, wanted: &Placed, rate: Option<u64>) -> Result<(), Error> {
     cx.meanwhile(format!(
-        "The partition goes on moving, within the limit that was set: `millrace reassign status` shows it, `millrace reassign cancel {}` takes it back, and `millrace rebalance cancel` lifts the limit.",
+        "The reassignment continues with its throttle. `millrace reassign status` shows it, `millrace \
+             reassign cancel {}` reverts it, and `millrace rebalance cancel` removes the throttle.",
         wanted.topic
     ));
     let client = cx.cluster().await?;
@@ -122,7 +123,7 @@ async fn by_hand(cx: &mut Cx, wanted: &Placed, rate: Option<u64>) -> Result<(), 
     prefer(client, std::slice::from_ref(wanted)).await
 }
 
-/// Moves this partition, and waits for no other.
+/// Reassigns this partition without waiting for others.
 async fn arrive(client: &Client, wanted: &Placed) -> Result<(), Error> {
     begin(client, std::slice::from_ref(wanted)).await?;
     let mut under_way = moving(client).await?;
@@ -130,7 +131,7 @@ async fn arrive(client: &Client, wanted: &Placed) -> Result<(), Error> {
     carry_out(client, &[], 0, &under_way).await
 }
 
-/// Show reassignments that are under way.
+/// List reassignments in progress.
 #[derive(Debug, Args)]
 pub struct Status {}
 
@@ -144,21 +145,20 @@ impl Verb for Status {
     }
 }
 
-/// Give up reassignments that are under way: the replicas of before stay.
+/// Cancel reassignments in progress and keep the original replicas.
 #[derive(Debug, Args)]
 pub struct Cancel {
-    /// The topics; all of them when none is named
+    /// Topic names [default: all topics]
     topics: Vec<String>,
     #[command(flatten)]
     only: DryRun,
 }
 
-/// Reassignments that were given up, or would be.
 #[derive(Debug, Serialize)]
 pub struct Cancelled {
     dry_run: bool,
     reassignments: Vec<Moving>,
-    /// Operations that are still to move partitions.
+    /// Operations with partitions still to move.
     operations: Vec<i64>,
 }
 
@@ -170,7 +170,7 @@ impl Answer for Cancelled {
             (count, false) => page.say(format_args!("{count} reassignment(s) cancelled")),
         }
         for id in &self.operations {
-            page.say(format_args!("operation {id} is not over; `millrace operation cancel {id}` ends it"));
+            page.say(format_args!("operation {id} has not finished; cancel it with `millrace operation cancel {id}`"));
         }
     }
 

@@ -1,4 +1,4 @@
-//! `millrace reference`: what packages and tests need to know about the command line.
+//! `millrace reference`: describes the command tree for packaging and tests.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,19 +11,19 @@ use crate::command::{Cx, Example, Verb, example};
 use crate::error::Error;
 use crate::output::{Columns, Row, list};
 
-/// List every verb with its examples, and write man pages and completions.
+/// List all commands with their examples, and generate man pages and shell completions.
 #[derive(Debug, Args)]
 #[command(hide = true)]
 pub struct Reference {
-    /// Folder for man pages, one for each verb
+    /// Output directory for man pages, one per command
     #[arg(long, value_name = "DIR")]
     man: Option<PathBuf>,
-    /// Folder for the scripts that complete commands, one for each shell
+    /// Output directory for completion scripts, one per shell
     #[arg(long, value_name = "DIR")]
     completions: Option<PathBuf>,
 }
 
-/// A verb.
+/// A subcommand and its examples.
 #[derive(Debug, Serialize)]
 pub struct Entry {
     command: Vec<String>,
@@ -60,7 +60,7 @@ impl Verb for Reference {
     }
 }
 
-/// Writes files into a folder, which need not exist.
+/// Writes files into a directory, creating it if needed.
 fn into(dir: &Path, write: impl FnOnce(&Path) -> io::Result<()>) -> Result<(), Error> {
     let written = std::fs::create_dir_all(dir).and_then(|()| write(dir));
     written.map_err(|error| Error::failed(format!("{}: {error}", dir.display()), ""))

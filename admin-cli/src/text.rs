@@ -2,8 +2,8 @@
 
 use millrace_metadata::names::escape_controls;
 
-/// The text with its control characters spelled out. Every client chooses the ids of itself and its group, and must not
-/// steer an operator's terminal with them, or add lines to an answer.
+/// Escapes control characters. Clients choose their own client and group IDs, which must not control an operator's
+/// terminal or add lines to the output.
 pub fn visible(text: String) -> String {
     escape_controls(&text).into_owned()
 }
@@ -13,7 +13,7 @@ pub fn visible_lines(text: &str) -> String {
     text.split("\n  ").map(escape_controls).collect::<Vec<_>>().join("\n  ")
 }
 
-/// A few names in one line, and how many there are besides.
+/// Joins the first few names and counts the rest.
 pub fn some(names: impl IntoIterator<Item = String>) -> String {
     const SHOWN: usize = 3;
     let names: Vec<String> = names.into_iter().collect();

@@ -1,4 +1,4 @@
-//! Points in time as people type and read them.
+//! Parses and formats timestamps.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -11,19 +11,19 @@ pub fn now_ms() -> i64 {
     i64::try_from(now.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// Reads `2026-01-31T12:00:00Z`, `@` with milliseconds since 1970, or how long ago as in `90s`, `30m`, `2h`, `7d`. Returns
-/// milliseconds since 1970.
+/// Parses `2026-01-31T12:00:00Z`, `@` with epoch milliseconds, or an age such as `90s`, `30m`, `2h` or `7d`. Returns
+/// epoch milliseconds.
 pub fn moment(text: &str) -> Result<i64, String> {
     read(text, now_ms())
 }
 
-/// Milliseconds since 1970 as a person reads them.
+/// Formats epoch milliseconds.
 pub fn time(ms: i64) -> String {
     let time = OffsetDateTime::from_unix_timestamp_nanos(i128::from(ms) * 1_000_000).ok();
     time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_else(|| ms.to_string())
 }
 
-/// The same to the second.
+/// Formats epoch milliseconds to the second.
 pub fn second(ms: i64) -> String {
     time(ms - ms.rem_euclid(1000))
 }
@@ -39,7 +39,7 @@ fn read(text: &str, now: i64) -> Result<i64, String> {
         }
     }
     let at = OffsetDateTime::parse(text, &Rfc3339).map_err(|_| {
-        "expected a time as in 2026-01-31T12:00:00Z or @1769860800000, or how long ago as in 30m, 2h or 7d".to_owned()
+        "expected a time such as 2026-01-31T12:00:00Z or @1769860800000, or an age such as 30m, 2h or 7d".to_owned()
     })?;
     i64::try_from(at.unix_timestamp_nanos() / 1_000_000).map_err(|error| error.to_string())
 }

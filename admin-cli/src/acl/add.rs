@@ -8,15 +8,15 @@ use crate::command::{Cx, Example, Verb, example};
 use crate::error::Error;
 use crate::terminal::DryRun;
 
-/// Allow or deny something.
+/// Add ACLs that allow or deny operations on a resource.
 ///
-/// Consumers need read on the topic and on their group, producers write on the topic.
+/// A consumer needs read on the topic and on its group. A producer needs write on the topic.
 #[derive(Debug, Args)]
 pub struct Add {
-    /// Who; a name alone is that of a user, and '*' means everybody
+    /// Principal; a bare name means User:NAME, and '*' matches all users
     #[arg(value_parser = principal)]
     principal: String,
-    /// What, separated by commas: read, write, describe, create, delete, alter, all, …
+    /// Comma-separated operations: read, write, describe, create, delete, alter, all, …
     #[arg(value_parser = Operations::read)]
     operations: Operations,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! Access rules as they are typed and shown.
+//! Parsing and display of ACL bindings.
 
 use clap::Args;
 use millrace_metadata::acl::{Acl, CLUSTER_NAME, Operation, Pattern, Permission, ResourceKind, WILDCARD};
@@ -8,17 +8,17 @@ use serde::Serialize;
 use crate::error::Error;
 use crate::output::{Answer, Cell, Columns, Page, Row};
 
-/// A rule in an answer. Its words are Kafka's, in `snake_case`.
+/// An ACL in the output, using Kafka's terms in `snake_case`.
 #[derive(Debug, Clone, Serialize)]
 pub struct Rule {
     pub principal: String,
     /// `allow` or `deny`.
     pub permission: String,
     pub operation: String,
-    /// Kind and name of what the rule protects; `*` means all names.
+    /// The resource type and name; `*` matches all names.
     pub kind: String,
     pub name: String,
-    /// `literal`, or `prefixed` if all names that begin so are meant.
+    /// `literal` or `prefixed`.
     pub pattern: String,
     /// An address, a network, or `*`.
     pub host: String,
@@ -59,7 +59,7 @@ impl Row for Rule {
     }
 }
 
-/// Rules that came or went.
+/// The ACLs that were added or removed.
 #[derive(Debug, Serialize)]
 pub struct Changed {
     pub dry_run: bool,
@@ -82,21 +82,21 @@ impl Answer for Changed {
     }
 }
 
-/// What an operation is done to.
+/// The resource that an ACL applies to.
 #[derive(Debug, Clone, Args)]
 pub struct Resource {
     /// topic, group, cluster, transactional_id, delegation_token or user
     #[arg(value_parser = kind)]
     pub kind: ResourceKind,
-    /// Its name; the cluster needs none
+    /// Resource name; omit it for the cluster
     name: Option<String>,
 }
 
 impl Resource {
-    /// The name that the protocol knows.
+    /// The resource name as sent in requests.
     ///
     /// # Errors
-    /// If there is none.
+    /// If a required name is missing.
     pub fn name(&self) -> Result<String, Error> {
         match (&self.name, self.kind) {
             (Some(name), _) => Ok(name.clone()),
@@ -105,14 +105,14 @@ impl Resource {
                 let kind = snake(kind.name());
                 Err(Error::usage(
                     format!("which {kind}?"),
-                    format!("Name it after the word {kind}; '*' means all names."),
+                    format!("Give the name after {kind}; '*' matches all names."),
                 ))
             }
         }
     }
 }
 
-/// Operations separated by commas.
+/// A comma-separated list of operations.
 #[derive(Debug, Clone)]
 pub struct Operations(pub Vec<Operation>);
 
@@ -122,7 +122,7 @@ impl Operations {
     }
 }
 
-/// `AlterConfigs` as `alter_configs`.
+/// Converts `AlterConfigs` to `alter_configs`.
 pub fn snake(name: &str) -> String {
     let mut out = String::with_capacity(name.len() + 2);
     for (at, letter) in name.char_indices() {
@@ -134,7 +134,7 @@ pub fn snake(name: &str) -> String {
     out
 }
 
-/// Finds a word as Kafka's tools and documentation write it: `AlterConfigs`, `ALTER_CONFIGS`, `alter-configs`.
+/// Parses a name in any of Kafka's spellings: `AlterConfigs`, `ALTER_CONFIGS`, `alter-configs`.
 fn find<T: Copy>(all: &[T], name: fn(T) -> &'static str, text: &str) -> Result<T, String> {
     let plain = |text: &str| text.replace(['_', '-'], "").to_ascii_lowercase();
     let found = all.iter().find(|one| plain(name(**one)) == plain(text));
@@ -152,22 +152,20 @@ pub fn operation(text: &str) -> Result<Operation, String> {
     find(Operation::ALL, Operation::name, text)
 }
 
-/// `literal` or `prefixed`.
 pub fn pattern(text: &str) -> Result<Pattern, String> {
     find(Pattern::ALL, Pattern::name, text)
 }
 
-/// `allow` or `deny`.
 pub fn permission(text: &str) -> Result<Permission, String> {
     find(Permission::ALL, Permission::name, text)
 }
 
-/// A principal; a name alone is that of a user.
+/// Parses a principal; a bare name means a user.
 pub fn principal(text: &str) -> Result<String, String> {
     Ok(Principal::read(text).to_string())
 }
 
-/// The rules that a command line means.
+/// Builds the ACLs that the arguments describe.
 pub fn rules(principal: &str, operations: &Operations, resource: &Resource, how: &How) -> Result<Vec<Acl>, Error> {
     let name = resource.name()?;
     let one = |operation: &Operation| Acl {
@@ -182,16 +180,16 @@ pub fn rules(principal: &str, operations: &Operations, resource: &Resource, how:
     Ok(operations.0.iter().map(one).collect())
 }
 
-/// What is special about a rule.
+/// Options that modify an ACL.
 #[derive(Debug, Clone, Args)]
 pub struct How {
-    /// Deny it, whatever other rules allow
+    /// Deny instead of allow; a deny ACL overrides all allow ACLs
     #[arg(long)]
     deny: bool,
-    /// For all names that begin so
+    /// Match all resource names with this prefix
     #[arg(long)]
     prefixed: bool,
-    /// Only from this address, or from this network as 10.0.0.0/8 [default: from everywhere]
+    /// Client IP address, or a network such as 10.0.0.0/8 [default: all hosts]
     #[arg(long)]
     host: Option<String>,
 }

@@ -7,37 +7,37 @@ use super::binding::{Rule, kind, operation, permission, principal};
 use crate::command::{Cx, Example, Verb, example};
 use crate::error::Error;
 
-/// List access rules: all of them, or those that cover a resource.
+/// List all ACLs, or those that match a resource.
 #[derive(Debug, Args)]
 pub struct List {
     #[command(flatten)]
     which: Which,
 }
 
-/// Chooses rules.
+/// ACL filter options.
 #[derive(Debug, Args)]
 pub struct Which {
-    /// Only for topic, group, cluster, transactional_id, delegation_token or user
+    /// Filter by resource type: topic, group, cluster, transactional_id, delegation_token or user
     #[arg(value_parser = kind)]
     kind: Option<ResourceKind>,
-    /// Only for the one of this name
+    /// Filter by resource name
     name: Option<String>,
-    /// Only for this principal; a name alone is that of a user
+    /// Filter by principal; a bare name means User:NAME
     #[arg(long, value_parser = principal)]
     principal: Option<String>,
-    /// Only for this operation
+    /// Filter by operation
     #[arg(long, value_parser = operation)]
     operation: Option<Operation>,
-    /// Only with exactly this host
+    /// Filter by host (exact match)
     #[arg(long)]
     host: Option<String>,
-    /// Only those that allow, or only those that deny
+    /// Filter by permission type
     #[arg(long, value_parser = permission)]
     permission: Option<Permission>,
 }
 
 impl Which {
-    /// Whether nothing is chosen.
+    /// Whether no filter is set.
     pub fn is_all(&self) -> bool {
         self.kind.is_none()
             && self.principal.is_none()
@@ -46,7 +46,7 @@ impl Which {
             && self.permission.is_none()
     }
 
-    /// The filter, where `pattern` says how the name is meant.
+    /// Builds the filter; `pattern` selects how the name is matched.
     pub fn filter(self, pattern: PatternFilter) -> AclFilter {
         let cluster = (self.kind == Some(ResourceKind::Cluster)).then(|| CLUSTER_NAME.to_owned());
         AclFilter {

@@ -1,4 +1,4 @@
-//! `millrace acl`: who may do what.
+//! `millrace acl`.
 
 mod add;
 mod binding;
@@ -9,10 +9,10 @@ mod test;
 use crate::command::noun;
 
 noun! {
-    /// See, change and try out access rules.
+    /// List, add, remove and test ACLs.
     ///
-    /// A rule allows or denies a principal an operation on a resource. One that denies stands over all that allow, and who
-    /// may read, write, delete or alter something may also describe it.
+    /// An ACL allows or denies a principal an operation on a resource. Deny overrides allow. Allowing read, write,
+    /// delete or alter also allows describe.
     Acl {
         List(list::List),
         Add(add::Add),

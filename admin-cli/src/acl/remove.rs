@@ -10,14 +10,14 @@ use crate::error::Error;
 use crate::output::listed;
 use crate::terminal::{Consent, DryRun};
 
-/// Remove access rules.
+/// Remove ACLs.
 ///
-/// A name means the rules with exactly that name, and not others that cover it as well.
+/// A resource name selects only the ACLs with exactly that name, not wildcard or prefixed ACLs that also match it.
 #[derive(Debug, Args)]
 pub struct Remove {
     #[command(flatten)]
     which: Which,
-    /// Only literal rules, or only prefixed ones
+    /// Filter by pattern type
     #[arg(long, value_parser = pattern)]
     pattern: Option<Pattern>,
     #[command(flatten)]
@@ -39,14 +39,14 @@ impl Verb for Remove {
         if self.which.is_all() {
             return Err(Error::usage(
                 "which rules?",
-                "Name a resource, or choose with --principal, --operation, --host or --permission.",
+                "Name a resource, or filter with --principal, --operation, --host or --permission.",
             ));
         }
         let client = cx.cluster().await?;
         let pattern = self.pattern.map_or(PatternFilter::Any, PatternFilter::Only);
         let mut doomed = client.describe_acls(&self.which.filter(pattern)).await?;
         if !self.only.dry_run && !doomed.is_empty() {
-            self.consent.ask(&format!("These access rules will be gone:{}", listed(doomed.iter().map(sentence))))?;
+            self.consent.ask(&format!("These ACLs will be removed:{}", listed(doomed.iter().map(sentence))))?;
             doomed = client.delete_acls(&doomed).await?;
         }
         let rules = doomed.iter().map(Rule::from).collect();
@@ -54,7 +54,7 @@ impl Verb for Remove {
     }
 }
 
-/// A rule in one line.
+/// Formats an ACL as one line.
 pub fn sentence(acl: &Acl) -> String {
     let rule = Rule::from(acl);
     let all = if rule.pattern == "prefixed" { "…" } else { "" };

@@ -20,26 +20,25 @@ use crate::output::{Answer, Cell, Page, list};
 const SUPER_USERS: &str = "super.users";
 const OPEN: &str = "allow.everyone.if.no.acl.found";
 
-/// Say whether somebody may do something, and which rule decides.
+/// Check whether a principal may perform an operation, and show the deciding ACL.
 ///
-/// The rules of the cluster are judged here, as its brokers judge them. The answer counts, not the exit code: that is 0 for
-/// a no as well.
+/// The command evaluates the cluster's ACLs locally, as the brokers do. The exit code is 0 even if access is denied.
 #[derive(Debug, Args)]
 pub struct Test {
-    /// Who; a name alone is that of a user
+    /// Principal; a bare name means User:NAME
     #[arg(value_parser = principal)]
     principal: String,
-    /// What: read, write, describe, create, delete, alter, …
+    /// Operation: read, write, describe, create, delete, alter, …
     #[arg(value_parser = operation)]
     operation: Operation,
     #[command(flatten)]
     resource: Resource,
-    /// The address that the client would come from
+    /// Client IP address
     #[arg(long, default_value = "127.0.0.1")]
     host: IpAddr,
 }
 
-/// The verdict.
+/// The authorization decision.
 #[derive(Debug, Serialize)]
 pub struct Ruling {
     principal: String,
@@ -48,14 +47,14 @@ pub struct Ruling {
     kind: String,
     name: String,
     allowed: bool,
-    /// What decides: `rule`, `no_authorizer`, `super_user`, `open_resource` allow; `rule`, `no_rule_allows` and
-    /// `no_rule_covers` deny.
+    /// The reason. Allowed by `rule`, `no_authorizer`, `super_user` or `open_resource`; denied by `rule`,
+    /// `no_rule_allows` or `no_rule_covers`.
     decides: &'static str,
-    /// The rule that decides; null if none does.
+    /// The deciding ACL, if any.
     rule: Option<Rule>,
-    /// All rules that cover the resource.
+    /// All ACLs that match the resource.
     covering: Vec<Rule>,
-    /// Settings of the brokers that could decide otherwise, and that they do not show.
+    /// Broker settings that could change the decision but are not reported.
     hidden: Vec<&'static str>,
 }
 
@@ -63,11 +62,11 @@ impl Answer for Ruling {
     fn page(&self, page: &mut Page) {
         let verdict = if self.allowed { Cell::good("allowed") } else { Cell::bad("denied") };
         let why = match self.decides {
-            "no_authorizer" => "the brokers have no authorizer, so that everybody may do everything",
-            "super_user" => "the brokers' super.users names the principal",
-            "open_resource" => "no rule covers the resource, and allow.everyone.if.no.acl.found is set",
+            "no_authorizer" => "the brokers have no authorizer, so all operations are allowed",
+            "super_user" => "the principal is in the brokers' super.users",
+            "open_resource" => "no ACL matches the resource, and allow.everyone.if.no.acl.found is set",
             "no_rule_covers" => "no rule covers the resource",
-            "no_rule_allows" => "rules cover the resource, and none of them allows it",
+            "no_rule_allows" => "ACLs match the resource, but none allows the operation",
             _ if self.allowed => "this rule allows it, and none denies it",
             _ => "this rule denies it, whatever others allow",
         };
@@ -83,13 +82,13 @@ impl Answer for Ruling {
             page.table(std::slice::from_ref(rule));
         } else if !self.covering.is_empty() {
             page.gap();
-            page.say("Rules that cover the resource:");
+            page.say("Matching ACLs:");
             page.table(&self.covering);
         }
         if !self.hidden.is_empty() {
             page.gap();
             let hidden = list(&self.hidden).replace(',', " and ");
-            page.say(format_args!("The brokers do not show {hidden}, which may allow more."));
+            page.say(format_args!("The brokers do not report {hidden}, which may grant more access."));
         }
     }
 
@@ -116,7 +115,7 @@ impl Verb for Test {
             name: Some(name.clone()),
             ..ALL_ACLS
         };
-        // Who may create in the cluster may create every topic (`KafkaApis.handleCreateTopics`).
+        // Create on the cluster allows creating any topic (`KafkaApis.handleCreateTopics`).
         let by_cluster = self.operation == Operation::Create && self.resource.kind == acl::ResourceKind::Topic;
         let (mut of_cluster, mut hidden) = (Vec::new(), Vec::new());
         let (authorizer, rules) = match client.describe_acls(&covering).await.map_err(Error::from) {
@@ -161,7 +160,7 @@ impl Verb for Test {
     }
 }
 
-/// What the answer says of the grounds.
+/// The reason as it appears in the output.
 fn told(grounds: Grounds<'_>) -> (&'static str, Option<Rule>) {
     match grounds {
         Grounds::Unguarded => ("no_authorizer", None),
@@ -170,20 +169,20 @@ fn told(grounds: Grounds<'_>) -> (&'static str, Option<Rule>) {
         Grounds::Allowed(acl) | Grounds::Denied(acl) => ("rule", Some(acl.into())),
         Grounds::NotAllowed => ("no_rule_allows", None),
         Grounds::Uncovered => ("no_rule_covers", None),
-        // Only a broker has access keys, and only its tests an authorizer that denies everything.
+        // Access keys exist only inside a broker, and the deny-all authorizer only in its tests.
         Grounds::Policy(_) | Grounds::NoKey | Grounds::NoPolicy | Grounds::Nobody => ("policy", None),
     }
 }
 
-/// What holds where no rule does, with the names of what the brokers do not tell: Apache Kafka's tell only that these settings
-/// are set, because nobody but the authorizer knows them.
+/// Fetches the policy that applies without a matching ACL, and the names of unreported settings. Apache Kafka only
+/// reports that these settings are set, because only the authorizer defines them.
 async fn policy(client: &Client) -> Result<(Policy, Vec<&'static str>), Error> {
     let id = client.brokers().await?;
     let id = id.first().map_or_else(String::new, |broker| broker.id.to_string());
     let broker = ConfigResource::new(ResourceKind::Broker, id);
     let told = match settings(client, &broker, &[SUPER_USERS.to_owned(), OPEN.to_owned()]).await {
         Ok(told) => told,
-        // Who may see rules need not see settings.
+        // The user may be allowed to describe ACLs but not configs.
         Err(Error::Refused { .. }) => return Ok((Policy::default(), vec![SUPER_USERS, OPEN])),
         Err(error) => return Err(error),
     };

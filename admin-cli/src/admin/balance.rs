@@ -1,4 +1,4 @@
-//! Replicas and leaders spread evenly, with few moves.
+//! Balances replicas and leaders with few moves.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,46 +8,46 @@ use millrace_client::TopicPartition;
 
 use super::placement::{Placed, Racks, rack_mates};
 
-/// What is to be even.
+/// A balancing goal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Goal {
-    /// No rack holds two replicas of a partition where another has none.
+    /// Spread the replicas of each partition across racks.
     Racks,
-    /// Brokers hold equally many bytes.
+    /// Balance bytes per broker.
     Disk,
-    /// Brokers hold equally many replicas.
+    /// Balance replicas per broker.
     Replicas,
-    /// Brokers lead equally many partitions.
+    /// Balance leaders per broker.
     Leaders,
 }
 
-/// All loads together, for each goal.
+/// The total load for each goal.
 const WHOLE: i64 = 1_000_000_000;
-/// Brokers that differ by less than this part of the average are left alone.
+/// Brokers that differ by less than this fraction of the average count as balanced.
 const TENTH: i64 = 10;
-/// Goals that are about what brokers hold, the hardest one first.
+/// The goals that depend on replica placement, hardest first.
 const HELD: [Goal; 2] = [Goal::Disk, Goal::Replicas];
 
-/// Shares of all bytes and of all replicas, as in [`HELD`]; 0 where that is no goal.
+/// Shares of all bytes and all replicas, in the order of [`HELD`]; 0 for a disabled goal.
 type Load = [i64; HELD.len()];
 
-/// What is known of the cluster.
+/// The cluster state to balance.
 pub struct Scene<'a> {
     pub all: &'a [Placed],
-    /// Bytes of one replica of each partition.
+    /// The size of one replica of each partition.
     pub bytes: &'a BTreeMap<TopicPartition, u64>,
     pub targets: &'a Racks,
-    /// The only broker that gets anything, where it is for one alone.
+    /// If set, replicas move only to this broker.
     pub only_to: Option<i32>,
 }
 
-/// Returns the partitions that change, with the replicas that they have then.
+/// Returns the changed partitions with their new replicas.
 pub fn balance(scene: &Scene<'_>, goals: &[Goal]) -> Vec<Placed> {
     let mut plan = Plan::new(scene, goals);
     if goals.contains(&Goal::Racks) {
         plan.spread_over_racks();
     }
-    // Each move makes the loads more even; the bound is for those that would take forever to become perfect.
+    // Every move improves the balance. The bound stops slow convergence.
     for goal in 0..HELD.len() {
         plan.stuck.clear();
         for _ in 0..scene.all.iter().map(|placed| placed.replicas.len()).sum() {
@@ -70,7 +70,7 @@ struct Plan<'a> {
     weights: Vec<Load>,
     /// By broker.
     loads: BTreeMap<i32, Load>,
-    /// Brokers of which the first has nothing for the second, as long as both hold what they do.
+    /// Source and target pairs with no useful move, valid until either broker's replicas change.
     stuck: BTreeSet<(i32, i32)>,
 }
 
@@ -100,7 +100,7 @@ impl<'a> Plan<'a> {
         self.stuck.retain(|(giver, taker)| ![from, to].iter().any(|id| id == giver || id == taker));
     }
 
-    /// Brokers that may get something, those with the least load first.
+    /// Eligible target brokers, least loaded first.
     fn takers(&self, load: impl Fn(&Load) -> i64) -> Vec<i32> {
         let may = |id: &&i32| self.scene.only_to.is_none_or(|only| only == **id);
         let mut takers: Vec<i32> = self.scene.targets.keys().filter(may).copied().collect();
@@ -113,7 +113,7 @@ impl<'a> Plan<'a> {
         for at in 0..self.now.len() {
             loop {
                 let replicas = &self.now[at].replicas;
-                // The leader stays where it is if it can.
+                // Prefer not to move the leader.
                 let doubled = replicas.iter().rev().copied().find(|id| rack_mates(racks, replicas, *id) > 0);
                 let Some(from) = doubled else { break };
                 let free = |id: &i32| !replicas.contains(id) && rack_mates(racks, replicas, *id) == 0;
@@ -127,8 +127,8 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// Moves one replica from a broker with much to one with little of what a goal is about, if that makes all of them more
-    /// even, whatever else is a goal.
+    /// Moves one replica from a heavily to a lightly loaded broker for one goal, if that improves the balance over all
+    /// goals.
     fn move_one(&mut self, goal: usize) -> bool {
         let average = self.loads.values().map(|load| load[goal]).sum::<i64>() / self.loads.len().max(1) as i64;
         let mut givers: Vec<(i64, i32)> = self.loads.iter().map(|(id, load)| (load[goal], *id)).collect();
@@ -152,7 +152,7 @@ impl<'a> Plan<'a> {
         false
     }
 
-    /// The partition whose move helps the most.
+    /// Finds the partition whose move improves the balance most.
     fn fitting(&self, goal: usize, from: i32, to: i32) -> Option<usize> {
         let racks = self.scene.targets;
         let load = |id: &i32| self.loads.get(id).copied().unwrap_or_default();
@@ -165,17 +165,17 @@ impl<'a> Plan<'a> {
                 && !replicas.contains(&to)
                 && rack_mates(racks, &others(), to) <= rack_mates(racks, replicas, from)
         };
-        // By how much the squares of all loads shrink together.
+        // The decrease in the sum of squared loads.
         let gain = |at: &usize| {
             let parts = self.weights[*at].iter().zip(much.iter().zip(little));
             parts.map(|(weight, (much, little))| i128::from(*weight) * i128::from(much - little - weight)).sum::<i128>()
         };
-        // Of several that help as much the smallest one is copied.
+        // On a tie, copy the smallest partition.
         let best = (0..self.now.len()).filter(fits).map(|at| (gain(&at), Reverse((self.weights[at], at)))).max();
         best.filter(|(gain, _)| *gain > 0).map(|(_, Reverse((_, at)))| at)
     }
 
-    /// Lets another replica lead one partition, if that makes the brokers more even. Nothing is copied for it.
+    /// Changes one partition's preferred leader if that improves the balance. Copies no data.
     fn swap_one_leader(&mut self) -> bool {
         let mut led: BTreeMap<i32, usize> = self.scene.targets.keys().map(|id| (*id, 0)).collect();
         self.now.iter().filter_map(|placed| placed.replicas.first()).for_each(|id| *led.entry(*id).or_default() += 1);
@@ -214,7 +214,7 @@ mod tests {
         racks.iter().map(|(id, rack)| (*id, (!rack.is_empty()).then(|| (*rack).to_owned()))).collect()
     }
 
-    /// Every partition as it is then.
+    /// The placement after applying the changes.
     fn then(all: &[Placed], sizes: &[u64], targets: &Racks, only_to: Option<i32>) -> Vec<Vec<i32>> {
         let bytes = sizes.iter().enumerate().map(|(at, size)| (("t".to_owned(), at as i32), *size)).collect();
         let changed = balance(&Scene { all, bytes: &bytes, targets, only_to }, &ALL);
@@ -235,7 +235,7 @@ mod tests {
         assert_eq!([1, 2, 3].map(|id| count(&now, id)), [6, 6, 6], "{now:?}");
         let leads = [1, 2, 3].map(|id| now.iter().filter(|replicas| replicas[0] == id).count());
         assert_eq!(leads, [3, 3, 3], "{now:?}");
-        // And then everything stays.
+        // Balancing again changes nothing.
         let all: Vec<Placed> = now.iter().enumerate().map(|(at, replicas)| placed(at as i32, replicas)).collect();
         assert_eq!(then(&all, &[10; 9], &racks(&[(1, ""), (2, ""), (3, "")]), None), now);
     }

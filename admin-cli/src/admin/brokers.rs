@@ -1,4 +1,4 @@
-//! The brokers that are registered, whether they work or not.
+//! Registered brokers, both live and fenced.
 
 use std::collections::BTreeMap;
 
@@ -10,27 +10,26 @@ use super::operations::drained;
 use crate::error::{Error, check};
 use crate::output::{Cell, Columns, Row};
 
-/// First version of DescribeCluster that tells of fenced brokers (KIP-1073).
+/// The first DescribeCluster version that reports fenced brokers (KIP-1073).
 const FIRST_WITH_FENCED: i16 = 2;
 
 /// The bit of `AclOperation.ALTER` in a set of operations (KIP-430).
 const ALTER: i32 = 1 << 7;
-/// In place of a set: the cluster does not tell.
+/// Marks authorized operations as not reported.
 const NOT_TOLD: i32 = i32::MIN;
 
-/// The cluster as its brokers see it.
+/// The cluster as reported by a broker.
 #[derive(Debug)]
 pub struct Cluster {
     pub id: String,
-    /// The node that Kafka's clients take for the controller.
+    /// The node reported to clients as the controller.
     pub controller: i32,
-    /// By id.
+    /// Sorted by ID.
     pub brokers: Vec<Registered>,
-    /// All topics.
+    /// Covers all topics.
     pub metadata: MetadataResponse,
 }
 
-/// A broker.
 #[derive(Debug, Clone, Serialize)]
 pub struct Registered {
     pub id: i32,
@@ -38,19 +37,18 @@ pub struct Registered {
     pub port: i32,
     pub rack: Option<String>,
     pub state: State,
-    /// No new replicas come to it, since `millrace broker drain`.
+    /// Set by `millrace broker drain`: the broker gets no new replicas.
     pub drained: bool,
-    /// Partitions that it leads, and those that it holds.
+    /// Leader and replica counts.
     pub leaders: usize,
     pub replicas: usize,
 }
 
-/// Whether it takes part.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
     Active,
-    /// Registered, and not heard of, or not ready yet.
+    /// Registered, but not sending heartbeats or not ready yet.
     Fenced,
 }
 
@@ -80,8 +78,8 @@ impl Row for Registered {
     }
 }
 
-/// Asks for the brokers, and for what this user may do to the cluster. Whether fenced brokers are among them, too: clusters
-/// before Kafka 4.0 do not tell of those.
+/// Fetches the brokers and the user's authorized cluster operations. Also returns whether fenced brokers are included,
+/// which needs Kafka 4.0 or later.
 pub async fn describe(client: &Client) -> Result<(DescribeClusterResponse, bool), Error> {
     let connection = client.any_broker().await?;
     let with_fenced = connection.version::<DescribeClusterRequest>()? >= FIRST_WITH_FENCED;
@@ -93,13 +91,12 @@ pub async fn describe(client: &Client) -> Result<(DescribeClusterResponse, bool)
     Ok((answer, with_fenced))
 }
 
-/// Whether this user may change the cluster; where it does not tell, it is to be tried.
+/// Whether the user may alter the cluster. True if the cluster does not report it.
 pub fn may_alter(cluster: &DescribeClusterResponse) -> bool {
     let allowed = cluster.cluster_authorized_operations;
     allowed == NOT_TOLD || allowed & ALTER != 0
 }
 
-/// Asks for the cluster.
 pub async fn cluster(client: &Client) -> Result<Cluster, Error> {
     let (answer, _) = describe(client).await?;
     let (metadata, drained) = (client.metadata(None).await?, drained(client).await?);

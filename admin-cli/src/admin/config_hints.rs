@@ -1,4 +1,4 @@
-//! What helps somebody whose settings were refused. Brokers only say that a name or a value is wrong.
+//! Hints for rejected settings. Brokers only report that a name or value is invalid.
 
 use millrace_metadata::config::{broker, check_value, group, nearest, topic};
 use millrace_metadata::{ErrorCode, ResourceKind};
@@ -6,12 +6,12 @@ use millrace_metadata::{ErrorCode, ResourceKind};
 use super::config_sources::definition;
 use crate::error::Error;
 
-/// Asks whether another setting was meant; `None` if there is one of this name, or none like it.
+/// Suggests a similar setting. `None` if the name is valid or nothing is similar.
 pub fn meant(kind: ResourceKind, key: &str) -> Option<String> {
     if definition(kind, key).is_some() {
         return None;
     }
-    // Topics and brokers have different names for the same thing.
+    // Topics and brokers use different names for the same setting.
     let name = match kind {
         ResourceKind::Topic => {
             let same = topic::TABLE.iter().find(|def| topic::synonyms(def.name).iter().any(|(name, _)| *name == key));
@@ -27,7 +27,7 @@ pub fn meant(kind: ResourceKind, key: &str) -> Option<String> {
     Some(format!("Did you mean {name}?"))
 }
 
-/// The refusal of these settings, with a remedy if one of them is visibly wrong.
+/// Adds a remedy to the error if one of the settings is recognizably wrong.
 pub fn advised(error: Error, kind: ResourceKind, settings: &[(String, String)]) -> Error {
     let Error::Refused { code: ErrorCode::InvalidConfig | ErrorCode::InvalidRequest, message, .. } = &error else {
         return error;

@@ -1,4 +1,4 @@
-//! What is set on a resource, where it comes from, and what it would be otherwise.
+//! A resource's settings, with their sources and fallback values.
 
 use millrace_client::{Broker, Client, str_bytes};
 use millrace_metadata::config::{ConfigDef, broker, find, group, topic};
@@ -41,7 +41,7 @@ impl Source {
         }
     }
 
-    /// For a person.
+    /// A human-readable name.
     pub fn words(self) -> &'static str {
         match self {
             Source::DynamicTopicConfig => "topic",
@@ -56,7 +56,7 @@ impl Source {
         }
     }
 
-    /// What is set on the resource itself.
+    /// The source of a value set directly on the resource.
     pub fn of(kind: ResourceKind, name: &str) -> Source {
         match kind {
             ResourceKind::Topic => Source::DynamicTopicConfig,
@@ -69,41 +69,40 @@ impl Source {
     }
 }
 
-/// A value under one of the names that a setting has.
+/// A value under one of a setting's names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Synonym {
     pub key: String,
-    /// Null if it is a secret.
+    /// Null if sensitive.
     pub value: Option<String>,
     pub source: Source,
-    /// The file with its line, the environment variable or, as `configuration production:3`, the revision that sets it; null for what is
-    /// set at run time, and for Apache Kafka.
+    /// The file and line, environment variable or revision (`configuration production:3`) that sets it. Null for
+    /// dynamic settings and on Apache Kafka.
     pub place: Option<String>,
 }
 
 impl Synonym {
-    /// Where it is set, for a person.
+    /// A human-readable origin.
     pub fn words(&self) -> &str {
         self.place.as_deref().unwrap_or(self.source.words())
     }
 }
 
-/// One setting.
 #[derive(Debug, Clone)]
 pub struct Setting {
     pub key: String,
-    /// What counts; none if nothing does, or if it is a secret.
+    /// The effective value; `None` if unset or sensitive.
     pub value: Option<String>,
     pub source: Source,
     pub read_only: bool,
     pub sensitive: bool,
-    /// The strongest first; the value itself is among them.
+    /// In order of precedence, including the effective value.
     pub synonyms: Vec<Synonym>,
     pub documentation: Option<String>,
 }
 
 impl Setting {
-    /// What counts where nobody sets anything.
+    /// The default value.
     pub fn default(&self, kind: ResourceKind) -> Option<String> {
         if self.source == Source::DefaultConfig {
             return self.value.clone();
@@ -115,13 +114,13 @@ impl Setting {
         }
     }
 
-    /// What would count if nothing was set there.
+    /// The value that would apply without this source.
     pub fn without(&self, kind: ResourceKind, source: Source) -> Option<String> {
         let next = self.synonyms.iter().find(|synonym| synonym.source != source);
         next.map_or_else(|| self.default(kind), |synonym| self.converted(kind, synonym))
     }
 
-    /// Adds what a topic has from a broker with these settings: the strongest that is set, and those behind it.
+    /// Adds the values that a topic inherits from these broker settings, in order of precedence.
     fn inherit(&mut self, of_broker: &[Setting]) {
         let mut names = topic::synonyms(&self.key).iter();
         let set = names.find_map(|(name, _)| of_broker.iter().find(|one| one.key == *name && !one.synonyms.is_empty()));
@@ -131,7 +130,7 @@ impl Setting {
         }
     }
 
-    /// A topic takes hours of its broker as milliseconds.
+    /// Converts a broker setting's unit, such as hours, to the topic's milliseconds.
     fn converted(&self, kind: ResourceKind, synonym: &Synonym) -> Option<String> {
         let value = synonym.value.as_deref()?;
         let names = if kind == ResourceKind::Topic { topic::synonyms(&self.key) } else { &[] };
@@ -140,7 +139,7 @@ impl Setting {
     }
 }
 
-/// Settings that delete records when they become smaller, with what holds where nothing is set; a negative value is no limit.
+/// Settings that delete records when lowered, with their defaults. A negative value is unlimited.
 const RETENTION: [(&str, &str); 4] = [
     ("retention.ms", "604800000"),
     ("retention.bytes", "-1"),
@@ -148,7 +147,7 @@ const RETENTION: [(&str, &str); 4] = [
     ("log.retention.bytes", "-1"),
 ];
 
-/// What is lost if a setting changes from one value to another; `None` if nothing is.
+/// Describes the data loss that this change causes, if any.
 pub fn loss(key: &str, before: Option<&str>, now: Option<&str>) -> Option<String> {
     let (_, default) = RETENTION.iter().find(|(name, _)| *name == key)?;
     let (before, now) = (before.unwrap_or(default), now.unwrap_or(default));
@@ -158,7 +157,7 @@ pub fn loss(key: &str, before: Option<&str>, now: Option<&str>) -> Option<String
         .then(|| format!("{key} becomes {now}, and was {before}: older records are deleted, for good."))
 }
 
-/// What is known here of a setting; of Kafka's all that 4.3 has.
+/// Looks up the built-in definition. All settings of Kafka 4.3 are known.
 pub fn definition(kind: ResourceKind, key: &str) -> Option<&'static ConfigDef> {
     match kind {
         ResourceKind::Topic => find(topic::TABLE, key),
@@ -168,28 +167,28 @@ pub fn definition(kind: ResourceKind, key: &str) -> Option<&'static ConfigDef> {
     }
 }
 
-/// Whether there may be such a setting; of some kinds nobody here knows them.
+/// Whether the setting may exist. Some resource types have no built-in list.
 pub fn may_have(kind: ResourceKind, key: &str) -> bool {
     matches!(kind, ResourceKind::BrokerLogger | ResourceKind::ClientMetrics) || definition(kind, key).is_some()
 }
 
-/// The broker that alone can tell and change these settings, if there is one.
+/// The broker that must handle requests for this resource, if any.
 ///
 /// # Errors
-/// If it is not there.
+/// If that broker is not running.
 pub async fn home(client: &Client, kind: ResourceKind, name: &str) -> Result<Option<Broker>, Error> {
     if !matches!(kind, ResourceKind::Broker | ResourceKind::BrokerLogger) || name.is_empty() {
         return Ok(None);
     }
     let found = client.brokers().await?.into_iter().find(|broker| broker.id.to_string() == name);
-    let remedy = "`millrace broker list` shows which ones there are.";
-    found.map(Some).ok_or_else(|| Error::failed(format!("there is no broker {name} that works"), remedy))
+    let remedy = "Run `millrace broker list` to see the brokers.";
+    found.map(Some).ok_or_else(|| Error::failed(format!("no broker {name} is running"), remedy))
 }
 
-/// The settings of a resource that have these names, or all of them where none is given, sorted.
+/// Fetches the named settings of a resource, or all if none is named, sorted.
 ///
 /// # Errors
-/// If one of the names means nothing there.
+/// If a name is unknown for the resource.
 pub async fn settings(client: &Client, of: &ConfigResource, keys: &[String]) -> Result<Vec<Setting>, Error> {
     let mut found = describe(client, of, keys).await?;
     if of.kind == ResourceKind::Topic {
@@ -198,8 +197,8 @@ pub async fn settings(client: &Client, of: &ConfigResource, keys: &[String]) -> 
     Ok(found)
 }
 
-/// Finds out what topics have from their brokers. These name it only where the strongest of its names is set: with
-/// `log.retention.hours` alone they call the value a default (`ConfigHelper.configSynonyms`).
+/// Traces topic settings to the broker settings they inherit. Brokers report the source only if the highest-precedence
+/// synonym is set: with only `log.retention.hours`, they report a default (`ConfigHelper.configSynonyms`).
 async fn trace(client: &Client, found: &mut [Setting]) -> Result<(), Error> {
     let is_told = |setting: &Setting| setting.synonyms.iter().any(|one| one.source != Source::DynamicTopicConfig);
     let untold = found.iter_mut().filter(|setting| topic::synonyms(&setting.key).len() > 1 && !is_told(setting));
@@ -210,7 +209,7 @@ async fn trace(client: &Client, found: &mut [Setting]) -> Result<(), Error> {
     let Some(broker) = brokers.first() else { return Ok(()) };
     let told = match describe(client, &ConfigResource::new(ResourceKind::Broker, broker.id.to_string()), &names).await {
         Ok(told) => told,
-        // Who may see topics need not see brokers.
+        // The user may be allowed to describe topics but not brokers.
         Err(Error::Refused { .. }) => return Ok(()),
         Err(error) => return Err(error),
     };
@@ -240,7 +239,7 @@ async fn describe(client: &Client, of: &ConfigResource, keys: &[String]) -> Resu
     Ok(found)
 }
 
-/// A resource in words.
+/// Names a resource in messages.
 pub fn subject(of: &ConfigResource) -> String {
     match of.kind {
         ResourceKind::Topic => format!("topic {}", of.name),
@@ -333,7 +332,7 @@ mod tests {
         assert_eq!(setting.default(ResourceKind::Topic).as_deref(), Some("604800000"));
         let without = setting.without(ResourceKind::Topic, Source::DynamicTopicConfig);
         assert_eq!(without.as_deref(), Some("86400000"));
-        // Kafka names no default where the broker has no setting of that kind.
+        // Kafka reports no default if the setting has no broker synonym.
         assert_eq!(retention(&[own]).default(ResourceKind::Topic).as_deref(), Some("604800000"));
     }
 }

@@ -1,4 +1,4 @@
-//! Settings that the cluster keeps: of topics, brokers, groups.
+//! Reads and alters dynamic settings of topics, brokers and groups.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -13,26 +13,24 @@ use super::config_hints::advised;
 use super::config_sources::{home, may_have};
 use crate::error::{Error, check};
 
-/// Number of topics among the kinds of resources (`ConfigResource.java`).
+/// Resource type codes (`ConfigResource.java`).
 pub const TOPIC: i8 = 2;
-/// And of brokers.
 pub const BROKER: i8 = 4;
-/// Where a setting comes from when it was set on the topic itself (`DescribeConfigsResponse.java`).
+/// The source code of a topic override (`DescribeConfigsResponse.java`).
 const SOURCE_TOPIC: i8 = 1;
-/// What is done to a setting (`AlterConfigOp.java`).
+/// Alter operation codes (`AlterConfigOp.java`).
 const SET: i8 = 0;
 const DELETE: i8 = 1;
-/// Between two looks whether a broker has heard of a change.
+/// Poll interval while waiting for brokers to apply a change.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// Values by name; none where the value is a secret.
+/// Values by name; `None` if sensitive.
 pub type Values = BTreeMap<String, Option<String>>;
 
-/// What is to change.
 #[derive(Debug, Clone, Default)]
 pub struct Changes {
     pub set: Vec<(String, String)>,
-    /// Back to the default.
+    /// Keys to reset to the default.
     pub unset: Vec<String>,
 }
 
@@ -42,7 +40,7 @@ impl Changes {
     }
 }
 
-/// What was set on these topics themselves, by topic.
+/// Fetches the overrides of these topics.
 pub async fn of_topics<'a>(
     client: &Client,
     topics: impl Iterator<Item = &'a str>,
@@ -66,17 +64,17 @@ pub async fn of_topics<'a>(
     Ok(settings)
 }
 
-/// Waits until every broker has heard that a setting of the topic has this value.
+/// Waits until every broker reports this value for the topic setting.
 ///
 /// # Errors
-/// If one has not within the session's timeout.
+/// If a broker does not within the client's timeout.
 pub async fn heard(client: &Client, topic: &str, (name, value): &(String, String)) -> Result<(), Error> {
     let begun = Instant::now();
     for broker in client.brokers().await? {
         while client.topic_config_at(&broker, topic, name).await?.as_ref() != Some(value) {
             if begun.elapsed() > client.config().request_timeout {
-                let what = format!("broker {} has not heard that topic {topic} has {name}={value}", broker.id);
-                return Err(Error::failed(what, "`millrace doctor` says what it lacks."));
+                let what = format!("broker {} has not applied the change to topic {topic}: {name}={value}", broker.id);
+                return Err(Error::failed(what, "Run `millrace doctor` to find the cause."));
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }
@@ -84,13 +82,13 @@ pub async fn heard(client: &Client, topic: &str, (name, value): &(String, String
     Ok(())
 }
 
-/// Changes settings of one resource, all of them or none; with `dry_run` they are only checked.
+/// Alters one resource's settings atomically. `dry_run` only validates them.
 pub async fn alter(client: &Client, (kind, name): (i8, &str), changes: &Changes, dry_run: bool) -> Result<(), Error> {
-    // Brokers take it for done.
+    // Brokers would report success.
     let is_known = |key: &&String| ResourceKind::from_code(kind).is_none_or(|kind| may_have(kind, key));
     if let Some(key) = changes.unset.iter().find(|key| !is_known(key)) {
-        let remedy = "`millrace config list` shows what is set.";
-        return Err(Error::failed(format!("there is no setting {key} that could be unset"), remedy));
+        let remedy = "Run `millrace config list` to see the current settings.";
+        return Err(Error::failed(format!("cannot unset unknown setting {key}"), remedy));
     }
     let set = changes.set.iter().map(|(key, value)| {
         AlterableConfig::default()
@@ -126,7 +124,7 @@ pub async fn alter(client: &Client, (kind, name): (i8, &str), changes: &Changes,
     Ok(())
 }
 
-/// Reads `key=value`; the value may have further equals signs, or be empty.
+/// Parses `key=value`. The value may be empty or contain equals signs.
 pub fn setting(text: &str) -> Result<(String, String), String> {
     text.split_once('=')
         .filter(|(key, _)| !key.is_empty())

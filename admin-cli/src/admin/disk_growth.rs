@@ -1,4 +1,4 @@
-//! How fast data directories fill up, as the records of the last day tell it.
+//! Estimates how fast data directories fill, from the last day's records.
 
 use std::collections::BTreeMap;
 
@@ -11,34 +11,34 @@ use crate::error::Error;
 use crate::timestamp::now_ms;
 
 const HOUR_MS: i64 = 60 * 60 * 1000;
-/// Records of the last day tell how fast a partition grows.
+/// The window over which growth is measured.
 const WINDOW_MS: i64 = 24 * HOUR_MS;
-/// A partition that is written for less than this says nothing about the next days.
+/// A shorter write history is too little for a forecast.
 const LEAST_MS: i64 = HOUR_MS;
 const MILLION: i128 = 1_000_000;
 
-/// How much of itself each partition gains in an hour, in parts of a million. One that retention keeps at its size is not
-/// there.
+/// Each partition's hourly growth, in parts per million of its size. Omits partitions that retention keeps at a steady
+/// size.
 pub struct Growth(BTreeMap<TopicPartition, i64>);
 
-/// What is known of one partition.
+/// The measurements of one partition.
 struct Seen {
     begin: i64,
     end: i64,
-    /// First offset that was written within the window, and since when.
+    /// The first offset written within the window, and its time.
     offset: i64,
     took_ms: i64,
 }
 
 impl Growth {
-    /// Asks those brokers that lead; partitions of others cannot be asked for.
+    /// Queries the partition leaders. Partitions without a leader are skipped.
     pub async fn look(client: &Client, metadata: &MetadataResponse, brokers: &[Broker]) -> Result<Growth, Error> {
         let now = now_ms();
         let led = led_by(brokers, metadata);
         let begins = client.list_offsets(&led, |_, _| true, EARLIEST).await?;
         let ends = client.list_offsets(&led, |_, _| true, LATEST).await?;
         let since = client.list_offsets_with_timestamps(&led, |_, _| true, now - WINDOW_MS).await?;
-        // Only where something was deleted already it matters why.
+        // Retention settings matter only if records were already deleted.
         let trimmed = |topic: &str, partition| begins.get(&(topic.to_owned(), partition)).is_some_and(|at| *at > 0);
         let oldest = client.list_offsets_with_timestamps(&led, trimmed, 0).await?;
         let names: Vec<String> = led.topics.iter().map(|topic| name_of(topic).to_owned()).collect();
@@ -57,13 +57,13 @@ impl Growth {
         Ok(Growth(since.into_iter().filter_map(gain).collect()))
     }
 
-    /// Bytes that a replica gains in an hour.
+    /// A replica's growth in bytes per hour.
     pub fn of(&self, held: &ReplicaInfo) -> i64 {
         let gain = i128::from(held.bytes) * i128::from(self.0.get(&held.partition).copied().unwrap_or(0)) / MILLION;
         i64::try_from(gain).unwrap_or(i64::MAX)
     }
 
-    /// Hours until the disk under a directory is full; none if nothing grows there, or if the broker does not tell its size.
+    /// Hours until the directory's disk is full. `None` if nothing grows or the disk size is not reported.
     pub fn hours_left(&self, dir: &LogDir) -> Option<i64> {
         let hourly = dir.replicas.iter().fold(0i64, |sum, held| sum.saturating_add(self.of(held)));
         dir.free_bytes?.checked_div(hourly)
@@ -85,8 +85,8 @@ fn led_by(brokers: &[Broker], metadata: &MetadataResponse) -> MetadataResponse {
     led
 }
 
-/// Whether retention deletes as much as comes in: the oldest record is about to go, or size is the limit. `retention`s: those
-/// in force, none for no limit.
+/// Whether retention deletes as much as is written: the oldest record is about to expire, or the size limit is reached.
+/// The retention arguments are the effective limits, `None` if unlimited.
 fn is_steady(age_ms: i64, retention_ms: Option<i64>, retention_bytes: Option<i64>) -> bool {
     retention_bytes.is_some() || retention_ms.is_some_and(|limit| age_ms >= limit - limit / 10)
 }
@@ -106,7 +106,7 @@ mod tests {
     #[test]
     fn the_last_day_tells_how_fast_a_partition_grows() {
         let gain = |begin, end, offset, took_ms| Seen { begin, end, offset, took_ms }.gain();
-        // Half of it came within five hours.
+        // Half of the records were written within five hours.
         assert_eq!(gain(0, 1000, 500, 5 * HOUR_MS), Some(100_000));
         assert_eq!(gain(1000, 2000, 1500, 5 * HOUR_MS), Some(100_000));
         assert_eq!(gain(0, 1000, 500, LEAST_MS - 1), None);
@@ -117,7 +117,7 @@ mod tests {
     fn retention_keeps_a_partition_at_its_size() {
         let week = Some(7 * 24 * HOUR_MS);
         assert!(is_steady(7 * 24 * HOUR_MS, week, None) && is_steady(HOUR_MS, week, Some(1)));
-        // Somebody deleted some records by hand.
+        // Some records were deleted manually.
         assert!(!is_steady(24 * HOUR_MS, week, None) && !is_steady(24 * HOUR_MS, None, None));
     }
 }

@@ -1,5 +1,5 @@
-//! Dry runs of changes that the protocol can only make: judged by what brokers tell of the cluster, and nothing is sent that
-//! changes it. What only the controllers know, such as a disk that is full, may still stand in the way.
+//! Client-side dry runs for requests without a validate-only flag. They use only read requests, so the real change can
+//! still fail on something that only the controller knows, such as a full disk.
 
 use std::collections::BTreeSet;
 
@@ -13,18 +13,18 @@ use super::brokers::{describe, may_alter};
 use super::placement::Placed;
 use crate::error::{Error, check};
 
-/// What has to be so before the cluster is changed.
+/// The cluster state that a change is validated against.
 pub struct Grounds {
     cluster: DescribeClusterResponse,
-    /// Whether it tells of brokers that do not work.
+    /// Whether the broker list includes fenced brokers.
     is_whole: bool,
 }
 
 impl Grounds {
-    /// Asks for them.
+    /// Fetches the cluster state.
     ///
     /// # Errors
-    /// The one about `subject` that the change would meet if this user may not alter the cluster.
+    /// The authorization error for `subject` if the user may not alter the cluster.
     pub async fn ask(client: &Client, subject: &str) -> Result<Grounds, Error> {
         let (cluster, is_whole) = describe(client).await?;
         if !may_alter(&cluster) {
@@ -33,44 +33,44 @@ impl Grounds {
         Ok(Grounds { cluster, is_whole })
     }
 
-    /// Whether the broker is registered, working or not; yes where the cluster does not tell.
+    /// Whether the broker is registered, live or fenced. True if the cluster does not report it.
     pub fn knows(&self, broker: i32) -> bool {
         !self.is_whole || self.cluster.brokers.iter().any(|known| known.broker_id.0 == broker)
     }
 }
 
-/// Whether a partition could get these replicas.
+/// Validates a reassignment.
 ///
 /// # Errors
-/// The one that the reassignment would meet.
+/// The error that the real request would return.
 pub async fn reassign(client: &Client, wanted: &Placed) -> Result<(), Error> {
     let grounds = Grounds::ask(client, "reassignments").await?;
     let metadata = client.topics(std::slice::from_ref(&wanted.topic)).await?;
     let subject = format!("partition {}-{}", wanted.topic, wanted.partition);
     let mut partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
     if !partitions.any(|partition| partition.partition_index == wanted.partition) {
-        check(&subject, ErrorCode::UnknownTopicOrPartition.code(), Some("there is no such partition"))?;
+        check(&subject, ErrorCode::UnknownTopicOrPartition.code(), Some("the partition does not exist"))?;
     }
     let mut named = BTreeSet::new();
     for id in &wanted.replicas {
         let why = match (grounds.knows(*id), named.insert(id)) {
             (true, true) => continue,
             (false, _) => format!("broker {id} is not registered"),
-            (true, false) => format!("broker {id} is named more than once"),
+            (true, false) => format!("broker {id} is listed more than once"),
         };
         check(&subject, ErrorCode::InvalidReplicaAssignment.code(), Some(&why))?;
     }
     Ok(())
 }
 
-/// What elections in these topics would come to, in all of them when none is named.
+/// Predicts the elections for these topics, or all topics if none is named.
 ///
 /// # Errors
-/// The one that the request would meet; partitions have their own in the answer.
+/// The request-level error. Partition errors are in the result.
 pub async fn elect(client: &Client, unclean: bool, names: &[String]) -> Result<ElectLeadersResponse, Error> {
     Grounds::ask(client, "elections").await?;
     let metadata = match names.is_empty() {
-        // The internal ones too.
+        // Include internal topics.
         true => client.metadata(None).await?,
         false => client.topics(names).await?,
     };
@@ -88,7 +88,7 @@ pub async fn elect(client: &Client, unclean: bool, names: &[String]) -> Result<E
     Ok(ElectLeadersResponse::default().with_replica_election_results(results))
 }
 
-/// As `ReplicationControlManager.electLeader` in Kafka decides.
+/// Mirrors Kafka's `ReplicationControlManager.electLeader`.
 fn election(unclean: bool, partition: &MetadataResponsePartition) -> ErrorCode {
     let works = |id: &BrokerId| !partition.offline_replicas.contains(id);
     let preferred = partition.replica_nodes.first();

@@ -1,4 +1,4 @@
-//! Who leads partitions.
+//! Leader elections.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +9,12 @@ use millrace_wire::kp::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use super::placement::Placed;
 use crate::error::{Error, check};
 
-/// Kinds of elections (`ElectionType.java`).
+/// Election type codes (`ElectionType.java`).
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
 
-/// Lets the preferred replicas lead these partitions, or all of them; `unclean` lets any replica lead where none has
-/// everything.
+/// Elects the preferred leaders of these partitions, or of all. `unclean` allows an out-of-sync replica if there is no
+/// other.
 pub async fn elect(
     client: &Client,
     unclean: bool,
@@ -29,7 +29,7 @@ pub async fn elect(
     Ok(answer)
 }
 
-/// Lets the preferred replicas lead where they can; where not, the leader of before stays.
+/// Elects preferred leaders where possible. Other partitions keep their leader.
 pub async fn prefer(client: &Client, partitions: &[Placed]) -> Result<(), Error> {
     let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     partitions.iter().for_each(|placed| topics.entry(&placed.topic).or_default().push(placed.partition));

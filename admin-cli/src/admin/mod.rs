@@ -1,4 +1,4 @@
-//! Requests that several verbs make.
+//! Administration logic shared by several subcommands.
 
 pub mod balance;
 pub mod brokers;

@@ -1,4 +1,4 @@
-//! How far an operation is, while somebody waits for its end.
+//! Tracks an operation's progress until it ends.
 
 use std::time::{Duration, Instant};
 
@@ -11,16 +11,15 @@ use crate::error::Error;
 use crate::output::Progress;
 use crate::timestamp::now_ms;
 
-/// Between two looks at an operation.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// Brokers restart while an operation runs: so long nobody may answer.
+/// How long to tolerate an unreachable cluster, since operations restart brokers.
 const SILENCE: Duration = Duration::from_secs(60);
-/// What an operation waits for is told if it waits longer.
+/// How long an operation may stall before the reason is shown.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Between the two looks that tell how fast replicas are copied.
+/// The interval over which the copy rate is sampled.
 const SAMPLE: Duration = Duration::from_secs(1);
 
-/// Since when an operation takes no step, and the last reason for it that was told.
+/// When the operation stalled, and the last reason shown.
 struct Waits {
     since: Instant,
     told: Option<String>,
@@ -29,7 +28,7 @@ struct Waits {
 impl Waits {
     fn look(&mut self, operation: &Operation, progress: &Progress) {
         let id = operation.id;
-        let paused = (operation.state == "paused").then(|| format!("`millrace operation resume {id}` lets it go on"));
+        let paused = (operation.state == "paused").then(|| format!("run `millrace operation resume {id}` to continue"));
         let is_paused = paused.is_some();
         match paused.or_else(|| operation.waits_for.clone()) {
             None => self.since = Instant::now(),
@@ -42,7 +41,7 @@ impl Waits {
     }
 }
 
-/// Bytes that have still to be copied, also of what has not begun to move; none where no broker tells it now.
+/// Bytes left to copy, including moves not yet started. `None` if a broker does not report them.
 async fn left_bytes(client: &Client, operation: &Operation) -> Option<u64> {
     let Some((broker, path)) = operation.directory() else {
         let (here, all) = Sizes::look(client).await.ok()?.arrived(&operation.left);
@@ -54,8 +53,8 @@ async fn left_bytes(client: &Client, operation: &Operation) -> Option<u64> {
     Some(left_behind(&dirs, path))
 }
 
-/// The operation, and if it copies replicas, how much of that is left and when it will be over, as far as brokers tell. That
-/// takes a second.
+/// Adds the remaining bytes and expected end to an operation that copies replicas, if the brokers report sizes.
+/// Sampling takes a second.
 pub async fn forecast(client: &Client, mut operation: Operation) -> Operation {
     if !operation.copies() || operation.state != "running" {
         return operation;
@@ -70,23 +69,24 @@ pub async fn forecast(client: &Client, mut operation: Operation) -> Operation {
     operation
 }
 
-/// None where nothing was copied meanwhile.
+/// `None` if nothing was copied during the sample.
 fn time_left_ms(before: u64, left: u64, took_ms: u64) -> Option<i64> {
     let copied = before.checked_sub(left).filter(|copied| *copied > 0)?;
     i64::try_from(u128::from(left) * u128::from(took_ms) / u128::from(copied)).ok()
 }
 
-/// Waits for the end of an operation and shows how far it is: where replicas move, how much of them was copied since. Brokers
-/// may restart meanwhile, this client's too.
+/// Waits for an operation to end and shows its progress, in bytes copied if replicas move. Tolerates broker restarts,
+/// including of the connected broker.
 ///
 /// # Errors
-/// If it fails, or is cancelled by somebody.
+/// If the operation fails or is cancelled.
 pub async fn follow(cx: &mut Cx, id: i64) -> Result<Operation, Error> {
     cx.meanwhile(format!(
-        "Operation {id} goes on: `millrace operation describe {id} --follow` waits for it again, `millrace operation cancel {id}` ends it."
+        "Operation {id} continues. Follow it with `millrace operation describe {id} --follow`, or \
+             cancel it with `millrace operation cancel {id}`."
     ));
     let client = cx.cluster().await?;
-    // Whoever does not answer later is replaced by one of these.
+    // Learn the other brokers now, as fallbacks during restarts.
     client.brokers().await?;
     let (mut heard, mut shown, mut most) = (Instant::now(), None, 0);
     let mut waits = Waits { since: Instant::now(), told: None };
@@ -95,8 +95,7 @@ pub async fn follow(cx: &mut Cx, id: i64) -> Result<Operation, Error> {
             Ok(found) => {
                 heard = Instant::now();
                 let found = found.into_iter().next();
-                let operation =
-                    found.ok_or_else(|| Error::failed(format!("operation {id} is not known any more"), ""))?;
+                let operation = found.ok_or_else(|| Error::failed(format!("operation {id} no longer exists"), ""))?;
                 if operation.is_over() {
                     break operation;
                 }
@@ -107,9 +106,9 @@ pub async fn follow(cx: &mut Cx, id: i64) -> Result<Operation, Error> {
                 if !bytes {
                     progress.at(u64::try_from(operation.percent).unwrap_or_default());
                 } else if progress.is_seen() && operation.state == "running" {
-                    // Where a broker does not answer now, the next look tells it.
+                    // If a broker does not respond, the next poll catches up.
                     if let Some(left) = left_bytes(client, &operation).await {
-                        // Clients go on writing.
+                        // Producers keep writing meanwhile.
                         most = left.max(most);
                         progress.note(format!("{} % of the partitions, ", operation.percent), most);
                         progress.at(most - left);
@@ -122,7 +121,7 @@ pub async fn follow(cx: &mut Cx, id: i64) -> Result<Operation, Error> {
         }
         tokio::time::sleep(LOOK_EVERY).await;
     };
-    let remedy = format!("`millrace operation describe {id}` shows what happened where.");
+    let remedy = format!("Run `millrace operation describe {id}` for details.");
     match (&*end.state, &end.reason) {
         ("done", _) => Ok(end),
         (_, Some(reason)) => Err(Error::failed(format!("operation {id} failed: {reason}"), remedy)),

@@ -1,4 +1,4 @@
-//! Changes of the cluster that take long, and that the cluster works on by itself. Apache Kafka has none.
+//! Long-running operations that the cluster executes itself. Apache Kafka has none.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,27 +16,25 @@ use crate::error::{Error, Exit, check};
 use crate::output::{Cell, Columns, Row};
 use crate::timestamp::{now_ms, second};
 
-/// The kind that goes from broker to broker.
+/// The kind of operation that rolls out a configuration.
 const APPLY: &str = "apply";
 
-/// An operation.
 #[derive(Debug, Clone, Serialize)]
 pub struct Operation {
     pub id: i64,
     /// apply, drain or rebalance.
     pub kind: String,
-    /// A revision, as production:3; a broker, as 3, or one of its directories, as 3:/data; a number of partitions; null for
-    /// no configuration.
+    /// A revision (production:3), a broker (3), a directory (3:/data) or a partition count. Null for no configuration.
     pub target: Option<String>,
     /// planned, running, paused, cancelling, rolling back, done, cancelled or failed.
     pub state: String,
-    /// Of the brokers or partitions that it is about.
+    /// The completed share of its brokers or partitions.
     pub percent: i8,
-    /// What has still to be copied, in bytes; null where nothing is, and in a list.
+    /// Bytes left to copy. Null if nothing is copied, and in lists.
     pub left_bytes: Option<u64>,
-    /// When it will be over if it goes on as it does; null where nobody can tell, and in a list for what copies replicas.
+    /// The estimated end. Null if unknown, and in lists for operations that copy replicas.
     pub expected_end_ms: Option<i64>,
-    /// Why it takes no step at the moment.
+    /// Why the operation is stalled.
     pub waits_for: Option<String>,
     /// Why it failed.
     pub reason: Option<String>,
@@ -45,12 +43,12 @@ pub struct Operation {
     pub begun_ms: Option<i64>,
     pub ended_ms: Option<i64>,
     pub steps: Vec<Step>,
-    /// Partitions that have still to move from broker to broker, if one operation was asked for.
+    /// Partitions still to move between brokers. Filled only when describing a single operation.
     #[serde(skip)]
     pub left: Vec<Placed>,
 }
 
-/// A broker in an operation.
+/// One broker's part in an operation.
 #[derive(Debug, Clone, Serialize)]
 pub struct Step {
     broker: i32,
@@ -82,7 +80,7 @@ impl From<OperationDescription> for Operation {
     }
 }
 
-/// Where replicas are copied, their number says little.
+/// The replica count is a poor basis for estimating copy time.
 fn expected_end(told: &OperationDescription, now_ms: i64) -> Option<i64> {
     let (took, percent) = (now_ms - told.begun_ms, i64::from(told.percent));
     let known = told.kind == APPLY && told.state == "running" && told.waits_for.is_none() && percent > 0 && took > 0;
@@ -90,7 +88,7 @@ fn expected_end(told: &OperationDescription, now_ms: i64) -> Option<i64> {
 }
 
 impl Operation {
-    /// As a person says it.
+    /// A human-readable description.
     pub fn what(&self) -> String {
         match (&*self.kind, self.target.as_deref()) {
             ("drain", Some(holder)) => format!("drain broker {holder}"),
@@ -99,12 +97,12 @@ impl Operation {
         }
     }
 
-    /// Whether replicas are copied, so that bytes tell how far it is.
+    /// Whether the operation copies replicas, so that progress is measured in bytes.
     pub fn copies(&self) -> bool {
         self.kind != APPLY
     }
 
-    /// The directory that it drains, with its broker.
+    /// The broker and directory being drained.
     pub fn directory(&self) -> Option<(i32, &str)> {
         let (broker, path) = self.target.as_deref().filter(|_| self.kind == "drain")?.split_once(':')?;
         Some((broker.parse().ok()?, path))
@@ -114,7 +112,7 @@ impl Operation {
         self.ended_ms.is_some()
     }
 
-    /// The state in its color.
+    /// The colored state.
     pub fn state(&self) -> Cell {
         match &*self.state {
             "done" => Cell::good("done"),
@@ -124,7 +122,7 @@ impl Operation {
         }
     }
 
-    /// In how long it is expected to be over.
+    /// The estimated remaining time.
     pub fn remaining(&self) -> Option<String> {
         let left = u64::try_from(self.expected_end_ms? - now_ms()).unwrap_or_default();
         Some(HumanDuration(Duration::from_millis(left)).to_string())
@@ -167,13 +165,13 @@ async fn describe(client: &Client, id: Option<i64>) -> Result<DescribeOperations
     Ok(answer)
 }
 
-/// All operations that the cluster knows, or one.
+/// Fetches one operation, or all.
 pub async fn operations(client: &Client, id: Option<i64>) -> Result<Vec<Operation>, Error> {
     let answer = describe(client, id).await.map_err(unknown)?;
     Ok(answer.operations.into_iter().map(Operation::from).collect())
 }
 
-/// Whether the cluster has operations. Who may not see them is told so by whatever he asks for next.
+/// Whether the cluster supports operations. An authorization error is left to the next request.
 pub async fn exist(client: &Client) -> Result<bool, Error> {
     match describe(client, None).await {
         Err(error) if error.is_unsupported() => Ok(false),
@@ -182,7 +180,7 @@ pub async fn exist(client: &Client) -> Result<bool, Error> {
     }
 }
 
-/// Brokers to which no new replicas come. Those of Apache Kafka are never among them, and who may not see it is not told.
+/// Brokers that accept no new replicas. Empty on Apache Kafka, or if the user is not authorized.
 pub async fn drained(client: &Client) -> Result<BTreeSet<i32>, Error> {
     match describe(client, None).await {
         Ok(answer) => Ok(answer.drained.into_iter().collect()),
@@ -191,7 +189,7 @@ pub async fn drained(client: &Client) -> Result<BTreeSet<i32>, Error> {
     }
 }
 
-/// Says what helps where a broker has no configurations and operations at all.
+/// Adds a remedy if the broker does not support configurations and operations.
 pub fn unknown(error: impl Into<Error>) -> Error {
     match error.into() {
         error @ Error::Call(_) if error.is_unsupported() => no_operations(),
@@ -199,27 +197,27 @@ pub fn unknown(error: impl Into<Error>) -> Error {
     }
 }
 
-/// That the cluster has none, and why.
+/// The error for a cluster without operations.
 pub fn no_operations() -> Error {
     Error::failed(
-        "this cluster has no configurations and operations",
-        "Apache Kafka has none, and Millrace has them when every node runs a version that knows them.",
+        "this cluster does not support configurations and operations",
+        "Apache Kafka lacks them. In Millrace, upgrade every node to a version that supports them.",
     )
 }
 
-/// Asks for an operation, or for a change of one; returns its id.
+/// Submits or changes an operation and returns its ID.
 ///
 /// # Errors
-/// One that [`Error::is_unsupported`] where the cluster has no operations.
+/// [`Error::is_unsupported`] is true if the cluster has no operations.
 pub async fn alter(client: &Client, request: &AlterOperationsRequest) -> Result<i64, Error> {
     let answer = match &request.directory {
         None => client.mutate(request).await?,
-        // Only the broker itself knows its directories.
+        // Only the broker knows its own directories.
         Some(_) => {
             let brokers = client.brokers().await?;
             let owner = brokers.iter().find(|broker| i64::from(broker.id) == request.number);
-            let remedy = "`millrace broker list` shows those that work.";
-            let missing = || Error::failed(format!("broker {} cannot be asked", request.number), remedy);
+            let remedy = "Run `millrace broker list` to see the running brokers.";
+            let missing = || Error::failed(format!("broker {} is not available", request.number), remedy);
             client.mutate_at(owner.ok_or_else(missing)?, request).await?
         }
     };

@@ -1,4 +1,4 @@
-//! Where replicas go that need another broker.
+//! Chooses brokers for new replicas.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::output::{Columns, Row};
 
-/// A partition and the brokers that hold it, the preferred leader first.
+/// A partition and its replicas, preferred leader first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Placed {
     pub topic: String,
@@ -28,19 +28,19 @@ impl Row for Placed {
     }
 }
 
-/// A reassignment under way.
+/// A reassignment in progress.
 #[derive(Debug, Clone, Serialize)]
 pub struct Moving {
     pub topic: String,
     pub partition: i32,
-    /// Those of before and those to come.
+    /// Both the old and the new replicas.
     pub replicas: Vec<i32>,
     pub adding: Vec<i32>,
     pub removing: Vec<i32>,
 }
 
 impl Moving {
-    /// As it is when everything has arrived.
+    /// The placement after the reassignment completes.
     pub fn then(&self) -> Placed {
         let replicas = self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect();
         Placed { topic: self.topic.clone(), partition: self.partition, replicas }
@@ -61,10 +61,10 @@ impl Row for Moving {
     }
 }
 
-/// Brokers that may take replicas, with their racks.
+/// Eligible brokers and their racks.
 pub type Racks = BTreeMap<i32, Option<String>>;
 
-/// How much each broker leads and holds.
+/// Leader and replica counts per broker.
 struct Board<'a> {
     targets: &'a Racks,
     replicas: BTreeMap<i32, usize>,
@@ -81,8 +81,8 @@ impl Board<'_> {
         board
     }
 
-    /// Takes in another replica beside `stay`: on a rack that they do not use if there is one, and then on the broker
-    /// that leads least, for a leader, and holds least.
+    /// Picks a replica to add to `stay`. Prefers an unused rack, then the fewest leaders (for a leader), then the
+    /// fewest replicas.
     fn add(&mut self, stay: &[i32], leads: bool, leaving: Option<i32>) -> Option<i32> {
         let held = |id: &i32| self.replicas.get(id).copied().unwrap_or(0);
         let led = |id: &i32| if leads { self.leaders.get(id).copied().unwrap_or(0) } else { 0 };
@@ -96,17 +96,17 @@ impl Board<'_> {
     }
 }
 
-/// How many of these stand in the same rack.
+/// Counts the given brokers in the same rack.
 pub fn rack_mates(racks: &Racks, replicas: &[i32], id: i32) -> usize {
     let rack = |id: &i32| racks.get(id).and_then(Option::as_ref);
     let own = rack(&id);
     replicas.iter().filter(|other| own.is_some() && **other != id && rack(other) == own).count()
 }
 
-/// Replaces `leaving` in every partition that it holds.
+/// Replaces `leaving` in all its partitions.
 ///
 /// # Errors
-/// The first partition for which there is no other broker.
+/// The first partition with no replacement broker.
 pub fn drain(all: &[Placed], leaving: i32, targets: &Racks) -> Result<Vec<Placed>, Placed> {
     let mut board = Board::new(all, targets);
     let mut moved = Vec::new();
@@ -120,11 +120,11 @@ pub fn drain(all: &[Placed], leaving: i32, targets: &Racks) -> Result<Vec<Placed
     Ok(moved)
 }
 
-/// Gives the partitions that are `wanted` so many replicas. Those that are too many go from the end of the list, where the
-/// preferred leader is never.
+/// Changes the replication factor of the `wanted` partitions. Surplus replicas are removed from the end, which keeps
+/// the preferred leader.
 ///
 /// # Errors
-/// The first partition for which there are not enough brokers.
+/// The first partition with too few brokers.
 pub fn resize(
     all: &[Placed],
     wanted: impl Fn(&Placed) -> bool,
@@ -136,7 +136,7 @@ pub fn resize(
     for placed in all.iter().filter(|placed| wanted(placed) && placed.replicas.len() != factor) {
         let mut replicas = placed.replicas.clone();
         while replicas.len() > factor {
-            // Those go first that do not work, or are to be emptied.
+            // Remove replicas on fenced or drained brokers first.
             let gone = replicas.iter().rposition(|id| !targets.contains_key(id));
             replicas.remove(gone.unwrap_or(replicas.len() - 1));
         }
@@ -148,7 +148,7 @@ pub fn resize(
     Ok(moved)
 }
 
-/// Every partition as it will be when everything that moves now has arrived.
+/// The placement of all partitions after current reassignments complete.
 pub fn placed(metadata: &MetadataResponse, moving: &[Moving]) -> Vec<Placed> {
     let mut all = Vec::new();
     for topic in &metadata.topics {
@@ -166,7 +166,7 @@ pub fn placed(metadata: &MetadataResponse, moving: &[Moving]) -> Vec<Placed> {
     all
 }
 
-/// The brokers that work.
+/// The live brokers.
 pub fn targets(metadata: &MetadataResponse) -> Racks {
     metadata.brokers.iter().map(|b| (b.node_id.0, b.rack.as_ref().map(ToString::to_string))).collect()
 }

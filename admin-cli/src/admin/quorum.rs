@@ -1,4 +1,4 @@
-//! The controllers, as the brokers know them.
+//! The controller quorum, as reported by the brokers.
 
 use std::time::{Duration, Instant};
 
@@ -11,39 +11,38 @@ use serde::Serialize;
 use crate::error::{Error, check};
 use crate::output::{Cell, Columns, Row};
 
-/// The topic under which the controllers' log is known.
+/// The metadata log's topic name.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
 
-/// An election is over within this time if it can be won, and is looked at that often.
+/// The time allowed for an election, and the poll interval.
 const ELECTION: Duration = Duration::from_secs(4);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// What is wrong without an active controller …
-pub const NO_LEADER: &str = "no controller leads, so that nothing can be changed and no broker that fails is replaced";
-/// … and what helps.
-pub const MAJORITY: &str =
-    "More than half of the controllers have to work and be reached: start those that are missing.";
+/// The message when there is no active controller.
+pub const NO_LEADER: &str =
+    "there is no active controller, so metadata cannot change and failed brokers are not replaced";
+/// The remedy for [`NO_LEADER`].
+pub const MAJORITY: &str = "A majority of the controllers must be running and reachable. Start the missing ones.";
 
-/// What a controller does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
     Leader,
     Voter,
-    /// Follows without a vote.
+    /// Replicates the log without voting.
     Observer,
 }
 
-/// A controller, or a broker that follows the controllers.
+/// A voter or observer of the quorum.
 #[derive(Debug, Clone, Serialize)]
 pub struct Controller {
     pub id: i32,
     pub role: Role,
-    /// Records that it lacks; null if that is not known.
+    /// Lag in records; null if unknown.
     pub lag: Option<i64>,
-    /// Null if it is not known.
+    /// Null if unknown.
     pub directory_id: Option<String>,
-    /// When it last had everything, in milliseconds since 1970; null if that is not known.
+    /// In epoch milliseconds; null if unknown.
     pub last_caught_up_ms: Option<i64>,
     #[serde(skip)]
     pub directory: uuid::Uuid,
@@ -66,8 +65,8 @@ impl Row for Controller {
     }
 }
 
-/// The metadata quorum, voters first; none if the cluster does not tell, or not us. It is empty if no controller leads, as only
-/// that one tells of the others.
+/// Fetches the quorum, voters first. `None` if unsupported or unauthorized. Empty without an active controller, since
+/// only the leader describes the quorum.
 pub async fn controllers(client: &Client) -> Result<Option<Vec<Controller>>, Error> {
     let partition = describe_quorum_request::PartitionData::default().with_partition_index(0);
     let topic = describe_quorum_request::TopicData::default()

@@ -1,4 +1,4 @@
-//! Other replicas for partitions.
+//! Partition reassignment requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,17 +12,15 @@ use super::replica_sizes::Sizes;
 use crate::error::{Error, check};
 use crate::output::Progress;
 
-/// Between two looks at what still moves.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// Begins reassignments; fails with the first one that is refused, after all were asked for.
+/// Starts all reassignments, then returns the first rejection, if any.
 pub async fn begin(client: &Client, wanted: &[Placed]) -> Result<(), Error> {
     let wishes = wanted.iter().map(|placed| (placed.topic.as_str(), placed.partition, Some(&placed.replicas[..])));
     alter(client, wishes).await
 }
 
-/// Gives partitions these replicas, `at_once` of them at a time, and waits until everything has arrived, also what was
-/// `begun` by an earlier command.
+/// Reassigns partitions, `at_once` at a time, and waits for them and for those `begun` by an earlier command.
 pub async fn carry_out(client: &Client, partitions: &[Placed], at_once: usize, begun: &[Moving]) -> Result<(), Error> {
     let is_new =
         |moving: &&Moving| !partitions.iter().any(|p| p.topic == moving.topic && p.partition == moving.partition);
@@ -52,7 +50,7 @@ pub async fn carry_out(client: &Client, partitions: &[Placed], at_once: usize, b
     }
 }
 
-/// Gives up reassignments: the replicas of before stay.
+/// Cancels reassignments, keeping the original replicas.
 pub async fn cancel(client: &Client, unwanted: &[Moving]) -> Result<(), Error> {
     alter(client, unwanted.iter().map(|moving| (moving.topic.as_str(), moving.partition, None))).await
 }
@@ -83,7 +81,7 @@ async fn alter<'a>(
     Ok(())
 }
 
-/// The reassignments under way, by topic and partition.
+/// Lists reassignments in progress, sorted by topic and partition.
 pub async fn moving(client: &Client) -> Result<Vec<Moving>, Error> {
     let request = ListPartitionReassignmentsRequest::default().with_topics(None).with_timeout_ms(SERVER_TIMEOUT_MS);
     let answer = client.send(&request).await?;

@@ -1,4 +1,4 @@
-//! How much of what moves has arrived.
+//! Replica sizes, used to measure reassignment progress.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,14 +9,14 @@ use millrace_client::{Client, TopicPartition};
 use super::placement::Placed;
 use crate::error::Error;
 
-/// A broker that does not answer within this time leaves a gap.
+/// Brokers that take longer to respond are skipped.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Bytes of every replica, by partition and broker.
+/// Replica sizes in bytes, by partition and broker.
 pub struct Sizes(BTreeMap<(TopicPartition, i32), u64>);
 
 impl Sizes {
-    /// Asks the brokers that answer.
+    /// Queries all responsive brokers.
     pub async fn look(client: &Client) -> Result<Sizes, Error> {
         let mut sizes = BTreeMap::new();
         for broker in client.brokers().await? {
@@ -27,18 +27,18 @@ impl Sizes {
         Ok(Sizes(sizes))
     }
 
-    /// Bytes of one replica; none if it is not told.
+    /// One replica's size, if reported.
     pub fn of(&self, partition: &TopicPartition, broker: i32) -> Option<u64> {
         self.0.get(&(partition.clone(), broker)).copied()
     }
 
-    /// Bytes that these partitions have on their brokers, and those that they will have there.
+    /// The current and the final bytes of these partitions on their brokers.
     pub fn arrived(&self, placed: &[Placed]) -> (u64, u64) {
         let (mut here, mut all) = (0, 0);
         for placed in placed {
             let key = (placed.topic.clone(), placed.partition);
             let held = self.0.range((key.clone(), i32::MIN)..=(key.clone(), i32::MAX));
-            // One that is being made is smaller than the others.
+            // A replica that is still being copied is smaller than the others.
             let whole = held.map(|(_, bytes)| *bytes).max().unwrap_or(0);
             here += placed.replicas.iter().filter_map(|id| self.of(&key, *id)).sum::<u64>();
             all += whole * placed.replicas.len() as u64;
@@ -47,7 +47,7 @@ impl Sizes {
     }
 }
 
-/// Bytes in one of a broker's directories that are not in another one yet.
+/// Bytes in a directory not yet copied to another directory of the same broker.
 pub fn left_behind(dirs: &[LogDir], path: &str) -> u64 {
     let arriving: BTreeMap<&TopicPartition, i64> = dirs
         .iter()

@@ -1,4 +1,4 @@
-//! A limit for what replicas that catch up may copy (KIP-73). Those that are in sync are never held back.
+//! Replication throttles (KIP-73). They never apply to in-sync replicas.
 
 use std::collections::BTreeSet;
 
@@ -8,15 +8,15 @@ use super::configs;
 use super::configs::{BROKER, Changes, TOPIC};
 use crate::error::Error;
 
-/// Which replicas of a topic are held back, and by how much, in bytes per second of each broker.
+/// The topic settings for throttled replicas, and the broker settings for the rate in bytes per second.
 const REPLICAS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 const EVERY: &str = "*";
 
-/// Sets the limit for topics, on every broker. Without a rate of their own those that are set already count for them, too.
+/// Throttles the topics on every broker. Without a rate, the existing rates apply.
 ///
 /// # Errors
-/// The first broker or topic that does not take it; the others have it then.
+/// The first broker or topic that rejects the change. The others stay throttled.
 pub async fn set(client: &Client, topics: &BTreeSet<String>, rate: Option<u64>) -> Result<(), Error> {
     let all = |keys: [&str; 2], value: &str| Changes {
         set: keys.iter().map(|key| ((*key).to_owned(), value.to_owned())).collect(),
@@ -26,10 +26,10 @@ pub async fn set(client: &Client, topics: &BTreeSet<String>, rate: Option<u64>) 
     change(client, topics, &rates, &all(REPLICAS, EVERY)).await
 }
 
-/// Takes the limit away; the rates only if nobody else needs them.
+/// Removes the topics' throttles, and the rates if no other topic needs them.
 ///
 /// # Errors
-/// The first broker or topic that keeps it.
+/// The first broker or topic that rejects the change.
 pub async fn lift(client: &Client, topics: &BTreeSet<String>, with_rates: bool) -> Result<(), Error> {
     let none = |keys: [&str; 2]| Changes { set: Vec::new(), unset: keys.map(str::to_owned).to_vec() };
     let rates = if with_rates { none(RATES) } else { Changes::default() };
@@ -53,7 +53,7 @@ async fn change(
     outcome
 }
 
-/// Topics that are held back, also by somebody else.
+/// Lists throttled topics, whoever throttled them.
 pub async fn limited(client: &Client) -> Result<BTreeSet<String>, Error> {
     let metadata = client.metadata(None).await?;
     let names: Vec<&str> = metadata.topics.iter().map(millrace_client::name_of).collect();

@@ -14,18 +14,18 @@ use crate::operation::{Way, ask};
 use crate::output::{Answer, Columns, Page, Row};
 use crate::rebalance::{How, Pace, by_hand, in_operations};
 
-/// Partitions that move at a time where the cluster does not do it by itself.
+/// Concurrent reassignments when the cluster has no operations.
 const AT_ONCE: u16 = 100;
 
-/// Move every replica away from a broker, so that it can be removed, or out of one of its data directories.
+/// Move all replicas off a broker, or out of one of its data directories.
 ///
-/// The cluster goes on with it when this command ends, and lets nothing new come there until `broker undrain`. With Apache
-/// Kafka the command does it by itself.
+/// The cluster continues the drain if this command exits, and places no new replicas there until `broker undrain`. With
+/// Apache Kafka, the command runs the reassignments itself.
 #[derive(Debug, Args)]
 pub struct Drain {
-    /// Id of the broker
+    /// Broker ID
     broker: i32,
-    /// Only this one of its data directories (log.dirs)
+    /// Drain only this data directory (an entry of log.dirs)
     #[arg(long, value_name = "PATH")]
     directory: Option<String>,
     #[command(flatten)]
@@ -34,16 +34,15 @@ pub struct Drain {
     way: Way,
 }
 
-/// What moves.
 #[derive(Debug, Serialize)]
 pub struct Drained {
     broker: i32,
     /// Null for the whole broker.
     directory: Option<String>,
     state: State,
-    /// The operation of the cluster that does it; null with `--dry-run` and for Apache Kafka.
+    /// The drain operation. Null with `--dry-run` and on Apache Kafka.
     operation: Option<i64>,
-    /// Those that it held.
+    /// The partitions that the broker held.
     partitions: Vec<Held>,
 }
 
@@ -54,11 +53,11 @@ enum State {
     Planned,
     /// With `--no-wait` or `--paused`.
     Moving,
-    /// Nothing is there any more.
+    /// No replicas remain.
     Drained,
 }
 
-/// A partition of which the broker has a replica.
+/// A partition with a replica on the broker.
 #[derive(Debug, Serialize)]
 struct Held {
     topic: String,
@@ -85,16 +84,19 @@ impl Answer for Drained {
             (State::Planned, 0) => page.say(format_args!("{place} {broker} holds no replicas")),
             (State::Planned, _) => page.table(&self.partitions),
             (State::Moving, _) => page.say(format_args!(
-                "operation {id} moves {count} replica(s) away from {place} {broker}; `millrace operation describe {id}` shows how far it is"
+                "operation {id} is moving {count} replica(s) away from {place} {broker}; check it \
+                     with `millrace operation describe {id}`"
             )),
             (State::Drained, _) => {
                 page.say(format_args!("{count} replica(s) moved away from {place} {broker}"));
                 page.say(match &self.directory {
                     Some(path) => format!(
-                        "Take {path} out of log.dirs and restart the broker; or use it again with `millrace broker undrain {broker} --directory {path}`."
+                        "Remove {path} from log.dirs and restart the broker, or use it again with \
+                             `millrace broker undrain {broker} --directory {path}`."
                     ),
                     None => format!(
-                        "Stop it, then forget it with `millrace broker remove {broker}`; or give it its share back with `millrace broker undrain {broker}`."
+                        "Stop it and unregister it with `millrace broker remove {broker}`, or move \
+                             replicas back with `millrace broker undrain {broker}`."
                     ),
                 });
             }
@@ -149,7 +151,7 @@ impl Verb for Drain {
     }
 }
 
-/// What the broker holds, or one of its directories.
+/// Lists the replicas on the broker or in one of its directories.
 async fn held(client: &Client, broker: i32, directory: Option<&str>) -> Result<Vec<Held>, Error> {
     let Some(path) = directory else {
         let metadata = client.metadata(None).await?;
@@ -159,8 +161,8 @@ async fn held(client: &Client, broker: i32, directory: Option<&str>) -> Result<V
     };
     let brokers = client.brokers().await?;
     let Some(owner) = brokers.iter().find(|known| known.id == broker) else {
-        let remedy = "`millrace broker list` shows those that work.";
-        return Err(Error::failed(format!("broker {broker} cannot be asked"), remedy));
+        let remedy = "Run `millrace broker list` to see the running brokers.";
+        return Err(Error::failed(format!("broker {broker} is not available"), remedy));
     };
     let dirs = client.describe_log_dirs(owner).await?;
     let replicas = dirs.into_iter().filter(|dir| dir.path == path).flat_map(|dir| dir.replicas);
@@ -173,9 +175,14 @@ async fn plan(client: &Client, broker: i32, under_way: &[Moving]) -> Result<Vec<
         let (topic, partition, factor) = (stuck.topic, stuck.partition, stuck.replicas.len());
         Error::failed(
             format!(
-                "partition {topic}-{partition} has {factor} replica(s), and no other broker could take that of broker {broker}; nothing was moved"
+                "partition {topic}-{partition} has {factor} replica(s), and no broker is available to \
+                     replace broker {broker}; nothing was moved"
             ),
-            format!("Add a broker first, or have fewer replicas: `millrace rebalance apply {topic} --replication-factor {}`.", factor.max(2) - 1),
+            format!(
+                "Add a broker, or lower the replication factor: `millrace rebalance apply {topic} \
+                 --replication-factor {}`.",
+                factor.max(2) - 1
+            ),
         )
     })
 }

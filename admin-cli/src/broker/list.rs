@@ -6,7 +6,7 @@ use crate::admin::brokers::{Registered, cluster};
 use crate::command::{Cx, Example, Verb, example};
 use crate::error::Error;
 
-/// List the brokers, fenced ones too, with what they lead and hold.
+/// List brokers, including fenced ones, with their leader and replica counts.
 #[derive(Debug, Args)]
 pub struct List {}
 

@@ -8,27 +8,26 @@ use crate::command::{Cx, Example, Verb, example};
 use crate::error::Error;
 use crate::output::{Cell, Columns, Row};
 
-/// Show the data directories of brokers: how full they are, and how many replicas they hold.
+/// Show the disk usage and replica count of each data directory.
 #[derive(Debug, Args)]
 pub struct LogDirs {
-    /// Ids of brokers; all of them when none is named
+    /// Broker IDs [default: all brokers]
     brokers: Vec<i32>,
 }
 
-/// A data directory.
 #[derive(Debug, Serialize)]
 pub struct LogDir {
     broker: i32,
     path: String,
-    /// Kafka's name of the error that took the directory offline; null if it works.
+    /// Kafka's name for the error that took the directory offline; null if online.
     error: Option<&'static str>,
     replicas: usize,
-    /// Bytes that the replicas take.
+    /// Total size of the replicas.
     used_bytes: i64,
-    /// Bytes of the disk, and those that are free; null if the broker does not tell.
+    /// Total and free disk bytes; null if not reported.
     total_bytes: Option<i64>,
     free_bytes: Option<i64>,
-    /// Until the disk is full, if everything goes on as in the last day; null if nothing grows.
+    /// Hours until the disk is full at the last day's growth rate; null if nothing grows.
     hours_left: Option<i64>,
 }
 
@@ -65,12 +64,12 @@ impl Row for LogDir {
     }
 }
 
-/// Hours as a person says them.
+/// Formats a number of hours.
 fn in_words(hours: i64) -> String {
     const DAY: i64 = 24;
     match hours {
         ..DAY => format!("{hours} h"),
-        // Nobody knows what will be in a year.
+        // A forecast beyond a year is meaningless.
         _ if hours > 365 * DAY => "over a year".to_owned(),
         _ => format!("{} days", hours / DAY),
     }
@@ -85,13 +84,13 @@ impl Verb for LogDirs {
     async fn run(self, cx: &mut Cx) -> Result<Vec<LogDir>, Error> {
         let mut brokers = cx.cluster().await?.brokers().await?;
         if let Some(missing) = self.brokers.iter().find(|id| !brokers.iter().any(|broker| broker.id == **id)) {
-            let remedy = "`millrace broker list` shows those that work.";
-            return Err(Error::failed(format!("broker {missing} cannot be asked"), remedy));
+            let remedy = "Run `millrace broker list` to see the running brokers.";
+            return Err(Error::failed(format!("broker {missing} is not available"), remedy));
         }
         brokers.retain(|broker| self.brokers.is_empty() || self.brokers.contains(&broker.id));
         let client = cx.cluster().await?;
         let (metadata, working) = (client.metadata(None).await?, client.brokers().await?);
-        // Who may see directories need not see topics.
+        // The user may be allowed to describe directories but not topics.
         let growth = Growth::look(client, &metadata, &working).await.ok();
         let mut dirs = Vec::new();
         for broker in brokers {

@@ -11,7 +11,7 @@ pub use list::List;
 use crate::command::noun;
 
 noun! {
-    /// Look at brokers, empty and remove them.
+    /// List, drain and unregister brokers.
     Broker {
         List(List),
         LogDirs(log_dirs::LogDirs),

@@ -15,14 +15,14 @@ use crate::error::{Error, check};
 use crate::output::{Answer, Page};
 use crate::terminal::{Consent, DryRun};
 
-/// A broker that was stopped a moment ago is known to be so after a few of these.
+/// Poll interval. A broker that just stopped is fenced within a few polls.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 const LOOKS: usize = 12;
 
-/// Forget a broker that does not come back.
+/// Unregister a permanently stopped broker.
 #[derive(Debug, Args)]
 pub struct Remove {
-    /// Id of the broker
+    /// Broker ID
     broker: i32,
     #[command(flatten)]
     consent: Consent,
@@ -30,12 +30,11 @@ pub struct Remove {
     only: DryRun,
 }
 
-/// A broker that is not known any more, or would not be.
 #[derive(Debug, Serialize)]
 pub struct Removed {
     id: i32,
     dry_run: bool,
-    /// Partitions of which it had a replica, which they lack now.
+    /// The number of partitions that lose a replica.
     replicas: usize,
 }
 
@@ -66,8 +65,8 @@ impl Verb for Remove {
         let held = partitions.filter(|partition| partition.replica_nodes.contains(&BrokerId(id))).count();
         let subject = format!("broker {id}");
         if works(client, id).await? {
-            let what = format!("{subject} works, and would register again at once");
-            let remedy = format!("Stop it first. `millrace broker drain {id}` gives its replicas to others.");
+            let what = format!("{subject} is running and would register again immediately");
+            let remedy = format!("Stop it first. `millrace broker drain {id}` moves its replicas to other brokers.");
             return Err(Error::failed(what, remedy));
         }
         if self.only.dry_run {
@@ -77,9 +76,10 @@ impl Verb for Remove {
             return Ok(Removed { id, dry_run: true, replicas: held });
         }
         self.consent.ask(&match held {
-            0 => format!("Broker {id} holds no replicas, and will be forgotten."),
+            0 => format!("Broker {id} holds no replicas and will be unregistered."),
             _ => format!(
-                "{held} partition(s) will lack the replica of broker {id} for good; `millrace broker drain {id}` moves them first."
+                "{held} partition(s) will permanently lose their replica on broker {id}. Run \
+                     `millrace broker drain {id}` first to move them."
             ),
         })?;
         let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(id));
@@ -89,7 +89,7 @@ impl Verb for Remove {
     }
 }
 
-/// Whether the broker takes part, and goes on with it.
+/// Whether the broker is live and stays live.
 async fn works(client: &Client, id: i32) -> Result<bool, Error> {
     for _ in 0..LOOKS {
         let (cluster, _) = describe(client).await?;

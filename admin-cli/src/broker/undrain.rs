@@ -12,14 +12,14 @@ use crate::operation::Way;
 use crate::output::{Answer, Page};
 use crate::rebalance::{How, Pace, Plan, Survey, carry_out};
 
-/// Give a broker its share of replicas and leaders, after it was emptied or is new.
+/// Move a fair share of replicas and leaders to a drained or new broker.
 ///
-/// Only what this broker gets is moved; `millrace rebalance apply` evens out everything.
+/// Replicas move only to this broker. Use `millrace rebalance apply` to balance the whole cluster.
 #[derive(Debug, Args)]
 pub struct Undrain {
-    /// Id of the broker
+    /// Broker ID
     broker: i32,
-    /// Only let new replicas come again to this one of its data directories
+    /// Only allow new replicas in this data directory again
     #[arg(long, value_name = "PATH")]
     directory: Option<String>,
     #[command(flatten)]
@@ -30,7 +30,7 @@ pub struct Undrain {
     way: Way,
 }
 
-/// What is in use again, and what moves there.
+/// The re-enabled broker or directory, and the moves to it.
 #[derive(Debug, Serialize)]
 pub struct Undrained {
     /// Null for the whole broker.
@@ -42,7 +42,7 @@ pub struct Undrained {
 impl Answer for Undrained {
     fn page(&self, page: &mut Page) {
         match &self.directory {
-            Some(path) => page.say(format_args!("new replicas may come to {path}")),
+            Some(path) => page.say(format_args!("new replicas can be placed in {path}")),
             None => self.plan.page(page),
         }
     }
@@ -66,7 +66,7 @@ impl Verb for Undrain {
         let Undrain { broker, directory, pace, how, way } = self;
         let client = cx.cluster().await?;
         if !client.brokers().await?.iter().any(|known| known.id == broker) {
-            let remedy = "`millrace broker list` shows those that do.";
+            let remedy = "Run `millrace broker list` to see the running brokers.";
             return Err(Error::failed(format!("broker {broker} does not work"), remedy));
         }
         let request = AlterOperationsRequest {
@@ -77,7 +77,7 @@ impl Verb for Undrain {
             ..Default::default()
         };
         match alter(client, &request).await {
-            // Where the cluster drains nothing by itself, nothing keeps replicas away.
+            // A cluster without operations has no drained state to clear.
             Err(error) if error.is_unsupported() && directory.is_none() => {}
             asked => {
                 asked.map_err(unknown)?;

@@ -15,10 +15,10 @@ use crate::error::{Error, check};
 use crate::output::{Answer, Page};
 use crate::terminal::{Consent, DryRun};
 
-/// A controller has one listener; what it is called matters to nobody.
+/// A controller has one listener, whose name is irrelevant.
 const LISTENER: &str = "CONTROLLER";
 
-/// Show the controllers, and what they lack.
+/// Show the controllers and their replication lag.
 #[derive(Debug, Args)]
 pub struct Controllers {}
 
@@ -38,11 +38,14 @@ async fn known(client: &Client) -> Result<Vec<Controller>, Error> {
         return Err(Error::failed(NO_LEADER, MAJORITY));
     }
     known.ok_or_else(|| {
-        Error::failed("the cluster does not tell about its controllers", "It wants the right to describe the cluster.")
+        Error::failed(
+            "the cluster does not report its controllers",
+            "This needs the Describe permission on the cluster.",
+        )
     })
 }
 
-/// A controller that has a vote now, or has none any more; or would.
+/// The added or removed voter.
 #[derive(Debug, Serialize)]
 pub struct Voter {
     id: i32,
@@ -61,12 +64,12 @@ impl Answer for Voter {
     }
 }
 
-/// Give a controller that follows the quorum a vote.
+/// Promote an observer controller to a voter.
 #[derive(Debug, Args)]
 pub struct AddController {
-    /// Id of the controller
+    /// Controller ID
     controller: i32,
-    /// Where the other controllers reach it, host:port
+    /// The controller's listener address, host:port
     #[arg(long, value_parser = address)]
     address: (String, u16),
     #[command(flatten)]
@@ -84,20 +87,21 @@ impl Verb for AddController {
         let mut known = known(client).await?;
         let subject = format!("controller {id}");
         let twin = known.iter().any(|controller| controller.id == id && controller.role != Role::Observer);
-        // A voter's new directory comes before the one that it had.
+        // Prefer a voter's new directory to its old one.
         known.sort_by_key(|controller| controller.role != Role::Observer);
         let Some(found) = known.into_iter().find(|controller| controller.id == id) else {
             return Err(Error::failed(
-                format!("{subject} does not follow the quorum"),
+                format!("{subject} is not an observer of the quorum"),
                 format!(
-                    "Start it with controller.quorum.bootstrap.servers and node.id={id}, and look for it with `millrace cluster controllers`."
+                    "Start it with controller.quorum.bootstrap.servers and node.id={id}, then check \
+                         `millrace cluster controllers`."
                 ),
             ));
         };
         if self.only.dry_run {
             Grounds::ask(client, &subject).await?;
             if twin {
-                let why = "it is a voter already; `millrace cluster remove-controller` takes that vote away first";
+                let why = "it is already a voter; run `millrace cluster remove-controller` first";
                 check(&subject, ErrorCode::DuplicateVoter.code(), Some(why))?;
             }
             return Ok(Voter { id, voter: true, dry_run: true });
@@ -119,12 +123,12 @@ impl Verb for AddController {
     }
 }
 
-/// Take the vote away from a controller that is lost, or that will be stopped.
+/// Remove a voter that has failed or will be shut down.
 #[derive(Debug, Args)]
 pub struct RemoveController {
-    /// Id of the controller
+    /// Controller ID
     controller: i32,
-    /// Its directory, if two of them have the id
+    /// Directory ID, if two voters have the same controller ID
     #[arg(long, value_name = "DIRECTORY")]
     directory_id: Option<String>,
     #[command(flatten)]
@@ -147,7 +151,8 @@ impl Verb for RemoveController {
         };
         let found: Vec<&Controller> = voters.iter().filter(is_meant).collect();
         let [found] = found[..] else {
-            let remedy = "`millrace cluster controllers` shows them; --directory-id tells two of the same id apart.";
+            let remedy = "Run `millrace cluster controllers` to see the voters. Use --directory-id to choose \
+                 between two with the same ID.";
             return Err(Error::failed(format!("{} voters have the id {id}", found.len()), remedy));
         };
         let (subject, left) = (format!("controller {id}"), voters.len() - 1);
@@ -159,7 +164,7 @@ impl Verb for RemoveController {
             return Ok(Voter { id, voter: false, dry_run: true });
         }
         let spare = left.saturating_sub(1) / 2;
-        self.consent.ask(&format!("{left} controllers will be left, of which {spare} may fail."))?;
+        self.consent.ask(&format!("{left} controllers will remain, tolerating {spare} failure(s)."))?;
         let request = RemoveRaftVoterRequest::default()
             .with_cluster_id(None)
             .with_voter_id(id)
@@ -173,7 +178,7 @@ impl Verb for RemoveController {
 fn address(text: &str) -> Result<(String, u16), String> {
     let place = text.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
     let place = place.filter(|(host, port)| !host.is_empty() && *port != 0);
-    // A controller is told an IPv6 address without its brackets.
+    // An IPv6 address is sent without brackets.
     let bare = |host: &str| host.trim_start_matches('[').trim_end_matches(']').to_owned();
     place.map(|(host, port)| (bare(host), port)).ok_or_else(|| "expected host:port".to_owned())
 }

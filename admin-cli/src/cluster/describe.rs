@@ -9,18 +9,18 @@ use crate::command::{Cx, Example, Verb, example};
 use crate::error::Error;
 use crate::output::{Answer, Page};
 
-/// Show the cluster's id, its brokers and its controllers.
+/// Show the cluster ID, brokers and controllers.
 #[derive(Debug, Args)]
 pub struct Describe {}
 
-/// The cluster with its nodes.
+/// The cluster and its nodes.
 #[derive(Debug, Serialize)]
 pub struct Described {
     cluster_id: String,
-    /// The node that clients take for the controller.
+    /// The node reported to clients as the controller.
     controller_id: i32,
     brokers: Vec<Registered>,
-    /// Null if the cluster does not tell, empty if none of them leads.
+    /// Null if not reported, empty if there is no active controller.
     controllers: Option<Vec<Controller>>,
 }
 

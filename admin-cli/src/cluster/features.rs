@@ -11,15 +11,15 @@ use crate::command::{Cx, Example, Verb, example};
 use crate::error::{Error, check};
 use crate::output::{Columns, Row};
 
-/// Show which features are in use, at which level, and what the broker supports.
+/// Show finalized feature levels and the ranges that the broker supports.
 #[derive(Debug, Args)]
 pub struct Features {}
 
-/// A feature of the cluster, as metadata.version.
+/// A cluster feature, such as metadata.version.
 #[derive(Debug, Default, Serialize)]
 pub struct Feature {
     name: String,
-    /// The level in use; null if the feature is not.
+    /// Null if the feature is not enabled.
     finalized: Option<i16>,
     min_supported: i16,
     max_supported: i16,
@@ -47,7 +47,7 @@ impl Verb for Features {
         let request = ApiVersionsRequest::default()
             .with_client_software_name(StrBytes::from_static_str("millrace"))
             .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
-        // Version 3 keeps quiet about features whose lowest level is 0 (KIP-1022).
+        // Version 3 omits features whose minimum level is 0 (KIP-1022).
         let answer = cx.cluster().await?.any_broker().await?.send(&request).await?;
         check("features", answer.error_code, None)?;
         let levels: BTreeMap<String, i16> =
@@ -57,7 +57,7 @@ impl Verb for Features {
             .iter()
             .map(|feature| Feature {
                 name: feature.name.to_string(),
-                // Kafka leaves out a level of 0.
+                // Kafka omits a level of 0.
                 finalized: levels.get(&*feature.name).copied().filter(|level| *level > 0),
                 min_supported: feature.min_version,
                 max_supported: feature.max_version,

@@ -9,7 +9,7 @@ use crate::broker;
 use crate::command::noun;
 
 noun! {
-    /// Look at the cluster, and change its controllers.
+    /// Inspect the cluster and change its controller quorum.
     Cluster {
         Status(status::Status),
         Describe(describe::Describe),

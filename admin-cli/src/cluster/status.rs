@@ -12,27 +12,27 @@ use crate::command::{Cx, Example, Verb, example};
 use crate::error::Error;
 use crate::output::{Answer, Cell, Page, list};
 
-/// Say in a few lines whether the cluster is well.
+/// Summarize cluster health.
 #[derive(Debug, Args)]
 pub struct Status {}
 
-/// How the cluster is.
+/// The cluster health summary.
 #[derive(Debug, Serialize)]
 pub struct Report {
     cluster_id: String,
     state: State,
-    /// Ids of brokers that work.
+    /// IDs of live brokers.
     brokers: Vec<i32>,
-    /// Ids of brokers that are registered and do not work.
+    /// IDs of registered brokers that are down.
     brokers_missing: Vec<i32>,
-    /// Null if the cluster does not tell.
+    /// Null if not reported.
     controller_leader: Option<i32>,
     controller_voters: Vec<i32>,
     topics: usize,
     partitions: usize,
     partitions_offline: usize,
     partitions_under_replicated: usize,
-    /// Null if the user may not see them.
+    /// Null if the user is not authorized to list them.
     reassignments: Option<usize>,
 }
 
@@ -40,11 +40,11 @@ pub struct Report {
 #[serde(rename_all = "snake_case")]
 enum State {
     Ok,
-    /// Everything can be used, and the next failure may hurt.
+    /// Everything is available, but redundancy is reduced.
     Degraded,
-    /// Some partitions cannot be used.
+    /// Some partitions are unavailable.
     Unavailable,
-    /// No controller leads; all else is as it was when the last one did.
+    /// There is no active controller, so the other data may be stale.
     NoController,
 }
 
@@ -53,7 +53,7 @@ impl Answer for Report {
         let state = match self.state {
             State::Ok => Cell::good("ok"),
             State::Degraded => Cell::warning("degraded: everything can be used, and the next failure may hurt"),
-            State::Unavailable => Cell::bad("unavailable: some partitions cannot be used"),
+            State::Unavailable => Cell::bad("unavailable: some partitions cannot serve requests"),
             State::NoController => Cell::bad(NO_LEADER),
         };
         let brokers = match self.brokers_missing.is_empty() {
@@ -78,7 +78,7 @@ impl Answer for Report {
         ]);
         if self.state == State::NoController {
             page.gap();
-            page.say("Brokers and partitions are shown as they were when a controller last led.");
+            page.say("Brokers and partitions are shown as of the last active controller.");
             page.say(MAJORITY);
         } else if self.partitions_offline + self.partitions_under_replicated > 0 {
             page.gap();
@@ -105,7 +105,7 @@ impl Verb for Status {
         let partitions: Vec<_> = cluster.metadata.topics.iter().flat_map(|topic| &topic.partitions).collect();
         let offline = partitions.iter().filter(|p| p.leader_id.0 < 0).count();
         let moving = moving(client).await.ok();
-        // New replicas that are not there yet were never in sync.
+        // Replicas still being added do not count as out of sync.
         let arrives = |topic: &str, partition: i32, broker: i32| {
             let mut known = moving.iter().flatten().filter(|m| m.topic == topic && m.partition == partition);
             known.any(|moving| moving.adding.contains(&broker))

@@ -1,4 +1,4 @@
-//! What a verb has at hand while it runs.
+//! The context of a running subcommand.
 
 use millrace_client::Client;
 
@@ -8,25 +8,25 @@ use crate::error::{Error, Exit};
 use crate::output::{Answer, Format, Output, complain, print};
 use crate::terminal::{Interrupts, Stop};
 
-/// The whole command line, for the verbs that document it.
+/// The full command tree, for the subcommands that document it.
 #[derive(Clone, Copy)]
 pub struct Definition {
     pub command: fn() -> clap::Command,
     pub examples: fn() -> Examples,
 }
 
-/// The words of each verb, with its examples.
+/// Each subcommand's path and examples.
 pub type Examples = Vec<(Vec<String>, &'static [Example])>;
 
-/// The cluster, the output, and what goes wrong on the way.
+/// Holds the cluster connection, the output and the errors reported so far.
 pub struct Cx {
     pub definition: Definition,
     access: Access,
     client: Option<Client>,
     output: Output,
-    /// What was refused while other things were done.
+    /// Exit codes of partial failures.
     complaints: Vec<Exit>,
-    /// Whether an answer tells of anything.
+    /// Whether any result was printed.
     done: bool,
     unwell: bool,
     meanwhile: Option<String>,
@@ -48,10 +48,10 @@ impl Cx {
         }
     }
 
-    /// The cluster; the first call connects.
+    /// Returns the client, connecting on the first call.
     ///
     /// # Errors
-    /// If no broker can be reached, or lets this client in.
+    /// If no broker is reachable or authentication fails.
     pub async fn cluster(&mut self) -> Result<&Client, Error> {
         let client = match self.client.take() {
             Some(client) => client,
@@ -60,48 +60,48 @@ impl Cx {
         Ok(self.client.insert(client))
     }
 
-    /// How the cluster would be reached.
+    /// The connection options.
     pub fn access(&self) -> &Access {
         &self.access
     }
 
-    /// One of several things is refused: the others go on, and the exit code says so.
+    /// Reports a partial failure, which affects the exit code. The subcommand continues.
     pub fn complain(&mut self, error: &Error) {
         self.complaints.push(complain(error));
     }
 
-    /// The answer tells of something that somebody has to mend, and the exit code says so.
+    /// Marks the result as unhealthy, which affects the exit code.
     pub fn unwell(&mut self) {
         self.unwell = true;
     }
 
-    /// What goes on in the cluster if the command is interrupted now, and how to take it up again.
+    /// Sets the message shown on Ctrl-C: what continues in the cluster, and how to resume.
     pub fn meanwhile(&mut self, words: impl Into<String>) {
         self.meanwhile = Some(words.into());
     }
 
-    /// Ctrl-C, as the frame hears it.
+    /// The top-level Ctrl-C handler.
     pub fn interrupts(&self) -> Interrupts {
         self.interrupts.clone()
     }
 
-    /// For a verb that has something to put in order at Ctrl-C; it returns [`Error::Interrupted`] then.
+    /// Takes over Ctrl-C for a subcommand that must clean up. It should then return [`Error::Interrupted`].
     pub fn stop(&self) -> Result<Stop, Error> {
         self.interrupts.listen()
     }
 
-    /// The format that was asked for, for what is no answer.
+    /// The requested format, for streamed output.
     pub fn format(&self) -> Format {
         self.output.format
     }
 
-    /// Prints a verb's answer.
+    /// Prints a subcommand's result.
     pub fn print(&mut self, answer: &impl Answer) -> Result<(), Error> {
         self.done = !answer.names().is_empty();
         if answer.is_silent() { Ok(()) } else { print(&self.output.render(answer)?) }
     }
 
-    /// What the exit code says, and what is still to be told.
+    /// Prints any remaining message and returns the exit code.
     pub fn end(self, outcome: Result<(), Error>) -> Exit {
         match outcome {
             Ok(()) => match self.complaints.first() {
@@ -112,7 +112,7 @@ impl Cx {
             },
             Err(Error::Interrupted) => {
                 let in_doubt = self.client.is_some_and(|client| client.has_unresolved_mutation());
-                let doubt = "A change had been sent, and may be done all the same: look before you repeat the command.";
+                let doubt = "A change was already sent and may still be applied. Check before you retry.";
                 let rest = self.meanwhile.or_else(|| in_doubt.then(|| doubt.to_owned()));
                 eprintln!("\nmillrace: interrupted{}", rest.map(|words| format!("\n  {words}")).unwrap_or_default());
                 Exit::Interrupted

@@ -2,48 +2,48 @@
 
 use serde::Serialize;
 
-/// A line for a shell, and what has to be there so that it works.
+/// An example command line and its prerequisites.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct Example {
-    /// What a reader types; it begins with `millrace` or has it in a pipe.
+    /// The displayed line. It starts with `millrace` or pipes into it.
     pub line: &'static str,
-    /// Lines for a shell that make what the example names; no reader sees them.
+    /// Hidden shell commands that set up the example.
     pub given: &'static [&'static str],
     pub on: Stage,
 }
 
-/// What an example is run against. Every example gets a new one.
+/// The cluster that an example runs against. Each example gets a new one.
 #[derive(Debug, Clone, Copy, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
-    /// One node, broker and controller, with the id 1. It has access rules, and whoever does not log in stands over them.
+    /// One combined broker and controller, ID 1, with an authorizer. Anonymous clients are super users.
     Node,
-    /// Three of them, with the ids 1 to 3.
+    /// Three combined nodes, IDs 1 to 3.
     Cluster,
-    /// A fourth controller follows three nodes, with the id 4, at `node4:9093`.
+    /// Three nodes and an observer controller, ID 4, at `node4:9093`.
     Observer,
 }
 
-/// An example on a single node that needs nothing.
+/// A single-node example without prerequisites.
 pub const fn example(line: &'static str) -> Example {
     Example { line, given: &[], on: Stage::Node }
 }
 
 impl Example {
-    /// What has to be done before.
+    /// Sets the set-up commands.
     #[must_use]
     pub const fn given(self, given: &'static [&'static str]) -> Example {
         Example { given, ..self }
     }
 
-    /// Where it makes sense.
+    /// Sets the cluster type.
     #[must_use]
     pub const fn on(self, on: Stage) -> Example {
         Example { on, ..self }
     }
 }
 
-/// The end of a verb's `--help`.
+/// Formats the examples section of `--help`.
 pub fn help(examples: &[Example]) -> String {
     let head = clap::builder::Styles::styled();
     let head = head.get_header();

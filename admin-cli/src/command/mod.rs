@@ -1,4 +1,4 @@
-//! What all verbs have in common, so that each of them is only its arguments, its requests and its answer.
+//! The subcommand framework. A subcommand supplies only its arguments, requests and result.
 
 mod context;
 mod example;

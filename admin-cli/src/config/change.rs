@@ -12,14 +12,14 @@ use crate::error::Error;
 use crate::output::{Answer, Columns, Page, Row};
 use crate::terminal::{Consent, DryRun};
 
-/// Change settings, all of them or none.
+/// Change settings atomically.
 #[derive(Debug, Args)]
 #[command(override_usage = "millrace config set [OPTIONS] <topic|group|broker|logger> <NAME> <KEY=VALUE>...\n       \
                             millrace config set [OPTIONS] cluster <KEY=VALUE>...")]
 pub struct Set {
-    /// Whose settings
+    /// Resource type
     kind: Kind,
-    /// Name of the topic or group, or id of the broker; then settings
+    /// Topic name, group name or broker ID, followed by the settings
     #[arg(required = true, value_name = "NAME KEY=VALUE")]
     words: Vec<String>,
     #[command(flatten)]
@@ -28,14 +28,14 @@ pub struct Set {
     only: DryRun,
 }
 
-/// Bring settings back to what holds where nothing is set.
+/// Reset settings to their inherited or default values.
 #[derive(Debug, Args)]
 #[command(override_usage = "millrace config unset [OPTIONS] <topic|group|broker|logger> <NAME> <KEY>...\n       \
                             millrace config unset [OPTIONS] cluster <KEY>...")]
 pub struct Unset {
-    /// Whose settings
+    /// Resource type
     kind: Kind,
-    /// Name of the topic or group, or id of the broker; then keys
+    /// Topic name, group name or broker ID, followed by the keys
     #[arg(required = true, value_name = "NAME KEY")]
     words: Vec<String>,
     #[command(flatten)]
@@ -44,14 +44,13 @@ pub struct Unset {
     only: DryRun,
 }
 
-/// What changed.
 #[derive(Debug, Serialize)]
 pub struct Changed {
-    /// `topic orders`.
+    /// Such as `topic orders`.
     resource: String,
     dry_run: bool,
     settings: Vec<Change>,
-    /// What is deleted because of it.
+    /// The data that the change deletes.
     #[serde(skip)]
     losses: Vec<String>,
 }
@@ -59,7 +58,7 @@ pub struct Changed {
 #[derive(Debug, Serialize)]
 struct Change {
     key: String,
-    /// Null if there was none, or if it is a secret.
+    /// Null if unset or sensitive.
     before: Option<String>,
     value: Option<String>,
 }
@@ -130,7 +129,7 @@ async fn change(
     (consent, only): (Consent, DryRun),
 ) -> Result<Changed, Error> {
     if changes.is_empty() {
-        return Err(Error::usage("which setting?", "Its key follows after the name."));
+        return Err(Error::usage("which setting?", "Give the key after the resource name."));
     }
     let client = cx.cluster().await?;
     let keys: Vec<String> = changes.set.iter().map(|(key, _)| key).chain(&changes.unset).cloned().collect();
@@ -149,7 +148,7 @@ async fn change(
     };
     let told: Vec<Change> = keys.iter().map(told).collect();
     let resource = (of.kind.code(), of.name.as_str());
-    // What is refused need not be asked about.
+    // Validate first, to avoid confirming a change that would be rejected.
     alter(client, resource, &changes, true).await?;
     let lost = |change: &Change| loss(&change.key, change.before.as_deref(), change.value.as_deref());
     let losses: Vec<String> = told.iter().filter_map(lost).collect();

@@ -11,22 +11,21 @@ use crate::command::{Cx, Example, Verb, example};
 use crate::error::Error;
 use crate::output::{Answer, Columns, Page, Row};
 
-/// Show where two topics, brokers or groups differ, or where one differs from the defaults.
+/// Compare the settings of two topics, brokers or groups, or of one with the defaults.
 #[derive(Debug, Args)]
 pub struct Diff {
-    /// Whose settings
+    /// Resource type
     kind: Kind,
-    /// One or two names of topics or groups, or ids of brokers
+    /// One or two topic names, group names or broker IDs
     #[arg(num_args = 0..=2)]
     names: Vec<String>,
 }
 
-/// What differs.
 #[derive(Debug, Serialize)]
 pub struct Differences {
-    /// `topic orders`.
+    /// Such as `topic orders`.
     resource: String,
-    /// What it is compared with; null for the defaults.
+    /// The other resource; null when comparing with the defaults.
     other: Option<String>,
     settings: Vec<Difference>,
 }
@@ -34,7 +33,7 @@ pub struct Differences {
 #[derive(Debug, Serialize)]
 struct Difference {
     key: String,
-    /// Null if there is none, or if it is a secret.
+    /// Null if unset or sensitive.
     value: Option<String>,
     other: Option<String>,
 }
@@ -77,7 +76,7 @@ impl Verb for Diff {
     async fn run(self, cx: &mut Cx) -> Result<Differences, Error> {
         let (of, others) = self.kind.split(self.names)?;
         if others.len() > usize::from(self.kind != Kind::Cluster) {
-            return Err(Error::usage("too many names", "Two are compared; the cluster has none."));
+            return Err(Error::usage("too many names", "Give at most two names, and none for the cluster."));
         }
         let client = cx.cluster().await?;
         let found = settings(client, &of, &[]).await?;
@@ -104,7 +103,7 @@ fn by_key(settings: Vec<Setting>) -> BTreeMap<String, Option<String>> {
     settings.into_iter().map(|setting| (setting.key, setting.value)).collect()
 }
 
-/// An empty value is none.
+/// An empty value counts as unset.
 fn differs(key: String, value: Option<String>, other: Option<String>) -> Option<Difference> {
     let some = |value: Option<String>| value.filter(|text| !text.is_empty());
     let (value, other) = (some(value), some(other));

@@ -11,33 +11,33 @@ use crate::command::{Cx, Example, Verb, example};
 use crate::error::Error;
 use crate::output::{Answer, Columns, Each, Page, Row};
 
-/// Say what settings mean: documentation, range and default, and where the value comes from.
+/// Show the documentation, valid range, default and source of settings.
 #[derive(Debug, Args)]
 #[command(override_usage = "millrace config explain <topic|group|broker|logger> <NAME> [KEY]...\n       \
                             millrace config explain cluster [KEY]...")]
 pub struct Explain {
-    /// Whose settings
+    /// Resource type
     kind: Kind,
-    /// Name of the topic or group, or id of the broker; then keys, or none for all settings
+    /// Topic name, group name or broker ID, followed by the keys [default: all keys]
     #[arg(value_name = "NAME KEY")]
     words: Vec<String>,
 }
 
-/// A setting with all that is known about it.
+/// A setting with its definition and sources.
 #[derive(Debug, Serialize)]
 pub struct Explained {
     key: String,
-    /// `topic orders`.
+    /// Such as `topic orders`.
     resource: String,
-    /// What counts; null if nothing does, or if it is a secret.
+    /// The effective value; null if unset or sensitive.
     value: Option<String>,
     source: Source,
     default: Option<String>,
-    /// Which values are possible; null if nothing is known.
+    /// The valid values; null if unknown.
     range: Option<String>,
     read_only: bool,
     secret: bool,
-    /// Everything that is set under one of its names; the first one counts.
+    /// The values under all synonyms, in order of precedence.
     synonyms: Vec<Synonym>,
     documentation: Option<String>,
 }
@@ -62,7 +62,7 @@ impl Answer for Explained {
             documentation.lines().for_each(|line| page.say(format_args!("  {line}")));
         }
         let hidden = if self.secret { "(hidden)" } else { "" };
-        let change = if self.read_only { "only in the configuration of the broker" } else { "at any time" };
+        let change = if self.read_only { "only in the broker's static configuration" } else { "at any time" };
         page.facts([
             ("value", self.value.as_deref().unwrap_or(hidden).into()),
             ("set for", self.synonyms.first().map_or(self.source.words(), Synonym::words).into()),
@@ -117,7 +117,7 @@ fn explained(of: &ConfigResource, setting: Setting) -> Explained {
     }
 }
 
-/// Kafka's documentation has tags of HTML.
+/// Strips the HTML tags from Kafka's documentation.
 fn plain(documentation: &str) -> String {
     let mut text = String::with_capacity(documentation.len());
     let mut rest = documentation;
@@ -135,7 +135,7 @@ fn plain(documentation: &str) -> String {
     text + rest
 }
 
-/// The values that a setting takes, in words.
+/// Describes a setting's valid values.
 fn range(def: &ConfigDef) -> Option<String> {
     let any = match def.kind {
         Type::Bool => Some("true or false"),
@@ -143,7 +143,7 @@ fn range(def: &ConfigDef) -> Option<String> {
         Type::Short => Some("a 16-bit integer"),
         Type::Long => Some("a 64-bit integer"),
         Type::Double => Some("a number"),
-        Type::List => Some("words separated by commas"),
+        Type::List => Some("a comma-separated list"),
         Type::String | Type::Class | Type::Password => None,
     };
     match def.check {
@@ -153,10 +153,10 @@ fn range(def: &ConfigDef) -> Option<String> {
         Check::BetweenOr(least, most, or) => Some(format!("{least} to {most}, or {or}")),
         Check::Ratio(least, most) => Some(format!("{least} to {most}")),
         Check::OneOf(words) | Check::OneOfAnyCase(words) => Some(format!("one of {}", words.join(", "))),
-        Check::ListOf(words, _) => Some(format!("some of {}, separated by commas", words.join(", "))),
-        Check::Distinct(_) => Some("words separated by commas, none of them twice".to_owned()),
+        Check::ListOf(words, _) => Some(format!("a comma-separated list of {}", words.join(", "))),
+        Check::Distinct(_) => Some("a comma-separated list without duplicates".to_owned()),
         Check::NonEmpty => Some("not empty".to_owned()),
-        Check::ThrottledReplicas => Some("* or partition:broker, separated by commas".to_owned()),
+        Check::ThrottledReplicas => Some("* or a comma-separated list of partition:broker".to_owned()),
         Check::ShareOffsetReset => Some("latest, earliest, or by_duration: and a duration such as PT1H".to_owned()),
     }
 }
@@ -170,7 +170,7 @@ mod tests {
         let of = |key| range(definition(millrace_metadata::ResourceKind::Topic, key).unwrap()).unwrap();
         assert_eq!(of("retention.ms"), "-1 or more");
         assert_eq!(of("min.cleanable.dirty.ratio"), "0 to 1");
-        assert_eq!(of("cleanup.policy"), "some of compact, delete, separated by commas");
+        assert_eq!(of("cleanup.policy"), "a comma-separated list of compact, delete");
     }
 
     #[test]

@@ -12,20 +12,19 @@ use crate::output::{Answer, Columns, Each, Page, Row};
 /// List the settings that differ from the default.
 #[derive(Debug, Args)]
 pub struct List {
-    /// Whose settings
+    /// Resource type
     kind: Kind,
-    /// Name of the topic or group, or id of the broker
+    /// Topic name, group name or broker ID
     name: Option<String>,
-    /// Defaults as well
+    /// Include default values
     #[arg(long)]
     all: bool,
 }
 
-/// A setting in an answer.
 #[derive(Debug, Serialize)]
 pub struct Listed {
     key: String,
-    /// Null if nothing is set, or if it is a secret.
+    /// Null if unset or sensitive.
     value: Option<String>,
     source: Source,
     read_only: bool,
@@ -71,7 +70,10 @@ impl Verb for List {
     async fn run(self, cx: &mut Cx) -> Result<Vec<Listed>, Error> {
         let (of, rest) = self.kind.split(self.name.into_iter().collect())?;
         if !rest.is_empty() {
-            return Err(Error::usage("the cluster has no name", "One broker is meant by `broker` and its id."));
+            return Err(Error::usage(
+                "the cluster resource takes no name",
+                "To select one broker, use `broker` and its ID.",
+            ));
         }
         let mut found = settings(cx.cluster().await?, &of, &[]).await?;
         found.retain(|setting| self.all || setting.source != Source::DefaultConfig);
@@ -79,19 +81,18 @@ impl Verb for List {
     }
 }
 
-/// Show values of settings, as key=value.
+/// Print settings as key=value.
 #[derive(Debug, Args)]
 #[command(override_usage = "millrace config get <topic|group|broker|logger> <NAME> <KEY>...\n       \
                             millrace config get cluster <KEY>...")]
 pub struct Get {
-    /// Whose settings
+    /// Resource type
     kind: Kind,
-    /// Name of the topic or group, or id of the broker; then keys
+    /// Topic name, group name or broker ID, followed by the keys
     #[arg(required = true, value_name = "NAME KEY")]
     words: Vec<String>,
 }
 
-/// One value.
 #[derive(Debug, Serialize)]
 #[serde(transparent)]
 pub struct Value(Listed);
@@ -118,10 +119,7 @@ impl Verb for Get {
     async fn run(self, cx: &mut Cx) -> Result<Each<Value>, Error> {
         let (of, keys) = self.kind.split(self.words)?;
         if keys.is_empty() {
-            return Err(Error::usage(
-                "which setting?",
-                "`millrace config list` shows all that differ from the default.",
-            ));
+            return Err(Error::usage("which setting?", "Run `millrace config list` to see all non-default settings."));
         }
         let found = chosen(cx.cluster().await?, &of, &keys).await?;
         Ok(Each(found.into_iter().map(|setting| Value(setting.into())).collect()))

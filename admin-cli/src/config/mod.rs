@@ -9,10 +9,10 @@ mod target;
 use crate::command::noun;
 
 noun! {
-    /// See, explain, compare and change settings of topics, brokers, the cluster, groups and loggers.
+    /// List, explain, compare and change settings of topics, brokers, the cluster, groups and loggers.
     ///
-    /// What is set for the cluster holds for each of its brokers, and what brokers have is the default of topics and
-    /// groups. A logger's name is a key, and its level the value.
+    /// Cluster settings apply to every broker, and broker settings are the defaults for topics and groups. For loggers,
+    /// the key is the logger name and the value is its level.
     Config {
         List(list::List),
         Get(list::Get),

@@ -1,4 +1,4 @@
-//! Whose settings are meant.
+//! Selects the resource of a `config` subcommand.
 
 use clap::ValueEnum;
 use millrace_client::Client;
@@ -8,12 +8,12 @@ use crate::admin::config_hints::meant;
 use crate::admin::config_sources::{Setting, settings, subject};
 use crate::error::Error;
 
-/// What has settings.
+/// The resource type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Kind {
     Topic,
     Broker,
-    /// All brokers; it has no name
+    /// Defaults for all brokers; takes no name
     Cluster,
     Group,
     /// The loggers of a broker
@@ -31,7 +31,7 @@ impl Kind {
         ConfigResource::new(kind, name)
     }
 
-    /// Takes the name off the words that follow the kind, if it has one.
+    /// Splits the resource name, if this type has one, from the remaining arguments.
     ///
     /// # Errors
     /// If the name is missing.
@@ -41,8 +41,12 @@ impl Kind {
         }
         if words.first().is_none_or(String::is_empty) {
             let (what, remedy) = match self {
-                Kind::Broker | Kind::Logger => ("which broker?", "Its id follows; `cluster` means all of them."),
-                Kind::Topic | Kind::Group | Kind::Cluster => ("whose settings?", "The name follows after the kind."),
+                Kind::Broker | Kind::Logger => {
+                    ("which broker?", "Give the broker ID, or use `cluster` for all brokers.")
+                }
+                Kind::Topic | Kind::Group | Kind::Cluster => {
+                    ("whose settings?", "Give the name after the resource type.")
+                }
             };
             return Err(Error::usage(what, remedy));
         }
@@ -51,21 +55,23 @@ impl Kind {
     }
 }
 
-/// The settings with these keys, in the order in which they are asked for.
+/// Fetches these settings in the requested order.
 ///
 /// # Errors
-/// With the first key that means nothing there.
+/// For the first unknown key.
 pub async fn chosen(client: &Client, of: &ConfigResource, keys: &[String]) -> Result<Vec<Setting>, Error> {
     let mut found = settings(client, of, keys).await?;
     let mut chosen = Vec::with_capacity(keys.len());
     for key in keys {
         let Some(at) = found.iter().position(|setting| setting.key == *key) else {
             let what = format!("{} has no setting {key}", subject(of));
-            // The cluster tells only what is set there.
+            // The cluster resource reports only its overrides.
             let remedy = match of.kind {
-                ResourceKind::Broker if of.name.is_empty() => "`millrace config list cluster` shows what is set.",
-                ResourceKind::Topic => "`millrace config list topic NAME --all` shows the settings that there are.",
-                _ => "`millrace config list --all` with the same name shows the settings that there are.",
+                ResourceKind::Broker if of.name.is_empty() => {
+                    "Run `millrace config list cluster` to see the current settings."
+                }
+                ResourceKind::Topic => "Run `millrace config list topic NAME --all` to see all settings.",
+                _ => "Run `millrace config list --all` on the same resource to see all settings.",
             };
             return Err(Error::failed(what, meant(of.kind, key).as_deref().unwrap_or(remedy)));
         };

@@ -18,13 +18,13 @@ use crate::operation::{Way, ask};
 use crate::output::{Answer, Page, list};
 use crate::terminal::Consent;
 
-/// Apply a revision to all brokers, one after the other.
+/// Roll out a revision to all brokers, one at a time.
 ///
-/// A broker restarts only where a setting needs it, and the next one follows when the cluster is well again. If one does not
-/// start with the revision, all go back to the former one.
+/// A broker restarts only if a setting requires it, and the rollout continues once the cluster is healthy. If a broker
+/// fails to start with the revision, all brokers roll back.
 #[derive(Debug, Args)]
 pub struct Apply {
-    /// The revision, as production:3; without a number the latest one
+    /// Revision, such as production:3; the latest if the number is omitted
     #[arg(value_name = "NAME[:REVISION]")]
     configuration: Wanted,
     #[command(flatten)]
@@ -33,7 +33,7 @@ pub struct Apply {
     consent: Consent,
 }
 
-/// Go back to the revision that was in force before.
+/// Roll back to the previously active revision.
 #[derive(Debug, Args)]
 pub struct Rollback {
     #[command(flatten)]
@@ -42,18 +42,18 @@ pub struct Rollback {
     consent: Consent,
 }
 
-/// A revision takes the place of another one.
+/// The result of a rollout.
 #[derive(Debug, Serialize)]
 pub struct Applied {
-    /// The revision in force before, as production:2; null for none.
+    /// The previously active revision, such as production:2; null if none.
     from: Option<String>,
     to: Option<String>,
     changes: Vec<Difference>,
-    /// Those that take it over.
+    /// The brokers that switch revision.
     brokers: Vec<i32>,
     /// Null with `--dry-run`.
     operation: Option<Operation>,
-    /// Records that are deleted because of it.
+    /// The data that the rollout deletes.
     #[serde(skip)]
     losses: Vec<String>,
 }
@@ -61,7 +61,7 @@ pub struct Applied {
 const NONE: &str = "no configuration";
 
 impl Applied {
-    /// What the cluster would change, compared with what is in force.
+    /// Compares the revision with the active one.
     async fn plan(client: &Client, to: Option<Wanted>) -> Result<Applied, Error> {
         let told = describe(client, None).await?;
         let old = properties(client, told.in_force.as_deref()).await?;
@@ -72,7 +72,7 @@ impl Applied {
         Ok(Applied { from: told.in_force, to, changes, brokers, operation: None, losses })
     }
 
-    /// Has the cluster do it, once nobody objects to what is lost.
+    /// Confirms any data loss, then submits the rollout.
     async fn carry_out(
         self,
         cx: &mut Cx,
@@ -86,7 +86,7 @@ impl Applied {
     }
 }
 
-/// What is deleted where the properties change so; a setting that is not there has Kafka's default.
+/// Describes the data that this change deletes. A missing setting has Kafka's default.
 fn losses(old: &str, new: &str) -> Vec<String> {
     let (old, new) = (settings(old), settings(new));
     let lost = |key: &&str| {
@@ -99,7 +99,7 @@ fn losses(old: &str, new: &str) -> Vec<String> {
     ["retention.ms", "retention.bytes"].iter().filter_map(lost).collect()
 }
 
-/// Of a revision, as production:3; nothing for none.
+/// Fetches the properties of a revision such as production:3; empty for none.
 async fn properties(client: &Client, id: Option<&str>) -> Result<String, Error> {
     let Some(id) = id else { return Ok(String::new()) };
     let wanted = id.parse::<Wanted>().map_err(|why| Error::failed(why, ""))?;
@@ -112,7 +112,8 @@ impl Answer for Applied {
         match &self.operation {
             Some(operation) if operation.is_over() => page.say(format_args!("{to} is in force")),
             Some(Operation { id, .. }) => page.say(format_args!(
-                "operation {id} brings {to} to brokers {}; `millrace operation describe {id}` shows how far it is",
+                "operation {id} is rolling out {to} to brokers {}; check it with `millrace operation \
+                     describe {id}`",
                 list(&self.brokers)
             )),
             None => {
@@ -126,7 +127,7 @@ impl Answer for Applied {
                 page.say(match (self.changes.iter().any(|change| change.restart), &self.brokers[..]) {
                     (false, _) => "no broker restarts".to_owned(),
                     (true, [only]) => format!("broker {only} restarts"),
-                    (true, several) => format!("brokers {} restart, one after the other", list(several)),
+                    (true, several) => format!("brokers {} restart, one at a time", list(several)),
                 });
             }
         }

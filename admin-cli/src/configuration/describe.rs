@@ -10,10 +10,10 @@ use crate::error::Error;
 use crate::output::{Answer, Cell, Columns, Page, Row};
 use crate::timestamp::second;
 
-/// Show the settings of a revision, all revisions, and which one every broker runs.
+/// Show a revision's settings, the revision history, and the revision each broker runs.
 #[derive(Debug, Args)]
 pub struct Describe {
-    /// The configuration, as production, or one of its revisions, as production:3
+    /// Configuration or revision, such as production or production:3
     #[arg(value_name = "NAME[:REVISION]")]
     configuration: Wanted,
 }
@@ -22,17 +22,16 @@ pub struct Describe {
 #[derive(Debug, Serialize)]
 pub struct Described {
     name: String,
-    /// Number of the revision that is shown.
+    /// The displayed revision number.
     revision: i32,
     /// In the format of server.properties.
     properties: String,
-    /// The revision in force, as production:3; null if none is.
+    /// The active revision, such as production:3; null if none.
     in_force: Option<String>,
     revisions: Vec<Revision>,
     brokers: Vec<Broker>,
 }
 
-/// A revision.
 #[derive(Debug, Serialize)]
 struct Revision {
     number: i32,
@@ -40,13 +39,13 @@ struct Revision {
     description: String,
 }
 
-/// What a broker runs.
+/// A broker's current revision.
 #[derive(Debug, Serialize)]
 struct Broker {
     id: i32,
-    /// Null for no configuration, and where the broker has not said it.
+    /// Null if it runs no configuration or has not reported one.
     runs: Option<String>,
-    /// What it did not start with.
+    /// The revision that it failed to start with.
     refused: Option<String>,
     reason: Option<String>,
 }

@@ -7,13 +7,13 @@ use super::{Wanted, revision};
 use crate::command::{Cx, Example, Verb, example};
 use crate::error::Error;
 
-/// Show the settings in which two revisions differ.
+/// Compare two revisions.
 #[derive(Debug, Args)]
 pub struct Diff {
-    /// The one, as production:1
+    /// First revision, such as production:1
     #[arg(value_name = "NAME[:REVISION]")]
     from: Wanted,
-    /// The other; the latest one where no number is given
+    /// Second revision; the latest if the number is omitted
     #[arg(value_name = "NAME[:REVISION]")]
     to: Wanted,
 }

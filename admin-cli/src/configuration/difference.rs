@@ -1,4 +1,4 @@
-//! In what two revisions differ.
+//! Compares two revisions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ pub struct Difference {
     /// Null where the revision does not set it.
     pub from: Option<String>,
     pub to: Option<String>,
-    /// Whether brokers restart for it.
+    /// Whether the change needs a broker restart.
     pub restart: bool,
 }
 
@@ -46,7 +46,7 @@ pub fn differences(from: &str, to: &str) -> Vec<Difference> {
     differ.map(difference).collect()
 }
 
-/// The settings of a revision.
+/// Parses a revision's settings.
 pub fn settings(text: &str) -> BTreeMap<String, String> {
     let entries = properties::parse(text).unwrap_or_default();
     entries.into_iter().map(|entry| (entry.key, entry.value.trim().to_owned())).collect()

@@ -17,16 +17,16 @@ use crate::error::{Error, check};
 use crate::output::{Answer, Page};
 use crate::terminal::{Consent, DryRun};
 
-/// Where the settings of a new revision come from.
+/// The input for a new revision.
 #[derive(Debug, Args)]
 struct Given {
-    /// File with settings, as server.properties; - reads them from the standard input
+    /// Settings file in server.properties format; - reads standard input
     #[arg(long, short = 'f', value_name = "FILE")]
     file: Option<PathBuf>,
-    /// One setting, may be repeated; it stands over the file's
+    /// A setting that overrides the file (repeatable)
     #[arg(long, short = 'c', value_name = "KEY=VALUE", value_parser = setting)]
     config: Vec<(String, String)>,
-    /// What the revision is for
+    /// Description of the revision
     #[arg(long, short = 'd', default_value = "", hide_default_value = true)]
     description: String,
     #[command(flatten)]
@@ -34,7 +34,7 @@ struct Given {
 }
 
 impl Given {
-    /// The properties: those of the file, or of `before`, with single settings changed.
+    /// Applies the individual changes to the file's properties, or else to `before`.
     fn properties(&self, before: Option<String>, unset: &[String]) -> Result<String, Error> {
         let mut text = match &self.file {
             Some(path) => read(path)?,
@@ -58,14 +58,14 @@ fn read(path: &PathBuf) -> Result<String, Error> {
     Ok(properties::decode(&bytes))
 }
 
-/// A revision that was made.
+/// The created revision.
 #[derive(Debug, Serialize)]
 pub struct Made {
     configuration: String,
     revision: i32,
-    /// Settings for which brokers restart when it is applied.
+    /// Settings that need a broker restart.
     need_restart: Vec<String>,
-    /// Settings on which nothing depends here.
+    /// Settings that Millrace ignores.
     without_effect: Vec<String>,
     dry_run: bool,
 }
@@ -75,13 +75,13 @@ impl Answer for Made {
         let (name, number) = (&self.configuration, self.revision);
         page.say(match self.dry_run {
             true => format!("revision {name}:{number} could be made"),
-            false => format!("revision {name}:{number} is there; apply it with `millrace configuration apply {name}`"),
+            false => format!("revision {name}:{number} created; apply it with `millrace configuration apply {name}`"),
         });
         if !self.need_restart.is_empty() {
             page.say(format_args!("brokers restart for {}", self.need_restart.join(", ")));
         }
         if !self.without_effect.is_empty() {
-            page.say(format_args!("without effect here: {}", self.without_effect.join(", ")));
+            page.say(format_args!("ignored settings: {}", self.without_effect.join(", ")));
         }
     }
 
@@ -106,7 +106,7 @@ async fn make(client: &Client, request: AlterConfigurationsRequest) -> Result<Ma
 /// Create a configuration with its first revision.
 #[derive(Debug, Args)]
 pub struct Create {
-    /// Name of the configuration
+    /// Configuration name
     name: String,
     #[command(flatten)]
     given: Given,
@@ -133,12 +133,12 @@ impl Verb for Create {
     }
 }
 
-/// Make the next revision of a configuration; without a file it begins with the latest one.
+/// Create the next revision of a configuration, from a file or from the latest revision.
 #[derive(Debug, Args)]
 pub struct Revise {
-    /// Name of the configuration
+    /// Configuration name
     name: String,
-    /// Leave out a setting of the latest revision, may be repeated
+    /// Remove a setting of the latest revision (repeatable)
     #[arg(long, short = 'u', value_name = "KEY")]
     unset: Vec<String>,
     #[command(flatten)]
@@ -154,13 +154,13 @@ impl Verb for Revise {
     async fn run(self, cx: &mut Cx) -> Result<Made, Error> {
         if self.given.file.is_none() && self.given.config.is_empty() && self.unset.is_empty() {
             let remedy = "Change the latest revision with --config KEY=VALUE and --unset KEY, or give --file.";
-            return Err(Error::usage("the new revision would say the same as the latest one", remedy));
+            return Err(Error::usage("the new revision would be identical to the latest one", remedy));
         }
         let client = cx.cluster().await?;
         let latest = revision(client, &Wanted { name: self.name.clone(), number: None }).await?;
         let there = difference::settings(latest.properties.as_deref().unwrap_or_default());
         if let Some(key) = self.unset.iter().find(|key| !there.contains_key(*key)) {
-            let remedy = format!("`millrace configuration describe {}` shows what it has.", self.name);
+            let remedy = format!("Run `millrace configuration describe {}` to see its settings.", self.name);
             return Err(Error::failed(format!("{}:{} does not set {key}", self.name, latest.number), remedy));
         }
         let request = AlterConfigurationsRequest {
@@ -177,7 +177,7 @@ impl Verb for Revise {
 /// Delete a configuration with all its revisions.
 #[derive(Debug, Args)]
 pub struct Delete {
-    /// Name of the configuration
+    /// Configuration name
     name: String,
     #[command(flatten)]
     consent: Consent,
@@ -185,7 +185,6 @@ pub struct Delete {
     only: DryRun,
 }
 
-/// A configuration that is gone, or would be.
 #[derive(Debug, Serialize)]
 pub struct Deleted {
     name: String,
@@ -212,7 +211,7 @@ impl Verb for Delete {
     async fn run(self, cx: &mut Cx) -> Result<Deleted, Error> {
         let dry_run = self.only.dry_run;
         if !dry_run {
-            self.consent.ask(&format!("All revisions of {} will be gone.", self.name))?;
+            self.consent.ask(&format!("All revisions of {} will be deleted.", self.name))?;
         }
         let request = AlterConfigurationsRequest {
             action: configuration_action::DELETE,

@@ -14,17 +14,16 @@ use crate::timestamp::second;
 #[derive(Debug, Args)]
 pub struct List {}
 
-/// A configuration.
 #[derive(Debug, Serialize)]
 pub struct Listed {
     name: String,
-    /// Number of the latest revision.
+    /// The latest revision number.
     latest: i32,
-    /// Number of the revision that is in force; null if none is.
+    /// The active revision number; null if none is active.
     in_force: Option<i32>,
-    /// When the latest revision was made, in milliseconds since 1970.
+    /// Creation time of the latest revision, in epoch milliseconds.
     revised_ms: i64,
-    /// Of the latest revision.
+    /// The latest revision's description.
     description: String,
 }
 
@@ -68,7 +67,7 @@ impl Verb for List {
     }
 }
 
-/// Show which revisions were applied, the latest one last.
+/// List applied revisions, oldest first.
 #[derive(Debug, Args)]
 pub struct History {}
 

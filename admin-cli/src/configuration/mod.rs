@@ -1,4 +1,4 @@
-//! `millrace configuration`: broker settings for the whole cluster, in revisions.
+//! `millrace configuration`: versioned, cluster-wide broker settings.
 
 mod apply;
 mod describe;
@@ -20,7 +20,7 @@ use crate::command::noun;
 use crate::error::{Error, check};
 
 noun! {
-    /// Keep settings of all brokers in numbered revisions, and apply one to the whole cluster.
+    /// Manage versioned broker configurations and roll them out to the cluster.
     Configuration {
         List(list::List),
         Create(edit::Create),
@@ -48,7 +48,7 @@ impl FromStr for Wanted {
         let Some((name, number)) = text.rsplit_once(':') else {
             return Ok(Wanted { name: text.to_owned(), number: None });
         };
-        let number = number.parse().map_err(|_| format!("'{number}' is no number of a revision"))?;
+        let number = number.parse().map_err(|_| format!("'{number}' is not a revision number"))?;
         Ok(Wanted { name: name.to_owned(), number: Some(number) })
     }
 }
@@ -62,7 +62,7 @@ impl fmt::Display for Wanted {
     }
 }
 
-/// What the cluster knows of its configurations; of one with the properties.
+/// Fetches all configurations, or one with its properties.
 async fn describe(client: &Client, name: Option<&str>) -> Result<DescribeConfigurationsResponse, Error> {
     let request = DescribeConfigurationsRequest { name: name.map(str::to_owned) };
     let answer = client.send(&request).await.map_err(unknown)?;
@@ -83,6 +83,6 @@ fn chosen(configurations: Vec<Told>, wanted: &Wanted) -> Result<ConfigurationRev
         Some(number) => revisions.find(|revision| revision.number == number),
         None => revisions.last(),
     };
-    let remedy = format!("`millrace configuration describe {}` shows its revisions.", wanted.name);
-    found.ok_or_else(|| Error::failed(format!("there is no revision {wanted}"), remedy))
+    let remedy = format!("Run `millrace configuration describe {}` to see its revisions.", wanted.name);
+    found.ok_or_else(|| Error::failed(format!("revision {wanted} does not exist"), remedy))
 }

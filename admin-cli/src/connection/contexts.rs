@@ -1,5 +1,5 @@
-//! Clusters by name, with their settings: `millrace/contexts.yaml` in the user's folder of settings. It holds passwords,
-//! so that nobody but its owner may read it.
+//! Stores contexts in `millrace/contexts.yaml` in the user's config directory. The file holds passwords, so only its
+//! owner may read it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,36 +13,36 @@ use serde::{Deserialize, Serialize};
 use super::Properties;
 use crate::error::Error;
 
-/// What others may do with the file.
+/// Mode bits for group and other users.
 const OTHERS: u32 = 0o077;
 
-/// The file.
+/// The file's contents.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Contexts {
-    /// The one that is used where nothing else is said.
+    /// The default context.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current: Option<String>,
-    /// Settings of a Kafka client, by the name of the cluster.
+    /// Kafka client settings by context name.
     #[serde(default)]
     pub contexts: BTreeMap<String, Properties>,
 }
 
 impl Contexts {
-    /// Where the file is: `$XDG_CONFIG_HOME`, or `~/.config`.
+    /// The file's path under `$XDG_CONFIG_HOME` or `~/.config`.
     pub fn path() -> Result<PathBuf, Error> {
         let base = Xdg::new().map_err(|error| {
-            Error::failed(format!("contexts have no place: {error}"), "Set HOME or XDG_CONFIG_HOME.")
+            Error::failed(format!("cannot locate the contexts file: {error}"), "Set HOME or XDG_CONFIG_HOME.")
         })?;
         Ok(base.config_dir().join("millrace/contexts.yaml"))
     }
 
-    /// What the file says; nothing if there is none.
+    /// Reads the file. A missing file has no contexts.
     ///
     /// # Errors
-    /// If it cannot be read, or if others could.
+    /// If it is unreadable, or accessible to other users.
     pub fn read() -> Result<Contexts, Error> {
-        // Who has no home has no contexts.
+        // Without a home directory there are no contexts.
         let Ok(path) = Contexts::path() else { return Ok(Contexts::default()) };
         Contexts::read_from(&path)
     }
@@ -56,13 +56,14 @@ impl Contexts {
         };
         let mode = fs::metadata(path).map_err(|error| failed(error.to_string(), ""))?.permissions().mode();
         if mode & OTHERS != 0 {
-            let remedy = format!("Change its passwords if others were there, and do: chmod 600 {}", path.display());
-            return Err(failed("holds passwords, and others may read it".to_owned(), &remedy));
+            let remedy =
+                format!("Run chmod 600 {}, and change the passwords if others may have read them.", path.display());
+            return Err(failed("contains passwords but is accessible to other users".to_owned(), &remedy));
         }
         serde_saphyr::from_str(&text).map_err(|error| failed(error.to_string(), ""))
     }
 
-    /// Replaces the file, whole or not at all.
+    /// Replaces the file atomically.
     pub fn write(&self) -> Result<(), Error> {
         self.write_to(&Contexts::path()?)
     }
@@ -73,7 +74,7 @@ impl Contexts {
         let dir = path.parent().unwrap_or(Path::new("."));
         let replace = || {
             fs::create_dir_all(dir)?;
-            // Only its owner can read it from the beginning.
+            // The file is private from the moment it is created.
             let mut file = tempfile::NamedTempFile::new_in(dir)?;
             file.write_all(text.as_bytes())?;
             file.as_file().sync_all()?;
@@ -82,10 +83,10 @@ impl Contexts {
         replace().map(|_| ()).map_err(|error: io::Error| failed(error.to_string()))
     }
 
-    /// The settings of a context, or of the one in use; none if there is none. With the place that they come from.
+    /// The settings and origin of the named context, or of the default context if there is one.
     ///
     /// # Errors
-    /// If no context has that name.
+    /// If the named context does not exist.
     pub fn properties(&self, name: Option<&str>) -> Result<(Properties, String), Error> {
         let Some(name) = name.or(self.current.as_deref()) else { return Ok((Properties::new(), String::new())) };
         match self.contexts.get(name) {
@@ -95,11 +96,11 @@ impl Contexts {
     }
 }
 
-/// No context has this name.
+/// The error for an unknown context.
 pub fn unknown(name: &str) -> Error {
     Error::usage(
         format!("there is no context {name}"),
-        "`millrace context list` shows them, `millrace context add` makes one.",
+        "Run `millrace context list` to see the contexts, or `millrace context add` to create one.",
     )
 }
 

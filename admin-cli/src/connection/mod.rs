@@ -1,4 +1,4 @@
-//! The way to a cluster: which one, and its settings.
+//! Selects the cluster and its client settings.
 
 mod contexts;
 mod server_properties;
@@ -18,45 +18,44 @@ pub use contexts::{Contexts, unknown as unknown_context};
 use settings::Settings;
 pub use settings::{Properties, absolute};
 
-/// Where a broker is looked for, unless something else is said.
+/// The default bootstrap server.
 const BOOTSTRAP: &str = "localhost:9092";
 const SERVERS: &str = "bootstrap.servers";
 const TIMEOUT_MS: &str = "request.timeout.ms";
 const CLIENT_ID: &str = "millrace-cli";
-/// Longest wait for a connection and for each answer.
+/// The default timeout for connecting and for each request.
 const TIMEOUT: Duration = Duration::from_secs(15);
 const HEADING: &str = "Cluster";
 
-/// Which cluster, and how to get in. What is typed counts before what the environment says, and both before the context
-/// in use.
+/// Connection options. Flags override the environment, and both override the default context.
 #[derive(Debug, Clone, Args)]
 pub struct Access {
-    /// Brokers to connect to first, host:port, separated by commas [default: localhost:9092]
+    /// Comma-separated bootstrap brokers, host:port [default: localhost:9092]
     #[arg(long, short = 'b', global = true, help_heading = HEADING, value_name = "SERVERS")]
     #[arg(env = "MILLRACE_BOOTSTRAP_SERVER", hide_env_values = true)]
-    // An empty one is a script's variable that was never set, and must not lead to whatever runs on this machine.
+    // An empty value usually comes from an unset shell variable, and must not fall back to localhost.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     bootstrap_server: Option<String>,
 
-    /// Settings of a Kafka client, client.properties: security.protocol, ssl.… and sasl.…; or a broker's server.properties
+    /// Kafka client.properties file (security.protocol, ssl.*, sasl.*), or a broker's server.properties
     #[arg(long, global = true, help_heading = HEADING, value_name = "FILE")]
     #[arg(env = "MILLRACE_COMMAND_CONFIG", hide_env_values = true)]
     command_config: Option<PathBuf>,
 
-    /// A cluster that `millrace context add` knows
+    /// A context saved with `millrace context add`
     #[arg(long, global = true, help_heading = HEADING, value_name = "NAME")]
     #[arg(env = "MILLRACE_CONTEXT", hide_env_values = true)]
     context: Option<String>,
 
-    /// Wait so long for a connection or an answer [default: request.timeout.ms, or 15]
+    /// Timeout for connecting and for each request [default: request.timeout.ms, or 15]
     #[arg(long, global = true, help_heading = HEADING, value_name = "SECONDS")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=3600))]
     timeout: Option<u64>,
 }
 
 impl Access {
-    /// Forgets what only the environment says where a context was typed: who types `--context test` does not want the
-    /// cluster that the shell was told of an hour ago.
+    /// Drops options from the environment if `--context` was passed, so that an old shell variable cannot redirect
+    /// `--context test` to another cluster.
     #[must_use]
     pub fn settle(mut self, typed: &ArgMatches) -> Access {
         let is_typed = |name| typed.value_source(name) == Some(ValueSource::CommandLine);
@@ -67,7 +66,7 @@ impl Access {
         self
     }
 
-    /// What the flags and the environment say, without any context.
+    /// The settings from flags and the environment, ignoring contexts.
     ///
     /// # Errors
     /// If the file cannot be read.
@@ -83,8 +82,8 @@ impl Access {
         Ok(properties)
     }
 
-    /// Settings that a Kafka client would have, with the place that they come from. The context in use counts only where
-    /// nothing else is said, so that its passwords never go to another cluster.
+    /// The client settings and their origin. The default context applies only if nothing else is given, so its
+    /// passwords never reach another cluster.
     ///
     /// # Errors
     /// If a file cannot be read, or the context does not exist.
@@ -96,7 +95,7 @@ impl Access {
             context => Contexts::read()?.properties(context.as_deref())?,
         };
         if let Some(file) = &self.command_config {
-            // The file is complete in itself, except for the address.
+            // The file supplies everything except perhaps the address.
             properties.retain(|key, _| key == SERVERS);
             source = file.display().to_string();
         }
@@ -104,15 +103,15 @@ impl Access {
         Ok((properties, source))
     }
 
-    /// Where to connect, and how.
+    /// Builds the client configuration.
     ///
     /// # Errors
-    /// If the settings cannot be read or make no sense.
+    /// If the settings are unreadable or invalid.
     pub fn client_config(&self) -> Result<ClientConfig, Error> {
         let (properties, source) = self.properties()?;
         let settings = Settings::of(properties, &source)?;
         if !settings.unknown.is_empty() {
-            eprintln!("millrace: {source}: settings without effect here: {}", settings.unknown.join(", "));
+            eprintln!("millrace: {source}: ignored settings: {}", settings.unknown.join(", "));
         }
         let defaults = ClientConfig::new(settings.bootstrap_servers.as_deref().unwrap_or(BOOTSTRAP));
         Ok(ClientConfig {
@@ -129,10 +128,10 @@ impl Access {
 fn print_event(event: Event) {
     match event {
         Event::ProduceDelayed { cause, delivery_timeout } => {
-            eprintln!("millrace: still trying to write, for {delivery_timeout:?} at most: {}", Error::from(cause));
+            eprintln!("millrace: retrying the write for up to {delivery_timeout:?}: {}", Error::from(cause));
         }
         Event::OffsetReset { partition: (topic, partition), from, to } => {
-            eprintln!("millrace: partition {topic}-{partition} has no offset {from} any more; going on at {to}");
+            eprintln!("millrace: partition {topic}-{partition} no longer has offset {from}; continuing at {to}");
         }
     }
 }

@@ -1,17 +1,17 @@
-//! A broker's own file, `server.properties`, as the way to that broker: the listener, the certificate and the user that brokers
-//! have for one another.
+//! Derives client settings from a broker's `server.properties`, using the inter-broker listener, certificate and user.
 
 use super::SERVERS;
 use super::settings::{JAAS, MECHANISM, PROTOCOL, Properties, TOKEN};
 
-/// What only brokers and controllers have.
+/// Settings that identify a server's file.
 const OF_SERVERS: [&str; 5] = ["advertised.listeners", "broker.id", "listeners", "node.id", "process.roles"];
-/// Where a broker listens that is not told (`SocketServerConfigs.java`).
+/// Kafka's default listener (`SocketServerConfigs.java`).
 const LISTENERS: &str = "PLAINTEXT://localhost:9092";
 
-/// Makes a client's settings of a broker's; others stay as they are. What the file says of a client's own counts more.
+/// Converts broker settings to client settings, and leaves other files unchanged. Explicit client settings take
+/// precedence.
 pub fn as_client(properties: Properties) -> Properties {
-    // Connect's workers listen, too, and say where the brokers are.
+    // Connect workers also have listeners, but they set bootstrap servers.
     if properties.contains_key(SERVERS) || !OF_SERVERS.iter().any(|key| properties.contains_key(*key)) {
         return properties;
     }
@@ -27,7 +27,7 @@ pub fn as_client(properties: Properties) -> Properties {
     ]);
     let of_client = |key: &str| key.starts_with("ssl.") || [PROTOCOL, MECHANISM, JAAS, TOKEN].contains(&key);
     client.extend(properties.iter().filter(|(key, _)| of_client(key)).map(|(key, value)| (key.clone(), value.clone())));
-    // Those of one listener count more than those of all, and those of one mechanism more still.
+    // Mechanism settings override listener settings, which override global ones.
     let (of_listener, of_mechanism) =
         (format!("listener.name.{}.", name.to_lowercase()), mechanism.to_lowercase() + ".");
     let own = properties.iter().filter_map(|(key, value)| Some((key.strip_prefix(&of_listener)?, value)));
@@ -38,7 +38,7 @@ pub fn as_client(properties: Properties) -> Properties {
     client
 }
 
-/// Name and address of the listener that brokers use among themselves, chosen as they do it.
+/// The inter-broker listener's name and address, chosen as the broker does.
 fn listener<'a>(
     text: &impl Fn(&str) -> Option<&'a str>,
     protocol: &impl Fn(&str) -> String,
@@ -59,7 +59,7 @@ fn listener<'a>(
     Some((name.clone(), format!("{}:{port}", if is_everywhere { "localhost" } else { host })))
 }
 
-/// `NAME:value,…` in this order.
+/// Parses `NAME:value,…`, keeping the order.
 fn pairs(text: &str, between: &str) -> Vec<(String, String)> {
     let pairs = text.split(',').filter_map(|pair| pair.split_once(between));
     pairs.map(|(name, value)| (name.trim().to_uppercase(), value.trim().to_owned())).collect()
@@ -106,7 +106,7 @@ mod tests {
             "ssl.truststore.type=PEM",
         ];
         assert_eq!(client(&lines), expected);
-        // Nobody names one: the first that speaks the protocol of brokers.
+        // If none is named, take the first with the inter-broker protocol.
         let lines =
             ["listeners=CLIENTS://:9094,INNER://:9095", "listener.security.protocol.map=CLIENTS:SSL,INNER:PLAINTEXT"];
         assert_eq!(client(&lines)[0], "bootstrap.servers=localhost:9095");

@@ -1,5 +1,4 @@
-//! The settings that Kafka's tools and applications keep in a `client.properties` (`AdminClientConfig.java`,
-//! `SaslConfigs.java`).
+//! Parses Kafka's `client.properties` (`AdminClientConfig.java`, `SaslConfigs.java`).
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,18 +18,18 @@ pub(super) const MECHANISM: &str = "sasl.mechanism";
 pub(super) const JAAS: &str = "sasl.jaas.config";
 pub(super) const TOKEN: &str = "sasl.oauthbearer.token.endpoint.url";
 const CHECK_NAMES: &str = "ssl.endpoint.identification.algorithm";
-/// Kafka's class for tokens, which is its default and does what is done here.
+/// Kafka's default token handler, whose behaviour is built in here.
 const TOKEN_HANDLER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler";
-/// Classes that Kafka would call instead of its own.
+/// Settings that name custom Java classes.
 const CLASSES: [(&str, &str); 4] = [
     ("SSL", "ssl.engine.factory.class"),
     ("SASL", "sasl.client.callback.handler.class"),
     ("SASL", "sasl.login.callback.handler.class"),
     ("SASL", "sasl.login.class"),
 ];
-/// How long a producer tries to write a record.
+/// How long a producer retries a record.
 const DELIVERY: &str = "delivery.timeout.ms";
-/// What Kafka's `AdminClient` knows besides `ssl.…` and `sasl.…`; here it means nothing, except for four of them.
+/// The `AdminClient` settings other than `ssl.*` and `sasl.*`. All but four are ignored.
 const GENERAL: [&str; 27] = [
     "bootstrap.controllers",
     "bootstrap.servers",
@@ -61,7 +60,7 @@ const GENERAL: [&str; 27] = [
     "socket.connection.setup.timeout.ms",
 ];
 
-/// What the file says.
+/// The parsed settings.
 #[derive(Default)]
 pub struct Settings {
     pub bootstrap_servers: Option<String>,
@@ -71,17 +70,16 @@ pub struct Settings {
     /// `delivery.timeout.ms`.
     pub delivery: Option<Duration>,
     pub security: Security,
-    /// Names that neither Kafka's client knows, sorted.
+    /// Keys that Kafka's client does not know either, sorted.
     pub unknown: Vec<String>,
 }
 
-/// Values by their names.
 pub type Properties = BTreeMap<String, String>;
 
-/// Reads a file of settings.
+/// Reads a properties file.
 ///
 /// # Errors
-/// Name the file and the line.
+/// Errors name the file and line.
 pub fn read(path: &Path) -> Result<Properties, Error> {
     let refused = |why: String| Error::usage(format!("{}: {why}", path.display()), "");
     let bytes = std::fs::read(path).map_err(|error| refused(error.to_string()))?;
@@ -89,10 +87,10 @@ pub fn read(path: &Path) -> Result<Properties, Error> {
     Ok(entries.into_iter().map(|entry| (entry.key, entry.value.trim().to_owned())).collect())
 }
 
-/// Makes the names of files independent of the folder that one is in.
+/// Makes file paths absolute.
 ///
 /// # Errors
-/// If that folder is not there any more.
+/// If the working directory no longer exists.
 pub fn absolute(properties: &mut Properties) -> Result<(), Error> {
     let files = properties.iter_mut().filter(|(key, value)| key.ends_with(".location") && !value.is_empty());
     for (key, value) in files {
@@ -103,16 +101,16 @@ pub fn absolute(properties: &mut Properties) -> Result<(), Error> {
 }
 
 impl Settings {
-    /// Understands settings, and reads the files that they name.
+    /// Parses the settings and reads the files they name.
     ///
     /// # Errors
-    /// Name the `source`, the setting and the remedy, and quote no secret.
+    /// Errors name the `source`, setting and remedy, and never quote a secret.
     pub fn of(properties: Properties, source: &str) -> Result<Settings, Error> {
         Given(properties).settings().map_err(|why| Error::usage(format!("{source}: {why}"), ""))
     }
 }
 
-/// What somebody gave.
+/// The raw settings.
 struct Given(Properties);
 
 impl Given {
@@ -128,7 +126,7 @@ impl Given {
 
     fn settings(&self) -> Result<Settings, String> {
         if self.0.get("bootstrap.servers").is_some_and(String::is_empty) {
-            return Err("bootstrap.servers is empty; name brokers there, or with --bootstrap-server".to_owned());
+            return Err("bootstrap.servers is empty; set it, or use --bootstrap-server".to_owned());
         }
         let own = |key| self.text(key).map(str::to_owned);
         Ok(Settings {
@@ -159,7 +157,7 @@ impl Given {
     }
 
     fn tls(&self) -> Result<Arc<ClientConfig>, String> {
-        // Present and empty, it means that names are not checked.
+        // An empty value disables host name verification.
         let value = |key: &str| self.0.get(key).cloned().or_else(|| (key == CHECK_NAMES).then(|| "https".to_owned()));
         client_config(&TlsSettings::read(&value)).map_err(|error| error.to_string())
     }
@@ -173,18 +171,16 @@ impl Given {
         })?;
         let module = self.text(JAAS).map(jaas::Entry::read).transpose().map_err(|why| format!("{JAAS}: {why}"))?;
         if module.as_ref().is_some_and(|module| !module.module.serves(mechanism)) {
-            return Err(format!("{JAAS}: its login module is not the one for {mechanism}"));
+            return Err(format!("{JAAS}: the login module does not match {mechanism}"));
         }
         let credentials = match mechanism {
             Mechanism::OauthBearer => self.token()?,
             Mechanism::AwsMskIam => {
-                return Err(format!(
-                    "{MECHANISM}={name} is not available for this command; log in with another mechanism"
-                ));
+                return Err(format!("{MECHANISM}={name} is not supported by this command; use another mechanism"));
             }
             Mechanism::Plain | Mechanism::Scram(_) => module.and_then(|module| module.own()).ok_or_else(|| {
                 format!(
-                    "{JAAS} has no user; write it as {} required username=\"…\" password=\"…\";",
+                    "{JAAS} has no username; use {} required username=\"…\" password=\"…\";",
                     jaas::module(mechanism)
                 )
             })?,
@@ -192,19 +188,18 @@ impl Given {
         Ok((mechanism, credentials))
     }
 
-    /// Kafka's client reads one that is there already from a file, too.
+    /// Reads a token from a file, as Kafka's client can.
     fn token(&self) -> Result<Credentials, String> {
         let path = self.text(TOKEN).and_then(|url| url.strip_prefix("file:"));
         let path = path.map(|path| path.strip_prefix("//").unwrap_or(path));
-        let path = path.ok_or_else(|| {
-            format!("{TOKEN}: tokens are read from files alone; get one, and name it as file:///path")
-        })?;
+        let path =
+            path.ok_or_else(|| format!("{TOKEN}: only token files are supported; save a token and use file:///path"))?;
         let token = std::fs::read_to_string(path).map_err(|error| format!("{TOKEN}: {path}: {error}"))?;
         Ok(Credentials { user: String::new(), password: Secret::new(token.trim()) })
     }
 }
 
-/// Brokers have all settings of clients for TLS and SASL, too.
+/// The broker definitions include all client TLS and SASL settings.
 fn is_known(key: &str) -> bool {
     let of_security = key.starts_with("ssl.") || key.starts_with("sasl.");
     GENERAL.contains(&key) || key == DELIVERY || (of_security && broker::find(key).is_some())
@@ -254,11 +249,11 @@ mod tests {
             (format!("{sasl}sasl.mechanism=SCRAM-SHA-512"), "ScramLoginModule required username="),
             (
                 format!("{sasl}sasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config={PLAIN} password=\"hush\";"),
-                "not the one for",
+                "does not match",
             ),
             (format!("{sasl}sasl.mechanism=PLAIN\nsasl.jaas.config={PLAIN} password=\"hush\""), "semicolon"),
             (format!("{sasl}sasl.login.class=com.example.Login"), "classes cannot be loaded"),
-            (format!("{sasl}sasl.mechanism=OAUTHBEARER\n{TOKEN}=https://idp/token"), "read from files alone"),
+            (format!("{sasl}sasl.mechanism=OAUTHBEARER\n{TOKEN}=https://idp/token"), "only token files"),
             ("security.protocol=SSL\nssl.truststore.location=/no/such.pem".to_owned(), "/no/such.pem: cannot be read"),
             ("request.timeout.ms=soon".to_owned(), "must be a number"),
             ("a=\\u1".to_owned(), "line 1"),

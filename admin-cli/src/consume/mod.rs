@@ -20,51 +20,51 @@ use crate::terminal::Stop;
 use printer::Printer;
 pub use printer::Show;
 
-/// Between two heartbeats to the group, and two commits.
+/// The heartbeat and commit interval.
 const BEAT_EVERY: Duration = Duration::from_secs(1);
 
-/// Print the records of topics.
+/// Print records from topics.
 ///
-/// Everything that is there is printed, from the begin to the end of each partition; --follow waits for more. A place is
-/// begin, end, an offset, how long ago as in 90s, 10m, 2h or 3d, or a time as in 2026-01-31T08:00:00Z.
+/// By default, the command prints each partition from beginning to end and exits; --follow waits for new records. A
+/// position is begin, end, an offset, an age such as 90s, 10m, 2h or 3d, or a time such as 2026-01-31T08:00:00Z.
 ///
-/// With --group, this is one of the group's members: it gets its share of the partitions, goes on where the group has
-/// stopped, and commits what it has printed.
+/// With --group, it joins the consumer group, reads its assigned partitions from the committed offsets, and commits
+/// what it prints.
 #[derive(Debug, Args)]
 pub struct Consume {
-    /// The topics
+    /// Topic names
     #[arg(required = true)]
     topics: Vec<String>,
     #[command(flatten)]
     show: Show,
-    /// Where to begin; with --group, where nothing is committed yet
+    /// Start position; with --group, used only where no offset is committed
     #[arg(long, value_name = "PLACE", default_value = "begin")]
     from: Position,
-    /// Where to end, before the record there
+    /// End position (exclusive)
     #[arg(long, value_name = "PLACE", conflicts_with_all = ["follow", "group"])]
     to: Option<Position>,
-    /// Begin so many offsets before the end of each partition
+    /// Start this many offsets before the end of each partition
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["from", "group"], value_parser = clap::value_parser!(i64).range(1..))]
     last: Option<i64>,
-    /// End after so many records
+    /// Exit after this many records
     #[arg(long, short = 'n', value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
-    /// Wait for more at the end
+    /// Wait for new records
     #[arg(long, short = 'F')]
     follow: bool,
-    /// With --follow: end when no record came for so long
+    /// With --follow, exit after this long without a record
     #[arg(long, value_name = "SECONDS", requires = "follow", value_parser = seconds)]
     idle: Option<Duration>,
     /// Read these partitions only
     #[arg(long, short, value_delimiter = ',', conflicts_with = "group")]
     partitions: Vec<i32>,
-    /// Read as a member of this group
+    /// Join this consumer group
     #[arg(long, short)]
     group: Option<String>,
-    /// Records of open and aborted transactions as well
+    /// Include records of open and aborted transactions
     #[arg(long)]
     uncommitted: bool,
-    /// Print what the group gets next, without taking part in it or committing anything
+    /// Print the group's next records without joining it or committing offsets
     #[arg(long, requires = "group")]
     dry_run: bool,
 }
@@ -100,7 +100,7 @@ impl Consume {
         if self.uncommitted { IsolationLevel::ReadUncommitted } else { IsolationLevel::ReadCommitted }
     }
 
-    /// Where partitions end for whoever does not follow.
+    /// The end offsets when not following.
     async fn ends(&self, client: &Client, metadata: &MetadataResponse, bounds: &Bounds) -> Result<Offsets, Error> {
         match self.follow {
             true => Ok(Offsets::new()),
@@ -114,7 +114,7 @@ impl Consume {
             for topic in &metadata.topics {
                 if !topic.partitions.iter().any(|partition| partition.partition_index == *wanted) {
                     let what = format!("topic {} has no partition {wanted}", name_of(topic));
-                    return Err(Error::failed(what, "`millrace topic describe` shows those that there are."));
+                    return Err(Error::failed(what, "Run `millrace topic describe` to see the partitions."));
                 }
             }
         }
@@ -147,7 +147,7 @@ impl Consume {
                 if printer.print(&portion)?.is_some() {
                     return Ok(());
                 }
-                // Whoever reads slowly is not silent.
+                // Time blocked on a slow reader does not count as idle.
                 silence.hear(&portion);
                 let before = from.insert(portion.partition, portion.next_offset).unwrap_or(portion.next_offset);
                 passed += u64::try_from(portion.next_offset - before).unwrap_or(0);
@@ -157,7 +157,7 @@ impl Consume {
     }
 }
 
-/// How long no record came.
+/// Tracks the time since the last record.
 struct Silence {
     limit: Option<Duration>,
     since: Instant,
@@ -182,18 +182,18 @@ impl Silence {
     }
 }
 
-/// For `--idle`, which may have fractions.
+/// Parses `--idle`, which may be fractional.
 fn seconds(text: &str) -> Result<Duration, String> {
     let seconds = text.parse::<f64>().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-    seconds.ok_or_else(|| format!("{text} is no number of seconds"))
+    seconds.ok_or_else(|| format!("{text} is not a number of seconds"))
 }
 
-/// Begins where a group has stopped, in the partitions for which it has committed something.
+/// Starts from the group's committed offsets where they exist.
 fn go_on(from: &mut Offsets, committed: &Offsets) {
     from.iter_mut().for_each(|(key, offset)| *offset = committed.get(key).copied().unwrap_or(*offset));
 }
 
-/// Reads as one of several members.
+/// Consumes as a group member.
 struct Shared {
     verb: Consume,
     group: String,
@@ -201,9 +201,9 @@ struct Shared {
     printer: Printer,
 }
 
-/// Why reading comes to a halt.
+/// Why consuming stopped.
 enum Halt {
-    /// The group divides its partitions anew.
+    /// The group is rebalancing.
     Divided,
     Done,
     Stopped,
@@ -228,19 +228,19 @@ impl Shared {
                 };
                 continue;
             }
-            // Whatever happened: the others need not wait for this one.
+            // Always leave, so that the other members need not wait for a session timeout.
             let left = member.leave().await;
             let halt = halt?;
             if !committed? {
-                let what = format!("group {} was divided anew before it took note of the last records", self.group);
-                return Err(Error::failed(what, "The next reader gets them again."));
+                let what = format!("group {} rebalanced before the last offsets were committed", self.group);
+                return Err(Error::failed(what, "The next consumer will receive those records again."));
             }
             left?;
             return if let Halt::Stopped = halt { Err(Error::Interrupted) } else { Ok(()) };
         }
     }
 
-    /// Prints this member's share until something happens; `printed` is what is not committed yet.
+    /// Prints the assigned partitions until consuming stops. `printed` holds the uncommitted offsets.
     async fn share(
         &mut self,
         client: &Client,
@@ -271,7 +271,7 @@ impl Shared {
                     }
                     printed.clear();
                 }
-                // Whoever has no share waits until another member leaves.
+                // A member without partitions waits for another member to leave.
                 portions = reader.poll(), if !(self.verb.follow && partitions.is_empty()) => {
                     let Some(portions) = portions? else { return Ok(Halt::Done) };
                     for portion in portions {

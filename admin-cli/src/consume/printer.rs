@@ -1,4 +1,4 @@
-//! How records are printed.
+//! Prints consumed records.
 
 use std::io::Write as _;
 
@@ -13,67 +13,70 @@ use crate::output::emit;
 use crate::records::Line;
 use crate::timestamp::time;
 
-/// What is printed of a record.
+/// The record format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// Its value, and a line break.
+    /// The value and a newline.
     Text,
-    /// Everything, as one line of JSON.
+    /// All fields, as one line of JSON.
     Json,
-    /// Its value, and nothing else.
+    /// Only the value.
     Raw,
 }
 
-/// What is printed.
+/// Record display options.
 #[derive(Debug, Clone, Args)]
 pub struct Show {
-    /// What to print of each record; json has everything, and `-o json` means the same
+    /// Record format; `-o json` also selects json
     #[arg(long, short, value_enum)]
     format: Option<Format>,
-    /// Key before the value, with a tab in between
+    /// Print the key and a tab before the value
     #[arg(long, short)]
     keys: bool,
-    /// Headers, as name=value,…
+    /// Print headers as name=value,…
     #[arg(long, short = 'H')]
     headers: bool,
-    /// Time of the record
+    /// Print timestamps
     #[arg(long, short)]
     timestamps: bool,
-    /// Topic, partition and offset
+    /// Print topic, partition and offset
     #[arg(long)]
     offsets: bool,
 }
 
-/// Prints records until so many were seen, or nobody reads them any more.
+/// Prints records until the limit is reached or standard output closes.
 pub struct Printer {
     show: Show,
     format: Format,
-    /// Records that are still to be printed.
+    /// Records left to print.
     left: u64,
 }
 
 impl Show {
     /// # Errors
-    /// If the options do not fit together.
+    /// If the options conflict.
     pub fn printer(self, asked: output::Format, count: Option<u64>) -> Result<Printer, Error> {
         let format = match (self.format, asked) {
             (Some(format), _) => format,
             (None, output::Format::Json) => Format::Json,
             (None, output::Format::Table | output::Format::Wide) => Format::Text,
             (None, output::Format::Yaml | output::Format::Name) => {
-                return Err(Error::usage("records are printed as text, json or raw", "Choose one with --format."));
+                return Err(Error::usage(
+                    "records can only be printed as text, json or raw",
+                    "Choose one with --format.",
+                ));
             }
         };
         if format != Format::Text && (self.keys || self.headers || self.timestamps || self.offsets) {
-            let remedy = "json has everything already; leave out --keys, --headers, --timestamps and --offsets.";
-            return Err(Error::usage("columns are for --format text", remedy));
+            let remedy = "json includes all fields; omit --keys, --headers, --timestamps and --offsets.";
+            return Err(Error::usage("column options require --format text", remedy));
         }
         Ok(Printer { show: self, format, left: count.unwrap_or(u64::MAX) })
     }
 }
 
 impl Printer {
-    /// Prints records; the offset behind the last one that was, if it is time to end.
+    /// Prints records. If printing should stop, returns the offset after the last printed one.
     pub fn print(&mut self, portion: &PartitionRecords) -> Result<Option<i64>, Error> {
         let mut text = Vec::new();
         let mut behind = portion.next_offset;
@@ -86,7 +89,7 @@ impl Printer {
             behind = record.offset + 1;
         }
         if !text.is_empty() && !emit(&text)? {
-            // Nobody knows how much of it was read.
+            // It is unknown how much the reader received.
             return Ok(portion.records.first().map(|first| first.offset));
         }
         Ok((self.left == 0).then_some(behind))
@@ -98,7 +101,7 @@ impl Printer {
             Format::Raw => text.extend_from_slice(value),
             Format::Json => {
                 let line = serde_json::to_vec(&Line::of(of, record));
-                text.extend(line.map_err(|error| Error::failed(format!("a record cannot be printed: {error}"), ""))?);
+                text.extend(line.map_err(|error| Error::failed(format!("failed to print a record: {error}"), ""))?);
                 text.push(b'\n');
             }
             Format::Text => {

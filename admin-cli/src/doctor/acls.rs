@@ -1,4 +1,4 @@
-//! Whether anybody is left who may change access rules.
+//! Checks that some user can still alter ACLs.
 
 use millrace_client::Client;
 use millrace_metadata::ErrorCode;
@@ -10,7 +10,7 @@ use super::finding::{Finding, Severity};
 use crate::admin::brokers::{describe, may_alter};
 use crate::error::{Error, check as refused};
 
-/// Numbers of the protocol (`ResourceType.java`, `AclOperation.java`, `AclPermissionType.java`).
+/// Protocol codes (`ResourceType.java`, `AclOperation.java`, `AclPermissionType.java`).
 const ANY: i8 = 1;
 const CLUSTER: i8 = 4;
 const ALL: i8 = 2;
@@ -19,10 +19,10 @@ const DENY: i8 = 2;
 const ALLOW: i8 = 3;
 const SUPER_USERS: &str = "super.users";
 const REMEDY: &str =
-    "set super.users=User:admin, with your own name, in the settings of every broker, and restart them one by one.";
+    "set super.users=User:admin (with your own user name) on every broker, and restart them one at a time.";
 
 pub async fn check(client: &Client, reached: &[Reached]) -> Result<Vec<Finding>, Error> {
-    // Whoever may change them is not locked out.
+    // If this user may alter ACLs, there is no lockout.
     if may_alter(&describe(client).await?.0) {
         return Ok(Vec::new());
     }
@@ -38,22 +38,22 @@ pub async fn check(client: &Client, reached: &[Reached]) -> Result<Vec<Finding>,
     if answer.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
         return Ok(vec![Finding::new(
             Severity::Warning,
-            "this user may neither see nor change access rules",
-            format!("Log in as somebody who may. If there is nobody: {REMEDY}"),
+            "this user can neither describe nor alter ACLs",
+            format!("Authenticate as a user who can. If there is none: {REMEDY}"),
         )]);
     }
-    refused("access rules", answer.error_code, answer.error_message.as_deref())?;
+    refused("ACLs", answer.error_code, answer.error_message.as_deref())?;
     let without: Vec<i32> = reached.iter().filter(|told| lacks_super_users(told)).map(|told| told.broker.id).collect();
     Ok(judge(&answer.resources, &without))
 }
 
-/// Whether a broker says that it has none; their names are a secret in Apache Kafka.
+/// Whether a broker reports no super users. Apache Kafka hides their names.
 fn lacks_super_users(told: &Reached) -> bool {
     let Some(settings) = &told.settings else { return false };
     settings.get(SUPER_USERS).is_none_or(|users| users.as_deref() == Some(""))
 }
 
-/// `without` are brokers that know no super user.
+/// `without` lists the brokers with no super user.
 fn judge(rules: &[DescribeAclsResource], without: &[i32]) -> Vec<Finding> {
     let about_rules = |rule: &&AclDescription| matches!(rule.operation, ALL | ALTER);
     let rules: Vec<&AclDescription> = rules.iter().flat_map(|resource| &resource.acls).filter(about_rules).collect();
@@ -64,11 +64,11 @@ fn judge(rules: &[DescribeAclsResource], without: &[i32]) -> Vec<Finding> {
         return Vec::new();
     }
     let why = match barred {
-        Some(_) => "a rule denies it to everybody",
-        None => "no rule allows it to anybody",
+        Some(_) => "an ACL denies it to all users",
+        None => "no ACL allows it",
     };
-    let what = format!("nobody may change access rules: {why}, and {SUPER_USERS} is not set");
-    vec![Finding::new(Severity::Problem, what, format!("Become one of its super users: {REMEDY}"))]
+    let what = format!("no user can alter ACLs: {why}, and {SUPER_USERS} is not set");
+    vec![Finding::new(Severity::Problem, what, format!("Make yourself a super user: {REMEDY}"))]
 }
 
 #[cfg(test)]
@@ -89,7 +89,7 @@ mod tests {
         let ann = rule("User:ann", ALTER, ALLOW);
         assert!(judge(&[], &[]).is_empty());
         assert!(judge(std::slice::from_ref(&ann), &[1]).is_empty());
-        assert!(judge(&[rule("User:ann", 8, ALLOW)], &[1])[0].what.contains("no rule allows"));
-        assert!(judge(&[ann, rule("User:*", ALL, DENY)], &[1])[0].what.contains("denies it to everybody"));
+        assert!(judge(&[rule("User:ann", 8, ALLOW)], &[1])[0].what.contains("no ACL allows"));
+        assert!(judge(&[ann, rule("User:*", ALL, DENY)], &[1])[0].what.contains("denies it to all users"));
     }
 }

@@ -1,4 +1,4 @@
-//! Whether clients get to every broker: the advertised address, the certificate there, and the other listeners.
+//! Checks each broker's advertised address, certificate and other listeners.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,32 +23,32 @@ use crate::error::Error;
 use crate::output::list;
 use crate::timestamp::now_ms;
 
-/// Longest wait for a listener that this client does not use.
+/// The timeout for probing other listeners.
 const PATIENCE: Duration = Duration::from_secs(5);
 const DAY_SECONDS: i64 = 24 * 60 * 60;
-/// Days before its end when a certificate becomes urgent, and when it should be seen to.
+/// Days before a certificate expires at which it becomes urgent, and at which it is first reported.
 const URGENT_DAYS: i64 = 7;
 const SOON_DAYS: i64 = 30;
 
-/// A broker as a client finds it.
+/// The result of connecting to a broker.
 pub struct Reached {
     pub broker: Broker,
     pub outcome: Result<(), Error>,
-    /// Id of the cluster that answers there.
+    /// The cluster ID reported at the address.
     cluster_id: Option<String>,
-    /// Whether it is the broker that the address is said to lead to.
+    /// Whether a different broker responded at the address.
     other: bool,
-    /// When its certificate runs out, in seconds since 1970.
+    /// Certificate expiry in epoch seconds.
     certificate_ends: Option<i64>,
-    /// Its settings; none if this user may not see them.
+    /// `None` if the user may not describe them.
     pub settings: Option<Values>,
-    /// Other listeners that cannot be reached from here, and why.
+    /// Other listeners that are unreachable from here, with the error.
     closed: Vec<(Listener, String)>,
-    /// When certificates of other listeners run out, with the names of the listeners.
+    /// Certificate expiry times of other listeners, with the listener names.
     other_certificates: BTreeMap<i64, Vec<String>>,
 }
 
-/// A listener for clients that this one does not use.
+/// A client listener other than the one in use.
 #[derive(Debug, PartialEq, Eq)]
 struct Listener {
     name: String,
@@ -56,7 +56,7 @@ struct Listener {
     has_tls: bool,
 }
 
-/// Connects to every broker that works, at the address that it tells clients.
+/// Connects to every live broker at its advertised address.
 pub async fn dial(client: &Client, cluster: &Cluster) -> Vec<Reached> {
     let mut tasks = JoinSet::new();
     for told in cluster.brokers.iter().filter(|broker| broker.state == State::Active) {
@@ -95,7 +95,7 @@ async fn reach(way: BrokerClient, broker: Broker) -> Reached {
     let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
     let answer = way.send(&request).await.ok();
     if let Some(result) = answer.and_then(|answer| answer.results.into_iter().next()) {
-        // A broker tells only its own settings.
+        // A broker describes only its own settings.
         reached.other = result.error_code == ErrorCode::InvalidRequest.code();
         let value = |value: &StrBytes| value.to_string();
         let settings = result.configs.iter().map(|config| (config.name.to_string(), config.value.as_ref().map(value)));
@@ -105,7 +105,7 @@ async fn reach(way: BrokerClient, broker: Broker) -> Reached {
     for listener in others.unwrap_or_default() {
         match knock(&listener).await {
             Err(why) => reached.closed.push((listener, why)),
-            // Mostly it is the same one.
+            // Listeners usually share a certificate.
             Ok(Some(end)) if Some(end) != reached.certificate_ends => {
                 reached.other_certificates.entry(end).or_default().push(listener.name);
             }
@@ -115,12 +115,12 @@ async fn reach(way: BrokerClient, broker: Broker) -> Reached {
     reached
 }
 
-/// Listeners for clients besides the one that this client uses.
+/// The client listeners other than the one in use.
 fn others(settings: &Values, broker: &Broker) -> Vec<Listener> {
     let text = |name: &str| settings.get(name).and_then(Option::as_deref).filter(|value| !value.is_empty());
     let controllers: Vec<&str> = text("controller.listener.names").unwrap_or_default().split(',').collect();
     let advertised = text("advertised.listeners");
-    // Where nothing is advertised clients are told the address at which they came, and the port alone tells the listener.
+    // Without an advertised address, the broker echoes the one connected to, so only the port identifies the listener.
     let is_ours = |address: &str| match advertised {
         Some(_) => address == broker.address(),
         None => address.ends_with(&format!(":{}", broker.port)),
@@ -142,11 +142,11 @@ fn others(settings: &Values, broker: &Broker) -> Vec<Listener> {
     elsewhere.map(listener).collect()
 }
 
-/// When the certificate of a listener runs out, if it has one; or why the port cannot be reached.
+/// Connects to a listener and returns its certificate's expiry, if it has one, or the connection error.
 async fn knock(listener: &Listener) -> Result<Option<i64>, String> {
     let stream = match timeout(PATIENCE, TcpStream::connect(&listener.address)).await {
         Ok(stream) => stream.map_err(|error| error.to_string())?,
-        Err(_) => return Err(format!("no answer within {PATIENCE:?}")),
+        Err(_) => return Err(format!("no response within {PATIENCE:?}")),
     };
     match listener.has_tls {
         true => Ok(certificate_shown(&listener.address, stream).await),
@@ -154,23 +154,22 @@ async fn knock(listener: &Listener) -> Result<Option<i64>, String> {
     }
 }
 
-/// When the certificate runs out that somebody shows at `host:port`, in seconds since 1970, whoever signed it. The
-/// connection ends with the handshake.
+/// The expiry, in epoch seconds, of the certificate at `host:port`, whoever signed it. Disconnects after the handshake.
 async fn certificate_shown(address: &str, stream: TcpStream) -> Option<i64> {
     let (glance, tls) = Glance::new().ok()?;
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    // It may have been shown before the handshake failed for want of one of this side's.
+    // The server may have sent it before the handshake failed for lack of a client certificate.
     drop(timeout(PATIENCE, secure(&tls, host, stream)).await);
     glance.certificate().and_then(ends)
 }
 
-/// When a certificate runs out, in seconds since 1970.
+/// A certificate's expiry in epoch seconds.
 fn ends(certificate: &[u8]) -> Option<i64> {
     let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
     Some(parsed.validity().not_after.timestamp())
 }
 
-/// What is wrong with the ways to the brokers.
+/// Derives findings from the connection results.
 pub fn findings(reached: &[Reached], cluster: &Cluster) -> Vec<Finding> {
     let mut findings = Vec::new();
     for told in reached {
@@ -183,8 +182,8 @@ pub fn findings(reached: &[Reached], cluster: &Cluster) -> Vec<Finding> {
             let of = if told.other { "another broker" } else { "another cluster" };
             findings.push(Finding::new(
                 Severity::Problem,
-                format!("broker {id} tells clients to connect to {address}, and {of} answers there"),
-                format!("Set advertised.listeners of broker {id} to an address of its own, and restart it."),
+                format!("broker {id} advertises {address}, but {of} responds there"),
+                format!("Set advertised.listeners of broker {id} to its own address, and restart it."),
             ));
         }
         let left = |end: i64| end - now_ms() / 1000;
@@ -197,7 +196,7 @@ pub fn findings(reached: &[Reached], cluster: &Cluster) -> Vec<Finding> {
     findings
 }
 
-/// One note for all brokers with the same listener and the same error: in most clusters some are for other machines.
+/// Groups brokers with the same listener and error into one note. Many listeners are meant for other networks.
 fn closed(reached: &[Reached]) -> Vec<Finding> {
     let mut of_listener: BTreeMap<(&str, &str), Vec<(i32, &str)>> = BTreeMap::new();
     for told in reached {
@@ -211,7 +210,7 @@ fn closed(reached: &[Reached]) -> Vec<Finding> {
         Finding::new(
             Severity::Note,
             format!("listener {name} of broker {brokers} cannot be reached from here ({addresses}): {why}"),
-            "If clients on this machine are to use it, correct advertised.listeners, or the firewall.",
+            "If clients on this machine need it, fix advertised.listeners or the firewall.",
         )
     };
     of_listener.into_iter().map(note).collect()
@@ -219,20 +218,21 @@ fn closed(reached: &[Reached]) -> Vec<Finding> {
 
 fn unreachable(id: i32, address: &str, error: &Error) -> Finding {
     if error.is_timeout() {
-        let what = format!("broker {id} takes connections at {address}, and gives {}", error.what());
-        let remedy = "Its process hangs or is overloaded: look at its machine and its log, or restart it.";
+        let what = format!("broker {id} accepts connections at {address}, but a request failed: {}", error.what());
+        let remedy = "The process is hung or overloaded. Check its machine and its log, or restart it.";
         return Finding::new(Severity::Problem, what, remedy);
     }
     let Error::Unreachable { reason, .. } = error else {
         return Finding::new(Severity::Problem, format!("broker {id}: {}", error.what()), error.remedy());
     };
-    let what = format!("clients cannot connect to broker {id}: it tells them {address}, and from here: {reason}");
+    let what =
+        format!("clients cannot connect to broker {id}: it advertises {address}, which fails from here: {reason}");
     let remedy = if reason.contains("lookup") {
-        "Let this machine know the name, or set advertised.listeners"
+        "Make the host name resolvable on this machine, or set advertised.listeners"
     } else {
         "Open the port in the firewall, or set advertised.listeners"
     };
-    let remedy = format!("{remedy} of broker {id} to an address that clients reach, and restart it.");
+    let remedy = format!("{remedy} of broker {id} to an address that clients can reach, and restart it.");
     Finding::new(Severity::Problem, what, remedy)
 }
 
@@ -243,8 +243,8 @@ fn running_out(of: &str, seconds_left: i64) -> Option<Finding> {
         URGENT_DAYS..SOON_DAYS => Severity::Warning,
         _ => return None,
     };
-    let what = format!("the certificate of {of} runs out in {days} day(s); then no client gets in any more");
-    Some(Finding::new(severity, what, "Put a new certificate where ssl.keystore.location of the broker points."))
+    let what = format!("the certificate of {of} expires in {days} day(s); clients cannot connect after that");
+    Some(Finding::new(severity, what, "Install a new certificate at the broker's ssl.keystore.location."))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Controllers that lag behind, and clocks that are wrong.
+//! Checks controller lag and clock skew.
 
 use millrace_client::admin::offsets::MAX_TIMESTAMP;
 use millrace_client::{Broker, Client};
@@ -10,15 +10,17 @@ use crate::error::Error;
 use crate::text::some;
 use crate::timestamp::now_ms;
 
-/// A controller that had everything this long ago is left behind, in milliseconds.
+/// A controller that last caught up this long ago is lagging.
 const BEHIND_MS: i64 = 10_000;
-/// Clocks differ by this much without harm, in milliseconds.
+/// The tolerated clock skew.
 const CLOCK_MS: i64 = 5_000;
 
 pub async fn check(client: &Client, cluster: &Cluster, working: &[Broker]) -> Result<Vec<Finding>, Error> {
     let asked = now_ms();
     let quorum = controllers(client).await?;
-    let quorum = quorum.ok_or_else(|| Error::failed("this user may not see them, or the cluster does not tell", ""))?;
+    let quorum = quorum.ok_or_else(|| {
+        Error::failed("this user is not authorized to describe the quorum, or the cluster does not report it", "")
+    })?;
     let mut findings = judge(&quorum, (asked, now_ms()), cluster.brokers.len());
     for broker in working {
         let asked = now_ms();
@@ -32,40 +34,40 @@ pub async fn check(client: &Client, cluster: &Cluster, working: &[Broker]) -> Re
     if !ahead.is_empty() {
         findings.push(Finding::new(
             Severity::Warning,
-            format!("records from the future, which retention keeps until their time has come: partition {ahead}"),
-            "Correct the clocks of the producers; where the topic is internal, those of the brokers.",
+            format!("records have future timestamps, which delays their deletion by retention: partition {ahead}"),
+            "Correct the producers' clocks, or the brokers' clocks if the topic is internal.",
         ));
     }
     Ok(findings)
 }
 
-/// What follows from the time that a node told, and from those here before and after the question.
+/// Compares a node's time with the local times before and after the request.
 fn wrong_clock(node: &str, now: i64, between: (i64, i64)) -> Option<Finding> {
     let off = if now < between.0 { now - between.0 } else { (now - between.1).max(0) };
     (off.abs() > CLOCK_MS).then(|| {
         let (seconds, way) = ((off.abs() + 500) / 1000, if off > 0 { "ahead of" } else { "behind" });
         Finding::new(
             Severity::Warning,
-            format!("the clock of {node} is {seconds} s {way} the one here"),
-            "Let both machines take the time from the same servers (NTP): log-ins, tokens and retention rely on it.",
+            format!("the clock of {node} is {seconds} s {way} the local clock"),
+            "Synchronize both machines with NTP. Authentication, tokens and retention depend on the clock.",
         )
     })
 }
 
-/// `between` are the times here before and after the question.
+/// `between` holds the local times before and after the request.
 fn judge(quorum: &[Controller], between: (i64, i64), brokers: usize) -> Vec<Finding> {
     let mut findings = Vec::new();
     let voters: Vec<&Controller> = quorum.iter().filter(|controller| controller.role != Role::Observer).collect();
     let Some(leader) = voters.iter().find(|controller| controller.role == Role::Leader) else {
         return vec![Finding::new(Severity::Problem, NO_LEADER, MAJORITY)];
     };
-    // The leader tells the time of its clock as the one at which it had everything.
+    // The leader reports its current time as its last caught-up time.
     let now = leader.last_caught_up_ms.unwrap_or(between.1);
     findings.extend(wrong_clock(&format!("controller {}", leader.id), now, between));
     for voter in voters.iter().filter(|voter| voter.role == Role::Voter) {
         let late = voter.last_caught_up_ms.map(|at| now - at);
         if late.is_none_or(|late| late > BEHIND_MS) {
-            let since = late.map_or("is not heard of".to_owned(), |late| format!("is {} s behind", late / 1000));
+            let since = late.map_or("is not responding".to_owned(), |late| format!("is {} s behind", late / 1000));
             let (id, lag) = (voter.id, voter.lag.map(|lag| format!(" and lacks {lag} record(s)")).unwrap_or_default());
             let remedy = format!(
                 "Start it, or look into its log. If it does not come back, replace it: `millrace cluster add-controller`, then `millrace cluster remove-controller {id}`."
@@ -76,18 +78,20 @@ fn judge(quorum: &[Controller], between: (i64, i64), brokers: usize) -> Vec<Find
     if voters.len() == 2 {
         findings.push(Finding::new(
             Severity::Warning,
-            "there are two controllers, and each of them is needed: if one is lost nothing can be changed",
-            "Start a third one, and let it vote: `millrace cluster add-controller`.",
+            "the quorum has two controllers and needs both: if either fails, metadata cannot change",
+            "Start a third controller, and make it a voter with `millrace cluster add-controller`.",
         ));
     }
     if voters.len() == 1 && brokers > 1 {
         findings.push(Finding::new(
             Severity::Warning,
             format!(
-                "controller {} is the only one: without it nothing can be changed, and its disk holds all metadata",
+                "controller {} is a single point of failure: metadata changes need it, and its disk \
+                     holds the only copy",
                 leader.id
             ),
-            "Start two more nodes with process.roles=controller, and let them vote: `millrace cluster add-controller`.",
+            "Start two more nodes with process.roles=controller, and make them voters with `millrace \
+                 cluster add-controller`.",
         ));
     }
     findings
@@ -111,11 +115,11 @@ mod tests {
         };
         assert!(told(now + 5, Some(now)).is_empty());
         assert!(told(now + 60_000, Some(now + 60_000))[0].contains("60 s ahead of"));
-        assert!(told(now - 60_000, Some(now - 60_000))[0].contains("60 s behind the one here"));
+        assert!(told(now - 60_000, Some(now - 60_000))[0].contains("60 s behind the local clock"));
         assert!(told(now, Some(now - 20_000))[0].contains("controller 2 is 20 s behind"));
-        assert!(told(now, None)[0].contains("controller 2 is not heard of"));
+        assert!(told(now, None)[0].contains("controller 2 is not responding"));
         let two = [controller(1, Role::Leader, Some(now)), controller(2, Role::Voter, Some(now))];
-        assert!(judge(&two, (now, now), 3)[0].what.contains("each of them is needed"));
-        assert!(judge(&[controller(2, Role::Voter, None)], (now, now), 3)[0].what.contains("no controller leads"));
+        assert!(judge(&two, (now, now), 3)[0].what.contains("needs both"));
+        assert!(judge(&[controller(2, Role::Voter, None)], (now, now), 3)[0].what.contains("no active controller"));
     }
 }

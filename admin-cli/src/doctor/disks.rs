@@ -1,4 +1,4 @@
-//! Faults that brokers report, data directories that failed, and disks that are full or soon will be.
+//! Checks for reported faults, failed data directories, and disks that are full or filling up.
 
 use millrace_client::admin::log_dirs::LogDir;
 use millrace_client::{Broker, Client};
@@ -9,10 +9,10 @@ use crate::admin::disk_growth::Growth;
 use crate::error::Error;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
-/// Hours until a disk is full that are urgent, and those that are worth a word.
+/// Hours until a disk is full at which it is urgent, and at which it is first reported.
 const URGENT_HOURS: i64 = 24;
 const SOON_HOURS: i64 = 7 * 24;
-/// The same for the free part of a disk, in percent.
+/// The same thresholds for free disk space, in percent.
 const URGENT_PERCENT: i64 = 5;
 const SOON_PERCENT: i64 = 10;
 
@@ -26,7 +26,7 @@ pub async fn check(client: &Client, cluster: &Cluster, brokers: &[Broker]) -> Re
         }));
     }
     let growth = match Growth::look(client, &cluster.metadata, brokers).await {
-        // A damaged partition cannot be searched by time.
+        // A damaged partition cannot be searched by timestamp.
         Err(_) if !findings.is_empty() => return Ok(findings),
         growth => growth?,
     };
@@ -41,7 +41,7 @@ fn judge(dir: &LogDir, growth: &Growth) -> Option<Finding> {
         return Some(Finding::new(
             Severity::Problem,
             what,
-            "Replace the disk, and start the broker again: it copies what is missing from the others.",
+            "Replace the disk and restart the broker. It copies the missing data from other replicas.",
         ));
     }
     let (total, free) = (dir.total_bytes.filter(|total| *total > 0)?, dir.free_bytes?);
@@ -56,10 +56,10 @@ fn judge(dir: &LogDir, growth: &Growth) -> Option<Finding> {
     let forecast = hours.map(|hours| format!(", and full in about {hours} h at the rate of the last day"));
     let size = indicatif::BinaryBytes(u64::try_from(free).unwrap_or(0));
     let what = format!("{percent} % ({size}) of the disk is free under {place}{}", forecast.unwrap_or_default());
-    // Where nothing grows, the largest topic is the one to look at.
+    // If nothing grows, point at the largest topic.
     let largest = dir.replicas.iter().max_by_key(|held| held.bytes).map(|held| &held.partition.0);
     let topic = gains.iter().max().filter(|(gain, _)| *gain > 0).map(|(_, topic)| *topic).or(largest);
-    let finding = Finding::new(severity, what, "Add room, move replicas away, or keep records for a shorter time:");
+    let finding = Finding::new(severity, what, "Add disk space, move replicas away, or shorten retention:");
     Some(match topic {
         Some(topic) => finding.command(format!("millrace topic alter {topic} --config retention.ms={DAY_MS}")),
         None => finding,
@@ -94,7 +94,7 @@ mod tests {
         assert_eq!(severity(50_000, 0), None);
         assert_eq!(severity(8_000, 0), Some(Severity::Warning));
         assert_eq!(severity(4_000, 0), Some(Severity::Problem));
-        // It doubles within the hour: 1000 bytes more each.
+        // Each partition doubles within an hour, by 1000 bytes.
         assert_eq!(severity(50_000, 1_000_000), Some(Severity::Warning));
         assert_eq!(severity(20_000, 1_000_000), Some(Severity::Problem));
         assert_eq!(severity(50_000, 100_000), None);

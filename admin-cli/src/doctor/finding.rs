@@ -1,29 +1,27 @@
-//! Something that was found, and what mends it.
+//! A doctor finding and its remedy.
 
 use serde::Serialize;
 
 use crate::output::{Cell, Page};
 
-/// How bad it is, the worst first.
+/// Ordered from most to least severe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// Something does not work.
+    /// Something is broken.
     Problem,
-    /// It will stop working, or the next failure hurts.
+    /// Something will break, or cannot tolerate another failure.
     Warning,
-    /// It may be meant so.
+    /// Possibly intentional.
     Note,
 }
 
-/// Something that was found.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
     pub severity: Severity,
     pub what: String,
-    /// What mends it, in words.
     remedy: String,
-    /// What mends it, to be typed; null where no command does.
+    /// A command that fixes it, if there is one.
     command: Option<String>,
 }
 
@@ -32,13 +30,13 @@ impl Finding {
         Finding { severity, what: what.into(), remedy: remedy.into(), command: None }
     }
 
-    /// The command that mends it.
+    /// Sets the command that fixes it.
     #[must_use]
     pub fn command(self, line: impl Into<String>) -> Finding {
         Finding { command: Some(line.into()), ..self }
     }
 
-    /// The lines for a person.
+    /// Renders the finding as text.
     pub fn page(&self, page: &mut Page) {
         page.gap();
         let what = self.what.clone();

@@ -16,33 +16,32 @@ use crate::error::Error;
 use crate::output::{Answer, Cell, Page};
 use finding::{Finding, Severity};
 
-/// Look for what is wrong with the cluster, or soon will be, and say what mends it.
+/// Diagnose current and imminent cluster problems, and suggest fixes.
 ///
-/// Connects to every broker at the address that it tells clients, and looks at certificates, clocks, partitions, disks,
-/// controllers and access rules. Nothing is changed. The exit code is 6 if something has to be mended.
+/// Connects to every broker at its advertised address, and checks certificates, clocks, partitions, disks, controllers
+/// and ACLs. Changes nothing. The exit code is 6 if something needs fixing.
 #[derive(Debug, Args)]
 pub struct Doctor {}
 
-/// What was looked at, and found.
+/// The checks and their findings.
 #[derive(Debug, Serialize)]
 pub struct Report {
     cluster_id: String,
-    /// Whether nothing has to be mended; notes do not count.
+    /// True if there are no findings other than notes.
     well: bool,
     findings: Vec<Finding>,
     checks: Vec<Check>,
 }
 
-/// One thing that is looked at.
 #[derive(Debug, Serialize)]
 struct Check {
     name: &'static str,
-    /// Why it could not be looked at; null if it was.
+    /// Why the check was skipped; null if it ran.
     skipped: Option<String>,
 }
 
 impl Report {
-    /// Takes in what a check found, or why there was none.
+    /// Records a check's findings, or why it was skipped.
     fn add(&mut self, name: &'static str, found: Result<Vec<Finding>, Error>) {
         let skipped = match found {
             Ok(findings) => {
@@ -50,9 +49,10 @@ impl Report {
                 None
             }
             Err(error) => {
-                // A user may lack the right to look, but a cluster that is well answers.
+                // A missing permission is not a finding, but a timeout is.
                 if error.is_timeout() {
-                    let remedy = "A broker or the controllers hang: look into their logs. --timeout waits longer.";
+                    let remedy =
+                        "A broker or the controllers are not responding. Check their logs, or increase --timeout.";
                     self.findings.push(Finding::new(Severity::Warning, format!("{name}: {}", error.what()), remedy));
                 }
                 Some(error.what())

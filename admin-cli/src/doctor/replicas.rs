@@ -1,4 +1,4 @@
-//! Partitions that cannot be used, and those that one more failure would take away.
+//! Checks for partitions that are unavailable, or one failure away from it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,20 +13,20 @@ use crate::text::some;
 
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 
-/// A partition, and what its topic asks for.
+/// A partition and its topic's requirements.
 struct Partition {
     topic: String,
     index: i32,
     leader: i32,
     replicas: Vec<i32>,
     in_sync: Vec<i32>,
-    /// Replicas that have to be in sync for `acks=all`; none if this user may not see the setting.
+    /// `min.insync.replicas`; `None` if the user may not describe it.
     minimum: Option<usize>,
-    /// A replica that is only being made is not missing.
+    /// Whether it is being reassigned. A replica being added is not missing.
     moves: bool,
 }
 
-/// Brokers that are registered.
+/// The registered brokers.
 struct Brokers {
     working: BTreeSet<i32>,
     fenced: Vec<i32>,
@@ -58,7 +58,7 @@ pub async fn check(client: &Client, cluster: &Cluster) -> Result<Vec<Finding>, E
     Ok(findings(&partitions, &brokers))
 }
 
-/// `min.insync.replicas`, or all replicas if there are fewer (`Partition.scala`, `effectiveMinIsr`).
+/// `min.insync.replicas`, capped at the replica count (`Partition.scala`, `effectiveMinIsr`).
 fn needed(minimum: Option<&String>, replicas: usize) -> Option<usize> {
     minimum.and_then(|minimum| minimum.parse().ok()).map(|minimum: usize| minimum.min(replicas))
 }
@@ -71,8 +71,8 @@ fn findings(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
     findings.extend(strict(partitions));
     let holds = |id: &i32| partitions.iter().any(|partition| partition.replicas.contains(id));
     findings.extend(brokers.fenced.iter().filter(|id| !holds(id)).map(|id| {
-        let what = format!("broker {id} is registered and does not work; it holds nothing");
-        Finding::new(Severity::Warning, what, "Start it. If it does not come back, forget it.")
+        let what = format!("broker {id} is registered but down; it holds no replicas");
+        Finding::new(Severity::Warning, what, "Start it, or unregister it if it is gone permanently.")
             .command(format!("millrace broker remove {id}"))
     }));
     findings
@@ -82,13 +82,13 @@ fn named<'a>(partitions: impl IntoIterator<Item = &'a Partition>) -> String {
     some(partitions.into_iter().map(|partition| format!("{}-{}", partition.topic, partition.index)))
 }
 
-/// Topics of partitions, each once.
+/// The distinct topics of these partitions.
 fn topics<'a>(partitions: impl IntoIterator<Item = &'a Partition>) -> Vec<String> {
     let names: BTreeSet<&str> = partitions.into_iter().map(|partition| partition.topic.as_str()).collect();
     names.into_iter().map(str::to_owned).collect()
 }
 
-/// Without a leader, by the brokers that are missing.
+/// Leaderless partitions, grouped by their missing brokers.
 fn offline(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
     let mut by_missing: BTreeMap<Vec<i32>, Vec<&Partition>> = BTreeMap::new();
     for partition in partitions.iter().filter(|partition| partition.leader < 0) {
@@ -98,20 +98,20 @@ fn offline(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
     let finding = |(missing, partitions): (Vec<i32>, Vec<&Partition>)| {
         let (names, topics) = (named(partitions.iter().copied()), topics(partitions).join(" "));
         let remedy = match missing.is_empty() {
-            true => "All their brokers work: look into the logs of the brokers, as a data directory may have failed."
-                .to_owned(),
+            true => "All their brokers are running. Check the broker logs for a failed data directory.".to_owned(),
             false => format!(
-                "Start broker {}. Only if none of them comes back, let a replica lead that may lack records, which are lost then:",
+                "Start broker {}. Only if none can be recovered, run an unclean election, which may \
+                     lose records:",
                 list(&missing)
             ),
         };
-        Finding::new(Severity::Problem, format!("offline, neither written nor read: partition {names}"), remedy)
+        Finding::new(Severity::Problem, format!("offline, unavailable for reads and writes: partition {names}"), remedy)
             .command(format!("millrace leader elect {topics} --unclean"))
     };
     by_missing.into_iter().map(finding).collect()
 }
 
-/// Replicas that are not in sync, by their brokers.
+/// Out-of-sync replicas, grouped by broker.
 fn behind(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
     let mut by_broker: BTreeMap<i32, Vec<&Partition>> = BTreeMap::new();
     for partition in partitions.iter().filter(|partition| partition.leader >= 0 && !partition.moves) {
@@ -122,9 +122,9 @@ fn behind(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
     let finding = |(id, partitions): (i32, Vec<&Partition>)| {
         let (count, names) = (partitions.len(), named(partitions));
         if brokers.working.contains(&id) {
-            let what = format!("broker {id} works and is behind with {count} replica(s): {names}");
+            let what = format!("broker {id} is running but has {count} out-of-sync replica(s): {names}");
             let remedy = format!(
-                "If that lasts, its disk or its network is too slow: look into the log of broker {id}, and at its disks."
+                "If this persists, its disk or network is too slow. Check the log and the disks of broker {id}."
             );
             return Finding::new(Severity::Warning, what, remedy).command(format!("millrace broker log-dirs {id}"));
         }
@@ -135,7 +135,7 @@ fn behind(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
     by_broker.into_iter().map(finding).collect()
 }
 
-/// Producers that wait for all replicas are refused.
+/// Partitions that reject `acks=all` writes.
 fn refused(partitions: &[Partition]) -> Option<Finding> {
     let few = |partition: &&Partition| {
         partition.leader >= 0 && partition.minimum.is_some_and(|minimum| partition.in_sync.len() < minimum)
@@ -143,15 +143,15 @@ fn refused(partitions: &[Partition]) -> Option<Finding> {
     let few: Vec<&Partition> = partitions.iter().filter(few).collect();
     let first = few.first()?;
     let what = format!(
-        "fewer replicas in sync than {MIN_IN_SYNC}, so that acks=all is refused: partition {}",
+        "the ISR is smaller than {MIN_IN_SYNC}, so acks=all writes are rejected: partition {}",
         named(few.iter().copied())
     );
-    let remedy = "Bring back the brokers that are missing; to take writes until then:";
+    let remedy = "Restart the missing brokers. To accept writes until then:";
     let command = format!("millrace topic alter {} --config {MIN_IN_SYNC}={}", first.topic, first.in_sync.len().max(1));
     Some(Finding::new(Severity::Problem, what, remedy).command(command))
 }
 
-/// One replica, where there could be more.
+/// Topics with one replica although more brokers exist.
 fn alone(partitions: &[Partition], brokers: &Brokers) -> Option<Finding> {
     if brokers.working.len() + brokers.fenced.len() < 2 {
         return None;
@@ -162,11 +162,12 @@ fn alone(partitions: &[Partition], brokers: &Brokers) -> Option<Finding> {
     }
     let factor = brokers.working.len().clamp(2, 3);
     let command = format!("millrace rebalance apply {} --replication-factor {factor}", names.join(" "));
-    let what = format!("replication factor 1, so that one broker's failure takes the data away: topic {}", some(names));
-    Some(Finding::new(Severity::Warning, what, "Add replicas; records are copied meanwhile:").command(command))
+    let what =
+        format!("replication factor 1, so a single broker failure makes the data unavailable: topic {}", some(names));
+    Some(Finding::new(Severity::Warning, what, "Add replicas; existing records are copied to them:").command(command))
 }
 
-/// Every replica has to be in sync for a write.
+/// Topics that need every replica in sync for a write.
 fn strict(partitions: &[Partition]) -> Option<Finding> {
     let all_needed = |partition: &&Partition| {
         partition.replicas.len() > 1 && partition.minimum.is_some_and(|minimum| minimum == partition.replicas.len())
@@ -175,7 +176,8 @@ fn strict(partitions: &[Partition]) -> Option<Finding> {
     let names = topics(partitions.iter().filter(all_needed));
     let lower = first.replicas.len() - 1;
     let what = format!(
-        "{MIN_IN_SYNC} is as high as the replication factor, so that one broker's failure stops acks=all: topic {}",
+        "{MIN_IN_SYNC} is as high as the replication factor, so a single broker failure blocks \
+             acks=all writes: topic {}",
         some(names)
     );
     let command = format!("millrace topic alter {} --config {MIN_IN_SYNC}={lower}", first.topic);
@@ -205,13 +207,16 @@ mod tests {
             (partition(1, &[1, 2, 3], &[1, 2, 3], 2), vec![]),
             (partition(-1, &[3], &[3], 1), vec!["offline", "replication factor 1"]),
             (partition(1, &[1, 2, 3], &[1, 2], 2), vec!["broker 3 does not work"]),
-            (partition(1, &[1, 2], &[1], 1), vec!["broker 2 works and is behind"]),
-            (partition(1, &[1, 2, 3], &[1], 2), vec!["broker 2 works", "broker 3 does not", "acks=all is refused"]),
+            (partition(1, &[1, 2], &[1], 1), vec!["broker 2 is running but has"]),
+            (
+                partition(1, &[1, 2, 3], &[1], 2),
+                vec!["broker 2 is running", "broker 3 does not", "acks=all writes are rejected"],
+            ),
             (partition(1, &[1, 3], &[1, 3], 2), vec!["as high as the replication factor"]),
         ];
         for (partition, expected) in cases {
             let mut found: Vec<String> = findings(&[partition], &brokers).into_iter().map(|f| f.what).collect();
-            found.retain(|what| !what.contains("holds nothing"));
+            found.retain(|what| !what.contains("holds no replicas"));
             assert_eq!(found.len(), expected.len(), "{found:?} {expected:?}");
             assert!(found.iter().zip(&expected).all(|(found, part)| found.contains(part)), "{found:?} {expected:?}");
         }

@@ -1,4 +1,4 @@
-//! What the exit code says. Scripts rely on it: codes are added, never changed.
+//! Exit codes. Scripts depend on them, so codes may be added but never changed.
 
 use std::process::ExitCode;
 
@@ -8,13 +8,13 @@ use std::process::ExitCode;
 pub enum Exit {
     Done = 0,
     Failed = 1,
-    /// clap ends with it, too.
+    /// Also used by clap.
     Usage = 2,
     Unreachable = 3,
     NotPermitted = 4,
     Partly = 5,
     Unwell = 6,
-    /// What shells say of a program that SIGINT ended.
+    /// The shell convention for SIGINT.
     Interrupted = 130,
 }
 
@@ -22,12 +22,12 @@ impl Exit {
     /// Every code with its meaning, for `--help`.
     pub const ALL: [(Exit, &'static str); 8] = [
         (Exit::Done, "done"),
-        (Exit::Failed, "refused or failed; nothing was done, or the message says what was"),
-        (Exit::Usage, "the command line makes no sense, or lacks --yes"),
-        (Exit::Unreachable, "no broker answers, or the settings do not fit its listener"),
-        (Exit::NotPermitted, "the log-in was refused, or the user lacks the right"),
-        (Exit::Partly, "done for some, refused for others"),
-        (Exit::Unwell, "done, and what was looked at is not well"),
+        (Exit::Failed, "rejected or failed; nothing changed unless the message says so"),
+        (Exit::Usage, "invalid command line, or --yes is missing"),
+        (Exit::Unreachable, "no broker is reachable, or the settings do not match its listener"),
+        (Exit::NotPermitted, "authentication or authorization failed"),
+        (Exit::Partly, "partial success"),
+        (Exit::Unwell, "the command ran and found a problem"),
         (Exit::Interrupted, "interrupted by Ctrl-C"),
     ];
 

@@ -1,4 +1,4 @@
-//! What can go wrong, in words for whoever typed the command: what happened, and in a second line what helps.
+//! User-facing errors: the failure on one line, the remedy on the next.
 
 mod client;
 mod exit_code;
@@ -15,47 +15,63 @@ pub use exit_code::Exit;
 /// Why a command failed.
 #[derive(Debug)]
 pub enum Error {
-    /// No bootstrap server answers.
-    Unreachable { servers: String, reason: String },
-    /// A broker is there, and this client's settings do not fit its listener.
-    Unfit { server: String, why: String, remedy: String, exit: Exit },
-    /// A question got no answer.
+    /// No bootstrap server responded.
+    Unreachable {
+        servers: String,
+        reason: String,
+    },
+    /// The client settings do not match the broker's listener.
+    Unfit {
+        server: String,
+        why: String,
+        remedy: String,
+        exit: Exit,
+    },
+    /// A read request failed.
     Call(Arc<ClientError>),
-    /// A change was sent, and no answer came: nobody knows whether it was done.
+    /// A change was sent but got no response, so it may have been applied.
     Unknown(Arc<ClientError>),
-    /// The cluster said no.
-    Refused { subject: String, code: ErrorCode, message: String },
-    /// The command line makes no sense here.
-    Usage { what: String, remedy: String },
-    /// Anything else that cannot be done.
-    Failed { what: String, remedy: String },
-    /// Ctrl-C.
+    /// The cluster returned an error code.
+    Refused {
+        subject: String,
+        code: ErrorCode,
+        message: String,
+    },
+    /// Invalid arguments.
+    Usage {
+        what: String,
+        remedy: String,
+    },
+    /// Any other failure.
+    Failed {
+        what: String,
+        remedy: String,
+    },
     Interrupted,
 }
 
 impl Error {
-    /// Something that cannot be done, and what helps; the remedy may be empty.
+    /// A general failure. The remedy may be empty.
     pub fn failed(what: impl Into<String>, remedy: impl Into<String>) -> Error {
         Error::Failed { what: what.into(), remedy: remedy.into() }
     }
 
-    /// A command line that makes no sense, and one that does.
+    /// A usage error and how to correct it.
     pub fn usage(what: impl Into<String>, remedy: impl Into<String>) -> Error {
         Error::Usage { what: what.into(), remedy: remedy.into() }
     }
 
-    /// Whether the broker does not know the API at all.
+    /// Whether the broker does not support the API.
     pub fn is_unsupported(&self) -> bool {
         matches!(self, Error::Call(error) if matches!(**error, ClientError::Unsupported(_)))
             || matches!(self, Error::Refused { code: ErrorCode::UnsupportedVersion, .. })
     }
 
-    /// Whether a question was sent, and the answer did not come in time.
+    /// Whether a read request timed out.
     pub fn is_timeout(&self) -> bool {
         matches!(self, Error::Call(error) if matches!(**error, ClientError::Timeout(_)))
     }
 
-    /// What the exit code says.
     pub fn exit(&self) -> Exit {
         match self {
             Error::Unreachable { .. } => Exit::Unreachable,
@@ -67,7 +83,7 @@ impl Error {
         }
     }
 
-    /// What happened, without the remedy.
+    /// The message without the remedy.
     pub fn what(&self) -> String {
         match self {
             Error::Unreachable { servers, reason } => format!("cannot reach a broker at {servers}: {reason}"),
@@ -79,16 +95,17 @@ impl Error {
         }
     }
 
-    /// What helps; empty if nothing is known to.
+    /// The remedy; empty if none is known.
     pub fn remedy(&self) -> &str {
         match self {
             Error::Unreachable { .. } => {
-                "Is it running? Another address is given with --bootstrap-server host:port, or with a context."
+                "Check that it is running, or select another address with --bootstrap-server \
+                     host:port or a context."
             }
             Error::Unfit { remedy, .. } | Error::Usage { remedy, .. } | Error::Failed { remedy, .. } => remedy,
-            Error::Call(_) if self.is_timeout() => "--timeout waits longer.",
+            Error::Call(_) if self.is_timeout() => "Increase --timeout to wait longer.",
             Error::Call(_) | Error::Interrupted => "",
-            Error::Unknown(_) => "It may have been done all the same: look before you repeat the command.",
+            Error::Unknown(_) => "The change may still have been applied. Check before you retry.",
             Error::Refused { code, .. } => remedy(*code),
         }
     }
@@ -108,24 +125,25 @@ fn is_permission(code: ErrorCode) -> bool {
     code.name().ends_with("AUTHORIZATION_FAILED") || code == ErrorCode::SaslAuthenticationFailed
 }
 
-/// What helps where the broker's own words do not say it.
+/// Remedies for error codes whose broker message has none.
 fn remedy(code: ErrorCode) -> &'static str {
     match code {
-        ErrorCode::UnknownTopicOrPartition => "`millrace topic list --internal` shows what there is.",
-        ErrorCode::GroupIdNotFound => "`millrace group list` shows what there is.",
-        ErrorCode::BrokerIdNotRegistered => "`millrace broker list` shows what there is.",
-        ErrorCode::SecurityDisabled => "Access rules need authorizer.class.name in the settings of the brokers.",
+        ErrorCode::UnknownTopicOrPartition => "`millrace topic list --internal` lists all topics.",
+        ErrorCode::GroupIdNotFound => "`millrace group list` lists all groups.",
+        ErrorCode::BrokerIdNotRegistered => "`millrace broker list` lists all brokers.",
+        ErrorCode::SecurityDisabled => "ACLs require authorizer.class.name to be set on the brokers.",
         ErrorCode::MessageTooLarge => "`millrace config explain topic NAME max.message.bytes` shows the limit.",
         ErrorCode::NonEmptyGroup => "Stop its members first.",
         ErrorCode::NotController | ErrorCode::RequestTimedOut | ErrorCode::LeaderNotAvailable => {
-            "The cluster may be electing: `millrace cluster status` shows it. Repeat the command then."
+            "An election may be in progress; check `millrace cluster status`. Repeat the command when \
+                 it is over."
         }
-        code if is_permission(code) => "The user who is logged in needs an access rule that allows it.",
+        code if is_permission(code) => "The authenticated user needs an ACL that allows this operation.",
         _ => "",
     }
 }
 
-/// Turns an error code of an answer into an error about `subject`.
+/// Converts a response's error code into an error about `subject`.
 pub fn check(subject: &str, code: i16, message: Option<&str>) -> Result<(), Error> {
     Ok(millrace_client::check(subject, code, message)?)
 }

@@ -11,10 +11,10 @@ use crate::error::{Error, check};
 use crate::output::{Answer, Each, Page, listed};
 use crate::terminal::{Consent, DryRun};
 
-/// Delete groups with all that they have committed.
+/// Delete groups and their committed offsets.
 #[derive(Debug, Args)]
 pub struct Delete {
-    /// The groups; they must have no members
+    /// Group names; the groups must have no members
     #[arg(required = true)]
     groups: Vec<String>,
     #[command(flatten)]
@@ -23,12 +23,11 @@ pub struct Delete {
     only: DryRun,
 }
 
-/// A group that is gone, or would be.
 #[derive(Debug, Serialize)]
 pub struct Deleted {
     name: String,
     dry_run: bool,
-    /// Partitions that it had committed an offset for.
+    /// The number of partitions with a committed offset.
     partitions: usize,
 }
 
@@ -65,7 +64,7 @@ impl Verb for Delete {
         }
         if !self.only.dry_run {
             let lines = doomed.iter().map(|(_, one)| format!("{}: {} partition(s)", one.name, one.partitions));
-            self.consent.ask(&format!("These groups will forget how far they have read:{}", listed(lines)))?;
+            self.consent.ask(&format!("These groups and their committed offsets will be deleted:{}", listed(lines)))?;
         }
         let mut deleted = Vec::new();
         for (coordinator, one) in doomed {

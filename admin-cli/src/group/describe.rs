@@ -14,7 +14,7 @@ use crate::output::{Answer, Columns, Each, Page, Row};
 /// Show members, committed offsets and lag of groups.
 #[derive(Debug, Args)]
 pub struct Describe {
-    /// The groups
+    /// Group names
     #[arg(required = true)]
     groups: Vec<String>,
 }
@@ -25,7 +25,7 @@ pub struct Described {
     name: String,
     state: String,
     assignor: String,
-    /// Id and address of its coordinator.
+    /// The coordinator's ID and address.
     coordinator: i32,
     coordinator_address: String,
     members: Vec<Member>,
@@ -58,10 +58,10 @@ struct Offset {
     topic: String,
     partition: i32,
     committed: i64,
-    /// Null if the partition's leader does not tell.
+    /// Null if the leader does not report it.
     end: Option<i64>,
     lag: Option<i64>,
-    /// The member that reads it, and its client id; null if nobody does, or if the group does not tell.
+    /// The assigned member and its client ID; null if unassigned or not reported.
     member: Option<String>,
     client_id: Option<String>,
 }

@@ -16,34 +16,34 @@ use crate::error::Error;
 use crate::output::{Answer, Cell, Columns, Page, Row, list};
 use crate::timestamp::{now_ms, second};
 
-/// Say what a group does, how far it is behind, and what is wrong with it.
+/// Diagnose a group: its state, lag and problems.
 #[derive(Debug, Args)]
 pub struct Explain {
-    /// The group
+    /// Group name
     group: String,
 }
 
-/// A group, its places in the topics, and what they mean.
+/// A group, its partition offsets and the findings.
 #[derive(Debug, Serialize)]
 pub struct Explained {
     name: String,
     state: String,
-    /// Id of the coordinator.
+    /// The coordinator's broker ID.
     coordinator: i32,
-    /// Null if the coordinator does not tell, or knows of none.
+    /// Null if the coordinator reports none.
     last_rebalance: Option<Rebalance>,
     members: Vec<Member>,
     partitions: Vec<Place>,
-    /// What somebody should know, in words that may change.
+    /// The wording is not stable.
     findings: Vec<Finding>,
 }
 
-/// How the group's last rebalance began.
+/// The start of the group's last rebalance.
 #[derive(Debug, Serialize)]
 struct Rebalance {
     /// Milliseconds since 1970.
     at_ms: i64,
-    /// Who or what caused it, in words that may change.
+    /// The cause. The wording is not stable.
     reason: String,
 }
 
@@ -68,23 +68,23 @@ impl Row for Member {
     }
 }
 
-/// Where the group is in one partition.
+/// The group's position in one partition.
 #[derive(Debug, Default, Serialize)]
 struct Place {
     topic: String,
     partition: i32,
-    /// Client id of the member that reads it; null if none does.
+    /// The assigned member's client ID; null if unassigned.
     client_id: Option<String>,
     /// The next offset to read; null if nothing was committed.
     committed: Option<i64>,
-    /// First and next offset of the partition; null if its leader does not tell.
+    /// The partition's start and end offsets; null if the leader does not report them.
     begin: Option<i64>,
     end: Option<i64>,
-    /// Records between what was committed and the end.
+    /// Records between the committed offset and the end.
     lag: Option<i64>,
-    /// Time between the next record to read and the newest one; of both the time of the batch is taken.
+    /// The time between the next unread record and the newest, using batch timestamps.
     lag_ms: Option<i64>,
-    /// When the next record to read was written. Null if there is none.
+    /// The timestamp of the next unread record, if any.
     waits_since: Option<i64>,
 }
 
@@ -105,10 +105,9 @@ impl Row for Place {
     }
 }
 
-/// Something that an operator should know.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 struct Finding {
-    /// Whether somebody should do something.
+    /// Whether it needs action.
     warning: bool,
     text: String,
 }
@@ -165,7 +164,7 @@ impl Verb for Explain {
     }
 }
 
-/// The partitions that the group has committed something for, or that its members read.
+/// The partitions with a committed offset or an assigned member.
 async fn places(client: &Client, group: &Group, committed: &Offsets) -> Result<Vec<Place>, Error> {
     let mut readers: BTreeMap<(String, i32), &str> = BTreeMap::new();
     for member in &group.members {
@@ -207,7 +206,7 @@ async fn places(client: &Client, group: &Group, committed: &Offsets) -> Result<V
     Ok(keys.into_iter().map(place).collect())
 }
 
-/// What follows from the state, the members and their places.
+/// Derives findings from the group's state, members and offsets.
 fn findings(group: &Group, places: &[Place], coordinator: i32) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut tell = |warning: bool, text: String| found.push(Finding { warning, text });
@@ -215,28 +214,28 @@ fn findings(group: &Group, places: &[Place], coordinator: i32) -> Vec<Finding> {
     match group.state.as_str() {
         "Stable" => tell(false, format!("{} member(s) read {} partition(s)", group.members.len(), read(places))),
         "Empty" => tell(true, "nobody reads: the group has no members, only offsets".to_owned()),
-        "PreparingRebalance" => tell(true, "a rebalance is under way: it waits for members to join again".to_owned()),
+        "PreparingRebalance" => tell(true, "rebalance in progress: waiting for members to rejoin".to_owned()),
         "CompletingRebalance" | "Assigning" => {
-            tell(true, "a rebalance is under way: it waits for the new assignment".to_owned());
+            tell(true, "rebalance in progress: waiting for the new assignment".to_owned());
         }
-        "Reconciling" => tell(true, "a rebalance is under way: members give up and take over partitions".to_owned()),
+        "Reconciling" => tell(true, "rebalance in progress: members are revoking and acquiring partitions".to_owned()),
         _ => {}
     }
     let idle = group.members.iter().filter(|member| member.partitions.values().all(Vec::is_empty)).count();
     if working && idle > 0 {
-        tell(true, format!("{idle} member(s) have nothing to read: there are fewer partitions than members"));
+        tell(true, format!("{idle} member(s) are idle: there are fewer partitions than members"));
     }
     let named = |of: &dyn Fn(&Place) -> bool| list(places.iter().filter(|place| of(place)).map(Row::name));
     let mut tell_of = |of: &dyn Fn(&Place) -> bool, what: &str| match named(of) {
         none if none.is_empty() => {}
         some => tell(true, format!("{what}: {some}")),
     };
-    tell_of(&|place| working && place.client_id.is_none(), "offsets are committed, and no member reads any more");
+    tell_of(&|place| working && place.client_id.is_none(), "offsets are committed, but no member is assigned");
     tell_of(
         &|place| place.committed < place.begin && place.committed.is_some(),
         "records were deleted before they were read",
     );
-    tell_of(&|place| place.end.is_some() && place.committed > place.end, "the committed offset lies behind the end");
+    tell_of(&|place| place.end.is_some() && place.committed > place.end, "the committed offset is beyond the end");
     match places.iter().filter(|place| place.lag > Some(0)).max_by_key(|place| place.lag) {
         Some(worst) => {
             let lag = worst.lag.unwrap_or_default();
@@ -250,7 +249,7 @@ fn findings(group: &Group, places: &[Place], coordinator: i32) -> Vec<Finding> {
         false,
         match &group.last_rebalance {
             Some(last) => format!("the last rebalance was at {}: {}", second(last.at_ms), last.reason),
-            // Kafka's protocol does not have it, and a new coordinator does not know it.
+            // Kafka's protocol lacks this, and a new coordinator has no history.
             None => {
                 format!("why the group rebalanced last may stand in the log of its coordinator, broker {coordinator}")
             }
@@ -263,7 +262,7 @@ fn read(places: &[Place]) -> usize {
     places.iter().filter(|place| place.client_id.is_some()).count()
 }
 
-/// With one digit behind the point.
+/// Formats seconds with one decimal.
 fn seconds(ms: i64) -> String {
     format!("{}.{}", ms / 1000, ms % 1000 / 100)
 }
@@ -311,11 +310,11 @@ mod tests {
         let healthy = told("Stable", vec![member(&[0])], &[place(0, 20)]);
         assert!(healthy.starts_with("1 member(s) read 1 partition(s)\neverything was read\n"), "{healthy}");
         let idle = told("Stable", vec![member(&[0]), member(&[])], &[place(0, 15)]);
-        assert!(idle.contains("1 member(s) have nothing to read"), "{idle}");
+        assert!(idle.contains("1 member(s) are idle"), "{idle}");
         assert!(idle.contains("farthest behind is t-0, by 5 record(s) and 1.2 seconds"), "{idle}");
         let lost = told("Empty", Vec::new(), &[place(0, 5), place(1, 21)]);
         assert!(
-            lost.contains("deleted before they were read: t-0\n") && lost.contains("behind the end: t-1\n"),
+            lost.contains("deleted before they were read: t-0\n") && lost.contains("beyond the end: t-1\n"),
             "{lost}"
         );
     }

@@ -13,7 +13,7 @@ use crate::output::{Columns, Row};
 #[derive(Debug, Args)]
 pub struct List {}
 
-/// A group in the list; empty texts are what the cluster does not tell.
+/// A listed group. Fields that the cluster does not report are empty.
 #[derive(Debug, Serialize)]
 pub struct Listed {
     name: String,
@@ -21,7 +21,7 @@ pub struct Listed {
     kind: String,
     protocol: String,
     state: String,
-    /// Id of its coordinator.
+    /// The coordinator's broker ID.
     coordinator: i32,
 }
 
@@ -44,7 +44,7 @@ impl Verb for List {
 
     const EXAMPLES: &'static [Example] = &[example("millrace group list")];
 
-    /// Each broker knows the groups that it coordinates.
+    /// Asks every broker, since each lists only the groups it coordinates.
     async fn run(self, cx: &mut Cx) -> Result<Vec<Listed>, Error> {
         let client = cx.cluster().await?;
         let mut groups = Vec::new();

@@ -9,7 +9,7 @@ mod reset_offsets;
 use crate::command::noun;
 
 noun! {
-    /// See how far groups of consumers have read, have them read from elsewhere, and delete them.
+    /// Inspect consumer groups, reset their offsets, and delete them.
     Group {
         List(list::List),
         Describe(describe::Describe),
@@ -19,5 +19,5 @@ noun! {
     }
 }
 
-/// For examples: a group that has read two of five records, and has no members.
+/// Example set-up: an empty group that has consumed two of five records.
 const READ: &[&str] = &["seq 5 | kcat -P -t orders", "kcat -G billing -c 2 -X auto.offset.reset=earliest orders"];

@@ -19,15 +19,15 @@ use crate::terminal::{Consent, DryRun};
 use crate::text::visible;
 use crate::timestamp::moment;
 
-/// Have a group go on at other offsets.
+/// Reset a group's committed offsets.
 ///
-/// The group must have no members. A partition that has no record at the time that is given goes to its end, and an offset
-/// outside of a partition to the nearer side of it.
+/// The group must have no members. A partition with no record at or after the given time is reset to its end. An
+/// out-of-range offset is clamped to the partition's start or end.
 #[derive(Debug, Args)]
 pub struct ResetOffsets {
-    /// The group; it need not exist if topics are named
+    /// Group name; with --topic, the group need not exist
     group: String,
-    /// Only this topic, as orders, or these partitions of it, as orders:0,2; may be repeated
+    /// A topic (orders) or some of its partitions (orders:0,2) (repeatable)
     #[arg(long, value_parser = Chosen::read)]
     topic: Vec<Chosen>,
     #[command(flatten)]
@@ -42,19 +42,19 @@ pub struct ResetOffsets {
 #[group(required = true, multiple = false)]
 #[command(next_help_heading = "Where to")]
 struct To {
-    /// Read everything again
+    /// Reset to the earliest offset
     #[arg(long)]
     to_earliest: bool,
-    /// Read only what is yet to come
+    /// Reset to the latest offset
     #[arg(long)]
     to_latest: bool,
-    /// The first record since 2026-01-31T12:00:00Z, or since 30m, 2h or 7d ago
+    /// Reset to a time, such as 2026-01-31T12:00:00Z, or an age, such as 30m, 2h or 7d
     #[arg(long, value_name = "TIME", value_parser = moment)]
     to_time: Option<i64>,
-    /// This offset
+    /// Reset to this offset
     #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
     to_offset: Option<i64>,
-    /// So many records further, or back with a minus
+    /// Shift by this many offsets; negative values move back
     #[arg(long, value_name = "RECORDS", allow_negative_numbers = true)]
     shift_by: Option<i64>,
 }
@@ -71,8 +71,9 @@ impl Chosen {
         let Some((topic, partitions)) = text.split_once(':') else {
             return Ok(Chosen { topic: text.to_owned(), partitions: None });
         };
-        let numbers =
-            partitions.split(',').map(|number| number.parse().map_err(|_| format!("{number} is no partition")));
+        let numbers = partitions
+            .split(',')
+            .map(|number| number.parse().map_err(|_| format!("{number} is not a partition number")));
         Ok(Chosen { topic: topic.to_owned(), partitions: Some(numbers.collect::<Result<_, _>>()?) })
     }
 
@@ -81,7 +82,7 @@ impl Chosen {
     }
 }
 
-/// Where a group goes on.
+/// The group's new offsets.
 #[derive(Debug, Serialize)]
 pub struct Reset {
     name: String,
@@ -146,8 +147,8 @@ impl Verb for ResetOffsets {
         let before = client.committed_offsets(&coordinator, &self.group).await?;
         let (metadata, keys) = partitions(client, &before, &self.topic).await?;
         if keys.is_empty() {
-            let what = format!("group {} has committed no offset there", self.group);
-            return Err(Error::failed(what, "With --topic it gets one for each partition of the topic."));
+            let what = format!("group {} has no matching committed offsets", self.group);
+            return Err(Error::failed(what, "Use --topic to set an offset for every partition of a topic."));
         }
         let targets = self.to.targets(client, &metadata, &keys, &before).await?;
         let moved = targets.into_iter().map(|((topic, partition), offset)| {
@@ -161,7 +162,7 @@ impl Verb for ResetOffsets {
                 format!("\n  {}: {} instead of {before}", one.name(), one.offset)
             });
             let loss = format!(
-                "Group {} will forget how far it has read:{}",
+                "The committed offsets of group {} will be overwritten:{}",
                 visible(self.group.clone()),
                 lines.collect::<String>()
             );
@@ -172,12 +173,15 @@ impl Verb for ResetOffsets {
     }
 }
 
-/// Members would commit their own offsets over the new ones. A group that is not there yet is idle, too.
+/// Fails if the group has members, which would overwrite the new offsets. A missing group passes.
 async fn idle(client: &Client, coordinator: &Broker, name: &str) -> Result<(), Error> {
     match client.describe_group(coordinator, name).await.map_err(Error::from) {
         Ok(group) if group.members.is_empty() => Ok(()),
         Ok(group) => {
-            let what = format!("group {name} has {} member(s), who go on where they are", group.members.len());
+            let what = format!(
+                "group {name} has {} active member(s), which would overwrite the new offsets",
+                group.members.len()
+            );
             Err(Error::failed(what, "Stop them first."))
         }
         Err(Error::Refused { code: ErrorCode::GroupIdNotFound, .. }) => Ok(()),
@@ -185,7 +189,7 @@ async fn idle(client: &Client, coordinator: &Broker, name: &str) -> Result<(), E
     }
 }
 
-/// Those that were named, or those that the group has committed something for.
+/// The named partitions, or else those with a committed offset.
 async fn partitions(
     client: &Client,
     committed: &Offsets,
@@ -229,8 +233,11 @@ impl To {
         let mut targets = BTreeMap::new();
         for key in keys {
             let (Some(begin), Some(end)) = (begins.get(key), ends.get(key)) else {
-                let remedy = "`millrace topic describe` shows whether it has a leader.";
-                return Err(Error::failed(format!("partition {}-{} does not tell its offsets", key.0, key.1), remedy));
+                let remedy = "Run `millrace topic describe` to check that it has a leader.";
+                return Err(Error::failed(
+                    format!("failed to list the offsets of partition {}-{}", key.0, key.1),
+                    remedy,
+                ));
             };
             let shifted = || Some(before.get(key)?.saturating_add(self.shift_by?));
             let target = if self.to_earliest {
@@ -238,13 +245,13 @@ impl To {
             } else if self.to_latest {
                 *end
             } else if self.to_time.is_some() {
-                // Where there is no such record, the broker says −1.
+                // The broker returns -1 if no record matches.
                 at_time.get(key).copied().filter(|offset| *offset >= 0).unwrap_or(*end)
             } else if let Some(offset) = self.to_offset.or_else(shifted) {
                 offset.clamp(*begin, *end)
             } else {
-                let what = format!("nothing was committed for {}-{}, so that there is nothing to shift", key.0, key.1);
-                return Err(Error::failed(what, "--to-earliest, --to-latest, --to-time and --to-offset work there."));
+                let what = format!("{}-{} has no committed offset to shift", key.0, key.1);
+                return Err(Error::failed(what, "Use --to-earliest, --to-latest, --to-time or --to-offset."));
             };
             targets.insert(key.clone(), target);
         }
@@ -252,7 +259,7 @@ impl To {
     }
 }
 
-/// Commits as nobody, which a coordinator accepts of a group without members.
+/// Commits without a member ID, which the coordinator accepts for an empty group.
 async fn commit(client: &Client, coordinator: &Broker, name: &str, moved: &[Moved]) -> Result<(), Error> {
     let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
     for one in moved {

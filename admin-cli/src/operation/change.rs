@@ -11,16 +11,15 @@ use crate::error::Error;
 use crate::output::{Answer, Page};
 use crate::terminal::DryRun;
 
-/// Which operation.
+/// Selects an operation.
 #[derive(Debug, Args)]
 struct Which {
-    /// Id of the operation
+    /// Operation ID
     id: i64,
     #[command(flatten)]
     only: DryRun,
 }
 
-/// What becomes of an operation.
 #[derive(Debug, Serialize)]
 pub struct Changed {
     id: i64,
@@ -51,7 +50,7 @@ impl Which {
     }
 }
 
-/// Let no further step of an operation begin.
+/// Pause an operation after its current step.
 #[derive(Debug, Args)]
 pub struct Pause {
     #[command(flatten)]
@@ -64,11 +63,11 @@ impl Verb for Pause {
     const EXAMPLES: &'static [Example] = &[example("millrace operation pause 1").given(PLANNED)];
 
     async fn run(self, cx: &mut Cx) -> Result<Changed, Error> {
-        self.which.change(cx, operation_action::PAUSE, "is paused; a step that has begun ends").await
+        self.which.change(cx, operation_action::PAUSE, "is paused; a running step will finish").await
     }
 }
 
-/// Let an operation go on, or begin, that was paused.
+/// Resume or start a paused operation.
 #[derive(Debug, Args)]
 pub struct Resume {
     #[command(flatten)]
@@ -85,7 +84,7 @@ impl Verb for Resume {
     }
 }
 
-/// End an operation; brokers that have another configuration already go back to the former one.
+/// Cancel an operation. Brokers that already switched configuration roll back.
 #[derive(Debug, Args)]
 pub struct Cancel {
     #[command(flatten)]
@@ -98,6 +97,8 @@ impl Verb for Cancel {
     const EXAMPLES: &'static [Example] = &[example("millrace operation cancel 1").given(PLANNED)];
 
     async fn run(self, cx: &mut Cx) -> Result<Changed, Error> {
-        self.which.change(cx, operation_action::CANCEL, "is cancelled; `millrace operation list` shows its end").await
+        self.which
+            .change(cx, operation_action::CANCEL, "is cancelled; `millrace operation list` shows when it has stopped")
+            .await
     }
 }

@@ -11,16 +11,16 @@ use crate::error::Error;
 use crate::output::{Answer, Cell, Page};
 use crate::timestamp::second;
 
-/// What an example begins with: an operation that is under way, or was.
+/// Example set-up: a running or finished operation.
 const BEGUN: &[&str] =
     &["millrace configuration create small -c num.partitions=3", "millrace configuration apply small --no-wait"];
 
-/// Show how far an operation is, broker by broker, and what it waits for.
+/// Show an operation's progress per broker, and what it is waiting for.
 #[derive(Debug, Args)]
 pub struct Describe {
-    /// Id of the operation
+    /// Operation ID
     id: i64,
-    /// Wait for its end, and show how far it is meanwhile
+    /// Show progress until the operation ends
     #[arg(long, short)]
     follow: bool,
 }
@@ -71,7 +71,7 @@ impl Verb for Describe {
         }
         let client = cx.cluster().await?;
         let found = operations(client, Some(self.id)).await?.into_iter().next();
-        let found = found.ok_or_else(|| Error::failed(format!("there is no operation {}", self.id), ""))?;
+        let found = found.ok_or_else(|| Error::failed(format!("operation {} does not exist", self.id), ""))?;
         Ok(Described(forecast(client, found).await))
     }
 }

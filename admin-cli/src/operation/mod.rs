@@ -13,10 +13,10 @@ use crate::error::Error;
 pub use submit::{Way, ask};
 
 noun! {
-    /// Watch what takes long and the cluster does by itself; hold or end it.
+    /// Monitor, pause and cancel long-running cluster operations.
     ///
-    /// `configuration apply`, `broker drain`, `broker undrain`, `rebalance apply` and `reassign start` begin operations. They are
-    /// done one after the other and step by step, and no step begins while the cluster is not well.
+    /// `configuration apply`, `broker drain`, `broker undrain`, `rebalance apply` and `reassign start` create
+    /// operations. The cluster runs them one at a time, in steps, and starts no step while it is unhealthy.
     Operation {
         List(List),
         Describe(describe::Describe),
@@ -26,11 +26,11 @@ noun! {
     }
 }
 
-/// What examples begin with: an operation that has not begun.
+/// Example set-up: an operation that has not started.
 const PLANNED: &[&str] =
     &["millrace configuration create small -c num.partitions=3", "millrace configuration apply small --paused"];
 
-/// List operations, the latest one last.
+/// List operations, oldest first.
 #[derive(Debug, Args)]
 pub struct List {}
 

@@ -1,4 +1,4 @@
-//! What all verbs have in common that have the cluster do something that takes long.
+//! Options and logic shared by subcommands that submit an operation.
 
 use clap::Args;
 use millrace_wire::own::AlterOperationsRequest;
@@ -9,13 +9,13 @@ use crate::command::Cx;
 use crate::error::Error;
 use crate::terminal::DryRun;
 
-/// How a change is made.
+/// Options for submitting an operation.
 #[derive(Debug, Clone, Copy, Args)]
 pub struct Way {
-    /// Return when the operation is planned, without waiting for its end
+    /// Return once the operation is submitted
     #[arg(long, conflicts_with = "dry_run")]
     no_wait: bool,
-    /// Only plan it: it begins with `millrace operation resume`
+    /// Submit the operation paused; start it with `millrace operation resume`
     #[arg(long, conflicts_with_all = ["dry_run", "no_wait"])]
     pub paused: bool,
     #[command(flatten)]
@@ -23,16 +23,16 @@ pub struct Way {
 }
 
 impl Way {
-    /// Whether nobody waits for the end.
+    /// Whether the command returns before the operation ends.
     pub fn leaves(self) -> bool {
         self.no_wait || self.paused
     }
 }
 
-/// Asks for the operation and, if that is wanted, waits for its end. None with `--dry-run`.
+/// Submits the operation and, if requested, waits for it. `None` with `--dry-run`.
 ///
 /// # Errors
-/// One that [`Error::is_unsupported`] where the cluster has no operations.
+/// [`Error::is_unsupported`] is true if the cluster has no operations.
 pub async fn ask(cx: &mut Cx, request: AlterOperationsRequest, way: Way) -> Result<Option<Operation>, Error> {
     let request = AlterOperationsRequest { validate_only: way.only.dry_run, paused: way.paused, ..request };
     let id = alter(cx.cluster().await?, &request).await?;

@@ -1,4 +1,4 @@
-//! How far something is that takes a while.
+//! Progress bars.
 
 use std::fmt::Write;
 use std::io::{self, IsTerminal};
@@ -7,35 +7,35 @@ use std::time::{Duration, Instant};
 use console::Term;
 use indicatif::{HumanDuration, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
 
-/// Whoever waits for less does not need to be told.
+/// The delay before a progress bar appears.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 const ITEMS: &str = "{wide_bar} {pos}/{len} {msg}, {per_sec}{left}";
 const BYTES: &str = "{wide_bar} {msg}{binary_bytes}/{binary_total_bytes}, {binary_bytes_per_sec}{left}";
 
-/// Where the number of things says nothing.
+/// The template without an item count.
 const SHARE: &str = "{wide_bar} {percent} %{left}";
 
-/// Of all, where they have no room.
+/// The template for narrow terminals.
 const SHORT: &str = "{percent} %{left}";
-/// Columns that they need.
+/// The width that the full templates need.
 const ROOM: u16 = 80;
 
-/// A line on standard error with rate and remaining time. It appears after a second, and on a terminal only.
+/// A progress bar on standard error, with rate and remaining time. It appears after a second, and only on a terminal.
 pub struct Progress {
     bar: ProgressBar,
     begun: Instant,
-    /// Whether the line is there.
+    /// Whether the bar is displayed.
     shown: bool,
 }
 
 impl Progress {
-    /// Counts up to `total` of what is named, as in `replicas`.
+    /// Counts up to `total` named items, such as `replicas`.
     pub fn items(total: u64, what: &str) -> Progress {
         Progress::new(ITEMS, total, what)
     }
 
-    /// Shows a share of `total`, whatever that is.
+    /// Shows a percentage of `total`.
     pub fn share(total: u64) -> Progress {
         Progress::new(SHARE, total, "")
     }
@@ -49,7 +49,7 @@ impl Progress {
         let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::hidden());
         let width = Term::stderr().size_checked().map_or(ROOM, |(_, columns)| columns);
         let template = if width < ROOM { SHORT } else { template };
-        // A wrong template is seen by the test.
+        // A test validates the templates.
         if let Ok(style) = ProgressStyle::with_template(template) {
             bar.set_style(style.progress_chars("=> ").with_key("left", left));
         }
@@ -57,23 +57,23 @@ impl Progress {
         Progress { bar, begun: Instant::now(), shown: false }
     }
 
-    /// Whether anybody sees the line now, so that it is worth asking how far things are.
+    /// Whether the bar is visible, so that polling for progress is worthwhile.
     pub fn is_seen(&self) -> bool {
         self.begun.elapsed() > PATIENCE && io::stderr().is_terminal()
     }
 
-    /// What is counted besides the bytes, and how many bytes there are in all.
+    /// Sets the text beside the byte count, and the total bytes.
     pub fn note(&mut self, words: String, total: u64) {
         self.bar.set_message(words);
         self.bar.set_length(total);
     }
 
-    /// A line of its own, above this one.
+    /// Prints a line above the bar.
     pub fn say(&self, line: &str) {
         self.bar.suspend(|| eprintln!("{line}"));
     }
 
-    /// So much is done.
+    /// Sets the current position.
     pub fn at(&mut self, done: u64) {
         if !self.shown && self.begun.elapsed() > PATIENCE {
             self.bar.set_draw_target(ProgressDrawTarget::stderr());
@@ -84,10 +84,10 @@ impl Progress {
     }
 }
 
-/// How long it still takes. Nobody knows before something has happened.
+/// Writes the remaining time, which is unknown until there is progress.
 fn left(state: &ProgressState, out: &mut dyn Write) {
     if state.pos() > 0 {
-        // The line is made in memory.
+        // Writing to memory cannot fail.
         write!(out, ", {:#} left", HumanDuration(state.eta())).unwrap_or_default();
     }
 }

@@ -1,4 +1,4 @@
-//! What a verb tells. It is one typed value; tables, JSON, YAML and names all follow from it.
+//! Renders a subcommand's typed result as a table, JSON, YAML or names.
 
 use std::fmt::{Display, Write as _};
 use std::fs::File;
@@ -15,16 +15,16 @@ use super::{Cell, Row};
 use crate::error::{Error, Exit};
 use crate::text::{visible, visible_lines};
 
-/// What a verb tells. Its JSON is an interface: names in `snake_case`, numbers as numbers, times in milliseconds since
-/// 1970, nothing as `null`; fields are added and never change their meaning.
+/// A subcommand's result. Its JSON is a stable interface: `snake_case` names, numbers as numbers, times in epoch
+/// milliseconds, and `null` for missing values. Fields may be added but never change meaning.
 pub trait Answer: Serialize {
-    /// For a person.
+    /// Renders the human-readable form.
     fn page(&self, page: &mut Page);
 
-    /// What the answer is about, for `-o name`.
+    /// The names that `-o name` prints.
     fn names(&self) -> Vec<String>;
 
-    /// Whether there is nothing to tell, in any format.
+    /// Whether to print nothing in any format.
     fn is_silent(&self) -> bool {
         false
     }
@@ -41,7 +41,7 @@ impl<R: Row> Answer for Vec<R> {
     }
 }
 
-/// Several things that are told one after the other; an array in JSON, even if it is one.
+/// Several results rendered in sequence. Always an array in JSON.
 #[derive(Debug, Serialize)]
 #[serde(transparent)]
 pub struct Each<T>(pub Vec<T>);
@@ -56,7 +56,7 @@ impl<T: Answer> Answer for Each<T> {
     }
 }
 
-/// Of a verb that writes to standard output by itself.
+/// The result of a subcommand that writes to standard output itself.
 #[derive(Debug, Serialize)]
 pub struct Silent;
 
@@ -72,27 +72,27 @@ impl Answer for Silent {
     }
 }
 
-/// The text for a person, from top to bottom.
+/// A builder for human-readable output.
 pub struct Page {
     look: Look,
     text: String,
 }
 
 impl Page {
-    /// One line.
+    /// Adds a line.
     pub fn say(&mut self, line: impl Display) {
         // Writing to a string cannot fail.
         let _ = writeln!(self.text, "{}", visible(line.to_string()));
     }
 
-    /// An empty line, except at the top.
+    /// Adds an empty line, except at the top.
     pub fn gap(&mut self) {
         if !self.text.is_empty() {
             self.text.push('\n');
         }
     }
 
-    /// Names with their values, one under the other.
+    /// Adds aligned name-value pairs.
     pub fn facts<const N: usize>(&mut self, facts: [(&str, Cell); N]) {
         let width = facts.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
         for (name, value) in facts {
@@ -100,27 +100,27 @@ impl Page {
         }
     }
 
-    /// One line for each row, under the headings.
+    /// Adds a table with headings.
     pub fn table<R: Row>(&mut self, rows: &[R]) {
         self.text.push_str(&table(rows, self.look));
     }
 }
 
-/// Formats of answers.
+/// The output format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// For a person.
+    /// A human-readable table.
     #[default]
     Table,
-    /// The same with all columns.
+    /// A table with all columns.
     Wide,
     Json,
     Yaml,
-    /// Names alone, one a line.
+    /// Only names, one per line.
     Name,
 }
 
-/// Where answers go, and how they look.
+/// Renders results to standard output.
 #[derive(Debug, Clone, Copy)]
 pub struct Output {
     pub format: Format,
@@ -128,7 +128,7 @@ pub struct Output {
 }
 
 impl Output {
-    /// Colors need a terminal, and nobody who objects (no-color.org).
+    /// Enables colors on a terminal unless they are disabled (no-color.org).
     pub fn new(format: Format, no_color: bool) -> Output {
         let terminal = io::stdout().is_terminal();
         let objection = no_color || std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
@@ -136,9 +136,8 @@ impl Output {
         Output { format, look: Look { wide: format == Format::Wide, color: terminal && !objection, width } }
     }
 
-    /// The text of an answer.
     pub fn render(&self, answer: &impl Answer) -> Result<String, Error> {
-        let unwritable = |error: String| Error::failed(format!("the answer cannot be written: {error}"), "");
+        let unwritable = |error: String| Error::failed(format!("failed to serialize the output: {error}"), "");
         match self.format {
             Format::Table | Format::Wide => {
                 let mut page = Page { look: self.look, text: String::new() };
@@ -154,12 +153,12 @@ impl Output {
     }
 }
 
-/// Writes to standard output. A reader that has seen enough is no error.
+/// Writes to standard output. A closed pipe is not an error.
 pub fn print(text: &str) -> Result<(), Error> {
     emit(text.as_bytes()).map(|_| ())
 }
 
-/// Writes to standard output; whether anybody still reads it.
+/// Writes to standard output, and returns whether it is still open.
 pub fn emit(bytes: &[u8]) -> Result<bool, Error> {
     let mut out = io::stdout().lock();
     match out.write_all(bytes).and_then(|()| out.flush()) {
@@ -169,24 +168,24 @@ pub fn emit(bytes: &[u8]) -> Result<bool, Error> {
     }
 }
 
-/// Waits until nobody reads standard output any more: the other end of a pipe is closed.
+/// Waits until the reader closes the standard output pipe.
 pub async fn unread() {
-    // Nothing is written with it, so that it need not be prepared for that.
+    // The descriptor is only polled, so it need not be non-blocking.
     let pipe = io::stdout().as_fd().try_clone_to_owned().and_then(Sender::from_owned_fd_unchecked);
     match pipe {
         Ok(pipe) => drop(pipe.ready(Interest::ERROR).await),
-        // A file is always there.
+        // A file never closes.
         Err(_) => std::future::pending().await,
     }
 }
 
-/// Whether standard output goes into a file, and not to somebody who reads along.
+/// Whether standard output is redirected to a file.
 pub fn is_saved() -> bool {
     let out = io::stdout().as_fd().try_clone_to_owned().map(File::from);
     out.and_then(|file| file.metadata()).is_ok_and(|about| about.is_file())
 }
 
-/// Says on standard error what went wrong, and returns what the exit code should say.
+/// Prints the error to standard error and returns its exit code.
 pub fn complain(error: &Error) -> Exit {
     eprintln!("millrace: {}", visible_lines(&error.to_string()));
     error.exit()
@@ -222,7 +221,7 @@ mod tests {
         assert_eq!(shown(Format::Name), "orders\n007\n");
         let json: serde_json::Value = serde_json::from_str(&shown(Format::Json)).unwrap();
         assert_eq!(json, serde_json::json!([{"name": "orders", "leader": 2}, {"name": "007", "leader": null}]));
-        // A name that looks like a number stays a name.
+        // A numeric-looking name stays a string.
         let yaml: serde_json::Value = serde_saphyr::from_str(&shown(Format::Yaml)).unwrap();
         assert_eq!(yaml, json);
     }

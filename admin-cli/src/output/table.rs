@@ -1,4 +1,4 @@
-//! Tables that are readable on a screen and easy to cut apart in a pipe. What they show follows from typed rows.
+//! Renders typed rows as tables that are readable on screen and easy to split in a pipe.
 
 use comfy_table::presets::NOTHING;
 use comfy_table::{CellAlignment, Color, ContentArrangement, Table};
@@ -6,19 +6,19 @@ use serde::Serialize;
 
 use crate::text::visible;
 
-/// How things are shown to a person.
+/// Display options.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Look {
-    /// All columns.
+    /// Show all columns.
     pub wide: bool,
     pub color: bool,
-    /// Columns of the terminal; none where lines may be of any length.
+    /// The terminal width; `None` for unlimited.
     pub width: Option<u16>,
 }
 
-/// A value of which a list makes a table.
+/// A value that renders as one table row.
 pub trait Row: Serialize + Sized {
-    /// Names the columns, the most important ones first.
+    /// Defines the columns, most important first.
     fn columns(columns: &mut Columns<Self>);
 
     /// What `-o name` prints.
@@ -28,7 +28,6 @@ pub trait Row: Serialize + Sized {
 /// The columns of a table of `R`.
 pub struct Columns<R>(Vec<Column<R>>);
 
-/// One column.
 pub struct Column<R> {
     heading: &'static str,
     number: bool,
@@ -37,14 +36,14 @@ pub struct Column<R> {
 }
 
 impl<R> Columns<R> {
-    /// A column of words.
+    /// Adds a text column.
     pub fn text<C: Into<Cell>>(&mut self, heading: &'static str, cell: impl Fn(&R) -> C + 'static) -> &mut Column<R> {
         self.0.push(Column { heading, number: false, wide: false, cell: Box::new(move |row| cell(row).into()) });
         let last = self.0.len() - 1;
         &mut self.0[last]
     }
 
-    /// A column of numbers: they stand at the right.
+    /// Adds a right-aligned numeric column.
     pub fn number<C: Into<Cell>>(&mut self, heading: &'static str, cell: impl Fn(&R) -> C + 'static) -> &mut Column<R> {
         let column = self.text(heading, cell);
         column.number = true;
@@ -59,7 +58,6 @@ impl<R> Column<R> {
     }
 }
 
-/// What stands in one place of a table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cell {
     text: String,
@@ -76,22 +74,22 @@ enum Tone {
 }
 
 impl Cell {
-    /// As it should be.
+    /// Styled as healthy.
     pub fn good(text: impl Into<String>) -> Cell {
         Cell { text: text.into(), tone: Tone::Good }
     }
 
-    /// Somebody should look at it.
+    /// Styled as a warning.
     pub fn warning(text: impl Into<String>) -> Cell {
         Cell { text: text.into(), tone: Tone::Warning }
     }
 
-    /// Somebody has to do something.
+    /// Styled as an error.
     pub fn bad(text: impl Into<String>) -> Cell {
         Cell { text: text.into(), tone: Tone::Bad }
     }
 
-    /// The text as it stands outside of a table.
+    /// Renders the cell outside a table.
     pub fn show(&self, look: Look) -> String {
         use clap::builder::styling::AnsiColor;
         let text = visible(self.text.clone());
@@ -105,7 +103,7 @@ impl Cell {
         if look.color { format!("{style}{text}{style:#}") } else { text }
     }
 
-    /// A size in bytes, in units that a person reads.
+    /// Formats a size in human-readable units.
     pub fn bytes(bytes: u64) -> Cell {
         indicatif::BinaryBytes(bytes).to_string().into()
     }
@@ -130,14 +128,14 @@ impl From<bool> for Cell {
     }
 }
 
-/// Nothing is a dash.
+/// `None` renders as a dash.
 impl<T: Into<Cell>> From<Option<T>> for Cell {
     fn from(value: Option<T>) -> Cell {
         value.map_or_else(|| "-".into(), Into::into)
     }
 }
 
-/// Ids, separated by commas.
+/// Comma-separated IDs.
 impl From<Vec<i32>> for Cell {
     fn from(ids: Vec<i32>) -> Cell {
         list(ids).into()
@@ -156,18 +154,18 @@ macro_rules! numbers {
 
 numbers!(i16 i32 i64 u16 u32 u64 usize);
 
-/// One indented line for each item, whatever characters it has.
+/// Formats one indented line per item, escaping control characters.
 pub fn listed<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     items.into_iter().map(|item| format!("\n  {}", visible(item.to_string()))).collect()
 }
 
-/// Numbers or words separated by commas.
+/// Joins items with commas.
 pub fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
     items.join(",")
 }
 
-/// The table of these rows, with a line of headings.
+/// Renders rows as a table with headings.
 pub fn table<R: Row>(rows: &[R], look: Look) -> String {
     let mut columns = Columns(Vec::new());
     R::columns(&mut columns);

@@ -1,4 +1,4 @@
-//! Records out of a file or standard input. A thread reads them, so that a terminal or a slow pipe holds up nothing.
+//! Reads records from a file or standard input on a thread, so that slow input does not block the runtime.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
@@ -13,61 +13,61 @@ use crate::error::Error;
 use crate::records::Line;
 use crate::timestamp::now_ms;
 
-/// Bytes of records that one heap holds, and that are written together if so many wait.
+/// The record bytes per chunk, which is also the most that are produced together.
 const HEAP: usize = 256 * 1024;
 const TOGETHER: usize = 4 * 1024 * 1024;
-/// Heaps that wait to be written.
+/// The capacity of the chunk queue.
 const WAITING: usize = 32;
 const BUFFER: usize = 256 * 1024;
 
-/// What the input is made of.
+/// The input format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// Each line is a value.
+    /// One value per line.
     #[default]
     Text,
-    /// Each line is a record as `consume --format json` prints it.
+    /// One record per line, as printed by `consume --format json`.
     Json,
-    /// Everything together is one value.
+    /// The whole input is one value.
     Raw,
 }
 
-/// How lines become records.
+/// Options for parsing lines into records.
 #[derive(Debug, Clone)]
 pub struct Shape {
     pub format: Format,
-    /// What stands between key and value.
+    /// Separates key and value.
     pub separator: Option<String>,
     pub key: Option<Bytes>,
     pub headers: Vec<(Bytes, Option<Bytes>)>,
-    /// An empty value is none.
+    /// Treat an empty value as null.
     pub tombstones: bool,
 }
 
-/// A record, and the partition that it names.
+/// A record and its explicit partition, if any.
 pub type Draft = (Option<i32>, Record);
 
-/// Records that were there at the same time.
+/// Records that were available at the same time.
 #[derive(Default)]
 pub struct Heap {
     pub drafts: Vec<Draft>,
-    /// Bytes that the records take.
+    /// The records' size in bytes.
     size: usize,
-    /// Bytes of the input out of which they were made.
+    /// The input bytes consumed for them.
     pub read: u64,
 }
 
-/// Records as they come in.
+/// A stream of input records.
 pub struct Input {
     heaps: mpsc::Receiver<Result<Heap, Error>>,
-    /// What went wrong behind the records that were handed out last.
+    /// An error that follows the records returned last.
     failure: Option<Error>,
-    /// Bytes of the file; none for a pipe.
+    /// The file size; `None` for a pipe.
     pub length: Option<u64>,
 }
 
 impl Input {
-    /// Begins to read a file, or standard input.
+    /// Starts reading a file or standard input.
     pub fn open(file: Option<PathBuf>, shape: Shape) -> Input {
         let length = file.as_ref().and_then(|path| path.metadata().ok()).map(|about| about.len());
         let (sender, heaps) = mpsc::channel(WAITING);
@@ -83,17 +83,17 @@ impl Input {
                 .and_then(|input| shape.read(BufReader::with_capacity(BUFFER, input), &mut sink));
             sink.send();
             if let Err(why) = read {
-                // Nobody listens any more if writing failed.
+                // The receiver is gone if producing failed.
                 let _ = sender.blocking_send(Err(Error::failed(format!("{name}: {why}"), "")));
             }
         });
         Input { heaps, failure: None, length: length.filter(|length| *length > 0) }
     }
 
-    /// Everything that waits; none at the end.
+    /// Returns the queued records, or `None` at the end.
     ///
     /// # Errors
-    /// If something is no record; what stood before it was handed out already.
+    /// On invalid input, after all earlier records were returned.
     pub async fn next(&mut self) -> Result<Option<Heap>, Error> {
         if let Some(error) = self.failure.take() {
             return Err(error);
@@ -110,7 +110,7 @@ impl Input {
                     self.failure = Some(error);
                     break;
                 }
-                // Nothing waits, or nothing comes any more.
+                // The queue is empty or closed.
                 Err(_) => break,
             }
         }
@@ -118,7 +118,7 @@ impl Input {
     }
 }
 
-/// Where the thread puts what it reads.
+/// Collects the reader thread's records.
 struct Sink<'a> {
     sender: &'a mpsc::Sender<Result<Heap, Error>>,
     heap: Heap,
@@ -136,7 +136,7 @@ impl Sink<'_> {
 
     fn send(&mut self) {
         if !self.heap.drafts.is_empty() {
-            // As above.
+            // The receiver is gone if producing failed.
             let _ = self.sender.blocking_send(Ok(std::mem::take(&mut self.heap)));
         }
     }
@@ -164,7 +164,7 @@ impl Shape {
                 let draft = self.draft(line.slice_ref(text)).map_err(|why| format!("line {number}: {why}"))?;
                 sink.push(draft, length);
             }
-            // Whoever types, or pipes a log that grows, sees each line written.
+            // Flush when input pauses, so that typed or tailed lines are produced promptly.
             if !input.buffer().contains(&b'\n') {
                 sink.send();
             }
@@ -196,7 +196,7 @@ impl Shape {
     }
 }
 
-/// The byte order mark that editors put before the first line is no part of a record.
+/// Strips the byte order mark that some editors put before the first line.
 fn without_mark(line: &[u8]) -> Result<&[u8], &'static str> {
     match line {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Err("is UTF-16; convert it with `iconv -f UTF-16 -t UTF-8`"),
@@ -204,7 +204,7 @@ fn without_mark(line: &[u8]) -> Result<&[u8], &'static str> {
     }
 }
 
-/// Lines may end as on Windows, as for `kafka-console-producer.sh`.
+/// Strips LF or CRLF, as `kafka-console-producer.sh` does.
 fn without_end(line: &[u8]) -> &[u8] {
     line.strip_suffix(b"\r\n").or_else(|| line.strip_suffix(b"\n")).unwrap_or(line)
 }

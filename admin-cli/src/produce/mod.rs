@@ -20,46 +20,45 @@ use crate::terminal::DryRun;
 use crate::timestamp::now_ms;
 use input::{Draft, Format, Input, Shape};
 
-/// Write records to a topic, one for each line of standard input or of a file.
+/// Produce one record per line of standard input or a file.
 ///
-/// A key decides the partition as it does for applications; lines without one go together. With --acks all, which is the
-/// default, nothing is written twice, also when a broker fails meanwhile.
+/// Keyed records are partitioned as by Kafka's Java producer; records without a key are batched together. With --acks
+/// all (the default), the producer is idempotent: a broker failure causes no duplicates.
 #[derive(Debug, Args)]
 pub struct Produce {
-    /// The topic
+    /// Topic name
     topic: String,
-    /// File to read instead of standard input, which is also called -
+    /// Input file; - or no file reads standard input
     file: Option<PathBuf>,
-    /// What the input is made of
+    /// Input format
     #[arg(long, short, value_enum, default_value_t)]
     format: Format,
-    /// Key of every record that has none
+    /// Key for records that have none
     #[arg(long, short)]
     key: Option<String>,
-    /// Each line has a key before its value, with this in between
+    /// Split each line into key and value at this separator
     #[arg(long, short = 'K', value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     #[arg(conflicts_with = "key")]
     key_separator: Option<String>,
-    /// A header of every record, may be repeated
+    /// A header to add to every record (repeatable)
     #[arg(long, short = 'H', value_name = "NAME=VALUE", value_parser = setting)]
     header: Vec<(String, String)>,
     /// Write to this partition
     #[arg(long, short, value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
-    /// How batches are compressed
+    /// Compression codec
     #[arg(long, short = 'z', value_enum, default_value_t)]
     compression: Codec,
-    /// Which replicas must have a record
+    /// Required acknowledgements
     #[arg(long, value_enum, default_value_t)]
     acks: Acks,
-    /// An empty value is null, which deletes its key from a compacted topic
+    /// Send empty values as null (tombstones, which delete the key from a compacted topic)
     #[arg(long, short = 'Z')]
     tombstones: bool,
     #[command(flatten)]
     only: DryRun,
 }
 
-/// What was written.
 #[derive(Debug, Serialize)]
 pub struct Written {
     topic: String,
@@ -72,7 +71,7 @@ pub struct Written {
 struct Part {
     partition: i32,
     records: usize,
-    /// Null if nobody tells it, with `--acks 0` or `--dry-run`.
+    /// Null with `--acks 0` or `--dry-run`.
     first_offset: Option<i64>,
 }
 
@@ -119,11 +118,11 @@ impl Verb for Produce {
 
     async fn run(self, cx: &mut Cx) -> Result<Written, Error> {
         if self.key_separator.is_some() && self.format != Format::Text {
-            return Err(Error::usage("only lines of text are split into key and value", "Leave out --key-separator."));
+            return Err(Error::usage("only text input can be split into key and value", "Omit --key-separator."));
         }
         let mut stop = cx.stop()?;
         let client = cx.cluster().await?;
-        // Whoever writes nothing needs no producer id.
+        // Empty input needs no producer ID.
         let acks = if self.only.dry_run { Acks::None } else { self.acks };
         let mut producer = Producer::new(client, &self.topic, acks.into(), self.compression.into()).await?;
         let header = |(name, value): &(String, String)| (name.clone().into(), Some(value.clone().into()));
@@ -137,15 +136,15 @@ impl Verb for Produce {
         let mut input = Input::open(self.file.filter(|path| path.as_os_str() != "-"), shape);
         let mut progress = input.length.map(Progress::bytes);
         let (mut written, mut read): (BTreeMap<i32, Part>, u64) = (BTreeMap::new(), 0);
-        // Many calls with one line each shall not all meet in the first partition.
+        // Vary the first partition, so that many one-line runs spread out.
         let mut turn = now_ms();
         loop {
-            // What is being written is written to its end.
+            // Let the write in flight finish.
             let next = tokio::select! {
                 biased;
                 () = stop.asked() => {
                     let records = written.values().map(|part| part.records).sum::<usize>();
-                    cx.meanwhile(format!("{records} record(s) were written before, and none in part."));
+                    cx.meanwhile(format!("{records} record(s) were written before the error; none was written partially."));
                     return Err(Error::Interrupted);
                 }
                 next = input.next() => next,
@@ -179,7 +178,7 @@ impl Verb for Produce {
     }
 }
 
-/// Gives each record its partition: the one that was asked for, or its own, or that of its key, or the one whose turn it is.
+/// Chooses each record's partition: from the flag, the record, its key, or else round-robin.
 fn place(drafts: Vec<Draft>, wanted: Option<i32>, count: i32, turn: i64) -> BTreeMap<i32, Vec<Record>> {
     let next = i32::try_from(turn.rem_euclid(i64::from(count.max(1)))).unwrap_or(0);
     let mut placed: BTreeMap<i32, Vec<Record>> = BTreeMap::new();

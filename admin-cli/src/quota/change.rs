@@ -10,13 +10,13 @@ use crate::error::Error;
 use crate::output::{Answer, Columns, Page, Row};
 use crate::terminal::DryRun;
 
-/// Limit what a user, a client id or an address may use.
+/// Set quotas for a user, client ID or IP address.
 ///
-/// producer_byte_rate, consumer_byte_rate, request_percentage and controller_mutation_rate are for users and client ids,
-/// connection_creation_rate for addresses.
+/// producer_byte_rate, consumer_byte_rate, request_percentage and controller_mutation_rate apply to users and client
+/// IDs. connection_creation_rate applies to IP addresses.
 #[derive(Debug, Args)]
 pub struct Set {
-    /// Limits
+    /// Quotas to set
     #[arg(required = true, value_name = "NAME=NUMBER", value_parser = limit)]
     limits: Vec<(String, f64)>,
     #[command(flatten)]
@@ -25,10 +25,10 @@ pub struct Set {
     only: DryRun,
 }
 
-/// Remove limits.
+/// Remove quotas.
 #[derive(Debug, Args)]
 pub struct Unset {
-    /// Names of limits; all that are set when none is named
+    /// Quota names [default: all that are set]
     limits: Vec<String>,
     #[command(flatten)]
     whom: Whom,
@@ -37,12 +37,11 @@ pub struct Unset {
 }
 
 fn limit(text: &str) -> Result<(String, f64), String> {
-    let (key, value) = text.split_once('=').ok_or("expected a name and a number, as producer_byte_rate=1048576")?;
+    let (key, value) = text.split_once('=').ok_or("expected name=number, such as producer_byte_rate=1048576")?;
     let value = value.parse().map_err(|_| format!("{value} is not a number"))?;
     Ok((key.to_owned(), value))
 }
 
-/// What changed.
 #[derive(Debug, Serialize)]
 pub struct Changed {
     #[serde(serialize_with = "fields")]
@@ -54,9 +53,9 @@ pub struct Changed {
 #[derive(Debug, Serialize)]
 struct Change {
     name: String,
-    /// Null: there was no limit.
+    /// Null if there was no quota.
     before: Option<f64>,
-    /// Null: there is none any more.
+    /// Null if the quota was removed.
     value: Option<f64>,
 }
 

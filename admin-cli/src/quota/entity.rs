@@ -1,4 +1,4 @@
-//! Whom a quota is for.
+//! Quota entities.
 
 use clap::Args;
 use millrace_metadata::quota::{CLIENT_ID, IP, QuotaEntity, USER, Who};
@@ -6,35 +6,35 @@ use serde::{Serialize, Serializer};
 
 use crate::error::Error;
 
-/// The options are those of Kafka's tool for settings.
+/// Selects a quota entity, with the options of `kafka-configs.sh`.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "For whom")]
 pub struct Whom {
-    /// A user, by name
+    /// User name
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// All users who have no quota of their own
+    /// The default for users without their own quota
     #[arg(long, conflicts_with = "user")]
     user_defaults: bool,
-    /// A client id; with a user both have to fit
+    /// Client ID; if a user is also given, both must match
     #[arg(long, value_name = "ID")]
     client: Option<String>,
-    /// All client ids that have no quota of their own
+    /// The default for client IDs without their own quota
     #[arg(long, conflicts_with = "client")]
     client_defaults: bool,
-    /// An IP address
+    /// IP address
     #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["user", "user_defaults", "client", "client_defaults"])]
     ip: Option<String>,
-    /// All addresses that have no quota of their own
+    /// The default for IP addresses without their own quota
     #[arg(long, conflicts_with_all = ["ip", "user", "user_defaults", "client", "client_defaults"])]
     ip_defaults: bool,
 }
 
 impl Whom {
-    /// The entity, if one is named.
+    /// The selected entity, if any.
     ///
     /// # Errors
-    /// Why there is no such entity.
+    /// If the options do not form a valid entity.
     pub fn entity(self) -> Result<Option<QuotaEntity>, Error> {
         let part = |kind: &str, name: Who, default: bool| (default || name.is_some()).then(|| (kind.to_owned(), name));
         let parts: Vec<(String, Who)> = [
@@ -51,24 +51,25 @@ impl Whom {
         QuotaEntity::from_parts(parts).map(Some).map_err(|why| Error::usage(why, ""))
     }
 
-    /// The entity.
+    /// The selected entity.
     ///
     /// # Errors
-    /// If none is named.
+    /// If none is selected.
     pub fn required(self) -> Result<QuotaEntity, Error> {
-        let remedy = "Name it with --user, --client, both, or --ip; --user-defaults and the like mean all the others.";
-        self.entity()?.ok_or_else(|| Error::usage("for whom is the quota?", remedy))
+        let remedy = "Use --user, --client, both, or --ip. For defaults, use --user-defaults, --client-defaults or \
+             --ip-defaults.";
+        self.entity()?.ok_or_else(|| Error::usage("no quota entity given", remedy))
     }
 }
 
-/// An entity in words: `user alice, client-id app`.
+/// Formats an entity, such as `user alice, client-id app`.
 pub fn words(entity: &QuotaEntity) -> String {
     let part = |(kind, name): (&str, &Who)| format!("{kind} {}", name.as_deref().unwrap_or("(default)"));
     let parts: Vec<String> = entity.parts().into_iter().map(part).collect();
     parts.join(", ")
 }
 
-/// An entity in an answer: an object with one field for each part; null is the default.
+/// Serializes an entity as an object with one field per component. Null means the default.
 pub fn fields<S: Serializer>(entity: &QuotaEntity, out: S) -> Result<S::Ok, S::Error> {
     #[derive(Serialize)]
     struct Fields<'a> {

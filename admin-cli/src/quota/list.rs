@@ -12,7 +12,7 @@ use crate::command::{Cx, Example, Verb, example};
 use crate::error::Error;
 use crate::output::{Columns, Row};
 
-/// List quotas: all of them, or those of one user, client id or address.
+/// List all quotas, or those of one user, client ID or IP address.
 #[derive(Debug, Args)]
 pub struct List {
     #[command(flatten)]
@@ -22,10 +22,10 @@ pub struct List {
 /// The quotas of one entity.
 #[derive(Debug, Serialize)]
 pub struct Listed {
-    /// An object with `user`, `client_id`, both, or `ip`; null stands for the default.
+    /// An object with `user`, `client_id`, both, or `ip`. Null means the default.
     #[serde(serialize_with = "fields")]
     entity: QuotaEntity,
-    /// By Kafka's names.
+    /// Keyed by Kafka's quota names.
     quotas: BTreeMap<String, f64>,
 }
 

@@ -1,4 +1,4 @@
-//! `millrace quota`: what clients may use.
+//! `millrace quota`.
 
 mod change;
 mod entity;
@@ -7,11 +7,11 @@ mod list;
 use crate::command::noun;
 
 noun! {
-    /// See and change what users, client ids and addresses may use of each broker.
+    /// List and change per-broker quotas of users, client IDs and IP addresses.
     ///
-    /// For users and client ids there are producer_byte_rate and consumer_byte_rate in bytes a second, request_percentage
-    /// in percent of one thread, and controller_mutation_rate in partitions created and deleted a second; for addresses
-    /// connection_creation_rate in connections a second. Of several quotas that fit a client the most special one counts.
+    /// Users and client IDs have producer_byte_rate and consumer_byte_rate (bytes per second), request_percentage
+    /// (percent of one thread) and controller_mutation_rate (partitions created or deleted per second). IP addresses
+    /// have connection_creation_rate (connections per second). The most specific matching quota applies.
     Quota {
         List(list::List),
         Set(change::Set),

@@ -13,10 +13,10 @@ use crate::command::{Cx, Example, Stage, Verb, example};
 use crate::error::Error;
 use crate::operation::{Way, ask};
 
-/// Move replicas so that brokers, disks and racks hold their share.
+/// Move replicas to balance brokers, disks and racks.
 ///
-/// A few partitions move at a time, so that the cluster goes on serving. The cluster goes on with it when this command
-/// ends. With Apache Kafka the command does it by itself; what was interrupted is taken up by the same command.
+/// Only a few partitions move at a time, so the cluster keeps serving clients. The cluster continues if this command
+/// exits. With Apache Kafka, the command runs the reassignments itself; repeat it to resume after an interruption.
 #[derive(Debug, Args)]
 pub struct Apply {
     #[command(flatten)]
@@ -27,10 +27,10 @@ pub struct Apply {
     way: Way,
 }
 
-/// How much at a time.
+/// Concurrency options.
 #[derive(Debug, Clone, Copy, Args)]
 pub struct How {
-    /// Partitions that move at a time
+    /// Maximum number of partitions moving at once
     #[arg(long, value_name = "COUNT", default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..))]
     pub at_once: u16,
 }
@@ -51,9 +51,9 @@ impl Verb for Apply {
     }
 }
 
-/// Does what a plan says, and lets the preferred replicas lead then. Returns the operations for whose end it did not wait.
+/// Executes a plan, then elects the preferred leaders. Returns the operations that it did not wait for.
 pub async fn carry_out(cx: &mut Cx, plan: &Plan, how: How, pace: Pace, way: Way) -> Result<Vec<i64>, Error> {
-    // Where nothing is copied there is nothing to hold back.
+    // No throttle is needed if nothing is copied.
     let rate = pace.rate().filter(|_| plan.bytes > 0);
     let wanted: Vec<Placed> = plan.moves.iter().map(|moved| moved.to.clone()).collect();
     if !exist(cx.cluster().await?).await? {
@@ -66,7 +66,7 @@ pub async fn carry_out(cx: &mut Cx, plan: &Plan, how: How, pace: Pace, way: Way)
     place(cx, &wanted, how, rate, way).await
 }
 
-/// Has the cluster give partitions their replicas, as operations; returns those for whose end it did not wait.
+/// Submits the reassignments as operations, and returns those that it did not wait for.
 pub async fn place(cx: &mut Cx, wanted: &[Placed], how: How, rate: Option<u64>, way: Way) -> Result<Vec<i64>, Error> {
     let mut begun = Vec::new();
     for part in wanted.chunks(REBALANCED_MAX) {
@@ -88,8 +88,8 @@ pub async fn place(cx: &mut Cx, wanted: &[Placed], how: How, rate: Option<u64>, 
     Ok(begun)
 }
 
-/// Gives partitions their replicas where the cluster does not do it by itself, and lets the preferred ones lead then. What an
-/// interrupted command left behind is brought to its end as well: partitions that move, and limits.
+/// Runs the reassignments and preferred elections from the client, for clusters without operations. Also finishes the
+/// moves and removes the throttles of an interrupted command.
 pub async fn by_hand(cx: &mut Cx, wanted: &[Placed], how: How, rate: Option<u64>) -> Result<(), Error> {
     let client = cx.cluster().await?;
     let begun = reassign::moving(client).await?;
@@ -98,7 +98,9 @@ pub async fn by_hand(cx: &mut Cx, wanted: &[Placed], how: How, rate: Option<u64>
         return Ok(());
     }
     cx.meanwhile(format!(
-        "Up to {} partitions that have begun go on moving, within the limit that was set: `millrace rebalance status` shows them, `millrace rebalance cancel` takes them back. The same command takes up the rest.",
+        "Up to {} started reassignments continue with their throttle. `millrace rebalance status` \
+             shows them, and `millrace rebalance cancel` reverts them. Repeat this command to move the \
+             rest.",
         how.at_once
     ));
     let client = cx.cluster().await?;

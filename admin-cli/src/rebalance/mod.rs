@@ -10,7 +10,7 @@ pub use plan::{Pace, Plan, Survey, in_operations};
 use crate::command::noun;
 
 noun! {
-    /// Spread replicas and leaders evenly over brokers, disks and racks.
+    /// Balance replicas and leaders across brokers, disks and racks.
     Rebalance {
         Plan(plan::Show),
         Apply(apply::Apply),

@@ -1,4 +1,4 @@
-//! What would move, how much that is, and how long it takes.
+//! Plans a rebalance: the moves, their size and their duration.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,61 +15,61 @@ use crate::command::{Cx, Example, Stage, Verb, example};
 use crate::error::Error;
 use crate::output::{Answer, Cell, Columns, Page, Row};
 
-/// Bytes in a megabyte, as rates are told.
+/// Rates use decimal megabytes.
 const MB: u64 = 1_000_000;
 
-/// For examples: a topic that lies on one broker alone.
+/// Example set-up: a topic placed entirely on one broker.
 pub const UNEVEN: &[&str] = &[
     "millrace topic create orders --partitions 2",
     "for at in 0 1; do millrace reassign start orders $at --replicas 1; done",
 ];
 
-/// What is to become even.
+/// The topics and goals to balance.
 #[derive(Debug, Clone, Args)]
 pub struct Wish {
-    /// The topics; all of them when none is named
+    /// Topic names [default: all topics]
     topics: Vec<String>,
-    /// What is to be even
+    /// Balancing goals
     #[arg(long, value_enum, value_delimiter = ',', default_value = "racks,disk,replicas,leaders")]
     by: Vec<Goal>,
-    /// Give the topics so many replicas, and leave everything else as it is
+    /// Only change the topics' replication factor to this value
     #[arg(long, short, requires = "topics", conflicts_with = "by", value_parser = clap::value_parser!(u8).range(1..))]
     replication_factor: Option<u8>,
     #[command(flatten)]
     pub pace: Pace,
 }
 
-/// How much is copied.
+/// Throttle options.
 #[derive(Debug, Clone, Copy, Args)]
 pub struct Pace {
-    /// Copy at most so many MB per second to and from each broker; 0 for no limit. More is sooner over, and clients wait
-    /// longer meanwhile
+    /// Replication limit in MB/s to and from each broker; 0 is unlimited. A higher limit finishes sooner but raises
+    /// client latency
     #[arg(long, value_name = "MB", default_value_t = 25)]
     throttle: u64,
 }
 
 impl Pace {
-    /// Bytes per second that each broker may send and take.
+    /// The bytes per second that each broker may send and receive.
     pub fn rate(self) -> Option<u64> {
         Some(self.throttle.saturating_mul(MB)).filter(|rate| *rate > 0)
     }
 }
 
-/// A rate as operations have it: 0 for no limit.
+/// The rate as operations encode it: 0 for unlimited.
 pub fn in_operations(rate: Option<u64>) -> i64 {
     rate.map_or(0, |rate| i64::try_from(rate).unwrap_or(i64::MAX))
 }
 
-/// The cluster as it is now.
+/// A snapshot of the cluster.
 pub struct Survey {
     all: Vec<Placed>,
-    /// Bytes of one replica of each partition.
+    /// The size of one replica of each partition.
     bytes: BTreeMap<TopicPartition, u64>,
     targets: Racks,
 }
 
 impl Survey {
-    /// Brokers that were drained are no targets, except for one that shall be filled again.
+    /// Drained brokers are not targets, except for the one being undrained.
     pub async fn make(client: &Client, filled: Option<i32>) -> Result<Survey, Error> {
         let moving = moving(client).await?;
         let metadata = client.metadata(None).await?;
@@ -77,7 +77,7 @@ impl Survey {
         for broker in client.brokers().await? {
             for held in client.describe_log_dirs(&broker).await?.into_iter().flat_map(|dir| dir.replicas) {
                 let size: &mut u64 = bytes.entry(held.partition).or_default();
-                // One that is being made is smaller than the others.
+                // A replica that is still being copied is smaller than the others.
                 *size = (*size).max(u64::try_from(held.bytes).unwrap_or(0));
             }
         }
@@ -86,7 +86,7 @@ impl Survey {
         Ok(Survey { all: placed(&metadata, &moving), bytes, targets })
     }
 
-    /// The plan that fulfils a wish.
+    /// Plans the requested rebalance.
     pub async fn plan(mut self, client: &Client, wish: &Wish) -> Result<Plan, Error> {
         if !wish.topics.is_empty() {
             client.topics(&wish.topics).await?;
@@ -94,8 +94,11 @@ impl Survey {
         let chosen = |placed: &Placed| wish.topics.is_empty() || wish.topics.contains(&placed.topic);
         if let Some(factor) = wish.replication_factor {
             let moved = resize(&self.all, chosen, usize::from(factor), &self.targets).map_err(|_| {
-                let what = format!("{factor} replicas need {factor} brokers, and {} work", self.targets.len());
-                Error::failed(what, "Start another broker, or choose fewer replicas.")
+                let what = format!(
+                    "replication factor {factor} needs {factor} brokers, but only {} are available",
+                    self.targets.len()
+                );
+                Error::failed(what, "Start another broker, or lower the replication factor.")
             })?;
             return Ok(self.told(moved, wish.pace));
         }
@@ -103,7 +106,7 @@ impl Survey {
         Ok(self.balanced(&wish.by, None, wish.pace))
     }
 
-    /// The plan that makes things even; with `only_to` it is one broker that gets its share.
+    /// Plans a balanced placement. With `only_to`, replicas move only to that broker.
     pub fn balanced(self, goals: &[Goal], only_to: Option<i32>, pace: Pace) -> Plan {
         let scene = Scene { all: &self.all, bytes: &self.bytes, targets: &self.targets, only_to };
         let moved = balance(&scene, goals);
@@ -125,7 +128,7 @@ impl Survey {
         for now in moved {
             let old = before.get(&(now.topic.clone(), now.partition)).map_or(&[][..], |placed| &placed.replicas);
             let new: Vec<i32> = now.replicas.iter().copied().filter(|id| !old.contains(id)).collect();
-            // The leader sends what the new ones take.
+            // The leader sends the data for all new replicas.
             let bytes = size(&now) * new.len() as u64;
             new.iter().for_each(|id| *flows.entry(*id).or_default() += size(&now));
             old.first().into_iter().for_each(|id| *flows.entry(-1 - *id).or_default() += bytes);
@@ -151,20 +154,19 @@ fn count(brokers: &mut BTreeMap<i32, Broker>, placed: &Placed, of: impl Fn(&mut 
     }
 }
 
-/// What moves.
 #[derive(Debug, Default, Serialize)]
 pub struct Plan {
     pub moves: Vec<Move>,
-    /// Bytes that are copied.
+    /// Bytes to copy.
     pub bytes: u64,
-    /// How long that takes at the least; null without a limit.
+    /// The minimum duration; null without a throttle.
     pub seconds: Option<u64>,
     brokers: Vec<Broker>,
-    /// Operations of the cluster that go on with it, where nobody waited for their end.
+    /// Operations still running when the command returned.
     pub operations: Vec<i64>,
 }
 
-/// A partition that gets other replicas, or another preferred leader.
+/// A partition whose replicas or preferred leader change.
 #[derive(Debug, Serialize)]
 pub struct Move {
     #[serde(flatten)]
@@ -173,7 +175,7 @@ pub struct Move {
     replicas: Vec<i32>,
     #[serde(skip)]
     replicas_then: Vec<i32>,
-    /// Bytes that are copied for it.
+    /// Bytes to copy.
     bytes: u64,
 }
 
@@ -191,7 +193,7 @@ impl Row for Move {
     }
 }
 
-/// A broker before and after.
+/// A broker's load before and after.
 #[derive(Debug, Serialize)]
 struct Broker {
     broker: i32,
@@ -244,7 +246,7 @@ impl Answer for Plan {
         let (count, size) = (self.moves.len(), indicatif::BinaryBytes(self.bytes));
         page.say(format_args!("{count} partition(s) change, {size} to copy{}", time.unwrap_or_default()));
         for id in &self.operations {
-            page.say(format_args!("operation {id} does it; `millrace operation describe {id}` shows how far it is"));
+            page.say(format_args!("submitted as operation {id}; check it with `millrace operation describe {id}`"));
         }
     }
 
@@ -253,7 +255,7 @@ impl Answer for Plan {
     }
 }
 
-/// Show what would move, without moving anything.
+/// Show the planned moves without applying them.
 #[derive(Debug, Args)]
 pub struct Show {
     #[command(flatten)]

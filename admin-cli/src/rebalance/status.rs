@@ -17,16 +17,16 @@ use crate::error::Error;
 use crate::output::{Answer, Cell, Columns, Page, Row};
 use crate::terminal::DryRun;
 
-/// Show which partitions move now, and how far they are.
+/// Show the progress of moving partitions.
 #[derive(Debug, Args)]
 pub struct Status {}
 
-/// A partition that moves.
+/// A moving partition.
 #[derive(Debug, Serialize)]
 pub struct Progress {
     #[serde(flatten)]
     moving: Moving,
-    /// Bytes of a whole replica, and those that the slowest new one has; null if brokers do not tell.
+    /// Size of a full replica, and of the slowest new one, in bytes; null if not reported.
     bytes: Option<u64>,
     copied_bytes: Option<u64>,
 }
@@ -69,23 +69,22 @@ impl Verb for Status {
     }
 }
 
-/// Give up what moves now: the replicas of before stay, and limits for copying are lifted.
+/// Cancel moves in progress, keep the original replicas, and remove replication throttles.
 ///
-/// Brokers that are drained go on with that, within their limits; `millrace operation cancel` ends it.
+/// Drains continue with their throttles. Use `millrace operation cancel` to stop them.
 #[derive(Debug, Args)]
 pub struct Cancel {
     #[command(flatten)]
     only: DryRun,
 }
 
-/// What was given up.
 #[derive(Debug, Serialize)]
 pub struct Cancelled {
     dry_run: bool,
-    /// Operations that did not come to their end.
+    /// Operations that were cancelled.
     operations: Vec<i64>,
     reassignments: Vec<Moving>,
-    /// Topics that were held back.
+    /// Topics that were throttled.
     throttled_topics: Vec<String>,
 }
 
@@ -97,7 +96,7 @@ impl Answer for Cancelled {
         }
         page.say(format_args!("{} partition(s) {would}taken back", self.reassignments.len()));
         if !self.throttled_topics.is_empty() {
-            page.say(format_args!("limits for copying {would}lifted: {}", self.throttled_topics.join(", ")));
+            page.say(format_args!("replication throttles {would}removed: {}", self.throttled_topics.join(", ")));
         }
     }
 
@@ -106,7 +105,7 @@ impl Answer for Cancelled {
     }
 }
 
-/// What moves for another reason than that a broker is drained.
+/// Lists the reassignments that are not part of a drain.
 async fn unasked(client: &Client) -> Result<Vec<Moving>, Error> {
     let (mut all, drained) = (moving(client).await?, drained(client).await?);
     all.retain(|moving| !moving.removing.iter().any(|broker| drained.contains(broker)));
@@ -128,15 +127,15 @@ impl Verb for Cancel {
         let (open, others): (Vec<_>, Vec<_>) = open.partition(|operation| operation.kind == "rebalance");
         let drains = others.iter().any(|operation| operation.kind == "drain");
         let open: Vec<i64> = open.iter().map(|operation| operation.id).collect();
-        // A broker that is drained goes on copying, within its limit.
+        // A drain continues with its throttle.
         let limited = if drains { BTreeSet::new() } else { limited };
         if !dry_run {
-            // The latest one first, so that none begins because the one before it ends.
+            // Cancel the newest first, so that cancelling one does not start the next.
             for id in open.iter().rev() {
                 let action = operation_action::CANCEL;
                 alter(client, &AlterOperationsRequest { action, number: *id, ..Default::default() }).await?;
             }
-            // What somebody moves without an operation.
+            // Reassignments made without an operation.
             let left = unasked(client).await?;
             if !left.is_empty() {
                 cancel(client, &left).await?;

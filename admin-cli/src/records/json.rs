@@ -1,4 +1,4 @@
-//! A record as one line of JSON, the same for reading and for writing.
+//! The JSON line format of a record, for both input and output.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -6,16 +6,16 @@ use bytes::Bytes;
 use millrace_client::Record;
 use serde::{Deserialize, Serialize};
 
-/// A record; what `consume` prints can be given to `produce`.
+/// A record. The output of `consume` is valid input for `produce`.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Line {
-    /// Where it was read; means nothing when it is written.
+    /// Ignored when producing.
     #[serde(default)]
     pub topic: Option<String>,
     #[serde(default)]
     pub partition: Option<i32>,
-    /// Means nothing when it is written.
+    /// Ignored when producing.
     #[serde(default)]
     pub offset: Option<i64>,
     /// Milliseconds since 1970.
@@ -37,7 +37,7 @@ struct Header {
     value: Option<Data>,
 }
 
-/// Text, and anything else in base64.
+/// UTF-8 as a string, other bytes as base64.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(untagged, expecting = "keys and values are a string, null, or {\"base64\":\"…\"}")]
 enum Data {
@@ -62,7 +62,7 @@ impl Data {
 }
 
 impl Line {
-    /// The line of a record that was read.
+    /// Converts a consumed record.
     pub fn of((topic, partition): &(String, i32), record: &Record) -> Line {
         let header = |(name, value): &(Bytes, Option<Bytes>)| Header {
             name: String::from_utf8_lossy(name).into_owned(),
@@ -79,10 +79,10 @@ impl Line {
         }
     }
 
-    /// The record that is to be written; `now_ms` is the time of one that has none.
+    /// Converts to a record to produce. `now_ms` is the default timestamp.
     ///
     /// # Errors
-    /// If something is no base64.
+    /// On invalid base64.
     pub fn record(self, now_ms: i64) -> Result<Record, String> {
         let header = |header: Header| Ok((header.name.into(), header.value.map(Data::bytes).transpose()?));
         Ok(Record {

@@ -3,7 +3,7 @@
 use clap::ValueEnum;
 use millrace_client::{Compression, producer};
 
-/// How batches are compressed.
+/// The compression codec.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub enum Codec {
     // In the order of Kafka's codec ids.
@@ -21,16 +21,16 @@ impl From<Codec> for Compression {
     }
 }
 
-/// Which replicas have a record before it counts as written.
+/// The acknowledgements that a write requires.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub enum Acks {
-    /// Every replica in sync.
+    /// All in-sync replicas.
     #[default]
     All,
-    /// The leader.
+    /// Only the leader.
     #[value(name = "1", alias = "leader")]
     Leader,
-    /// Nobody says anything: what is lost is lost.
+    /// No acknowledgement; records can be lost silently.
     #[value(name = "0", alias = "none")]
     None,
 }

@@ -1,4 +1,4 @@
-//! Places in partitions, as a person names them.
+//! Parses positions and resolves them to offsets.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -12,17 +12,17 @@ use millrace_wire::kp::messages::MetadataResponse;
 use crate::error::Error;
 use crate::timestamp::moment;
 
-/// How long leaders that are being chosen are waited for, and the time between two questions.
+/// How long to wait for leader elections, and the poll interval.
 const PATIENCE: Duration = Duration::from_secs(10);
 const APART: Duration = Duration::from_millis(100);
 
-/// Where to begin or to end.
+/// A start or end position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Position {
     Begin,
     End,
     Offset(i64),
-    /// The first record at this time or later, in milliseconds since 1970.
+    /// The first record at or after this time, in epoch milliseconds.
     Time(i64),
 }
 
@@ -42,14 +42,14 @@ impl FromStr for Position {
 }
 
 impl Position {
-    /// The offsets of this place in partitions. Each lies between the begin and the end of its partition.
+    /// Resolves the position in each partition, clamped to its start and end.
     pub fn within(self, bounds: &Bounds, at: &Offsets) -> Offsets {
         let one = |(key, (begin, end)): (&_, &(i64, i64))| {
             let offset = match self {
                 Position::Begin => *begin,
                 Position::End => *end,
                 Position::Offset(offset) => offset,
-                // Nothing is as late as that.
+                // No record is that recent.
                 Position::Time(_) => at.get(key).copied().filter(|offset| *offset >= 0).unwrap_or(*end),
             };
             (Clone::clone(key), offset.clamp(*begin, *end))
@@ -58,14 +58,14 @@ impl Position {
     }
 }
 
-/// Begin and end of partitions.
+/// The start and end offsets of partitions.
 pub struct Bounds(pub BTreeMap<(String, i32), (i64, i64)>);
 
 impl Bounds {
-    /// Asks the leaders, and waits a little for those that are just being chosen.
+    /// Queries the leaders, waiting briefly for elections in progress.
     ///
     /// # Errors
-    /// Names the first partition without a leader that answers.
+    /// Names the first partition without a responsive leader.
     pub async fn of(
         client: &Client,
         metadata: &MetadataResponse,
@@ -88,8 +88,8 @@ impl Bounds {
             match partitions.filter(|(topic, partition)| wanted(topic, *partition)).map(both).collect() {
                 Ok(bounds) => return Ok(Bounds(bounds)),
                 Err((topic, partition)) if begun.elapsed() > PATIENCE => {
-                    let what = format!("the leader of partition {topic}-{partition} does not answer");
-                    return Err(Error::failed(what, "`millrace doctor` says why."));
+                    let what = format!("the leader of partition {topic}-{partition} is not responding");
+                    return Err(Error::failed(what, "Run `millrace doctor` to find the cause."));
                 }
                 Err(_) => tokio::time::sleep(APART).await,
             }
@@ -97,7 +97,7 @@ impl Bounds {
         }
     }
 
-    /// The offsets of a place.
+    /// Resolves a position to offsets.
     pub async fn find(&self, client: &Client, metadata: &MetadataResponse, place: Position) -> Result<Offsets, Error> {
         let wanted = |topic: &str, partition| self.0.contains_key(&(topic.to_owned(), partition));
         let at = match place {
@@ -107,14 +107,14 @@ impl Bounds {
         Ok(place.within(self, &at))
     }
 
-    /// So many offsets before each end.
+    /// The offsets this far before each end.
     pub fn last(&self, count: i64) -> Offsets {
         let one = |(key, (begin, end)): (&(String, i32), &(i64, i64))| (key.clone(), (end - count).max(*begin));
         self.0.iter().map(one).collect()
     }
 }
 
-/// What a [`millrace_client::consumer::PartitionReader`] is asked for: from here to there.
+/// Builds the offset ranges for a [`millrace_client::consumer::PartitionReader`].
 pub fn between(from: &Offsets, to: &Offsets) -> Vec<FetchRange> {
     let one = |(key, from): (&(String, i32), &i64)| FetchRange {
         partition: key.clone(),

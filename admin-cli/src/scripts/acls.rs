@@ -4,7 +4,7 @@ use clap::Parser;
 
 use super::{Line, Script, Way, flag, option, words};
 
-/// See, add and remove access rules.
+/// List, add and remove ACLs.
 #[derive(Debug, Parser)]
 #[command(group(clap::ArgGroup::new("action").required(true)))]
 pub struct Acls {
@@ -12,36 +12,36 @@ pub struct Acls {
     way: Way,
     #[arg(long, groups = ["action", "change"])]
     add: bool,
-    /// The rules that --add would add with the same options; all of a resource where no principal is named
+    /// Remove the ACLs that --add would create; without a principal, all ACLs of the resource
     #[arg(long, groups = ["action", "change"])]
     remove: bool,
     #[arg(long, group = "action")]
     list: bool,
-    /// User:NAME, may be repeated
+    /// User:NAME (repeatable)
     #[arg(long, requires = "change")]
     allow_principal: Vec<String>,
-    /// Where they may come from, may be repeated; everywhere when left out
+    /// Host to allow (repeatable) [default: all hosts]
     #[arg(long, requires = "allow_principal")]
     allow_host: Vec<String>,
-    /// User:NAME, may be repeated
+    /// User:NAME (repeatable)
     #[arg(long, requires = "change")]
     deny_principal: Vec<String>,
-    /// Where they may not come from, may be repeated; everywhere when left out
+    /// Host to deny (repeatable) [default: all hosts]
     #[arg(long, requires = "deny_principal")]
     deny_host: Vec<String>,
-    /// Only rules for this one
+    /// List only this principal's ACLs
     #[arg(long, requires = "list")]
     principal: Option<String>,
-    /// May be repeated; everything when left out
+    /// Operation (repeatable) [default: all]
     #[arg(long, requires = "change")]
     operation: Vec<String>,
-    /// What a producer needs
+    /// The operations that a producer needs
     #[arg(long, requires = "change", conflicts_with = "operation")]
     producer: bool,
-    /// What a consumer needs
+    /// The operations that a consumer needs
     #[arg(long, requires = "change", conflicts_with = "operation")]
     consumer: bool,
-    /// With --producer: also of idempotent ones
+    /// With --producer, include idempotent writes
     #[arg(long, requires = "producer")]
     idempotent: bool,
     #[arg(long)]
@@ -52,31 +52,31 @@ pub struct Acls {
     transactional_id: Vec<String>,
     #[arg(long)]
     cluster: bool,
-    /// With --remove also any, which means both
+    /// Pattern type; --remove also accepts any, which matches both types
     #[arg(long, default_value = "literal", requires = "change", value_parser = ["literal", "prefixed", "any"])]
     resource_pattern_type: String,
-    /// Remove without a question
+    /// Do not ask for confirmation
     #[arg(long)]
     force: bool,
 }
 
-/// Operations on a resource; kind and name.
+/// Operations with a resource type and name.
 type On = (String, Line);
 
-/// A principal, from where, and whether it is denied.
+/// A principal, a host, and whether access is denied.
 type Whom = (String, Line, bool);
 
-/// What a shorthand grants on topics, groups and transactional ids.
+/// The operations that a shorthand grants on topics, groups and transactional IDs.
 const PRODUCER: [&str; 3] = ["write,describe,create", "", "write,describe"];
 const CONSUMER: [&str; 3] = ["read,describe", "read", ""];
 
 impl Acls {
-    /// Kinds, each with the names that were given.
+    /// The given resource names by type.
     fn named(&self) -> [(&'static str, &[String]); 3] {
         [("topic", &self.topic), ("group", &self.group), ("transactional_id", &self.transactional_id)]
     }
 
-    /// What is allowed or denied, and on what.
+    /// The operations for each resource.
     fn resources(&self) -> Vec<On> {
         let mut found = Vec::new();
         let mut add = |operations: &str, kind: &str, names: &[String]| {
@@ -100,7 +100,7 @@ impl Acls {
         found
     }
 
-    /// Every principal with every host that was given for it; `anywhere` if there is none.
+    /// Pairs every principal with each of its hosts, or with `anywhere` if it has none.
     fn whom(&self, anywhere: &[String]) -> Vec<Whom> {
         let mut whom = Vec::new();
         for (principals, hosts, deny) in

@@ -4,7 +4,7 @@ use clap::{Parser, Subcommand};
 
 use super::{Line, Script, Way, words};
 
-/// Show which APIs the broker serves.
+/// Show the APIs that the broker supports.
 #[derive(Debug, Parser)]
 pub struct ApiVersions {
     #[command(flatten)]
@@ -28,7 +28,7 @@ pub struct Quorum {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Show the controllers, and what they lack.
+    /// Show the controllers and their replication lag.
     Describe {
         #[arg(long)]
         status: bool,
@@ -39,7 +39,7 @@ enum Action {
 
 impl Script for Quorum {
     fn lines(self) -> Result<Vec<Line>, String> {
-        // One table tells both.
+        // One table covers both.
         let Action::Describe { status: _, replication: _ } = self.action;
         Ok(vec![self.way.to(words("cluster controllers"))])
     }

@@ -8,10 +8,10 @@ use clap::Parser;
 
 use super::{Line, Script, Way, flag, option, words};
 
-/// Longest password that is handed on, in bytes. It fits into a pipe.
+/// The maximum password length in bytes, which fits a pipe buffer.
 const MAX_PASSWORD: usize = 1024;
 
-/// See and change settings, quotas, and passwords of SCRAM.
+/// Describe and alter settings, quotas and SCRAM credentials.
 #[derive(Debug, Parser)]
 #[command(group(clap::ArgGroup::new("action").required(true)))]
 pub struct Configs {
@@ -21,10 +21,10 @@ pub struct Configs {
     alter: bool,
     #[arg(long, group = "action")]
     describe: bool,
-    /// topics, brokers, broker-loggers, groups, users, clients or ips; users and clients go together
+    /// topics, brokers, broker-loggers, groups, users, clients or ips; users and clients can be combined
     #[arg(long)]
     entity_type: Vec<String>,
-    /// Of each of these types; --entity-default means all that have no settings of their own
+    /// One name per entity type; --entity-default selects the default entity
     #[arg(long)]
     entity_name: Vec<String>,
     #[arg(long)]
@@ -55,22 +55,22 @@ pub struct Configs {
     /// key,key,…
     #[arg(long, requires = "alter", value_delimiter = ',')]
     delete_config: Vec<String>,
-    /// Defaults as well
+    /// Include default values
     #[arg(long, requires = "describe")]
     all: bool,
 }
 
-/// Type and name, if one was given; an empty one stands for all that have no settings of their own.
+/// An entity type and optional name. An empty name is the default entity.
 type Entity = (String, Option<String>);
 
-/// Has `--entity-default` stand among the names, as its place tells which type is meant.
+/// Rewrites `--entity-default` as a name, because its position determines its type.
 pub fn in_order(typed: &[OsString]) -> Vec<OsString> {
     let word = |word: &OsString| if word == "--entity-default" { "--entity-name=".into() } else { word.clone() };
     typed.iter().map(word).collect()
 }
 
 impl Configs {
-    /// All that the options name, in Kafka's words.
+    /// The entities that the options select, with Kafka's type names.
     fn entities(&mut self) -> Result<Vec<Entity>, String> {
         let short = [
             ("topics", self.topic.take(), false),
@@ -99,7 +99,7 @@ impl Configs {
     }
 }
 
-/// Entries with commas in between, of which those in brackets belong to a value.
+/// Splits at commas, except inside brackets.
 fn entries(text: &str) -> Result<Vec<(String, String)>, String> {
     let (mut entries, mut depth) = (vec![String::new()], 0);
     for letter in text.chars() {
@@ -121,7 +121,7 @@ fn entries(text: &str) -> Result<Vec<(String, String)>, String> {
     entries.into_iter().filter(|entry| !entry.trim().is_empty()).map(entry).collect()
 }
 
-/// Gives a password to the command in this process, which reads it as a file: others see arguments.
+/// Passes a password to the in-process command as a file, because other users can see arguments.
 fn hand_on(password: &str) -> io::Result<String> {
     if password.len() > MAX_PASSWORD {
         return Err(io::Error::other(format!("the password is longer than {MAX_PASSWORD} bytes")));
@@ -132,7 +132,7 @@ fn hand_on(password: &str) -> io::Result<String> {
 }
 
 impl Configs {
-    /// For what has quotas: users, client ids and addresses.
+    /// Translates the options for users, client IDs and IP addresses.
     fn quotas(&self, entities: &[Entity], set: Vec<(String, String)>) -> Result<Vec<Line>, String> {
         let mut whom = Line::new();
         for (kind, name) in entities {
@@ -159,7 +159,7 @@ impl Configs {
             if kind != "users" || user.is_empty() {
                 return Err(format!("{mechanism}: only users have passwords"));
             }
-            // Whatever is in a password stays in it.
+            // Keep all characters of the password.
             let iterations = text.strip_prefix("iterations=").and_then(|rest| rest.split_once(','));
             let password = iterations.map_or(text.as_str(), |(_, rest)| rest).strip_prefix("password=");
             let password = password.ok_or_else(|| format!("{mechanism}: expected [password=…]"))?;
@@ -183,7 +183,7 @@ impl Configs {
         Ok(lines)
     }
 
-    /// For what has settings.
+    /// Translates the options for resources with settings.
     fn settings(&self, (kind, name): &Entity, set: Vec<(String, String)>) -> Result<Vec<Line>, String> {
         let of = match (kind.as_str(), name.as_deref()) {
             ("brokers", Some("")) => words("cluster"),

@@ -4,14 +4,14 @@ use clap::Parser;
 
 use super::{Line, Script, Way, flag, option, words};
 
-/// Print the records of a topic, and wait for more.
+/// Print a topic's records and wait for new ones.
 #[derive(Debug, Parser)]
 pub struct Consumer {
     #[command(flatten)]
     way: Way,
     #[arg(long)]
     topic: String,
-    /// Everything that is there, instead of only what is yet to come
+    /// Start at the earliest offset instead of the latest
     #[arg(long, conflicts_with = "offset")]
     from_beginning: bool,
     /// earliest, latest or a number
@@ -21,16 +21,16 @@ pub struct Consumer {
     partition: Option<i32>,
     #[arg(long)]
     group: Option<String>,
-    /// End after so many records
+    /// Exit after this many records
     #[arg(long)]
     max_messages: Option<u64>,
-    /// End when nothing came for so long
+    /// Exit after this long without a record
     #[arg(long)]
     timeout_ms: Option<u32>,
-    /// print.key, print.headers, print.timestamp, print.offset or print.partition, with =true; may be repeated
+    /// print.key, print.headers, print.timestamp, print.offset or print.partition, with =true (repeatable)
     #[arg(long, value_name = "NAME=VALUE", alias = "formatter-property")]
     property: Vec<String>,
-    /// read_committed leaves out records of transactions that are open or aborted
+    /// read_committed skips records of open and aborted transactions
     #[arg(long, default_value = "read_uncommitted")]
     #[arg(value_parser = ["read_committed", "read_uncommitted"])]
     isolation_level: String,

@@ -4,7 +4,7 @@ use clap::{ArgAction, Parser};
 
 use super::{Line, Script, Way, flag, option, words};
 
-/// See how far groups have read, have them read from elsewhere, and delete them.
+/// Describe consumer groups, reset their offsets, and delete them.
 #[derive(Debug, Parser)]
 #[command(group(clap::ArgGroup::new("action").required(true)))]
 #[command(group(clap::ArgGroup::new("target")))]
@@ -20,13 +20,13 @@ pub struct Groups {
     delete: bool,
     #[arg(long, group = "action", requires_all = ["group", "target", "scope"])]
     reset_offsets: bool,
-    /// May be repeated
+    /// Group name (repeatable)
     #[arg(long)]
     group: Vec<String>,
-    /// Offsets, members and state are told together
+    /// Offsets, members and state are always shown together
     #[arg(long, visible_aliases = ["members", "state", "verbose"], requires = "describe", action = ArgAction::Count)]
     offsets: u8,
-    /// A topic, or some of its partitions as orders:0,2; may be repeated
+    /// A topic, or some of its partitions as orders:0,2 (repeatable)
     #[arg(long, group = "scope")]
     topic: Vec<String>,
     #[arg(long, group = "scope")]
@@ -42,7 +42,7 @@ pub struct Groups {
     /// 2026-01-31T12:00:00.000, in UTC unless it ends with a zone
     #[arg(long, group = "target")]
     to_datetime: Option<String>,
-    /// Do it, instead of only saying what would be done
+    /// Apply the reset instead of doing a dry run
     #[arg(long)]
     execute: bool,
     #[arg(long, conflicts_with = "execute")]

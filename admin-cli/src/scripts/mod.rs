@@ -1,5 +1,5 @@
-//! Kafka's own scripts, for set-up containers, health checks and habits that call them: where this program has the name of
-//! one, its options become command lines of `millrace`, and the answers are those of `millrace`.
+//! Emulates Kafka's shell scripts for init containers, health checks and existing habits. When invoked under a script's
+//! name, the program translates its options into `millrace` commands and prints their output.
 
 mod acls;
 mod broker;
@@ -15,25 +15,25 @@ use std::path::Path;
 use clap::error::ErrorKind;
 use clap::{Args, Parser};
 
-/// A command line without the program's name.
+/// A command line without the program name.
 pub type Line = Vec<String>;
 
-/// A script, with those of its options that are understood.
+/// The supported options of a Kafka script.
 trait Script: Parser {
-    /// What to do instead, in this order.
+    /// The equivalent command lines, in order.
     ///
     /// # Errors
-    /// Why the options make no sense together.
+    /// If the options conflict.
     fn lines(self) -> Result<Vec<Line>, String>;
 }
 
-/// The way to the cluster.
+/// Connection options.
 #[derive(Debug, Args)]
 struct Way {
-    /// Brokers to connect to first, host:port, separated by commas
+    /// Comma-separated bootstrap brokers, host:port
     #[arg(long, alias = "broker-list")]
     bootstrap_server: Option<String>,
-    /// Settings of a Kafka client
+    /// Kafka client properties file
     #[arg(long, value_name = "FILE", aliases = ["producer.config", "consumer.config"])]
     command_config: Option<String>,
 }
@@ -46,12 +46,12 @@ impl Way {
     }
 }
 
-/// Words with blanks in between.
+/// Splits at spaces.
 fn words(text: &str) -> Line {
     text.split_whitespace().map(str::to_owned).collect()
 }
 
-/// An option for each value; a value that begins with a dash is still one.
+/// Formats one option per value, in a form that allows values with a leading dash.
 fn option(name: &str, values: impl IntoIterator<Item = impl ToString>) -> Line {
     values.into_iter().map(|value| format!("{name}={}", value.to_string())).collect()
 }
@@ -61,10 +61,10 @@ fn flag(name: &str, is_set: bool) -> Option<String> {
     is_set.then(|| name.to_owned())
 }
 
-/// What this program is to do if it is called by the name of a script; none if it has its own.
+/// The command lines to run if invoked under a script's name, otherwise `None`.
 ///
 /// # Errors
-/// The options are not understood, or only `--help` was asked for.
+/// If the options are invalid, or `--help` was requested.
 pub fn lines(typed: &[OsString]) -> Result<Option<Vec<Line>>, clap::Error> {
     let program = typed.first().and_then(|program| Path::new(program).file_name()?.to_str());
     let Some(script) = program.and_then(|program| program.strip_prefix("kafka-")) else { return Ok(None) };
@@ -83,7 +83,7 @@ pub fn lines(typed: &[OsString]) -> Result<Option<Vec<Line>>, clap::Error> {
 }
 
 fn read<S: Script>(typed: &[OsString]) -> Result<Vec<Line>, clap::Error> {
-    let more = "Options that are not here have their place in `millrace`, which does the work.";
+    let more = "This script is a wrapper around `millrace`, which has more options.";
     let mut command = S::command().after_help(more).max_term_width(120);
     let script = S::from_arg_matches(&command.try_get_matches_from_mut(typed)?)?;
     script.lines().map_err(|why| command.error(ErrorKind::ValueValidation, why))
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
     use crate::cli::Cli;
 
-    /// What Kafka's documentation and compose files type, and what it stands for.
+    /// Invocations from Kafka's documentation and compose files, with their translations.
     const TYPED: &[(&str, &[&str])] = &[
         (
             "kafka-topics.sh --create --if-not-exists --topic orders --partitions 3 --replication-factor 1 --config retention.ms=-1 --bootstrap-server kafka:9092",
@@ -223,7 +223,7 @@ mod tests {
         }
     }
 
-    /// What Kafka refuses, too, or what would do something else than there.
+    /// Covers what Kafka also rejects, and what would behave differently here.
     #[test]
     fn what_is_not_meant_so_is_refused() {
         for typed in [

@@ -4,21 +4,21 @@ use clap::Parser;
 
 use super::{Line, Script, Way, option, words};
 
-/// Write records to a topic, one for each line of standard input.
+/// Produce one record per line of standard input.
 #[derive(Debug, Parser)]
 pub struct Producer {
     #[command(flatten)]
     way: Way,
     #[arg(long)]
     topic: String,
-    /// parse.key=true, and key.separator=TEXT, which is a tab otherwise; may be repeated
+    /// parse.key=true or key.separator=TEXT, by default a tab (repeatable)
     #[arg(long, value_name = "NAME=VALUE", alias = "reader-property")]
     property: Vec<String>,
     #[arg(long, value_name = "CODEC", num_args = 0..=1, default_missing_value = "gzip")]
     compression_codec: Option<String>,
     #[arg(long, value_name = "ACKS", allow_negative_numbers = true)]
     request_required_acks: Option<String>,
-    /// Wait for each record, which is done anyway
+    /// Accepted for compatibility; the command always waits for acknowledgements
     #[arg(long)]
     sync: bool,
 }

@@ -20,24 +20,24 @@ pub struct Topics {
     alter: bool,
     #[arg(long, group = "action", requires = "topic")]
     delete: bool,
-    /// The topic, or several of them, separated by commas
+    /// Comma-separated topic names
     #[arg(long, value_delimiter = ',')]
     topic: Vec<String>,
     #[arg(long)]
     partitions: Option<i32>,
     #[arg(long)]
     replication_factor: Option<i16>,
-    /// A setting of a new topic, may be repeated
+    /// A setting of the new topic (repeatable)
     #[arg(long, value_name = "KEY=VALUE", requires = "create")]
     config: Vec<String>,
     #[arg(long, requires = "delete")]
     if_exists: bool,
     #[arg(long, requires = "create")]
     if_not_exists: bool,
-    /// Only topics of applications
+    /// Omit internal topics
     #[arg(long, conflicts_with_all = ["topic", "create", "alter", "delete"])]
     exclude_internal: bool,
-    /// Only the names of topics that are not well
+    /// List only the names of unhealthy topics
     #[arg(long, requires = "describe", conflicts_with = "topic")]
     under_replicated_partitions: bool,
 }

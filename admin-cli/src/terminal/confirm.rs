@@ -1,4 +1,4 @@
-//! Flags of verbs that change something.
+//! The `--dry-run` and `--yes` flags.
 
 use std::io::{self, IsTerminal};
 
@@ -8,32 +8,32 @@ use super::prompt::ask;
 use crate::error::Error;
 use crate::text::visible_lines;
 
-/// For verbs that change something.
+/// For subcommands that change something.
 #[derive(Debug, Clone, Copy, Args)]
 pub struct DryRun {
-    /// Only say what would be done
+    /// Show what would change without changing it
     #[arg(long)]
     pub dry_run: bool,
 }
 
-/// For verbs that destroy something.
+/// For destructive subcommands.
 #[derive(Debug, Clone, Copy, Args)]
 pub struct Consent {
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long, short = 'y')]
     yes: bool,
 }
 
 impl Consent {
-    /// Whether nobody will be asked.
+    /// Whether the prompt is skipped.
     pub fn is_given(self) -> bool {
         self.yes
     }
 
-    /// Asks whoever sits at the terminal; `loss` says in full sentences what will be gone.
+    /// Prompts for confirmation. `loss` describes in full sentences what will be deleted.
     ///
     /// # Errors
-    /// If the answer is no, or if nobody can answer.
+    /// If the user declines, or there is no terminal.
     pub fn ask(self, loss: &str) -> Result<(), Error> {
         if self.yes {
             return Ok(());
@@ -41,11 +41,11 @@ impl Consent {
         if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
             return Err(Error::usage(
                 loss,
-                "Nobody can be asked here: repeat the command with --yes if that is wanted.",
+                "Cannot ask for confirmation without a terminal. Repeat the command with --yes to confirm.",
             ));
         }
         eprintln!("{}", visible_lines(loss));
-        match &*ask("Go on? [y/N]")?.trim().to_lowercase() {
+        match &*ask("Continue? [y/N]")?.trim().to_lowercase() {
             "y" | "yes" => Ok(()),
             _ => Err(Error::failed("nothing was changed", "")),
         }

@@ -1,4 +1,4 @@
-//! Ctrl-C. It ends a verb where it stands, unless the verb has something to put in order first.
+//! Ctrl-C handling. It aborts a subcommand immediately unless the subcommand handles it to clean up.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -7,12 +7,12 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::error::Error;
 
-/// Whether a verb listens for Ctrl-C itself.
+/// Tracks whether the subcommand handles Ctrl-C itself.
 #[derive(Clone, Default)]
 pub struct Interrupts(Rc<Cell<bool>>);
 
 impl Interrupts {
-    /// Returns at a Ctrl-C that no verb listens for; whoever presses it twice does not want to wait.
+    /// Returns on an unhandled Ctrl-C, or on the second one.
     pub async fn unheard(&self) {
         loop {
             if tokio::signal::ctrl_c().await.is_err() {
@@ -24,23 +24,24 @@ impl Interrupts {
         }
     }
 
-    /// From now on the verb ends by itself at the first Ctrl-C.
+    /// Lets the subcommand handle the first Ctrl-C.
     ///
     /// # Errors
-    /// If the system does not tell of signals.
+    /// If the signal handler cannot be installed.
     pub fn listen(&self) -> Result<Stop, Error> {
         let signal = signal(SignalKind::interrupt());
-        let signal = signal.map_err(|error| Error::failed(format!("cannot wait for Ctrl-C: {error}"), ""))?;
+        let signal =
+            signal.map_err(|error| Error::failed(format!("failed to install the Ctrl-C handler: {error}"), ""))?;
         self.0.set(true);
         Ok(Stop(signal))
     }
 }
 
-/// Tells a verb of Ctrl-C.
+/// Notifies a subcommand of Ctrl-C.
 pub struct Stop(Signal);
 
 impl Stop {
-    /// Returns when it is pressed.
+    /// Waits for Ctrl-C.
     pub async fn asked(&mut self) {
         self.0.recv().await;
     }

@@ -1,5 +1,4 @@
-//! Questions to whoever sits at the terminal. A whole line answers, and what was typed before the question was meant for
-//! something else.
+//! Terminal prompts. They read a whole line, and discard input typed before the prompt.
 
 use std::io;
 use std::sync::Arc;
@@ -14,13 +13,13 @@ use signal_hook::low_level::unregister;
 
 use crate::error::Error;
 
-/// Between two looks whether Ctrl-C was pressed, where its signal did not end the wait.
+/// The poll interval for a Ctrl-C whose signal did not interrupt the wait.
 const LOOK_EVERY: Timespec = Timespec { tv_sec: 0, tv_nsec: 200_000_000 };
 
-/// Asks, and returns the line without its end; nothing if there is none any more.
+/// Prompts and returns the line without its terminator; empty at end of input.
 ///
 /// # Errors
-/// Ctrl-C, or if standard input is no terminal.
+/// On Ctrl-C, or if standard input is not a terminal.
 pub fn ask(question: &str) -> Result<String, Error> {
     let interrupted = Arc::new(AtomicBool::new(false));
     let hears = flag::register(SIGINT, interrupted.clone()).map_err(deaf)?;
@@ -32,7 +31,7 @@ pub fn ask(question: &str) -> Result<String, Error> {
     answer
 }
 
-/// The same for what nobody may see.
+/// Prompts without echo.
 pub fn ask_secret(question: &str) -> Result<String, Error> {
     let hidden = Hidden::begin().map_err(deaf)?;
     let answer = ask(question);
@@ -41,7 +40,7 @@ pub fn ask_secret(question: &str) -> Result<String, Error> {
     answer
 }
 
-/// Waits for a line. Reading alone would go on after a signal.
+/// Polls for a line, because a plain read would restart after a signal.
 fn listen(interrupted: &AtomicBool) -> Result<String, Error> {
     loop {
         let polled = poll(&mut [PollFd::new(&io::stdin(), PollFlags::IN)], Some(&LOOK_EVERY));
@@ -60,10 +59,10 @@ fn listen(interrupted: &AtomicBool) -> Result<String, Error> {
 }
 
 fn deaf(error: impl Into<io::Error>) -> Error {
-    Error::failed(format!("cannot ask: {}", error.into()), "")
+    Error::failed(format!("failed to prompt: {}", error.into()), "")
 }
 
-/// Keeps what is typed off the screen until it is dropped.
+/// Disables terminal echo until dropped.
 struct Hidden(Termios);
 
 impl Hidden {
@@ -78,7 +77,7 @@ impl Hidden {
 
 impl Drop for Hidden {
     fn drop(&mut self) {
-        // If the terminal is gone there is nobody to see anything.
+        // This fails only if the terminal is gone.
         let _ = tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
     }
 }

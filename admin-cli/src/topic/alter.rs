@@ -15,22 +15,21 @@ use crate::error::{Error, check};
 use crate::output::{Answer, Page};
 use crate::terminal::{Consent, DryRun};
 
-/// Give a topic more partitions or other settings.
+/// Add partitions to a topic or change its settings.
 ///
-/// Records with a key go to another partition when there are more of them: consumers that rely on the order of a key's
-/// records should have read everything before.
+/// Adding partitions changes which partition a key maps to. Consumers that rely on per-key order should catch up first.
 #[derive(Debug, Args)]
 #[command(group(clap::ArgGroup::new("change").required(true).multiple(true)))]
 pub struct Alter {
-    /// Name of the topic
+    /// Topic name
     topic: String,
-    /// How many partitions it shall have; never fewer than now
+    /// New partition count; it cannot decrease
     #[arg(long, short, group = "change", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// A setting, may be repeated
+    /// A setting to change (repeatable)
     #[arg(long, short, group = "change", value_name = "KEY=VALUE", value_parser = setting)]
     config: Vec<(String, String)>,
-    /// A setting that goes back to the cluster's default, may be repeated
+    /// A setting to reset to the cluster default (repeatable)
     #[arg(long, group = "change", value_name = "KEY")]
     delete_config: Vec<String>,
     #[command(flatten)]
@@ -39,7 +38,6 @@ pub struct Alter {
     only: DryRun,
 }
 
-/// What changed.
 #[derive(Debug, Serialize)]
 pub struct Altered {
     name: String,
@@ -48,7 +46,7 @@ pub struct Altered {
     partitions: usize,
     set: Vec<String>,
     deleted: Vec<String>,
-    /// Records that go because of it.
+    /// The data that the change deletes.
     #[serde(skip)]
     losses: Vec<String>,
 }
@@ -89,7 +87,7 @@ impl Verb for Alter {
         let partitions_before = metadata.topics.first().map_or(0, |topic| topic.partitions.len());
         let changes = Changes { set: self.config.clone(), unset: self.delete_config.clone() };
         let losses = if changes.is_empty() { Vec::new() } else { self.losses(client, &changes).await? };
-        // Everything is checked before anything is done.
+        // Validate everything before changing anything.
         for dry_run in [true, false] {
             if dry_run || !self.only.dry_run {
                 if !dry_run {
@@ -116,7 +114,7 @@ impl Verb for Alter {
 }
 
 impl Alter {
-    /// What is deleted that is kept now.
+    /// Describes the data that the new settings would delete.
     async fn losses(&self, client: &Client, changes: &Changes) -> Result<Vec<String>, Error> {
         let keys: Vec<String> = changes.set.iter().map(|(key, _)| key).chain(&changes.unset).cloned().collect();
         let topic = ConfigResource::new(ResourceKind::Topic, self.topic.as_str());

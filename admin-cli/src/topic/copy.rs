@@ -23,46 +23,45 @@ use crate::output::{Answer, Page, Progress};
 use crate::records::Codec;
 use crate::terminal::DryRun;
 
-/// Bytes that are written together; a batch of them fits into what topics take.
+/// Bytes per write, chosen so that a batch fits the default message size limit.
 const TOGETHER: usize = 900_000;
-/// Records of a partition that wait for their turn, at the most, before no more are read.
+/// The maximum buffered records per partition before reading pauses.
 const WAITING: usize = 20_000;
-/// Between two lines of the offset map.
+/// The interval between checkpoints in the offset map.
 const MARK_EVERY: Duration = Duration::from_secs(1);
 
-/// Copy a topic to another name, with as many partitions as you like.
+/// Copy a topic to a new name, optionally with a different partition count.
 ///
-/// The copy has the settings of the topic and everything that is in it when the command begins, in the order of time.
-/// Records with a key go where an application would write them; with as many partitions as before, each record keeps its
-/// partition. Once everything is copied, the offset map tells which place of the topic is which place of the copy. The same
-/// command goes on where it was interrupted, and no record is copied twice.
+/// The copy gets the source's settings and all records present when the command starts, in timestamp order. If the
+/// partition count is unchanged, each record keeps its partition; otherwise keyed records are partitioned as a producer
+/// would. The offset map relates source offsets to offsets in the copy. Repeat the command to resume after an
+/// interruption; no record is copied twice.
 #[derive(Debug, Args)]
 pub struct Copy {
-    /// The topic
+    /// Source topic
     topic: String,
-    /// Name of the copy
+    /// Destination topic
     to: String,
-    /// Partitions of the copy; as many as before when left out
+    /// Partition count of the copy [default: that of the source]
     #[arg(long, short, value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// How batches are compressed
+    /// Compression codec
     #[arg(long, short = 'z', value_enum, default_value_t)]
     compression: Codec,
-    /// File that tells how far the copy is [default: TOPIC-TO.offsets]
+    /// File that records the copy's progress [default: TOPIC-TO.offsets]
     #[arg(long, value_name = "FILE")]
     offset_map: Option<PathBuf>,
     #[command(flatten)]
     only: DryRun,
 }
 
-/// What was copied, or would be.
 #[derive(Debug, Serialize)]
 pub struct Copied {
     topic: String,
     to: String,
     dry_run: bool,
-    /// Now; others may have been copied before. With `--dry-run` as many as there are offsets, which is more than there are
-    /// records if some were compacted away.
+    /// Records copied by this run. With `--dry-run` this counts offsets, which exceeds the records in a compacted
+    /// topic.
     records: u64,
     partitions: i32,
     offset_map: PathBuf,
@@ -98,7 +97,7 @@ impl Verb for Copy {
         let path = self.offset_map.clone().unwrap_or_else(|| format!("{}-{}.offsets", self.topic, self.to).into());
         let mut map = OffsetMap::open(&path)?;
         if !self.only.dry_run {
-            cx.meanwhile("The copy is not complete. The same command goes on where this one ended.");
+            cx.meanwhile("The copy is incomplete. Repeat the command to resume it.");
         }
         let client = cx.cluster().await?;
         let source = client.topics(std::slice::from_ref(&self.topic)).await?;
@@ -112,8 +111,8 @@ impl Verb for Copy {
         }
         if !is_new && map.last.is_none() {
             return Err(Error::failed(
-                format!("topic {} exists already, and there is no offset map of an earlier copy", self.to),
-                "Choose another name, or say with --offset-map where the map is, so that the copy can go on.",
+                format!("topic {} already exists, and there is no offset map from an earlier copy", self.to),
+                "Choose another name, or resume the copy by passing its map with --offset-map.",
             ));
         }
         if self.only.dry_run {
@@ -132,7 +131,7 @@ impl Verb for Copy {
         let begun = match &map.last {
             Some(mark) => mark.until.clone(),
             None => {
-                // From now on the topic is known to be a copy, whenever this is interrupted.
+                // From here on, an interrupted run can recognize the topic as its copy.
                 map.mark(Mark { source: begins.clone(), until: ends.clone(), ..Mark::default() })?;
                 ends.clone()
             }
@@ -148,7 +147,8 @@ impl Verb for Copy {
         }
         let mut producer = Producer::new(client, &self.to, Acks::All, self.compression.into()).await?;
         let mut records = 0;
-        // What an interrupted command began is ended as it was begun: only then it is known what is copied already.
+        // Finish an interrupted run with its original end offsets. Only the same merge order identifies the copied
+        // records.
         for until in [begun, ends] {
             let Some(mut work) = self.work(client, &mut map, &begins, until).await? else { continue };
             records += work.carry_out(&mut producer, &mut map).await?;
@@ -161,14 +161,14 @@ impl Verb for Copy {
 
 const FILLED: &[&str] = &["millrace topic create orders --partitions 2", "seq 20 | millrace produce orders"];
 
-/// Partitions without a leader do not tell where they end, and could not be read.
+/// Fails if a partition has no leader, since its end is unknown and it cannot be read.
 fn all_told(source: &MetadataResponse, ends: &BTreeMap<i32, i64>) -> Result<(), Error> {
     let mut partitions = source.topics.iter().flat_map(|topic| &topic.partitions).map(|told| told.partition_index);
     match partitions.find(|partition| !ends.contains_key(partition)) {
         None => Ok(()),
         Some(partition) => {
-            let what = format!("partition {partition} cannot be read now");
-            Err(Error::failed(what, "`millrace doctor` says what it lacks."))
+            let what = format!("partition {partition} is unavailable");
+            Err(Error::failed(what, "Run `millrace doctor` to find the cause."))
         }
     }
 }
@@ -178,13 +178,13 @@ fn by_partition(offsets: Offsets) -> BTreeMap<i32, i64> {
 }
 
 impl Copy {
-    /// How many partitions a new copy has.
+    /// The partition count of a new copy.
     fn partitions_of(&self, source: &MetadataResponse) -> i32 {
         let before = source.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>();
         self.partitions.unwrap_or_else(|| i32::try_from(before).unwrap_or(i32::MAX))
     }
 
-    /// Makes the topic that is to be the copy, as the first one is. Returns whether it was not there before.
+    /// Creates the destination with the source's settings. Returns whether it is new.
     async fn create(
         &self,
         client: &Client,
@@ -208,16 +208,15 @@ impl Copy {
         Ok(true)
     }
 
-    /// That the names mean other topics than those that the offset map is about.
+    /// The error for topics whose IDs differ from those in the offset map.
     fn another(&self, map: &Path) -> Error {
         Error::failed(
-            format!("{} is about another topic {} or {} than there is now", map.display(), self.topic, self.to),
-            "Delete the file to begin anew, or name another one with --offset-map.",
+            format!("{} belongs to an earlier topic named {} or {}", map.display(), self.topic, self.to),
+            "Delete the file to start over, or choose another with --offset-map.",
         )
     }
 
-    /// Makes sure that the copy is the one that the offset map is about, and has the partitions that are wanted. Returns the
-    /// ids of both topics.
+    /// Checks the destination's identity against the offset map, and its partition count. Returns both topic IDs.
     async fn recognise(
         &self,
         client: &Client,
@@ -228,8 +227,8 @@ impl Copy {
         let copy = client.topics(std::slice::from_ref(&self.to)).await?;
         let has = copy.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>();
         if let Some(wanted) = self.partitions.filter(|wanted| usize::try_from(*wanted) != Ok(has)) {
-            let what = format!("topic {} has {has} partition(s) already, and not {wanted}", self.to);
-            return Err(Error::failed(what, "Leave out --partitions to go on, or copy to another name."));
+            let what = format!("topic {} already has {has} partition(s), not {wanted}", self.to);
+            return Err(Error::failed(what, "Omit --partitions to resume, or copy to another name."));
         }
         let id = |of: &MetadataResponse| of.topics.first().map(|topic| topic.topic_id).unwrap_or_default();
         let ids = (id(source), id(&copy));
@@ -239,7 +238,7 @@ impl Copy {
         Ok(ids)
     }
 
-    /// What lies between the mark and these offsets of the topic, and how many offsets that are.
+    /// The source ranges between the checkpoint and these offsets, and their total length.
     fn rest(&self, mark: &Mark, begins: &BTreeMap<i32, i64>, until: &BTreeMap<i32, i64>) -> (Vec<FetchRange>, i64) {
         let (mut wanted, mut total) = (Vec::new(), 0);
         for (partition, to) in until {
@@ -251,7 +250,7 @@ impl Copy {
         (wanted, total)
     }
 
-    /// How many partitions the copy has, and how many records each of them got after the mark.
+    /// The destination's partition count, and the records each partition received after the checkpoint.
     async fn written(&self, client: &Client, mark: &Mark) -> Result<(i32, BTreeMap<i32, i64>), Error> {
         let copy = client.topics(std::slice::from_ref(&self.to)).await?;
         let partitions = copy.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>();
@@ -260,7 +259,7 @@ impl Copy {
         Ok((i32::try_from(partitions).unwrap_or(i32::MAX), ends.into_iter().map(since).collect()))
     }
 
-    /// What is still to be copied before these offsets; none if that is nothing.
+    /// The remaining work up to these offsets, if any.
     async fn work(
         &self,
         client: &Client,
@@ -289,15 +288,15 @@ impl Copy {
     }
 }
 
-/// A copy under way. Partitions are merged by the time of their next record, which gives the same order each time: so it is
-/// known which records were copied between the last mark and an interruption.
+/// A copy in progress. Merging partitions by their next timestamp is deterministic, which identifies the records copied
+/// between the last checkpoint and an interruption.
 struct Work {
     reader: PartitionReader,
-    /// Whether both have as many partitions.
+    /// Whether the partition counts are equal.
     same: bool,
     queues: BTreeMap<TopicPartition, VecDeque<Record>>,
     mark: Mark,
-    /// Records that were copied after the mark, by partition of the copy.
+    /// Records copied after the checkpoint, by destination partition.
     written: BTreeMap<i32, i64>,
     progress: Progress,
 }
@@ -331,13 +330,13 @@ impl Work {
         Ok(copied)
     }
 
-    /// Whether the next record of a partition is not known yet.
+    /// Whether some partition's next record has not been fetched yet.
     fn must_read(&self) -> bool {
         self.queues.iter().any(|(key, queue)| queue.is_empty() && self.reader.has_more(key))
     }
 
-    /// Takes the next records by their time, as long as that of every partition is known and they fit together. Returns
-    /// those that are to be written to the copy's `partitions`, and how many were taken.
+    /// Takes records in timestamp order while every partition's next record is known and they fit one write. Returns
+    /// those to write to the destination's `partitions`, and the number taken.
     fn merge(&mut self, partitions: i32) -> (BTreeMap<i32, Vec<Record>>, u64) {
         let (mut heap, mut size, mut count) = (BTreeMap::<i32, Vec<Record>>::new(), 0, 0);
         while !self.must_read() {

@@ -1,4 +1,4 @@
-//! The settings of a copy: those of its topic, except that it takes records with their old timestamps until it is complete.
+//! The settings of a copy. They match the source, except that old timestamps are accepted until the copy is complete.
 
 use std::collections::BTreeMap;
 
@@ -8,20 +8,20 @@ use crate::admin::configs;
 use crate::admin::configs::{Changes, TOPIC};
 use crate::error::Error;
 
-/// With other values a broker gives old records the time of today, or refuses them.
+/// With other values, the broker overwrites or rejects old timestamps.
 const KEEPING_TIMES: [(&str, &str); 2] =
     [("message.timestamp.type", "CreateTime"), ("message.timestamp.before.max.ms", "9223372036854775807")];
 
-/// What a copy has in the end, and until then.
+/// The copy's final and temporary settings.
 pub struct CopySettings {
-    /// What is set on the topic itself.
+    /// The source topic's overrides.
     own: BTreeMap<String, String>,
-    /// Those of [`KEEPING_TIMES`] that the topic has otherwise; for most topics none.
+    /// The [`KEEPING_TIMES`] settings that differ on the source; usually none.
     meanwhile: Vec<(String, String)>,
 }
 
 impl CopySettings {
-    /// For a copy of this topic.
+    /// Reads the source topic's settings.
     pub async fn of(client: &Client, topic: &str) -> Result<CopySettings, Error> {
         let own = configs::of_topics(client, std::iter::once(topic)).await?;
         let own = own.into_values().flatten().filter_map(|(key, value)| Some((key, value?))).collect();
@@ -34,23 +34,23 @@ impl CopySettings {
         Ok(CopySettings { own, meanwhile })
     }
 
-    /// What a new copy is made with.
+    /// The settings to create the copy with.
     pub fn at_first(&self) -> Vec<(String, String)> {
         let mut all = self.own.clone();
         all.extend(self.meanwhile.iter().cloned());
         all.into_iter().collect()
     }
 
-    /// Prepares a copy that may have been complete for more records.
+    /// Reapplies the temporary settings to a copy that may have been completed.
     pub async fn resume(&self, client: &Client, copy: &str) -> Result<(), Error> {
         let Some(setting) = self.meanwhile.first() else { return Ok(()) };
         let changes = Changes { set: self.meanwhile.clone(), unset: Vec::new() };
         configs::alter(client, (TOPIC, copy), &changes, false).await?;
-        // They change together.
+        // The settings change atomically.
         configs::heard(client, copy, setting).await
     }
 
-    /// Makes a complete copy treat timestamps as its topic does.
+    /// Restores the source's timestamp settings on the completed copy.
     pub async fn complete(&self, client: &Client, copy: &str) -> Result<(), Error> {
         let mut changes = Changes::default();
         for (key, _) in &self.meanwhile {

@@ -15,32 +15,31 @@ use crate::terminal::DryRun;
 /// Create a topic.
 #[derive(Debug, Args)]
 pub struct Create {
-    /// Name of the topic
+    /// Topic name
     topic: String,
-    /// Number of partitions; the broker's num.partitions when left out
+    /// Number of partitions [default: the broker's num.partitions]
     #[arg(long, short, value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// Replicas of each partition; the broker's default.replication.factor when left out
+    /// Replicas per partition [default: the broker's default.replication.factor]
     #[arg(long, short, value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
-    /// A setting of the topic, may be repeated
+    /// A topic setting (repeatable)
     #[arg(long, short, value_name = "KEY=VALUE", value_parser = setting)]
     config: Vec<(String, String)>,
-    /// Do nothing when the topic exists
+    /// Do nothing if the topic exists
     #[arg(long)]
     if_not_exists: bool,
     #[command(flatten)]
     only: DryRun,
 }
 
-/// What became of the topic.
 #[derive(Debug, Serialize)]
 pub struct Created {
     name: String,
     result: Outcome,
-    /// Null if the topic was there before, or is not there.
+    /// Null if the topic already existed or was not created.
     id: Option<String>,
-    /// Null if the cluster does not tell.
+    /// Null if not reported.
     partitions: Option<i32>,
     replication_factor: Option<i16>,
 }
@@ -49,7 +48,7 @@ pub struct Created {
 #[serde(rename_all = "snake_case")]
 enum Outcome {
     Created,
-    /// It was there before.
+    /// The topic already existed.
     Exists,
     /// With `--dry-run`.
     Possible,

@@ -17,10 +17,10 @@ use crate::terminal::{Consent, DryRun};
 /// Delete topics with all their records.
 #[derive(Debug, Args)]
 pub struct Delete {
-    /// The topics
+    /// Topic names
     #[arg(required = true)]
     topics: Vec<String>,
-    /// Pass over topics that do not exist
+    /// Skip topics that do not exist
     #[arg(long)]
     if_exists: bool,
     #[command(flatten)]
@@ -29,14 +29,13 @@ pub struct Delete {
     only: DryRun,
 }
 
-/// A topic that is gone, or would be.
 #[derive(Debug, Serialize)]
 pub struct Deleted {
     name: String,
     dry_run: bool,
     partitions: usize,
-    /// How many offsets its partitions hold, which is the number of records if none was compacted away. Null if nobody
-    /// had to be told, or if a leader does not answer.
+    /// The number of offsets, which equals the records unless compacted. Null if it was not needed for display, or a
+    /// leader did not respond.
     records: Option<i64>,
 }
 
@@ -73,7 +72,7 @@ impl Verb for Delete {
             match check(&format!("topic {}", name_of(&topic)), topic.error_code, None) {
                 Ok(()) => found.topics.push(topic),
                 Err(Error::Refused { code: ErrorCode::UnknownTopicOrPartition, .. }) if self.if_exists => {}
-                // Whoever misspelt one name may have meant other topics altogether.
+                // One misspelled name casts doubt on the others.
                 Err(error) => return Err(error),
             }
         }
@@ -95,7 +94,7 @@ impl Verb for Delete {
             "__consumer_offsets" => format!("{}: the committed offsets of every consumer group", topic.name),
             name => format!("{name}: {}", topic.size()),
         });
-        self.consent.ask(&format!("These topics will be gone with all their records:{}", listed(lines)))?;
+        self.consent.ask(&format!("These topics and all their records will be deleted:{}", listed(lines)))?;
         let names: Vec<String> = doomed.iter().map(|topic| topic.name.clone()).collect();
         for (name, error) in cx.cluster().await?.delete_topics(&names).await? {
             cx.complain(&error.into());
@@ -105,7 +104,7 @@ impl Verb for Delete {
     }
 }
 
-/// Offsets that topics hold, by name.
+/// The number of offsets per topic.
 async fn records(client: &Client, found: &MetadataResponse) -> Result<BTreeMap<String, i64>, Error> {
     let begins = client.list_offsets(found, |_, _| true, EARLIEST).await?;
     let mut records = BTreeMap::new();

@@ -15,15 +15,15 @@ use crate::command::{Cx, Example, Verb, example};
 use crate::error::Error;
 use crate::output::{Answer, Cell, Columns, Each, Page, Row};
 
-/// Topics whose settings are asked for at once.
+/// Topics per DescribeConfigs request.
 const TOPICS_PER_CALL: usize = 200;
-/// Partitions of one page of DescribeTopicPartitions.
+/// Partitions per DescribeTopicPartitions page.
 const PARTITIONS_PER_PAGE: i32 = 2000;
 
 /// Show partitions and settings of topics.
 #[derive(Debug, Args)]
 pub struct Describe {
-    /// The topics; all of them when none is named
+    /// Topic names [default: all topics]
     topics: Vec<String>,
 }
 
@@ -33,7 +33,7 @@ pub struct Described {
     name: String,
     id: String,
     internal: bool,
-    /// What was set on the topic itself; null where the value is a secret.
+    /// The topic's overrides; null if sensitive.
     settings: configs::Values,
     partitions: Vec<Partition>,
 }
@@ -41,13 +41,13 @@ pub struct Described {
 #[derive(Debug, Serialize)]
 struct Partition {
     partition: i32,
-    /// Null if nobody leads.
+    /// Null if there is no leader.
     leader: Option<i32>,
     leader_epoch: i32,
     /// The preferred leader first.
     replicas: Vec<i32>,
     in_sync: Vec<i32>,
-    /// Replicas that are not in sync, and have everything that was committed (KIP-966).
+    /// Replicas outside the ISR that have all committed records (KIP-966).
     eligible_leaders: Vec<i32>,
     state: State,
 }
@@ -56,7 +56,7 @@ struct Partition {
 #[serde(rename_all = "snake_case")]
 enum State {
     Ok,
-    /// Another than the preferred replica leads.
+    /// The leader is not the preferred replica.
     Unbalanced,
     UnderReplicated,
     Offline,
@@ -136,7 +136,7 @@ impl Verb for Describe {
 /// By topic and partition.
 type Eligible = BTreeMap<(String, i32), Vec<i32>>;
 
-/// Eligible leader replicas (KIP-966) of the partitions that have some. Empty where the cluster does not tell.
+/// Fetches the eligible leader replicas (KIP-966). Empty if the cluster does not report them.
 async fn eligible(client: &Client, topics: &[MetadataResponseTopic]) -> Result<Eligible, Error> {
     let mut eligible = Eligible::new();
     let wanted = topics.iter().map(|topic| TopicRequest::default().with_name(topic_name(name_of(topic))));

@@ -13,15 +13,14 @@ use crate::output::{Cell, Columns, Row};
 /// List topics.
 #[derive(Debug, Args)]
 pub struct List {
-    /// Internal topics as well
+    /// Include internal topics
     #[arg(long)]
     internal: bool,
-    /// Only topics with a partition that has no leader, or lacks a replica that is in sync
+    /// List only topics with offline or under-replicated partitions
     #[arg(long)]
     unhealthy: bool,
 }
 
-/// A topic in the list.
 #[derive(Debug, Serialize)]
 pub struct Listed {
     name: String,
@@ -31,7 +30,7 @@ pub struct Listed {
     replication_factor: usize,
     /// Partitions without a leader.
     offline: usize,
-    /// Partitions that have a leader, and lack a replica that is in sync.
+    /// Partitions with a leader and at least one out-of-sync replica.
     under_replicated: usize,
 }
 

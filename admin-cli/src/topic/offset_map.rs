@@ -1,4 +1,4 @@
-//! How far a copy is, and where each place of the topic lies in its copy: lines of JSON in a file, one for each second.
+//! A copy's progress and source-to-destination offset mapping: a file with one JSON line per second.
 
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
@@ -10,37 +10,37 @@ use uuid::Uuid;
 
 use crate::error::Error;
 
-/// Everything before these offsets of the topic lies before those offsets of its copy.
+/// A checkpoint: all records before the `source` offsets lie before the `copy` offsets.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mark {
     /// By partition.
     pub source: BTreeMap<i32, i64>,
     pub copy: BTreeMap<i32, i64>,
-    /// What is copied now ends before these offsets of the topic.
+    /// The source end offsets of the current run.
     pub until: BTreeMap<i32, i64>,
-    /// Ids of the topic and of its copy: others may have their names one day.
+    /// The source and destination topic IDs, since names can be reused.
     #[serde(default)]
     pub ids: Option<(Uuid, Uuid)>,
 }
 
-/// The file. It is made by the first line.
+/// The offset map file, created by the first checkpoint.
 #[derive(Debug)]
 pub struct OffsetMap {
     path: PathBuf,
-    /// Where the copy goes on; none if it only begins.
+    /// The checkpoint to resume from; `None` for a new copy.
     pub last: Option<Mark>,
-    /// Length of the whole lines, if a crash cut off the one behind them. It was never relied on.
+    /// The length of the complete lines if a crash left a partial one. Nothing depends on a partial line.
     whole: Option<u64>,
 }
 
 impl OffsetMap {
-    /// Reads the file, if there is one, and leaves it as it is.
+    /// Reads the file, if it exists, without modifying it.
     ///
     /// # Errors
-    /// If it is something else.
+    /// If it is not an offset map.
     pub fn open(path: &Path) -> Result<OffsetMap, Error> {
         let refused =
-            |why: String| Error::failed(format!("{}: {why}", path.display()), "--offset-map names another file.");
+            |why: String| Error::failed(format!("{}: {why}", path.display()), "Choose another file with --offset-map.");
         let text = match std::fs::read_to_string(path) {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
@@ -48,12 +48,12 @@ impl OffsetMap {
         };
         let whole = text.rfind('\n').map_or(0, |end| end + 1);
         let last = text[..whole].lines().last().map(serde_json::from_str).transpose();
-        let last = last.map_err(|_| refused("is no map of offsets".to_owned()))?;
+        let last = last.map_err(|_| refused("is not an offset map".to_owned()))?;
         let whole = (whole < text.len()).then_some(whole as u64);
         Ok(OffsetMap { path: path.to_owned(), last, whole })
     }
 
-    /// Adds a line.
+    /// Appends a checkpoint.
     pub fn mark(&mut self, mark: Mark) -> Result<(), Error> {
         let refused = |why: String| Error::failed(format!("{}: {why}", self.path.display()), "");
         let mut line = serde_json::to_vec(&mark).map_err(|error| refused(error.to_string()))?;
@@ -93,6 +93,6 @@ mod tests {
         map.mark(mark(3)).unwrap();
         assert_eq!(OffsetMap::open(&path).unwrap().last, Some(mark(3)));
         std::fs::write(&path, "something else\n").unwrap();
-        assert!(OffsetMap::open(&path).unwrap_err().to_string().contains("is no map"));
+        assert!(OffsetMap::open(&path).unwrap_err().to_string().contains("is not an offset map"));
     }
 }

@@ -16,16 +16,16 @@ use crate::terminal::{Consent, DryRun};
 
 /// Delete the oldest records of a topic.
 ///
-/// A place is an offset, how long ago as in 90s, 10m, 2h or 3d, or a time as in 2026-01-31T08:00:00Z; end deletes
-/// everything. The rest keeps its offsets.
+/// A position is an offset, an age such as 90s, 10m, 2h or 3d, or a time such as 2026-01-31T08:00:00Z; end deletes all
+/// records. The remaining records keep their offsets.
 #[derive(Debug, Args)]
 pub struct Trim {
-    /// The topic
+    /// Topic name
     topic: String,
-    /// Delete what lies before this place
+    /// Delete the records before this position
     #[arg(long, value_name = "PLACE")]
     before: Position,
-    /// In these partitions only
+    /// Trim only these partitions
     #[arg(long, short, value_delimiter = ',')]
     partitions: Vec<i32>,
     #[command(flatten)]
@@ -34,7 +34,6 @@ pub struct Trim {
     only: DryRun,
 }
 
-/// What is gone, or would be.
 #[derive(Debug, Serialize)]
 pub struct Trimmed {
     topic: String,
@@ -45,7 +44,7 @@ pub struct Trimmed {
 #[derive(Debug, Serialize)]
 struct Part {
     partition: i32,
-    /// Its first offset before and after.
+    /// The start offset before and after.
     begin_before: i64,
     begin: i64,
     end: i64,
@@ -65,7 +64,7 @@ impl Row for Part {
 }
 
 impl Trimmed {
-    /// How many offsets are gone, which is the number of records if none was compacted away.
+    /// The number of deleted offsets, which equals the records unless compacted.
     fn records(&self) -> i64 {
         self.partitions.iter().map(|part| part.begin - part.begin_before).sum()
     }
@@ -100,7 +99,7 @@ impl Verb for Trim {
             self.partitions.iter().find(|index| !bounds.0.contains_key(&(self.topic.clone(), **index)))
         {
             let what = format!("topic {} has no partition {missing}", self.topic);
-            return Err(Error::failed(what, "`millrace topic describe` shows those that there are."));
+            return Err(Error::failed(what, "Run `millrace topic describe` to see the partitions."));
         }
         let highest = bounds.0.values().map(|(_, end)| *end).max().unwrap_or_default();
         if let Position::Offset(offset) = self.before
@@ -128,7 +127,7 @@ impl Verb for Trim {
         let (records, topic) = (trimmed.records(), &self.topic);
         let everything = trimmed.partitions.iter().all(|part| part.begin == part.end);
         let which = if everything { "which leaves these partitions empty" } else { "the oldest of each partition" };
-        self.consent.ask(&format!("{records} record(s) of {topic} will be gone, {which}."))?;
+        self.consent.ask(&format!("{records} record(s) of {topic} will be deleted, {which}."))?;
         let leaders = metadata.topics.iter().flat_map(|topic| &topic.partitions);
         let leaders: BTreeMap<i32, i32> = leaders.map(|p| (p.partition_index, p.leader_id.0)).collect();
         for broker in metadata.brokers.iter().map(Broker::from) {
@@ -145,7 +144,7 @@ impl Verb for Trim {
 
 const FILLED: &[&str] = &["millrace topic create orders", "seq 20 | millrace produce orders"];
 
-/// Lets a leader delete what lies before these offsets; returns the partitions where it does not.
+/// Asks a leader to delete the records before these offsets. Returns the partitions that failed.
 async fn cut(client: &Client, leader: &Broker, offsets: &Offsets) -> Result<Vec<(i32, Error)>, Error> {
     let Some(((name, _), _)) = offsets.first_key_value() else { return Ok(Vec::new()) };
     let partitions = offsets.iter().map(|((_, index), offset)| {

@@ -10,12 +10,12 @@ use crate::output::{Answer, Each, Page};
 use crate::terminal::{Consent, DryRun};
 use crate::text::visible;
 
-/// Delete users who log in with SCRAM.
+/// Delete SCRAM users.
 ///
-/// Who is logged in stays so until the connection ends. Access rules and quotas of the name stay, too.
+/// Authenticated connections stay open. The users' ACLs and quotas are kept.
 #[derive(Debug, Args)]
 pub struct Delete {
-    /// Names of the users
+    /// User names
     #[arg(required = true)]
     users: Vec<String>,
     #[command(flatten)]
@@ -24,7 +24,6 @@ pub struct Delete {
     only: DryRun,
 }
 
-/// A user who is gone, or would be.
 #[derive(Debug, Serialize)]
 pub struct Deleted {
     #[serde(flatten)]
@@ -52,12 +51,13 @@ impl Verb for Delete {
     async fn run(self, cx: &mut Cx) -> Result<Each<Deleted>, Error> {
         let found = cx.cluster().await?.describe_scram_users(Some(&self.users)).await?;
         if let Some(missing) = self.users.iter().find(|name| !found.contains_key(*name)) {
-            let remedy = "`millrace user list` shows who is there.";
-            return Err(Error::failed(format!("there is no user {missing}"), remedy));
+            let remedy = "Run `millrace user list` to see the users.";
+            return Err(Error::failed(format!("user {missing} does not exist"), remedy));
         }
         if !self.only.dry_run {
             let names: Vec<&str> = found.keys().map(String::as_str).collect();
-            self.consent.ask(&format!("Nobody will be able to log in any more as {}.", visible(names.join(", "))))?;
+            self.consent
+                .ask(&format!("These users will no longer be able to authenticate: {}.", visible(names.join(", "))))?;
         }
         let mut deleted = Vec::new();
         for (name, credentials) in found {

@@ -9,18 +9,17 @@ use crate::command::{Cx, Example, Verb, example};
 use crate::error::Error;
 use crate::output::{Columns, Row, list};
 
-/// List users who can log in with SCRAM.
+/// List SCRAM users.
 #[derive(Debug, Args)]
 pub struct List {}
 
-/// A user.
 #[derive(Debug, Serialize)]
 pub struct Listed {
     pub name: String,
     pub credentials: Vec<Credential>,
 }
 
-/// That a user has a password for a mechanism.
+/// A user's SCRAM credential for one mechanism.
 #[derive(Debug, Serialize)]
 pub struct Credential {
     pub mechanism: &'static str,

@@ -1,4 +1,4 @@
-//! `millrace user`: who can log in with SCRAM.
+//! `millrace user`.
 
 mod delete;
 mod list;
@@ -7,9 +7,9 @@ mod password;
 use crate::command::noun;
 
 noun! {
-    /// Create and delete users who log in with SCRAM, and change their passwords.
+    /// Create and delete SCRAM users, and change their passwords.
     ///
-    /// Users of PLAIN and of tokens are not kept by the cluster, and stand in the configuration of its brokers.
+    /// PLAIN and OAUTHBEARER users are defined in the broker configuration, not in the cluster metadata.
     User {
         List(list::List),
         Create(password::Create),

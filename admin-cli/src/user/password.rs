@@ -15,18 +15,18 @@ use crate::error::Error;
 use crate::output::{Answer, Page};
 use crate::terminal::{DryRun, ask_secret};
 
-/// Longest password that is read from a file or a pipe, in bytes.
+/// The maximum length in bytes of a password read from a file or pipe.
 const MAX_PASSWORD: u64 = 1024;
 
-/// Create a user who can log in with SCRAM.
+/// Create a SCRAM user.
 ///
-/// The password is asked for on a terminal, and read from standard input otherwise. It is no argument, because others can
-/// see the arguments of a command. It does not leave this machine either: brokers get what is computed from it.
+/// The command prompts for the password on a terminal, and otherwise reads it from standard input. It is never an
+/// argument, because other users can see those. Brokers receive only a salted hash of it.
 #[derive(Debug, Args)]
 pub struct Create {
-    /// Name of the user
+    /// User name
     user: String,
-    /// Change the password if the user is there already
+    /// Change the password if the user exists
     #[arg(long)]
     replace: bool,
     #[command(flatten)]
@@ -35,12 +35,12 @@ pub struct Create {
     only: DryRun,
 }
 
-/// Change a user's password, for all mechanisms that the user has.
+/// Change a user's password for all of the user's mechanisms.
 ///
-/// The password is asked for on a terminal, and read from standard input otherwise.
+/// The command prompts for the password on a terminal, and otherwise reads it from standard input.
 #[derive(Debug, Args)]
 pub struct Password {
-    /// Name of the user
+    /// User name
     user: String,
     #[command(flatten)]
     how: How,
@@ -53,10 +53,10 @@ struct How {
     /// Read the password from the first line of this file
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
-    /// SCRAM-SHA-256 or SCRAM-SHA-512, may be repeated [default: both, or those that the user has]
+    /// SCRAM-SHA-256 or SCRAM-SHA-512 (repeatable) [default: both, or the user's current mechanisms]
     #[arg(long, value_parser = mechanism)]
     mechanism: Vec<ScramMechanism>,
-    /// How often the password is hashed [default: 4096, or as before]
+    /// Hash iterations [default: 4096, or the current value]
     #[arg(long, value_parser = clap::value_parser!(i32).range(i64::from(MIN_ITERATIONS)..=i64::from(MAX_ITERATIONS)))]
     iterations: Option<i32>,
 }
@@ -66,7 +66,7 @@ fn mechanism(text: &str) -> Result<ScramMechanism, String> {
     ScramMechanism::from_name(&text.to_ascii_uppercase()).ok_or_else(|| format!("expected {}", known()))
 }
 
-/// A user who has a password now.
+/// The user whose password was set.
 #[derive(Debug, Serialize)]
 pub struct Settled {
     #[serde(flatten)]
@@ -104,8 +104,8 @@ impl Verb for Create {
             None => settle(cx, self.user, self.how, ScramCredentials::new(), (self.only, "created")).await,
             Some(before) if self.replace => settle(cx, self.user, self.how, before, (self.only, "changed")).await,
             Some(_) => {
-                let remedy = format!("`millrace user password {}` changes the password.", self.user);
-                Err(Error::failed(format!("user {} is there already", self.user), remedy))
+                let remedy = format!("Use `millrace user password {}` to change the password.", self.user);
+                Err(Error::failed(format!("user {} already exists", self.user), remedy))
             }
         }
     }
@@ -120,8 +120,8 @@ impl Verb for Password {
     async fn run(self, cx: &mut Cx) -> Result<Settled, Error> {
         let mut there = cx.cluster().await?.describe_scram_users(Some(std::slice::from_ref(&self.user))).await?;
         let Some(before) = there.remove(&self.user) else {
-            let remedy = "`millrace user list` shows who is there.";
-            return Err(Error::failed(format!("there is no user {}", self.user), remedy));
+            let remedy = "Run `millrace user list` to see the users.";
+            return Err(Error::failed(format!("user {} does not exist", self.user), remedy));
         };
         settle(cx, self.user, self.how, before, (self.only, "changed")).await
     }
@@ -149,7 +149,7 @@ async fn settle(
     Ok(Settled { user: Listed::new(name, &credentials), dry_run: only.dry_run, done })
 }
 
-/// From the file, or from whoever sits at the terminal, or from standard input.
+/// Reads the password from the file, the terminal or standard input.
 fn password(file: Option<&Path>, user: &str) -> Result<Secret, Error> {
     let text = match file {
         Some(path) => {
@@ -160,13 +160,13 @@ fn password(file: Option<&Path>, user: &str) -> Result<Secret, Error> {
         None => line(io::stdin().lock()).map_err(|error| Error::failed(format!("standard input: {error}"), ""))?,
     };
     if text.is_empty() {
-        let remedy = "It is read from --password-file, or from standard input, or asked for on a terminal.";
-        return Err(Error::usage("there is no password", remedy));
+        let remedy = "Provide it with --password-file, on standard input, or at the terminal prompt.";
+        return Err(Error::usage("no password given", remedy));
     }
     Ok(Secret::new(text))
 }
 
-/// The first line, without its end.
+/// The first line without its terminator.
 fn line(from: impl Read) -> io::Result<String> {
     const BYTE_ORDER_MARK: &str = "\u{feff}";
     let mut text = String::new();
@@ -180,11 +180,11 @@ fn line(from: impl Read) -> io::Result<String> {
 
 fn asked(user: &str) -> Result<String, Error> {
     loop {
-        let password = ask_secret(&format!("New password of {user}:"))?;
+        let password = ask_secret(&format!("New password for {user}:"))?;
         if password == ask_secret("Once more:")? {
             return Ok(password);
         }
-        eprintln!("They are not the same. Again, please");
+        eprintln!("The passwords do not match. Try again");
     }
 }
 

@@ -40,12 +40,12 @@ fn connection_errors_state_cause_and_remedy() -> anyhow::Result<()> {
             format!("security.protocol=SSL\n{client_certificate}"),
             ["", "trust"],
         ),
-        ("plain text to TLS", &at.ssl, String::new(), ["does not answer without TLS", "security.protocol=SSL"]),
+        ("plain text to TLS", &at.ssl, String::new(), ["does not respond without TLS", "security.protocol=SSL"]),
         (
             "a password in plain text to TLS",
             &at.both,
             paul("SASL_PLAINTEXT"),
-            ["does not answer without TLS", "security.protocol=SASL_SSL"],
+            ["does not respond without TLS", "security.protocol=SASL_SSL"],
         ),
         (
             "TLS to plain text",
@@ -57,7 +57,7 @@ fn connection_errors_state_cause_and_remedy() -> anyhow::Result<()> {
             "no SASL to a SASL listener",
             &at.sasl,
             String::new(),
-            ["not for everybody", "security.protocol=SASL_PLAINTEXT"],
+            ["requires authentication", "security.protocol=SASL_PLAINTEXT"],
         ),
         (
             "SASL to a plaintext listener",

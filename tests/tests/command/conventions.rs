@@ -133,10 +133,10 @@ fn destructive_commands_show_the_loss_and_ask_for_confirmation() -> anyhow::Resu
     let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
     assert_eq!(cli.run("topic create orders").0, 0);
     // Input typed before the prompt does not confirm.
-    let (code, screen) = cli.in_terminal("topic delete orders", &[("", "yes\n"), ("Go on?", "n\n")]);
+    let (code, screen) = cli.in_terminal("topic delete orders", &[("", "yes\n"), ("Continue?", "n\n")]);
     assert!(code == 1 && screen.contains("orders: 1 partition(s), 0 record(s)"), "{code} {screen}");
     assert_eq!(cli.run("topic list -o name").1, "orders\n");
-    let (code, screen) = cli.in_terminal("topic delete orders", &[("Go on?", "yes\n")]);
+    let (code, screen) = cli.in_terminal("topic delete orders", &[("Continue?", "yes\n")]);
     assert!(code == 0 && screen.contains("topic orders deleted"), "{code} {screen}");
     // Color needs a terminal, and can be disabled.
     assert_eq!(cli.run("topic create orders").0, 0);

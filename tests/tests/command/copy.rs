@@ -71,20 +71,20 @@ fn a_killed_copy_resumes_and_copies_each_record_once() -> anyhow::Result<()> {
     let (done, refused) =
         (run(copying), command(home.path(), &address, "millrace topic copy t u --offset-map new").output()?);
     assert!(done.starts_with("0 record(s)"), "{done}");
-    assert!(String::from_utf8(refused.stderr)?.contains("exists already"));
+    assert!(String::from_utf8(refused.stderr)?.contains("already exists"));
     let refusal = |line: &str| {
         let done = command(home.path(), &address, line).output()?;
         anyhow::ensure!(!done.status.success(), "{line} is not refused");
         anyhow::Ok(String::from_utf8(done.stderr)?)
     };
     let others = refusal("millrace topic copy t u --partitions 7")?;
-    assert!(others.contains("has 5 partition(s) already"), "{others}");
+    assert!(others.contains("already has 5 partition(s)"), "{others}");
     // The offset map belongs to this target topic, not to a later one with the same name.
     run("millrace topic delete u --yes");
     let gone = refusal(copying)?;
     run("millrace topic create u --partitions 5");
     let another = refusal(copying)?;
-    assert!([&gone, &another].iter().all(|why| why.contains("t-u.offsets is about another topic")), "{gone}{another}");
+    assert!([&gone, &another].iter().all(|why| why.contains("t-u.offsets belongs to an earlier topic")), "{gone}{another}");
     broker.stop().map(|_| ())
 }
 

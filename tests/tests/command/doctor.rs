@@ -54,16 +54,16 @@ fn each_cluster_fault_is_reported() -> anyhow::Result<()> {
     assert_finding(
         &found,
         "warning",
-        "replication factor 1, so that one broker's failure takes the data away: topic alone",
+        "replication factor 1, so a single broker failure makes the data unavailable: topic alone",
     );
     cluster.kill9(3)?;
     cluster.wait("an offline partition", TIMEOUT, |_| {
-        Ok(doctor(home.path(), &address).1.contains("offline, neither").then_some(()))
+        Ok(doctor(home.path(), &address).1.contains("offline, unavailable").then_some(()))
     })?;
     let found = findings(home.path(), &address);
     assert_finding(&found, "warning", "broker 3 does not work");
-    assert_finding(&found, "problem", "offline, neither written nor read: partition alone-");
-    assert_finding(&found, "problem", "so that acks=all is refused: partition strict-0");
+    assert_finding(&found, "problem", "offline, unavailable for reads and writes: partition alone-");
+    assert_finding(&found, "problem", "so acks=all writes are rejected: partition strict-0");
     // A controller is reported only after it has lagged for a few seconds.
     cluster.wait("a lagging controller", TIMEOUT, |_| {
         Ok(doctor(home.path(), &address).1.contains("controller 3 is ").then_some(()))
@@ -87,7 +87,7 @@ fn loss_of_the_controller_quorum_is_reported() -> anyhow::Result<()> {
     for (args, expected) in [("doctor", 6), ("cluster describe", 6), ("cluster controllers", 1)] {
         let (code, out, err) = cli.run(args);
         let output = out + &err;
-        assert!(code == expected && output.contains("no controller leads"), "{args}: {code} {output}");
+        assert!(code == expected && output.contains("no active controller"), "{args}: {code} {output}");
     }
     cluster.start_node(lost[0])?;
     assert_eq!(cluster.wait("an active controller", TIMEOUT, |_| is("ok"))?, 0);
@@ -117,7 +117,7 @@ fn wrong_advertised_addresses_are_reported() -> anyhow::Result<()> {
         Ok((cluster.on_any_broker(|conn| conn.brokers())?.len() == 2).then_some(()))
     })?;
     let found = findings(home.path(), &address);
-    assert_finding(&found, "problem", &format!("clients cannot connect to broker 2: it tells them {wrong}"));
+    assert_finding(&found, "problem", &format!("clients cannot connect to broker 2: it advertises {wrong}"));
     assert_finding(&found, "note", &format!("listener OUTSIDE of broker 1 cannot be reached from here ({closed})"));
     Ok(())
 }
@@ -140,7 +140,7 @@ fn clock_skew_of_a_broker_is_reported() -> anyhow::Result<()> {
 /// The caller may lack access to ACLs. Only a caller that can read them knows whether everyone does.
 #[test]
 fn missing_permission_to_alter_acls_is_reported() -> anyhow::Result<()> {
-    for (open, expected) in [("true", None), ("false", Some("neither see nor change access rules"))] {
+    for (open, expected) in [("true", None), ("false", Some("neither describe nor alter ACLs"))] {
         let spec = Spec::new(Peer::Millrace)?
             .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
             .set("allow.everyone.if.no.acl.found", open);
@@ -165,9 +165,9 @@ fn an_expiring_certificate_is_reported() -> anyhow::Result<()> {
     std::fs::rename(at.authority.issue_until("soon", soon), spec.setting("ssl.keystore.location").unwrap())?;
     let broker = Broker::start(&spec.clone().expect_log("the certificate expires soon"))?;
     let (healthy, text) = millrace(spec.dir.path(), &at.both, &lines, &["doctor"]);
-    assert!(!healthy && text.contains("the certificate of broker 0 runs out in 9 day(s)"), "{text}");
+    assert!(!healthy && text.contains("the certificate of broker 0 expires in 9 day(s)"), "{text}");
     // It is also reported to a client on another listener.
     let found = findings(spec.dir.path(), &broker.addr());
-    assert_finding(&found, "warning", "the certificate of listener SSL,SASL_SSL of broker 0 runs out in 9 day(s)");
+    assert_finding(&found, "warning", "the certificate of listener SSL,SASL_SSL of broker 0 expires in 9 day(s)");
     broker.stop().map(|_| ())
 }

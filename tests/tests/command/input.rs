@@ -41,7 +41,7 @@ fn bootstrap_addresses_are_normalized_or_rejected() -> anyhow::Result<()> {
     let by_file = "millrace topic list -o name --command-config empty";
     fixture.assert_fails(&format!("env -u MILLRACE_BOOTSTRAP_SERVER {by_file}"), 2, "bootstrap.servers is empty");
     assert_eq!(fixture.run(by_file), "t\n");
-    fixture.assert_fails(&format!("millrace topic list -b {http}"), 3, "does not speak Kafka's protocol");
+    fixture.assert_fails(&format!("millrace topic list -b {http}"), 3, "does not speak the Kafka protocol");
     fixture.broker.stop().map(drop)
 }
 

@@ -111,6 +111,6 @@ fn the_cli_connects_with_every_security_protocol() -> anyhow::Result<()> {
     // Other application properties are harmless, and those without effect are reported.
     let more = format!("{}bootstrap.servers=nowhere:1\nretries=7\nacks=all\n", cases[2].1);
     let (listed, text) = millrace(at.dir(), &at.sasl, &more, &["topic", "list"]);
-    assert!(listed && text.contains("without effect here: acks\n"), "{text}");
+    assert!(listed && text.contains("ignored settings: acks\n"), "{text}");
     at.broker.stop().map(|_| ())
 }

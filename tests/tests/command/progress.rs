@@ -33,7 +33,7 @@ fn a_reassignment_continues_after_ctrl_c_and_can_be_followed_again() -> anyhow::
     let shown = lines(&screen);
     let bar = Regex::new(r"^\d+ %, \d+s left *$")?;
     assert!(shown.iter().any(|line| bar.is_match(line)), "{shown:#?}");
-    assert!(screen.contains("millrace: interrupted") && screen.contains("Operation 2 goes on"), "{screen}");
+    assert!(screen.contains("millrace: interrupted") && screen.contains("Operation 2 continues"), "{screen}");
     let output = cli.json("operation describe 2");
     assert_eq!(
         (&output["state"], &output["steps"][0]["state"]),
@@ -67,7 +67,7 @@ fn a_reassignment_continues_after_ctrl_c_and_can_be_followed_again() -> anyhow::
     std::fs::write(&cup, "a coffee\n")?;
     let args = format!("produce orders {} --command-config {}", cup.display(), settings.display());
     let (code, _, err) = cli.run(&args);
-    let output = ["still trying to write, for 6s at most", "no leader: partition orders-0", "`millrace doctor`"];
+    let output = ["retrying the write for up to 6s", "no leader: partition orders-0", "`millrace doctor`"];
     assert!(code == 1 && output.iter().all(|part| err.contains(part)), "{code} {err}");
     Ok(())
 }

@@ -73,11 +73,11 @@ fn users_authenticate_with_their_current_password() -> anyhow::Result<()> {
     let home = tempfile::tempdir()?;
     let root = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
     // A terminal prompts twice and does not echo the password.
-    let dialog = [("New password of alice", "wonderland\n"), ("Once more", "wonderland\n")];
+    let dialog = [("New password for alice", "wonderland\n"), ("Once more", "wonderland\n")];
     let (code, screen) = root.in_terminal("user create alice", &dialog);
     assert!(code == 0 && screen.contains("user alice created"), "{code} {screen}");
     assert!(!screen.contains("wonderland"), "{screen}");
-    let (code, screen) = root.in_terminal("user create dora", &[("New password of dora", CTRL_C)]);
+    let (code, screen) = root.in_terminal("user create dora", &[("New password for dora", CTRL_C)]);
     assert!(code == 130 && screen.contains("interrupted"), "{code} {screen}");
     let output = root.json("user list");
     assert_eq!(
