@@ -5,7 +5,7 @@ use millrace_wire::kp::messages::ApiKey;
 use millrace_wire::own;
 use serde::Serialize;
 
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Row};
 
@@ -35,8 +35,8 @@ impl Row for Api {
     }
 }
 
-impl Verb for ApiVersions {
-    type Answer = Vec<Api>;
+impl Subcommand for ApiVersions {
+    type Output = Vec<Api>;
 
     const EXAMPLES: &'static [Example] = &[example("millrace api-versions")];
 

@@ -13,9 +13,9 @@ use rand::Rng;
 use serde::Serialize;
 use tokio::task::JoinSet;
 
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
-use crate::output::{Answer, Cell, Columns, Page, Progress, Row};
+use crate::output::{Cell, Columns, Page, Progress, Render, Row};
 use crate::records::{Acks, Bounds, Codec, Position, between};
 use crate::terminal::DryRun;
 use crate::timestamp::now_ms;
@@ -25,7 +25,7 @@ use crate::timestamp::now_ms;
 const POOL: usize = 1024 * 1024;
 const MICROS: f64 = 1000.0;
 /// One hour in microseconds. Longer latencies are clamped to it.
-const LONGEST: u64 = 3_600_000_000;
+const MAX_LATENCY_MICROS: u64 = 3_600_000_000;
 /// The progress update interval.
 const TICK: Duration = Duration::from_millis(250);
 
@@ -84,11 +84,11 @@ pub struct Plan {
     seconds: u64,
 }
 
-impl Answer for Outcome {
+impl Render for Outcome {
     fn page(&self, page: &mut Page) {
         match self {
             Outcome::Measured(measured) => page.table(measured),
-            Outcome::Planned(Plan { topic, partitions, clients, seconds, .. }) => page.say(format_args!(
+            Outcome::Planned(Plan { topic, partitions, clients, seconds, .. }) => page.line(format_args!(
                 "{clients} client(s) would write to topic {topic} with {partitions} partition(s) for {seconds} s, and read it"
             )),
         }
@@ -149,8 +149,8 @@ impl Row for Measured {
     }
 }
 
-impl Verb for Bench {
-    type Answer = Outcome;
+impl Subcommand for Bench {
+    type Output = Outcome;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace bench --seconds 2"),
@@ -174,7 +174,7 @@ impl Verb for Bench {
         };
         if self.topic.is_none() {
             for (_, error) in client.delete_topics(&[topic]).await? {
-                cx.complain(&error.into());
+                cx.report_error(&error.into());
             }
         }
         measured.map(Outcome::Measured)
@@ -201,8 +201,8 @@ impl Bench {
             replication_factor: self.replication_factor,
             configs: Vec::new(),
         };
-        let told = client.create_topic(&wanted, dry_run).await?;
-        check(&format!("topic {}", wanted.name), told.error_code, told.error_message.as_deref())?;
+        let reported = client.create_topic(&wanted, dry_run).await?;
+        check(&format!("topic {}", wanted.name), reported.error_code, reported.error_message.as_deref())?;
         Ok(wanted.name)
     }
 
@@ -228,10 +228,10 @@ impl Bench {
         let pool = Bytes::from(letters);
         let mut clients = Vec::new();
         for (_, (partition, broker)) in (0..self.clients).zip(led.iter().cycle()) {
-            let way = client.dedicated(broker);
-            way.connection().await?;
+            let submit = client.dedicated(broker);
+            submit.connection().await?;
             clients.push(Worker {
-                way,
+                submit,
                 topic: topic.to_owned(),
                 partition: *partition,
                 acks: self.acks,
@@ -306,15 +306,15 @@ async fn sleep_until(moment: Instant) -> Result<(), Error> {
     slept.map_err(|error| Error::failed(format!("a client failed: {error}"), ""))
 }
 
-/// Records microseconds up to [`LONGEST`] with three significant digits.
+/// Records microseconds up to [`MAX_LATENCY_MICROS`] with three significant digits.
 fn histogram() -> Result<Histogram<u64>, Error> {
-    Histogram::new_with_max(LONGEST, 3)
+    Histogram::new_with_max(MAX_LATENCY_MICROS, 3)
         .map_err(|error| Error::failed(format!("failed to create the latency histogram: {error}"), ""))
 }
 
 /// Writes to one partition.
 struct Worker {
-    way: BrokerClient,
+    submit: BrokerClient,
     topic: String,
     partition: i32,
     acks: Acks,
@@ -345,7 +345,7 @@ impl Worker {
             let count = count.unwrap_or(u64::from(self.most));
             let records: Vec<Record> = (0..count).map(|at| self.record(sent + at)).collect();
             let batch = encode_batch(&records, self.codec.into(), None)?;
-            for (_, result) in self.way.produce(&self.topic, self.acks.into(), &[(self.partition, batch)]).await? {
+            for (_, result) in self.submit.produce(&self.topic, self.acks.into(), &[(self.partition, batch)]).await? {
                 result?;
             }
             let done = Instant::now();
@@ -371,7 +371,7 @@ mod tests {
 
     /// Time advances between two clock reads.
     #[test]
-    fn what_is_nearly_due_is_waited_for() {
+    fn sleeps_until_an_imminent_deadline() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         for nanos in (0..6_000).step_by(10) {
             let moment = Instant::now() + Duration::from_millis(2) + Duration::from_nanos(nanos);
@@ -381,10 +381,13 @@ mod tests {
     }
 
     #[test]
-    fn long_waits_are_told_as_long_as_they_were() {
+    fn long_latencies_are_recorded_in_full() {
         let mut latencies = histogram().unwrap();
         [1, 5_000_000, u64::MAX].into_iter().for_each(|micros| latencies.saturating_record(micros));
-        let told = [0.3, 0.6, 1.0].map(|part| latencies.value_at_quantile(part) as f64 / MICROS / 1000.0);
-        assert!(told[0] < 0.001 && (told[1] - 5.0).abs() < 0.01 && (told[2] - 3600.0).abs() < 4.0, "{told:?}");
+        let reported = [0.3, 0.6, 1.0].map(|part| latencies.value_at_quantile(part) as f64 / MICROS / 1000.0);
+        assert!(
+            reported[0] < 0.001 && (reported[1] - 5.0).abs() < 0.01 && (reported[2] - 3600.0).abs() < 4.0,
+            "{reported:?}"
+        );
     }
 }

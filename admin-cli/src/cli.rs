@@ -2,8 +2,8 @@
 
 use clap::{ArgMatches, Args, CommandFactory, Parser};
 
-use crate::command::{Cx, Definition, Noun, noun};
-use crate::connection::Access;
+use crate::command::{CommandGroup, Cx, Definition, command_group};
+use crate::connection::ConnectionOptions;
 use crate::error::Exit;
 use crate::output::{Format, Output};
 use crate::{
@@ -18,16 +18,16 @@ const HEADING: &str = "Output";
 #[command(name = "millrace", version, about, after_help = after_help(), max_term_width = 120)]
 pub struct Cli {
     #[command(flatten)]
-    access: Access,
+    access: ConnectionOptions,
     #[command(flatten)]
-    show: Show,
+    show: OutputOptions,
     #[command(subcommand)]
     pub command: Command,
 }
 
 /// Output options.
 #[derive(Debug, Clone, Copy, Args)]
-struct Show {
+struct OutputOptions {
     /// Output format; json and yaml are stable across versions
     #[arg(long, short, global = true, help_heading = HEADING, value_name = "FORMAT", value_enum, default_value_t)]
     output: Format,
@@ -37,7 +37,7 @@ struct Show {
     no_color: bool,
 }
 
-noun! {
+command_group! {
     /// The top-level commands.
     Command {
         Produce(produce::Produce),
@@ -48,7 +48,7 @@ noun! {
         Completion(completion::Completion),
         Reference(reference::Reference),
     }
-    nouns {
+    groups {
         Topic(topic::Topic),
         Group(group::Group),
         Config(config::Config),
@@ -92,11 +92,11 @@ mod tests {
     }
 
     /// Collects the paths of all subcommands below `command`.
-    fn verbs(command: &clap::Command, before: &[String], found: &mut Vec<Vec<String>>) {
+    fn subcommands(command: &clap::Command, before: &[String], found: &mut Vec<Vec<String>>) {
         for inner in command.get_subcommands() {
             let words = [before, &[inner.get_name().to_owned()]].concat();
             if inner.has_subcommands() {
-                verbs(inner, &words, found);
+                subcommands(inner, &words, found);
             } else {
                 assert!(inner.get_about().is_some(), "{words:?} has no help");
                 found.push(words);
@@ -105,29 +105,29 @@ mod tests {
     }
 
     /// Read-only subcommands.
-    const LOOK: &str = "list describe explain get diff test plan status history brokers controllers features log-dirs \
+    const READ_ONLY: &str = "list describe explain get diff test plan status history brokers controllers features log-dirs \
                         doctor api-versions completion reference verify dump";
 
     #[test]
-    fn every_change_can_be_tried() {
+    fn every_change_has_a_dry_run() {
         let (cli, mut found) = (Cli::command(), Vec::new());
-        verbs(&cli, &[], &mut found);
+        subcommands(&cli, &[], &mut found);
         for words in found {
-            let verb = words.iter().fold(&cli, |command, word| command.find_subcommand(word).unwrap());
-            let changes = !LOOK.split(' ').any(|name| name == verb.get_name());
-            assert_eq!(verb.get_arguments().any(|arg| arg.get_id() == "dry_run"), changes, "{words:?}");
+            let subcommand = words.iter().fold(&cli, |command, word| command.find_subcommand(word).unwrap());
+            let changes = !READ_ONLY.split(' ').any(|name| name == subcommand.get_name());
+            assert_eq!(subcommand.get_arguments().any(|arg| arg.get_id() == "dry_run"), changes, "{words:?}");
         }
     }
 
     #[test]
-    fn every_verb_has_an_example_with_its_words() {
+    fn every_subcommand_has_its_own_example() {
         let mut found = Vec::new();
-        verbs(&Cli::command(), &[], &mut found);
+        subcommands(&Cli::command(), &[], &mut found);
         let examples = Command::examples();
         found.sort();
-        let mut told: Vec<_> = examples.iter().map(|(words, _)| words.clone()).collect();
-        told.sort();
-        assert_eq!(found, told);
+        let mut reported: Vec<_> = examples.iter().map(|(words, _)| words.clone()).collect();
+        reported.sort();
+        assert_eq!(found, reported);
         for (words, examples) in examples {
             assert!(!examples.is_empty(), "{words:?} has no example");
             let typed = format!("millrace {}", words.join(" "));

@@ -3,7 +3,7 @@
 use clap::Args;
 use clap_complete::Shell;
 
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Silent, print};
 
@@ -13,8 +13,8 @@ pub struct Completion {
     shell: Shell,
 }
 
-impl Verb for Completion {
-    type Answer = Silent;
+impl Subcommand for Completion {
+    type Output = Silent;
 
     const EXAMPLES: &'static [Example] = &[
         example("source <(millrace completion bash)"),

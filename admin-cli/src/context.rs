@@ -4,13 +4,13 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::admin::configs::setting;
-use crate::command::{Cx, Example, Verb, example, noun};
+use crate::command::{Cx, Example, Subcommand, command_group, example};
 use crate::connection::{Contexts, absolute, unknown_context};
 use crate::error::Error;
-use crate::output::{Answer, Columns, Page, Row};
-use crate::terminal::{Consent, DryRun};
+use crate::output::{Columns, Page, Render, Row};
+use crate::terminal::{Confirmation, DryRun};
 
-noun! {
+command_group! {
     /// Save connection settings and credentials of clusters under a name.
     ///
     /// Contexts are stored in millrace/contexts.yaml under $XDG_CONFIG_HOME or ~/.config, readable only by you.
@@ -25,13 +25,13 @@ pub struct Done {
     /// Whether it is the default context afterwards.
     current: bool,
     #[serde(skip)]
-    told: String,
+    reported: String,
 }
 
-impl Answer for Done {
+impl Render for Done {
     fn page(&self, page: &mut Page) {
         let is = if self.dry_run { "would be" } else { "is" };
-        page.say(format_args!("context {} {is} {}", self.name, self.told));
+        page.line(format_args!("context {} {is} {}", self.name, self.reported));
     }
 
     fn names(&self) -> Vec<String> {
@@ -40,11 +40,11 @@ impl Answer for Done {
 }
 
 /// Saves the contexts, except in a dry run.
-fn settle(contexts: &Contexts, only: DryRun, (name, current, told): (String, bool, String)) -> Result<Done, Error> {
+fn settle(contexts: &Contexts, only: DryRun, (name, current, reported): (String, bool, String)) -> Result<Done, Error> {
     if !only.dry_run {
         contexts.write()?;
     }
-    Ok(Done { name, dry_run: only.dry_run, current, told })
+    Ok(Done { name, dry_run: only.dry_run, current, reported })
 }
 
 /// Save a cluster's address and the settings of --command-config as a context.
@@ -62,8 +62,8 @@ pub struct Add {
     only: DryRun,
 }
 
-impl Verb for Add {
-    type Answer = Done;
+impl Subcommand for Add {
+    type Output = Done;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace context add test --bootstrap-server localhost:9092"),
@@ -86,11 +86,11 @@ impl Verb for Add {
         }
         contexts.contexts.insert(self.name.clone(), properties);
         let current = contexts.current.get_or_insert_with(|| self.name.clone()) == &self.name;
-        let told = match current {
+        let reported = match current {
             true => "in use".to_owned(),
             false => format!("there; `millrace context use {}` chooses it", self.name),
         };
-        settle(&contexts, self.only, (self.name, current, told))
+        settle(&contexts, self.only, (self.name, current, reported))
     }
 }
 
@@ -102,8 +102,8 @@ pub struct Use {
     only: DryRun,
 }
 
-impl Verb for Use {
-    type Answer = Done;
+impl Subcommand for Use {
+    type Output = Done;
 
     const EXAMPLES: &'static [Example] =
         &[example("millrace context use prod").given(&["millrace context add prod -b localhost:9092"])];
@@ -114,12 +114,12 @@ impl Verb for Use {
             return Err(unknown_context(&self.name));
         }
         let others = ["MILLRACE_BOOTSTRAP_SERVER", "MILLRACE_COMMAND_CONFIG", "MILLRACE_CONTEXT"];
-        let told = match others.iter().find(|variable| std::env::var_os(variable).is_some()) {
+        let reported = match others.iter().find(|variable| std::env::var_os(variable).is_some()) {
             Some(variable) => format!("in use, as soon as {variable} is not set"),
             None => "in use".to_owned(),
         };
         contexts.current = Some(self.name.clone());
-        settle(&contexts, self.only, (self.name, true, told))
+        settle(&contexts, self.only, (self.name, true, reported))
     }
 }
 
@@ -128,13 +128,13 @@ impl Verb for Use {
 pub struct Remove {
     name: String,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
     only: DryRun,
 }
 
-impl Verb for Remove {
-    type Answer = Done;
+impl Subcommand for Remove {
+    type Output = Done;
 
     const EXAMPLES: &'static [Example] =
         &[example("millrace context remove prod --yes").given(&["millrace context add prod -b localhost:9092"])];
@@ -145,7 +145,8 @@ impl Verb for Remove {
             return Err(unknown_context(&self.name));
         }
         if !self.only.dry_run {
-            self.consent.ask(&format!("The settings and credentials of context {} will be deleted.", self.name))?;
+            self.confirmation
+                .ask(&format!("The settings and credentials of context {} will be deleted.", self.name))?;
         }
         contexts.current = contexts.current.filter(|current| *current != self.name);
         settle(&contexts, self.only, (self.name, false, "forgotten".to_owned()))
@@ -180,8 +181,8 @@ impl Row for Listed {
     }
 }
 
-impl Verb for List {
-    type Answer = Vec<Listed>;
+impl Subcommand for List {
+    type Output = Vec<Listed>;
 
     const EXAMPLES: &'static [Example] = &[example("millrace context list")];
 

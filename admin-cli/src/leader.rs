@@ -9,12 +9,12 @@ use serde::Serialize;
 
 use crate::admin::dry_run;
 use crate::admin::elections::elect;
-use crate::command::{Cx, Example, Verb, example, noun};
+use crate::command::{Cx, Example, Subcommand, command_group, example};
 use crate::error::{Error, check};
-use crate::output::{Answer, Page};
-use crate::terminal::{Consent, DryRun};
+use crate::output::{Page, Render};
+use crate::terminal::{Confirmation, DryRun};
 
-noun! {
+command_group! {
     /// Elect partition leaders.
     Leader { Elect(Elect) }
 }
@@ -28,7 +28,7 @@ pub struct Elect {
     #[arg(long, requires = "topics")]
     unclean: bool,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
     only: DryRun,
 }
@@ -48,13 +48,13 @@ struct Partition {
     partition: i32,
 }
 
-impl Answer for Elected {
+impl Render for Elected {
     fn page(&self, page: &mut Page) {
         if self.partitions.is_empty() && self.refused == 0 {
-            page.say("every partition is led as it should be");
+            page.line("every partition is led as it should be");
         }
         let would = if self.dry_run { "would have" } else { "has" };
-        self.names().iter().for_each(|name| page.say(format_args!("partition {name} {would} a new leader")));
+        self.names().iter().for_each(|name| page.line(format_args!("partition {name} {would} a new leader")));
     }
 
     fn names(&self) -> Vec<String> {
@@ -62,8 +62,8 @@ impl Answer for Elected {
     }
 }
 
-impl Verb for Elect {
-    type Answer = Elected;
+impl Subcommand for Elect {
+    type Output = Elected;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace leader elect"),
@@ -73,24 +73,24 @@ impl Verb for Elect {
     async fn run(self, cx: &mut Cx) -> Result<Elected, Error> {
         let client = cx.cluster().await?;
         let dry_run = self.only.dry_run;
-        let answer = match dry_run {
+        let response = match dry_run {
             true => dry_run::elect(client, self.unclean, &self.topics).await?,
             false => self.hold(client).await?,
         };
         let mut elected = Elected { dry_run, partitions: Vec::new(), refused: 0 };
-        for topic in &answer.replica_election_results {
-            for told in &topic.partition_result {
-                if told.error_code == ErrorCode::ElectionNotNeeded.code() {
+        for topic in &response.replica_election_results {
+            for reported in &topic.partition_result {
+                if reported.error_code == ErrorCode::ElectionNotNeeded.code() {
                     continue;
                 }
-                let subject = format!("partition {}-{}", &**topic.topic, told.partition_id);
-                match check(&subject, told.error_code, told.error_message.as_deref()) {
+                let subject = format!("partition {}-{}", &**topic.topic, reported.partition_id);
+                match check(&subject, reported.error_code, reported.error_message.as_deref()) {
                     Ok(()) => elected
                         .partitions
-                        .push(Partition { topic: topic.topic.to_string(), partition: told.partition_id }),
+                        .push(Partition { topic: topic.topic.to_string(), partition: reported.partition_id }),
                     Err(error) => {
                         elected.refused += 1;
-                        cx.complain(&error);
+                        cx.report_error(&error);
                     }
                 }
             }
@@ -103,7 +103,7 @@ impl Elect {
     async fn hold(&self, client: &Client) -> Result<ElectLeadersResponse, Error> {
         if self.unclean {
             let topics = self.topics.join(", ");
-            self.consent.ask(&format!(
+            self.confirmation.ask(&format!(
                 "Partitions of {topics} without an up-to-date replica will lose acknowledged records."
             ))?;
         }

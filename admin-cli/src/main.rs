@@ -42,9 +42,9 @@ use std::process::ExitCode;
 use clap::{CommandFactory, FromArgMatches};
 
 use cli::Cli;
-use command::Noun;
+use command::CommandGroup;
 use error::{Error, Exit};
-use output::complain;
+use output::report_error;
 
 fn main() -> ExitCode {
     let typed: Vec<OsString> = std::env::args_os().collect();
@@ -68,13 +68,13 @@ fn run(typed: Vec<OsString>) -> Exit {
     let mut cx = cli.cx(&typed);
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return complain(&Error::failed(format!("failed to start: {error}"), "")),
+        Err(error) => return report_error(&Error::failed(format!("failed to start: {error}"), "")),
     };
     let interrupts = cx.interrupts();
     let outcome = runtime.block_on(async {
         tokio::select! {
             biased;
-            () = interrupts.unheard() => Err(Error::Interrupted),
+            () = interrupts.unhandled() => Err(Error::Interrupted),
             outcome = cli.command.run(&mut cx) => outcome,
         }
     });

@@ -8,17 +8,17 @@ use serde::Serialize;
 
 use crate::admin::elections::prefer;
 use crate::admin::operations::{exist, no_operations, operations};
-use crate::admin::placement::{Moving, Placed};
-use crate::admin::reassign::{begin, cancel, carry_out, moving};
+use crate::admin::placement::{Moving, Placement};
+use crate::admin::reassign::{begin, cancel, execute, moving};
 use crate::admin::{dry_run, throttle};
-use crate::command::{Cx, Example, Stage, Verb, example, noun};
+use crate::command::{Cx, Example, Stage, Subcommand, command_group, example};
 use crate::error::Error;
-use crate::operation::Way;
-use crate::output::{Answer, Page, Row, list};
-use crate::rebalance::{How, Pace, place};
+use crate::operation::SubmitOptions;
+use crate::output::{Page, Render, Row, list};
+use crate::rebalance::{ApplyOptions, ThrottleOptions, place};
 use crate::terminal::DryRun;
 
-noun! {
+command_group! {
     /// Reassign partition replicas.
     Reassign { Start(Start), Status(Status), Cancel(Cancel) }
 }
@@ -36,16 +36,16 @@ pub struct Start {
     #[arg(long, value_delimiter = ',', required = true)]
     replicas: Vec<i32>,
     #[command(flatten)]
-    pace: Pace,
+    pace: ThrottleOptions,
     #[command(flatten)]
-    way: Way,
+    submit: SubmitOptions,
 }
 
 /// The result of starting a reassignment.
 #[derive(Debug, Serialize)]
 pub struct Started {
     #[serde(flatten)]
-    placed: Placed,
+    placed: Placement,
     dry_run: bool,
     /// Whether the reassignment has completed.
     arrived: bool,
@@ -53,16 +53,16 @@ pub struct Started {
     operation: Option<i64>,
 }
 
-impl Answer for Started {
+impl Render for Started {
     fn page(&self, page: &mut Page) {
         let moves = match (self.dry_run, self.arrived) {
             (true, _) => "would move",
             (false, true) => "has moved",
             (false, false) => "moves",
         };
-        page.say(format_args!("partition {} {moves} to {}", self.placed.name(), list(&self.placed.replicas)));
+        page.line(format_args!("partition {} {moves} to {}", self.placed.name(), list(&self.placed.replicas)));
         if let Some(id) = self.operation {
-            page.say(format_args!("check its progress with `millrace operation describe {id}`"));
+            page.line(format_args!("check its progress with `millrace operation describe {id}`"));
         }
     }
 
@@ -71,36 +71,36 @@ impl Answer for Started {
     }
 }
 
-impl Verb for Start {
-    type Answer = Started;
+impl Subcommand for Start {
+    type Output = Started;
 
     const EXAMPLES: &'static [Example] = &[example("millrace reassign start orders 0 --replicas 2,3")
         .given(&["millrace topic create orders --partitions 1 --replication-factor 2"])
         .on(Stage::Cluster)];
 
     async fn run(self, cx: &mut Cx) -> Result<Started, Error> {
-        let wanted = Placed { topic: self.topic, partition: self.partition, replicas: self.replicas };
+        let wanted = Placement { topic: self.topic, partition: self.partition, replicas: self.replicas };
         let (these, rate) = (std::slice::from_ref(&wanted), self.pace.rate());
-        let (dry_run, leaves) = (self.way.only.dry_run, self.way.leaves());
+        let (dry_run, leaves) = (self.submit.only.dry_run, self.submit.leaves());
         let mut operation = None;
         if exist(cx.cluster().await?).await? {
-            operation = place(cx, these, How { at_once: 1 }, rate, self.way).await?.pop();
+            operation = place(cx, these, ApplyOptions { at_once: 1 }, rate, self.submit).await?.pop();
         } else if dry_run {
             dry_run::reassign(cx.cluster().await?, &wanted).await?;
-        } else if self.way.paused {
+        } else if self.submit.paused {
             return Err(no_operations());
         } else if leaves {
             begin(cx.cluster().await?, these).await?;
         } else {
-            by_hand(cx, &wanted, rate).await?;
+            run_from_client(cx, &wanted, rate).await?;
         }
         Ok(Started { placed: wanted, dry_run, arrived: !dry_run && !leaves, operation })
     }
 }
 
 /// Runs the reassignment from the client, for clusters without operations. Leaves other throttles unchanged.
-async fn by_hand(cx: &mut Cx, wanted: &Placed, rate: Option<u64>) -> Result<(), Error> {
-    cx.meanwhile(format!(
+async fn run_from_client(cx: &mut Cx, wanted: &Placement, rate: Option<u64>) -> Result<(), Error> {
+    cx.set_interrupt_message(format!(
         "The reassignment continues with its throttle. `millrace reassign status` shows it, `millrace \
              reassign cancel {}` reverts it, and `millrace rebalance cancel` removes the throttle.",
         wanted.topic
@@ -124,19 +124,19 @@ async fn by_hand(cx: &mut Cx, wanted: &Placed, rate: Option<u64>) -> Result<(), 
 }
 
 /// Reassigns this partition without waiting for others.
-async fn arrive(client: &Client, wanted: &Placed) -> Result<(), Error> {
+async fn arrive(client: &Client, wanted: &Placement) -> Result<(), Error> {
     begin(client, std::slice::from_ref(wanted)).await?;
     let mut under_way = moving(client).await?;
     under_way.retain(|moving| moving.topic == wanted.topic && moving.partition == wanted.partition);
-    carry_out(client, &[], 0, &under_way).await
+    execute(client, &[], 0, &under_way).await
 }
 
 /// List reassignments in progress.
 #[derive(Debug, Args)]
 pub struct Status {}
 
-impl Verb for Status {
-    type Answer = Vec<Moving>;
+impl Subcommand for Status {
+    type Output = Vec<Moving>;
 
     const EXAMPLES: &'static [Example] = &[example("millrace reassign status")];
 
@@ -162,15 +162,15 @@ pub struct Cancelled {
     operations: Vec<i64>,
 }
 
-impl Answer for Cancelled {
+impl Render for Cancelled {
     fn page(&self, page: &mut Page) {
         match (self.reassignments.len(), self.dry_run) {
-            (0, _) => page.say("no reassignment is under way"),
+            (0, _) => page.line("no reassignment is under way"),
             (_, true) => page.table(&self.reassignments),
-            (count, false) => page.say(format_args!("{count} reassignment(s) cancelled")),
+            (count, false) => page.line(format_args!("{count} reassignment(s) cancelled")),
         }
         for id in &self.operations {
-            page.say(format_args!("operation {id} has not finished; cancel it with `millrace operation cancel {id}`"));
+            page.line(format_args!("operation {id} has not finished; cancel it with `millrace operation cancel {id}`"));
         }
     }
 
@@ -179,8 +179,8 @@ impl Answer for Cancelled {
     }
 }
 
-impl Verb for Cancel {
-    type Answer = Cancelled;
+impl Subcommand for Cancel {
+    type Output = Cancelled;
 
     const EXAMPLES: &'static [Example] = &[example("millrace reassign cancel orders")];
 

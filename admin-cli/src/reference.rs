@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 use clap_complete::{Shell, generate_to};
 use serde::Serialize;
 
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Row, list};
 
@@ -41,8 +41,8 @@ impl Row for Entry {
     }
 }
 
-impl Verb for Reference {
-    type Answer = Vec<Entry>;
+impl Subcommand for Reference {
+    type Output = Vec<Entry>;
 
     const EXAMPLES: &'static [Example] = &[example("millrace reference --man man --completions completions")];
 
@@ -55,8 +55,8 @@ impl Verb for Reference {
                 |shell: &Shell| generate_to(*shell, &mut (cx.definition.command)(), "millrace", dir).map(|_| ());
             into(dir, |_| Shell::value_variants().iter().try_for_each(write))?;
         }
-        let verbs = (cx.definition.examples)().into_iter();
-        Ok(verbs.map(|(command, examples)| Entry { command, examples }).collect())
+        let subcommands = (cx.definition.examples)().into_iter();
+        Ok(subcommands.map(|(command, examples)| Entry { command, examples }).collect())
     }
 }
 

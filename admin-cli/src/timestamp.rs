@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_read_in_every_form() {
+    fn parses_every_time_format() {
         assert_eq!(read("1970-01-02T00:00:00.5Z", 0), Ok(86_400_500));
         assert_eq!(read("1970-01-02T01:00:00+01:00", 0), Ok(86_400_000));
         assert_eq!(read("@1234567890123", 0), Ok(1_234_567_890_123));

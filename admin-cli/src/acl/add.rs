@@ -3,8 +3,8 @@
 use clap::Args;
 use millrace_client::admin::acls::ALL_ACLS;
 
-use super::binding::{Changed, How, Operations, Resource, Rule, principal, rules};
-use crate::command::{Cx, Example, Verb, example};
+use super::binding::{AclOptions, Changed, Operations, Resource, Rule, principal, rules};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::terminal::DryRun;
 
@@ -22,13 +22,13 @@ pub struct Add {
     #[command(flatten)]
     resource: Resource,
     #[command(flatten)]
-    how: How,
+    options: AclOptions,
     #[command(flatten)]
     only: DryRun,
 }
 
-impl Verb for Add {
-    type Answer = Changed;
+impl Subcommand for Add {
+    type Output = Changed;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace acl add alice read,write topic orders"),
@@ -36,7 +36,7 @@ impl Verb for Add {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Changed, Error> {
-        let wanted = rules(&self.principal, &self.operations, &self.resource, &self.how)?;
+        let wanted = rules(&self.principal, &self.operations, &self.resource, &self.options)?;
         let client = cx.cluster().await?;
         let there = client.describe_acls(&ALL_ACLS).await?;
         let mut missing = wanted;
@@ -46,7 +46,7 @@ impl Verb for Add {
             let mut outcomes = client.create_acls(&missing).await?.into_iter();
             rules.retain(|_| match outcomes.next() {
                 Some(Err(error)) => {
-                    cx.complain(&error.into());
+                    cx.report_error(&error.into());
                     false
                 }
                 Some(Ok(())) | None => true,

@@ -6,7 +6,7 @@ use millrace_security::Principal;
 use serde::Serialize;
 
 use crate::error::Error;
-use crate::output::{Answer, Cell, Columns, Page, Row};
+use crate::output::{Cell, Columns, Page, Render, Row};
 
 /// An ACL in the output, using Kafka's terms in `snake_case`.
 #[derive(Debug, Clone, Serialize)]
@@ -68,10 +68,10 @@ pub struct Changed {
     pub done: &'static str,
 }
 
-impl Answer for Changed {
+impl Render for Changed {
     fn page(&self, page: &mut Page) {
         let would = if self.dry_run { "would be " } else { "" };
-        page.say(format_args!("{} access rule(s) {would}{}", self.rules.len(), self.done));
+        page.line(format_args!("{} access rule(s) {would}{}", self.rules.len(), self.done));
         if !self.rules.is_empty() {
             page.table(&self.rules);
         }
@@ -166,23 +166,28 @@ pub fn principal(text: &str) -> Result<String, String> {
 }
 
 /// Builds the ACLs that the arguments describe.
-pub fn rules(principal: &str, operations: &Operations, resource: &Resource, how: &How) -> Result<Vec<Acl>, Error> {
+pub fn rules(
+    principal: &str,
+    operations: &Operations,
+    resource: &Resource,
+    options: &AclOptions,
+) -> Result<Vec<Acl>, Error> {
     let name = resource.name()?;
     let one = |operation: &Operation| Acl {
         kind: resource.kind,
-        pattern: if how.prefixed { Pattern::Prefixed } else { Pattern::Literal },
+        pattern: if options.prefixed { Pattern::Prefixed } else { Pattern::Literal },
         name: name.clone(),
         principal: principal.to_owned(),
-        host: how.host.clone().unwrap_or_else(|| WILDCARD.to_owned()),
+        host: options.host.clone().unwrap_or_else(|| WILDCARD.to_owned()),
         operation: *operation,
-        permission: if how.deny { Permission::Deny } else { Permission::Allow },
+        permission: if options.deny { Permission::Deny } else { Permission::Allow },
     };
     Ok(operations.0.iter().map(one).collect())
 }
 
 /// Options that modify an ACL.
 #[derive(Debug, Clone, Args)]
-pub struct How {
+pub struct AclOptions {
     /// Deny instead of allow; a deny ACL overrides all allow ACLs
     #[arg(long)]
     deny: bool,
@@ -199,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_may_be_written_as_in_kafkas_documentation() {
+    fn accepts_kafkas_spellings() {
         for text in ["alter_configs", "AlterConfigs", "ALTER_CONFIGS", "alter-configs"] {
             assert_eq!(operation(text), Ok(Operation::AlterConfigs));
         }
@@ -210,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_alone_is_a_user() {
+    fn a_bare_name_is_a_user() {
         assert_eq!(principal("alice"), Ok("User:alice".to_owned()));
         assert_eq!(principal("User:CN=alice,O=x"), Ok("User:CN=alice,O=x".to_owned()));
     }

@@ -4,19 +4,19 @@ use clap::Args;
 use millrace_metadata::acl::{AclFilter, CLUSTER_NAME, Operation, PatternFilter, Permission, ResourceKind};
 
 use super::binding::{Rule, kind, operation, permission, principal};
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 
 /// List all ACLs, or those that match a resource.
 #[derive(Debug, Args)]
 pub struct List {
     #[command(flatten)]
-    which: Which,
+    which: AclFilterOptions,
 }
 
 /// ACL filter options.
 #[derive(Debug, Args)]
-pub struct Which {
+pub struct AclFilterOptions {
     /// Filter by resource type: topic, group, cluster, transactional_id, delegation_token or user
     #[arg(value_parser = kind)]
     kind: Option<ResourceKind>,
@@ -36,7 +36,7 @@ pub struct Which {
     permission: Option<Permission>,
 }
 
-impl Which {
+impl AclFilterOptions {
     /// Whether no filter is set.
     pub fn is_all(&self) -> bool {
         self.kind.is_none()
@@ -61,8 +61,8 @@ impl Which {
     }
 }
 
-impl Verb for List {
-    type Answer = Vec<Rule>;
+impl Subcommand for List {
+    type Output = Vec<Rule>;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace acl list"),

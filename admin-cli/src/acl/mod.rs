@@ -6,9 +6,9 @@ mod list;
 mod remove;
 mod test;
 
-use crate::command::noun;
+use crate::command::command_group;
 
-noun! {
+command_group! {
     /// List, add, remove and test ACLs.
     ///
     /// An ACL allows or denies a principal an operation on a resource. Deny overrides allow. Allowing read, write,

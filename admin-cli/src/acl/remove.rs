@@ -4,11 +4,11 @@ use clap::Args;
 use millrace_metadata::acl::{Acl, Pattern, PatternFilter};
 
 use super::binding::{Changed, Rule, pattern};
-use super::list::Which;
-use crate::command::{Cx, Example, Verb, example};
+use super::list::AclFilterOptions;
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::listed;
-use crate::terminal::{Consent, DryRun};
+use crate::terminal::{Confirmation, DryRun};
 
 /// Remove ACLs.
 ///
@@ -16,18 +16,18 @@ use crate::terminal::{Consent, DryRun};
 #[derive(Debug, Args)]
 pub struct Remove {
     #[command(flatten)]
-    which: Which,
+    which: AclFilterOptions,
     /// Filter by pattern type
     #[arg(long, value_parser = pattern)]
     pattern: Option<Pattern>,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
     only: DryRun,
 }
 
-impl Verb for Remove {
-    type Answer = Changed;
+impl Subcommand for Remove {
+    type Output = Changed;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace acl remove topic orders --principal alice --yes")
@@ -46,7 +46,7 @@ impl Verb for Remove {
         let pattern = self.pattern.map_or(PatternFilter::Any, PatternFilter::Only);
         let mut doomed = client.describe_acls(&self.which.filter(pattern)).await?;
         if !self.only.dry_run && !doomed.is_empty() {
-            self.consent.ask(&format!("These ACLs will be removed:{}", listed(doomed.iter().map(sentence))))?;
+            self.confirmation.ask(&format!("These ACLs will be removed:{}", listed(doomed.iter().map(sentence))))?;
             doomed = client.delete_acls(&doomed).await?;
         }
         let rules = doomed.iter().map(Rule::from).collect();

@@ -13,9 +13,9 @@ use serde::Serialize;
 
 use super::binding::{Resource, Rule, operation, principal, snake};
 use crate::admin::config_sources::{Setting, settings};
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Cell, Page, list};
+use crate::output::{Cell, Page, Render, list};
 
 const SUPER_USERS: &str = "super.users";
 const OPEN: &str = "allow.everyone.if.no.acl.found";
@@ -40,7 +40,7 @@ pub struct Test {
 
 /// The authorization decision.
 #[derive(Debug, Serialize)]
-pub struct Ruling {
+pub struct TestResult {
     principal: String,
     host: IpAddr,
     operation: String,
@@ -58,7 +58,7 @@ pub struct Ruling {
     hidden: Vec<&'static str>,
 }
 
-impl Answer for Ruling {
+impl Render for TestResult {
     fn page(&self, page: &mut Page) {
         let verdict = if self.allowed { Cell::good("allowed") } else { Cell::bad("denied") };
         let why = match self.decides {
@@ -71,7 +71,7 @@ impl Answer for Ruling {
             _ => "this rule denies it, whatever others allow",
         };
         let asked = format!("{} {} {} from {}", self.operation, self.kind, self.name, self.host);
-        page.facts([
+        page.fields([
             ("principal", self.principal.as_str().into()),
             ("asks to", asked.into()),
             ("verdict", verdict),
@@ -82,13 +82,13 @@ impl Answer for Ruling {
             page.table(std::slice::from_ref(rule));
         } else if !self.covering.is_empty() {
             page.gap();
-            page.say("Matching ACLs:");
+            page.line("Matching ACLs:");
             page.table(&self.covering);
         }
         if !self.hidden.is_empty() {
             page.gap();
             let hidden = list(&self.hidden).replace(',', " and ");
-            page.say(format_args!("The brokers do not report {hidden}, which may grant more access."));
+            page.line(format_args!("The brokers do not report {hidden}, which may grant more access."));
         }
     }
 
@@ -97,8 +97,8 @@ impl Answer for Ruling {
     }
 }
 
-impl Verb for Test {
-    type Answer = Ruling;
+impl Subcommand for Test {
+    type Output = TestResult;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace acl test alice read topic orders --host 10.0.0.7")
@@ -106,7 +106,7 @@ impl Verb for Test {
         example("millrace acl test User:ANONYMOUS create cluster -o name"),
     ];
 
-    async fn run(self, cx: &mut Cx) -> Result<Ruling, Error> {
+    async fn run(self, cx: &mut Cx) -> Result<TestResult, Error> {
         let name = self.resource.name()?;
         let client = cx.cluster().await?;
         let covering = AclFilter {
@@ -136,16 +136,16 @@ impl Verb for Test {
         authorizer.follow(&rules);
         let asker = Principal::read(&self.principal);
         let subject = Subject { principal: &asker, host: self.host, api: "" };
-        let judge = |kind, name: &str| {
+        let evaluate = |kind, name: &str| {
             authorizer.decide(subject, self.operation, kind, name, |grounds| {
-                let (decides, rule) = told(grounds);
+                let (decides, rule) = explanation(grounds);
                 (grounds.allow(), decides, rule)
             })
         };
-        let of_cluster = by_cluster.then(|| judge(acl::ResourceKind::Cluster, acl::CLUSTER_NAME));
+        let of_cluster = by_cluster.then(|| evaluate(acl::ResourceKind::Cluster, acl::CLUSTER_NAME));
         let verdict = of_cluster.filter(|(allowed, ..)| *allowed);
-        let (allowed, decides, rule) = verdict.unwrap_or_else(|| judge(self.resource.kind, &name));
-        Ok(Ruling {
+        let (allowed, decides, rule) = verdict.unwrap_or_else(|| evaluate(self.resource.kind, &name));
+        Ok(TestResult {
             principal: self.principal,
             host: self.host,
             operation: snake(self.operation.name()),
@@ -161,7 +161,7 @@ impl Verb for Test {
 }
 
 /// The reason as it appears in the output.
-fn told(grounds: Grounds<'_>) -> (&'static str, Option<Rule>) {
+fn explanation(grounds: Grounds<'_>) -> (&'static str, Option<Rule>) {
     match grounds {
         Grounds::Unguarded => ("no_authorizer", None),
         Grounds::SuperUser => ("super_user", None),
@@ -180,13 +180,13 @@ async fn policy(client: &Client) -> Result<(Policy, Vec<&'static str>), Error> {
     let id = client.brokers().await?;
     let id = id.first().map_or_else(String::new, |broker| broker.id.to_string());
     let broker = ConfigResource::new(ResourceKind::Broker, id);
-    let told = match settings(client, &broker, &[SUPER_USERS.to_owned(), OPEN.to_owned()]).await {
-        Ok(told) => told,
+    let explanation = match settings(client, &broker, &[SUPER_USERS.to_owned(), OPEN.to_owned()]).await {
+        Ok(explanation) => explanation,
         // The user may be allowed to describe ACLs but not configs.
         Err(Error::Refused { .. }) => return Ok((Policy::default(), vec![SUPER_USERS, OPEN])),
         Err(error) => return Err(error),
     };
-    let find = |key: &str| told.iter().find(|setting: &&Setting| setting.key == key);
+    let find = |key: &str| explanation.iter().find(|setting: &&Setting| setting.key == key);
     let known = |setting: &Setting| setting.value.clone().or_else(|| setting.synonyms.first()?.value.clone());
     let value = |key| find(key).and_then(known).unwrap_or_default();
     let hidden =

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::ValueEnum;
 use millrace_client::TopicPartition;
 
-use super::placement::{Placed, Racks, rack_mates};
+use super::placement::{Placement, Racks, rack_mates};
 
 /// A balancing goal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -32,8 +32,8 @@ const HELD: [Goal; 2] = [Goal::Disk, Goal::Replicas];
 type Load = [i64; HELD.len()];
 
 /// The cluster state to balance.
-pub struct Scene<'a> {
-    pub all: &'a [Placed],
+pub struct BalanceInput<'a> {
+    pub all: &'a [Placement],
     /// The size of one replica of each partition.
     pub bytes: &'a BTreeMap<TopicPartition, u64>,
     pub targets: &'a Racks,
@@ -42,15 +42,15 @@ pub struct Scene<'a> {
 }
 
 /// Returns the changed partitions with their new replicas.
-pub fn balance(scene: &Scene<'_>, goals: &[Goal]) -> Vec<Placed> {
-    let mut plan = Plan::new(scene, goals);
+pub fn balance(input: &BalanceInput<'_>, goals: &[Goal]) -> Vec<Placement> {
+    let mut plan = Plan::new(input, goals);
     if goals.contains(&Goal::Racks) {
         plan.spread_over_racks();
     }
     // Every move improves the balance. The bound stops slow convergence.
     for goal in 0..HELD.len() {
         plan.stuck.clear();
-        for _ in 0..scene.all.iter().map(|placed| placed.replicas.len()).sum() {
+        for _ in 0..input.all.iter().map(|placed| placed.replicas.len()).sum() {
             if !plan.move_one(goal) {
                 break;
             }
@@ -59,13 +59,13 @@ pub fn balance(scene: &Scene<'_>, goals: &[Goal]) -> Vec<Placed> {
     if goals.contains(&Goal::Leaders) {
         while plan.swap_one_leader() {}
     }
-    let changed = plan.now.into_iter().zip(scene.all).filter(|(now, before)| now != *before);
+    let changed = plan.now.into_iter().zip(input.all).filter(|(now, before)| now != *before);
     changed.map(|(now, _)| now).collect()
 }
 
 struct Plan<'a> {
-    scene: &'a Scene<'a>,
-    now: Vec<Placed>,
+    input: &'a BalanceInput<'a>,
+    now: Vec<Placement>,
     /// Load of one replica, by partition.
     weights: Vec<Load>,
     /// By broker.
@@ -75,21 +75,22 @@ struct Plan<'a> {
 }
 
 impl<'a> Plan<'a> {
-    fn new(scene: &'a Scene<'a>, goals: &[Goal]) -> Plan<'a> {
-        let size = |placed: &Placed| scene.bytes.get(&(placed.topic.clone(), placed.partition)).copied().unwrap_or(0);
+    fn new(input: &'a BalanceInput<'a>, goals: &[Goal]) -> Plan<'a> {
+        let size =
+            |placed: &Placement| input.bytes.get(&(placed.topic.clone(), placed.partition)).copied().unwrap_or(0);
         let share = |part: u64, of: u64| (i128::from(part) * i128::from(WHOLE) / i128::from(of.max(1))) as i64;
-        let replicas: usize = scene.all.iter().map(|placed| placed.replicas.len()).sum();
-        let bytes: u64 = scene.all.iter().map(|placed| size(placed) * placed.replicas.len() as u64).sum();
-        let weight = |placed: &Placed| {
+        let replicas: usize = input.all.iter().map(|placed| placed.replicas.len()).sum();
+        let bytes: u64 = input.all.iter().map(|placed| size(placed) * placed.replicas.len() as u64).sum();
+        let weight = |placed: &Placement| {
             let part = |goal, share| if goals.contains(&goal) { share } else { 0 };
             [part(Goal::Disk, share(size(placed), bytes)), part(Goal::Replicas, share(1, replicas as u64))]
         };
-        let weights: Vec<Load> = scene.all.iter().map(weight).collect();
-        let mut loads: BTreeMap<i32, Load> = scene.targets.keys().map(|id| (*id, Load::default())).collect();
-        for (placed, weight) in scene.all.iter().zip(&weights) {
+        let weights: Vec<Load> = input.all.iter().map(weight).collect();
+        let mut loads: BTreeMap<i32, Load> = input.targets.keys().map(|id| (*id, Load::default())).collect();
+        for (placed, weight) in input.all.iter().zip(&weights) {
             placed.replicas.iter().for_each(|id| add(loads.entry(*id).or_default(), weight, 1));
         }
-        Plan { scene, now: scene.all.to_vec(), weights, loads, stuck: BTreeSet::new() }
+        Plan { input, now: input.all.to_vec(), weights, loads, stuck: BTreeSet::new() }
     }
 
     fn replace(&mut self, at: usize, from: i32, to: i32) {
@@ -102,14 +103,14 @@ impl<'a> Plan<'a> {
 
     /// Eligible target brokers, least loaded first.
     fn takers(&self, load: impl Fn(&Load) -> i64) -> Vec<i32> {
-        let may = |id: &&i32| self.scene.only_to.is_none_or(|only| only == **id);
-        let mut takers: Vec<i32> = self.scene.targets.keys().filter(may).copied().collect();
+        let may = |id: &&i32| self.input.only_to.is_none_or(|only| only == **id);
+        let mut takers: Vec<i32> = self.input.targets.keys().filter(may).copied().collect();
         takers.sort_by_key(|id| (self.loads.get(id).map(&load), *id));
         takers
     }
 
     fn spread_over_racks(&mut self) {
-        let racks = self.scene.targets;
+        let racks = self.input.targets;
         for at in 0..self.now.len() {
             loop {
                 let replicas = &self.now[at].replicas;
@@ -154,7 +155,7 @@ impl<'a> Plan<'a> {
 
     /// Finds the partition whose move improves the balance most.
     fn fitting(&self, goal: usize, from: i32, to: i32) -> Option<usize> {
-        let racks = self.scene.targets;
+        let racks = self.input.targets;
         let load = |id: &i32| self.loads.get(id).copied().unwrap_or_default();
         let (much, little) = (load(&from), load(&to));
         let fits = |at: &usize| {
@@ -177,11 +178,11 @@ impl<'a> Plan<'a> {
 
     /// Changes one partition's preferred leader if that improves the balance. Copies no data.
     fn swap_one_leader(&mut self) -> bool {
-        let mut led: BTreeMap<i32, usize> = self.scene.targets.keys().map(|id| (*id, 0)).collect();
+        let mut led: BTreeMap<i32, usize> = self.input.targets.keys().map(|id| (*id, 0)).collect();
         self.now.iter().filter_map(|placed| placed.replicas.first()).for_each(|id| *led.entry(*id).or_default() += 1);
         let led_by = |id: &i32| led.get(id).copied().unwrap_or(0);
-        let may = |id: &i32| self.scene.targets.contains_key(id) && self.scene.only_to.is_none_or(|only| only == *id);
-        let gain = |placed: &Placed| {
+        let may = |id: &i32| self.input.targets.contains_key(id) && self.input.only_to.is_none_or(|only| only == *id);
+        let gain = |placed: &Placement| {
             let (leader, others) = placed.replicas.split_first()?;
             let other = others.iter().filter(|id| may(id)).min_by_key(|id| led_by(id))?;
             Some((led_by(leader).saturating_sub(led_by(other)), *other))
@@ -206,8 +207,8 @@ mod tests {
 
     const ALL: [Goal; 4] = [Goal::Racks, Goal::Disk, Goal::Replicas, Goal::Leaders];
 
-    fn placed(partition: i32, replicas: &[i32]) -> Placed {
-        Placed { topic: "t".into(), partition, replicas: replicas.to_vec() }
+    fn placed(partition: i32, replicas: &[i32]) -> Placement {
+        Placement { topic: "t".into(), partition, replicas: replicas.to_vec() }
     }
 
     fn racks(racks: &[(i32, &str)]) -> Racks {
@@ -215,10 +216,10 @@ mod tests {
     }
 
     /// The placement after applying the changes.
-    fn then(all: &[Placed], sizes: &[u64], targets: &Racks, only_to: Option<i32>) -> Vec<Vec<i32>> {
+    fn then(all: &[Placement], sizes: &[u64], targets: &Racks, only_to: Option<i32>) -> Vec<Vec<i32>> {
         let bytes = sizes.iter().enumerate().map(|(at, size)| (("t".to_owned(), at as i32), *size)).collect();
-        let changed = balance(&Scene { all, bytes: &bytes, targets, only_to }, &ALL);
-        let now = |before: &Placed| {
+        let changed = balance(&BalanceInput { all, bytes: &bytes, targets, only_to }, &ALL);
+        let now = |before: &Placement| {
             changed.iter().find(|now| now.partition == before.partition).unwrap_or(before).replicas.clone()
         };
         all.iter().map(now).collect()
@@ -230,18 +231,18 @@ mod tests {
 
     #[test]
     fn a_new_broker_gets_its_share_and_the_others_keep_the_rest() {
-        let all: Vec<Placed> = (0..9).map(|at| placed(at, &[1 + at % 2, 2 - at % 2])).collect();
+        let all: Vec<Placement> = (0..9).map(|at| placed(at, &[1 + at % 2, 2 - at % 2])).collect();
         let now = then(&all, &[10; 9], &racks(&[(1, ""), (2, ""), (3, "")]), None);
         assert_eq!([1, 2, 3].map(|id| count(&now, id)), [6, 6, 6], "{now:?}");
         let leads = [1, 2, 3].map(|id| now.iter().filter(|replicas| replicas[0] == id).count());
         assert_eq!(leads, [3, 3, 3], "{now:?}");
         // Balancing again changes nothing.
-        let all: Vec<Placed> = now.iter().enumerate().map(|(at, replicas)| placed(at as i32, replicas)).collect();
+        let all: Vec<Placement> = now.iter().enumerate().map(|(at, replicas)| placed(at as i32, replicas)).collect();
         assert_eq!(then(&all, &[10; 9], &racks(&[(1, ""), (2, ""), (3, "")]), None), now);
     }
 
     #[test]
-    fn no_rack_holds_what_another_could() {
+    fn replicas_are_spread_across_racks() {
         let all = [placed(0, &[1, 2]), placed(1, &[2, 1]), placed(2, &[3, 1])];
         let targets = racks(&[(1, "a"), (2, "a"), (3, "b"), (4, "b")]);
         let now = then(&all, &[1, 1, 1], &targets, None);
@@ -261,7 +262,7 @@ mod tests {
     #[test]
     fn small_partitions_do_not_make_up_for_a_large_one() {
         let on = |at: i32| [1 + at % 3, 1 + (at + 1) % 3];
-        let all: Vec<Placed> = (0..24).map(|at| placed(at, &on(at))).collect();
+        let all: Vec<Placement> = (0..24).map(|at| placed(at, &on(at))).collect();
         let mut sizes = vec![0; 24];
         sizes[0] = 1000;
         let now = then(&all, &sizes, &racks(&[(1, ""), (2, ""), (3, "")]), None);
@@ -269,8 +270,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_large_stays_where_small_ones_do_as_well() {
-        let all: Vec<Placed> = (0..12).map(|at| placed(at, &[1, 2])).collect();
+    fn prefers_moving_small_partitions() {
+        let all: Vec<Placement> = (0..12).map(|at| placed(at, &[1, 2])).collect();
         let mut sizes = vec![0; 12];
         sizes[11] = 1000;
         let now = then(&all, &sizes, &racks(&[(1, ""), (2, ""), (3, "")]), None);
@@ -279,8 +280,8 @@ mod tests {
     }
 
     #[test]
-    fn one_broker_alone_is_filled() {
-        let all: Vec<Placed> = (0..6).map(|at| placed(at, &[if at < 5 { 1 } else { 2 }])).collect();
+    fn only_to_limits_moves_to_one_broker() {
+        let all: Vec<Placement> = (0..6).map(|at| placed(at, &[if at < 5 { 1 } else { 2 }])).collect();
         let now = then(&all, &[1; 6], &racks(&[(1, ""), (2, ""), (3, "")]), Some(3));
         assert_eq!(count(&now, 2), 1, "{now:?}");
         assert_eq!(count(&now, 3), 2, "{now:?}");

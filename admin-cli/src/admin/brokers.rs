@@ -16,7 +16,7 @@ const FIRST_WITH_FENCED: i16 = 2;
 /// The bit of `AclOperation.ALTER` in a set of operations (KIP-430).
 const ALTER: i32 = 1 << 7;
 /// Marks authorized operations as not reported.
-const NOT_TOLD: i32 = i32::MIN;
+const NOT_REPORTED: i32 = i32::MIN;
 
 /// The cluster as reported by a broker.
 #[derive(Debug)]
@@ -86,26 +86,26 @@ pub async fn describe(client: &Client) -> Result<(DescribeClusterResponse, bool)
     let request = DescribeClusterRequest::default()
         .with_include_fenced_brokers(with_fenced)
         .with_include_cluster_authorized_operations(true);
-    let answer = connection.send(&request).await?;
-    check("cluster", answer.error_code, answer.error_message.as_deref())?;
-    Ok((answer, with_fenced))
+    let response = connection.send(&request).await?;
+    check("cluster", response.error_code, response.error_message.as_deref())?;
+    Ok((response, with_fenced))
 }
 
 /// Whether the user may alter the cluster. True if the cluster does not report it.
 pub fn may_alter(cluster: &DescribeClusterResponse) -> bool {
     let allowed = cluster.cluster_authorized_operations;
-    allowed == NOT_TOLD || allowed & ALTER != 0
+    allowed == NOT_REPORTED || allowed & ALTER != 0
 }
 
 pub async fn cluster(client: &Client) -> Result<Cluster, Error> {
-    let (answer, _) = describe(client).await?;
+    let (response, _) = describe(client).await?;
     let (metadata, drained) = (client.metadata(None).await?, drained(client).await?);
     let (mut leaders, mut replicas) = (BTreeMap::<i32, usize>::new(), BTreeMap::<i32, usize>::new());
     for partition in metadata.topics.iter().flat_map(|topic| &topic.partitions) {
         *leaders.entry(partition.leader_id.0).or_default() += 1;
         partition.replica_nodes.iter().for_each(|id| *replicas.entry(id.0).or_default() += 1);
     }
-    let brokers = answer.brokers.iter().map(|broker| Registered {
+    let brokers = response.brokers.iter().map(|broker| Registered {
         id: broker.broker_id.0,
         host: broker.host.to_string(),
         port: broker.port,
@@ -117,5 +117,5 @@ pub async fn cluster(client: &Client) -> Result<Cluster, Error> {
     });
     let mut brokers: Vec<Registered> = brokers.collect();
     brokers.sort_by_key(|broker| broker.id);
-    Ok(Cluster { id: answer.cluster_id.to_string(), controller: answer.controller_id.0, brokers, metadata })
+    Ok(Cluster { id: response.cluster_id.to_string(), controller: response.controller_id.0, brokers, metadata })
 }

@@ -7,7 +7,7 @@ use super::config_sources::definition;
 use crate::error::Error;
 
 /// Suggests a similar setting. `None` if the name is valid or nothing is similar.
-pub fn meant(kind: ResourceKind, key: &str) -> Option<String> {
+pub fn suggestion(kind: ResourceKind, key: &str) -> Option<String> {
     if definition(kind, key).is_some() {
         return None;
     }
@@ -28,14 +28,14 @@ pub fn meant(kind: ResourceKind, key: &str) -> Option<String> {
 }
 
 /// Adds a remedy to the error if one of the settings is recognizably wrong.
-pub fn advised(error: Error, kind: ResourceKind, settings: &[(String, String)]) -> Error {
+pub fn with_hint(error: Error, kind: ResourceKind, settings: &[(String, String)]) -> Error {
     let Error::Refused { code: ErrorCode::InvalidConfig | ErrorCode::InvalidRequest, message, .. } = &error else {
         return error;
     };
     let mut named = settings.iter().filter(|(key, _)| message.contains(key));
     let remedy = named.find_map(|(key, value)| match definition(kind, key) {
         Some(def) => check_value(def, value).is_err().then(|| format!("{key}: {}", def.doc)),
-        None => meant(kind, key),
+        None => suggestion(kind, key),
     });
     match remedy {
         Some(remedy) => Error::failed(error.what(), remedy),

@@ -107,8 +107,8 @@ impl Setting {
         if self.source == Source::DefaultConfig {
             return self.value.clone();
         }
-        let told = self.synonyms.iter().find(|synonym| synonym.source == Source::DefaultConfig);
-        match told {
+        let reported = self.synonyms.iter().find(|synonym| synonym.source == Source::DefaultConfig);
+        match reported {
             Some(synonym) => self.converted(kind, synonym),
             None => definition(kind, &self.key).and_then(|def| def.default).map(str::to_owned),
         }
@@ -207,13 +207,14 @@ async fn trace(client: &Client, found: &mut [Setting]) -> Result<(), Error> {
     let names: Vec<String> = names.map(|(name, _)| (*name).to_owned()).collect();
     let brokers = if names.is_empty() { Vec::new() } else { client.brokers().await? };
     let Some(broker) = brokers.first() else { return Ok(()) };
-    let told = match describe(client, &ConfigResource::new(ResourceKind::Broker, broker.id.to_string()), &names).await {
-        Ok(told) => told,
-        // The user may be allowed to describe topics but not brokers.
-        Err(Error::Refused { .. }) => return Ok(()),
-        Err(error) => return Err(error),
-    };
-    untold.into_iter().for_each(|setting| setting.inherit(&told));
+    let reported =
+        match describe(client, &ConfigResource::new(ResourceKind::Broker, broker.id.to_string()), &names).await {
+            Ok(reported) => reported,
+            // The user may be allowed to describe topics but not brokers.
+            Err(Error::Refused { .. }) => return Ok(()),
+            Err(error) => return Err(error),
+        };
+    untold.into_iter().for_each(|setting| setting.inherit(&reported));
     Ok(())
 }
 
@@ -226,12 +227,12 @@ async fn describe(client: &Client, of: &ConfigResource, keys: &[String]) -> Resu
         .with_resources(vec![resource])
         .with_include_synonyms(true)
         .with_include_documentation(true);
-    let answer = match home(client, of.kind, &of.name).await? {
+    let response = match home(client, of.kind, &of.name).await? {
         Some(broker) => client.broker(&broker).send(&request).await?,
         None => client.send(&request).await?,
     };
     let mut found: Vec<Setting> = Vec::new();
-    for result in &answer.results {
+    for result in &response.results {
         check(&subject(of), result.error_code, result.error_message.as_deref())?;
         found.extend(result.configs.iter().map(Setting::from));
     }
@@ -252,7 +253,7 @@ pub fn subject(of: &ConfigResource) -> String {
 }
 
 impl From<&DescribeConfigsResourceResult> for Setting {
-    fn from(told: &DescribeConfigsResourceResult) -> Setting {
+    fn from(reported: &DescribeConfigsResourceResult) -> Setting {
         let synonym = |synonym: &DescribeConfigsSynonym| {
             let origin = SettingOrigin::among(&synonym.unknown_tagged_fields).unwrap_or_default();
             Synonym {
@@ -263,13 +264,13 @@ impl From<&DescribeConfigsResourceResult> for Setting {
             }
         };
         Setting {
-            key: told.name.to_string(),
-            value: told.value.as_ref().map(ToString::to_string),
-            source: Source::from_code(told.config_source),
-            read_only: told.read_only,
-            sensitive: told.is_sensitive,
-            synonyms: told.synonyms.iter().map(synonym).collect(),
-            documentation: told.documentation.as_ref().map(ToString::to_string).filter(|text| !text.is_empty()),
+            key: reported.name.to_string(),
+            value: reported.value.as_ref().map(ToString::to_string),
+            source: Source::from_code(reported.config_source),
+            read_only: reported.read_only,
+            sensitive: reported.is_sensitive,
+            synonyms: reported.synonyms.iter().map(synonym).collect(),
+            documentation: reported.documentation.as_ref().map(ToString::to_string).filter(|text| !text.is_empty()),
         }
     }
 }
@@ -297,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn topics_inherit_what_is_set_under_a_weaker_name() {
+    fn topics_inherit_lower_precedence_synonyms() {
         let synonym = |key: &str, value: &str, source| Synonym {
             key: key.to_owned(),
             value: Some(value.to_owned()),
@@ -322,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn hours_of_the_broker_are_milliseconds_of_the_topic() {
+    fn broker_hours_convert_to_topic_milliseconds() {
         let own = ("retention.ms", "5000", Source::DynamicTopicConfig);
         let setting = retention(&[
             own,

@@ -9,7 +9,7 @@ use millrace_wire::kp::messages::describe_configs_request::DescribeConfigsResour
 use millrace_wire::kp::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use millrace_wire::kp::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 
-use super::config_hints::advised;
+use super::config_hints::with_hint;
 use super::config_sources::{home, may_have};
 use crate::error::{Error, check};
 
@@ -22,7 +22,7 @@ const SOURCE_TOPIC: i8 = 1;
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 /// Poll interval while waiting for brokers to apply a change.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Values by name; `None` if sensitive.
 pub type Values = BTreeMap<String, Option<String>>;
@@ -52,9 +52,9 @@ pub async fn of_topics<'a>(
             .with_configuration_keys(None)
     });
     let request = DescribeConfigsRequest::default().with_resources(resources.collect());
-    let answer = client.send(&request).await?;
+    let response = client.send(&request).await?;
     let mut settings: BTreeMap<String, Values> = BTreeMap::new();
-    for result in &answer.results {
+    for result in &response.results {
         let topic = result.resource_name.to_string();
         check(&format!("settings of topic {topic}"), result.error_code, result.error_message.as_deref())?;
         let own = result.configs.iter().filter(|config| config.config_source == SOURCE_TOPIC);
@@ -68,7 +68,7 @@ pub async fn of_topics<'a>(
 ///
 /// # Errors
 /// If a broker does not within the client's timeout.
-pub async fn heard(client: &Client, topic: &str, (name, value): &(String, String)) -> Result<(), Error> {
+pub async fn wait_until_applied(client: &Client, topic: &str, (name, value): &(String, String)) -> Result<(), Error> {
     let begun = Instant::now();
     for broker in client.brokers().await? {
         while client.topic_config_at(&broker, topic, name).await?.as_ref() != Some(value) {
@@ -76,7 +76,7 @@ pub async fn heard(client: &Client, topic: &str, (name, value): &(String, String
                 let what = format!("broker {} has not applied the change to topic {topic}: {name}={value}", broker.id);
                 return Err(Error::failed(what, "Run `millrace doctor` to find the cause."));
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
     Ok(())
@@ -109,15 +109,15 @@ pub async fn alter(client: &Client, (kind, name): (i8, &str), changes: &Changes,
         Some(kind) => home(client, kind, name).await?,
         None => None,
     };
-    let answer = match home {
+    let response = match home {
         Some(broker) => client.mutate_at(&broker, &request).await?,
         None => client.mutate(&request).await?,
     };
-    for result in &answer.responses {
+    for result in &response.responses {
         let of = if name.is_empty() { "the cluster" } else { name };
         let checked = check(&format!("settings of {of}"), result.error_code, result.error_message.as_deref());
         checked.map_err(|error| match ResourceKind::from_code(kind) {
-            Some(kind) => advised(error, kind, &changes.set),
+            Some(kind) => with_hint(error, kind, &changes.set),
             None => error,
         })?;
     }

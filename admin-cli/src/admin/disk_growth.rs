@@ -14,7 +14,7 @@ const HOUR_MS: i64 = 60 * 60 * 1000;
 /// The window over which growth is measured.
 const WINDOW_MS: i64 = 24 * HOUR_MS;
 /// A shorter write history is too little for a forecast.
-const LEAST_MS: i64 = HOUR_MS;
+const MIN_HISTORY_MS: i64 = HOUR_MS;
 const MILLION: i128 = 1_000_000;
 
 /// Each partition's hourly growth, in parts per million of its size. Omits partitions that retention keeps at a steady
@@ -22,7 +22,7 @@ const MILLION: i128 = 1_000_000;
 pub struct Growth(BTreeMap<TopicPartition, i64>);
 
 /// The measurements of one partition.
-struct Seen {
+struct Sample {
     begin: i64,
     end: i64,
     /// The first offset written within the window, and its time.
@@ -32,7 +32,7 @@ struct Seen {
 
 impl Growth {
     /// Queries the partition leaders. Partitions without a leader are skipped.
-    pub async fn look(client: &Client, metadata: &MetadataResponse, brokers: &[Broker]) -> Result<Growth, Error> {
+    pub async fn fetch(client: &Client, metadata: &MetadataResponse, brokers: &[Broker]) -> Result<Growth, Error> {
         let now = now_ms();
         let led = led_by(brokers, metadata);
         let begins = client.list_offsets(&led, |_, _| true, EARLIEST).await?;
@@ -48,7 +48,7 @@ impl Growth {
             of.get(topic).and_then(|value| value.parse().ok()).filter(|limit: &i64| *limit >= 0)
         };
         let gain = |(key, (offset, time)): (TopicPartition, (i64, i64))| {
-            let seen = Seen { begin: *begins.get(&key)?, end: *ends.get(&key)?, offset, took_ms: now - time };
+            let seen = Sample { begin: *begins.get(&key)?, end: *ends.get(&key)?, offset, took_ms: now - time };
             let age_ms = oldest.get(&key).map_or(0, |(_, time)| now - time);
             let steady = seen.begin > 0 && is_steady(age_ms, limit(&keeps, &key.0), limit(&largest, &key.0));
             let gain = seen.gain().filter(|_| !steady)?;
@@ -91,9 +91,9 @@ fn is_steady(age_ms: i64, retention_ms: Option<i64>, retention_bytes: Option<i64
     retention_bytes.is_some() || retention_ms.is_some_and(|limit| age_ms >= limit - limit / 10)
 }
 
-impl Seen {
+impl Sample {
     fn gain(&self) -> Option<i64> {
-        let grows = self.offset >= 0 && self.end > self.begin && self.took_ms >= LEAST_MS;
+        let grows = self.offset >= 0 && self.end > self.begin && self.took_ms >= MIN_HISTORY_MS;
         let written = i128::from(self.end - self.offset) * MILLION * i128::from(HOUR_MS);
         grows.then(|| (written / i128::from(self.took_ms) / i128::from(self.end - self.begin)) as i64)
     }
@@ -104,12 +104,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_day_tells_how_fast_a_partition_grows() {
-        let gain = |begin, end, offset, took_ms| Seen { begin, end, offset, took_ms }.gain();
+    fn growth_is_estimated_from_the_last_day() {
+        let gain = |begin, end, offset, took_ms| Sample { begin, end, offset, took_ms }.gain();
         // Half of the records were written within five hours.
         assert_eq!(gain(0, 1000, 500, 5 * HOUR_MS), Some(100_000));
         assert_eq!(gain(1000, 2000, 1500, 5 * HOUR_MS), Some(100_000));
-        assert_eq!(gain(0, 1000, 500, LEAST_MS - 1), None);
+        assert_eq!(gain(0, 1000, 500, MIN_HISTORY_MS - 1), None);
         assert_eq!(gain(0, 0, -1, 5 * HOUR_MS), None);
     }
 

@@ -10,27 +10,27 @@ use millrace_wire::kp::messages::metadata_response::{MetadataResponsePartition, 
 use millrace_wire::kp::messages::{BrokerId, DescribeClusterResponse, ElectLeadersResponse};
 
 use super::brokers::{describe, may_alter};
-use super::placement::Placed;
+use super::placement::Placement;
 use crate::error::{Error, check};
 
 /// The cluster state that a change is validated against.
-pub struct Grounds {
+pub struct Preflight {
     cluster: DescribeClusterResponse,
     /// Whether the broker list includes fenced brokers.
     is_whole: bool,
 }
 
-impl Grounds {
+impl Preflight {
     /// Fetches the cluster state.
     ///
     /// # Errors
     /// The authorization error for `subject` if the user may not alter the cluster.
-    pub async fn ask(client: &Client, subject: &str) -> Result<Grounds, Error> {
+    pub async fn ask(client: &Client, subject: &str) -> Result<Preflight, Error> {
         let (cluster, is_whole) = describe(client).await?;
         if !may_alter(&cluster) {
             check(subject, ErrorCode::ClusterAuthorizationFailed.code(), None)?;
         }
-        Ok(Grounds { cluster, is_whole })
+        Ok(Preflight { cluster, is_whole })
     }
 
     /// Whether the broker is registered, live or fenced. True if the cluster does not report it.
@@ -43,8 +43,8 @@ impl Grounds {
 ///
 /// # Errors
 /// The error that the real request would return.
-pub async fn reassign(client: &Client, wanted: &Placed) -> Result<(), Error> {
-    let grounds = Grounds::ask(client, "reassignments").await?;
+pub async fn reassign(client: &Client, wanted: &Placement) -> Result<(), Error> {
+    let preflight = Preflight::ask(client, "reassignments").await?;
     let metadata = client.topics(std::slice::from_ref(&wanted.topic)).await?;
     let subject = format!("partition {}-{}", wanted.topic, wanted.partition);
     let mut partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
@@ -53,7 +53,7 @@ pub async fn reassign(client: &Client, wanted: &Placed) -> Result<(), Error> {
     }
     let mut named = BTreeSet::new();
     for id in &wanted.replicas {
-        let why = match (grounds.knows(*id), named.insert(id)) {
+        let why = match (preflight.knows(*id), named.insert(id)) {
             (true, true) => continue,
             (false, _) => format!("broker {id} is not registered"),
             (true, false) => format!("broker {id} is listed more than once"),
@@ -68,7 +68,7 @@ pub async fn reassign(client: &Client, wanted: &Placed) -> Result<(), Error> {
 /// # Errors
 /// The request-level error. Partition errors are in the result.
 pub async fn elect(client: &Client, unclean: bool, names: &[String]) -> Result<ElectLeadersResponse, Error> {
-    Grounds::ask(client, "elections").await?;
+    Preflight::ask(client, "elections").await?;
     let metadata = match names.is_empty() {
         // Include internal topics.
         true => client.metadata(None).await?,
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_replica_leads_when_it_has_everything() {
+    fn preferred_election_needs_an_in_sync_replica() {
         assert_eq!(election(false, &partition(1, &[1, 2], &[])), ErrorCode::ElectionNotNeeded);
         assert_eq!(election(false, &partition(2, &[2, 1], &[])), ErrorCode::None);
         assert_eq!(election(false, &partition(2, &[2], &[])), ErrorCode::PreferredLeaderNotAvailable);
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn any_replica_that_works_leads_where_nobody_does() {
+    fn unclean_election_picks_any_live_replica() {
         assert_eq!(election(true, &partition(2, &[2], &[1])), ErrorCode::ElectionNotNeeded);
         assert_eq!(election(true, &partition(-1, &[1], &[1])), ErrorCode::None);
         assert_eq!(election(true, &partition(-1, &[1], &[1, 2])), ErrorCode::EligibleLeadersNotAvailable);

@@ -6,7 +6,7 @@ use millrace_client::{Client, SERVER_TIMEOUT_MS, topic_name};
 use millrace_wire::kp::messages::elect_leaders_request::TopicPartitions;
 use millrace_wire::kp::messages::{ElectLeadersRequest, ElectLeadersResponse};
 
-use super::placement::Placed;
+use super::placement::Placement;
 use crate::error::{Error, check};
 
 /// Election type codes (`ElectionType.java`).
@@ -24,13 +24,13 @@ pub async fn elect(
         .with_election_type(if unclean { UNCLEAN } else { PREFERRED })
         .with_topic_partitions(wanted)
         .with_timeout_ms(SERVER_TIMEOUT_MS);
-    let answer = client.mutate(&request).await?;
-    check("elections", answer.error_code, None)?;
-    Ok(answer)
+    let response = client.mutate(&request).await?;
+    check("elections", response.error_code, None)?;
+    Ok(response)
 }
 
 /// Elects preferred leaders where possible. Other partitions keep their leader.
-pub async fn prefer(client: &Client, partitions: &[Placed]) -> Result<(), Error> {
+pub async fn prefer(client: &Client, partitions: &[Placement]) -> Result<(), Error> {
     let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     partitions.iter().for_each(|placed| topics.entry(&placed.topic).or_default().push(placed.partition));
     let wanted = topics

@@ -11,30 +11,32 @@ use crate::error::Error;
 use crate::output::Progress;
 use crate::timestamp::now_ms;
 
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long to tolerate an unreachable cluster, since operations restart brokers.
-const SILENCE: Duration = Duration::from_secs(60);
+const MAX_OUTAGE: Duration = Duration::from_secs(60);
 /// How long an operation may stall before the reason is shown.
-const PATIENCE: Duration = Duration::from_secs(5);
+const STALL_NOTICE_DELAY: Duration = Duration::from_secs(5);
 /// The interval over which the copy rate is sampled.
 const SAMPLE: Duration = Duration::from_secs(1);
 
 /// When the operation stalled, and the last reason shown.
-struct Waits {
+struct Stall {
     since: Instant,
-    told: Option<String>,
+    reported: Option<String>,
 }
 
-impl Waits {
+impl Stall {
     fn look(&mut self, operation: &Operation, progress: &Progress) {
         let id = operation.id;
         let paused = (operation.state == "paused").then(|| format!("run `millrace operation resume {id}` to continue"));
         let is_paused = paused.is_some();
         match paused.or_else(|| operation.waits_for.clone()) {
             None => self.since = Instant::now(),
-            Some(why) if self.told.as_ref() != Some(&why) && (is_paused || self.since.elapsed() > PATIENCE) => {
-                progress.say(&format!("operation {id} waits: {why}"));
-                self.told = Some(why);
+            Some(why)
+                if self.reported.as_ref() != Some(&why) && (is_paused || self.since.elapsed() > STALL_NOTICE_DELAY) =>
+            {
+                progress.line(&format!("operation {id} waits: {why}"));
+                self.reported = Some(why);
             }
             Some(_) => {}
         }
@@ -44,12 +46,12 @@ impl Waits {
 /// Bytes left to copy, including moves not yet started. `None` if a broker does not report them.
 async fn left_bytes(client: &Client, operation: &Operation) -> Option<u64> {
     let Some((broker, path)) = operation.directory() else {
-        let (here, all) = Sizes::look(client).await.ok()?.arrived(&operation.left);
+        let (here, all) = Sizes::fetch(client).await.ok()?.arrived(&operation.left);
         return Some(all.saturating_sub(here));
     };
     let brokers = client.brokers().await.ok()?;
     let owner = brokers.iter().find(|known| known.id == broker)?;
-    let dirs = tokio::time::timeout(PATIENCE, client.describe_log_dirs(owner)).await.ok()?.ok()?;
+    let dirs = tokio::time::timeout(STALL_NOTICE_DELAY, client.describe_log_dirs(owner)).await.ok()?.ok()?;
     Some(left_behind(&dirs, path))
 }
 
@@ -81,7 +83,7 @@ fn time_left_ms(before: u64, left: u64, took_ms: u64) -> Option<i64> {
 /// # Errors
 /// If the operation fails or is cancelled.
 pub async fn follow(cx: &mut Cx, id: i64) -> Result<Operation, Error> {
-    cx.meanwhile(format!(
+    cx.set_interrupt_message(format!(
         "Operation {id} continues. Follow it with `millrace operation describe {id} --follow`, or \
              cancel it with `millrace operation cancel {id}`."
     ));
@@ -89,7 +91,7 @@ pub async fn follow(cx: &mut Cx, id: i64) -> Result<Operation, Error> {
     // Learn the other brokers now, as fallbacks during restarts.
     client.brokers().await?;
     let (mut heard, mut shown, mut most) = (Instant::now(), None, 0);
-    let mut waits = Waits { since: Instant::now(), told: None };
+    let mut waits = Stall { since: Instant::now(), reported: None };
     let end = loop {
         match operations(client, Some(id)).await {
             Ok(found) => {
@@ -105,7 +107,7 @@ pub async fn follow(cx: &mut Cx, id: i64) -> Result<Operation, Error> {
                 waits.look(&operation, progress);
                 if !bytes {
                     progress.at(u64::try_from(operation.percent).unwrap_or_default());
-                } else if progress.is_seen() && operation.state == "running" {
+                } else if progress.is_visible() && operation.state == "running" {
                     // If a broker does not respond, the next poll catches up.
                     if let Some(left) = left_bytes(client, &operation).await {
                         // Producers keep writing meanwhile.
@@ -116,10 +118,10 @@ pub async fn follow(cx: &mut Cx, id: i64) -> Result<Operation, Error> {
                 }
             }
             Err(error @ (Error::Refused { .. } | Error::Failed { .. })) => return Err(error),
-            Err(error) if heard.elapsed() > SILENCE => return Err(error),
+            Err(error) if heard.elapsed() > MAX_OUTAGE => return Err(error),
             Err(_) => {}
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     };
     let remedy = format!("Run `millrace operation describe {id}` for details.");
     match (&*end.state, &end.reason) {
@@ -134,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_time_left_follows_from_what_was_copied() {
+    fn remaining_time_follows_the_copy_rate() {
         assert_eq!(time_left_ms(5_000, 4_000, 1_000), Some(4_000));
         assert_eq!(time_left_ms(5_000, 0, 1_000), Some(0));
         assert_eq!(time_left_ms(5_000, 5_000, 1_000), None);

@@ -11,7 +11,7 @@ use millrace_wire::own::{
 };
 use serde::Serialize;
 
-use super::placement::Placed;
+use super::placement::Placement;
 use crate::error::{Error, Exit, check};
 use crate::output::{Cell, Columns, Row};
 use crate::timestamp::{now_ms, second};
@@ -45,7 +45,7 @@ pub struct Operation {
     pub steps: Vec<Step>,
     /// Partitions still to move between brokers. Filled only when describing a single operation.
     #[serde(skip)]
-    pub left: Vec<Placed>,
+    pub left: Vec<Placement>,
 }
 
 /// One broker's part in an operation.
@@ -57,34 +57,38 @@ pub struct Step {
 }
 
 impl From<OperationDescription> for Operation {
-    fn from(told: OperationDescription) -> Operation {
-        let placed = |p: PartitionPlacement| Placed { topic: p.topic, partition: p.partition, replicas: p.replicas };
+    fn from(reported: OperationDescription) -> Operation {
+        let placed = |p: PartitionPlacement| Placement { topic: p.topic, partition: p.partition, replicas: p.replicas };
         let step = |s: OperationStep| Step { broker: s.broker, state: s.state, since_ms: s.since_ms };
         Operation {
-            expected_end_ms: expected_end(&told, now_ms()),
-            id: told.id,
-            kind: told.kind,
-            target: told.target,
-            state: told.state,
-            percent: told.percent,
+            expected_end_ms: expected_end(&reported, now_ms()),
+            id: reported.id,
+            kind: reported.kind,
+            target: reported.target,
+            state: reported.state,
+            percent: reported.percent,
             left_bytes: None,
-            waits_for: told.waits_for,
-            reason: told.reason,
-            requester: told.requester,
-            created_ms: told.created_ms,
-            begun_ms: Some(told.begun_ms).filter(|ms| *ms > 0),
-            ended_ms: Some(told.ended_ms).filter(|ms| *ms > 0),
-            steps: told.steps.into_iter().map(step).collect(),
-            left: told.left.into_iter().map(placed).collect(),
+            waits_for: reported.waits_for,
+            reason: reported.reason,
+            requester: reported.requester,
+            created_ms: reported.created_ms,
+            begun_ms: Some(reported.begun_ms).filter(|ms| *ms > 0),
+            ended_ms: Some(reported.ended_ms).filter(|ms| *ms > 0),
+            steps: reported.steps.into_iter().map(step).collect(),
+            left: reported.left.into_iter().map(placed).collect(),
         }
     }
 }
 
 /// The replica count is a poor basis for estimating copy time.
-fn expected_end(told: &OperationDescription, now_ms: i64) -> Option<i64> {
-    let (took, percent) = (now_ms - told.begun_ms, i64::from(told.percent));
-    let known = told.kind == APPLY && told.state == "running" && told.waits_for.is_none() && percent > 0 && took > 0;
-    known.then(|| told.begun_ms + took * 100 / percent)
+fn expected_end(reported: &OperationDescription, now_ms: i64) -> Option<i64> {
+    let (took, percent) = (now_ms - reported.begun_ms, i64::from(reported.percent));
+    let known = reported.kind == APPLY
+        && reported.state == "running"
+        && reported.waits_for.is_none()
+        && percent > 0
+        && took > 0;
+    known.then(|| reported.begun_ms + took * 100 / percent)
 }
 
 impl Operation {
@@ -159,16 +163,16 @@ impl Row for Step {
 }
 
 async fn describe(client: &Client, id: Option<i64>) -> Result<DescribeOperationsResponse, Error> {
-    let answer = client.send(&DescribeOperationsRequest { id: id.unwrap_or_default() }).await?;
+    let response = client.send(&DescribeOperationsRequest { id: id.unwrap_or_default() }).await?;
     let subject = id.map_or_else(|| "operations".to_owned(), |id| format!("operation {id}"));
-    check(&subject, answer.error_code, answer.error_message.as_deref())?;
-    Ok(answer)
+    check(&subject, response.error_code, response.error_message.as_deref())?;
+    Ok(response)
 }
 
 /// Fetches one operation, or all.
 pub async fn operations(client: &Client, id: Option<i64>) -> Result<Vec<Operation>, Error> {
-    let answer = describe(client, id).await.map_err(unknown)?;
-    Ok(answer.operations.into_iter().map(Operation::from).collect())
+    let response = describe(client, id).await.map_err(unknown)?;
+    Ok(response.operations.into_iter().map(Operation::from).collect())
 }
 
 /// Whether the cluster supports operations. An authorization error is left to the next request.
@@ -183,7 +187,7 @@ pub async fn exist(client: &Client) -> Result<bool, Error> {
 /// Brokers that accept no new replicas. Empty on Apache Kafka, or if the user is not authorized.
 pub async fn drained(client: &Client) -> Result<BTreeSet<i32>, Error> {
     match describe(client, None).await {
-        Ok(answer) => Ok(answer.drained.into_iter().collect()),
+        Ok(response) => Ok(response.drained.into_iter().collect()),
         Err(error) if error.is_unsupported() || error.exit() == Exit::NotPermitted => Ok(BTreeSet::new()),
         Err(error) => Err(error),
     }
@@ -210,7 +214,7 @@ pub fn no_operations() -> Error {
 /// # Errors
 /// [`Error::is_unsupported`] is true if the cluster has no operations.
 pub async fn alter(client: &Client, request: &AlterOperationsRequest) -> Result<i64, Error> {
-    let answer = match &request.directory {
+    let response = match &request.directory {
         None => client.mutate(request).await?,
         // Only the broker knows its own directories.
         Some(_) => {
@@ -228,8 +232,8 @@ pub async fn alter(client: &Client, request: &AlterOperationsRequest) -> Result<
         operation_action::REBALANCE => "plan".to_owned(),
         _ => format!("operation {}", request.number),
     };
-    check(&subject, answer.error_code, answer.error_message.as_deref())?;
-    Ok(answer.id)
+    check(&subject, response.error_code, response.error_message.as_deref())?;
+    Ok(response.id)
 }
 
 #[cfg(test)]
@@ -237,18 +241,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_is_told_where_it_can_be_foreseen() {
-        let told = |state: &str, percent| OperationDescription {
+    fn expected_end_is_shown_when_predictable() {
+        let reported = |state: &str, percent| OperationDescription {
             kind: APPLY.to_owned(),
             state: state.to_owned(),
             percent,
             begun_ms: 1_000,
             ..OperationDescription::default()
         };
-        assert_eq!(expected_end(&told("running", 25), 2_000), Some(5_000));
-        assert_eq!(expected_end(&told("running", 0), 2_000), None);
-        assert_eq!(expected_end(&told("paused", 25), 2_000), None);
-        let waits = OperationDescription { waits_for: Some("broker 3".to_owned()), ..told("running", 25) };
+        assert_eq!(expected_end(&reported("running", 25), 2_000), Some(5_000));
+        assert_eq!(expected_end(&reported("running", 0), 2_000), None);
+        assert_eq!(expected_end(&reported("paused", 25), 2_000), None);
+        let waits = OperationDescription { waits_for: Some("broker 3".to_owned()), ..reported("running", 25) };
         assert_eq!(expected_end(&waits, 2_000), None);
     }
 }

@@ -10,13 +10,13 @@ use crate::output::{Columns, Row};
 
 /// A partition and its replicas, preferred leader first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Placed {
+pub struct Placement {
     pub topic: String,
     pub partition: i32,
     pub replicas: Vec<i32>,
 }
 
-impl Row for Placed {
+impl Row for Placement {
     fn columns(columns: &mut Columns<Self>) {
         columns.text("TOPIC", |placed| placed.topic.clone());
         columns.number("PARTITION", |placed| placed.partition);
@@ -41,9 +41,9 @@ pub struct Moving {
 
 impl Moving {
     /// The placement after the reassignment completes.
-    pub fn then(&self) -> Placed {
+    pub fn then(&self) -> Placement {
         let replicas = self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect();
-        Placed { topic: self.topic.clone(), partition: self.partition, replicas }
+        Placement { topic: self.topic.clone(), partition: self.partition, replicas }
     }
 }
 
@@ -65,20 +65,20 @@ impl Row for Moving {
 pub type Racks = BTreeMap<i32, Option<String>>;
 
 /// Leader and replica counts per broker.
-struct Board<'a> {
+struct BrokerLoads<'a> {
     targets: &'a Racks,
     replicas: BTreeMap<i32, usize>,
     leaders: BTreeMap<i32, usize>,
 }
 
-impl Board<'_> {
-    fn new<'a>(all: &[Placed], targets: &'a Racks) -> Board<'a> {
-        let mut board = Board { targets, replicas: BTreeMap::new(), leaders: BTreeMap::new() };
+impl BrokerLoads<'_> {
+    fn new<'a>(all: &[Placement], targets: &'a Racks) -> BrokerLoads<'a> {
+        let mut loads = BrokerLoads { targets, replicas: BTreeMap::new(), leaders: BTreeMap::new() };
         for placed in all {
-            placed.replicas.iter().for_each(|id| *board.replicas.entry(*id).or_default() += 1);
-            placed.replicas.first().into_iter().for_each(|id| *board.leaders.entry(*id).or_default() += 1);
+            placed.replicas.iter().for_each(|id| *loads.replicas.entry(*id).or_default() += 1);
+            placed.replicas.first().into_iter().for_each(|id| *loads.leaders.entry(*id).or_default() += 1);
         }
-        board
+        loads
     }
 
     /// Picks a replica to add to `stay`. Prefers an unused rack, then the fewest leaders (for a leader), then the
@@ -107,15 +107,15 @@ pub fn rack_mates(racks: &Racks, replicas: &[i32], id: i32) -> usize {
 ///
 /// # Errors
 /// The first partition with no replacement broker.
-pub fn drain(all: &[Placed], leaving: i32, targets: &Racks) -> Result<Vec<Placed>, Placed> {
-    let mut board = Board::new(all, targets);
+pub fn drain(all: &[Placement], leaving: i32, targets: &Racks) -> Result<Vec<Placement>, Placement> {
+    let mut loads = BrokerLoads::new(all, targets);
     let mut moved = Vec::new();
     for placed in all.iter().filter(|placed| placed.replicas.contains(&leaving)) {
         let stay: Vec<i32> = placed.replicas.iter().copied().filter(|id| *id != leaving).collect();
         let leads = placed.replicas.first() == Some(&leaving);
-        let chosen = board.add(&stay, leads, Some(leaving)).ok_or_else(|| placed.clone())?;
+        let chosen = loads.add(&stay, leads, Some(leaving)).ok_or_else(|| placed.clone())?;
         let replicas = placed.replicas.iter().map(|id| if *id == leaving { chosen } else { *id }).collect();
-        moved.push(Placed { replicas, ..placed.clone() });
+        moved.push(Placement { replicas, ..placed.clone() });
     }
     Ok(moved)
 }
@@ -126,12 +126,12 @@ pub fn drain(all: &[Placed], leaving: i32, targets: &Racks) -> Result<Vec<Placed
 /// # Errors
 /// The first partition with too few brokers.
 pub fn resize(
-    all: &[Placed],
-    wanted: impl Fn(&Placed) -> bool,
+    all: &[Placement],
+    wanted: impl Fn(&Placement) -> bool,
     factor: usize,
     targets: &Racks,
-) -> Result<Vec<Placed>, Placed> {
-    let mut board = Board::new(all, targets);
+) -> Result<Vec<Placement>, Placement> {
+    let mut loads = BrokerLoads::new(all, targets);
     let mut moved = Vec::new();
     for placed in all.iter().filter(|placed| wanted(placed) && placed.replicas.len() != factor) {
         let mut replicas = placed.replicas.clone();
@@ -141,18 +141,18 @@ pub fn resize(
             replicas.remove(gone.unwrap_or(replicas.len() - 1));
         }
         while replicas.len() < factor {
-            replicas.push(board.add(&replicas, false, None).ok_or_else(|| placed.clone())?);
+            replicas.push(loads.add(&replicas, false, None).ok_or_else(|| placed.clone())?);
         }
-        moved.push(Placed { replicas, ..placed.clone() });
+        moved.push(Placement { replicas, ..placed.clone() });
     }
     Ok(moved)
 }
 
 /// The placement of all partitions after current reassignments complete.
-pub fn placed(metadata: &MetadataResponse, moving: &[Moving]) -> Vec<Placed> {
+pub fn placed(metadata: &MetadataResponse, moving: &[Moving]) -> Vec<Placement> {
     let mut all = Vec::new();
     for topic in &metadata.topics {
-        all.extend(topic.partitions.iter().map(|partition| Placed {
+        all.extend(topic.partitions.iter().map(|partition| Placement {
             topic: name_of(topic).to_owned(),
             partition: partition.partition_index,
             replicas: partition.replica_nodes.iter().map(|id| id.0).collect(),
@@ -175,8 +175,8 @@ pub fn targets(metadata: &MetadataResponse) -> Racks {
 mod tests {
     use super::*;
 
-    fn placed(partition: i32, replicas: &[i32]) -> Placed {
-        Placed { topic: "t".into(), partition, replicas: replicas.to_vec() }
+    fn placed(partition: i32, replicas: &[i32]) -> Placement {
+        Placement { topic: "t".into(), partition, replicas: replicas.to_vec() }
     }
 
     fn brokers(racks: &[(i32, &str)]) -> BTreeMap<i32, Option<String>> {
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_go_to_those_that_hold_least_and_keep_their_place() {
+    fn drain_picks_least_loaded_brokers_and_keeps_replica_order() {
         let all = [placed(0, &[1, 2]), placed(1, &[2, 1]), placed(2, &[2, 3]), placed(3, &[1, 2])];
         let moved = drain(&all, 1, &brokers(&[(1, ""), (2, ""), (3, ""), (4, "")])).unwrap();
         assert_eq!(moved, [placed(0, &[4, 2]), placed(1, &[2, 3]), placed(3, &[3, 2])]);
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_are_added_and_taken_away() {
+    fn resize_adds_and_removes_replicas() {
         let all = [placed(0, &[1]), placed(1, &[2, 1, 3])];
         let brokers = brokers(&[(1, "a"), (2, "a"), (3, "b")]);
         assert_eq!(resize(&all, |_| true, 2, &brokers).unwrap(), [placed(0, &[1, 3]), placed(1, &[2, 1])]);

@@ -16,7 +16,7 @@ const CLUSTER_METADATA: &str = "__cluster_metadata";
 
 /// The time allowed for an election, and the poll interval.
 const ELECTION: Duration = Duration::from_secs(4);
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The message when there is no active controller.
 pub const NO_LEADER: &str =
@@ -74,23 +74,23 @@ pub async fn controllers(client: &Client) -> Result<Option<Vec<Controller>>, Err
         .with_partitions(vec![partition]);
     let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
     let begun = Instant::now();
-    let answer = loop {
-        let answer = match client.send(&request).await {
+    let response = loop {
+        let response = match client.send(&request).await {
             Err(error) if error.is_unsupported() => return Ok(None),
-            answer => answer?,
+            response => response?,
         };
-        match ErrorCode::from_code(answer.error_code) {
+        match ErrorCode::from_code(response.error_code) {
             Some(ErrorCode::ClusterAuthorizationFailed) => return Ok(None),
             Some(ErrorCode::NotController | ErrorCode::RequestTimedOut) => {}
-            _ => break answer,
+            _ => break response,
         }
         if begun.elapsed() > ELECTION {
             return Ok(Some(Vec::new()));
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     };
-    check("controllers", answer.error_code, answer.error_message.as_deref())?;
-    Ok(answer.topics.first().and_then(|topic| topic.partitions.first()).map(understood))
+    check("controllers", response.error_code, response.error_message.as_deref())?;
+    Ok(response.topics.first().and_then(|topic| topic.partitions.first()).map(understood))
 }
 
 fn understood(partition: &PartitionData) -> Vec<Controller> {

@@ -7,24 +7,25 @@ use millrace_client::{Client, SERVER_TIMEOUT_MS, topic_name};
 use millrace_wire::kp::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use millrace_wire::kp::messages::{AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest};
 
-use super::placement::{Moving, Placed};
+use super::placement::{Moving, Placement};
 use super::replica_sizes::Sizes;
 use crate::error::{Error, check};
 use crate::output::Progress;
 
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Starts all reassignments, then returns the first rejection, if any.
-pub async fn begin(client: &Client, wanted: &[Placed]) -> Result<(), Error> {
+pub async fn begin(client: &Client, wanted: &[Placement]) -> Result<(), Error> {
     let wishes = wanted.iter().map(|placed| (placed.topic.as_str(), placed.partition, Some(&placed.replicas[..])));
     alter(client, wishes).await
 }
 
 /// Reassigns partitions, `at_once` at a time, and waits for them and for those `begun` by an earlier command.
-pub async fn carry_out(client: &Client, partitions: &[Placed], at_once: usize, begun: &[Moving]) -> Result<(), Error> {
+pub async fn execute(client: &Client, partitions: &[Placement], at_once: usize, begun: &[Moving]) -> Result<(), Error> {
     let is_new =
         |moving: &&Moving| !partitions.iter().any(|p| p.topic == moving.topic && p.partition == moving.partition);
-    let ours: Vec<Placed> = partitions.iter().cloned().chain(begun.iter().filter(is_new).map(Moving::then)).collect();
+    let ours: Vec<Placement> =
+        partitions.iter().cloned().chain(begun.iter().filter(is_new).map(Moving::then)).collect();
     let keys: BTreeSet<(&str, i32)> = ours.iter().map(|placed| (placed.topic.as_str(), placed.partition)).collect();
     let (mut progress, mut before) = (Progress::bytes(0), None);
     let mut to_come = partitions;
@@ -39,14 +40,14 @@ pub async fn carry_out(client: &Client, partitions: &[Placed], at_once: usize, b
             begin(client, next).await?;
             to_come = later;
         }
-        if progress.is_seen() {
-            let (here, all) = Sizes::look(client).await?.arrived(&ours);
+        if progress.is_visible() {
+            let (here, all) = Sizes::fetch(client).await?.arrived(&ours);
             let before = *before.get_or_insert(here);
             let done = ours.len().saturating_sub(moves + later.len() + next.len());
             progress.note(format!("{done}/{} partitions, ", ours.len()), all.saturating_sub(before));
             progress.at(here.saturating_sub(before));
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -62,17 +63,17 @@ async fn alter<'a>(
     let mut topics: BTreeMap<&str, Vec<ReassignablePartition>> = BTreeMap::new();
     for (topic, partition, replicas) in wishes {
         let replicas = replicas.map(|ids| ids.iter().map(|id| BrokerId(*id)).collect());
-        let wish = ReassignablePartition::default().with_partition_index(partition).with_replicas(replicas);
-        topics.entry(topic).or_default().push(wish);
+        let options = ReassignablePartition::default().with_partition_index(partition).with_replicas(replicas);
+        topics.entry(topic).or_default().push(options);
     }
     let topics = topics
         .into_iter()
         .map(|(name, partitions)| ReassignableTopic::default().with_name(topic_name(name)).with_partitions(partitions));
     let request =
         AlterPartitionReassignmentsRequest::default().with_topics(topics.collect()).with_timeout_ms(SERVER_TIMEOUT_MS);
-    let answer = client.mutate(&request).await?;
-    check("reassignments", answer.error_code, answer.error_message.as_deref())?;
-    for topic in &answer.responses {
+    let response = client.mutate(&request).await?;
+    check("reassignments", response.error_code, response.error_message.as_deref())?;
+    for topic in &response.responses {
         for partition in &topic.partitions {
             let subject = format!("partition {}-{}", &**topic.name, partition.partition_index);
             check(&subject, partition.error_code, partition.error_message.as_deref())?;
@@ -84,11 +85,11 @@ async fn alter<'a>(
 /// Lists reassignments in progress, sorted by topic and partition.
 pub async fn moving(client: &Client) -> Result<Vec<Moving>, Error> {
     let request = ListPartitionReassignmentsRequest::default().with_topics(None).with_timeout_ms(SERVER_TIMEOUT_MS);
-    let answer = client.send(&request).await?;
-    check("reassignments", answer.error_code, answer.error_message.as_deref())?;
+    let response = client.send(&request).await?;
+    check("reassignments", response.error_code, response.error_message.as_deref())?;
     let ids = |brokers: &[BrokerId]| brokers.iter().map(|id| id.0).collect();
     let mut all = Vec::new();
-    for topic in &answer.topics {
+    for topic in &response.topics {
         all.extend(topic.partitions.iter().map(|partition| Moving {
             topic: topic.name.to_string(),
             partition: partition.partition_index,

@@ -6,22 +6,23 @@ use std::time::Duration;
 use millrace_client::admin::log_dirs::LogDir;
 use millrace_client::{Client, TopicPartition};
 
-use super::placement::Placed;
+use super::placement::Placement;
 use crate::error::Error;
 
 /// Brokers that take longer to respond are skipped.
-const PATIENCE: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Replica sizes in bytes, by partition and broker.
 pub struct Sizes(BTreeMap<(TopicPartition, i32), u64>);
 
 impl Sizes {
     /// Queries all responsive brokers.
-    pub async fn look(client: &Client) -> Result<Sizes, Error> {
+    pub async fn fetch(client: &Client) -> Result<Sizes, Error> {
         let mut sizes = BTreeMap::new();
         for broker in client.brokers().await? {
-            let told = tokio::time::timeout(PATIENCE, client.describe_log_dirs(&broker)).await;
-            let held = told.into_iter().flatten().flatten().flat_map(|dir| dir.replicas).filter(|held| !held.is_future);
+            let reported = tokio::time::timeout(REQUEST_TIMEOUT, client.describe_log_dirs(&broker)).await;
+            let held =
+                reported.into_iter().flatten().flatten().flat_map(|dir| dir.replicas).filter(|held| !held.is_future);
             sizes.extend(held.map(|held| ((held.partition, broker.id), u64::try_from(held.bytes).unwrap_or(0))));
         }
         Ok(Sizes(sizes))
@@ -33,7 +34,7 @@ impl Sizes {
     }
 
     /// The current and the final bytes of these partitions on their brokers.
-    pub fn arrived(&self, placed: &[Placed]) -> (u64, u64) {
+    pub fn arrived(&self, placed: &[Placement]) -> (u64, u64) {
         let (mut here, mut all) = (0, 0);
         for placed in placed {
             let key = (placed.topic.clone(), placed.partition);
@@ -66,7 +67,7 @@ mod tests {
     use millrace_client::admin::log_dirs::ReplicaInfo;
 
     #[test]
-    fn what_moves_between_directories_is_left_behind_until_it_is_there() {
+    fn directory_moves_count_bytes_not_yet_copied() {
         let dir = |path: &str, replicas: &[(i32, i64, bool)]| LogDir {
             broker: 1,
             path: path.to_owned(),
@@ -88,10 +89,10 @@ mod tests {
     }
 
     #[test]
-    fn what_is_there_already_counts() {
+    fn progress_counts_bytes_already_copied() {
         let key = ("t".to_owned(), 0);
         let sizes = Sizes([((key.clone(), 1), 100), ((key.clone(), 2), 30), ((("u".to_owned(), 0), 3), 7)].into());
-        let placed = Placed { topic: "t".to_owned(), partition: 0, replicas: vec![2, 1, -1] };
+        let placed = Placement { topic: "t".to_owned(), partition: 0, replicas: vec![2, 1, -1] };
         assert_eq!(sizes.arrived(&[placed]), (130, 300));
     }
 }

@@ -14,9 +14,9 @@ use serde::Serialize;
 
 use super::manifest::{self, Entry, FORMAT, METADATA, Manifest, broker_dir, io_error};
 use crate::admin::brokers::{State, cluster};
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
-use crate::output::{Answer, Page, Progress, complain};
+use crate::output::{Page, Progress, Render, report_error};
 use crate::terminal::DryRun;
 
 /// Copy the records, committed offsets, topics, users, ACLs and settings of a running cluster into a directory.
@@ -42,11 +42,11 @@ pub struct Created {
     bytes: Option<u64>,
 }
 
-impl Answer for Created {
+impl Render for Created {
     fn page(&self, page: &mut Page) {
         let done =
             self.bytes.map_or("would be backed up".to_owned(), |bytes| format!("backed up, {}", BinaryBytes(bytes)));
-        page.say(format_args!("{}: {} broker(s) {done}", self.directory.display(), self.brokers.len()));
+        page.line(format_args!("{}: {} broker(s) {done}", self.directory.display(), self.brokers.len()));
     }
 
     fn names(&self) -> Vec<String> {
@@ -54,8 +54,8 @@ impl Answer for Created {
     }
 }
 
-impl Verb for Create {
-    type Answer = Created;
+impl Subcommand for Create {
+    type Output = Created;
 
     const EXAMPLES: &'static [Example] = &[example("millrace backup create monday")];
 
@@ -81,8 +81,8 @@ impl Verb for Create {
         let ended = join_all(sources.iter_mut().map(|source| source.call(backup_action::END, "", 0))).await;
         let (files, mut bytes) = (copied?, None);
         for damage in sources.iter().filter_map(|source| source.damage.as_ref()) {
-            complain(&Error::failed(format!("the backup includes damage: {damage}"), "Keep your earlier backups."));
-            cx.unwell();
+            report_error(&Error::failed(format!("the backup includes damage: {damage}"), "Keep your earlier backups."));
+            cx.mark_unhealthy();
         }
         if dry_run {
             ended.into_iter().try_for_each(|ended| ended.map(drop))?;

@@ -4,9 +4,9 @@ mod create;
 mod manifest;
 mod restore;
 
-use crate::command::noun;
+use crate::command::command_group;
 
-noun! {
+command_group! {
     /// Back up a running cluster, and restore its nodes.
     Backup {
         Create(create::Create),

@@ -10,9 +10,9 @@ use indicatif::BinaryBytes;
 use serde::Serialize;
 
 use super::manifest::{self, Entry, METADATA, Manifest, broker_dir, io_error};
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Page, Progress, list};
+use crate::output::{Page, Progress, Render, list};
 use crate::terminal::DryRun;
 
 /// The name under which a controller looks for the metadata.
@@ -53,12 +53,12 @@ pub struct Restored {
     bytes: u64,
 }
 
-impl Answer for Restored {
+impl Render for Restored {
     fn page(&self, page: &mut Page) {
         let node = self.node.map_or("a controller".to_owned(), |id| format!("node {id}"));
         let done = if self.dry_run { "would be restored" } else { "restored" };
         let (size, places) = (BinaryBytes(self.bytes), self.names().join(", "));
-        page.say(format_args!("{node} of cluster {} {done} to {places}: {size}", self.cluster_id));
+        page.line(format_args!("{node} of cluster {} {done} to {places}: {size}", self.cluster_id));
     }
 
     fn names(&self) -> Vec<String> {
@@ -67,7 +67,7 @@ impl Answer for Restored {
 }
 
 /// A file of the backup, with the directory and name that it gets.
-type Placed<'a> = (&'a Entry, &'a Path, &'a str);
+type RestoredFile<'a> = (&'a Entry, &'a Path, &'a str);
 
 impl Restore {
     fn node(&self, manifest: &Manifest) -> Result<Option<i32>, Error> {
@@ -82,7 +82,7 @@ impl Restore {
         }
     }
 
-    fn place<'a>(&'a self, manifest: &'a Manifest, node: Option<i32>) -> Result<Vec<Placed<'a>>, Error> {
+    fn place<'a>(&'a self, manifest: &'a Manifest, node: Option<i32>) -> Result<Vec<RestoredFile<'a>>, Error> {
         let of_node = |entry: &'a Entry| {
             let (number, name) = entry.path.strip_prefix(&broker_dir(node?))?.split_once('/')?;
             Some((entry, number.parse::<usize>().ok()?, name))
@@ -109,8 +109,8 @@ impl Restore {
     }
 }
 
-impl Verb for Restore {
-    type Answer = Restored;
+impl Subcommand for Restore {
+    type Output = Restored;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace backup restore monday data").given(&["millrace backup create monday"]),

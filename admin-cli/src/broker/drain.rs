@@ -6,13 +6,13 @@ use millrace_wire::own::{AlterOperationsRequest, operation_action};
 use serde::Serialize;
 
 use crate::admin::operations::unknown;
-use crate::admin::placement::{Moving, Placed, drain, placed, targets};
+use crate::admin::placement::{Moving, Placement, drain, placed, targets};
 use crate::admin::reassign::moving;
-use crate::command::{Cx, Example, Stage, Verb, example};
+use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
-use crate::operation::{Way, ask};
-use crate::output::{Answer, Columns, Page, Row};
-use crate::rebalance::{How, Pace, by_hand, in_operations};
+use crate::operation::{SubmitOptions, ask};
+use crate::output::{Columns, Page, Render, Row};
+use crate::rebalance::{ApplyOptions, ThrottleOptions, in_operations, run_from_client};
 
 /// Concurrent reassignments when the cluster has no operations.
 const AT_ONCE: u16 = 100;
@@ -29,9 +29,9 @@ pub struct Drain {
     #[arg(long, value_name = "PATH")]
     directory: Option<String>,
     #[command(flatten)]
-    pace: Pace,
+    pace: ThrottleOptions,
     #[command(flatten)]
-    way: Way,
+    submit: SubmitOptions,
 }
 
 #[derive(Debug, Serialize)]
@@ -75,21 +75,21 @@ impl Row for Held {
     }
 }
 
-impl Answer for Drained {
+impl Render for Drained {
     fn page(&self, page: &mut Page) {
         let (broker, count) = (self.broker, self.partitions.len());
         let place = self.directory.iter().map(|path| format!("{path} of ")).collect::<String>() + "broker";
         let id = self.operation.unwrap_or_default();
         match (self.state, count) {
-            (State::Planned, 0) => page.say(format_args!("{place} {broker} holds no replicas")),
+            (State::Planned, 0) => page.line(format_args!("{place} {broker} holds no replicas")),
             (State::Planned, _) => page.table(&self.partitions),
-            (State::Moving, _) => page.say(format_args!(
+            (State::Moving, _) => page.line(format_args!(
                 "operation {id} is moving {count} replica(s) away from {place} {broker}; check it \
                      with `millrace operation describe {id}`"
             )),
             (State::Drained, _) => {
-                page.say(format_args!("{count} replica(s) moved away from {place} {broker}"));
-                page.say(match &self.directory {
+                page.line(format_args!("{count} replica(s) moved away from {place} {broker}"));
+                page.line(match &self.directory {
                     Some(path) => format!(
                         "Remove {path} from log.dirs and restart the broker, or use it again with \
                              `millrace broker undrain {broker} --directory {path}`."
@@ -108,8 +108,8 @@ impl Answer for Drained {
     }
 }
 
-impl Verb for Drain {
-    type Answer = Drained;
+impl Subcommand for Drain {
+    type Output = Drained;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace broker drain 3")
@@ -121,7 +121,7 @@ impl Verb for Drain {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Drained, Error> {
-        let (broker, way) = (self.broker, self.way);
+        let (broker, submit) = (self.broker, self.submit);
         let partitions = held(cx.cluster().await?, broker, self.directory.as_deref()).await?;
         let request = AlterOperationsRequest {
             action: operation_action::DRAIN,
@@ -130,19 +130,19 @@ impl Verb for Drain {
             bytes_per_second: in_operations(self.pace.rate()),
             ..Default::default()
         };
-        let operation = match ask(cx, request, way).await {
-            Err(error) if error.is_unsupported() && self.directory.is_none() && !way.leaves() => {
+        let operation = match ask(cx, request, submit).await {
+            Err(error) if error.is_unsupported() && self.directory.is_none() && !submit.leaves() => {
                 let client = cx.cluster().await?;
                 let under_way = moving(client).await?;
                 let partitions = plan(client, broker, &under_way).await?;
-                if !way.only.dry_run {
-                    by_hand(cx, &partitions, How { at_once: AT_ONCE }, self.pace.rate()).await?;
+                if !submit.only.dry_run {
+                    run_from_client(cx, &partitions, ApplyOptions { at_once: AT_ONCE }, self.pace.rate()).await?;
                 }
                 None
             }
             asked => asked.map_err(unknown)?.map(|operation| operation.id),
         };
-        let state = match (way.only.dry_run, way.leaves()) {
+        let state = match (submit.only.dry_run, submit.leaves()) {
             (true, _) => State::Planned,
             (false, true) => State::Moving,
             (false, false) => State::Drained,
@@ -169,7 +169,7 @@ async fn held(client: &Client, broker: i32, directory: Option<&str>) -> Result<V
     Ok(replicas.map(|replica| Held { topic: replica.partition.0, partition: replica.partition.1 }).collect())
 }
 
-async fn plan(client: &Client, broker: i32, under_way: &[Moving]) -> Result<Vec<Placed>, Error> {
+async fn plan(client: &Client, broker: i32, under_way: &[Moving]) -> Result<Vec<Placement>, Error> {
     let metadata = client.metadata(None).await?;
     drain(&placed(&metadata, under_way), broker, &targets(&metadata)).map_err(|stuck| {
         let (topic, partition, factor) = (stuck.topic, stuck.partition, stuck.replicas.len());

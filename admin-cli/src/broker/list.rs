@@ -3,15 +3,15 @@
 use clap::Args;
 
 use crate::admin::brokers::{Registered, cluster};
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 
 /// List brokers, including fenced ones, with their leader and replica counts.
 #[derive(Debug, Args)]
 pub struct List {}
 
-impl Verb for List {
-    type Answer = Vec<Registered>;
+impl Subcommand for List {
+    type Output = Vec<Registered>;
 
     const EXAMPLES: &'static [Example] = &[example("millrace broker list"), example("millrace cluster brokers")];
 

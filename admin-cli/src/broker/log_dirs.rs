@@ -4,7 +4,7 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::admin::disk_growth::Growth;
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Cell, Columns, Row};
 
@@ -55,7 +55,7 @@ impl Row for LogDir {
         columns.number("USED", move |dir| size(Some(dir.used_bytes)));
         columns.number("FREE", move |dir| size(dir.free_bytes));
         columns.number("OF", move |dir| size(dir.total_bytes));
-        columns.text("FULL IN", |dir| dir.hours_left.map(in_words));
+        columns.text("FULL IN", |dir| dir.hours_left.map(format_hours));
         columns.text("STATE", |dir| dir.error.map_or(Cell::good("ok"), Cell::bad));
     }
 
@@ -65,7 +65,7 @@ impl Row for LogDir {
 }
 
 /// Formats a number of hours.
-fn in_words(hours: i64) -> String {
+fn format_hours(hours: i64) -> String {
     const DAY: i64 = 24;
     match hours {
         ..DAY => format!("{hours} h"),
@@ -75,8 +75,8 @@ fn in_words(hours: i64) -> String {
     }
 }
 
-impl Verb for LogDirs {
-    type Answer = Vec<LogDir>;
+impl Subcommand for LogDirs {
+    type Output = Vec<LogDir>;
 
     const EXAMPLES: &'static [Example] =
         &[example("millrace broker log-dirs"), example("millrace broker log-dirs 1 -o json")];
@@ -91,12 +91,12 @@ impl Verb for LogDirs {
         let client = cx.cluster().await?;
         let (metadata, working) = (client.metadata(None).await?, client.brokers().await?);
         // The user may be allowed to describe directories but not topics.
-        let growth = Growth::look(client, &metadata, &working).await.ok();
+        let growth = Growth::fetch(client, &metadata, &working).await.ok();
         let mut dirs = Vec::new();
         for broker in brokers {
             match cx.cluster().await?.describe_log_dirs(&broker).await.map_err(Error::from) {
                 Ok(found) => dirs.extend(found.into_iter().map(|dir| LogDir::new(dir, growth.as_ref()))),
-                Err(error) => cx.complain(&error),
+                Err(error) => cx.report_error(&error),
             }
         }
         Ok(dirs)

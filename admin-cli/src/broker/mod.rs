@@ -8,9 +8,9 @@ mod undrain;
 
 pub use list::List;
 
-use crate::command::noun;
+use crate::command::command_group;
 
-noun! {
+command_group! {
     /// List, drain and unregister brokers.
     Broker {
         List(List),

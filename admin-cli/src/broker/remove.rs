@@ -9,14 +9,14 @@ use millrace_wire::kp::messages::{BrokerId, UnregisterBrokerRequest};
 use serde::Serialize;
 
 use crate::admin::brokers::describe;
-use crate::admin::dry_run::Grounds;
-use crate::command::{Cx, Example, Stage, Verb, example};
+use crate::admin::dry_run::Preflight;
+use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::{Error, check};
-use crate::output::{Answer, Page};
-use crate::terminal::{Consent, DryRun};
+use crate::output::{Page, Render};
+use crate::terminal::{Confirmation, DryRun};
 
 /// Poll interval. A broker that just stopped is fenced within a few polls.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const LOOKS: usize = 12;
 
 /// Unregister a permanently stopped broker.
@@ -25,7 +25,7 @@ pub struct Remove {
     /// Broker ID
     broker: i32,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
     only: DryRun,
 }
@@ -38,12 +38,12 @@ pub struct Removed {
     replicas: usize,
 }
 
-impl Answer for Removed {
+impl Render for Removed {
     fn page(&self, page: &mut Page) {
         let (is, lack) = if self.dry_run { ("would be", "would lack") } else { ("is", "lack") };
-        page.say(format_args!("broker {} {is} forgotten", self.id));
+        page.line(format_args!("broker {} {is} forgotten", self.id));
         if self.replicas > 0 {
-            page.say(format_args!("{} partition(s) {lack} its replica", self.replicas));
+            page.line(format_args!("{} partition(s) {lack} its replica", self.replicas));
         }
     }
 
@@ -52,8 +52,8 @@ impl Answer for Removed {
     }
 }
 
-impl Verb for Remove {
-    type Answer = Removed;
+impl Subcommand for Remove {
+    type Output = Removed;
 
     const EXAMPLES: &'static [Example] =
         &[example("millrace broker remove 3 --yes").given(&["millrace broker drain 3", "stop 3"]).on(Stage::Cluster)];
@@ -70,12 +70,12 @@ impl Verb for Remove {
             return Err(Error::failed(what, remedy));
         }
         if self.only.dry_run {
-            if !Grounds::ask(client, &subject).await?.knows(id) {
+            if !Preflight::ask(client, &subject).await?.knows(id) {
                 check(&subject, ErrorCode::BrokerIdNotRegistered.code(), None)?;
             }
             return Ok(Removed { id, dry_run: true, replicas: held });
         }
-        self.consent.ask(&match held {
+        self.confirmation.ask(&match held {
             0 => format!("Broker {id} holds no replicas and will be unregistered."),
             _ => format!(
                 "{held} partition(s) will permanently lose their replica on broker {id}. Run \
@@ -83,8 +83,8 @@ impl Verb for Remove {
             ),
         })?;
         let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(id));
-        let answer = client.mutate(&request).await?;
-        check(&subject, answer.error_code, answer.error_message.as_deref())?;
+        let response = client.mutate(&request).await?;
+        check(&subject, response.error_code, response.error_message.as_deref())?;
         Ok(Removed { id, dry_run: false, replicas: held })
     }
 }
@@ -96,7 +96,7 @@ async fn works(client: &Client, id: i32) -> Result<bool, Error> {
         if !cluster.brokers.iter().any(|broker| broker.broker_id.0 == id && !broker.is_fenced) {
             return Ok(false);
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(true)
 }

@@ -6,11 +6,11 @@ use serde::Serialize;
 
 use crate::admin::balance::Goal;
 use crate::admin::operations::{alter, unknown};
-use crate::command::{Cx, Example, Stage, Verb, example};
+use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
-use crate::operation::Way;
-use crate::output::{Answer, Page};
-use crate::rebalance::{How, Pace, Plan, Survey, carry_out};
+use crate::operation::SubmitOptions;
+use crate::output::{Page, Render};
+use crate::rebalance::{ApplyOptions, ClusterSnapshot, Plan, ThrottleOptions, execute};
 
 /// Move a fair share of replicas and leaders to a drained or new broker.
 ///
@@ -23,11 +23,11 @@ pub struct Undrain {
     #[arg(long, value_name = "PATH")]
     directory: Option<String>,
     #[command(flatten)]
-    pace: Pace,
+    pace: ThrottleOptions,
     #[command(flatten)]
-    how: How,
+    how: ApplyOptions,
     #[command(flatten)]
-    way: Way,
+    submit: SubmitOptions,
 }
 
 /// The re-enabled broker or directory, and the moves to it.
@@ -39,10 +39,10 @@ pub struct Undrained {
     plan: Plan,
 }
 
-impl Answer for Undrained {
+impl Render for Undrained {
     fn page(&self, page: &mut Page) {
         match &self.directory {
-            Some(path) => page.say(format_args!("new replicas can be placed in {path}")),
+            Some(path) => page.line(format_args!("new replicas can be placed in {path}")),
             None => self.plan.page(page),
         }
     }
@@ -55,15 +55,15 @@ impl Answer for Undrained {
     }
 }
 
-impl Verb for Undrain {
-    type Answer = Undrained;
+impl Subcommand for Undrain {
+    type Output = Undrained;
 
     const EXAMPLES: &'static [Example] = &[example("millrace broker undrain 3")
         .given(&["millrace topic create orders --partitions 6 --replication-factor 2", "millrace broker drain 3"])
         .on(Stage::Cluster)];
 
     async fn run(self, cx: &mut Cx) -> Result<Undrained, Error> {
-        let Undrain { broker, directory, pace, how, way } = self;
+        let Undrain { broker, directory, pace, how, submit } = self;
         let client = cx.cluster().await?;
         if !client.brokers().await?.iter().any(|known| known.id == broker) {
             let remedy = "Run `millrace broker list` to see the running brokers.";
@@ -73,7 +73,7 @@ impl Verb for Undrain {
             action: operation_action::UNDRAIN,
             number: broker.into(),
             directory: directory.clone(),
-            validate_only: way.only.dry_run,
+            validate_only: submit.only.dry_run,
             ..Default::default()
         };
         match alter(client, &request).await {
@@ -87,8 +87,8 @@ impl Verb for Undrain {
             return Ok(Undrained { directory, plan: Plan::default() });
         }
         let goals = [Goal::Racks, Goal::Disk, Goal::Replicas, Goal::Leaders];
-        let mut plan = Survey::make(client, Some(broker)).await?.balanced(&goals, Some(broker), pace);
-        plan.operations = carry_out(cx, &plan, how, pace, way).await?;
+        let mut plan = ClusterSnapshot::make(client, Some(broker)).await?.balanced(&goals, Some(broker), pace);
+        plan.operations = execute(cx, &plan, how, pace, submit).await?;
         Ok(Undrained { directory, plan })
     }
 }

@@ -8,12 +8,12 @@ use millrace_wire::kp::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
 use millrace_wire::kp::protocol::StrBytes;
 use serde::Serialize;
 
-use crate::admin::dry_run::Grounds;
+use crate::admin::dry_run::Preflight;
 use crate::admin::quorum::{Controller, MAJORITY, NO_LEADER, Role, controllers};
-use crate::command::{Cx, Example, Stage, Verb, example};
+use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::{Error, check};
-use crate::output::{Answer, Page};
-use crate::terminal::{Consent, DryRun};
+use crate::output::{Page, Render};
+use crate::terminal::{Confirmation, DryRun};
 
 /// A controller has one listener, whose name is irrelevant.
 const LISTENER: &str = "CONTROLLER";
@@ -22,8 +22,8 @@ const LISTENER: &str = "CONTROLLER";
 #[derive(Debug, Args)]
 pub struct Controllers {}
 
-impl Verb for Controllers {
-    type Answer = Vec<Controller>;
+impl Subcommand for Controllers {
+    type Output = Vec<Controller>;
 
     const EXAMPLES: &'static [Example] = &[example("millrace cluster controllers")];
 
@@ -53,10 +53,10 @@ pub struct Voter {
     dry_run: bool,
 }
 
-impl Answer for Voter {
+impl Render for Voter {
     fn page(&self, page: &mut Page) {
         let would = if self.dry_run { "would have" } else { "has" };
-        page.say(format_args!("controller {} {would} {} vote", self.id, if self.voter { "a" } else { "no" }));
+        page.line(format_args!("controller {} {would} {} vote", self.id, if self.voter { "a" } else { "no" }));
     }
 
     fn names(&self) -> Vec<String> {
@@ -76,8 +76,8 @@ pub struct AddController {
     only: DryRun,
 }
 
-impl Verb for AddController {
-    type Answer = Voter;
+impl Subcommand for AddController {
+    type Output = Voter;
 
     const EXAMPLES: &'static [Example] =
         &[example("millrace cluster add-controller 4 --address node4:9093").on(Stage::Observer)];
@@ -99,7 +99,7 @@ impl Verb for AddController {
             ));
         };
         if self.only.dry_run {
-            Grounds::ask(client, &subject).await?;
+            Preflight::ask(client, &subject).await?;
             if twin {
                 let why = "it is already a voter; run `millrace cluster remove-controller` first";
                 check(&subject, ErrorCode::DuplicateVoter.code(), Some(why))?;
@@ -117,8 +117,8 @@ impl Verb for AddController {
             .with_voter_id(id)
             .with_voter_directory_id(found.directory)
             .with_listeners(vec![listener]);
-        let answer = client.mutate(&request).await?;
-        check(&subject, answer.error_code, answer.error_message.as_deref())?;
+        let response = client.mutate(&request).await?;
+        check(&subject, response.error_code, response.error_message.as_deref())?;
         Ok(Voter { id, voter: true, dry_run: false })
     }
 }
@@ -132,13 +132,13 @@ pub struct RemoveController {
     #[arg(long, value_name = "DIRECTORY")]
     directory_id: Option<String>,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
     only: DryRun,
 }
 
-impl Verb for RemoveController {
-    type Answer = Voter;
+impl Subcommand for RemoveController {
+    type Output = Voter;
 
     const EXAMPLES: &'static [Example] = &[example("millrace cluster remove-controller 3 --yes").on(Stage::Cluster)];
 
@@ -157,20 +157,20 @@ impl Verb for RemoveController {
         };
         let (subject, left) = (format!("controller {id}"), voters.len() - 1);
         if self.only.dry_run {
-            Grounds::ask(client, &subject).await?;
+            Preflight::ask(client, &subject).await?;
             if left == 0 {
                 check(&subject, ErrorCode::InvalidRequest.code(), Some("the last voter cannot be removed"))?;
             }
             return Ok(Voter { id, voter: false, dry_run: true });
         }
         let spare = left.saturating_sub(1) / 2;
-        self.consent.ask(&format!("{left} controllers will remain, tolerating {spare} failure(s)."))?;
+        self.confirmation.ask(&format!("{left} controllers will remain, tolerating {spare} failure(s)."))?;
         let request = RemoveRaftVoterRequest::default()
             .with_cluster_id(None)
             .with_voter_id(id)
             .with_voter_directory_id(found.directory);
-        let answer = client.mutate(&request).await?;
-        check(&subject, answer.error_code, answer.error_message.as_deref())?;
+        let response = client.mutate(&request).await?;
+        check(&subject, response.error_code, response.error_message.as_deref())?;
         Ok(Voter { id, voter: false, dry_run: false })
     }
 }

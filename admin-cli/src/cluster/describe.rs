@@ -5,9 +5,9 @@ use serde::Serialize;
 
 use crate::admin::brokers::{Registered, cluster};
 use crate::admin::quorum::{Controller, NO_LEADER, controllers};
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Page};
+use crate::output::{Page, Render};
 
 /// Show the cluster ID, brokers and controllers.
 #[derive(Debug, Args)]
@@ -24,14 +24,14 @@ pub struct Described {
     controllers: Option<Vec<Controller>>,
 }
 
-impl Answer for Described {
+impl Render for Described {
     fn page(&self, page: &mut Page) {
-        page.facts([("cluster", self.cluster_id.as_str().into()), ("controller", self.controller_id.into())]);
+        page.fields([("cluster", self.cluster_id.as_str().into()), ("controller", self.controller_id.into())]);
         page.gap();
         page.table(&self.brokers);
         if let Some(controllers) = &self.controllers {
             page.gap();
-            if controllers.is_empty() { page.say(NO_LEADER) } else { page.table(controllers) }
+            if controllers.is_empty() { page.line(NO_LEADER) } else { page.table(controllers) }
         }
     }
 
@@ -40,8 +40,8 @@ impl Answer for Described {
     }
 }
 
-impl Verb for Describe {
-    type Answer = Described;
+impl Subcommand for Describe {
+    type Output = Described;
 
     const EXAMPLES: &'static [Example] = &[example("millrace cluster describe")];
 
@@ -50,7 +50,7 @@ impl Verb for Describe {
         let cluster = cluster(client).await?;
         let controllers = controllers(client).await?;
         if controllers.as_ref().is_some_and(Vec::is_empty) {
-            cx.unwell();
+            cx.mark_unhealthy();
         }
         let (cluster_id, controller_id) = (cluster.id, cluster.controller);
         Ok(Described { cluster_id, controller_id, brokers: cluster.brokers, controllers })

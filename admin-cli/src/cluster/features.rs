@@ -7,7 +7,7 @@ use millrace_wire::kp::messages::ApiVersionsRequest;
 use millrace_wire::kp::protocol::StrBytes;
 use serde::Serialize;
 
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
 use crate::output::{Columns, Row};
 
@@ -38,8 +38,8 @@ impl Row for Feature {
     }
 }
 
-impl Verb for Features {
-    type Answer = Vec<Feature>;
+impl Subcommand for Features {
+    type Output = Vec<Feature>;
 
     const EXAMPLES: &'static [Example] = &[example("millrace cluster features")];
 
@@ -48,11 +48,11 @@ impl Verb for Features {
             .with_client_software_name(StrBytes::from_static_str("millrace"))
             .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
         // Version 3 omits features whose minimum level is 0 (KIP-1022).
-        let answer = cx.cluster().await?.any_broker().await?.send(&request).await?;
-        check("features", answer.error_code, None)?;
+        let response = cx.cluster().await?.any_broker().await?.send(&request).await?;
+        check("features", response.error_code, None)?;
         let levels: BTreeMap<String, i16> =
-            answer.finalized_features.iter().map(|f| (f.name.to_string(), f.max_version_level)).collect();
-        let mut features: Vec<Feature> = answer
+            response.finalized_features.iter().map(|f| (f.name.to_string(), f.max_version_level)).collect();
+        let mut features: Vec<Feature> = response
             .supported_features
             .iter()
             .map(|feature| Feature {

@@ -6,9 +6,9 @@ mod features;
 mod status;
 
 use crate::broker;
-use crate::command::noun;
+use crate::command::command_group;
 
-noun! {
+command_group! {
     /// Inspect the cluster and change its controller quorum.
     Cluster {
         Status(status::Status),

@@ -8,9 +8,9 @@ use serde::Serialize;
 use crate::admin::brokers::{State as BrokerState, cluster};
 use crate::admin::quorum::{MAJORITY, NO_LEADER, Role, controllers};
 use crate::admin::reassign::moving;
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Cell, Page, list};
+use crate::output::{Cell, Page, Render, list};
 
 /// Summarize cluster health.
 #[derive(Debug, Args)]
@@ -48,7 +48,7 @@ enum State {
     NoController,
 }
 
-impl Answer for Report {
+impl Render for Report {
     fn page(&self, page: &mut Page) {
         let state = match self.state {
             State::Ok => Cell::good("ok"),
@@ -68,7 +68,7 @@ impl Answer for Report {
             }
         };
         let leader = self.controller_leader.map(|leader| format!("{leader} leads {}", list(&self.controller_voters)));
-        page.facts([
+        page.fields([
             ("state", state),
             ("cluster", self.cluster_id.as_str().into()),
             ("brokers", brokers),
@@ -78,11 +78,11 @@ impl Answer for Report {
         ]);
         if self.state == State::NoController {
             page.gap();
-            page.say("Brokers and partitions are shown as of the last active controller.");
-            page.say(MAJORITY);
+            page.line("Brokers and partitions are shown as of the last active controller.");
+            page.line(MAJORITY);
         } else if self.partitions_offline + self.partitions_under_replicated > 0 {
             page.gap();
-            page.say("`millrace topic list --unhealthy` names the topics.");
+            page.line("`millrace topic list --unhealthy` names the topics.");
         }
     }
 
@@ -91,8 +91,8 @@ impl Answer for Report {
     }
 }
 
-impl Verb for Status {
-    type Answer = Report;
+impl Subcommand for Status {
+    type Output = Report;
 
     const EXAMPLES: &'static [Example] =
         &[example("millrace cluster status"), example("millrace cluster status -o json")];
@@ -128,7 +128,7 @@ impl Verb for Status {
             _ => State::Unavailable,
         };
         if state == State::NoController {
-            cx.unwell();
+            cx.mark_unhealthy();
         }
         Ok(Report {
             cluster_id: cluster.id.clone(),

@@ -3,9 +3,9 @@
 use millrace_client::Client;
 
 use super::Example;
-use crate::connection::Access;
+use crate::connection::ConnectionOptions;
 use crate::error::{Error, Exit};
-use crate::output::{Answer, Format, Output, complain, print};
+use crate::output::{Format, Output, Render, print, report_error};
 use crate::terminal::{Interrupts, Stop};
 
 /// The full command tree, for the subcommands that document it.
@@ -21,29 +21,29 @@ pub type Examples = Vec<(Vec<String>, &'static [Example])>;
 /// Holds the cluster connection, the output and the errors reported so far.
 pub struct Cx {
     pub definition: Definition,
-    access: Access,
+    access: ConnectionOptions,
     client: Option<Client>,
     output: Output,
     /// Exit codes of partial failures.
-    complaints: Vec<Exit>,
+    partial_failures: Vec<Exit>,
     /// Whether any result was printed.
     done: bool,
-    unwell: bool,
-    meanwhile: Option<String>,
+    unhealthy: bool,
+    interrupt_message: Option<String>,
     interrupts: Interrupts,
 }
 
 impl Cx {
-    pub fn new(access: Access, output: Output, definition: Definition) -> Cx {
+    pub fn new(access: ConnectionOptions, output: Output, definition: Definition) -> Cx {
         Cx {
             definition,
             access,
             client: None,
             output,
-            complaints: Vec::new(),
+            partial_failures: Vec::new(),
             done: false,
-            unwell: false,
-            meanwhile: None,
+            unhealthy: false,
+            interrupt_message: None,
             interrupts: Interrupts::default(),
         }
     }
@@ -61,23 +61,23 @@ impl Cx {
     }
 
     /// The connection options.
-    pub fn access(&self) -> &Access {
+    pub fn access(&self) -> &ConnectionOptions {
         &self.access
     }
 
     /// Reports a partial failure, which affects the exit code. The subcommand continues.
-    pub fn complain(&mut self, error: &Error) {
-        self.complaints.push(complain(error));
+    pub fn report_error(&mut self, error: &Error) {
+        self.partial_failures.push(report_error(error));
     }
 
     /// Marks the result as unhealthy, which affects the exit code.
-    pub fn unwell(&mut self) {
-        self.unwell = true;
+    pub fn mark_unhealthy(&mut self) {
+        self.unhealthy = true;
     }
 
     /// Sets the message shown on Ctrl-C: what continues in the cluster, and how to resume.
-    pub fn meanwhile(&mut self, words: impl Into<String>) {
-        self.meanwhile = Some(words.into());
+    pub fn set_interrupt_message(&mut self, words: impl Into<String>) {
+        self.interrupt_message = Some(words.into());
     }
 
     /// The top-level Ctrl-C handler.
@@ -96,16 +96,16 @@ impl Cx {
     }
 
     /// Prints a subcommand's result.
-    pub fn print(&mut self, answer: &impl Answer) -> Result<(), Error> {
-        self.done = !answer.names().is_empty();
-        if answer.is_silent() { Ok(()) } else { print(&self.output.render(answer)?) }
+    pub fn print(&mut self, result: &impl Render) -> Result<(), Error> {
+        self.done = !result.names().is_empty();
+        if result.is_silent() { Ok(()) } else { print(&self.output.render(result)?) }
     }
 
     /// Prints any remaining message and returns the exit code.
     pub fn end(self, outcome: Result<(), Error>) -> Exit {
         match outcome {
-            Ok(()) => match self.complaints.first() {
-                None if self.unwell => Exit::Unwell,
+            Ok(()) => match self.partial_failures.first() {
+                None if self.unhealthy => Exit::Unhealthy,
                 None => Exit::Done,
                 Some(_) if self.done => Exit::Partly,
                 Some(first) => *first,
@@ -113,11 +113,11 @@ impl Cx {
             Err(Error::Interrupted) => {
                 let in_doubt = self.client.is_some_and(|client| client.has_unresolved_mutation());
                 let doubt = "A change was already sent and may still be applied. Check before you retry.";
-                let rest = self.meanwhile.or_else(|| in_doubt.then(|| doubt.to_owned()));
+                let rest = self.interrupt_message.or_else(|| in_doubt.then(|| doubt.to_owned()));
                 eprintln!("\nmillrace: interrupted{}", rest.map(|words| format!("\n  {words}")).unwrap_or_default());
                 Exit::Interrupted
             }
-            Err(error) => complain(&error),
+            Err(error) => report_error(&error),
         }
     }
 }

@@ -6,5 +6,5 @@ mod subcommand;
 
 pub use context::{Cx, Definition};
 pub use example::{Example, Stage, example, help};
-pub(crate) use subcommand::noun;
-pub use subcommand::{Noun, Verb, perform};
+pub(crate) use subcommand::command_group;
+pub use subcommand::{CommandGroup, Subcommand, run_and_print};

@@ -7,10 +7,10 @@ use serde::Serialize;
 use super::target::Kind;
 use crate::admin::config_sources::{Source, loss, settings, subject};
 use crate::admin::configs::{Changes, alter, setting};
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Columns, Page, Row};
-use crate::terminal::{Consent, DryRun};
+use crate::output::{Columns, Page, Render, Row};
+use crate::terminal::{Confirmation, DryRun};
 
 /// Change settings atomically.
 #[derive(Debug, Args)]
@@ -23,7 +23,7 @@ pub struct Set {
     #[arg(required = true, value_name = "NAME KEY=VALUE")]
     words: Vec<String>,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
     only: DryRun,
 }
@@ -39,7 +39,7 @@ pub struct Unset {
     #[arg(required = true, value_name = "NAME KEY")]
     words: Vec<String>,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
     only: DryRun,
 }
@@ -75,13 +75,13 @@ impl Row for Change {
     }
 }
 
-impl Answer for Changed {
+impl Render for Changed {
     fn page(&self, page: &mut Page) {
         let would = if self.dry_run { "would have" } else { "has" };
-        page.say(format_args!("{} {would} {} changed setting(s)", self.resource, self.settings.len()));
+        page.line(format_args!("{} {would} {} changed setting(s)", self.resource, self.settings.len()));
         page.table(&self.settings);
         if self.dry_run {
-            self.losses.iter().for_each(|loss| page.say(loss));
+            self.losses.iter().for_each(|loss| page.line(loss));
         }
     }
 
@@ -90,8 +90,8 @@ impl Answer for Changed {
     }
 }
 
-impl Verb for Set {
-    type Answer = Changed;
+impl Subcommand for Set {
+    type Output = Changed;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace config set topic orders retention.ms=86400000 segment.bytes=536870912 --yes")
@@ -103,12 +103,12 @@ impl Verb for Set {
         let (of, words) = self.kind.split(self.words)?;
         let read = |word: &String| setting(word).map_err(|why| Error::usage(format!("{word}: {why}"), ""));
         let set = words.iter().map(read).collect::<Result<Vec<_>, _>>()?;
-        change(cx, &of, Changes { set, unset: Vec::new() }, (self.consent, self.only)).await
+        change(cx, &of, Changes { set, unset: Vec::new() }, (self.confirmation, self.only)).await
     }
 }
 
-impl Verb for Unset {
-    type Answer = Changed;
+impl Subcommand for Unset {
+    type Output = Changed;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace config unset topic orders retention.ms")
@@ -118,7 +118,7 @@ impl Verb for Unset {
 
     async fn run(self, cx: &mut Cx) -> Result<Changed, Error> {
         let (of, unset) = self.kind.split(self.words)?;
-        change(cx, &of, Changes { set: Vec::new(), unset }, (self.consent, self.only)).await
+        change(cx, &of, Changes { set: Vec::new(), unset }, (self.confirmation, self.only)).await
     }
 }
 
@@ -126,7 +126,7 @@ async fn change(
     cx: &mut Cx,
     of: &ConfigResource,
     changes: Changes,
-    (consent, only): (Consent, DryRun),
+    (confirmation, only): (Confirmation, DryRun),
 ) -> Result<Changed, Error> {
     if changes.is_empty() {
         return Err(Error::usage("which setting?", "Give the key after the resource name."));
@@ -135,7 +135,7 @@ async fn change(
     let keys: Vec<String> = changes.set.iter().map(|(key, _)| key).chain(&changes.unset).cloned().collect();
     let before = settings(client, of, &keys).await?;
     let own = Source::of(of.kind, &of.name);
-    let told = |key: &String| {
+    let reported = |key: &String| {
         let there = before.iter().find(|setting| setting.key == *key);
         let secret = there.is_some_and(|setting| setting.sensitive);
         let set = changes.set.iter().find(|(name, _)| name == key).map(|(_, value)| value.clone());
@@ -146,15 +146,15 @@ async fn change(
             value: set.or_else(next).filter(|_| !secret),
         }
     };
-    let told: Vec<Change> = keys.iter().map(told).collect();
+    let reported: Vec<Change> = keys.iter().map(reported).collect();
     let resource = (of.kind.code(), of.name.as_str());
     // Validate first, to avoid confirming a change that would be rejected.
     alter(client, resource, &changes, true).await?;
     let lost = |change: &Change| loss(&change.key, change.before.as_deref(), change.value.as_deref());
-    let losses: Vec<String> = told.iter().filter_map(lost).collect();
+    let losses: Vec<String> = reported.iter().filter_map(lost).collect();
     if !only.dry_run {
-        losses.iter().try_for_each(|loss| consent.ask(loss))?;
+        losses.iter().try_for_each(|loss| confirmation.ask(loss))?;
         alter(client, resource, &changes, false).await?;
     }
-    Ok(Changed { resource: subject(of), dry_run: only.dry_run, settings: told, losses })
+    Ok(Changed { resource: subject(of), dry_run: only.dry_run, settings: reported, losses })
 }

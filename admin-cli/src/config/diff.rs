@@ -7,9 +7,9 @@ use serde::Serialize;
 
 use super::target::Kind;
 use crate::admin::config_sources::{Setting, settings, subject};
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Columns, Page, Row};
+use crate::output::{Columns, Page, Render, Row};
 
 /// Compare the settings of two topics, brokers or groups, or of one with the defaults.
 #[derive(Debug, Args)]
@@ -50,10 +50,10 @@ impl Row for Difference {
     }
 }
 
-impl Answer for Differences {
+impl Render for Differences {
     fn page(&self, page: &mut Page) {
         let (count, other) = (self.settings.len(), self.other.as_deref().unwrap_or("the defaults"));
-        page.say(format_args!("{} differs from {other} in {count} setting(s)", self.resource));
+        page.line(format_args!("{} differs from {other} in {count} setting(s)", self.resource));
         if count > 0 {
             page.table(&self.settings);
         }
@@ -64,8 +64,8 @@ impl Answer for Differences {
     }
 }
 
-impl Verb for Diff {
-    type Answer = Differences;
+impl Subcommand for Diff {
+    type Output = Differences;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace config diff topic orders payments")

@@ -7,9 +7,9 @@ use serde::Serialize;
 
 use super::target::{Kind, chosen};
 use crate::admin::config_sources::{Setting, Source, Synonym, definition, settings, subject};
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Columns, Each, Page, Row};
+use crate::output::{Columns, Each, Page, Render, Row};
 
 /// Show the documentation, valid range, default and source of settings.
 #[derive(Debug, Args)]
@@ -54,16 +54,16 @@ impl Row for Synonym {
     }
 }
 
-impl Answer for Explained {
+impl Render for Explained {
     fn page(&self, page: &mut Page) {
         page.gap();
-        page.say(format_args!("{} of {}", self.key, self.resource));
+        page.line(format_args!("{} of {}", self.key, self.resource));
         if let Some(documentation) = &self.documentation {
-            documentation.lines().for_each(|line| page.say(format_args!("  {line}")));
+            documentation.lines().for_each(|line| page.line(format_args!("  {line}")));
         }
         let hidden = if self.secret { "(hidden)" } else { "" };
         let change = if self.read_only { "only in the broker's static configuration" } else { "at any time" };
-        page.facts([
+        page.fields([
             ("value", self.value.as_deref().unwrap_or(hidden).into()),
             ("set for", self.synonyms.first().map_or(self.source.words(), Synonym::words).into()),
             ("default", self.default.clone().into()),
@@ -71,7 +71,7 @@ impl Answer for Explained {
             ("can change", change.into()),
         ]);
         if self.synonyms.len() > 1 {
-            page.say("The first of these counts:");
+            page.line("The first of these counts:");
             page.table(&self.synonyms);
         }
     }
@@ -81,8 +81,8 @@ impl Answer for Explained {
     }
 }
 
-impl Verb for Explain {
-    type Answer = Each<Explained>;
+impl Subcommand for Explain {
+    type Output = Each<Explained>;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace config explain topic orders retention.ms").given(&["millrace topic create orders"]),
@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_are_told_in_words() {
+    fn describes_valid_ranges() {
         let of = |key| range(definition(millrace_metadata::ResourceKind::Topic, key).unwrap()).unwrap();
         assert_eq!(of("retention.ms"), "-1 or more");
         assert_eq!(of("min.cleanable.dirty.ratio"), "0 to 1");

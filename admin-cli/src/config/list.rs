@@ -5,9 +5,9 @@ use serde::Serialize;
 
 use super::target::{Kind, chosen};
 use crate::admin::config_sources::{Setting, Source, settings};
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Columns, Each, Page, Row};
+use crate::output::{Columns, Each, Page, Render, Row};
 
 /// List the settings that differ from the default.
 #[derive(Debug, Args)]
@@ -58,8 +58,8 @@ impl Row for Listed {
     }
 }
 
-impl Verb for List {
-    type Answer = Vec<Listed>;
+impl Subcommand for List {
+    type Output = Vec<Listed>;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace config list topic orders").given(&["millrace topic create orders -c retention.ms=86400000"]),
@@ -97,9 +97,9 @@ pub struct Get {
 #[serde(transparent)]
 pub struct Value(Listed);
 
-impl Answer for Value {
+impl Render for Value {
     fn page(&self, page: &mut Page) {
-        page.say(format_args!("{}={}", self.0.key, self.0.shown()));
+        page.line(format_args!("{}={}", self.0.key, self.0.shown()));
     }
 
     fn names(&self) -> Vec<String> {
@@ -107,8 +107,8 @@ impl Answer for Value {
     }
 }
 
-impl Verb for Get {
-    type Answer = Each<Value>;
+impl Subcommand for Get {
+    type Output = Each<Value>;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace config get topic orders retention.ms cleanup.policy")

@@ -6,9 +6,9 @@ mod explain;
 mod list;
 mod target;
 
-use crate::command::noun;
+use crate::command::command_group;
 
-noun! {
+command_group! {
     /// List, explain, compare and change settings of topics, brokers, the cluster, groups and loggers.
     ///
     /// Cluster settings apply to every broker, and broker settings are the defaults for topics and groups. For loggers,

@@ -4,7 +4,7 @@ use clap::ValueEnum;
 use millrace_client::Client;
 use millrace_metadata::{ConfigResource, ResourceKind};
 
-use crate::admin::config_hints::meant;
+use crate::admin::config_hints::suggestion;
 use crate::admin::config_sources::{Setting, settings, subject};
 use crate::error::Error;
 
@@ -73,7 +73,7 @@ pub async fn chosen(client: &Client, of: &ConfigResource, keys: &[String]) -> Re
                 ResourceKind::Topic => "Run `millrace config list topic NAME --all` to see all settings.",
                 _ => "Run `millrace config list --all` on the same resource to see all settings.",
             };
-            return Err(Error::failed(what, meant(of.kind, key).as_deref().unwrap_or(remedy)));
+            return Err(Error::failed(what, suggestion(of.kind, key).as_deref().unwrap_or(remedy)));
         };
         chosen.push(found.swap_remove(at));
     }

@@ -9,14 +9,14 @@ use millrace_wire::own::{AlterOperationsRequest, operation_action};
 use serde::Serialize;
 
 use super::difference::{Difference, differences, settings};
-use super::{Wanted, describe, revision};
+use super::{RevisionRef, describe, revision};
 use crate::admin::config_sources::loss;
 use crate::admin::operations::{Operation, unknown};
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::operation::{Way, ask};
-use crate::output::{Answer, Page, list};
-use crate::terminal::Consent;
+use crate::operation::{SubmitOptions, ask};
+use crate::output::{Page, Render, list};
+use crate::terminal::Confirmation;
 
 /// Roll out a revision to all brokers, one at a time.
 ///
@@ -26,20 +26,20 @@ use crate::terminal::Consent;
 pub struct Apply {
     /// Revision, such as production:3; the latest if the number is omitted
     #[arg(value_name = "NAME[:REVISION]")]
-    configuration: Wanted,
+    configuration: RevisionRef,
     #[command(flatten)]
-    way: Way,
+    submit: SubmitOptions,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
 }
 
 /// Roll back to the previously active revision.
 #[derive(Debug, Args)]
 pub struct Rollback {
     #[command(flatten)]
-    way: Way,
+    submit: SubmitOptions,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
 }
 
 /// The result of a rollout.
@@ -62,27 +62,27 @@ const NONE: &str = "no configuration";
 
 impl Applied {
     /// Compares the revision with the active one.
-    async fn plan(client: &Client, to: Option<Wanted>) -> Result<Applied, Error> {
-        let told = describe(client, None).await?;
-        let old = properties(client, told.in_force.as_deref()).await?;
+    async fn plan(client: &Client, to: Option<RevisionRef>) -> Result<Applied, Error> {
+        let reported = describe(client, None).await?;
+        let old = properties(client, reported.in_force.as_deref()).await?;
         let to = to.map(|wanted| wanted.to_string());
         let new = properties(client, to.as_deref()).await?;
-        let brokers = told.brokers.iter().map(|broker| broker.broker).collect();
+        let brokers = reported.brokers.iter().map(|broker| broker.broker).collect();
         let (changes, losses) = (differences(&old, &new), losses(&old, &new));
-        Ok(Applied { from: told.in_force, to, changes, brokers, operation: None, losses })
+        Ok(Applied { from: reported.in_force, to, changes, brokers, operation: None, losses })
     }
 
     /// Confirms any data loss, then submits the rollout.
-    async fn carry_out(
+    async fn execute(
         self,
         cx: &mut Cx,
         request: AlterOperationsRequest,
-        (way, consent): (Way, Consent),
+        (submit, confirmation): (SubmitOptions, Confirmation),
     ) -> Result<Applied, Error> {
-        if !way.only.dry_run {
-            self.losses.iter().try_for_each(|loss| consent.ask(loss))?;
+        if !submit.only.dry_run {
+            self.losses.iter().try_for_each(|loss| confirmation.ask(loss))?;
         }
-        Ok(Applied { operation: ask(cx, request, way).await.map_err(unknown)?, ..self })
+        Ok(Applied { operation: ask(cx, request, submit).await.map_err(unknown)?, ..self })
     }
 }
 
@@ -102,29 +102,29 @@ fn losses(old: &str, new: &str) -> Vec<String> {
 /// Fetches the properties of a revision such as production:3; empty for none.
 async fn properties(client: &Client, id: Option<&str>) -> Result<String, Error> {
     let Some(id) = id else { return Ok(String::new()) };
-    let wanted = id.parse::<Wanted>().map_err(|why| Error::failed(why, ""))?;
+    let wanted = id.parse::<RevisionRef>().map_err(|why| Error::failed(why, ""))?;
     Ok(revision(client, &wanted).await?.properties.unwrap_or_default())
 }
 
-impl Answer for Applied {
+impl Render for Applied {
     fn page(&self, page: &mut Page) {
         let to = self.to.as_deref().unwrap_or(NONE);
         match &self.operation {
-            Some(operation) if operation.is_over() => page.say(format_args!("{to} is in force")),
-            Some(Operation { id, .. }) => page.say(format_args!(
+            Some(operation) if operation.is_over() => page.line(format_args!("{to} is in force")),
+            Some(Operation { id, .. }) => page.line(format_args!(
                 "operation {id} is rolling out {to} to brokers {}; check it with `millrace operation \
                      describe {id}`",
                 list(&self.brokers)
             )),
             None => {
-                page.say(format_args!("{to} would take the place of {}", self.from.as_deref().unwrap_or(NONE)));
+                page.line(format_args!("{to} would take the place of {}", self.from.as_deref().unwrap_or(NONE)));
                 if !self.changes.is_empty() {
                     page.gap();
                     page.table(&self.changes);
                     page.gap();
                 }
-                self.losses.iter().for_each(|loss| page.say(loss));
-                page.say(match (self.changes.iter().any(|change| change.restart), &self.brokers[..]) {
+                self.losses.iter().for_each(|loss| page.line(loss));
+                page.line(match (self.changes.iter().any(|change| change.restart), &self.brokers[..]) {
                     (false, _) => "no broker restarts".to_owned(),
                     (true, [only]) => format!("broker {only} restarts"),
                     (true, several) => format!("brokers {} restart, one at a time", list(several)),
@@ -138,8 +138,8 @@ impl Answer for Applied {
     }
 }
 
-impl Verb for Apply {
-    type Answer = Applied;
+impl Subcommand for Apply {
+    type Output = Applied;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace configuration apply production")
@@ -152,7 +152,7 @@ impl Verb for Apply {
         let client = cx.cluster().await?;
         let number = revision(client, &self.configuration).await?.number;
         let name = self.configuration.name;
-        let wanted = Wanted { name: name.clone(), number: Some(number) };
+        let wanted = RevisionRef { name: name.clone(), number: Some(number) };
         let plan = Applied::plan(client, Some(wanted)).await?;
         let request = AlterOperationsRequest {
             action: operation_action::APPLY,
@@ -160,12 +160,12 @@ impl Verb for Apply {
             number: number.into(),
             ..Default::default()
         };
-        plan.carry_out(cx, request, (self.way, self.consent)).await
+        plan.execute(cx, request, (self.submit, self.confirmation)).await
     }
 }
 
-impl Verb for Rollback {
-    type Answer = Applied;
+impl Subcommand for Rollback {
+    type Output = Applied;
 
     const EXAMPLES: &'static [Example] = &[example("millrace configuration rollback").given(&[
         "millrace configuration create production -c num.partitions=3",
@@ -175,10 +175,10 @@ impl Verb for Rollback {
     async fn run(self, cx: &mut Cx) -> Result<Applied, Error> {
         let client = cx.cluster().await?;
         let before = describe(client, None).await?.before;
-        let before = before.map(|id| id.parse::<Wanted>()).transpose().map_err(|why| Error::failed(why, ""))?;
+        let before = before.map(|id| id.parse::<RevisionRef>()).transpose().map_err(|why| Error::failed(why, ""))?;
         let plan = Applied::plan(client, before).await?;
         let request = AlterOperationsRequest { action: operation_action::ROLL_BACK, ..Default::default() };
-        plan.carry_out(cx, request, (self.way, self.consent)).await
+        plan.execute(cx, request, (self.submit, self.confirmation)).await
     }
 }
 
@@ -187,11 +187,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_shortens_retention_is_told_in_the_strongest_of_its_names() {
+    fn shorter_retention_is_reported_for_the_effective_synonym() {
         let hours = |hours: i32| format!("log.retention.hours={hours}\n");
-        let told = losses(&hours(48), &hours(24));
-        assert_eq!(told.len(), 1);
-        assert!(told[0].contains("retention.ms becomes 86400000, and was 172800000"), "{told:?}");
+        let reported = losses(&hours(48), &hours(24));
+        assert_eq!(reported.len(), 1);
+        assert!(reported[0].contains("retention.ms becomes 86400000, and was 172800000"), "{reported:?}");
         assert_eq!(losses(&hours(24), &hours(48)), Vec::<String>::new());
         let both = |hours: i32| format!("log.retention.hours={hours}\nlog.retention.ms=5000\n");
         assert_eq!(losses(&both(48), &both(24)), Vec::<String>::new());

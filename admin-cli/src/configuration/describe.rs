@@ -4,10 +4,10 @@ use clap::Args;
 use millrace_wire::own::{BrokerRevision, ConfigurationRevision};
 use serde::Serialize;
 
-use super::{Wanted, chosen, describe};
-use crate::command::{Cx, Example, Verb, example};
+use super::{RevisionRef, chosen, describe};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Cell, Columns, Page, Row};
+use crate::output::{Cell, Columns, Page, Render, Row};
 use crate::timestamp::second;
 
 /// Show a revision's settings, the revision history, and the revision each broker runs.
@@ -15,7 +15,7 @@ use crate::timestamp::second;
 pub struct Describe {
     /// Configuration or revision, such as production or production:3
     #[arg(value_name = "NAME[:REVISION]")]
-    configuration: Wanted,
+    configuration: RevisionRef,
 }
 
 /// A configuration with one of its revisions.
@@ -51,14 +51,14 @@ struct Broker {
 }
 
 impl From<ConfigurationRevision> for Revision {
-    fn from(told: ConfigurationRevision) -> Revision {
-        Revision { number: told.number, created_ms: told.created_ms, description: told.description }
+    fn from(reported: ConfigurationRevision) -> Revision {
+        Revision { number: reported.number, created_ms: reported.created_ms, description: reported.description }
     }
 }
 
 impl From<BrokerRevision> for Broker {
-    fn from(told: BrokerRevision) -> Broker {
-        Broker { id: told.broker, runs: told.runs, refused: told.refused, reason: told.reason }
+    fn from(reported: BrokerRevision) -> Broker {
+        Broker { id: reported.broker, runs: reported.runs, refused: reported.refused, reason: reported.reason }
     }
 }
 
@@ -87,14 +87,14 @@ impl Row for Broker {
     }
 }
 
-impl Answer for Described {
+impl Render for Described {
     fn page(&self, page: &mut Page) {
-        page.facts([
+        page.fields([
             ("configuration", format!("{}:{}", self.name, self.revision).into()),
             ("in force", self.in_force.clone().into()),
         ]);
         page.gap();
-        self.properties.trim_end().lines().for_each(|line| page.say(line));
+        self.properties.trim_end().lines().for_each(|line| page.line(line));
         page.gap();
         page.table(&self.revisions);
         page.gap();
@@ -106,23 +106,23 @@ impl Answer for Described {
     }
 }
 
-impl Verb for Describe {
-    type Answer = Described;
+impl Subcommand for Describe {
+    type Output = Described;
 
     const EXAMPLES: &'static [Example] = &[example("millrace configuration describe production")
         .given(&["millrace configuration create production -c num.partitions=3"])];
 
     async fn run(self, cx: &mut Cx) -> Result<Described, Error> {
-        let told = describe(cx.cluster().await?, Some(&self.configuration.name)).await?;
-        let shown = chosen(told.configurations.clone(), &self.configuration)?;
-        let revisions = told.configurations.into_iter().flat_map(|configuration| configuration.revisions);
+        let reported = describe(cx.cluster().await?, Some(&self.configuration.name)).await?;
+        let shown = chosen(reported.configurations.clone(), &self.configuration)?;
+        let revisions = reported.configurations.into_iter().flat_map(|configuration| configuration.revisions);
         Ok(Described {
             name: self.configuration.name,
             revision: shown.number,
             properties: shown.properties.unwrap_or_default(),
-            in_force: told.in_force,
+            in_force: reported.in_force,
             revisions: revisions.map(Revision::from).collect(),
-            brokers: told.brokers.into_iter().map(Broker::from).collect(),
+            brokers: reported.brokers.into_iter().map(Broker::from).collect(),
         })
     }
 }

@@ -3,8 +3,8 @@
 use clap::Args;
 
 use super::difference::{Difference, differences};
-use super::{Wanted, revision};
-use crate::command::{Cx, Example, Verb, example};
+use super::{RevisionRef, revision};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 
 /// Compare two revisions.
@@ -12,14 +12,14 @@ use crate::error::Error;
 pub struct Diff {
     /// First revision, such as production:1
     #[arg(value_name = "NAME[:REVISION]")]
-    from: Wanted,
+    from: RevisionRef,
     /// Second revision; the latest if the number is omitted
     #[arg(value_name = "NAME[:REVISION]")]
-    to: Wanted,
+    to: RevisionRef,
 }
 
-impl Verb for Diff {
-    type Answer = Vec<Difference>;
+impl Subcommand for Diff {
+    type Output = Vec<Difference>;
 
     const EXAMPLES: &'static [Example] = &[example("millrace configuration diff production:1 production:2").given(&[
         "millrace configuration create production -c num.partitions=3",

@@ -57,10 +57,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_needs_a_restart_is_told() {
+    fn reports_settings_that_need_a_restart() {
         let found = differences("num.partitions=3\nlog.retention.hours=1\na=b", "log.retention.hours=2\na=b");
-        let told: Vec<(&str, Option<&str>, bool)> =
+        let reported: Vec<(&str, Option<&str>, bool)> =
             found.iter().map(|d| (d.setting.as_str(), d.to.as_deref(), d.restart)).collect();
-        assert_eq!(told, [("log.retention.hours", Some("2"), false), ("num.partitions", None, true)]);
+        assert_eq!(reported, [("log.retention.hours", Some("2"), false), ("num.partitions", None, true)]);
     }
 }

@@ -9,17 +9,17 @@ use millrace_metadata::config::{properties, revision as settings};
 use millrace_wire::own::{AlterConfigurationsRequest, configuration_action};
 use serde::Serialize;
 
-use super::{Wanted, difference, revision};
+use super::{RevisionRef, difference, revision};
 use crate::admin::configs::setting;
 use crate::admin::operations::unknown;
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
-use crate::output::{Answer, Page};
-use crate::terminal::{Consent, DryRun};
+use crate::output::{Page, Render};
+use crate::terminal::{Confirmation, DryRun};
 
 /// The input for a new revision.
 #[derive(Debug, Args)]
-struct Given {
+struct RevisionInput {
     /// Settings file in server.properties format; - reads standard input
     #[arg(long, short = 'f', value_name = "FILE")]
     file: Option<PathBuf>,
@@ -33,7 +33,7 @@ struct Given {
     only: DryRun,
 }
 
-impl Given {
+impl RevisionInput {
     /// Applies the individual changes to the file's properties, or else to `before`.
     fn properties(&self, before: Option<String>, unset: &[String]) -> Result<String, Error> {
         let mut text = match &self.file {
@@ -60,7 +60,7 @@ fn read(path: &PathBuf) -> Result<String, Error> {
 
 /// The created revision.
 #[derive(Debug, Serialize)]
-pub struct Made {
+pub struct CreatedRevision {
     configuration: String,
     revision: i32,
     /// Settings that need a broker restart.
@@ -70,18 +70,18 @@ pub struct Made {
     dry_run: bool,
 }
 
-impl Answer for Made {
+impl Render for CreatedRevision {
     fn page(&self, page: &mut Page) {
         let (name, number) = (&self.configuration, self.revision);
-        page.say(match self.dry_run {
+        page.line(match self.dry_run {
             true => format!("revision {name}:{number} could be made"),
             false => format!("revision {name}:{number} created; apply it with `millrace configuration apply {name}`"),
         });
         if !self.need_restart.is_empty() {
-            page.say(format_args!("brokers restart for {}", self.need_restart.join(", ")));
+            page.line(format_args!("brokers restart for {}", self.need_restart.join(", ")));
         }
         if !self.without_effect.is_empty() {
-            page.say(format_args!("ignored settings: {}", self.without_effect.join(", ")));
+            page.line(format_args!("ignored settings: {}", self.without_effect.join(", ")));
         }
     }
 
@@ -90,13 +90,13 @@ impl Answer for Made {
     }
 }
 
-async fn make(client: &Client, request: AlterConfigurationsRequest) -> Result<Made, Error> {
-    let answer = client.mutate(&request).await.map_err(unknown)?;
-    check(&format!("configuration {}", request.name), answer.error_code, answer.error_message.as_deref())?;
+async fn make(client: &Client, request: AlterConfigurationsRequest) -> Result<CreatedRevision, Error> {
+    let response = client.mutate(&request).await.map_err(unknown)?;
+    check(&format!("configuration {}", request.name), response.error_code, response.error_message.as_deref())?;
     let parts = settings::parts(&request.properties);
-    Ok(Made {
+    Ok(CreatedRevision {
         configuration: request.name,
-        revision: answer.revision,
+        revision: response.revision,
         need_restart: parts.at_start.into_keys().collect(),
         without_effect: parts.without_effect,
         dry_run: request.validate_only,
@@ -109,11 +109,11 @@ pub struct Create {
     /// Configuration name
     name: String,
     #[command(flatten)]
-    given: Given,
+    given: RevisionInput,
 }
 
-impl Verb for Create {
-    type Answer = Made;
+impl Subcommand for Create {
+    type Output = CreatedRevision;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace configuration create production -f server.properties")
@@ -121,7 +121,7 @@ impl Verb for Create {
         example("millrace configuration create production -c log.retention.hours=48 -c num.partitions=3"),
     ];
 
-    async fn run(self, cx: &mut Cx) -> Result<Made, Error> {
+    async fn run(self, cx: &mut Cx) -> Result<CreatedRevision, Error> {
         let request = AlterConfigurationsRequest {
             action: configuration_action::CREATE,
             name: self.name,
@@ -142,22 +142,22 @@ pub struct Revise {
     #[arg(long, short = 'u', value_name = "KEY")]
     unset: Vec<String>,
     #[command(flatten)]
-    given: Given,
+    given: RevisionInput,
 }
 
-impl Verb for Revise {
-    type Answer = Made;
+impl Subcommand for Revise {
+    type Output = CreatedRevision;
 
     const EXAMPLES: &'static [Example] = &[example("millrace configuration revise production -c num.partitions=6")
         .given(&["millrace configuration create production -c num.partitions=3"])];
 
-    async fn run(self, cx: &mut Cx) -> Result<Made, Error> {
+    async fn run(self, cx: &mut Cx) -> Result<CreatedRevision, Error> {
         if self.given.file.is_none() && self.given.config.is_empty() && self.unset.is_empty() {
             let remedy = "Change the latest revision with --config KEY=VALUE and --unset KEY, or give --file.";
             return Err(Error::usage("the new revision would be identical to the latest one", remedy));
         }
         let client = cx.cluster().await?;
-        let latest = revision(client, &Wanted { name: self.name.clone(), number: None }).await?;
+        let latest = revision(client, &RevisionRef { name: self.name.clone(), number: None }).await?;
         let there = difference::settings(latest.properties.as_deref().unwrap_or_default());
         if let Some(key) = self.unset.iter().find(|key| !there.contains_key(*key)) {
             let remedy = format!("Run `millrace configuration describe {}` to see its settings.", self.name);
@@ -180,7 +180,7 @@ pub struct Delete {
     /// Configuration name
     name: String,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
     only: DryRun,
 }
@@ -191,10 +191,10 @@ pub struct Deleted {
     dry_run: bool,
 }
 
-impl Answer for Deleted {
+impl Render for Deleted {
     fn page(&self, page: &mut Page) {
         let done = if self.dry_run { "would be deleted" } else { "deleted" };
-        page.say(format_args!("configuration {} {done}", self.name));
+        page.line(format_args!("configuration {} {done}", self.name));
     }
 
     fn names(&self) -> Vec<String> {
@@ -202,8 +202,8 @@ impl Answer for Deleted {
     }
 }
 
-impl Verb for Delete {
-    type Answer = Deleted;
+impl Subcommand for Delete {
+    type Output = Deleted;
 
     const EXAMPLES: &'static [Example] = &[example("millrace configuration delete old --yes")
         .given(&["millrace configuration create old -c num.partitions=3"])];
@@ -211,7 +211,7 @@ impl Verb for Delete {
     async fn run(self, cx: &mut Cx) -> Result<Deleted, Error> {
         let dry_run = self.only.dry_run;
         if !dry_run {
-            self.consent.ask(&format!("All revisions of {} will be deleted.", self.name))?;
+            self.confirmation.ask(&format!("All revisions of {} will be deleted.", self.name))?;
         }
         let request = AlterConfigurationsRequest {
             action: configuration_action::DELETE,
@@ -219,8 +219,8 @@ impl Verb for Delete {
             validate_only: dry_run,
             ..Default::default()
         };
-        let answer = cx.cluster().await?.mutate(&request).await.map_err(unknown)?;
-        check(&format!("configuration {}", self.name), answer.error_code, answer.error_message.as_deref())?;
+        let response = cx.cluster().await?.mutate(&request).await.map_err(unknown)?;
+        check(&format!("configuration {}", self.name), response.error_code, response.error_message.as_deref())?;
         Ok(Deleted { name: self.name, dry_run })
     }
 }
@@ -230,8 +230,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn single_settings_change_the_text_and_nothing_else_in_it() {
-        let given = |config: &[(&str, &str)]| Given {
+    fn editing_a_setting_preserves_the_other_lines() {
+        let given = |config: &[(&str, &str)]| RevisionInput {
             file: None,
             config: config.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect(),
             description: String::new(),

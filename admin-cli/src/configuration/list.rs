@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::describe;
 use crate::admin::operations::{Operation, operations};
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Cell, Columns, Row};
 use crate::timestamp::second;
@@ -44,15 +44,15 @@ impl Row for Listed {
     }
 }
 
-impl Verb for List {
-    type Answer = Vec<Listed>;
+impl Subcommand for List {
+    type Output = Vec<Listed>;
 
     const EXAMPLES: &'static [Example] = &[example("millrace configuration list")];
 
     async fn run(self, cx: &mut Cx) -> Result<Vec<Listed>, Error> {
-        let told = describe(cx.cluster().await?, None).await?;
-        let in_force = told.in_force.as_deref().and_then(|id| id.rsplit_once(':'));
-        let listed = told.configurations.into_iter().filter_map(|configuration| {
+        let reported = describe(cx.cluster().await?, None).await?;
+        let in_force = reported.in_force.as_deref().and_then(|id| id.rsplit_once(':'));
+        let listed = reported.configurations.into_iter().filter_map(|configuration| {
             let latest = configuration.revisions.into_iter().last()?;
             let number = in_force.filter(|(name, _)| *name == configuration.name).map(|(_, number)| number);
             Some(Listed {
@@ -71,8 +71,8 @@ impl Verb for List {
 #[derive(Debug, Args)]
 pub struct History {}
 
-impl Verb for History {
-    type Answer = Vec<Operation>;
+impl Subcommand for History {
+    type Output = Vec<Operation>;
 
     const EXAMPLES: &'static [Example] = &[example("millrace configuration history")];
 

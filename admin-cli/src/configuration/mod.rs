@@ -16,10 +16,10 @@ use millrace_wire::own::{
 };
 
 use crate::admin::operations::unknown;
-use crate::command::noun;
+use crate::command::command_group;
 use crate::error::{Error, check};
 
-noun! {
+command_group! {
     /// Manage versioned broker configurations and roll them out to the cluster.
     Configuration {
         List(list::List),
@@ -36,24 +36,24 @@ noun! {
 
 /// `orders:3`, or `orders` for the latest revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Wanted {
+pub struct RevisionRef {
     name: String,
     number: Option<i32>,
 }
 
-impl FromStr for Wanted {
+impl FromStr for RevisionRef {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<Wanted, String> {
+    fn from_str(text: &str) -> Result<RevisionRef, String> {
         let Some((name, number)) = text.rsplit_once(':') else {
-            return Ok(Wanted { name: text.to_owned(), number: None });
+            return Ok(RevisionRef { name: text.to_owned(), number: None });
         };
         let number = number.parse().map_err(|_| format!("'{number}' is not a revision number"))?;
-        Ok(Wanted { name: name.to_owned(), number: Some(number) })
+        Ok(RevisionRef { name: name.to_owned(), number: Some(number) })
     }
 }
 
-impl fmt::Display for Wanted {
+impl fmt::Display for RevisionRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.number {
             Some(number) => write!(f, "{}:{number}", self.name),
@@ -65,19 +65,19 @@ impl fmt::Display for Wanted {
 /// Fetches all configurations, or one with its properties.
 async fn describe(client: &Client, name: Option<&str>) -> Result<DescribeConfigurationsResponse, Error> {
     let request = DescribeConfigurationsRequest { name: name.map(str::to_owned) };
-    let answer = client.send(&request).await.map_err(unknown)?;
+    let response = client.send(&request).await.map_err(unknown)?;
     let subject = name.map_or_else(|| "configurations".to_owned(), |name| format!("configuration {name}"));
-    check(&subject, answer.error_code, answer.error_message.as_deref())?;
-    Ok(answer)
+    check(&subject, response.error_code, response.error_message.as_deref())?;
+    Ok(response)
 }
 
 /// One revision, with its properties.
-async fn revision(client: &Client, wanted: &Wanted) -> Result<ConfigurationRevision, Error> {
-    let told = describe(client, Some(&wanted.name)).await?;
-    chosen(told.configurations, wanted)
+async fn revision(client: &Client, wanted: &RevisionRef) -> Result<ConfigurationRevision, Error> {
+    let reported = describe(client, Some(&wanted.name)).await?;
+    chosen(reported.configurations, wanted)
 }
 
-fn chosen(configurations: Vec<Told>, wanted: &Wanted) -> Result<ConfigurationRevision, Error> {
+fn chosen(configurations: Vec<Told>, wanted: &RevisionRef) -> Result<ConfigurationRevision, Error> {
     let mut revisions = configurations.into_iter().flat_map(|configuration| configuration.revisions);
     let found = match wanted.number {
         Some(number) => revisions.find(|revision| revision.number == number),

@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_and_is_for_its_owner_alone() {
+    fn contexts_round_trip_in_a_private_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("millrace/contexts.yaml");
         let settings =
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_that_somebody_typed_is_a_setting_like_others() {
+    fn unquoted_numbers_are_valid_settings() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("contexts.yaml");
         fs::write(&path, "contexts:\n  a:\n    request.timeout.ms: 7000\n").unwrap();

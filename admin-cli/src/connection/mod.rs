@@ -29,7 +29,7 @@ const HEADING: &str = "Cluster";
 
 /// Connection options. Flags override the environment, and both override the default context.
 #[derive(Debug, Clone, Args)]
-pub struct Access {
+pub struct ConnectionOptions {
     /// Comma-separated bootstrap brokers, host:port [default: localhost:9092]
     #[arg(long, short = 'b', global = true, help_heading = HEADING, value_name = "SERVERS")]
     #[arg(env = "MILLRACE_BOOTSTRAP_SERVER", hide_env_values = true)]
@@ -53,11 +53,11 @@ pub struct Access {
     timeout: Option<u64>,
 }
 
-impl Access {
+impl ConnectionOptions {
     /// Drops options from the environment if `--context` was passed, so that an old shell variable cannot redirect
     /// `--context test` to another cluster.
     #[must_use]
-    pub fn settle(mut self, typed: &ArgMatches) -> Access {
+    pub fn settle(mut self, typed: &ArgMatches) -> ConnectionOptions {
         let is_typed = |name| typed.value_source(name) == Some(ValueSource::CommandLine);
         if is_typed("context") {
             self.bootstrap_server = self.bootstrap_server.filter(|_| is_typed("bootstrap_server"));

@@ -4,7 +4,7 @@ use super::SERVERS;
 use super::settings::{JAAS, MECHANISM, PROTOCOL, Properties, TOKEN};
 
 /// Settings that identify a server's file.
-const OF_SERVERS: [&str; 5] = ["advertised.listeners", "broker.id", "listeners", "node.id", "process.roles"];
+const SERVER_KEYS: [&str; 5] = ["advertised.listeners", "broker.id", "listeners", "node.id", "process.roles"];
 /// Kafka's default listener (`SocketServerConfigs.java`).
 const LISTENERS: &str = "PLAINTEXT://localhost:9092";
 
@@ -12,7 +12,7 @@ const LISTENERS: &str = "PLAINTEXT://localhost:9092";
 /// precedence.
 pub fn as_client(properties: Properties) -> Properties {
     // Connect workers also have listeners, but they set bootstrap servers.
-    if properties.contains_key(SERVERS) || !OF_SERVERS.iter().any(|key| properties.contains_key(*key)) {
+    if properties.contains_key(SERVERS) || !SERVER_KEYS.iter().any(|key| properties.contains_key(*key)) {
         return properties;
     }
     let text = |key: &str| properties.get(key).map(String::as_str).filter(|value| !value.is_empty());
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn the_way_of_other_brokers_is_taken() {
+    fn uses_the_inter_broker_settings() {
         let plain = ["bootstrap.servers=localhost:9092", "sasl.mechanism=GSSAPI", "security.protocol=PLAINTEXT"];
         assert_eq!(client(&["node.id=1", "log.dirs=/data"]), plain);
         assert_eq!(client(&["listeners=PLAINTEXT://:9092,CONTROLLER://:9093", "acks=all"]), plain);

@@ -106,14 +106,14 @@ impl Settings {
     /// # Errors
     /// Errors name the `source`, setting and remedy, and never quote a secret.
     pub fn of(properties: Properties, source: &str) -> Result<Settings, Error> {
-        Given(properties).settings().map_err(|why| Error::usage(format!("{source}: {why}"), ""))
+        RawSettings(properties).settings().map_err(|why| Error::usage(format!("{source}: {why}"), ""))
     }
 }
 
 /// The raw settings.
-struct Given(Properties);
+struct RawSettings(Properties);
 
-impl Given {
+impl RawSettings {
     fn text(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(String::as_str).filter(|value| !value.is_empty())
     }
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_an_application() {
+    fn parses_an_application_properties_file() {
         let text = format!(
             "security.protocol=sasl_plaintext\nsasl.mechanism=PLAIN\nsasl.jaas.config={PLAIN} \\\n  username=\"ann\" password=\"hush\";\n\
              bootstrap.servers=a:1,b:2\nclient.id=app\nrequest.timeout.ms=7000\ndelivery.timeout.ms=9000\nretries=3\nsasl.login.refresh.buffer.seconds=3\n\
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_name_file_setting_and_remedy() {
+    fn errors_name_file_setting_and_remedy() {
         let sasl = "security.protocol=SASL_PLAINTEXT\n";
         let cases = [
             ("security.protocol=TLS".to_owned(), "must be PLAINTEXT, SSL"),
@@ -259,13 +259,16 @@ mod tests {
             ("a=\\u1".to_owned(), "line 1"),
         ];
         for (text, why) in cases {
-            let told = read(&text).err().unwrap();
-            assert!(told.contains("client.properties: ") && told.contains(why) && !told.contains("hush"), "{told}");
+            let reported = read(&text).err().unwrap();
+            assert!(
+                reported.contains("client.properties: ") && reported.contains(why) && !reported.contains("hush"),
+                "{reported}"
+            );
         }
     }
 
     #[test]
-    fn the_names_are_sorted_and_once_there() {
+    fn known_keys_are_sorted_and_unique() {
         assert!(GENERAL.windows(2).all(|pair| pair[0] < pair[1]));
     }
 }

@@ -12,16 +12,16 @@ use millrace_client::{Client, IsolationLevel, Offsets, TopicPartition, name_of};
 use millrace_wire::kp::messages::MetadataResponse;
 use tokio::time::Instant;
 
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Progress, Silent, is_saved, unread};
+use crate::output::{Progress, Silent, is_redirected_to_file, unread};
 use crate::records::{Bounds, Position, between};
 use crate::terminal::Stop;
+pub use printer::PrintOptions;
 use printer::Printer;
-pub use printer::Show;
 
 /// The heartbeat and commit interval.
-const BEAT_EVERY: Duration = Duration::from_secs(1);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Print records from topics.
 ///
@@ -36,7 +36,7 @@ pub struct Consume {
     #[arg(required = true)]
     topics: Vec<String>,
     #[command(flatten)]
-    show: Show,
+    show: PrintOptions,
     /// Start position; with --group, used only where no offset is committed
     #[arg(long, value_name = "PLACE", default_value = "begin")]
     from: Position,
@@ -69,8 +69,8 @@ pub struct Consume {
     dry_run: bool,
 }
 
-impl Verb for Consume {
-    type Answer = Silent;
+impl Subcommand for Consume {
+    type Output = Silent;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace consume orders").given(FILLED),
@@ -85,7 +85,7 @@ impl Verb for Consume {
         match self.group.clone() {
             Some(group) if !self.dry_run => {
                 let stop = cx.stop()?;
-                Shared { verb: self, group, stop, printer }.read(cx.cluster().await?).await?;
+                GroupConsumer { subcommand: self, group, stop, printer }.read(cx.cluster().await?).await?;
             }
             _ => self.read(cx.cluster().await?, &mut printer).await?,
         }
@@ -126,15 +126,15 @@ impl Consume {
         };
         if let Some(group) = &self.group {
             let coordinator = client.coordinator(group).await?;
-            go_on(&mut from, &client.committed_offsets(&coordinator, group).await?);
+            resume_from_committed(&mut from, &client.committed_offsets(&coordinator, group).await?);
         }
         let ends = self.ends(client, &metadata, &bounds).await?;
         let mut reader = PartitionReader::new(client, between(&from, &ends), self.view());
         let all = ends.iter().map(|(key, end)| end - from.get(key).unwrap_or(end)).sum::<i64>();
         let bar = || Progress::items(u64::try_from(all).unwrap_or(0), "offsets");
-        let mut progress = (!self.follow && is_saved()).then(bar);
+        let mut progress = (!self.follow && is_redirected_to_file()).then(bar);
         let mut passed = 0;
-        let mut silence = Silence::new(self.idle);
+        let mut silence = IdleTimer::new(self.idle);
         let mut unread = pin!(unread());
         loop {
             let portions = tokio::select! {
@@ -158,14 +158,14 @@ impl Consume {
 }
 
 /// Tracks the time since the last record.
-struct Silence {
+struct IdleTimer {
     limit: Option<Duration>,
     since: Instant,
 }
 
-impl Silence {
-    fn new(limit: Option<Duration>) -> Silence {
-        Silence { limit, since: Instant::now() }
+impl IdleTimer {
+    fn new(limit: Option<Duration>) -> IdleTimer {
+        IdleTimer { limit, since: Instant::now() }
     }
 
     fn hear(&mut self, portion: &PartitionRecords) {
@@ -189,30 +189,30 @@ fn seconds(text: &str) -> Result<Duration, String> {
 }
 
 /// Starts from the group's committed offsets where they exist.
-fn go_on(from: &mut Offsets, committed: &Offsets) {
+fn resume_from_committed(from: &mut Offsets, committed: &Offsets) {
     from.iter_mut().for_each(|(key, offset)| *offset = committed.get(key).copied().unwrap_or(*offset));
 }
 
 /// Consumes as a group member.
-struct Shared {
-    verb: Consume,
+struct GroupConsumer {
+    subcommand: Consume,
     group: String,
     stop: Stop,
     printer: Printer,
 }
 
 /// Why consuming stopped.
-enum Halt {
+enum StopReason {
     /// The group is rebalancing.
-    Divided,
+    Rebalance,
     Done,
     Stopped,
 }
 
-impl Shared {
+impl GroupConsumer {
     async fn read(mut self, client: &Client) -> Result<(), Error> {
-        client.topics(&self.verb.topics).await?;
-        let joining = GroupMember::join(client, &self.group, &self.verb.topics);
+        client.topics(&self.subcommand.topics).await?;
+        let joining = GroupMember::join(client, &self.group, &self.subcommand.topics);
         let (mut member, mut partitions) = tokio::select! {
             () = self.stop.asked() => return Err(Error::Interrupted),
             joined = joining => joined?,
@@ -221,7 +221,7 @@ impl Shared {
             let mut printed = Offsets::new();
             let halt = self.share(client, &mut member, &partitions, &mut printed).await;
             let committed = if printed.is_empty() { Ok(true) } else { member.commit(&printed).await };
-            if matches!(halt, Ok(Halt::Divided)) {
+            if matches!(halt, Ok(StopReason::Rebalance)) {
                 partitions = tokio::select! {
                     () = self.stop.asked() => return Err(Error::Interrupted),
                     joined = member.rejoin() => joined?,
@@ -236,7 +236,7 @@ impl Shared {
                 return Err(Error::failed(what, "The next consumer will receive those records again."));
             }
             left?;
-            return if let Halt::Stopped = halt { Err(Error::Interrupted) } else { Ok(()) };
+            return if let StopReason::Stopped = halt { Err(Error::Interrupted) } else { Ok(()) };
         }
     }
 
@@ -247,39 +247,39 @@ impl Shared {
         member: &mut GroupMember,
         partitions: &BTreeSet<TopicPartition>,
         printed: &mut Offsets,
-    ) -> Result<Halt, Error> {
-        let metadata = client.topics(&self.verb.topics).await?;
+    ) -> Result<StopReason, Error> {
+        let metadata = client.topics(&self.subcommand.topics).await?;
         let mine = |topic: &str, partition| partitions.contains(&(topic.to_owned(), partition));
         let bounds = Bounds::of(client, &metadata, mine).await?;
-        let mut from = bounds.find(client, &metadata, self.verb.from).await?;
-        go_on(&mut from, &member.committed().await?);
-        let ends = self.verb.ends(client, &metadata, &bounds).await?;
-        let mut reader = PartitionReader::new(client, between(&from, &ends), self.verb.view());
-        let mut beat = tokio::time::interval(BEAT_EVERY);
-        let mut silence = Silence::new(self.verb.idle);
+        let mut from = bounds.find(client, &metadata, self.subcommand.from).await?;
+        resume_from_committed(&mut from, &member.committed().await?);
+        let ends = self.subcommand.ends(client, &metadata, &bounds).await?;
+        let mut reader = PartitionReader::new(client, between(&from, &ends), self.subcommand.view());
+        let mut beat = tokio::time::interval(HEARTBEAT_INTERVAL);
+        let mut silence = IdleTimer::new(self.subcommand.idle);
         let mut unread = pin!(unread());
         loop {
             tokio::select! {
                 biased;
-                () = self.stop.asked() => return Ok(Halt::Stopped),
-                () = &mut unread => return Ok(Halt::Done),
-                () = silence.is_too_long() => return Ok(Halt::Done),
+                () = self.stop.asked() => return Ok(StopReason::Stopped),
+                () = &mut unread => return Ok(StopReason::Done),
+                () = silence.is_too_long() => return Ok(StopReason::Done),
                 _ = beat.tick() => {
                     let stays = (printed.is_empty() || member.commit(printed).await?) && member.heartbeat().await?;
                     if !stays {
-                        return Ok(Halt::Divided);
+                        return Ok(StopReason::Rebalance);
                     }
                     printed.clear();
                 }
                 // A member without partitions waits for another member to leave.
-                portions = reader.poll(), if !(self.verb.follow && partitions.is_empty()) => {
-                    let Some(portions) = portions? else { return Ok(Halt::Done) };
+                portions = reader.poll(), if !(self.subcommand.follow && partitions.is_empty()) => {
+                    let Some(portions) = portions? else { return Ok(StopReason::Done) };
                     for portion in portions {
                         let end = self.printer.print(&portion)?;
                         silence.hear(&portion);
                         printed.insert(portion.partition, end.unwrap_or(portion.next_offset));
                         if end.is_some() {
-                            return Ok(Halt::Done);
+                            return Ok(StopReason::Done);
                         }
                     }
                 }

@@ -26,7 +26,7 @@ pub enum Format {
 
 /// Record display options.
 #[derive(Debug, Clone, Args)]
-pub struct Show {
+pub struct PrintOptions {
     /// Record format; `-o json` also selects json
     #[arg(long, short, value_enum)]
     format: Option<Format>,
@@ -46,13 +46,13 @@ pub struct Show {
 
 /// Prints records until the limit is reached or standard output closes.
 pub struct Printer {
-    show: Show,
+    show: PrintOptions,
     format: Format,
     /// Records left to print.
     left: u64,
 }
 
-impl Show {
+impl PrintOptions {
     /// # Errors
     /// If the options conflict.
     pub fn printer(self, asked: output::Format, count: Option<u64>) -> Result<Printer, Error> {
@@ -142,8 +142,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_come_in_one_order() {
-        let show = Show { format: None, keys: true, headers: true, timestamps: true, offsets: true };
+    fn columns_have_a_fixed_order() {
+        let show = PrintOptions { format: None, keys: true, headers: true, timestamps: true, offsets: true };
         let printer = show.printer(output::Format::Table, None).unwrap();
         let record = Record {
             offset: 4,

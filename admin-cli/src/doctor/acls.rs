@@ -5,7 +5,7 @@ use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::DescribeAclsRequest;
 use millrace_wire::kp::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 
-use super::connectivity::Reached;
+use super::connectivity::BrokerProbe;
 use super::finding::{Finding, Severity};
 use crate::admin::brokers::{describe, may_alter};
 use crate::error::{Error, check as refused};
@@ -21,7 +21,7 @@ const SUPER_USERS: &str = "super.users";
 const REMEDY: &str =
     "set super.users=User:admin (with your own user name) on every broker, and restart them one at a time.";
 
-pub async fn check(client: &Client, reached: &[Reached]) -> Result<Vec<Finding>, Error> {
+pub async fn check(client: &Client, reached: &[BrokerProbe]) -> Result<Vec<Finding>, Error> {
     // If this user may alter ACLs, there is no lockout.
     if may_alter(&describe(client).await?.0) {
         return Ok(Vec::new());
@@ -34,27 +34,28 @@ pub async fn check(client: &Client, reached: &[Reached]) -> Result<Vec<Finding>,
         .with_pattern_type_filter(ANY)
         .with_operation(ANY)
         .with_permission_type(ANY);
-    let answer = client.send(&request).await?;
-    if answer.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
+    let response = client.send(&request).await?;
+    if response.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
         return Ok(vec![Finding::new(
             Severity::Warning,
             "this user can neither describe nor alter ACLs",
             format!("Authenticate as a user who can. If there is none: {REMEDY}"),
         )]);
     }
-    refused("ACLs", answer.error_code, answer.error_message.as_deref())?;
-    let without: Vec<i32> = reached.iter().filter(|told| lacks_super_users(told)).map(|told| told.broker.id).collect();
-    Ok(judge(&answer.resources, &without))
+    refused("ACLs", response.error_code, response.error_message.as_deref())?;
+    let without: Vec<i32> =
+        reached.iter().filter(|reported| lacks_super_users(reported)).map(|reported| reported.broker.id).collect();
+    Ok(evaluate(&response.resources, &without))
 }
 
 /// Whether a broker reports no super users. Apache Kafka hides their names.
-fn lacks_super_users(told: &Reached) -> bool {
-    let Some(settings) = &told.settings else { return false };
+fn lacks_super_users(reported: &BrokerProbe) -> bool {
+    let Some(settings) = &reported.settings else { return false };
     settings.get(SUPER_USERS).is_none_or(|users| users.as_deref() == Some(""))
 }
 
 /// `without` lists the brokers with no super user.
-fn judge(rules: &[DescribeAclsResource], without: &[i32]) -> Vec<Finding> {
+fn evaluate(rules: &[DescribeAclsResource], without: &[i32]) -> Vec<Finding> {
     let about_rules = |rule: &&AclDescription| matches!(rule.operation, ALL | ALTER);
     let rules: Vec<&AclDescription> = rules.iter().flat_map(|resource| &resource.acls).filter(about_rules).collect();
     let everyone = |rule: &&&AclDescription| rule.permission_type == DENY && rule.principal.as_str() == "User:*";
@@ -85,11 +86,11 @@ mod tests {
     }
 
     #[test]
-    fn somebody_has_to_be_left() {
+    fn reports_acl_lockout() {
         let ann = rule("User:ann", ALTER, ALLOW);
-        assert!(judge(&[], &[]).is_empty());
-        assert!(judge(std::slice::from_ref(&ann), &[1]).is_empty());
-        assert!(judge(&[rule("User:ann", 8, ALLOW)], &[1])[0].what.contains("no ACL allows"));
-        assert!(judge(&[ann, rule("User:*", ALL, DENY)], &[1])[0].what.contains("denies it to all users"));
+        assert!(evaluate(&[], &[]).is_empty());
+        assert!(evaluate(std::slice::from_ref(&ann), &[1]).is_empty());
+        assert!(evaluate(&[rule("User:ann", 8, ALLOW)], &[1])[0].what.contains("no ACL allows"));
+        assert!(evaluate(&[ann, rule("User:*", ALL, DENY)], &[1])[0].what.contains("denies it to all users"));
     }
 }

@@ -24,14 +24,14 @@ use crate::output::list;
 use crate::timestamp::now_ms;
 
 /// The timeout for probing other listeners.
-const PATIENCE: Duration = Duration::from_secs(5);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 const DAY_SECONDS: i64 = 24 * 60 * 60;
 /// Days before a certificate expires at which it becomes urgent, and at which it is first reported.
 const URGENT_DAYS: i64 = 7;
 const SOON_DAYS: i64 = 30;
 
 /// The result of connecting to a broker.
-pub struct Reached {
+pub struct BrokerProbe {
     pub broker: Broker,
     pub outcome: Result<(), Error>,
     /// The cluster ID reported at the address.
@@ -39,7 +39,7 @@ pub struct Reached {
     /// Whether a different broker responded at the address.
     other: bool,
     /// Certificate expiry in epoch seconds.
-    certificate_ends: Option<i64>,
+    certificate_expiry: Option<i64>,
     /// `None` if the user may not describe them.
     pub settings: Option<Values>,
     /// Other listeners that are unreachable from here, with the error.
@@ -57,27 +57,27 @@ struct Listener {
 }
 
 /// Connects to every live broker at its advertised address.
-pub async fn dial(client: &Client, cluster: &Cluster) -> Vec<Reached> {
+pub async fn probe_brokers(client: &Client, cluster: &Cluster) -> Vec<BrokerProbe> {
     let mut tasks = JoinSet::new();
-    for told in cluster.brokers.iter().filter(|broker| broker.state == State::Active) {
-        let broker = Broker { id: told.id, host: told.host.clone(), port: told.port };
+    for reported in cluster.brokers.iter().filter(|broker| broker.state == State::Active) {
+        let broker = Broker { id: reported.id, host: reported.host.clone(), port: reported.port };
         tasks.spawn(reach(client.dedicated(&broker), broker));
     }
     let mut reached = tasks.join_all().await;
-    reached.sort_by_key(|told| told.broker.id);
+    reached.sort_by_key(|reported| reported.broker.id);
     reached
 }
 
-async fn reach(way: BrokerClient, broker: Broker) -> Reached {
+async fn reach(way: BrokerClient, broker: Broker) -> BrokerProbe {
     let connection = way.connection().await;
-    let certificate_ends = connection.as_ref().ok().and_then(|connection| ends(connection.peer_certificate()?));
+    let certificate_expiry = connection.as_ref().ok().and_then(|connection| ends(connection.peer_certificate()?));
     let outcome = connection.map(drop).map_err(Error::from);
-    let mut reached = Reached {
+    let mut reached = BrokerProbe {
         broker,
         outcome,
         cluster_id: None,
         other: false,
-        certificate_ends,
+        certificate_expiry,
         settings: None,
         closed: Vec::new(),
         other_certificates: BTreeMap::new(),
@@ -93,8 +93,8 @@ async fn reach(way: BrokerClient, broker: Broker) -> Reached {
         .with_resource_name(StrBytes::from_string(reached.broker.id.to_string()))
         .with_configuration_keys(None);
     let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
-    let answer = way.send(&request).await.ok();
-    if let Some(result) = answer.and_then(|answer| answer.results.into_iter().next()) {
+    let response = way.send(&request).await.ok();
+    if let Some(result) = response.and_then(|response| response.results.into_iter().next()) {
         // A broker describes only its own settings.
         reached.other = result.error_code == ErrorCode::InvalidRequest.code();
         let value = |value: &StrBytes| value.to_string();
@@ -103,10 +103,10 @@ async fn reach(way: BrokerClient, broker: Broker) -> Reached {
     }
     let others = reached.settings.as_ref().map(|settings| others(settings, &reached.broker));
     for listener in others.unwrap_or_default() {
-        match knock(&listener).await {
+        match probe_listener(&listener).await {
             Err(why) => reached.closed.push((listener, why)),
             // Listeners usually share a certificate.
-            Ok(Some(end)) if Some(end) != reached.certificate_ends => {
+            Ok(Some(end)) if Some(end) != reached.certificate_expiry => {
                 reached.other_certificates.entry(end).or_default().push(listener.name);
             }
             Ok(_) => {}
@@ -143,23 +143,23 @@ fn others(settings: &Values, broker: &Broker) -> Vec<Listener> {
 }
 
 /// Connects to a listener and returns its certificate's expiry, if it has one, or the connection error.
-async fn knock(listener: &Listener) -> Result<Option<i64>, String> {
-    let stream = match timeout(PATIENCE, TcpStream::connect(&listener.address)).await {
+async fn probe_listener(listener: &Listener) -> Result<Option<i64>, String> {
+    let stream = match timeout(PROBE_TIMEOUT, TcpStream::connect(&listener.address)).await {
         Ok(stream) => stream.map_err(|error| error.to_string())?,
-        Err(_) => return Err(format!("no response within {PATIENCE:?}")),
+        Err(_) => return Err(format!("no response within {PROBE_TIMEOUT:?}")),
     };
     match listener.has_tls {
-        true => Ok(certificate_shown(&listener.address, stream).await),
+        true => Ok(peer_certificate_expiry(&listener.address, stream).await),
         false => Ok(None),
     }
 }
 
 /// The expiry, in epoch seconds, of the certificate at `host:port`, whoever signed it. Disconnects after the handshake.
-async fn certificate_shown(address: &str, stream: TcpStream) -> Option<i64> {
+async fn peer_certificate_expiry(address: &str, stream: TcpStream) -> Option<i64> {
     let (glance, tls) = Glance::new().ok()?;
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     // The server may have sent it before the handshake failed for lack of a client certificate.
-    drop(timeout(PATIENCE, secure(&tls, host, stream)).await);
+    drop(timeout(PROBE_TIMEOUT, secure(&tls, host, stream)).await);
     glance.certificate().and_then(ends)
 }
 
@@ -170,16 +170,16 @@ fn ends(certificate: &[u8]) -> Option<i64> {
 }
 
 /// Derives findings from the connection results.
-pub fn findings(reached: &[Reached], cluster: &Cluster) -> Vec<Finding> {
+pub fn findings(reached: &[BrokerProbe], cluster: &Cluster) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for told in reached {
-        let (id, address) = (told.broker.id, told.broker.address());
-        if let Err(error) = &told.outcome {
+    for reported in reached {
+        let (id, address) = (reported.broker.id, reported.broker.address());
+        if let Err(error) = &reported.outcome {
             findings.push(unreachable(id, &address, error));
             continue;
         }
-        if told.other || told.cluster_id.as_ref().is_some_and(|id| *id != cluster.id) {
-            let of = if told.other { "another broker" } else { "another cluster" };
+        if reported.other || reported.cluster_id.as_ref().is_some_and(|id| *id != cluster.id) {
+            let of = if reported.other { "another broker" } else { "another cluster" };
             findings.push(Finding::new(
                 Severity::Problem,
                 format!("broker {id} advertises {address}, but {of} responds there"),
@@ -187,8 +187,8 @@ pub fn findings(reached: &[Reached], cluster: &Cluster) -> Vec<Finding> {
             ));
         }
         let left = |end: i64| end - now_ms() / 1000;
-        findings.extend(told.certificate_ends.and_then(|end| running_out(&format!("broker {id}"), left(end))));
-        findings.extend(told.other_certificates.iter().filter_map(|(end, listeners)| {
+        findings.extend(reported.certificate_expiry.and_then(|end| running_out(&format!("broker {id}"), left(end))));
+        findings.extend(reported.other_certificates.iter().filter_map(|(end, listeners)| {
             running_out(&format!("listener {} of broker {id}", list(listeners)), left(*end))
         }));
     }
@@ -197,11 +197,11 @@ pub fn findings(reached: &[Reached], cluster: &Cluster) -> Vec<Finding> {
 }
 
 /// Groups brokers with the same listener and error into one note. Many listeners are meant for other networks.
-fn closed(reached: &[Reached]) -> Vec<Finding> {
+fn closed(reached: &[BrokerProbe]) -> Vec<Finding> {
     let mut of_listener: BTreeMap<(&str, &str), Vec<(i32, &str)>> = BTreeMap::new();
-    for told in reached {
-        for (Listener { name, address, .. }, why) in &told.closed {
-            of_listener.entry((name, why)).or_default().push((told.broker.id, address));
+    for reported in reached {
+        for (Listener { name, address, .. }, why) in &reported.closed {
+            of_listener.entry((name, why)).or_default().push((reported.broker.id, address));
         }
     }
     let note = |((name, why), places): ((&str, &str), Vec<(i32, &str)>)| {
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_told_of_a_month_before_its_end() {
+    fn reports_a_certificate_a_month_before_expiry() {
         let severity = |days: i64| running_out("broker 1", days * DAY_SECONDS).map(|finding| finding.severity);
         assert_eq!([3, 20, 40].map(severity), [Some(Severity::Problem), Some(Severity::Warning), None]);
     }

@@ -21,11 +21,11 @@ pub async fn check(client: &Client, cluster: &Cluster, working: &[Broker]) -> Re
     let quorum = quorum.ok_or_else(|| {
         Error::failed("this user is not authorized to describe the quorum, or the cluster does not report it", "")
     })?;
-    let mut findings = judge(&quorum, (asked, now_ms()), cluster.brokers.len());
+    let mut findings = evaluate(&quorum, (asked, now_ms()), cluster.brokers.len());
     for broker in working {
         let asked = now_ms();
-        let told = client.broker_clock(broker).await.ok().flatten();
-        findings.extend(told.and_then(|now| wrong_clock(&format!("broker {}", broker.id), now, (asked, now_ms()))));
+        let reported = client.broker_clock(broker).await.ok().flatten();
+        findings.extend(reported.and_then(|now| wrong_clock(&format!("broker {}", broker.id), now, (asked, now_ms()))));
     }
     let latest =
         client.list_offsets_with_timestamps(&cluster.metadata, |_, _| true, MAX_TIMESTAMP).await.unwrap_or_default();
@@ -45,17 +45,17 @@ pub async fn check(client: &Client, cluster: &Cluster, working: &[Broker]) -> Re
 fn wrong_clock(node: &str, now: i64, between: (i64, i64)) -> Option<Finding> {
     let off = if now < between.0 { now - between.0 } else { (now - between.1).max(0) };
     (off.abs() > CLOCK_MS).then(|| {
-        let (seconds, way) = ((off.abs() + 500) / 1000, if off > 0 { "ahead of" } else { "behind" });
+        let (seconds, submit) = ((off.abs() + 500) / 1000, if off > 0 { "ahead of" } else { "behind" });
         Finding::new(
             Severity::Warning,
-            format!("the clock of {node} is {seconds} s {way} the local clock"),
+            format!("the clock of {node} is {seconds} s {submit} the local clock"),
             "Synchronize both machines with NTP. Authentication, tokens and retention depend on the clock.",
         )
     })
 }
 
 /// `between` holds the local times before and after the request.
-fn judge(quorum: &[Controller], between: (i64, i64), brokers: usize) -> Vec<Finding> {
+fn evaluate(quorum: &[Controller], between: (i64, i64), brokers: usize) -> Vec<Finding> {
     let mut findings = Vec::new();
     let voters: Vec<&Controller> = quorum.iter().filter(|controller| controller.role != Role::Observer).collect();
     let Some(leader) = voters.iter().find(|controller| controller.role == Role::Leader) else {
@@ -106,20 +106,20 @@ mod tests {
     }
 
     #[test]
-    fn clocks_and_those_left_behind() {
+    fn reports_clock_skew_and_lagging_controllers() {
         let now = 1_000_000;
-        let told = |leader: i64, voter| {
+        let reported = |leader: i64, voter| {
             let third = controller(3, Role::Voter, Some(leader));
             let quorum = [controller(1, Role::Leader, Some(leader)), controller(2, Role::Voter, voter), third];
-            judge(&quorum, (now, now + 10), 3).into_iter().map(|finding| finding.what).collect::<Vec<_>>()
+            evaluate(&quorum, (now, now + 10), 3).into_iter().map(|finding| finding.what).collect::<Vec<_>>()
         };
-        assert!(told(now + 5, Some(now)).is_empty());
-        assert!(told(now + 60_000, Some(now + 60_000))[0].contains("60 s ahead of"));
-        assert!(told(now - 60_000, Some(now - 60_000))[0].contains("60 s behind the local clock"));
-        assert!(told(now, Some(now - 20_000))[0].contains("controller 2 is 20 s behind"));
-        assert!(told(now, None)[0].contains("controller 2 is not responding"));
+        assert!(reported(now + 5, Some(now)).is_empty());
+        assert!(reported(now + 60_000, Some(now + 60_000))[0].contains("60 s ahead of"));
+        assert!(reported(now - 60_000, Some(now - 60_000))[0].contains("60 s behind the local clock"));
+        assert!(reported(now, Some(now - 20_000))[0].contains("controller 2 is 20 s behind"));
+        assert!(reported(now, None)[0].contains("controller 2 is not responding"));
         let two = [controller(1, Role::Leader, Some(now)), controller(2, Role::Voter, Some(now))];
-        assert!(judge(&two, (now, now), 3)[0].what.contains("needs both"));
-        assert!(judge(&[controller(2, Role::Voter, None)], (now, now), 3)[0].what.contains("no active controller"));
+        assert!(evaluate(&two, (now, now), 3)[0].what.contains("needs both"));
+        assert!(evaluate(&[controller(2, Role::Voter, None)], (now, now), 3)[0].what.contains("no active controller"));
     }
 }

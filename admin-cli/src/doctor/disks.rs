@@ -25,16 +25,16 @@ pub async fn check(client: &Client, cluster: &Cluster, brokers: &[Broker]) -> Re
             Finding::new(severity, format!("broker {}: {}", broker.id, fault.what), fault.remedy)
         }));
     }
-    let growth = match Growth::look(client, &cluster.metadata, brokers).await {
+    let growth = match Growth::fetch(client, &cluster.metadata, brokers).await {
         // A damaged partition cannot be searched by timestamp.
         Err(_) if !findings.is_empty() => return Ok(findings),
         growth => growth?,
     };
-    findings.extend(dirs.iter().filter_map(|dir| judge(dir, &growth)));
+    findings.extend(dirs.iter().filter_map(|dir| evaluate(dir, &growth)));
     Ok(findings)
 }
 
-fn judge(dir: &LogDir, growth: &Growth) -> Option<Finding> {
+fn evaluate(dir: &LogDir, growth: &Growth) -> Option<Finding> {
     let place = format!("{} of broker {}", dir.path, dir.broker);
     if let Some(error) = dir.error {
         let what = format!("data directory {place} failed ({error}); its replicas are offline");
@@ -86,9 +86,9 @@ mod tests {
     }
 
     #[test]
-    fn what_fills_up_is_told_before_it_is_full() {
+    fn reports_a_disk_before_it_is_full() {
         let severity = |free, growth: i64| {
-            judge(&dir(free), &Growth::from(BTreeMap::from([(("orders".to_owned(), 0), growth)])))
+            evaluate(&dir(free), &Growth::from(BTreeMap::from([(("orders".to_owned(), 0), growth)])))
                 .map(|finding| finding.severity)
         };
         assert_eq!(severity(50_000, 0), None);

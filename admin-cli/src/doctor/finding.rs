@@ -47,8 +47,8 @@ impl Finding {
         };
         let remedy = ("remedy ", self.remedy.as_str().into());
         match &self.command {
-            Some(command) => page.facts([head, remedy, ("command", command.as_str().into())]),
-            None => page.facts([head, remedy]),
+            Some(command) => page.fields([head, remedy, ("command", command.as_str().into())]),
+            None => page.fields([head, remedy]),
         }
     }
 }

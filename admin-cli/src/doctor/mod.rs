@@ -11,9 +11,9 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::admin::brokers::cluster;
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Cell, Page};
+use crate::output::{Cell, Page, Render};
 use finding::{Finding, Severity};
 
 /// Diagnose current and imminent cluster problems, and suggest fixes.
@@ -62,7 +62,7 @@ impl Report {
     }
 }
 
-impl Answer for Report {
+impl Render for Report {
     fn page(&self, page: &mut Page) {
         for finding in &self.findings {
             finding.page(page);
@@ -72,12 +72,12 @@ impl Answer for Report {
             self.checks.iter().filter(|check| check.skipped.is_none()).map(|check| check.name).collect();
         let skipped = self.checks.iter().filter_map(|check| Some((check.name, check.skipped.as_ref()?)));
         for (name, why) in skipped {
-            page.facts([("not looked at", Cell::warning(format!("{name}: {why}")))]);
+            page.fields([("not looked at", Cell::warning(format!("{name}: {why}")))]);
         }
         let looked = done.join(", ");
         match self.findings.iter().filter(|finding| finding.severity != Severity::Note).count() {
-            0 => page.facts([("all well;", Cell::good(format!("looked at {looked}")))]),
-            count => page.facts([("looked at", looked.into()), ("to be mended", Cell::bad(count.to_string()))]),
+            0 => page.fields([("all well;", Cell::good(format!("looked at {looked}")))]),
+            count => page.fields([("looked at", looked.into()), ("to be mended", Cell::bad(count.to_string()))]),
         }
     }
 
@@ -86,8 +86,8 @@ impl Answer for Report {
     }
 }
 
-impl Verb for Doctor {
-    type Answer = Report;
+impl Subcommand for Doctor {
+    type Output = Report;
 
     const EXAMPLES: &'static [Example] = &[example("millrace doctor"), example("millrace doctor -o json")];
 
@@ -96,18 +96,21 @@ impl Verb for Doctor {
         let cluster = cluster(client).await?;
         let mut report =
             Report { cluster_id: cluster.id.clone(), well: true, findings: Vec::new(), checks: Vec::new() };
-        let reached = connectivity::dial(client, &cluster).await;
+        let reached = connectivity::probe_brokers(client, &cluster).await;
         report.add("addresses and certificates", Ok(connectivity::findings(&reached, &cluster)));
         report.add("partitions", replicas::check(client, &cluster).await);
-        let working: Vec<_> =
-            reached.iter().filter(|told| told.outcome.is_ok()).map(|told| told.broker.clone()).collect();
+        let working: Vec<_> = reached
+            .iter()
+            .filter(|reported| reported.outcome.is_ok())
+            .map(|reported| reported.broker.clone())
+            .collect();
         report.add("disks", disks::check(client, &cluster, &working).await);
         report.add("controllers and clocks", controllers::check(client, &cluster, &working).await);
         report.add("access rules", acls::check(client, &reached).await);
         report.findings.sort_by_key(|finding| finding.severity);
         report.well = report.findings.iter().all(|finding| finding.severity == Severity::Note);
         if !report.well {
-            cx.unwell();
+            cx.mark_unhealthy();
         }
         Ok(report)
     }

@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn each_fault_is_told_once_with_its_cause() {
+    fn reports_each_fault_once_with_its_cause() {
         let brokers = Brokers { working: [1, 2].into(), fenced: vec![3] };
         let cases = [
             (partition(1, &[1, 2, 3], &[1, 2, 3], 2), vec![]),

@@ -31,7 +31,7 @@ impl From<ClientError> for Error {
                 };
                 let (why, remedy) = handshake(cause, tls, mechanism);
                 let remedy = format!("{remedy}. Settings come from the --command-config file or from a context.");
-                Error::Unfit { server, why, remedy, exit }
+                Error::Handshake { server, why, remedy, exit }
             }
             ClientError::Request(error) => Error::Call(error),
             ClientError::Indeterminate(error) => Error::Unknown(error),

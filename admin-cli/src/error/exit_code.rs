@@ -13,7 +13,7 @@ pub enum Exit {
     Unreachable = 3,
     NotPermitted = 4,
     Partly = 5,
-    Unwell = 6,
+    Unhealthy = 6,
     /// The shell convention for SIGINT.
     Interrupted = 130,
 }
@@ -27,7 +27,7 @@ impl Exit {
         (Exit::Unreachable, "no broker is reachable, or the settings do not match its listener"),
         (Exit::NotPermitted, "authentication or authorization failed"),
         (Exit::Partly, "partial success"),
-        (Exit::Unwell, "the command ran and found a problem"),
+        (Exit::Unhealthy, "the command ran and found a problem"),
         (Exit::Interrupted, "interrupted by Ctrl-C"),
     ];
 

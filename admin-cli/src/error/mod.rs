@@ -21,7 +21,7 @@ pub enum Error {
         reason: String,
     },
     /// The client settings do not match the broker's listener.
-    Unfit {
+    Handshake {
         server: String,
         why: String,
         remedy: String,
@@ -75,7 +75,7 @@ impl Error {
     pub fn exit(&self) -> Exit {
         match self {
             Error::Unreachable { .. } => Exit::Unreachable,
-            Error::Unfit { exit, .. } => *exit,
+            Error::Handshake { exit, .. } => *exit,
             Error::Refused { code, .. } if is_permission(*code) => Exit::NotPermitted,
             Error::Usage { .. } => Exit::Usage,
             Error::Interrupted => Exit::Interrupted,
@@ -87,7 +87,7 @@ impl Error {
     pub fn what(&self) -> String {
         match self {
             Error::Unreachable { servers, reason } => format!("cannot reach a broker at {servers}: {reason}"),
-            Error::Unfit { server, why, .. } => format!("{server}: {why}"),
+            Error::Handshake { server, why, .. } => format!("{server}: {why}"),
             Error::Call(error) | Error::Unknown(error) => error.to_string(),
             Error::Refused { subject, code, message } => visible(format!("{subject}: {message} ({})", code.name())),
             Error::Usage { what, .. } | Error::Failed { what, .. } => what.clone(),
@@ -102,7 +102,7 @@ impl Error {
                 "Check that it is running, or select another address with --bootstrap-server \
                      host:port or a context."
             }
-            Error::Unfit { remedy, .. } | Error::Usage { remedy, .. } | Error::Failed { remedy, .. } => remedy,
+            Error::Handshake { remedy, .. } | Error::Usage { remedy, .. } | Error::Failed { remedy, .. } => remedy,
             Error::Call(_) if self.is_timeout() => "Increase --timeout to wait longer.",
             Error::Call(_) | Error::Interrupted => "",
             Error::Unknown(_) => "The change may still have been applied. Check before you retry.",
@@ -153,16 +153,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_brokers_own_words_come_first() {
+    fn the_broker_message_takes_precedence() {
         assert!(check("topic a", 0, Some("unused")).is_ok());
-        let told = check("topic a", 36, Some("it is there already")).unwrap_err();
-        assert_eq!(told.to_string(), "topic a: it is there already (TOPIC_ALREADY_EXISTS)");
+        let reported = check("topic a", 36, Some("it is there already")).unwrap_err();
+        assert_eq!(reported.to_string(), "topic a: it is there already (TOPIC_ALREADY_EXISTS)");
         let silent = check("topic a", 3, None).unwrap_err();
         assert!(silent.to_string().contains("(UNKNOWN_TOPIC_OR_PARTITION)\n  `millrace topic list"), "{silent}");
     }
 
     #[test]
-    fn scripts_can_tell_missing_rights_from_other_refusals() {
+    fn authorization_errors_have_their_own_exit_code() {
         assert_eq!(check("topic a", 29, None).unwrap_err().exit(), Exit::NotPermitted);
         assert_eq!(check("cluster", 31, None).unwrap_err().exit(), Exit::NotPermitted);
         assert_eq!(check("topic a", 36, None).unwrap_err().exit(), Exit::Failed);

@@ -6,10 +6,10 @@ use millrace_wire::kp::messages::DeleteGroupsRequest;
 use serde::Serialize;
 
 use super::READ;
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
-use crate::output::{Answer, Each, Page, listed};
-use crate::terminal::{Consent, DryRun};
+use crate::output::{Each, Page, Render, listed};
+use crate::terminal::{Confirmation, DryRun};
 
 /// Delete groups and their committed offsets.
 #[derive(Debug, Args)]
@@ -18,7 +18,7 @@ pub struct Delete {
     #[arg(required = true)]
     groups: Vec<String>,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
     only: DryRun,
 }
@@ -31,10 +31,10 @@ pub struct Deleted {
     partitions: usize,
 }
 
-impl Answer for Deleted {
+impl Render for Deleted {
     fn page(&self, page: &mut Page) {
         let done = if self.dry_run { "would be deleted" } else { "deleted" };
-        page.say(format_args!("group {} {done}: offsets of {} partition(s)", self.name, self.partitions));
+        page.line(format_args!("group {} {done}: offsets of {} partition(s)", self.name, self.partitions));
     }
 
     fn names(&self) -> Vec<String> {
@@ -42,8 +42,8 @@ impl Answer for Deleted {
     }
 }
 
-impl Verb for Delete {
-    type Answer = Each<Deleted>;
+impl Subcommand for Delete {
+    type Output = Each<Deleted>;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace group delete billing --yes").given(READ),
@@ -64,16 +64,17 @@ impl Verb for Delete {
         }
         if !self.only.dry_run {
             let lines = doomed.iter().map(|(_, one)| format!("{}: {} partition(s)", one.name, one.partitions));
-            self.consent.ask(&format!("These groups and their committed offsets will be deleted:{}", listed(lines)))?;
+            self.confirmation
+                .ask(&format!("These groups and their committed offsets will be deleted:{}", listed(lines)))?;
         }
         let mut deleted = Vec::new();
         for (coordinator, one) in doomed {
             if !self.only.dry_run {
                 let request = DeleteGroupsRequest::default().with_groups_names(vec![group_id(&one.name)]);
-                let answer = cx.cluster().await?.mutate_at(&coordinator, &request).await?;
-                let told = answer.results.first().map_or(0, |result| result.error_code);
-                if let Err(error) = check(&format!("group {}", one.name), told, None) {
-                    cx.complain(&error);
+                let response = cx.cluster().await?.mutate_at(&coordinator, &request).await?;
+                let reported = response.results.first().map_or(0, |result| result.error_code);
+                if let Err(error) = check(&format!("group {}", one.name), reported, None) {
+                    cx.report_error(&error);
                     continue;
                 }
             }

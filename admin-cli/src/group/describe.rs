@@ -7,9 +7,9 @@ use millrace_client::admin::offsets::LATEST;
 use serde::Serialize;
 
 use super::READ;
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Columns, Each, Page, Row};
+use crate::output::{Columns, Each, Page, Render, Row};
 
 /// Show members, committed offsets and lag of groups.
 #[derive(Debug, Args)]
@@ -82,10 +82,10 @@ impl Row for Offset {
     }
 }
 
-impl Answer for Described {
+impl Render for Described {
     fn page(&self, page: &mut Page) {
         page.gap();
-        page.facts([
+        page.fields([
             ("group", self.name.as_str().into()),
             ("state", self.state.as_str().into()),
             ("assignor", self.assignor.as_str().into()),
@@ -106,8 +106,8 @@ impl Answer for Described {
     }
 }
 
-impl Verb for Describe {
-    type Answer = Each<Described>;
+impl Subcommand for Describe {
+    type Output = Each<Described>;
 
     const EXAMPLES: &'static [Example] = &[example("millrace group describe billing").given(READ)];
 

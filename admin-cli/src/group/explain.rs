@@ -11,9 +11,9 @@ use millrace_client::{Client, Offsets};
 use serde::Serialize;
 
 use super::READ;
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Cell, Columns, Page, Row, list};
+use crate::output::{Cell, Columns, Page, Render, Row, list};
 use crate::timestamp::{now_ms, second};
 
 /// Diagnose a group: its state, lag and problems.
@@ -33,7 +33,7 @@ pub struct Explained {
     /// Null if the coordinator reports none.
     last_rebalance: Option<Rebalance>,
     members: Vec<Member>,
-    partitions: Vec<Place>,
+    partitions: Vec<PartitionOffsets>,
     /// The wording is not stable.
     findings: Vec<Finding>,
 }
@@ -70,7 +70,7 @@ impl Row for Member {
 
 /// The group's position in one partition.
 #[derive(Debug, Default, Serialize)]
-struct Place {
+struct PartitionOffsets {
     topic: String,
     partition: i32,
     /// The assigned member's client ID; null if unassigned.
@@ -88,16 +88,16 @@ struct Place {
     waits_since: Option<i64>,
 }
 
-impl Row for Place {
+impl Row for PartitionOffsets {
     fn columns(columns: &mut Columns<Self>) {
-        columns.text("TOPIC", |place| place.topic.clone());
-        columns.number("PARTITION", |place| place.partition);
-        columns.text("READ BY", |place| place.client_id.clone());
-        columns.number("COMMITTED", |place| place.committed);
-        columns.number("END", |place| place.end);
-        columns.number("LAG", |place| place.lag);
-        columns.number("SECONDS", |place| place.lag_ms.map(seconds));
-        columns.text("WAITS FOR", |place| place.waits_since.map(|at| HumanDuration(since(at)).to_string()));
+        columns.text("TOPIC", |position| position.topic.clone());
+        columns.number("PARTITION", |position| position.partition);
+        columns.text("READ BY", |position| position.client_id.clone());
+        columns.number("COMMITTED", |position| position.committed);
+        columns.number("END", |position| position.end);
+        columns.number("LAG", |position| position.lag);
+        columns.number("SECONDS", |position| position.lag_ms.map(seconds));
+        columns.text("WAITS FOR", |position| position.waits_since.map(|at| HumanDuration(since(at)).to_string()));
     }
 
     fn name(&self) -> String {
@@ -112,12 +112,12 @@ struct Finding {
     text: String,
 }
 
-impl Answer for Explained {
+impl Render for Explained {
     fn page(&self, page: &mut Page) {
-        page.facts([("group", self.name.as_str().into()), ("state", self.state.as_str().into())]);
+        page.fields([("group", self.name.as_str().into()), ("state", self.state.as_str().into())]);
         for finding in &self.findings {
             let text = finding.text.as_str();
-            page.facts([("  -", if finding.warning { Cell::warning(text) } else { text.into() })]);
+            page.fields([("  -", if finding.warning { Cell::warning(text) } else { text.into() })]);
         }
         if !self.members.is_empty() {
             page.gap();
@@ -134,8 +134,8 @@ impl Answer for Explained {
     }
 }
 
-impl Verb for Explain {
-    type Answer = Explained;
+impl Subcommand for Explain {
+    type Output = Explained;
 
     const EXAMPLES: &'static [Example] = &[example("millrace group explain billing").given(READ)];
 
@@ -144,7 +144,7 @@ impl Verb for Explain {
         let coordinator = client.coordinator(&self.group).await?;
         let group = client.describe_group(&coordinator, &self.group).await?;
         let committed = client.committed_offsets(&coordinator, &self.group).await?;
-        let partitions = places(client, &group, &committed).await?;
+        let partitions = positions(client, &group, &committed).await?;
         let findings = findings(&group, &partitions, coordinator.id);
         let members = group.members.iter().map(|member| Member {
             id: member.id.clone(),
@@ -165,7 +165,7 @@ impl Verb for Explain {
 }
 
 /// The partitions with a committed offset or an assigned member.
-async fn places(client: &Client, group: &Group, committed: &Offsets) -> Result<Vec<Place>, Error> {
+async fn positions(client: &Client, group: &Group, committed: &Offsets) -> Result<Vec<PartitionOffsets>, Error> {
     let mut readers: BTreeMap<(String, i32), &str> = BTreeMap::new();
     for member in &group.members {
         let theirs = member.partitions.iter().flat_map(|(topic, all)| all.iter().map(|one| (topic.clone(), *one)));
@@ -186,12 +186,12 @@ async fn places(client: &Client, group: &Group, committed: &Offsets) -> Result<V
     let oldest = client.batch_timestamps(&metadata, &behind).await?;
     let last = behind.keys().filter_map(|key| Some((key.clone(), ends.get(key)? - 1))).collect();
     let newest = client.batch_timestamps(&metadata, &last).await?;
-    let place = |key: (String, i32)| {
+    let position = |key: (String, i32)| {
         let (committed, end) = (committed.get(&key).copied(), ends.get(&key).copied());
         let waits_since = oldest.get(&key).map(|stamps| stamps.first);
         let span = |newest: &BatchTimestamps| Some((newest.max - waits_since?).max(0));
         let lag = committed.zip(end).map(|(committed, end)| (end - committed).max(0));
-        Place {
+        PartitionOffsets {
             client_id: readers.get(&key).map(|client| (*client).to_owned()),
             committed,
             begin: begins.get(&key).copied(),
@@ -203,16 +203,16 @@ async fn places(client: &Client, group: &Group, committed: &Offsets) -> Result<V
             partition: key.1,
         }
     };
-    Ok(keys.into_iter().map(place).collect())
+    Ok(keys.into_iter().map(position).collect())
 }
 
 /// Derives findings from the group's state, members and offsets.
-fn findings(group: &Group, places: &[Place], coordinator: i32) -> Vec<Finding> {
+fn findings(group: &Group, positions: &[PartitionOffsets], coordinator: i32) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut tell = |warning: bool, text: String| found.push(Finding { warning, text });
     let working = group.state == "Stable";
     match group.state.as_str() {
-        "Stable" => tell(false, format!("{} member(s) read {} partition(s)", group.members.len(), read(places))),
+        "Stable" => tell(false, format!("{} member(s) read {} partition(s)", group.members.len(), read(positions))),
         "Empty" => tell(true, "nobody reads: the group has no members, only offsets".to_owned()),
         "PreparingRebalance" => tell(true, "rebalance in progress: waiting for members to rejoin".to_owned()),
         "CompletingRebalance" | "Assigning" => {
@@ -225,24 +225,30 @@ fn findings(group: &Group, places: &[Place], coordinator: i32) -> Vec<Finding> {
     if working && idle > 0 {
         tell(true, format!("{idle} member(s) are idle: there are fewer partitions than members"));
     }
-    let named = |of: &dyn Fn(&Place) -> bool| list(places.iter().filter(|place| of(place)).map(Row::name));
-    let mut tell_of = |of: &dyn Fn(&Place) -> bool, what: &str| match named(of) {
+    let named =
+        |of: &dyn Fn(&PartitionOffsets) -> bool| list(positions.iter().filter(|position| of(position)).map(Row::name));
+    let mut tell_of = |of: &dyn Fn(&PartitionOffsets) -> bool, what: &str| match named(of) {
         none if none.is_empty() => {}
         some => tell(true, format!("{what}: {some}")),
     };
-    tell_of(&|place| working && place.client_id.is_none(), "offsets are committed, but no member is assigned");
+    tell_of(&|position| working && position.client_id.is_none(), "offsets are committed, but no member is assigned");
     tell_of(
-        &|place| place.committed < place.begin && place.committed.is_some(),
+        &|position| position.committed < position.begin && position.committed.is_some(),
         "records were deleted before they were read",
     );
-    tell_of(&|place| place.end.is_some() && place.committed > place.end, "the committed offset is beyond the end");
-    match places.iter().filter(|place| place.lag > Some(0)).max_by_key(|place| place.lag) {
+    tell_of(
+        &|position| position.end.is_some() && position.committed > position.end,
+        "the committed offset is beyond the end",
+    );
+    match positions.iter().filter(|position| position.lag > Some(0)).max_by_key(|position| position.lag) {
         Some(worst) => {
             let lag = worst.lag.unwrap_or_default();
             let time = worst.lag_ms.map(|ms| format!(" and {} seconds", seconds(ms))).unwrap_or_default();
             tell(false, format!("farthest behind is {}, by {lag} record(s){time}", worst.name()));
         }
-        None if places.iter().any(|place| place.lag.is_some()) => tell(false, "everything was read".to_owned()),
+        None if positions.iter().any(|position| position.lag.is_some()) => {
+            tell(false, "everything was read".to_owned())
+        }
         None => {}
     }
     tell(
@@ -258,8 +264,8 @@ fn findings(group: &Group, places: &[Place], coordinator: i32) -> Vec<Finding> {
     found
 }
 
-fn read(places: &[Place]) -> usize {
-    places.iter().filter(|place| place.client_id.is_some()).count()
+fn read(positions: &[PartitionOffsets]) -> usize {
+    positions.iter().filter(|position| position.client_id.is_some()).count()
 }
 
 /// Formats seconds with one decimal.
@@ -286,8 +292,8 @@ mod tests {
         }
     }
 
-    fn place(partition: i32, committed: i64) -> Place {
-        Place {
+    fn position(partition: i32, committed: i64) -> PartitionOffsets {
+        PartitionOffsets {
             topic: "t".to_owned(),
             partition,
             client_id: Some("c".to_owned()),
@@ -300,19 +306,19 @@ mod tests {
         }
     }
 
-    fn told(state: &str, members: Vec<groups::Member>, places: &[Place]) -> String {
+    fn reported(state: &str, members: Vec<groups::Member>, positions: &[PartitionOffsets]) -> String {
         let group = Group { state: state.to_owned(), assignor: String::new(), members, last_rebalance: None };
-        findings(&group, places, 1).into_iter().map(|finding| finding.text + "\n").collect()
+        findings(&group, positions, 1).into_iter().map(|finding| finding.text + "\n").collect()
     }
 
     #[test]
-    fn what_is_wrong_is_said() {
-        let healthy = told("Stable", vec![member(&[0])], &[place(0, 20)]);
+    fn findings_describe_the_problems() {
+        let healthy = reported("Stable", vec![member(&[0])], &[position(0, 20)]);
         assert!(healthy.starts_with("1 member(s) read 1 partition(s)\neverything was read\n"), "{healthy}");
-        let idle = told("Stable", vec![member(&[0]), member(&[])], &[place(0, 15)]);
+        let idle = reported("Stable", vec![member(&[0]), member(&[])], &[position(0, 15)]);
         assert!(idle.contains("1 member(s) are idle"), "{idle}");
         assert!(idle.contains("farthest behind is t-0, by 5 record(s) and 1.2 seconds"), "{idle}");
-        let lost = told("Empty", Vec::new(), &[place(0, 5), place(1, 21)]);
+        let lost = reported("Empty", Vec::new(), &[position(0, 5), position(1, 21)]);
         assert!(
             lost.contains("deleted before they were read: t-0\n") && lost.contains("beyond the end: t-1\n"),
             "{lost}"

@@ -5,7 +5,7 @@ use millrace_client::retry_while_loading;
 use millrace_wire::kp::messages::ListGroupsRequest;
 use serde::Serialize;
 
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Row};
 
@@ -39,8 +39,8 @@ impl Row for Listed {
     }
 }
 
-impl Verb for List {
-    type Answer = Vec<Listed>;
+impl Subcommand for List {
+    type Output = Vec<Listed>;
 
     const EXAMPLES: &'static [Example] = &[example("millrace group list")];
 
@@ -50,12 +50,12 @@ impl Verb for List {
         let mut groups = Vec::new();
         for broker in client.brokers().await? {
             let list = || async {
-                let answer = client.broker(&broker).send(&ListGroupsRequest::default()).await?;
-                millrace_client::check("groups", answer.error_code, None)?;
-                Ok(answer)
+                let response = client.broker(&broker).send(&ListGroupsRequest::default()).await?;
+                millrace_client::check("groups", response.error_code, None)?;
+                Ok(response)
             };
-            let answer = retry_while_loading(list).await?;
-            groups.extend(answer.groups.iter().map(|group| Listed {
+            let response = retry_while_loading(list).await?;
+            groups.extend(response.groups.iter().map(|group| Listed {
                 name: group.group_id.to_string(),
                 kind: group.group_type.to_string(),
                 protocol: group.protocol_type.to_string(),

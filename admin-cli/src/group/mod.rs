@@ -6,9 +6,9 @@ mod explain;
 mod list;
 mod reset_offsets;
 
-use crate::command::noun;
+use crate::command::command_group;
 
-noun! {
+command_group! {
     /// Inspect consumer groups, reset their offsets, and delete them.
     Group {
         List(list::List),

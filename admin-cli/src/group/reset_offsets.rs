@@ -12,10 +12,10 @@ use millrace_wire::kp::protocol::StrBytes;
 use serde::Serialize;
 
 use super::READ;
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
-use crate::output::{Answer, Columns, Page, Row};
-use crate::terminal::{Consent, DryRun};
+use crate::output::{Columns, Page, Render, Row};
+use crate::terminal::{Confirmation, DryRun};
 use crate::text::visible;
 use crate::timestamp::moment;
 
@@ -28,12 +28,12 @@ pub struct ResetOffsets {
     /// Group name; with --topic, the group need not exist
     group: String,
     /// A topic (orders) or some of its partitions (orders:0,2) (repeatable)
-    #[arg(long, value_parser = Chosen::read)]
-    topic: Vec<Chosen>,
+    #[arg(long, value_parser = TopicSelection::read)]
+    topic: Vec<TopicSelection>,
     #[command(flatten)]
-    to: To,
+    to: ResetTarget,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
     only: DryRun,
 }
@@ -41,7 +41,7 @@ pub struct ResetOffsets {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 #[command(next_help_heading = "Where to")]
-struct To {
+struct ResetTarget {
     /// Reset to the earliest offset
     #[arg(long)]
     to_earliest: bool,
@@ -61,20 +61,20 @@ struct To {
 
 /// A topic, or some of its partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Chosen {
+struct TopicSelection {
     topic: String,
     partitions: Option<BTreeSet<i32>>,
 }
 
-impl Chosen {
-    fn read(text: &str) -> Result<Chosen, String> {
+impl TopicSelection {
+    fn read(text: &str) -> Result<TopicSelection, String> {
         let Some((topic, partitions)) = text.split_once(':') else {
-            return Ok(Chosen { topic: text.to_owned(), partitions: None });
+            return Ok(TopicSelection { topic: text.to_owned(), partitions: None });
         };
         let numbers = partitions
             .split(',')
             .map(|number| number.parse().map_err(|_| format!("{number} is not a partition number")));
-        Ok(Chosen { topic: topic.to_owned(), partitions: Some(numbers.collect::<Result<_, _>>()?) })
+        Ok(TopicSelection { topic: topic.to_owned(), partitions: Some(numbers.collect::<Result<_, _>>()?) })
     }
 
     fn has(&self, topic: &str, partition: i32) -> bool {
@@ -113,10 +113,10 @@ impl Row for Moved {
     }
 }
 
-impl Answer for Reset {
+impl Render for Reset {
     fn page(&self, page: &mut Page) {
         let would = if self.dry_run { "would go on" } else { "goes on" };
-        page.say(format_args!(
+        page.line(format_args!(
             "group {} {would} at other offsets in {} partition(s)",
             self.name,
             self.partitions.len()
@@ -131,8 +131,8 @@ impl Answer for Reset {
     }
 }
 
-impl Verb for ResetOffsets {
-    type Answer = Reset;
+impl Subcommand for ResetOffsets {
+    type Output = Reset;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace group reset-offsets billing --to-earliest --dry-run").given(READ),
@@ -166,7 +166,7 @@ impl Verb for ResetOffsets {
                 visible(self.group.clone()),
                 lines.collect::<String>()
             );
-            self.consent.ask(&loss)?;
+            self.confirmation.ask(&loss)?;
             commit(client, &coordinator, &self.group, &moved).await?;
         }
         Ok(Reset { name: self.group, dry_run: self.only.dry_run, partitions: moved })
@@ -193,7 +193,7 @@ async fn idle(client: &Client, coordinator: &Broker, name: &str) -> Result<(), E
 async fn partitions(
     client: &Client,
     committed: &Offsets,
-    chosen: &[Chosen],
+    chosen: &[TopicSelection],
 ) -> Result<(MetadataResponse, BTreeSet<(String, i32)>), Error> {
     let names: BTreeSet<String> = match chosen.is_empty() {
         true => committed.keys().map(|(topic, _)| topic.clone()).collect(),
@@ -214,7 +214,7 @@ async fn partitions(
     Ok((metadata, keys))
 }
 
-impl To {
+impl ResetTarget {
     /// The new offset of each partition.
     async fn targets(
         &self,
@@ -273,8 +273,8 @@ async fn commit(client: &Client, coordinator: &Broker, name: &str, moved: &[Move
         OffsetCommitRequestTopic::default().with_name(topic_name(topic)).with_partitions(partitions)
     });
     let request = OffsetCommitRequest::default().with_group_id(group_id(name)).with_topics(topics.collect());
-    let answer = client.mutate_at(coordinator, &request).await?;
-    for topic in &answer.topics {
+    let response = client.mutate_at(coordinator, &request).await?;
+    for topic in &response.topics {
         for partition in &topic.partitions {
             let subject = format!("offset of {}-{}", &**topic.name, partition.partition_index);
             check(&subject, partition.error_code, None)?;
@@ -289,11 +289,11 @@ mod tests {
 
     #[test]
     fn partitions_may_be_named() {
-        let all = Chosen::read("orders").unwrap();
+        let all = TopicSelection::read("orders").unwrap();
         assert!(all.has("orders", 7) && !all.has("payments", 7));
-        let some = Chosen::read("orders:0,2").unwrap();
+        let some = TopicSelection::read("orders:0,2").unwrap();
         assert!(some.has("orders", 2) && !some.has("orders", 1));
-        assert!(Chosen::read("orders:").is_err());
-        assert!(Chosen::read("orders:a").is_err());
+        assert!(TopicSelection::read("orders:").is_err());
+        assert!(TopicSelection::read("orders:a").is_err());
     }
 }

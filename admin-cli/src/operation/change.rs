@@ -6,14 +6,14 @@ use serde::Serialize;
 
 use super::PLANNED;
 use crate::admin::operations::{alter, unknown};
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Page};
+use crate::output::{Page, Render};
 use crate::terminal::DryRun;
 
 /// Selects an operation.
 #[derive(Debug, Args)]
-struct Which {
+struct OperationId {
     /// Operation ID
     id: i64,
     #[command(flatten)]
@@ -25,14 +25,14 @@ pub struct Changed {
     id: i64,
     dry_run: bool,
     #[serde(skip)]
-    told: &'static str,
+    reported: &'static str,
 }
 
-impl Answer for Changed {
+impl Render for Changed {
     fn page(&self, page: &mut Page) {
         match self.dry_run {
-            true => page.say(format_args!("operation {} could be changed", self.id)),
-            false => page.say(format_args!("operation {} {}", self.id, self.told)),
+            true => page.line(format_args!("operation {} could be changed", self.id)),
+            false => page.line(format_args!("operation {} {}", self.id, self.reported)),
         }
     }
 
@@ -41,12 +41,12 @@ impl Answer for Changed {
     }
 }
 
-impl Which {
-    async fn change(self, cx: &mut Cx, action: i8, told: &'static str) -> Result<Changed, Error> {
+impl OperationId {
+    async fn change(self, cx: &mut Cx, action: i8, reported: &'static str) -> Result<Changed, Error> {
         let (id, dry_run) = (self.id, self.only.dry_run);
         let request = AlterOperationsRequest { action, number: id, validate_only: dry_run, ..Default::default() };
         alter(cx.cluster().await?, &request).await.map_err(unknown)?;
-        Ok(Changed { id, dry_run, told })
+        Ok(Changed { id, dry_run, reported })
     }
 }
 
@@ -54,11 +54,11 @@ impl Which {
 #[derive(Debug, Args)]
 pub struct Pause {
     #[command(flatten)]
-    which: Which,
+    which: OperationId,
 }
 
-impl Verb for Pause {
-    type Answer = Changed;
+impl Subcommand for Pause {
+    type Output = Changed;
 
     const EXAMPLES: &'static [Example] = &[example("millrace operation pause 1").given(PLANNED)];
 
@@ -71,11 +71,11 @@ impl Verb for Pause {
 #[derive(Debug, Args)]
 pub struct Resume {
     #[command(flatten)]
-    which: Which,
+    which: OperationId,
 }
 
-impl Verb for Resume {
-    type Answer = Changed;
+impl Subcommand for Resume {
+    type Output = Changed;
 
     const EXAMPLES: &'static [Example] = &[example("millrace operation resume 1").given(PLANNED)];
 
@@ -88,11 +88,11 @@ impl Verb for Resume {
 #[derive(Debug, Args)]
 pub struct Cancel {
     #[command(flatten)]
-    which: Which,
+    which: OperationId,
 }
 
-impl Verb for Cancel {
-    type Answer = Changed;
+impl Subcommand for Cancel {
+    type Output = Changed;
 
     const EXAMPLES: &'static [Example] = &[example("millrace operation cancel 1").given(PLANNED)];
 

@@ -6,13 +6,13 @@ use serde::Serialize;
 use super::PLANNED;
 use crate::admin::operation_progress::{follow, forecast};
 use crate::admin::operations::{Operation, operations};
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Cell, Page};
+use crate::output::{Cell, Page, Render};
 use crate::timestamp::second;
 
 /// Example set-up: a running or finished operation.
-const BEGUN: &[&str] =
+const STARTED: &[&str] =
     &["millrace configuration create small -c num.partitions=3", "millrace configuration apply small --no-wait"];
 
 /// Show an operation's progress per broker, and what it is waiting for.
@@ -30,10 +30,10 @@ pub struct Describe {
 #[serde(transparent)]
 pub struct Described(Operation);
 
-impl Answer for Described {
+impl Render for Described {
     fn page(&self, page: &mut Page) {
         let operation = &self.0;
-        page.facts([
+        page.fields([
             ("operation", operation.id.into()),
             ("does", operation.what().into()),
             ("state", operation.state()),
@@ -57,12 +57,12 @@ impl Answer for Described {
     }
 }
 
-impl Verb for Describe {
-    type Answer = Described;
+impl Subcommand for Describe {
+    type Output = Described;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace operation describe 1").given(PLANNED),
-        example("millrace operation describe 1 --follow").given(BEGUN),
+        example("millrace operation describe 1 --follow").given(STARTED),
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Described, Error> {

@@ -7,12 +7,12 @@ mod submit;
 use clap::Args;
 
 use crate::admin::operations::{Operation as Known, operations};
-use crate::command::{Cx, Example, Verb, example, noun};
+use crate::command::{Cx, Example, Subcommand, command_group, example};
 use crate::error::Error;
 
-pub use submit::{Way, ask};
+pub use submit::{SubmitOptions, ask};
 
-noun! {
+command_group! {
     /// Monitor, pause and cancel long-running cluster operations.
     ///
     /// `configuration apply`, `broker drain`, `broker undrain`, `rebalance apply` and `reassign start` create
@@ -34,8 +34,8 @@ const PLANNED: &[&str] =
 #[derive(Debug, Args)]
 pub struct List {}
 
-impl Verb for List {
-    type Answer = Vec<Known>;
+impl Subcommand for List {
+    type Output = Vec<Known>;
 
     const EXAMPLES: &'static [Example] = &[example("millrace operation list")];
 

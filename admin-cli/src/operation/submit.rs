@@ -11,7 +11,7 @@ use crate::terminal::DryRun;
 
 /// Options for submitting an operation.
 #[derive(Debug, Clone, Copy, Args)]
-pub struct Way {
+pub struct SubmitOptions {
     /// Return once the operation is submitted
     #[arg(long, conflicts_with = "dry_run")]
     no_wait: bool,
@@ -22,7 +22,7 @@ pub struct Way {
     pub only: DryRun,
 }
 
-impl Way {
+impl SubmitOptions {
     /// Whether the command returns before the operation ends.
     pub fn leaves(self) -> bool {
         self.no_wait || self.paused
@@ -33,13 +33,17 @@ impl Way {
 ///
 /// # Errors
 /// [`Error::is_unsupported`] is true if the cluster has no operations.
-pub async fn ask(cx: &mut Cx, request: AlterOperationsRequest, way: Way) -> Result<Option<Operation>, Error> {
-    let request = AlterOperationsRequest { validate_only: way.only.dry_run, paused: way.paused, ..request };
+pub async fn ask(
+    cx: &mut Cx,
+    request: AlterOperationsRequest,
+    submit: SubmitOptions,
+) -> Result<Option<Operation>, Error> {
+    let request = AlterOperationsRequest { validate_only: submit.only.dry_run, paused: submit.paused, ..request };
     let id = alter(cx.cluster().await?, &request).await?;
-    if way.only.dry_run {
+    if submit.only.dry_run {
         return Ok(None);
     }
-    if way.leaves() {
+    if submit.leaves() {
         return Ok(operations(cx.cluster().await?, Some(id)).await?.into_iter().next());
     }
     follow(cx, id).await.map(Some)

@@ -5,5 +5,7 @@ mod render;
 mod table;
 
 pub use progress::Progress;
-pub use render::{Answer, Each, Format, Output, Page, Silent, complain, emit, is_saved, print, unread};
+pub use render::{
+    Each, Format, Output, Page, Render, Silent, emit, is_redirected_to_file, print, report_error, unread,
+};
 pub use table::{Cell, Columns, Row, list, listed};

@@ -8,7 +8,7 @@ use console::Term;
 use indicatif::{HumanDuration, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
 
 /// The delay before a progress bar appears.
-const PATIENCE: Duration = Duration::from_secs(1);
+const DISPLAY_DELAY: Duration = Duration::from_secs(1);
 
 const ITEMS: &str = "{wide_bar} {pos}/{len} {msg}, {per_sec}{left}";
 const BYTES: &str = "{wide_bar} {msg}{binary_bytes}/{binary_total_bytes}, {binary_bytes_per_sec}{left}";
@@ -19,7 +19,7 @@ const SHARE: &str = "{wide_bar} {percent} %{left}";
 /// The template for narrow terminals.
 const SHORT: &str = "{percent} %{left}";
 /// The width that the full templates need.
-const ROOM: u16 = 80;
+const MIN_COLUMNS: u16 = 80;
 
 /// A progress bar on standard error, with rate and remaining time. It appears after a second, and only on a terminal.
 pub struct Progress {
@@ -47,8 +47,8 @@ impl Progress {
 
     fn new(template: &str, total: u64, what: &str) -> Progress {
         let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::hidden());
-        let width = Term::stderr().size_checked().map_or(ROOM, |(_, columns)| columns);
-        let template = if width < ROOM { SHORT } else { template };
+        let width = Term::stderr().size_checked().map_or(MIN_COLUMNS, |(_, columns)| columns);
+        let template = if width < MIN_COLUMNS { SHORT } else { template };
         // A test validates the templates.
         if let Ok(style) = ProgressStyle::with_template(template) {
             bar.set_style(style.progress_chars("=> ").with_key("left", left));
@@ -58,8 +58,8 @@ impl Progress {
     }
 
     /// Whether the bar is visible, so that polling for progress is worthwhile.
-    pub fn is_seen(&self) -> bool {
-        self.begun.elapsed() > PATIENCE && io::stderr().is_terminal()
+    pub fn is_visible(&self) -> bool {
+        self.begun.elapsed() > DISPLAY_DELAY && io::stderr().is_terminal()
     }
 
     /// Sets the text beside the byte count, and the total bytes.
@@ -69,13 +69,13 @@ impl Progress {
     }
 
     /// Prints a line above the bar.
-    pub fn say(&self, line: &str) {
+    pub fn line(&self, line: &str) {
         self.bar.suspend(|| eprintln!("{line}"));
     }
 
     /// Sets the current position.
     pub fn at(&mut self, done: u64) {
-        if !self.shown && self.begun.elapsed() > PATIENCE {
+        if !self.shown && self.begun.elapsed() > DISPLAY_DELAY {
             self.bar.set_draw_target(ProgressDrawTarget::stderr());
             self.shown = true;
         }
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_templates_are_right() {
+    fn the_templates_are_valid() {
         assert!([ITEMS, BYTES, SHARE, SHORT].iter().all(|template| ProgressStyle::with_template(template).is_ok()));
     }
 }

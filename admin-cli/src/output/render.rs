@@ -10,14 +10,14 @@ use serde::Serialize;
 use tokio::io::Interest;
 use tokio::net::unix::pipe::Sender;
 
-use super::table::{Look, table};
+use super::table::{DisplayOptions, table};
 use super::{Cell, Row};
 use crate::error::{Error, Exit};
 use crate::text::{visible, visible_lines};
 
 /// A subcommand's result. Its JSON is a stable interface: `snake_case` names, numbers as numbers, times in epoch
 /// milliseconds, and `null` for missing values. Fields may be added but never change meaning.
-pub trait Answer: Serialize {
+pub trait Render: Serialize {
     /// Renders the human-readable form.
     fn page(&self, page: &mut Page);
 
@@ -31,7 +31,7 @@ pub trait Answer: Serialize {
 }
 
 /// A list is a table, and an array in JSON.
-impl<R: Row> Answer for Vec<R> {
+impl<R: Row> Render for Vec<R> {
     fn page(&self, page: &mut Page) {
         page.table(self);
     }
@@ -46,13 +46,13 @@ impl<R: Row> Answer for Vec<R> {
 #[serde(transparent)]
 pub struct Each<T>(pub Vec<T>);
 
-impl<T: Answer> Answer for Each<T> {
+impl<T: Render> Render for Each<T> {
     fn page(&self, page: &mut Page) {
         self.0.iter().for_each(|one| one.page(page));
     }
 
     fn names(&self) -> Vec<String> {
-        self.0.iter().flat_map(Answer::names).collect()
+        self.0.iter().flat_map(Render::names).collect()
     }
 }
 
@@ -60,7 +60,7 @@ impl<T: Answer> Answer for Each<T> {
 #[derive(Debug, Serialize)]
 pub struct Silent;
 
-impl Answer for Silent {
+impl Render for Silent {
     fn page(&self, _: &mut Page) {}
 
     fn names(&self) -> Vec<String> {
@@ -74,13 +74,13 @@ impl Answer for Silent {
 
 /// A builder for human-readable output.
 pub struct Page {
-    look: Look,
+    display: DisplayOptions,
     text: String,
 }
 
 impl Page {
     /// Adds a line.
-    pub fn say(&mut self, line: impl Display) {
+    pub fn line(&mut self, line: impl Display) {
         // Writing to a string cannot fail.
         let _ = writeln!(self.text, "{}", visible(line.to_string()));
     }
@@ -93,16 +93,16 @@ impl Page {
     }
 
     /// Adds aligned name-value pairs.
-    pub fn facts<const N: usize>(&mut self, facts: [(&str, Cell); N]) {
-        let width = facts.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
-        for (name, value) in facts {
-            let _ = writeln!(self.text, "{name:<width$} {}", value.show(self.look));
+    pub fn fields<const N: usize>(&mut self, fields: [(&str, Cell); N]) {
+        let width = fields.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
+        for (name, value) in fields {
+            let _ = writeln!(self.text, "{name:<width$} {}", value.show(self.display));
         }
     }
 
     /// Adds a table with headings.
     pub fn table<R: Row>(&mut self, rows: &[R]) {
-        self.text.push_str(&table(rows, self.look));
+        self.text.push_str(&table(rows, self.display));
     }
 }
 
@@ -124,7 +124,7 @@ pub enum Format {
 #[derive(Debug, Clone, Copy)]
 pub struct Output {
     pub format: Format,
-    look: Look,
+    display: DisplayOptions,
 }
 
 impl Output {
@@ -133,22 +133,25 @@ impl Output {
         let terminal = io::stdout().is_terminal();
         let objection = no_color || std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
         let width = if terminal { comfy_table::Table::new().width() } else { None };
-        Output { format, look: Look { wide: format == Format::Wide, color: terminal && !objection, width } }
+        Output {
+            format,
+            display: DisplayOptions { wide: format == Format::Wide, color: terminal && !objection, width },
+        }
     }
 
-    pub fn render(&self, answer: &impl Answer) -> Result<String, Error> {
+    pub fn render(&self, result: &impl Render) -> Result<String, Error> {
         let unwritable = |error: String| Error::failed(format!("failed to serialize the output: {error}"), "");
         match self.format {
             Format::Table | Format::Wide => {
-                let mut page = Page { look: self.look, text: String::new() };
-                answer.page(&mut page);
+                let mut page = Page { display: self.display, text: String::new() };
+                result.page(&mut page);
                 Ok(page.text)
             }
-            Format::Json => serde_json::to_string_pretty(answer)
+            Format::Json => serde_json::to_string_pretty(result)
                 .map(|text| text + "\n")
                 .map_err(|error| unwritable(error.to_string())),
-            Format::Yaml => serde_saphyr::to_string(answer).map_err(|error| unwritable(error.to_string())),
-            Format::Name => Ok(answer.names().into_iter().map(|name| visible(name) + "\n").collect()),
+            Format::Yaml => serde_saphyr::to_string(result).map_err(|error| unwritable(error.to_string())),
+            Format::Name => Ok(result.names().into_iter().map(|name| visible(name) + "\n").collect()),
         }
     }
 }
@@ -180,13 +183,13 @@ pub async fn unread() {
 }
 
 /// Whether standard output is redirected to a file.
-pub fn is_saved() -> bool {
+pub fn is_redirected_to_file() -> bool {
     let out = io::stdout().as_fd().try_clone_to_owned().map(File::from);
     out.and_then(|file| file.metadata()).is_ok_and(|about| about.is_file())
 }
 
 /// Prints the error to standard error and returns its exit code.
-pub fn complain(error: &Error) -> Exit {
+pub fn report_error(error: &Error) -> Exit {
     eprintln!("millrace: {}", visible_lines(&error.to_string()));
     error.exit()
 }
@@ -214,9 +217,9 @@ mod tests {
     }
 
     #[test]
-    fn every_format_follows_from_the_same_value() {
+    fn all_formats_render_the_same_value() {
         let topics = vec![Topic { name: "orders", leader: Some(2) }, Topic { name: "007", leader: None }];
-        let shown = |format| Output { format, look: Look::default() }.render(&topics).unwrap();
+        let shown = |format| Output { format, display: DisplayOptions::default() }.render(&topics).unwrap();
         assert_eq!(shown(Format::Table), "TOPIC   LEADER\norders       2\n007          -\n");
         assert_eq!(shown(Format::Name), "orders\n007\n");
         let json: serde_json::Value = serde_json::from_str(&shown(Format::Json)).unwrap();

@@ -8,7 +8,7 @@ use crate::text::visible;
 
 /// Display options.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Look {
+pub struct DisplayOptions {
     /// Show all columns.
     pub wide: bool,
     pub color: bool,
@@ -90,7 +90,7 @@ impl Cell {
     }
 
     /// Renders the cell outside a table.
-    pub fn show(&self, look: Look) -> String {
+    pub fn show(&self, display: DisplayOptions) -> String {
         use clap::builder::styling::AnsiColor;
         let text = visible(self.text.clone());
         let color = match self.tone {
@@ -100,7 +100,7 @@ impl Cell {
             Tone::Plain => return text,
         };
         let style = color.on_default();
-        if look.color { format!("{style}{text}{style:#}") } else { text }
+        if display.color { format!("{style}{text}{style:#}") } else { text }
     }
 
     /// Formats a size in human-readable units.
@@ -166,22 +166,22 @@ pub fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
 }
 
 /// Renders rows as a table with headings.
-pub fn table<R: Row>(rows: &[R], look: Look) -> String {
+pub fn table<R: Row>(rows: &[R], display: DisplayOptions) -> String {
     let mut columns = Columns(Vec::new());
     R::columns(&mut columns);
-    let columns: Vec<Column<R>> = columns.0.into_iter().filter(|column| look.wide || !column.wide).collect();
+    let columns: Vec<Column<R>> = columns.0.into_iter().filter(|column| display.wide || !column.wide).collect();
     let mut table = Table::new();
     table.load_style(NOTHING);
-    match look.width {
+    match display.width {
         Some(width) => table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width),
         None => table.set_content_arrangement(ContentArrangement::Disabled),
     };
-    if look.color {
+    if display.color {
         table.enforce_styling();
     }
-    table.set_header(columns.iter().map(|column| place(column, column.heading.into(), look)));
+    table.set_header(columns.iter().map(|column| place(column, column.heading.into(), display)));
     for row in rows {
-        table.add_row(columns.iter().map(|column| place(column, (column.cell)(row), look)));
+        table.add_row(columns.iter().map(|column| place(column, (column.cell)(row), display)));
     }
     if let Some(first) = table.column_mut(0) {
         first.set_padding((0, 1));
@@ -194,15 +194,15 @@ pub fn table<R: Row>(rows: &[R], look: Look) -> String {
     text
 }
 
-fn place<R>(column: &Column<R>, cell: Cell, look: Look) -> comfy_table::Cell {
+fn place<R>(column: &Column<R>, cell: Cell, display: DisplayOptions) -> comfy_table::Cell {
     let mut placed = comfy_table::Cell::new_owned(visible(cell.text));
     if column.number {
         placed = placed.set_alignment(CellAlignment::Right);
     }
     match cell.tone {
-        Tone::Good if look.color => placed.fg(Color::Green),
-        Tone::Warning if look.color => placed.fg(Color::Yellow),
-        Tone::Bad if look.color => placed.fg(Color::Red),
+        Tone::Good if display.color => placed.fg(Color::Green),
+        Tone::Warning if display.color => placed.fg(Color::Yellow),
+        Tone::Bad if display.color => placed.fg(Color::Red),
         Tone::Plain | Tone::Good | Tone::Warning | Tone::Bad => placed,
     }
 }
@@ -230,21 +230,21 @@ mod tests {
 
     #[test]
     fn columns_line_up_and_lines_end_without_blanks() {
-        let shown = table(&TOPICS, Look::default());
+        let shown = table(&TOPICS, DisplayOptions::default());
         assert_eq!(shown, "TOPIC   PARTITIONS\norders          12\na                3\n");
     }
 
     #[test]
-    fn a_wide_table_has_all_columns_and_colors_only_where_they_are_wanted() {
-        let look = Look { wide: true, ..Look::default() };
-        assert!(table(&TOPICS, look).contains("a                3  ok\n"));
-        assert!(table(&TOPICS, Look { color: true, ..look }).contains("\u{1b}["));
+    fn wide_shows_all_columns_and_color_is_optional() {
+        let display = DisplayOptions { wide: true, ..DisplayOptions::default() };
+        assert!(table(&TOPICS, display).contains("a                3  ok\n"));
+        assert!(table(&TOPICS, DisplayOptions { color: true, ..display }).contains("\u{1b}["));
     }
 
     #[test]
     fn no_line_is_longer_than_the_terminal() {
         let rows = [Topic("a-topic-with-a-long-name-that-does-not-fit", 12)];
-        let shown = table(&rows, Look { width: Some(30), ..Look::default() });
+        let shown = table(&rows, DisplayOptions { width: Some(30), ..DisplayOptions::default() });
         assert!(shown.lines().all(|line| line.chars().count() <= 30), "{shown}");
     }
 }

@@ -14,10 +14,10 @@ use crate::records::Line;
 use crate::timestamp::now_ms;
 
 /// The record bytes per chunk, which is also the most that are produced together.
-const HEAP: usize = 256 * 1024;
-const TOGETHER: usize = 4 * 1024 * 1024;
+const CHUNK_BYTES: usize = 256 * 1024;
+const MAX_WRITE_BYTES: usize = 4 * 1024 * 1024;
 /// The capacity of the chunk queue.
-const WAITING: usize = 32;
+const QUEUED_CHUNKS: usize = 32;
 const BUFFER: usize = 256 * 1024;
 
 /// The input format.
@@ -34,7 +34,7 @@ pub enum Format {
 
 /// Options for parsing lines into records.
 #[derive(Debug, Clone)]
-pub struct Shape {
+pub struct LineOptions {
     pub format: Format,
     /// Separates key and value.
     pub separator: Option<String>,
@@ -45,12 +45,12 @@ pub struct Shape {
 }
 
 /// A record and its explicit partition, if any.
-pub type Draft = (Option<i32>, Record);
+pub type InputRecord = (Option<i32>, Record);
 
 /// Records that were available at the same time.
 #[derive(Default)]
-pub struct Heap {
-    pub drafts: Vec<Draft>,
+pub struct Chunk {
+    pub drafts: Vec<InputRecord>,
     /// The records' size in bytes.
     size: usize,
     /// The input bytes consumed for them.
@@ -59,7 +59,7 @@ pub struct Heap {
 
 /// A stream of input records.
 pub struct Input {
-    heaps: mpsc::Receiver<Result<Heap, Error>>,
+    chunks: mpsc::Receiver<Result<Chunk, Error>>,
     /// An error that follows the records returned last.
     failure: Option<Error>,
     /// The file size; `None` for a pipe.
@@ -68,16 +68,16 @@ pub struct Input {
 
 impl Input {
     /// Starts reading a file or standard input.
-    pub fn open(file: Option<PathBuf>, shape: Shape) -> Input {
+    pub fn open(file: Option<PathBuf>, shape: LineOptions) -> Input {
         let length = file.as_ref().and_then(|path| path.metadata().ok()).map(|about| about.len());
-        let (sender, heaps) = mpsc::channel(WAITING);
+        let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS);
         std::thread::spawn(move || {
             let input: Result<Box<dyn Read>, io::Error> = match &file {
                 Some(path) => File::open(path).map(|file| Box::new(file) as Box<dyn Read>),
                 None => Ok(Box::new(io::stdin())),
             };
             let name = file.map_or("standard input".to_owned(), |path| path.display().to_string());
-            let mut sink = Sink { sender: &sender, heap: Heap::default() };
+            let mut sink = Sink { sender: &sender, chunk: Chunk::default() };
             let read = input
                 .map_err(|error| error.to_string())
                 .and_then(|input| shape.read(BufReader::with_capacity(BUFFER, input), &mut sink));
@@ -87,24 +87,24 @@ impl Input {
                 let _ = sender.blocking_send(Err(Error::failed(format!("{name}: {why}"), "")));
             }
         });
-        Input { heaps, failure: None, length: length.filter(|length| *length > 0) }
+        Input { chunks, failure: None, length: length.filter(|length| *length > 0) }
     }
 
     /// Returns the queued records, or `None` at the end.
     ///
     /// # Errors
     /// On invalid input, after all earlier records were returned.
-    pub async fn next(&mut self) -> Result<Option<Heap>, Error> {
+    pub async fn next(&mut self) -> Result<Option<Chunk>, Error> {
         if let Some(error) = self.failure.take() {
             return Err(error);
         }
-        let Some(mut heap) = self.heaps.recv().await.transpose()? else { return Ok(None) };
-        while heap.size < TOGETHER {
-            match self.heaps.try_recv() {
+        let Some(mut chunk) = self.chunks.recv().await.transpose()? else { return Ok(None) };
+        while chunk.size < MAX_WRITE_BYTES {
+            match self.chunks.try_recv() {
                 Ok(Ok(more)) => {
-                    heap.drafts.extend(more.drafts);
-                    heap.size += more.size;
-                    heap.read += more.read;
+                    chunk.drafts.extend(more.drafts);
+                    chunk.size += more.size;
+                    chunk.read += more.read;
                 }
                 Ok(Err(error)) => {
                     self.failure = Some(error);
@@ -114,35 +114,35 @@ impl Input {
                 Err(_) => break,
             }
         }
-        Ok(Some(heap))
+        Ok(Some(chunk))
     }
 }
 
 /// Collects the reader thread's records.
 struct Sink<'a> {
-    sender: &'a mpsc::Sender<Result<Heap, Error>>,
-    heap: Heap,
+    sender: &'a mpsc::Sender<Result<Chunk, Error>>,
+    chunk: Chunk,
 }
 
 impl Sink<'_> {
-    fn push(&mut self, draft: Draft, read: usize) {
-        self.heap.size += estimated_size(&draft.1);
-        self.heap.read += read as u64;
-        self.heap.drafts.push(draft);
-        if self.heap.size > HEAP {
+    fn push(&mut self, draft: InputRecord, read: usize) {
+        self.chunk.size += estimated_size(&draft.1);
+        self.chunk.read += read as u64;
+        self.chunk.drafts.push(draft);
+        if self.chunk.size > CHUNK_BYTES {
             self.send();
         }
     }
 
     fn send(&mut self) {
-        if !self.heap.drafts.is_empty() {
+        if !self.chunk.drafts.is_empty() {
             // The receiver is gone if producing failed.
-            let _ = self.sender.blocking_send(Ok(std::mem::take(&mut self.heap)));
+            let _ = self.sender.blocking_send(Ok(std::mem::take(&mut self.chunk)));
         }
     }
 }
 
-impl Shape {
+impl LineOptions {
     fn read(&self, mut input: BufReader<Box<dyn Read>>, sink: &mut Sink<'_>) -> Result<(), String> {
         if self.format == Format::Raw {
             let mut all = Vec::new();
@@ -158,8 +158,8 @@ impl Shape {
                 break;
             }
             let line = Bytes::from(line);
-            let text = if number == 1 { without_mark(&line)? } else { &line };
-            let text = without_end(text);
+            let text = if number == 1 { strip_bom(&line)? } else { &line };
+            let text = strip_line_ending(text);
             if self.format == Format::Text || !text.trim_ascii().is_empty() {
                 let draft = self.draft(line.slice_ref(text)).map_err(|why| format!("line {number}: {why}"))?;
                 sink.push(draft, length);
@@ -172,7 +172,7 @@ impl Shape {
         Ok(())
     }
 
-    fn draft(&self, line: Bytes) -> Result<Draft, String> {
+    fn draft(&self, line: Bytes) -> Result<InputRecord, String> {
         if self.format == Format::Json {
             let line: Line = serde_json::from_slice(&line)
                 .map_err(|error| error.to_string().replace(" at line 1 column ", " at column "))?;
@@ -197,7 +197,7 @@ impl Shape {
 }
 
 /// Strips the byte order mark that some editors put before the first line.
-fn without_mark(line: &[u8]) -> Result<&[u8], &'static str> {
+fn strip_bom(line: &[u8]) -> Result<&[u8], &'static str> {
     match line {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Err("is UTF-16; convert it with `iconv -f UTF-16 -t UTF-8`"),
         [0xef, 0xbb, 0xbf, rest @ ..] | rest => Ok(rest),
@@ -205,7 +205,7 @@ fn without_mark(line: &[u8]) -> Result<&[u8], &'static str> {
 }
 
 /// Strips LF or CRLF, as `kafka-console-producer.sh` does.
-fn without_end(line: &[u8]) -> &[u8] {
+fn strip_line_ending(line: &[u8]) -> &[u8] {
     line.strip_suffix(b"\r\n").or_else(|| line.strip_suffix(b"\n")).unwrap_or(line)
 }
 
@@ -215,7 +215,7 @@ mod tests {
 
     #[test]
     fn keys_end_at_the_first_separator() {
-        let shape = Shape {
+        let shape = LineOptions {
             format: Format::Text,
             separator: Some("::".into()),
             key: None,

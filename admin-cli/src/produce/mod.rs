@@ -12,13 +12,13 @@ use millrace_client::producer::{Producer, partition_for_key};
 use serde::Serialize;
 
 use crate::admin::configs::setting;
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Columns, Page, Progress, Row};
+use crate::output::{Columns, Page, Progress, Render, Row};
 use crate::records::{Acks, Codec};
 use crate::terminal::DryRun;
 use crate::timestamp::now_ms;
-use input::{Draft, Format, Input, Shape};
+use input::{Format, Input, InputRecord, LineOptions};
 
 /// Produce one record per line of standard input or a file.
 ///
@@ -87,10 +87,10 @@ impl Row for Part {
     }
 }
 
-impl Answer for Written {
+impl Render for Written {
     fn page(&self, page: &mut Page) {
         let would = if self.dry_run { "would be " } else { "" };
-        page.say(format_args!("{} record(s) {would}written to {}", self.records, self.topic));
+        page.line(format_args!("{} record(s) {would}written to {}", self.records, self.topic));
         if !self.partitions.is_empty() {
             page.table(&self.partitions);
         }
@@ -101,8 +101,8 @@ impl Answer for Written {
     }
 }
 
-impl Verb for Produce {
-    type Answer = Written;
+impl Subcommand for Produce {
+    type Output = Written;
 
     const EXAMPLES: &'static [Example] = &[
         example("echo 'a coffee' | millrace produce orders").given(&["millrace topic create orders"]),
@@ -126,7 +126,7 @@ impl Verb for Produce {
         let acks = if self.only.dry_run { Acks::None } else { self.acks };
         let mut producer = Producer::new(client, &self.topic, acks.into(), self.compression.into()).await?;
         let header = |(name, value): &(String, String)| (name.clone().into(), Some(value.clone().into()));
-        let shape = Shape {
+        let shape = LineOptions {
             format: self.format,
             separator: self.key_separator,
             key: self.key.map(Bytes::from),
@@ -144,23 +144,24 @@ impl Verb for Produce {
                 biased;
                 () = stop.asked() => {
                     let records = written.values().map(|part| part.records).sum::<usize>();
-                    cx.meanwhile(format!("{records} record(s) were written before the error; none was written partially."));
+                    let message = format!("{records} record(s) were written before Ctrl-C, none partially.");
+                    cx.set_interrupt_message(message);
                     return Err(Error::Interrupted);
                 }
                 next = input.next() => next,
             };
-            let heap = match next {
-                Ok(Some(heap)) => heap,
+            let chunk = match next {
+                Ok(Some(chunk)) => chunk,
                 Ok(None) => break,
                 Err(error) if written.is_empty() => return Err(error),
                 Err(error) => {
-                    cx.complain(&error);
+                    cx.report_error(&error);
                     break;
                 }
             };
             turn += 1;
-            read += heap.read;
-            let placed = place(heap.drafts, self.partition, producer.partitions(), turn);
+            read += chunk.read;
+            let placed = place(chunk.drafts, self.partition, producer.partitions(), turn);
             let offsets = match self.only.dry_run {
                 true => placed.keys().map(|partition| (*partition, -1)).collect(),
                 false => producer.send(&placed).await?,
@@ -179,7 +180,7 @@ impl Verb for Produce {
 }
 
 /// Chooses each record's partition: from the flag, the record, its key, or else round-robin.
-fn place(drafts: Vec<Draft>, wanted: Option<i32>, count: i32, turn: i64) -> BTreeMap<i32, Vec<Record>> {
+fn place(drafts: Vec<InputRecord>, wanted: Option<i32>, count: i32, turn: i64) -> BTreeMap<i32, Vec<Record>> {
     let next = i32::try_from(turn.rem_euclid(i64::from(count.max(1)))).unwrap_or(0);
     let mut placed: BTreeMap<i32, Vec<Record>> = BTreeMap::new();
     for (own, record) in drafts {

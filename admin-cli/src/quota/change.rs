@@ -4,10 +4,10 @@ use clap::Args;
 use millrace_metadata::quota::QuotaEntity;
 use serde::Serialize;
 
-use super::entity::{Whom, fields, words};
-use crate::command::{Cx, Example, Verb, example};
+use super::entity::{EntityOptions, fields, words};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Columns, Page, Row};
+use crate::output::{Columns, Page, Render, Row};
 use crate::terminal::DryRun;
 
 /// Set quotas for a user, client ID or IP address.
@@ -20,7 +20,7 @@ pub struct Set {
     #[arg(required = true, value_name = "NAME=NUMBER", value_parser = limit)]
     limits: Vec<(String, f64)>,
     #[command(flatten)]
-    whom: Whom,
+    selector: EntityOptions,
     #[command(flatten)]
     only: DryRun,
 }
@@ -31,7 +31,7 @@ pub struct Unset {
     /// Quota names [default: all that are set]
     limits: Vec<String>,
     #[command(flatten)]
-    whom: Whom,
+    selector: EntityOptions,
     #[command(flatten)]
     only: DryRun,
 }
@@ -71,10 +71,10 @@ impl Row for Change {
     }
 }
 
-impl Answer for Changed {
+impl Render for Changed {
     fn page(&self, page: &mut Page) {
         let would = if self.dry_run { "would have" } else { "has" };
-        page.say(format_args!("{} {would} {} changed quota(s)", words(&self.entity), self.quotas.len()));
+        page.line(format_args!("{} {would} {} changed quota(s)", words(&self.entity), self.quotas.len()));
         if !self.quotas.is_empty() {
             page.table(&self.quotas);
         }
@@ -85,8 +85,8 @@ impl Answer for Changed {
     }
 }
 
-impl Verb for Set {
-    type Answer = Changed;
+impl Subcommand for Set {
+    type Output = Changed;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace quota set producer_byte_rate=1048576 consumer_byte_rate=2097152 --user alice"),
@@ -96,12 +96,12 @@ impl Verb for Set {
 
     async fn run(self, cx: &mut Cx) -> Result<Changed, Error> {
         let limits = self.limits.into_iter().map(|(key, value)| (key, Some(value))).collect();
-        change(cx, self.whom.required()?, limits, self.only).await
+        change(cx, self.selector.required()?, limits, self.only).await
     }
 }
 
-impl Verb for Unset {
-    type Answer = Changed;
+impl Subcommand for Unset {
+    type Output = Changed;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace quota unset producer_byte_rate --user alice")
@@ -110,7 +110,7 @@ impl Verb for Unset {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Changed, Error> {
-        let entity = self.whom.required()?;
+        let entity = self.selector.required()?;
         let mut limits: Vec<(String, Option<f64>)> = self.limits.into_iter().map(|key| (key, None)).collect();
         if limits.is_empty() {
             let there = cx.cluster().await?.describe_quotas(Some(&entity)).await?;

@@ -1,7 +1,7 @@
 //! Quota entities.
 
 use clap::Args;
-use millrace_metadata::quota::{CLIENT_ID, IP, QuotaEntity, USER, Who};
+use millrace_metadata::quota::{CLIENT_ID, EntityName, IP, QuotaEntity, USER};
 use serde::{Serialize, Serializer};
 
 use crate::error::Error;
@@ -9,7 +9,7 @@ use crate::error::Error;
 /// Selects a quota entity, with the options of `kafka-configs.sh`.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "For whom")]
-pub struct Whom {
+pub struct EntityOptions {
     /// User name
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
@@ -30,14 +30,15 @@ pub struct Whom {
     ip_defaults: bool,
 }
 
-impl Whom {
+impl EntityOptions {
     /// The selected entity, if any.
     ///
     /// # Errors
     /// If the options do not form a valid entity.
     pub fn entity(self) -> Result<Option<QuotaEntity>, Error> {
-        let part = |kind: &str, name: Who, default: bool| (default || name.is_some()).then(|| (kind.to_owned(), name));
-        let parts: Vec<(String, Who)> = [
+        let part =
+            |kind: &str, name: EntityName, default: bool| (default || name.is_some()).then(|| (kind.to_owned(), name));
+        let parts: Vec<(String, EntityName)> = [
             part(USER, self.user, self.user_defaults),
             part(CLIENT_ID, self.client, self.client_defaults),
             part(IP, self.ip, self.ip_defaults),
@@ -64,7 +65,7 @@ impl Whom {
 
 /// Formats an entity, such as `user alice, client-id app`.
 pub fn words(entity: &QuotaEntity) -> String {
-    let part = |(kind, name): (&str, &Who)| format!("{kind} {}", name.as_deref().unwrap_or("(default)"));
+    let part = |(kind, name): (&str, &EntityName)| format!("{kind} {}", name.as_deref().unwrap_or("(default)"));
     let parts: Vec<String> = entity.parts().into_iter().map(part).collect();
     parts.join(", ")
 }
@@ -74,11 +75,11 @@ pub fn fields<S: Serializer>(entity: &QuotaEntity, out: S) -> Result<S::Ok, S::E
     #[derive(Serialize)]
     struct Fields<'a> {
         #[serde(skip_serializing_if = "Option::is_none")]
-        user: Option<&'a Who>,
+        user: Option<&'a EntityName>,
         #[serde(skip_serializing_if = "Option::is_none")]
-        client_id: Option<&'a Who>,
+        client_id: Option<&'a EntityName>,
         #[serde(skip_serializing_if = "Option::is_none")]
-        ip: Option<&'a Who>,
+        ip: Option<&'a EntityName>,
     }
     let parts = entity.parts();
     let part = |kind| parts.iter().find(|(known, _)| *known == kind).map(|(_, name)| *name);
@@ -90,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_default_is_not_the_same_as_no_part() {
+    fn a_default_component_differs_from_a_missing_one() {
         #[derive(Serialize)]
         struct Of(#[serde(serialize_with = "fields")] QuotaEntity);
         let entity = QuotaEntity::UserClient { user: Some("alice".to_owned()), client: None };

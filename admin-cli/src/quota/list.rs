@@ -7,8 +7,8 @@ use millrace_client::admin::quotas::Quota;
 use millrace_metadata::quota::QuotaEntity;
 use serde::Serialize;
 
-use super::entity::{Whom, fields, words};
-use crate::command::{Cx, Example, Verb, example};
+use super::entity::{EntityOptions, fields, words};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Row};
 
@@ -16,7 +16,7 @@ use crate::output::{Columns, Row};
 #[derive(Debug, Args)]
 pub struct List {
     #[command(flatten)]
-    whom: Whom,
+    selector: EntityOptions,
 }
 
 /// The quotas of one entity.
@@ -49,14 +49,14 @@ impl Row for Listed {
     }
 }
 
-impl Verb for List {
-    type Answer = Vec<Listed>;
+impl Subcommand for List {
+    type Output = Vec<Listed>;
 
     const EXAMPLES: &'static [Example] =
         &[example("millrace quota list"), example("millrace quota list --user alice -o json")];
 
     async fn run(self, cx: &mut Cx) -> Result<Vec<Listed>, Error> {
-        let entity = self.whom.entity()?;
+        let entity = self.selector.entity()?;
         Ok(cx.cluster().await?.describe_quotas(entity.as_ref()).await?.into_iter().map(Listed::from).collect())
     }
 }

@@ -4,9 +4,9 @@ mod change;
 mod entity;
 mod list;
 
-use crate::command::noun;
+use crate::command::command_group;
 
-noun! {
+command_group! {
     /// List and change per-broker quotas of users, client IDs and IP addresses.
     ///
     /// Users and client IDs have producer_byte_rate and consumer_byte_rate (bytes per second), request_percentage

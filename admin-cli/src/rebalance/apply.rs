@@ -4,14 +4,14 @@ use clap::Args;
 use millrace_metadata::limits::REBALANCED_MAX;
 use millrace_wire::own::{AlterOperationsRequest, PartitionPlacement, operation_action};
 
-use super::plan::{Pace, Plan, Survey, UNEVEN, Wish, in_operations};
+use super::plan::{ClusterSnapshot, Plan, RebalanceOptions, ThrottleOptions, UNEVEN, in_operations};
 use crate::admin::elections::prefer;
 use crate::admin::operations::{exist, no_operations};
-use crate::admin::placement::Placed;
+use crate::admin::placement::Placement;
 use crate::admin::{reassign, throttle};
-use crate::command::{Cx, Example, Stage, Verb, example};
+use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
-use crate::operation::{Way, ask};
+use crate::operation::{SubmitOptions, ask};
 
 /// Move replicas to balance brokers, disks and racks.
 ///
@@ -20,23 +20,23 @@ use crate::operation::{Way, ask};
 #[derive(Debug, Args)]
 pub struct Apply {
     #[command(flatten)]
-    wish: Wish,
+    options: RebalanceOptions,
     #[command(flatten)]
-    how: How,
+    how: ApplyOptions,
     #[command(flatten)]
-    way: Way,
+    submit: SubmitOptions,
 }
 
 /// Concurrency options.
 #[derive(Debug, Clone, Copy, Args)]
-pub struct How {
+pub struct ApplyOptions {
     /// Maximum number of partitions moving at once
     #[arg(long, value_name = "COUNT", default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..))]
     pub at_once: u16,
 }
 
-impl Verb for Apply {
-    type Answer = Plan;
+impl Subcommand for Apply {
+    type Output = Plan;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace rebalance apply --throttle 100").on(Stage::Cluster).given(UNEVEN),
@@ -45,32 +45,44 @@ impl Verb for Apply {
 
     async fn run(self, cx: &mut Cx) -> Result<Plan, Error> {
         let client = cx.cluster().await?;
-        let mut plan = Survey::make(client, None).await?.plan(client, &self.wish).await?;
-        plan.operations = carry_out(cx, &plan, self.how, self.wish.pace, self.way).await?;
+        let mut plan = ClusterSnapshot::make(client, None).await?.plan(client, &self.options).await?;
+        plan.operations = execute(cx, &plan, self.how, self.options.pace, self.submit).await?;
         Ok(plan)
     }
 }
 
 /// Executes a plan, then elects the preferred leaders. Returns the operations that it did not wait for.
-pub async fn carry_out(cx: &mut Cx, plan: &Plan, how: How, pace: Pace, way: Way) -> Result<Vec<i64>, Error> {
+pub async fn execute(
+    cx: &mut Cx,
+    plan: &Plan,
+    how: ApplyOptions,
+    pace: ThrottleOptions,
+    submit: SubmitOptions,
+) -> Result<Vec<i64>, Error> {
     // No throttle is needed if nothing is copied.
     let rate = pace.rate().filter(|_| plan.bytes > 0);
-    let wanted: Vec<Placed> = plan.moves.iter().map(|moved| moved.to.clone()).collect();
+    let wanted: Vec<Placement> = plan.moves.iter().map(|moved| moved.to.clone()).collect();
     if !exist(cx.cluster().await?).await? {
-        return match (way.only.dry_run, way.leaves()) {
+        return match (submit.only.dry_run, submit.leaves()) {
             (true, _) => Ok(Vec::new()),
             (false, true) => Err(no_operations()),
-            (false, false) => by_hand(cx, &wanted, how, rate).await.map(|()| Vec::new()),
+            (false, false) => run_from_client(cx, &wanted, how, rate).await.map(|()| Vec::new()),
         };
     }
-    place(cx, &wanted, how, rate, way).await
+    place(cx, &wanted, how, rate, submit).await
 }
 
 /// Submits the reassignments as operations, and returns those that it did not wait for.
-pub async fn place(cx: &mut Cx, wanted: &[Placed], how: How, rate: Option<u64>, way: Way) -> Result<Vec<i64>, Error> {
+pub async fn place(
+    cx: &mut Cx,
+    wanted: &[Placement],
+    how: ApplyOptions,
+    rate: Option<u64>,
+    submit: SubmitOptions,
+) -> Result<Vec<i64>, Error> {
     let mut begun = Vec::new();
     for part in wanted.chunks(REBALANCED_MAX) {
-        let placement = |placed: &Placed| PartitionPlacement {
+        let placement = |placed: &Placement| PartitionPlacement {
             topic: placed.topic.clone(),
             partition: placed.partition,
             replicas: placed.replicas.clone(),
@@ -82,22 +94,27 @@ pub async fn place(cx: &mut Cx, wanted: &[Placed], how: How, rate: Option<u64>, 
             bytes_per_second: in_operations(rate),
             ..Default::default()
         };
-        let operation = ask(cx, request, way).await?;
-        begun.extend(operation.filter(|_| way.leaves()).map(|operation| operation.id));
+        let operation = ask(cx, request, submit).await?;
+        begun.extend(operation.filter(|_| submit.leaves()).map(|operation| operation.id));
     }
     Ok(begun)
 }
 
 /// Runs the reassignments and preferred elections from the client, for clusters without operations. Also finishes the
 /// moves and removes the throttles of an interrupted command.
-pub async fn by_hand(cx: &mut Cx, wanted: &[Placed], how: How, rate: Option<u64>) -> Result<(), Error> {
+pub async fn run_from_client(
+    cx: &mut Cx,
+    wanted: &[Placement],
+    how: ApplyOptions,
+    rate: Option<u64>,
+) -> Result<(), Error> {
     let client = cx.cluster().await?;
     let begun = reassign::moving(client).await?;
     let mut limited = throttle::limited(client).await?;
     if wanted.is_empty() && begun.is_empty() && limited.is_empty() {
         return Ok(());
     }
-    cx.meanwhile(format!(
+    cx.set_interrupt_message(format!(
         "Up to {} started reassignments continue with their throttle. `millrace rebalance status` \
              shows them, and `millrace rebalance cancel` reverts them. Repeat this command to move the \
              rest.",
@@ -112,7 +129,7 @@ pub async fn by_hand(cx: &mut Cx, wanted: &[Placed], how: How, rate: Option<u64>
         None => Ok(()),
     };
     let moved = match held {
-        Ok(()) => reassign::carry_out(client, wanted, usize::from(how.at_once), &begun).await,
+        Ok(()) => reassign::execute(client, wanted, usize::from(how.at_once), &begun).await,
         refused => refused,
     };
     if !limited.is_empty() {

@@ -4,15 +4,15 @@ mod apply;
 mod plan;
 mod status;
 
-pub use apply::{How, by_hand, carry_out, place};
-pub use plan::{Pace, Plan, Survey, in_operations};
+pub use apply::{ApplyOptions, execute, place, run_from_client};
+pub use plan::{ClusterSnapshot, Plan, ThrottleOptions, in_operations};
 
-use crate::command::noun;
+use crate::command::command_group;
 
-noun! {
+command_group! {
     /// Balance replicas and leaders across brokers, disks and racks.
     Rebalance {
-        Plan(plan::Show),
+        Plan(plan::ShowPlan),
         Apply(apply::Apply),
         Status(status::Status),
         Cancel(status::Cancel),

@@ -7,13 +7,13 @@ use clap::Args;
 use millrace_client::{Client, TopicPartition};
 use serde::Serialize;
 
-use crate::admin::balance::{Goal, Scene, balance};
+use crate::admin::balance::{BalanceInput, Goal, balance};
 use crate::admin::operations::drained;
-use crate::admin::placement::{Placed, Racks, placed, resize, targets};
+use crate::admin::placement::{Placement, Racks, placed, resize, targets};
 use crate::admin::reassign::moving;
-use crate::command::{Cx, Example, Stage, Verb, example};
+use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Cell, Columns, Page, Row};
+use crate::output::{Cell, Columns, Page, Render, Row};
 
 /// Rates use decimal megabytes.
 const MB: u64 = 1_000_000;
@@ -26,7 +26,7 @@ pub const UNEVEN: &[&str] = &[
 
 /// The topics and goals to balance.
 #[derive(Debug, Clone, Args)]
-pub struct Wish {
+pub struct RebalanceOptions {
     /// Topic names [default: all topics]
     topics: Vec<String>,
     /// Balancing goals
@@ -36,19 +36,19 @@ pub struct Wish {
     #[arg(long, short, requires = "topics", conflicts_with = "by", value_parser = clap::value_parser!(u8).range(1..))]
     replication_factor: Option<u8>,
     #[command(flatten)]
-    pub pace: Pace,
+    pub pace: ThrottleOptions,
 }
 
 /// Throttle options.
 #[derive(Debug, Clone, Copy, Args)]
-pub struct Pace {
+pub struct ThrottleOptions {
     /// Replication limit in MB/s to and from each broker; 0 is unlimited. A higher limit finishes sooner but raises
     /// client latency
     #[arg(long, value_name = "MB", default_value_t = 25)]
     throttle: u64,
 }
 
-impl Pace {
+impl ThrottleOptions {
     /// The bytes per second that each broker may send and receive.
     pub fn rate(self) -> Option<u64> {
         Some(self.throttle.saturating_mul(MB)).filter(|rate| *rate > 0)
@@ -61,16 +61,16 @@ pub fn in_operations(rate: Option<u64>) -> i64 {
 }
 
 /// A snapshot of the cluster.
-pub struct Survey {
-    all: Vec<Placed>,
+pub struct ClusterSnapshot {
+    all: Vec<Placement>,
     /// The size of one replica of each partition.
     bytes: BTreeMap<TopicPartition, u64>,
     targets: Racks,
 }
 
-impl Survey {
+impl ClusterSnapshot {
     /// Drained brokers are not targets, except for the one being undrained.
-    pub async fn make(client: &Client, filled: Option<i32>) -> Result<Survey, Error> {
+    pub async fn make(client: &Client, filled: Option<i32>) -> Result<ClusterSnapshot, Error> {
         let moving = moving(client).await?;
         let metadata = client.metadata(None).await?;
         let mut bytes = BTreeMap::new();
@@ -83,16 +83,16 @@ impl Survey {
         }
         let (mut targets, drained) = (targets(&metadata), drained(client).await?);
         targets.retain(|id, _| filled == Some(*id) || !drained.contains(id));
-        Ok(Survey { all: placed(&metadata, &moving), bytes, targets })
+        Ok(ClusterSnapshot { all: placed(&metadata, &moving), bytes, targets })
     }
 
     /// Plans the requested rebalance.
-    pub async fn plan(mut self, client: &Client, wish: &Wish) -> Result<Plan, Error> {
-        if !wish.topics.is_empty() {
-            client.topics(&wish.topics).await?;
+    pub async fn plan(mut self, client: &Client, options: &RebalanceOptions) -> Result<Plan, Error> {
+        if !options.topics.is_empty() {
+            client.topics(&options.topics).await?;
         }
-        let chosen = |placed: &Placed| wish.topics.is_empty() || wish.topics.contains(&placed.topic);
-        if let Some(factor) = wish.replication_factor {
+        let chosen = |placed: &Placement| options.topics.is_empty() || options.topics.contains(&placed.topic);
+        if let Some(factor) = options.replication_factor {
             let moved = resize(&self.all, chosen, usize::from(factor), &self.targets).map_err(|_| {
                 let what = format!(
                     "replication factor {factor} needs {factor} brokers, but only {} are available",
@@ -100,24 +100,24 @@ impl Survey {
                 );
                 Error::failed(what, "Start another broker, or lower the replication factor.")
             })?;
-            return Ok(self.told(moved, wish.pace));
+            return Ok(self.reported(moved, options.pace));
         }
         self.all.retain(chosen);
-        Ok(self.balanced(&wish.by, None, wish.pace))
+        Ok(self.balanced(&options.by, None, options.pace))
     }
 
     /// Plans a balanced placement. With `only_to`, replicas move only to that broker.
-    pub fn balanced(self, goals: &[Goal], only_to: Option<i32>, pace: Pace) -> Plan {
-        let scene = Scene { all: &self.all, bytes: &self.bytes, targets: &self.targets, only_to };
-        let moved = balance(&scene, goals);
-        self.told(moved, pace)
+    pub fn balanced(self, goals: &[Goal], only_to: Option<i32>, pace: ThrottleOptions) -> Plan {
+        let input = BalanceInput { all: &self.all, bytes: &self.bytes, targets: &self.targets, only_to };
+        let moved = balance(&input, goals);
+        self.reported(moved, pace)
     }
 
-    fn told(self, moved: Vec<Placed>, pace: Pace) -> Plan {
-        let before: BTreeMap<TopicPartition, &Placed> =
+    fn reported(self, moved: Vec<Placement>, pace: ThrottleOptions) -> Plan {
+        let before: BTreeMap<TopicPartition, &Placement> =
             self.all.iter().map(|p| ((p.topic.clone(), p.partition), p)).collect();
         let mut brokers: BTreeMap<i32, Broker> = self.targets.keys().map(|id| (*id, Broker::new(*id))).collect();
-        let size = |placed: &Placed| self.bytes.get(&(placed.topic.clone(), placed.partition)).copied().unwrap_or(0);
+        let size = |placed: &Placement| self.bytes.get(&(placed.topic.clone(), placed.partition)).copied().unwrap_or(0);
         for placed in &self.all {
             let now =
                 moved.iter().find(|m| m.topic == placed.topic && m.partition == placed.partition).unwrap_or(placed);
@@ -145,7 +145,7 @@ impl Survey {
     }
 }
 
-fn count(brokers: &mut BTreeMap<i32, Broker>, placed: &Placed, of: impl Fn(&mut Broker) -> &mut Load, bytes: u64) {
+fn count(brokers: &mut BTreeMap<i32, Broker>, placed: &Placement, of: impl Fn(&mut Broker) -> &mut Load, bytes: u64) {
     for (at, id) in placed.replicas.iter().enumerate() {
         let load = of(brokers.entry(*id).or_insert_with(|| Broker::new(*id)));
         load.replicas += 1;
@@ -170,7 +170,7 @@ pub struct Plan {
 #[derive(Debug, Serialize)]
 pub struct Move {
     #[serde(flatten)]
-    pub to: Placed,
+    pub to: Placement,
     #[serde(skip)]
     replicas: Vec<i32>,
     #[serde(skip)]
@@ -230,10 +230,10 @@ impl Row for Broker {
     }
 }
 
-impl Answer for Plan {
+impl Render for Plan {
     fn page(&self, page: &mut Page) {
         if self.moves.is_empty() {
-            page.say("everything is where it should be");
+            page.line("everything is where it should be");
             return;
         }
         page.table(&self.moves);
@@ -244,9 +244,9 @@ impl Answer for Plan {
             .seconds
             .map(|seconds| format!(", at least {}", indicatif::HumanDuration(Duration::from_secs(seconds))));
         let (count, size) = (self.moves.len(), indicatif::BinaryBytes(self.bytes));
-        page.say(format_args!("{count} partition(s) change, {size} to copy{}", time.unwrap_or_default()));
+        page.line(format_args!("{count} partition(s) change, {size} to copy{}", time.unwrap_or_default()));
         for id in &self.operations {
-            page.say(format_args!("submitted as operation {id}; check it with `millrace operation describe {id}`"));
+            page.line(format_args!("submitted as operation {id}; check it with `millrace operation describe {id}`"));
         }
     }
 
@@ -257,13 +257,13 @@ impl Answer for Plan {
 
 /// Show the planned moves without applying them.
 #[derive(Debug, Args)]
-pub struct Show {
+pub struct ShowPlan {
     #[command(flatten)]
-    wish: Wish,
+    options: RebalanceOptions,
 }
 
-impl Verb for Show {
-    type Answer = Plan;
+impl Subcommand for ShowPlan {
+    type Output = Plan;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace rebalance plan").on(Stage::Cluster).given(UNEVEN),
@@ -272,6 +272,6 @@ impl Verb for Show {
 
     async fn run(self, cx: &mut Cx) -> Result<Plan, Error> {
         let client = cx.cluster().await?;
-        Survey::make(client, None).await?.plan(client, &self.wish).await
+        ClusterSnapshot::make(client, None).await?.plan(client, &self.options).await
     }
 }

@@ -12,9 +12,9 @@ use crate::admin::placement::Moving;
 use crate::admin::reassign::{cancel, moving};
 use crate::admin::replica_sizes::Sizes;
 use crate::admin::throttle;
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Cell, Columns, Page, Row};
+use crate::output::{Cell, Columns, Page, Render, Row};
 use crate::terminal::DryRun;
 
 /// Show the progress of moving partitions.
@@ -46,8 +46,8 @@ impl Row for Progress {
     }
 }
 
-impl Verb for Status {
-    type Answer = Vec<Progress>;
+impl Subcommand for Status {
+    type Output = Vec<Progress>;
 
     const EXAMPLES: &'static [Example] = &[example("millrace rebalance status")];
 
@@ -57,7 +57,7 @@ impl Verb for Status {
         if under_way.is_empty() {
             return Ok(Vec::new());
         }
-        let sizes = Sizes::look(client).await?;
+        let sizes = Sizes::fetch(client).await?;
         let progress = |moving: Moving| {
             let key = (moving.topic.clone(), moving.partition);
             let size = |id: &i32| sizes.of(&key, *id);
@@ -88,15 +88,15 @@ pub struct Cancelled {
     throttled_topics: Vec<String>,
 }
 
-impl Answer for Cancelled {
+impl Render for Cancelled {
     fn page(&self, page: &mut Page) {
         let would = if self.dry_run { "would be " } else { "" };
         for id in &self.operations {
-            page.say(format_args!("operation {id} {would}cancelled"));
+            page.line(format_args!("operation {id} {would}cancelled"));
         }
-        page.say(format_args!("{} partition(s) {would}taken back", self.reassignments.len()));
+        page.line(format_args!("{} partition(s) {would}taken back", self.reassignments.len()));
         if !self.throttled_topics.is_empty() {
-            page.say(format_args!("replication throttles {would}removed: {}", self.throttled_topics.join(", ")));
+            page.line(format_args!("replication throttles {would}removed: {}", self.throttled_topics.join(", ")));
         }
     }
 
@@ -106,21 +106,21 @@ impl Answer for Cancelled {
 }
 
 /// Lists the reassignments that are not part of a drain.
-async fn unasked(client: &Client) -> Result<Vec<Moving>, Error> {
+async fn non_drain_moves(client: &Client) -> Result<Vec<Moving>, Error> {
     let (mut all, drained) = (moving(client).await?, drained(client).await?);
     all.retain(|moving| !moving.removing.iter().any(|broker| drained.contains(broker)));
     Ok(all)
 }
 
-impl Verb for Cancel {
-    type Answer = Cancelled;
+impl Subcommand for Cancel {
+    type Output = Cancelled;
 
     const EXAMPLES: &'static [Example] = &[example("millrace rebalance cancel")];
 
     async fn run(self, cx: &mut Cx) -> Result<Cancelled, Error> {
         let client = cx.cluster().await?;
         let dry_run = self.only.dry_run;
-        let reassignments = unasked(client).await?;
+        let reassignments = non_drain_moves(client).await?;
         let limited = throttle::limited(client).await?;
         let open = if exist(client).await? { operations(client, None).await? } else { Vec::new() };
         let open = open.into_iter().filter(|operation| !operation.is_over());
@@ -136,7 +136,7 @@ impl Verb for Cancel {
                 alter(client, &AlterOperationsRequest { action, number: *id, ..Default::default() }).await?;
             }
             // Reassignments made without an operation.
-            let left = unasked(client).await?;
+            let left = non_drain_moves(client).await?;
             if !left.is_empty() {
                 cancel(client, &left).await?;
             }

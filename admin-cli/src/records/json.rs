@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_read_can_be_written_again() {
+    fn records_round_trip_through_json() {
         let headers = vec![("a".into(), Some("1".into())), ("a".into(), None)];
         let record =
             Record { offset: 7, timestamp: 5, key: Some(vec![0xff, 0].into()), value: Some("é".into()), headers };

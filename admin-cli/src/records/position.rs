@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::timestamp::moment;
 
 /// How long to wait for leader elections, and the poll interval.
-const PATIENCE: Duration = Duration::from_secs(10);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 const APART: Duration = Duration::from_millis(100);
 
 /// A start or end position.
@@ -87,7 +87,7 @@ impl Bounds {
             });
             match partitions.filter(|(topic, partition)| wanted(topic, *partition)).map(both).collect() {
                 Ok(bounds) => return Ok(Bounds(bounds)),
-                Err((topic, partition)) if begun.elapsed() > PATIENCE => {
+                Err((topic, partition)) if begun.elapsed() > LEADER_TIMEOUT => {
                     let what = format!("the leader of partition {topic}-{partition} is not responding");
                     return Err(Error::failed(what, "Run `millrace doctor` to find the cause."));
                 }
@@ -130,7 +130,7 @@ mod tests {
     use crate::timestamp::now_ms;
 
     #[test]
-    fn places_are_read_as_they_are_said() {
+    fn parses_positions() {
         let read = |text: &str| text.parse::<Position>();
         assert_eq!(read("begin"), Ok(Position::Begin));
         assert_eq!(read("42"), Ok(Position::Offset(42)));
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_lies_within_its_partition() {
+    fn positions_are_clamped_to_the_partition() {
         let key = ("t".to_owned(), 0);
         let bounds = Bounds([(key.clone(), (5, 9))].into());
         let at = |place: Position, found: i64| place.within(&bounds, &[(key.clone(), found)].into())[&key];

@@ -2,14 +2,14 @@
 
 use clap::Parser;
 
-use super::{Line, Script, Way, flag, option, words};
+use super::{ConnectionArgs, Line, Script, flag, option, words};
 
 /// List, add and remove ACLs.
 #[derive(Debug, Parser)]
 #[command(group(clap::ArgGroup::new("action").required(true)))]
 pub struct Acls {
     #[command(flatten)]
-    way: Way,
+    connection: ConnectionArgs,
     #[arg(long, groups = ["action", "change"])]
     add: bool,
     /// Remove the ACLs that --add would create; without a principal, all ACLs of the resource
@@ -61,10 +61,10 @@ pub struct Acls {
 }
 
 /// Operations with a resource type and name.
-type On = (String, Line);
+type ResourceOperations = (String, Line);
 
 /// A principal, a host, and whether access is denied.
-type Whom = (String, Line, bool);
+type Grantee = (String, Line, bool);
 
 /// The operations that a shorthand grants on topics, groups and transactional IDs.
 const PRODUCER: [&str; 3] = ["write,describe,create", "", "write,describe"];
@@ -77,7 +77,7 @@ impl Acls {
     }
 
     /// The operations for each resource.
-    fn resources(&self) -> Vec<On> {
+    fn resources(&self) -> Vec<ResourceOperations> {
         let mut found = Vec::new();
         let mut add = |operations: &str, kind: &str, names: &[String]| {
             let resource = |name: &String| (operations.to_owned(), vec![kind.to_owned(), name.clone()]);
@@ -101,8 +101,8 @@ impl Acls {
     }
 
     /// Pairs every principal with each of its hosts, or with `anywhere` if it has none.
-    fn whom(&self, anywhere: &[String]) -> Vec<Whom> {
-        let mut whom = Vec::new();
+    fn grantees(&self, anywhere: &[String]) -> Vec<Grantee> {
+        let mut grantees = Vec::new();
         for (principals, hosts, deny) in
             [(&self.allow_principal, &self.allow_host, false), (&self.deny_principal, &self.deny_host, true)]
         {
@@ -110,19 +110,19 @@ impl Acls {
             if from.is_empty() {
                 from.push(anywhere.to_vec());
             }
-            whom.extend(
+            grantees.extend(
                 principals.iter().flat_map(|who| from.iter().map(move |from| (who.clone(), from.clone(), deny))),
             );
         }
-        whom
+        grantees
     }
 
     fn add(&self) -> Vec<Line> {
-        let whom = self.whom(&[]);
+        let grantees = self.grantees(&[]);
         let mut lines = Vec::new();
         for (operations, resource) in self.resources() {
-            for (who, from, deny) in &whom {
-                let mut line = [self.way.to(words("acl add")), from.clone()].concat();
+            for (who, from, deny) in &grantees {
+                let mut line = [self.connection.to(words("acl add")), from.clone()].concat();
                 line.extend(flag("--deny", *deny));
                 line.extend(flag("--prefixed", self.resource_pattern_type == "prefixed"));
                 line.extend([who.clone(), operations.clone()]);
@@ -134,22 +134,22 @@ impl Acls {
     }
 
     fn remove(&self) -> Vec<Line> {
-        let mut start = self.way.to(words("acl remove"));
+        let mut start = self.connection.to(words("acl remove"));
         start.extend(flag("--yes", self.force));
         if self.resource_pattern_type != "any" {
             start.extend(option("--pattern", [&self.resource_pattern_type]));
         }
-        let whom = self.whom(&option("--host", ["*"]));
+        let grantees = self.grantees(&option("--host", ["*"]));
         let mut lines = Vec::new();
         for (operations, resource) in self.resources() {
-            for (who, from, deny) in &whom {
+            for (who, from, deny) in &grantees {
                 let permission = if *deny { "deny" } else { "allow" };
                 let line = [start.clone(), option("--permission", [permission]), option("--principal", [who])].concat();
                 let line = [line, from.clone()].concat();
                 let one = |operation| [line.clone(), option("--operation", [operation]), resource.clone()].concat();
                 lines.extend(operations.split(',').map(one));
             }
-            if whom.is_empty() {
+            if grantees.is_empty() {
                 lines.push([start.clone(), resource].concat());
             }
         }
@@ -164,7 +164,7 @@ impl Acls {
         if of.is_empty() {
             of.push(Line::new());
         }
-        let line = [self.way.to(words("acl list")), option("--principal", self.principal.as_ref())].concat();
+        let line = [self.connection.to(words("acl list")), option("--principal", self.principal.as_ref())].concat();
         of.into_iter().map(|of| [line.clone(), of].concat()).collect()
     }
 }

@@ -2,18 +2,18 @@
 
 use clap::{Parser, Subcommand};
 
-use super::{Line, Script, Way, words};
+use super::{ConnectionArgs, Line, Script, words};
 
 /// Show the APIs that the broker supports.
 #[derive(Debug, Parser)]
 pub struct ApiVersions {
     #[command(flatten)]
-    way: Way,
+    connection: ConnectionArgs,
 }
 
 impl Script for ApiVersions {
     fn lines(self) -> Result<Vec<Line>, String> {
-        Ok(vec![self.way.to(words("api-versions"))])
+        Ok(vec![self.connection.to(words("api-versions"))])
     }
 }
 
@@ -21,7 +21,7 @@ impl Script for ApiVersions {
 #[derive(Debug, Parser)]
 pub struct Quorum {
     #[command(flatten)]
-    way: Way,
+    connection: ConnectionArgs,
     #[command(subcommand)]
     action: Action,
 }
@@ -41,6 +41,6 @@ impl Script for Quorum {
     fn lines(self) -> Result<Vec<Line>, String> {
         // One table covers both.
         let Action::Describe { status: _, replication: _ } = self.action;
-        Ok(vec![self.way.to(words("cluster controllers"))])
+        Ok(vec![self.connection.to(words("cluster controllers"))])
     }
 }

@@ -6,7 +6,7 @@ use std::os::fd::IntoRawFd;
 
 use clap::Parser;
 
-use super::{Line, Script, Way, flag, option, words};
+use super::{ConnectionArgs, Line, Script, flag, option, words};
 
 /// The maximum password length in bytes, which fits a pipe buffer.
 const MAX_PASSWORD: usize = 1024;
@@ -16,7 +16,7 @@ const MAX_PASSWORD: usize = 1024;
 #[command(group(clap::ArgGroup::new("action").required(true)))]
 pub struct Configs {
     #[command(flatten)]
-    way: Way,
+    connection: ConnectionArgs,
     #[arg(long, group = "action")]
     alter: bool,
     #[arg(long, group = "action")]
@@ -122,7 +122,7 @@ fn entries(text: &str) -> Result<Vec<(String, String)>, String> {
 }
 
 /// Passes a password to the in-process command as a file, because other users can see arguments.
-fn hand_on(password: &str) -> io::Result<String> {
+fn pass_as_file(password: &str) -> io::Result<String> {
     if password.len() > MAX_PASSWORD {
         return Err(io::Error::other(format!("the password is longer than {MAX_PASSWORD} bytes")));
     }
@@ -134,19 +134,19 @@ fn hand_on(password: &str) -> io::Result<String> {
 impl Configs {
     /// Translates the options for users, client IDs and IP addresses.
     fn quotas(&self, entities: &[Entity], set: Vec<(String, String)>) -> Result<Vec<Line>, String> {
-        let mut whom = Line::new();
+        let mut grantees = Line::new();
         for (kind, name) in entities {
             let single = kind.trim_end_matches('s');
-            whom.extend(match name.as_deref() {
+            grantees.extend(match name.as_deref() {
                 Some("") => vec![format!("--{single}-defaults")],
                 Some(name) => option(&format!("--{single}"), [name]),
                 None => Line::new(),
             });
         }
         if self.describe {
-            let mut lines = vec![[self.way.to(words("quota list")), whom].concat()];
+            let mut lines = vec![[self.connection.to(words("quota list")), grantees].concat()];
             if entities.iter().any(|(kind, _)| kind == "users") {
-                lines.push(self.way.to(words("user list")));
+                lines.push(self.connection.to(words("user list")));
             }
             return Ok(lines);
         }
@@ -163,22 +163,22 @@ impl Configs {
             let iterations = text.strip_prefix("iterations=").and_then(|rest| rest.split_once(','));
             let password = iterations.map_or(text.as_str(), |(_, rest)| rest).strip_prefix("password=");
             let password = password.ok_or_else(|| format!("{mechanism}: expected [password=…]"))?;
-            let mut line = self.way.to(words("user create --replace"));
+            let mut line = self.connection.to(words("user create --replace"));
             line.extend(option("--mechanism", [mechanism]));
             line.extend(option("--iterations", iterations.map(|(number, _)| number)));
-            line.extend(option("--password-file", [hand_on(password).map_err(|error| error.to_string())?]));
+            line.extend(option("--password-file", [pass_as_file(password).map_err(|error| error.to_string())?]));
             line.push(user.clone());
             lines.push(line);
         }
         let limits: Line = limits.into_iter().map(|(key, value)| format!("{key}={value}")).collect();
         if !limits.is_empty() {
-            lines.push([self.way.to(words("quota set")), whom.clone(), limits].concat());
+            lines.push([self.connection.to(words("quota set")), grantees.clone(), limits].concat());
         }
         if let Some(mechanism) = self.delete_config.iter().find(|key| key.starts_with("SCRAM-")) {
             return Err(format!("{mechanism}: `millrace user delete` removes users"));
         }
         if !self.delete_config.is_empty() {
-            lines.push([self.way.to(words("quota unset")), whom, self.delete_config.clone()].concat());
+            lines.push([self.connection.to(words("quota unset")), grantees, self.delete_config.clone()].concat());
         }
         Ok(lines)
     }
@@ -194,12 +194,14 @@ impl Configs {
         };
         if self.describe {
             let all = flag("--all", self.all).into_iter().collect();
-            return Ok(vec![[self.way.to(words("config list")), all, of].concat()]);
+            return Ok(vec![[self.connection.to(words("config list")), all, of].concat()]);
         }
         let set: Line = set.into_iter().map(|(key, value)| format!("{key}={value}")).collect();
         let changes = [("config set --yes", set), ("config unset --yes", self.delete_config.clone())];
         let changes = changes.into_iter().filter(|(_, settings)| !settings.is_empty());
-        Ok(changes.map(|(verb, settings)| [self.way.to(words(verb)), of.clone(), settings].concat()).collect())
+        Ok(changes
+            .map(|(subcommand, settings)| [self.connection.to(words(subcommand)), of.clone(), settings].concat())
+            .collect())
     }
 }
 
@@ -226,7 +228,7 @@ mod tests {
     use crate::scripts::lines;
 
     #[test]
-    fn a_password_is_handed_on_as_a_file() {
+    fn a_password_is_passed_as_a_file() {
         let typed = "kafka-configs.sh --alter --entity-type users --entity-name ann --add-config SCRAM-SHA-512=[iterations=8192,password=a,b=c]";
         let typed: Vec<OsString> = typed.split(' ').map(OsString::from).collect();
         let lines = lines(&typed).unwrap().unwrap();

@@ -2,13 +2,13 @@
 
 use clap::Parser;
 
-use super::{Line, Script, Way, flag, option, words};
+use super::{ConnectionArgs, Line, Script, flag, option, words};
 
 /// Print a topic's records and wait for new ones.
 #[derive(Debug, Parser)]
 pub struct Consumer {
     #[command(flatten)]
-    way: Way,
+    connection: ConnectionArgs,
     #[arg(long)]
     topic: String,
     /// Start at the earliest offset instead of the latest
@@ -45,7 +45,7 @@ impl Script for Consumer {
             None if self.from_beginning => "begin",
             None => "end",
         };
-        let mut line = self.way.to(words("consume"));
+        let mut line = self.connection.to(words("consume"));
         line.extend(flag("--uncommitted", self.isolation_level == "read_uncommitted"));
         line.push("--follow".to_owned());
         line.extend(option("--idle", self.timeout_ms.map(|ms| f64::from(ms) / 1000.0)));

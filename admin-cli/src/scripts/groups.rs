@@ -2,7 +2,7 @@
 
 use clap::{ArgAction, Parser};
 
-use super::{Line, Script, Way, flag, option, words};
+use super::{ConnectionArgs, Line, Script, flag, option, words};
 
 /// Describe consumer groups, reset their offsets, and delete them.
 #[derive(Debug, Parser)]
@@ -11,7 +11,7 @@ use super::{Line, Script, Way, flag, option, words};
 #[command(group(clap::ArgGroup::new("scope")))]
 pub struct Groups {
     #[command(flatten)]
-    way: Way,
+    connection: ConnectionArgs,
     #[arg(long, group = "action", conflicts_with = "group")]
     list: bool,
     #[arg(long, group = "action", requires = "group")]
@@ -57,15 +57,15 @@ fn with_zone(moment: String) -> String {
 impl Script for Groups {
     fn lines(self) -> Result<Vec<Line>, String> {
         if self.list {
-            return Ok(vec![[self.way.to(words("group list")), words("-o name")].concat()]);
+            return Ok(vec![[self.connection.to(words("group list")), words("-o name")].concat()]);
         }
         if self.describe {
-            return Ok(vec![[self.way.to(words("group describe")), self.group].concat()]);
+            return Ok(vec![[self.connection.to(words("group describe")), self.group].concat()]);
         }
         if self.delete {
-            return Ok(vec![[self.way.to(words("group delete")), words("--yes"), self.group].concat()]);
+            return Ok(vec![[self.connection.to(words("group delete")), words("--yes"), self.group].concat()]);
         }
-        let mut line = self.way.to(words("group reset-offsets"));
+        let mut line = self.connection.to(words("group reset-offsets"));
         line.extend(option("--topic", &self.topic));
         line.extend(flag("--to-earliest", self.to_earliest));
         line.extend(flag("--to-latest", self.to_latest));

@@ -29,7 +29,7 @@ trait Script: Parser {
 
 /// Connection options.
 #[derive(Debug, Args)]
-struct Way {
+struct ConnectionArgs {
     /// Comma-separated bootstrap brokers, host:port
     #[arg(long, alias = "broker-list")]
     bootstrap_server: Option<String>,
@@ -38,7 +38,7 @@ struct Way {
     command_config: Option<String>,
 }
 
-impl Way {
+impl ConnectionArgs {
     fn to(&self, mut line: Line) -> Line {
         line.extend(option("--bootstrap-server", self.bootstrap_server.as_ref()));
         line.extend(option("--command-config", self.command_config.as_ref()));
@@ -97,7 +97,7 @@ mod tests {
     use crate::cli::Cli;
 
     /// Invocations from Kafka's documentation and compose files, with their translations.
-    const TYPED: &[(&str, &[&str])] = &[
+    const INVOCATIONS: &[(&str, &[&str])] = &[
         (
             "kafka-topics.sh --create --if-not-exists --topic orders --partitions 3 --replication-factor 1 --config retention.ms=-1 --bootstrap-server kafka:9092",
             &[
@@ -210,13 +210,13 @@ mod tests {
     ];
 
     #[test]
-    fn the_usual_lines_are_understood() {
-        for (typed, expected) in TYPED {
+    fn translates_common_invocations() {
+        for (typed, expected) in INVOCATIONS {
             let typed: Vec<OsString> = typed.split(' ').map(OsString::from).collect();
-            let told = lines(&typed).unwrap().unwrap();
-            let shown: Vec<String> = told.iter().map(|line| line.join(" ")).collect();
+            let reported = lines(&typed).unwrap().unwrap();
+            let shown: Vec<String> = reported.iter().map(|line| line.join(" ")).collect();
             assert_eq!(shown, *expected);
-            for line in told {
+            for line in reported {
                 let line = ["millrace".to_owned()].into_iter().chain(line);
                 Cli::command().try_get_matches_from(line).unwrap();
             }
@@ -225,7 +225,7 @@ mod tests {
 
     /// Covers what Kafka also rejects, and what would behave differently here.
     #[test]
-    fn what_is_not_meant_so_is_refused() {
+    fn rejects_invalid_and_unsupported_invocations() {
         for typed in [
             "kafka-acls.sh --remove --force",
             "kafka-acls.sh --remove --topic t --resource-pattern-type match",
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn other_names_are_no_scripts() {
+    fn other_program_names_are_not_scripts() {
         for name in ["/usr/local/bin/millrace", "kafka-server-start.sh"] {
             assert_eq!(lines(&[name.into(), "--list".into()]).unwrap(), None);
         }

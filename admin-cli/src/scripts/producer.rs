@@ -2,13 +2,13 @@
 
 use clap::Parser;
 
-use super::{Line, Script, Way, option, words};
+use super::{ConnectionArgs, Line, Script, option, words};
 
 /// Produce one record per line of standard input.
 #[derive(Debug, Parser)]
 pub struct Producer {
     #[command(flatten)]
-    way: Way,
+    connection: ConnectionArgs,
     #[arg(long)]
     topic: String,
     /// parse.key=true or key.separator=TEXT, by default a tab (repeatable)
@@ -34,7 +34,7 @@ impl Script for Producer {
             }
         }
         let acks = self.request_required_acks.map(|acks| if acks == "-1" { "all".to_owned() } else { acks });
-        let mut line = self.way.to(words("produce"));
+        let mut line = self.connection.to(words("produce"));
         line.extend(option("--key-separator", has_key.then_some(separator)));
         line.extend(option("--compression", self.compression_codec));
         line.extend(option("--acks", acks));

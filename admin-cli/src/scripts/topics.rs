@@ -2,14 +2,14 @@
 
 use clap::Parser;
 
-use super::{Line, Script, Way, flag, option, words};
+use super::{ConnectionArgs, Line, Script, flag, option, words};
 
 /// Create, list, describe, change and delete topics.
 #[derive(Debug, Parser)]
 #[command(group(clap::ArgGroup::new("action").required(true)))]
 pub struct Topics {
     #[command(flatten)]
-    way: Way,
+    connection: ConnectionArgs,
     #[arg(long, group = "action", requires = "topic")]
     create: bool,
     #[arg(long, group = "action", conflicts_with = "topic")]
@@ -48,7 +48,7 @@ impl Script for Topics {
             let flags = [flag("--unhealthy", unhealthy), flag("--internal", !self.exclude_internal)];
             (words("topic list"), [words("-o name"), flags.into_iter().flatten().collect()].concat())
         };
-        let (verb, rest) = if self.list {
+        let (subcommand, rest) = if self.list {
             names(false)
         } else if self.under_replicated_partitions {
             names(true)
@@ -68,6 +68,6 @@ impl Script for Topics {
         } else {
             (words("topic describe"), Line::new())
         };
-        Ok(vec![[self.way.to(verb), rest, self.topic].concat()])
+        Ok(vec![[self.connection.to(subcommand), rest, self.topic].concat()])
     }
 }

@@ -11,10 +11,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{GIVEN, tool};
-use crate::command::{Cx, Example, Verb, example};
-use crate::consume::Show;
+use crate::command::{Cx, Example, Subcommand, example};
+use crate::consume::PrintOptions;
 use crate::error::Error;
-use crate::output::{Format, Silent, complain, emit};
+use crate::output::{Format, Silent, emit, report_error};
 
 /// Print the batches or records of a stopped data directory, damaged or not.
 ///
@@ -33,7 +33,7 @@ pub struct Dump {
     #[arg(long)]
     records: bool,
     #[command(flatten)]
-    show: Show,
+    show: PrintOptions,
 }
 
 /// A batch, or only an error that concerns the whole store.
@@ -69,8 +69,8 @@ impl Line {
     }
 }
 
-impl Verb for Dump {
-    type Answer = Silent;
+impl Subcommand for Dump {
+    type Output = Silent;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace storage dump data --topic orders").given(GIVEN),
@@ -84,8 +84,8 @@ impl Verb for Dump {
         tool::stream(&self.directory, request, &mut |line: Line| {
             if let Some(error) = &line.error {
                 let place = if line.topic.is_empty() { String::new() } else { line.place() + ": " };
-                complain(&Error::failed(place + error, ""));
-                cx.unwell();
+                report_error(&Error::failed(place + error, ""));
+                cx.mark_unhealthy();
                 Ok(true)
             } else if self.records {
                 Ok(printer.print(&line.portion()?)?.is_none())

@@ -5,7 +5,7 @@ mod repair;
 mod tool;
 mod verify;
 
-use crate::command::noun;
+use crate::command::command_group;
 
 /// Gives the examples a stopped directory, `data`.
 const GIVEN: &[&str] = &[
@@ -15,7 +15,7 @@ const GIVEN: &[&str] = &[
     "millrace backup restore b data",
 ];
 
-noun! {
+command_group! {
     /// Check, read and repair the data directory of a stopped node.
     Storage {
         Verify(verify::Verify),

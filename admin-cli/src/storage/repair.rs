@@ -9,10 +9,10 @@ use serde_json::json;
 
 use super::verify::Report;
 use super::{GIVEN, tool};
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Page, Row, listed};
-use crate::terminal::{Consent, DryRun};
+use crate::output::{Page, Render, Row, listed};
+use crate::terminal::{Confirmation, DryRun};
 
 /// Rebuild a stopped, damaged data directory from what is still readable.
 ///
@@ -29,7 +29,7 @@ pub struct Repair {
     #[arg(long)]
     delete_unknown: bool,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
     only: DryRun,
 }
@@ -44,14 +44,14 @@ pub struct Repaired {
     kept: Option<PathBuf>,
 }
 
-impl Answer for Repaired {
+impl Render for Repaired {
     fn page(&self, page: &mut Page) {
-        self.losses.iter().for_each(|loss| page.say(loss));
+        self.losses.iter().for_each(|loss| page.line(loss));
         match (&self.kept, self.dry_run) {
-            _ if self.losses.is_empty() => page.say("nothing to repair"),
-            (_, true) => page.say("would be repaired with this loss"),
-            (Some(kept), false) => page.say(format_args!("repaired; the damaged store is kept in {}", kept.display())),
-            (None, false) => page.say("repaired"),
+            _ if self.losses.is_empty() => page.line("nothing to repair"),
+            (_, true) => page.line("would be repaired with this loss"),
+            (Some(kept), false) => page.line(format_args!("repaired; the damaged store is kept in {}", kept.display())),
+            (None, false) => page.line("repaired"),
         }
     }
 
@@ -60,8 +60,8 @@ impl Answer for Repaired {
     }
 }
 
-impl Verb for Repair {
-    type Answer = Repaired;
+impl Subcommand for Repair {
+    type Output = Repaired;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace storage repair data --dry-run").given(GIVEN),
@@ -71,7 +71,7 @@ impl Verb for Repair {
     async fn run(self, cx: &mut Cx) -> Result<Repaired, Error> {
         let (report, Repair { accept_stale, delete_unknown, .. }) = (Report::of(&self.directory)?, &self);
         for problem in &report.other_problems {
-            cx.complain(&Error::failed(problem, "This command cannot repair that; see docs/recovery.md."));
+            cx.report_error(&Error::failed(problem, "This command cannot repair that; see docs/recovery.md."));
         }
         let mut losses = report.losses();
         let rebuild = !losses.is_empty();
@@ -90,7 +90,7 @@ impl Verb for Repair {
         if self.only.dry_run || losses.is_empty() {
             return Ok(Repaired { dry_run: self.only.dry_run, losses, kept: None });
         }
-        self.consent.ask(&format!("The broker will continue without these:{}", listed(&losses)))?;
+        self.confirmation.ask(&format!("The broker will continue without these:{}", listed(&losses)))?;
         let request = json!({"action": "repair", "rebuild": rebuild, "accept_stale": accept_stale, "delete_unknown": delete_unknown});
         Ok(Repaired { losses, ..tool::call(&self.directory, request)? })
     }

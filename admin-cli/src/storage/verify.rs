@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{GIVEN, tool};
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Cell, Columns, Page, Row};
+use crate::output::{Cell, Columns, Page, Render, Row};
 
 /// Read everything in a stopped data directory, and list the damaged files and lost offsets.
 ///
@@ -87,18 +87,18 @@ impl Report {
     }
 }
 
-impl Answer for Report {
+impl Render for Report {
     fn page(&self, page: &mut Page) {
         if !self.partitions.is_empty() {
             page.table(&self.partitions);
         }
         page.gap();
         let losses = self.losses();
-        losses.iter().chain(&self.other_problems).for_each(|line| page.facts([("DAMAGE", Cell::bad(line))]));
+        losses.iter().chain(&self.other_problems).for_each(|line| page.fields([("DAMAGE", Cell::bad(line))]));
         if !self.store_problems.is_empty() {
-            page.say("Records after a partition's END may be lost too.");
+            page.line("Records after a partition's END may be lost too.");
         }
-        page.say(match (losses.is_empty(), self.other_problems.is_empty()) {
+        page.line(match (losses.is_empty(), self.other_problems.is_empty()) {
             (true, true) => "no damage found",
             (true, false) => "A node with two or more other controllers repairs its metadata log when it starts. Otherwise restore a backup.",
             (false, _) => "A broker repairs itself when it starts, if other replicas are intact. Otherwise restore a backup, or run `millrace storage repair`.",
@@ -110,15 +110,15 @@ impl Answer for Report {
     }
 }
 
-impl Verb for Verify {
-    type Answer = Report;
+impl Subcommand for Verify {
+    type Output = Report;
 
     const EXAMPLES: &'static [Example] = &[example("millrace storage verify data").given(GIVEN)];
 
     async fn run(self, cx: &mut Cx) -> Result<Report, Error> {
         let report = Report::of(&self.directory)?;
         if !(report.losses().is_empty() && report.other_problems.is_empty()) {
-            cx.unwell();
+            cx.mark_unhealthy();
         }
         Ok(report)
     }

@@ -18,13 +18,13 @@ pub struct DryRun {
 
 /// For destructive subcommands.
 #[derive(Debug, Clone, Copy, Args)]
-pub struct Consent {
+pub struct Confirmation {
     /// Do not ask for confirmation
     #[arg(long, short = 'y')]
     yes: bool,
 }
 
-impl Consent {
+impl Confirmation {
     /// Whether the prompt is skipped.
     pub fn is_given(self) -> bool {
         self.yes

@@ -13,7 +13,7 @@ pub struct Interrupts(Rc<Cell<bool>>);
 
 impl Interrupts {
     /// Returns on an unhandled Ctrl-C, or on the second one.
-    pub async fn unheard(&self) {
+    pub async fn unhandled(&self) {
         loop {
             if tokio::signal::ctrl_c().await.is_err() {
                 std::future::pending::<()>().await;

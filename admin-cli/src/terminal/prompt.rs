@@ -14,7 +14,7 @@ use signal_hook::low_level::unregister;
 use crate::error::Error;
 
 /// The poll interval for a Ctrl-C whose signal did not interrupt the wait.
-const LOOK_EVERY: Timespec = Timespec { tv_sec: 0, tv_nsec: 200_000_000 };
+const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 200_000_000 };
 
 /// Prompts and returns the line without its terminator; empty at end of input.
 ///
@@ -23,27 +23,27 @@ const LOOK_EVERY: Timespec = Timespec { tv_sec: 0, tv_nsec: 200_000_000 };
 pub fn ask(question: &str) -> Result<String, Error> {
     let interrupted = Arc::new(AtomicBool::new(false));
     let hears = flag::register(SIGINT, interrupted.clone()).map_err(deaf)?;
-    let answer = tcflush(io::stdin(), QueueSelector::IFlush).map_err(deaf).and_then(|()| {
+    let response = tcflush(io::stdin(), QueueSelector::IFlush).map_err(deaf).and_then(|()| {
         eprint!("{question} ");
         listen(&interrupted)
     });
     unregister(hears);
-    answer
+    response
 }
 
 /// Prompts without echo.
 pub fn ask_secret(question: &str) -> Result<String, Error> {
-    let hidden = Hidden::begin().map_err(deaf)?;
-    let answer = ask(question);
+    let hidden = EchoGuard::begin().map_err(deaf)?;
+    let response = ask(question);
     drop(hidden);
     eprintln!();
-    answer
+    response
 }
 
 /// Polls for a line, because a plain read would restart after a signal.
 fn listen(interrupted: &AtomicBool) -> Result<String, Error> {
     loop {
-        let polled = poll(&mut [PollFd::new(&io::stdin(), PollFlags::IN)], Some(&LOOK_EVERY));
+        let polled = poll(&mut [PollFd::new(&io::stdin(), PollFlags::IN)], Some(&POLL_INTERVAL));
         if interrupted.load(Ordering::Relaxed) {
             return Err(Error::Interrupted);
         }
@@ -63,19 +63,19 @@ fn deaf(error: impl Into<io::Error>) -> Error {
 }
 
 /// Disables terminal echo until dropped.
-struct Hidden(Termios);
+struct EchoGuard(Termios);
 
-impl Hidden {
-    fn begin() -> rustix::io::Result<Hidden> {
+impl EchoGuard {
+    fn begin() -> rustix::io::Result<EchoGuard> {
         let before = tcgetattr(io::stdin())?;
         let mut now = before.clone();
         now.local_modes.remove(LocalModes::ECHO);
         tcsetattr(io::stdin(), OptionalActions::Flush, &now)?;
-        Ok(Hidden(before))
+        Ok(EchoGuard(before))
     }
 }
 
-impl Drop for Hidden {
+impl Drop for EchoGuard {
     fn drop(&mut self) {
         // This fails only if the terminal is gone.
         let _ = tcsetattr(io::stdin(), OptionalActions::Now, &self.0);

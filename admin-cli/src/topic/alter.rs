@@ -10,10 +10,10 @@ use serde::Serialize;
 use crate::admin::config_sources::{Setting, Source, loss, settings};
 use crate::admin::configs;
 use crate::admin::configs::{Changes, setting};
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
-use crate::output::{Answer, Page};
-use crate::terminal::{Consent, DryRun};
+use crate::output::{Page, Render};
+use crate::terminal::{Confirmation, DryRun};
 
 /// Add partitions to a topic or change its settings.
 ///
@@ -33,7 +33,7 @@ pub struct Alter {
     #[arg(long, group = "change", value_name = "KEY")]
     delete_config: Vec<String>,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
     only: DryRun,
 }
@@ -51,19 +51,19 @@ pub struct Altered {
     losses: Vec<String>,
 }
 
-impl Answer for Altered {
+impl Render for Altered {
     fn page(&self, page: &mut Page) {
         let would = if self.dry_run { "would have" } else { "has" };
         if self.partitions != self.partitions_before {
             let (name, now, before) = (&self.name, self.partitions, self.partitions_before);
-            page.say(format_args!("topic {name} {would} {now} partitions instead of {before}"));
+            page.line(format_args!("topic {name} {would} {now} partitions instead of {before}"));
         }
         let settings = self.set.len() + self.deleted.len();
         if settings > 0 {
-            page.say(format_args!("topic {} {would} {settings} changed setting(s)", self.name));
+            page.line(format_args!("topic {} {would} {settings} changed setting(s)", self.name));
         }
         if self.dry_run {
-            self.losses.iter().for_each(|loss| page.say(loss));
+            self.losses.iter().for_each(|loss| page.line(loss));
         }
     }
 
@@ -72,8 +72,8 @@ impl Answer for Altered {
     }
 }
 
-impl Verb for Alter {
-    type Answer = Altered;
+impl Subcommand for Alter {
+    type Output = Altered;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace topic alter orders --partitions 12").given(&["millrace topic create orders --partitions 6"]),
@@ -91,7 +91,7 @@ impl Verb for Alter {
         for dry_run in [true, false] {
             if dry_run || !self.only.dry_run {
                 if !dry_run {
-                    losses.iter().try_for_each(|loss| self.consent.ask(loss))?;
+                    losses.iter().try_for_each(|loss| self.confirmation.ask(loss))?;
                 }
                 if let Some(count) = self.partitions {
                     grow(client, &self.topic, count, dry_run).await?;
@@ -133,7 +133,9 @@ async fn grow(client: &Client, topic: &str, count: i32, dry_run: bool) -> Result
         .with_topics(vec![wanted])
         .with_timeout_ms(SERVER_TIMEOUT_MS)
         .with_validate_only(dry_run);
-    let answer = client.mutate(&request).await?;
-    let mut results = answer.results.iter();
-    results.try_for_each(|told| check(&format!("topic {topic}"), told.error_code, told.error_message.as_deref()))
+    let response = client.mutate(&request).await?;
+    let mut results = response.results.iter();
+    results.try_for_each(|reported| {
+        check(&format!("topic {topic}"), reported.error_code, reported.error_message.as_deref())
+    })
 }

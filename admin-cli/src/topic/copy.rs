@@ -16,19 +16,19 @@ use serde::Serialize;
 use uuid::Uuid;
 
 use super::copy_settings::CopySettings;
-use super::offset_map::{Mark, OffsetMap};
-use crate::command::{Cx, Example, Verb, example};
+use super::offset_map::{Checkpoint, OffsetMap};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
-use crate::output::{Answer, Page, Progress};
+use crate::output::{Page, Progress, Render};
 use crate::records::Codec;
 use crate::terminal::DryRun;
 
 /// Bytes per write, chosen so that a batch fits the default message size limit.
-const TOGETHER: usize = 900_000;
+const MAX_WRITE_BYTES: usize = 900_000;
 /// The maximum buffered records per partition before reading pauses.
-const WAITING: usize = 20_000;
+const MAX_BUFFERED_RECORDS: usize = 20_000;
 /// The interval between checkpoints in the offset map.
-const MARK_EVERY: Duration = Duration::from_secs(1);
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Copy a topic to a new name, optionally with a different partition count.
 ///
@@ -67,17 +67,17 @@ pub struct Copied {
     offset_map: PathBuf,
 }
 
-impl Answer for Copied {
+impl Render for Copied {
     fn page(&self, page: &mut Page) {
         let Copied { topic, to, records, partitions, .. } = self;
         let (copied, has, tells) = match self.dry_run {
             true => ("would be copied", "would have", "would tell"),
             false => ("copied", "has", "tells"),
         };
-        page.say(format_args!(
+        page.line(format_args!(
             "{records} record(s) of {topic} {copied} to {to}, which {has} {partitions} partition(s)"
         ));
-        page.say(format_args!("{} {tells} which offset is which", self.offset_map.display()));
+        page.line(format_args!("{} {tells} which offset is which", self.offset_map.display()));
     }
 
     fn names(&self) -> Vec<String> {
@@ -85,8 +85,8 @@ impl Answer for Copied {
     }
 }
 
-impl Verb for Copy {
-    type Answer = Copied;
+impl Subcommand for Copy {
+    type Output = Copied;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace topic copy orders orders-12 --partitions 12").given(FILLED),
@@ -97,13 +97,13 @@ impl Verb for Copy {
         let path = self.offset_map.clone().unwrap_or_else(|| format!("{}-{}.offsets", self.topic, self.to).into());
         let mut map = OffsetMap::open(&path)?;
         if !self.only.dry_run {
-            cx.meanwhile("The copy is incomplete. Repeat the command to resume it.");
+            cx.set_interrupt_message("The copy is incomplete. Repeat the command to resume it.");
         }
         let client = cx.cluster().await?;
         let source = client.topics(std::slice::from_ref(&self.topic)).await?;
         let begins = by_partition(client.list_offsets(&source, |_, _| true, EARLIEST).await?);
         let ends = by_partition(client.last_stable_offsets(&source).await?);
-        all_told(&source, &ends)?;
+        require_leaders(&source, &ends)?;
         let settings = CopySettings::of(client, &self.topic).await?;
         let is_new = self.create(client, &source, &settings, true).await?;
         if is_new && map.last.as_ref().is_some_and(|mark| !mark.copy.is_empty()) {
@@ -118,7 +118,7 @@ impl Verb for Copy {
         if self.only.dry_run {
             let mark = map.last.unwrap_or_default();
             if !is_new {
-                self.recognise(client, &source, &mark, &path).await?;
+                self.verify_topics(client, &source, &mark, &path).await?;
             }
             let (partitions, written) = match is_new {
                 true => (self.partitions_of(&source), BTreeMap::new()),
@@ -132,15 +132,15 @@ impl Verb for Copy {
             Some(mark) => mark.until.clone(),
             None => {
                 // From here on, an interrupted run can recognize the topic as its copy.
-                map.mark(Mark { source: begins.clone(), until: ends.clone(), ..Mark::default() })?;
+                map.mark(Checkpoint { source: begins.clone(), until: ends.clone(), ..Checkpoint::default() })?;
                 ends.clone()
             }
         };
         self.create(client, &source, &settings, false).await?;
         let mark = map.last.clone().unwrap_or_default();
-        let ids = Some(self.recognise(client, &source, &mark, &path).await?);
+        let ids = Some(self.verify_topics(client, &source, &mark, &path).await?);
         if mark.ids != ids {
-            map.mark(Mark { ids, ..mark })?;
+            map.mark(Checkpoint { ids, ..mark })?;
         }
         if !is_new {
             settings.resume(client, &self.to).await?;
@@ -151,7 +151,7 @@ impl Verb for Copy {
         // records.
         for until in [begun, ends] {
             let Some(mut work) = self.work(client, &mut map, &begins, until).await? else { continue };
-            records += work.carry_out(&mut producer, &mut map).await?;
+            records += work.execute(&mut producer, &mut map).await?;
         }
         settings.complete(client, &self.to).await?;
         let partitions = producer.partitions();
@@ -162,8 +162,9 @@ impl Verb for Copy {
 const FILLED: &[&str] = &["millrace topic create orders --partitions 2", "seq 20 | millrace produce orders"];
 
 /// Fails if a partition has no leader, since its end is unknown and it cannot be read.
-fn all_told(source: &MetadataResponse, ends: &BTreeMap<i32, i64>) -> Result<(), Error> {
-    let mut partitions = source.topics.iter().flat_map(|topic| &topic.partitions).map(|told| told.partition_index);
+fn require_leaders(source: &MetadataResponse, ends: &BTreeMap<i32, i64>) -> Result<(), Error> {
+    let mut partitions =
+        source.topics.iter().flat_map(|topic| &topic.partitions).map(|reported| reported.partition_index);
     match partitions.find(|partition| !ends.contains_key(partition)) {
         None => Ok(()),
         Some(partition) => {
@@ -198,13 +199,13 @@ impl Copy {
             name: self.to.clone(),
             partitions: Some(self.partitions_of(source)),
             replication_factor: replicas.and_then(|replicas| i16::try_from(replicas).ok()),
-            configs: settings.at_first(),
+            configs: settings.initial(),
         };
-        let told = client.create_topic(&wanted, dry_run).await?;
-        if told.error_code == ErrorCode::TopicAlreadyExists.code() {
+        let reported = client.create_topic(&wanted, dry_run).await?;
+        if reported.error_code == ErrorCode::TopicAlreadyExists.code() {
             return Ok(false);
         }
-        check(&format!("topic {}", self.to), told.error_code, told.error_message.as_deref())?;
+        check(&format!("topic {}", self.to), reported.error_code, reported.error_message.as_deref())?;
         Ok(true)
     }
 
@@ -217,11 +218,11 @@ impl Copy {
     }
 
     /// Checks the destination's identity against the offset map, and its partition count. Returns both topic IDs.
-    async fn recognise(
+    async fn verify_topics(
         &self,
         client: &Client,
         source: &MetadataResponse,
-        mark: &Mark,
+        mark: &Checkpoint,
         path: &Path,
     ) -> Result<(Uuid, Uuid), Error> {
         let copy = client.topics(std::slice::from_ref(&self.to)).await?;
@@ -239,7 +240,12 @@ impl Copy {
     }
 
     /// The source ranges between the checkpoint and these offsets, and their total length.
-    fn rest(&self, mark: &Mark, begins: &BTreeMap<i32, i64>, until: &BTreeMap<i32, i64>) -> (Vec<FetchRange>, i64) {
+    fn rest(
+        &self,
+        mark: &Checkpoint,
+        begins: &BTreeMap<i32, i64>,
+        until: &BTreeMap<i32, i64>,
+    ) -> (Vec<FetchRange>, i64) {
         let (mut wanted, mut total) = (Vec::new(), 0);
         for (partition, to) in until {
             let begin = begins.get(partition).copied().unwrap_or(0);
@@ -251,7 +257,7 @@ impl Copy {
     }
 
     /// The destination's partition count, and the records each partition received after the checkpoint.
-    async fn written(&self, client: &Client, mark: &Mark) -> Result<(i32, BTreeMap<i32, i64>), Error> {
+    async fn written(&self, client: &Client, mark: &Checkpoint) -> Result<(i32, BTreeMap<i32, i64>), Error> {
         let copy = client.topics(std::slice::from_ref(&self.to)).await?;
         let partitions = copy.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>();
         let since = |(to, end)| (to, end - mark.copy.get(&to).copied().unwrap_or(0));
@@ -266,7 +272,7 @@ impl Copy {
         map: &mut OffsetMap,
         begins: &BTreeMap<i32, i64>,
         until: BTreeMap<i32, i64>,
-    ) -> Result<Option<Work>, Error> {
+    ) -> Result<Option<CopyJob>, Error> {
         let mut mark = map.last.clone().unwrap_or_default();
         let (wanted, total) = self.rest(&mark, begins, &until);
         if total == 0 {
@@ -277,7 +283,7 @@ impl Copy {
             map.mark(mark.clone())?;
         }
         let (partitions, written) = self.written(client, &mark).await?;
-        Ok(Some(Work {
+        Ok(Some(CopyJob {
             same: i32::try_from(wanted.len()) == Ok(partitions),
             queues: wanted.iter().map(|part| (part.partition.clone(), VecDeque::new())).collect(),
             reader: PartitionReader::new(client, wanted, IsolationLevel::ReadCommitted),
@@ -290,38 +296,42 @@ impl Copy {
 
 /// A copy in progress. Merging partitions by their next timestamp is deterministic, which identifies the records copied
 /// between the last checkpoint and an interruption.
-struct Work {
+struct CopyJob {
     reader: PartitionReader,
     /// Whether the partition counts are equal.
     same: bool,
     queues: BTreeMap<TopicPartition, VecDeque<Record>>,
-    mark: Mark,
+    mark: Checkpoint,
     /// Records copied after the checkpoint, by destination partition.
     written: BTreeMap<i32, i64>,
     progress: Progress,
 }
 
-impl Work {
-    async fn carry_out(&mut self, producer: &mut Producer, map: &mut OffsetMap) -> Result<u64, Error> {
+impl CopyJob {
+    async fn execute(&mut self, producer: &mut Producer, map: &mut OffsetMap) -> Result<u64, Error> {
         let (mut copied, mut passed, mut marked) = (0, 0, Instant::now());
         loop {
             while self.must_read() {
-                let full = self.queues.iter().filter(|(_, queue)| queue.len() > WAITING).map(|(key, _)| key.clone());
+                let full = self
+                    .queues
+                    .iter()
+                    .filter(|(_, queue)| queue.len() > MAX_BUFFERED_RECORDS)
+                    .map(|(key, _)| key.clone());
                 self.reader.set_paused(full.collect::<BTreeSet<_>>());
                 let Some(portions) = self.reader.poll().await? else { break };
                 for portion in portions {
                     self.queues.entry(portion.partition).or_default().extend(portion.records);
                 }
             }
-            let (heap, count) = self.merge(producer.partitions());
+            let (chunk, count) = self.merge(producer.partitions());
             if count == 0 {
                 break;
             }
-            producer.send(&heap).await?;
-            copied += heap.values().map(|records| records.len() as u64).sum::<u64>();
+            producer.send(&chunk).await?;
+            copied += chunk.values().map(|records| records.len() as u64).sum::<u64>();
             passed += count;
             self.progress.at(passed);
-            if marked.elapsed() > MARK_EVERY {
+            if marked.elapsed() > CHECKPOINT_INTERVAL {
                 map.mark(self.mark.clone())?;
                 marked = Instant::now();
             }
@@ -338,12 +348,13 @@ impl Work {
     /// Takes records in timestamp order while every partition's next record is known and they fit one write. Returns
     /// those to write to the destination's `partitions`, and the number taken.
     fn merge(&mut self, partitions: i32) -> (BTreeMap<i32, Vec<Record>>, u64) {
-        let (mut heap, mut size, mut count) = (BTreeMap::<i32, Vec<Record>>::new(), 0, 0);
+        let (mut chunk, mut size, mut count) = (BTreeMap::<i32, Vec<Record>>::new(), 0, 0);
         while !self.must_read() {
             let heads = self.queues.iter().filter_map(|(key, queue)| Some((queue.front()?.timestamp, key)));
             let Some(key) = heads.min().map(|(_, key)| key.clone()) else { break };
             let Some(queue) = self.queues.get_mut(&key) else { break };
-            let Some(record) = queue.pop_front_if(|record| size == 0 || size + estimated_size(record) <= TOGETHER)
+            let Some(record) =
+                queue.pop_front_if(|record| size == 0 || size + estimated_size(record) <= MAX_WRITE_BYTES)
             else {
                 break;
             };
@@ -360,8 +371,8 @@ impl Work {
                 continue;
             }
             size += estimated_size(&record);
-            heap.entry(to).or_default().push(record);
+            chunk.entry(to).or_default().push(record);
         }
-        (heap, count)
+        (chunk, count)
     }
 }

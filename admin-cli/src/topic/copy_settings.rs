@@ -9,15 +9,15 @@ use crate::admin::configs::{Changes, TOPIC};
 use crate::error::Error;
 
 /// With other values, the broker overwrites or rejects old timestamps.
-const KEEPING_TIMES: [(&str, &str); 2] =
+const PRESERVE_TIMESTAMPS: [(&str, &str); 2] =
     [("message.timestamp.type", "CreateTime"), ("message.timestamp.before.max.ms", "9223372036854775807")];
 
 /// The copy's final and temporary settings.
 pub struct CopySettings {
     /// The source topic's overrides.
     own: BTreeMap<String, String>,
-    /// The [`KEEPING_TIMES`] settings that differ on the source; usually none.
-    meanwhile: Vec<(String, String)>,
+    /// The [`PRESERVE_TIMESTAMPS`] settings that differ on the source; usually none.
+    temporary: Vec<(String, String)>,
 }
 
 impl CopySettings {
@@ -25,35 +25,35 @@ impl CopySettings {
     pub async fn of(client: &Client, topic: &str) -> Result<CopySettings, Error> {
         let own = configs::of_topics(client, std::iter::once(topic)).await?;
         let own = own.into_values().flatten().filter_map(|(key, value)| Some((key, value?))).collect();
-        let mut meanwhile = Vec::new();
-        for (key, wanted) in KEEPING_TIMES {
+        let mut temporary = Vec::new();
+        for (key, wanted) in PRESERVE_TIMESTAMPS {
             if client.topic_config(&[topic.to_owned()], key).await?.values().any(|value| value != wanted) {
-                meanwhile.push((key.to_owned(), wanted.to_owned()));
+                temporary.push((key.to_owned(), wanted.to_owned()));
             }
         }
-        Ok(CopySettings { own, meanwhile })
+        Ok(CopySettings { own, temporary })
     }
 
     /// The settings to create the copy with.
-    pub fn at_first(&self) -> Vec<(String, String)> {
+    pub fn initial(&self) -> Vec<(String, String)> {
         let mut all = self.own.clone();
-        all.extend(self.meanwhile.iter().cloned());
+        all.extend(self.temporary.iter().cloned());
         all.into_iter().collect()
     }
 
     /// Reapplies the temporary settings to a copy that may have been completed.
     pub async fn resume(&self, client: &Client, copy: &str) -> Result<(), Error> {
-        let Some(setting) = self.meanwhile.first() else { return Ok(()) };
-        let changes = Changes { set: self.meanwhile.clone(), unset: Vec::new() };
+        let Some(setting) = self.temporary.first() else { return Ok(()) };
+        let changes = Changes { set: self.temporary.clone(), unset: Vec::new() };
         configs::alter(client, (TOPIC, copy), &changes, false).await?;
         // The settings change atomically.
-        configs::heard(client, copy, setting).await
+        configs::wait_until_applied(client, copy, setting).await
     }
 
     /// Restores the source's timestamp settings on the completed copy.
     pub async fn complete(&self, client: &Client, copy: &str) -> Result<(), Error> {
         let mut changes = Changes::default();
-        for (key, _) in &self.meanwhile {
+        for (key, _) in &self.temporary {
             match self.own.get(key) {
                 Some(value) => changes.set.push((key.clone(), value.clone())),
                 None => changes.unset.push(key.clone()),

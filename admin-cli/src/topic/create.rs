@@ -5,11 +5,11 @@ use millrace_client::admin::topics::NewTopic;
 use millrace_metadata::{ErrorCode, ResourceKind, TopicId};
 use serde::Serialize;
 
-use crate::admin::config_hints::advised;
+use crate::admin::config_hints::with_hint;
 use crate::admin::configs::setting;
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
-use crate::output::{Answer, Page};
+use crate::output::{Page, Render};
 use crate::terminal::DryRun;
 
 /// Create a topic.
@@ -54,7 +54,7 @@ enum Outcome {
     Possible,
 }
 
-impl Answer for Created {
+impl Render for Created {
     fn page(&self, page: &mut Page) {
         let parts = self.partitions.zip(self.replication_factor);
         let parts = parts.map(|(partitions, factor)| format!(": {partitions} partition(s), {factor} replica(s) each"));
@@ -63,7 +63,7 @@ impl Answer for Created {
             Outcome::Exists => "exists",
             Outcome::Possible => "could be created",
         };
-        page.say(format_args!("topic {} {result}{}", self.name, parts.unwrap_or_default()));
+        page.line(format_args!("topic {} {result}{}", self.name, parts.unwrap_or_default()));
     }
 
     fn names(&self) -> Vec<String> {
@@ -71,8 +71,8 @@ impl Answer for Created {
     }
 }
 
-impl Verb for Create {
-    type Answer = Created;
+impl Subcommand for Create {
+    type Output = Created;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace topic create orders"),
@@ -86,21 +86,21 @@ impl Verb for Create {
             replication_factor: self.replication_factor,
             configs: self.config,
         };
-        let told = cx.cluster().await?.create_topic(&wanted, self.only.dry_run).await?;
-        let result = match (told.error_code, self.only.dry_run) {
+        let reported = cx.cluster().await?.create_topic(&wanted, self.only.dry_run).await?;
+        let result = match (reported.error_code, self.only.dry_run) {
             (code, _) if code == ErrorCode::TopicAlreadyExists.code() && self.if_not_exists => Outcome::Exists,
             (code, dry_run) => {
-                check(&format!("topic {}", self.topic), code, told.error_message.as_deref())
-                    .map_err(|error| advised(error, ResourceKind::Topic, &wanted.configs))?;
+                check(&format!("topic {}", self.topic), code, reported.error_message.as_deref())
+                    .map_err(|error| with_hint(error, ResourceKind::Topic, &wanted.configs))?;
                 if dry_run { Outcome::Possible } else { Outcome::Created }
             }
         };
         Ok(Created {
             name: self.topic,
             result,
-            id: (result == Outcome::Created).then(|| TopicId(*told.topic_id.as_bytes()).to_string()),
-            partitions: Some(told.num_partitions).filter(|number| *number > 0),
-            replication_factor: Some(told.replication_factor).filter(|number| *number > 0),
+            id: (result == Outcome::Created).then(|| TopicId(*reported.topic_id.as_bytes()).to_string()),
+            partitions: Some(reported.num_partitions).filter(|number| *number > 0),
+            replication_factor: Some(reported.replication_factor).filter(|number| *number > 0),
         })
     }
 }

@@ -9,10 +9,10 @@ use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::MetadataResponse;
 use serde::Serialize;
 
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
-use crate::output::{Answer, Each, Page, listed};
-use crate::terminal::{Consent, DryRun};
+use crate::output::{Each, Page, Render, listed};
+use crate::terminal::{Confirmation, DryRun};
 
 /// Delete topics with all their records.
 #[derive(Debug, Args)]
@@ -24,7 +24,7 @@ pub struct Delete {
     #[arg(long)]
     if_exists: bool,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
     only: DryRun,
 }
@@ -39,10 +39,10 @@ pub struct Deleted {
     records: Option<i64>,
 }
 
-impl Answer for Deleted {
+impl Render for Deleted {
     fn page(&self, page: &mut Page) {
         let done = if self.dry_run { "would be deleted" } else { "deleted" };
-        page.say(format_args!("topic {} {done}: {}", self.name, self.size()));
+        page.line(format_args!("topic {} {done}: {}", self.name, self.size()));
     }
 
     fn names(&self) -> Vec<String> {
@@ -57,8 +57,8 @@ impl Deleted {
     }
 }
 
-impl Verb for Delete {
-    type Answer = Each<Deleted>;
+impl Subcommand for Delete {
+    type Output = Each<Deleted>;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace topic delete orders --yes").given(&["millrace topic create orders"]),
@@ -76,7 +76,7 @@ impl Verb for Delete {
                 Err(error) => return Err(error),
             }
         }
-        let records = match self.consent.is_given() && !self.only.dry_run {
+        let records = match self.confirmation.is_given() && !self.only.dry_run {
             true => None,
             false => records(cx.cluster().await?, &found).await.ok(),
         };
@@ -94,10 +94,10 @@ impl Verb for Delete {
             "__consumer_offsets" => format!("{}: the committed offsets of every consumer group", topic.name),
             name => format!("{name}: {}", topic.size()),
         });
-        self.consent.ask(&format!("These topics and all their records will be deleted:{}", listed(lines)))?;
+        self.confirmation.ask(&format!("These topics and all their records will be deleted:{}", listed(lines)))?;
         let names: Vec<String> = doomed.iter().map(|topic| topic.name.clone()).collect();
         for (name, error) in cx.cluster().await?.delete_topics(&names).await? {
-            cx.complain(&error.into());
+            cx.report_error(&error.into());
             doomed.retain(|topic| topic.name != name);
         }
         Ok(Each(doomed))

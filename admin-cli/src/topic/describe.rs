@@ -11,9 +11,9 @@ use millrace_wire::kp::messages::metadata_response::{MetadataResponsePartition, 
 use serde::Serialize;
 
 use crate::admin::configs;
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Cell, Columns, Each, Page, Row};
+use crate::output::{Cell, Columns, Each, Page, Render, Row};
 
 /// Topics per DescribeConfigs request.
 const TOPICS_PER_CALL: usize = 200;
@@ -86,7 +86,7 @@ impl Row for Partition {
     }
 }
 
-impl Answer for Described {
+impl Render for Described {
     fn page(&self, page: &mut Page) {
         page.gap();
         let settings =
@@ -95,7 +95,7 @@ impl Answer for Described {
             none if none.is_empty() => "(defaults)".to_owned(),
             some => some,
         };
-        page.facts([
+        page.fields([
             ("topic", self.name.as_str().into()),
             ("id", self.id.as_str().into()),
             ("settings", settings.into()),
@@ -108,8 +108,8 @@ impl Answer for Described {
     }
 }
 
-impl Verb for Describe {
-    type Answer = Each<Described>;
+impl Subcommand for Describe {
+    type Output = Each<Described>;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace topic describe orders").given(&["millrace topic create orders"]),
@@ -144,19 +144,19 @@ async fn eligible(client: &Client, topics: &[MetadataResponseTopic]) -> Result<E
         .with_topics(wanted.collect())
         .with_response_partition_limit(PARTITIONS_PER_PAGE);
     loop {
-        let answer = match client.send(&request).await {
-            Ok(answer) => answer,
+        let response = match client.send(&request).await {
+            Ok(response) => response,
             Err(error) if error.is_unsupported() => return Ok(eligible),
             Err(error) => return Err(error.into()),
         };
-        for topic in &answer.topics {
+        for topic in &response.topics {
             let name = topic.name.as_ref().map_or("", |name| name.as_str());
             for partition in &topic.partitions {
                 let nodes = partition.eligible_leader_replicas.iter().flatten().map(|id| id.0);
                 eligible.insert((name.to_owned(), partition.partition_index), nodes.collect());
             }
         }
-        let Some(next) = answer.next_cursor else { return Ok(eligible) };
+        let Some(next) = response.next_cursor else { return Ok(eligible) };
         let cursor = Cursor::default().with_topic_name(next.topic_name).with_partition_index(next.partition_index);
         request.cursor = Some(cursor);
     }

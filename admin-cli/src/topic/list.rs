@@ -6,7 +6,7 @@ use millrace_metadata::TopicId;
 use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
 use serde::Serialize;
 
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Cell, Columns, Row};
 
@@ -68,8 +68,8 @@ impl From<&MetadataResponseTopic> for Listed {
     }
 }
 
-impl Verb for List {
-    type Answer = Vec<Listed>;
+impl Subcommand for List {
+    type Output = Vec<Listed>;
 
     const EXAMPLES: &'static [Example] =
         &[example("millrace topic list"), example("millrace topic list --unhealthy -o name")];

@@ -10,9 +10,9 @@ mod list;
 mod offset_map;
 mod trim;
 
-use crate::command::noun;
+use crate::command::command_group;
 
-noun! {
+command_group! {
     /// Create, list, describe, change, copy, trim and delete topics.
     Topic {
         List(list::List),

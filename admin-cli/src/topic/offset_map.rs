@@ -12,7 +12,7 @@ use crate::error::Error;
 
 /// A checkpoint: all records before the `source` offsets lie before the `copy` offsets.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Mark {
+pub struct Checkpoint {
     /// By partition.
     pub source: BTreeMap<i32, i64>,
     pub copy: BTreeMap<i32, i64>,
@@ -28,7 +28,7 @@ pub struct Mark {
 pub struct OffsetMap {
     path: PathBuf,
     /// The checkpoint to resume from; `None` for a new copy.
-    pub last: Option<Mark>,
+    pub last: Option<Checkpoint>,
     /// The length of the complete lines if a crash left a partial one. Nothing depends on a partial line.
     whole: Option<u64>,
 }
@@ -54,7 +54,7 @@ impl OffsetMap {
     }
 
     /// Appends a checkpoint.
-    pub fn mark(&mut self, mark: Mark) -> Result<(), Error> {
+    pub fn mark(&mut self, mark: Checkpoint) -> Result<(), Error> {
         let refused = |why: String| Error::failed(format!("{}: {why}", self.path.display()), "");
         let mut line = serde_json::to_vec(&mark).map_err(|error| refused(error.to_string()))?;
         line.push(b'\n');
@@ -77,10 +77,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_that_was_cut_off_does_not_count() {
+    fn a_partial_last_line_is_ignored() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("map");
-        let mark = |at| Mark { source: [(0, at)].into(), copy: [(1, at)].into(), until: [(0, 9)].into(), ids: None };
+        let mark =
+            |at| Checkpoint { source: [(0, at)].into(), copy: [(1, at)].into(), until: [(0, 9)].into(), ids: None };
         let mut map = OffsetMap::open(&path).unwrap();
         assert_eq!(map.last, None);
         map.mark(mark(1)).unwrap();

@@ -8,11 +8,11 @@ use millrace_wire::kp::messages::DeleteRecordsRequest;
 use millrace_wire::kp::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use serde::Serialize;
 
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
-use crate::output::{Answer, Columns, Page, Row};
+use crate::output::{Columns, Page, Render, Row};
 use crate::records::{Bounds, Position};
-use crate::terminal::{Consent, DryRun};
+use crate::terminal::{Confirmation, DryRun};
 
 /// Delete the oldest records of a topic.
 ///
@@ -29,7 +29,7 @@ pub struct Trim {
     #[arg(long, short, value_delimiter = ',')]
     partitions: Vec<i32>,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
     only: DryRun,
 }
@@ -70,10 +70,10 @@ impl Trimmed {
     }
 }
 
-impl Answer for Trimmed {
+impl Render for Trimmed {
     fn page(&self, page: &mut Page) {
         let would = if self.dry_run { "would be deleted" } else { "deleted" };
-        page.say(format_args!("{} record(s) of {} {would}", self.records(), self.topic));
+        page.line(format_args!("{} record(s) of {} {would}", self.records(), self.topic));
         page.table(&self.partitions);
     }
 
@@ -82,8 +82,8 @@ impl Answer for Trimmed {
     }
 }
 
-impl Verb for Trim {
-    type Answer = Trimmed;
+impl Subcommand for Trim {
+    type Output = Trimmed;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace topic trim orders --before 7d --dry-run").given(FILLED),
@@ -127,14 +127,14 @@ impl Verb for Trim {
         let (records, topic) = (trimmed.records(), &self.topic);
         let everything = trimmed.partitions.iter().all(|part| part.begin == part.end);
         let which = if everything { "which leaves these partitions empty" } else { "the oldest of each partition" };
-        self.consent.ask(&format!("{records} record(s) of {topic} will be deleted, {which}."))?;
+        self.confirmation.ask(&format!("{records} record(s) of {topic} will be deleted, {which}."))?;
         let leaders = metadata.topics.iter().flat_map(|topic| &topic.partitions);
         let leaders: BTreeMap<i32, i32> = leaders.map(|p| (p.partition_index, p.leader_id.0)).collect();
         for broker in metadata.brokers.iter().map(Broker::from) {
             let led = cuts.iter().filter(|((_, partition), _)| leaders.get(partition) == Some(&broker.id));
             let led: Offsets = led.map(|(key, offset)| (key.clone(), *offset)).collect();
-            for (partition, error) in cut(cx.cluster().await?, &broker, &led).await? {
-                cx.complain(&error);
+            for (partition, error) in delete_records(cx.cluster().await?, &broker, &led).await? {
+                cx.report_error(&error);
                 trimmed.partitions.retain(|part| part.partition != partition);
             }
         }
@@ -145,18 +145,18 @@ impl Verb for Trim {
 const FILLED: &[&str] = &["millrace topic create orders", "seq 20 | millrace produce orders"];
 
 /// Asks a leader to delete the records before these offsets. Returns the partitions that failed.
-async fn cut(client: &Client, leader: &Broker, offsets: &Offsets) -> Result<Vec<(i32, Error)>, Error> {
+async fn delete_records(client: &Client, leader: &Broker, offsets: &Offsets) -> Result<Vec<(i32, Error)>, Error> {
     let Some(((name, _), _)) = offsets.first_key_value() else { return Ok(Vec::new()) };
     let partitions = offsets.iter().map(|((_, index), offset)| {
         DeleteRecordsPartition::default().with_partition_index(*index).with_offset(*offset)
     });
     let topic = DeleteRecordsTopic::default().with_name(topic_name(name)).with_partitions(partitions.collect());
     let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(SERVER_TIMEOUT_MS);
-    let answer = client.mutate_at(leader, &request).await?;
-    let told = answer.topics.iter().flat_map(|topic| &topic.partitions);
-    let refused = told.filter_map(|told| {
-        let subject = format!("partition {name}-{}", told.partition_index);
-        check(&subject, told.error_code, None).err().map(|error| (told.partition_index, error))
+    let response = client.mutate_at(leader, &request).await?;
+    let reported = response.topics.iter().flat_map(|topic| &topic.partitions);
+    let refused = reported.filter_map(|reported| {
+        let subject = format!("partition {name}-{}", reported.partition_index);
+        check(&subject, reported.error_code, None).err().map(|error| (reported.partition_index, error))
     });
     Ok(refused.collect())
 }

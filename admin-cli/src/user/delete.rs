@@ -4,10 +4,10 @@ use clap::Args;
 use serde::Serialize;
 
 use super::list::Listed;
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Each, Page};
-use crate::terminal::{Consent, DryRun};
+use crate::output::{Each, Page, Render};
+use crate::terminal::{Confirmation, DryRun};
 use crate::text::visible;
 
 /// Delete SCRAM users.
@@ -19,7 +19,7 @@ pub struct Delete {
     #[arg(required = true)]
     users: Vec<String>,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
     only: DryRun,
 }
@@ -31,10 +31,10 @@ pub struct Deleted {
     dry_run: bool,
 }
 
-impl Answer for Deleted {
+impl Render for Deleted {
     fn page(&self, page: &mut Page) {
         let done = if self.dry_run { "would be deleted" } else { "deleted" };
-        page.say(format_args!("user {} {done}", self.user.name));
+        page.line(format_args!("user {} {done}", self.user.name));
     }
 
     fn names(&self) -> Vec<String> {
@@ -42,8 +42,8 @@ impl Answer for Deleted {
     }
 }
 
-impl Verb for Delete {
-    type Answer = Each<Deleted>;
+impl Subcommand for Delete {
+    type Output = Each<Deleted>;
 
     const EXAMPLES: &'static [Example] =
         &[example("millrace user delete alice --yes").given(&["echo wonderland | millrace user create alice"])];
@@ -56,7 +56,7 @@ impl Verb for Delete {
         }
         if !self.only.dry_run {
             let names: Vec<&str> = found.keys().map(String::as_str).collect();
-            self.consent
+            self.confirmation
                 .ask(&format!("These users will no longer be able to authenticate: {}.", visible(names.join(", "))))?;
         }
         let mut deleted = Vec::new();
@@ -65,7 +65,7 @@ impl Verb for Delete {
                 && let Err(error) =
                     cx.cluster().await?.delete_scram_credentials(&name, &credentials).await.map_err(Error::from)
             {
-                cx.complain(&error);
+                cx.report_error(&error);
                 continue;
             }
             deleted.push(Deleted { user: Listed::new(name, &credentials), dry_run: self.only.dry_run });

@@ -5,7 +5,7 @@ use millrace_client::admin::scram::ScramCredentials;
 use millrace_metadata::scram::ScramMechanism;
 use serde::Serialize;
 
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Row, list};
 
@@ -52,8 +52,8 @@ impl Row for Listed {
     }
 }
 
-impl Verb for List {
-    type Answer = Vec<Listed>;
+impl Subcommand for List {
+    type Output = Vec<Listed>;
 
     const EXAMPLES: &'static [Example] = &[example("millrace user list")];
 

@@ -4,9 +4,9 @@ mod delete;
 mod list;
 mod password;
 
-use crate::command::noun;
+use crate::command::command_group;
 
-noun! {
+command_group! {
     /// Create and delete SCRAM users, and change their passwords.
     ///
     /// PLAIN and OAUTHBEARER users are defined in the broker configuration, not in the cluster metadata.

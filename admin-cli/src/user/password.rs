@@ -10,9 +10,9 @@ use millrace_security::sasl::Secret;
 use serde::Serialize;
 
 use super::list::Listed;
-use crate::command::{Cx, Example, Verb, example};
+use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Answer, Page};
+use crate::output::{Page, Render};
 use crate::terminal::{DryRun, ask_secret};
 
 /// The maximum length in bytes of a password read from a file or pipe.
@@ -30,7 +30,7 @@ pub struct Create {
     #[arg(long)]
     replace: bool,
     #[command(flatten)]
-    how: How,
+    options: PasswordOptions,
     #[command(flatten)]
     only: DryRun,
 }
@@ -43,13 +43,13 @@ pub struct Password {
     /// User name
     user: String,
     #[command(flatten)]
-    how: How,
+    options: PasswordOptions,
     #[command(flatten)]
     only: DryRun,
 }
 
 #[derive(Debug, Args)]
-struct How {
+struct PasswordOptions {
     /// Read the password from the first line of this file
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
@@ -68,7 +68,7 @@ fn mechanism(text: &str) -> Result<ScramMechanism, String> {
 
 /// The user whose password was set.
 #[derive(Debug, Serialize)]
-pub struct Settled {
+pub struct PasswordSet {
     #[serde(flatten)]
     user: Listed,
     dry_run: bool,
@@ -76,11 +76,11 @@ pub struct Settled {
     done: &'static str,
 }
 
-impl Answer for Settled {
+impl Render for PasswordSet {
     fn page(&self, page: &mut Page) {
         let (name, mechanisms) = (&self.user.name, self.user.mechanisms().replace(',', " and "));
         let would = if self.dry_run { "would be " } else { "" };
-        page.say(format_args!("user {name} {would}{}: logs in with {mechanisms}", self.done));
+        page.line(format_args!("user {name} {would}{}: logs in with {mechanisms}", self.done));
     }
 
     fn names(&self) -> Vec<String> {
@@ -88,8 +88,8 @@ impl Answer for Settled {
     }
 }
 
-impl Verb for Create {
-    type Answer = Settled;
+impl Subcommand for Create {
+    type Output = PasswordSet;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace user create alice --password-file secret").given(&["echo wonderland > secret"]),
@@ -98,11 +98,11 @@ impl Verb for Create {
         ),
     ];
 
-    async fn run(self, cx: &mut Cx) -> Result<Settled, Error> {
+    async fn run(self, cx: &mut Cx) -> Result<PasswordSet, Error> {
         let mut there = cx.cluster().await?.describe_scram_users(Some(std::slice::from_ref(&self.user))).await?;
         match there.remove(&self.user) {
-            None => settle(cx, self.user, self.how, ScramCredentials::new(), (self.only, "created")).await,
-            Some(before) if self.replace => settle(cx, self.user, self.how, before, (self.only, "changed")).await,
+            None => settle(cx, self.user, self.options, ScramCredentials::new(), (self.only, "created")).await,
+            Some(before) if self.replace => settle(cx, self.user, self.options, before, (self.only, "changed")).await,
             Some(_) => {
                 let remedy = format!("Use `millrace user password {}` to change the password.", self.user);
                 Err(Error::failed(format!("user {} already exists", self.user), remedy))
@@ -111,42 +111,42 @@ impl Verb for Create {
     }
 }
 
-impl Verb for Password {
-    type Answer = Settled;
+impl Subcommand for Password {
+    type Output = PasswordSet;
 
     const EXAMPLES: &'static [Example] = &[example("millrace user password alice --password-file secret")
         .given(&["echo wonderland | millrace user create alice", "echo cheshire > secret"])];
 
-    async fn run(self, cx: &mut Cx) -> Result<Settled, Error> {
+    async fn run(self, cx: &mut Cx) -> Result<PasswordSet, Error> {
         let mut there = cx.cluster().await?.describe_scram_users(Some(std::slice::from_ref(&self.user))).await?;
         let Some(before) = there.remove(&self.user) else {
             let remedy = "Run `millrace user list` to see the users.";
             return Err(Error::failed(format!("user {} does not exist", self.user), remedy));
         };
-        settle(cx, self.user, self.how, before, (self.only, "changed")).await
+        settle(cx, self.user, self.options, before, (self.only, "changed")).await
     }
 }
 
 async fn settle(
     cx: &mut Cx,
     name: String,
-    how: How,
+    options: PasswordOptions,
     before: ScramCredentials,
     (only, done): (DryRun, &'static str),
-) -> Result<Settled, Error> {
-    let mechanisms = match (how.mechanism.is_empty(), before.is_empty()) {
-        (false, _) => how.mechanism,
+) -> Result<PasswordSet, Error> {
+    let mechanisms = match (options.mechanism.is_empty(), before.is_empty()) {
+        (false, _) => options.mechanism,
         (true, false) => before.keys().copied().collect(),
         (true, true) => ScramMechanism::ALL.to_vec(),
     };
     let iterations =
-        |one: &ScramMechanism| how.iterations.or_else(|| before.get(one).copied()).unwrap_or(MIN_ITERATIONS);
+        |one: &ScramMechanism| options.iterations.or_else(|| before.get(one).copied()).unwrap_or(MIN_ITERATIONS);
     let credentials: ScramCredentials = mechanisms.iter().map(|one| (*one, iterations(one))).collect();
     if !only.dry_run {
-        let password = password(how.password_file.as_deref(), &name)?;
+        let password = password(options.password_file.as_deref(), &name)?;
         cx.cluster().await?.set_scram_password(&name, &credentials, &password).await?;
     }
-    Ok(Settled { user: Listed::new(name, &credentials), dry_run: only.dry_run, done })
+    Ok(PasswordSet { user: Listed::new(name, &credentials), dry_run: only.dry_run, done })
 }
 
 /// Reads the password from the file, the terminal or standard input.
@@ -193,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_is_the_first_line_with_all_its_blanks() {
+    fn a_password_is_the_first_line_including_spaces() {
         assert_eq!(line(" wonder land \r\nnext\n".as_bytes()).unwrap(), " wonder land ");
         assert_eq!(line("alone".as_bytes()).unwrap(), "alone");
         assert_eq!(line("\u{feff}marked\r\n".as_bytes()).unwrap(), "marked");

@@ -133,7 +133,7 @@ fn clock_skew_of_a_broker_is_reported() -> anyhow::Result<()> {
     let other = cluster.ids().into_iter().find(|id| *id != active).unwrap();
     cluster.set_clock(other, -60)?;
     let found = findings(home.path(), &address);
-    assert_finding(&found, "warning", &format!("the clock of broker {other} is 60 s behind the one here"));
+    assert_finding(&found, "warning", &format!("the clock of broker {other} is 60 s behind the local clock"));
     Ok(())
 }
 

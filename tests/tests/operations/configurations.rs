@@ -40,7 +40,7 @@ fn a_revision_is_rolled_out_and_back_under_load() -> anyhow::Result<()> {
     let made = cli_json(&cluster, &[&["configuration", "create", "small"][..], &settings].concat())?;
     assert_eq!(made["need_restart"], serde_json::json!(["num.partitions"]));
     let plan = millrace(&cluster, &["configuration", "apply", "small", "--dry-run"])?;
-    assert!(plan.contains("brokers 1,2,3 restart, one after the other"), "{plan}");
+    assert!(plan.contains("brokers 1,2,3 restart, one at a time"), "{plan}");
     let refused = millrace(&cluster, &["configuration", "apply", "small"]).unwrap_err().to_string();
     assert!(refused.contains("retention.ms becomes 10800000") && refused.contains("--yes"), "{refused}");
     assert_eq!(millrace(&cluster, &["configuration", "apply", "small", "--yes"])?, "small:1 is in force\n");

@@ -72,7 +72,7 @@ fn add_controller_promotes_an_observer_to_voter() -> anyhow::Result<()> {
     let new = NEW.to_string();
     let add = ["cluster", "add-controller", &new, "--address", &address];
     let refused = millrace(&cluster, &add).unwrap_err().to_string();
-    assert!(refused.contains("controller 104 does not follow the quorum"), "{refused}");
+    assert!(refused.contains("controller 104 is not an observer of the quorum"), "{refused}");
     cluster.spawn(NEW)?;
     cluster.wait("an observer", TIMEOUT, |cluster| {
         let described = millrace(cluster, &["cluster", "describe"])?;
