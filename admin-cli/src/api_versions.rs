@@ -1,8 +1,8 @@
 //! `millrace api-versions`.
 
 use clap::Args;
+use millrace_wire::extensions;
 use millrace_wire::kp::messages::ApiKey;
-use millrace_wire::own;
 use serde::Serialize;
 
 use crate::command::{Cx, Example, Subcommand, example};
@@ -47,7 +47,7 @@ impl Subcommand for ApiVersions {
             name: ApiKey::try_from(key)
                 .ok()
                 .map(|api| format!("{api:?}"))
-                .or_else(|| own::name(key).map(str::to_owned)),
+                .or_else(|| extensions::name(key).map(str::to_owned)),
             min_version,
             max_version,
         };

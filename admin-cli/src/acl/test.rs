@@ -8,7 +8,7 @@ use millrace_client::Client;
 use millrace_client::admin::acls::ALL_ACLS;
 use millrace_metadata::acl::{self, Acl, AclFilter, Operation, PatternFilter};
 use millrace_metadata::{ConfigResource, ErrorCode, ResourceKind};
-use millrace_security::{Authorizer, Grounds, Policy, Principal, Subject};
+use millrace_security::{Authorizer, AuthorizerConfig, Decision, Principal, Subject};
 use serde::Serialize;
 
 use super::binding::{Resource, Rule, operation, principal, snake};
@@ -161,29 +161,29 @@ impl Subcommand for Test {
 }
 
 /// The reason as it appears in the output.
-fn explanation(grounds: Grounds<'_>) -> (&'static str, Option<Rule>) {
+fn explanation(grounds: Decision<'_>) -> (&'static str, Option<Rule>) {
     match grounds {
-        Grounds::Unguarded => ("no_authorizer", None),
-        Grounds::SuperUser => ("super_user", None),
-        Grounds::Open => ("open_resource", None),
-        Grounds::Allowed(acl) | Grounds::Denied(acl) => ("rule", Some(acl.into())),
-        Grounds::NotAllowed => ("no_rule_allows", None),
-        Grounds::Uncovered => ("no_rule_covers", None),
+        Decision::Unguarded => ("no_authorizer", None),
+        Decision::SuperUser => ("super_user", None),
+        Decision::Open => ("open_resource", None),
+        Decision::Allowed(acl) | Decision::Denied(acl) => ("rule", Some(acl.into())),
+        Decision::NotAllowed => ("no_rule_allows", None),
+        Decision::Uncovered => ("no_rule_covers", None),
         // Access keys exist only inside a broker, and the deny-all authorizer only in its tests.
-        Grounds::Policy(_) | Grounds::NoKey | Grounds::NoPolicy | Grounds::Nobody => ("policy", None),
+        Decision::Policy(_) | Decision::NoKey | Decision::NoPolicy | Decision::Nobody => ("policy", None),
     }
 }
 
 /// Fetches the policy that applies without a matching ACL, and the names of unreported settings. Apache Kafka only
 /// reports that these settings are set, because only the authorizer defines them.
-async fn policy(client: &Client) -> Result<(Policy, Vec<&'static str>), Error> {
+async fn policy(client: &Client) -> Result<(AuthorizerConfig, Vec<&'static str>), Error> {
     let id = client.brokers().await?;
     let id = id.first().map_or_else(String::new, |broker| broker.id.to_string());
     let broker = ConfigResource::new(ResourceKind::Broker, id);
     let explanation = match settings(client, &broker, &[SUPER_USERS.to_owned(), OPEN.to_owned()]).await {
         Ok(explanation) => explanation,
         // The user may be allowed to describe ACLs but not configs.
-        Err(Error::Refused { .. }) => return Ok((Policy::default(), vec![SUPER_USERS, OPEN])),
+        Err(Error::Refused { .. }) => return Ok((AuthorizerConfig::default(), vec![SUPER_USERS, OPEN])),
         Err(error) => return Err(error),
     };
     let find = |key: &str| explanation.iter().find(|setting: &&Setting| setting.key == key);
@@ -191,6 +191,7 @@ async fn policy(client: &Client) -> Result<(Policy, Vec<&'static str>), Error> {
     let value = |key| find(key).and_then(known).unwrap_or_default();
     let hidden =
         [SUPER_USERS, OPEN].into_iter().filter(|key| find(key).is_some_and(|setting| known(setting).is_none()));
-    let policy = Policy::new(&value(SUPER_USERS), value(OPEN) == "true").map_err(|why| Error::failed(why, ""))?;
+    let policy =
+        AuthorizerConfig::new(&value(SUPER_USERS), value(OPEN) == "true").map_err(|why| Error::failed(why, ""))?;
     Ok((policy, hidden.collect()))
 }

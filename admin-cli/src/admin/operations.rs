@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use indicatif::HumanDuration;
 use millrace_client::Client;
-use millrace_wire::own::{
+use millrace_wire::extensions::{
     AlterOperationsRequest, DescribeOperationsRequest, DescribeOperationsResponse, OperationDescription, OperationStep,
     PartitionPlacement, operation_action,
 };

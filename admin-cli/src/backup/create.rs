@@ -9,7 +9,7 @@ use clap::Args;
 use futures::future::join_all;
 use indicatif::BinaryBytes;
 use millrace_client::{Broker, BrokerClient};
-use millrace_wire::own::{BackupFile, BackupRequest, BackupResponse, backup_action};
+use millrace_wire::extensions::{BackupFile, BackupRequest, BackupResponse, backup_action};
 use serde::Serialize;
 
 use super::manifest::{self, Entry, FORMAT, METADATA, Manifest, broker_dir, io_error};

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use millrace_client::Client;
-use millrace_wire::own::{AlterOperationsRequest, operation_action};
+use millrace_wire::extensions::{AlterOperationsRequest, operation_action};
 use serde::Serialize;
 
 use crate::admin::operations::unknown;

@@ -1,7 +1,7 @@
 //! `millrace broker undrain`.
 
 use clap::Args;
-use millrace_wire::own::{AlterOperationsRequest, operation_action};
+use millrace_wire::extensions::{AlterOperationsRequest, operation_action};
 use serde::Serialize;
 
 use crate::admin::balance::Goal;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 use millrace_client::Client;
 use millrace_metadata::config::topic;
-use millrace_wire::own::{AlterOperationsRequest, operation_action};
+use millrace_wire::extensions::{AlterOperationsRequest, operation_action};
 use serde::Serialize;
 
 use super::difference::{Difference, differences, settings};

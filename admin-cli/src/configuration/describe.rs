@@ -1,7 +1,7 @@
 //! `millrace configuration describe`.
 
 use clap::Args;
-use millrace_wire::own::{BrokerRevision, ConfigurationRevision};
+use millrace_wire::extensions::{BrokerRevision, ConfigurationRevision};
 use serde::Serialize;
 
 use super::{RevisionRef, chosen, describe};

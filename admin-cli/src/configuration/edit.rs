@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use millrace_client::Client;
 use millrace_metadata::config::{properties, revision as settings};
-use millrace_wire::own::{AlterConfigurationsRequest, configuration_action};
+use millrace_wire::extensions::{AlterConfigurationsRequest, configuration_action};
 use serde::Serialize;
 
 use super::{RevisionRef, difference, revision};

@@ -11,7 +11,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use millrace_client::Client;
-use millrace_wire::own::{
+use millrace_wire::extensions::{
     Configuration as Told, ConfigurationRevision, DescribeConfigurationsRequest, DescribeConfigurationsResponse,
 };
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use millrace_client::tls::secure;
 use millrace_client::{Broker, BrokerClient, Client};
 use millrace_metadata::ErrorCode;
-use millrace_security::tls::Glance;
+use millrace_security::tls::CertificateProbe;
 use millrace_wire::kp::messages::describe_configs_request::DescribeConfigsResource;
 use millrace_wire::kp::messages::{DescribeConfigsRequest, MetadataRequest};
 use millrace_wire::kp::protocol::StrBytes;
@@ -156,7 +156,7 @@ async fn probe_listener(listener: &Listener) -> Result<Option<i64>, String> {
 
 /// The expiry, in epoch seconds, of the certificate at `host:port`, whoever signed it. Disconnects after the handshake.
 async fn peer_certificate_expiry(address: &str, stream: TcpStream) -> Option<i64> {
-    let (glance, tls) = Glance::new().ok()?;
+    let (glance, tls) = CertificateProbe::new().ok()?;
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     // The server may have sent it before the handshake failed for lack of a client certificate.
     drop(timeout(PROBE_TIMEOUT, secure(&tls, host, stream)).await);

@@ -1,7 +1,7 @@
 //! Options and logic shared by subcommands that submit an operation.
 
 use clap::Args;
-use millrace_wire::own::AlterOperationsRequest;
+use millrace_wire::extensions::AlterOperationsRequest;
 
 use crate::admin::operation_progress::follow;
 use crate::admin::operations::{Operation, alter, operations};

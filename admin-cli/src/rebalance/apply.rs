@@ -2,7 +2,7 @@
 
 use clap::Args;
 use millrace_metadata::limits::REBALANCED_MAX;
-use millrace_wire::own::{AlterOperationsRequest, PartitionPlacement, operation_action};
+use millrace_wire::extensions::{AlterOperationsRequest, PartitionPlacement, operation_action};
 
 use super::plan::{ClusterSnapshot, Plan, RebalanceOptions, ThrottleOptions, UNEVEN, in_operations};
 use crate::admin::elections::prefer;

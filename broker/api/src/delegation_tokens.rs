@@ -51,8 +51,7 @@ impl Cx {
     pub async fn change_token(&self, action: TokenAction) -> Result<DelegationToken, ApiError> {
         self.require_tokens()?;
         let requester = self.conn.principal().to_string();
-        match self.broker.submit_and_apply(Command::DelegationToken(TokenCommand { requester, action: action })).await?
-        {
+        match self.broker.submit_and_apply(Command::DelegationToken(TokenCommand { requester, action })).await? {
             Reply::DelegationToken(result) => result,
             _ => Err(ErrorCode::UnknownServerError.into()),
         }

@@ -54,7 +54,12 @@ pub fn records() -> Vec<Record> {
     };
     let apply = OperationKind::Apply { to: Some(revision(3)) };
     let (bytes_per_second, held) = (4, vec!["t".to_owned()]);
-    let drain = |holder| OperationKind::Drain { location: holder, path: "/d".into(), bytes_per_second, throttled_topics: held.clone() };
+    let drain = |holder| OperationKind::Drain {
+        location: holder,
+        path: "/d".into(),
+        bytes_per_second,
+        throttled_topics: held.clone(),
+    };
     let drains = HOLDERS.map(|holder| operation(OperationState::Done, drain(holder)));
     let operations = OperationState::ALL.map(|state| operation(state, apply.clone())).into_iter();
     let rebalance = OperationKind::Rebalance { partitions: 4, left: placements().into(), pace: PACE };

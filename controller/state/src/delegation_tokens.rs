@@ -14,7 +14,7 @@ use crate::{Cx, Draft};
 
 pub(crate) fn decide(draft: &mut Draft, command: &TokenCommand, cx: &mut Cx<'_>) -> Result<DelegationToken, ApiError> {
     require_delegation_tokens(draft.image())?;
-    let TokenCommand { requester, action: action } = command;
+    let TokenCommand { requester, action } = command;
     let now_ms = cx.wall_ms;
     match action {
         TokenAction::Create { owner, renewers, max_lifetime_ms } => {

@@ -84,7 +84,10 @@ fn a_killed_copy_resumes_and_copies_each_record_once() -> anyhow::Result<()> {
     let gone = refusal(copying)?;
     run("millrace topic create u --partitions 5");
     let another = refusal(copying)?;
-    assert!([&gone, &another].iter().all(|why| why.contains("t-u.offsets belongs to an earlier topic")), "{gone}{another}");
+    assert!(
+        [&gone, &another].iter().all(|why| why.contains("t-u.offsets belongs to an earlier topic")),
+        "{gone}{another}"
+    );
     broker.stop().map(|_| ())
 }
 

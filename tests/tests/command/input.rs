@@ -51,7 +51,7 @@ fn an_unresponsive_bootstrap_server_does_not_block_the_next() -> anyhow::Result<
     let hangs = TcpListener::bind("127.0.0.1:0")?;
     let silent = hangs.local_addr()?;
     assert_eq!(fixture.run(&format!("timeout 60 millrace topic list -o name --timeout 3600 -b {silent},$B")), "t\n");
-    fixture.assert_fails(&format!("millrace topic list --timeout 2 -b {silent}"), 3, "no answer within 2s");
+    fixture.assert_fails(&format!("millrace topic list --timeout 2 -b {silent}"), 3, "no response within 2s");
     fixture.broker.stop().map(drop)
 }
 

@@ -278,7 +278,7 @@ impl PartitionMap {
 
 impl Row {
     fn target(&self, slot: u32, topic: u32) -> Target {
-        Target { slot, topic, partition: self.partition, wanted: self.request }
+        Target { slot, topic, partition: self.partition, request: self.wanted }
     }
 }
 

@@ -57,14 +57,14 @@ pub struct Lifecycle {
     pub replicas: Arc<ReplicaManager>,
     pub config: Arc<LiveConfig>,
     pub full: FullDirs,
-    pub served: watch::Receiver<u64>,
+    pub applied_index: watch::Receiver<u64>,
     pub registration: BrokerRegistration,
     pub timing: Timing,
     pub epoch: watch::Sender<i64>,
     pub state: watch::Sender<BrokerState>,
     /// When the active controller last responded.
     pub last_response: watch::Sender<Instant>,
-    pub agreed: watch::Sender<LeaderLease>,
+    pub lease: watch::Sender<LeaderLease>,
     /// Whether controlled shutdown was requested.
     pub shutting_down: watch::Receiver<bool>,
 }
@@ -152,7 +152,7 @@ impl Lifecycle {
         loop {
             if let Ok(session) = self.controller.open_heartbeat_session().await {
                 let stale = self.send_heartbeats(session).await;
-                self.agreed.send_modify(|agreed| agreed.connected = false);
+                self.lease.send_modify(|lease| lease.connected = false);
                 if stale {
                     self.register_again().await;
                 }
@@ -176,10 +176,10 @@ impl Lifecycle {
         loop {
             let at = Instant::now();
             match session.send(self.heartbeat()).await {
-                Ok(HeartbeatResponse { state, committed_index: agreed }) => {
+                Ok(HeartbeatResponse { state, committed_index: lease }) => {
                     self.last_response.send_replace(Instant::now());
-                    if let Some(index) = agreed {
-                        self.agreed.send_replace(LeaderLease { at, index, connected: true });
+                    if let Some(index) = lease {
+                        self.lease.send_replace(LeaderLease { at, index, connected: true });
                     }
                     self.update_state(state);
                 }
@@ -230,7 +230,7 @@ impl Lifecycle {
         Heartbeat {
             broker: self.node_id(),
             broker_epoch: *self.epoch.borrow(),
-            applied: *self.served.borrow(),
+            applied: *self.applied_index.borrow(),
             want_fence: false,
             want_shutdown: *self.shutting_down.borrow(),
             offline_dirs: self.dirs(LogDir::is_offline),
@@ -260,7 +260,7 @@ fn registration_error(node_id: NodeId, error: &ApiError) -> StartError {
 
 impl LifecycleHandle {
     /// Waits until the broker is unfenced and has applied the current metadata.
-    pub async fn wait_until_active(&mut self, controller: &ControllerLink, served: &watch::Receiver<u64>) {
+    pub async fn wait_until_active(&mut self, controller: &ControllerLink, applied_index: &watch::Receiver<u64>) {
         let mut last_logged = Instant::now();
         while *self.state.borrow_and_update() != BrokerState::Active {
             // The sender lives in a task that is dropped with the broker.
@@ -269,12 +269,16 @@ impl LifecycleHandle {
             }
             if last_logged.elapsed() >= LOG_INTERVAL {
                 last_logged = Instant::now();
-                let (served, agreed) = (*served.borrow(), controller.images().borrow().index);
-                tracing::info!(served, agreed, "waiting for the active controller to unfence this broker");
+                let (applied_index, lease) = (*applied_index.borrow(), controller.images().borrow().index);
+                tracing::info!(
+                    applied_index,
+                    committed_index = lease,
+                    "waiting for the active controller to unfence this broker"
+                );
             }
         }
         let index = controller.images().borrow().index;
-        drop(served.clone().wait_for(|served| *served >= index).await);
+        drop(applied_index.clone().wait_for(|applied_index| *applied_index >= index).await);
     }
 
     /// Requests controlled shutdown and waits until it completes or times out.

@@ -24,7 +24,7 @@ pub struct MetadataApplier {
     pub replicas: Arc<ReplicaManager>,
     pub groups: GroupCoordinator,
     pub images: watch::Sender<Arc<Image>>,
-    pub served: watch::Sender<u64>,
+    pub applied_index: watch::Sender<u64>,
 }
 
 impl MetadataApplier {
@@ -62,7 +62,7 @@ impl MetadataApplier {
         }
         self.update_group_leadership(&before, &image);
         self.images.send_replace(image.clone());
-        self.served.send_replace(image.index);
+        self.applied_index.send_replace(image.index);
     }
 
     /// Loads and unloads group shards to match the leadership of the offsets topic. Leadership comes from the replicas,

@@ -248,7 +248,7 @@ async fn serve(
     let groups = start_groups(&base);
     replication::configure(&base.replicas, &config);
     let (images, images_rx) = watch::channel(Arc::new(Image::default()));
-    let (served, served_rx) = watch::channel(0);
+    let (applied_index, applied_rx) = watch::channel(0);
     let applier = MetadataApplier {
         config: base.live.clone(),
         authorizer: base.authorizer.clone(),
@@ -258,15 +258,15 @@ async fn serve(
         replicas: base.replicas.clone(),
         groups: groups.clone(),
         images,
-        served,
+        applied_index,
     };
-    let agreed = LeaderLease::channel();
-    let metadata = Metadata { images: images_rx, served: served_rx.clone(), agreed: agreed.subscribe() };
+    let lease = LeaderLease::channel();
+    let metadata = Metadata { images: images_rx, applied_index: applied_rx.clone(), lease: lease.subscribe() };
     let registration = options::registration(&config, base.replicas.dirs(), &bound, recorder.incarnation);
-    let (lifecycle, mut handle) = lifecycle(&base, registration, (served_rx.clone(), agreed));
+    let (lifecycle, mut handle) = lifecycle(&base, registration, (applied_rx.clone(), lease));
     within(base.deadline, lifecycle.register(!base.clean)).await?;
     let mut tasks = Tasks(vec![tokio::spawn(applier.run(base.controller.images())), tokio::spawn(lifecycle.run())]);
-    handle.wait_until_active(&base.controller, &served_rx).await;
+    handle.wait_until_active(&base.controller, &applied_rx).await;
     if let Some(topics) = flush::topics_with_ignored_settings(config.flush_policy, &metadata.images.borrow()) {
         tracing::warn!("flush.messages and flush.ms of {topics} have no effect, as flush.policy is os");
     }
@@ -292,7 +292,7 @@ async fn serve(
         tracer: broker.tracer.clone(),
     };
     tasks.0.push(tokio::spawn(export.run()));
-    let metadata = (base.controller.images(), served_rx);
+    let metadata = (base.controller.images(), applied_rx);
     http.readiness()
         .begin(BrokerReadiness::of((config.node_id, &handle), metadata, groups.clone()).check(broker.storage.clone()));
     let (restart, restarting) = watch::channel(false);
@@ -314,7 +314,7 @@ fn storage_tasks(broker: &Arc<Broker>, data: &DataDirs) -> Vec<JoinHandle<()>> {
 fn lifecycle(
     base: &Components,
     registration: BrokerRegistration,
-    (served, agreed): (watch::Receiver<u64>, watch::Sender<LeaderLease>),
+    (applied_index, lease): (watch::Receiver<u64>, watch::Sender<LeaderLease>),
 ) -> (Lifecycle, LifecycleHandle) {
     let (epoch, epoch_rx) = watch::channel(-1);
     let (state, state_rx) = watch::channel(BrokerState::Fenced);
@@ -328,13 +328,13 @@ fn lifecycle(
         replicas: base.replicas.clone(),
         config: base.live.clone(),
         full: FullDirs::default(),
-        served,
+        applied_index,
         registration,
         timing,
         epoch,
         state,
         last_response,
-        agreed,
+        lease,
         shutting_down,
     };
     (lifecycle, LifecycleHandle { epoch: epoch_rx, state: state_rx, last_response: last_response_rx, shut_down })
@@ -356,8 +356,8 @@ fn start_groups(base: &Components) -> GroupCoordinator {
 /// The handlers' view of the metadata.
 struct Metadata {
     images: watch::Receiver<Arc<Image>>,
-    served: watch::Receiver<u64>,
-    agreed: watch::Receiver<LeaderLease>,
+    applied_index: watch::Receiver<u64>,
+    lease: watch::Receiver<LeaderLease>,
 }
 
 fn half_of_the_cores() -> usize {
@@ -381,8 +381,8 @@ fn assemble(
         epoch,
         controller: base.controller.clone(),
         images: metadata.images,
-        applied_index: metadata.served,
-        lease: metadata.agreed,
+        applied_index: metadata.applied_index,
+        lease: metadata.lease,
         replicas: base.replicas.clone(),
         groups,
         sessions: FetchSessions::new(config.fetch_session_slots, rand::random()),

@@ -35,7 +35,7 @@ pub(super) fn revise(properties: &str) -> Command {
 }
 
 pub(super) fn command_for(action: OperationAction) -> Command {
-    let command = OperationCommand { requester: "User:alice".to_owned(), action: action, paused: false };
+    let command = OperationCommand { requester: "User:alice".to_owned(), action, paused: false };
     Command::Operation { command, validate_only: false }
 }
 
@@ -303,7 +303,7 @@ fn repairing_rebalance_overtakes_a_rollout() {
 fn paused_operation_starts_on_resume() {
     let mut cluster = configured();
     let action = OperationAction::Apply(id(1));
-    let command = OperationCommand { requester: "User:alice".to_owned(), action: action, paused: true };
+    let command = OperationCommand { requester: "User:alice".to_owned(), action, paused: true };
     let Reply::Operation(Ok(operation)) = cluster.run(&Command::Operation { command, validate_only: false }) else {
         panic!("the operation was rejected")
     };

@@ -12,7 +12,7 @@ const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
 
 pub(super) fn command_for(requester: &str, action: TokenAction) -> Command {
-    Command::DelegationToken(TokenCommand { requester: requester.to_owned(), action: action })
+    Command::DelegationToken(TokenCommand { requester: requester.to_owned(), action })
 }
 
 pub(super) fn new(owner: &str, max_lifetime_ms: i64) -> TokenAction {
