@@ -11,11 +11,11 @@ mod seeds;
 
 use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
-use millrace_log::batch::HeaderFields;
-use millrace_log::compress::compress;
-use millrace_log::record::{Record, put_record};
-use millrace_log::{Compression, Origin, ValidateSpec, validate};
+use millrace_log::{Origin, ValidateSpec, validate};
 use millrace_metadata::config::TopicConfig;
+use millrace_records::compression::compress;
+use millrace_records::record::{Record, put_record};
+use millrace_records::{BatchHeader, Compression};
 
 /// Size of a batch header.
 const HEADER: usize = 61;
@@ -33,8 +33,8 @@ fn seed_corpus() {
         [Compression::None, Compression::Gzip(-1), Compression::Snappy, Compression::Lz4(9), Compression::Zstd(3)];
     seeds::write(codecs.into_iter().flat_map(|codec| {
         let payload = compress(codec, &records).expect("in-memory compression succeeds");
-        let fields = HeaderFields { attributes: i16::from(codec.id()), ..HeaderFields::plain(3, NOW_MS) };
-        let batch = fields.batch(&payload);
+        let fields = BatchHeader { attributes: i16::from(codec.id()), ..BatchHeader::new(3, NOW_MS) };
+        let batch = fields.encode(&payload);
         [0, 1].map(|repair| [&[repair][..], &batch].concat())
     }));
 }

@@ -39,11 +39,11 @@ static CONFIG: LazyLock<Arc<SaslConfig>> = LazyLock::new(|| {
         let credential = credential(mechanism, &salted, b"salt", 4096);
         users.set(&ScramUser { name: "alice".to_owned(), mechanism, credential });
     }
-    scram.follow(&users);
+    scram.update(&users);
     let tokens = JwtValidator {
         keys: Some(KeySet::read(KEYS).expect("valid keys")),
         issuer: None,
-        audiences: Vec::new(),
+        audiences: vec!["kafka".to_owned()],
         user_claim: "sub".to_owned(),
         skew: Duration::ZERO,
     };
