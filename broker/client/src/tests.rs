@@ -154,6 +154,14 @@ async fn without_idempotence_a_lost_response_is_not_retried() {
 }
 
 #[tokio::test]
+async fn a_response_without_the_partition_is_no_acknowledgement() {
+    let (_, client, mut calls) = Cluster::start().await;
+    let task = produce(&client, Acks::Leader, &[(1, 1)]);
+    expect_batch(&mut calls, (-1, -1, 1)).await.respond(&ProduceResponse::default());
+    assert!(matches!(task.await.unwrap()[..], [Err(Error::MissingEntry(_))]));
+}
+
+#[tokio::test]
 async fn consumer_futures_are_send() {
     fn assert_send(_: impl Send) {}
     let (_, client, _calls) = Cluster::start().await;

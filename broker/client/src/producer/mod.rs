@@ -213,7 +213,7 @@ impl Producer {
                 }
             }
         }
-        Ok(retriable.filter(|_| !batches.is_empty()))
+        if batches.is_empty() { Ok(None) } else { retriable.map(Some).ok_or(Error::MissingEntry("partition")) }
     }
 
     fn can_retry(&self, code: ErrorCode) -> bool {
