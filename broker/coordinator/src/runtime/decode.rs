@@ -43,7 +43,7 @@ pub fn decode(bytes: Bytes, mut each: impl FnMut(i64, Entry)) -> Result<Option<i
 
 #[cfg(test)]
 mod tests {
-    use millrace_records::{BatchBuilder, BatchHeader};
+    use millrace_records::{BatchBuilder, BatchHeader, Compression};
     use proptest::collection::vec;
     use proptest::option;
     use proptest::prelude::*;
@@ -53,7 +53,11 @@ mod tests {
     proptest! {
         #[test]
         fn built_batches_round_trip(
-            records in vec((vec(any::<u8>(), 0..40), option::of(vec(any::<u8>(), 0..300)), 0i64..100_000), 1..30)
+            records in vec((vec(any::<u8>(), 0..40), option::of(vec(any::<u8>(), 0..300)), 0i64..100_000), 1..30),
+            // The log compresses batches if the topic's `compression.type` was changed.
+            codec in proptest::sample::select(
+                &[Compression::None, Compression::Gzip(-1), Compression::Snappy, Compression::Lz4(9), Compression::Zstd(3)][..]
+            ),
         ) {
             let mut builder = BatchBuilder::new();
             let mut expected = Vec::new();
@@ -62,7 +66,7 @@ mod tests {
                 let (key, value) = (Some(key.into()), value.map(Bytes::from));
                 expected.push(ReplayRecord { offset, key, value, transactional_producer: None });
             }
-            let bytes = builder.finish().freeze();
+            let bytes = builder.finish_compressed(codec).unwrap().freeze();
             prop_assert!(decode(bytes.slice(..bytes.len() - 1), |_, _| ()).is_err());
             let mut decoded = Vec::new();
             let next = decode(bytes, |_, entry| if let Entry::Record(record) = entry { decoded.push(record) });

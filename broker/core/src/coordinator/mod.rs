@@ -1,6 +1,5 @@
 //! Stores the group coordinator's records in `__consumer_offsets`.
 
-mod decompress;
 mod offsets_log;
 pub mod offsets_topic;
 

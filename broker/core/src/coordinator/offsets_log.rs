@@ -13,7 +13,6 @@ use millrace_replica::{
     PartitionError, ReadError, Reader, ReplicaManager,
 };
 
-use super::decompress::decompress_batches;
 use crate::clock::Clock;
 
 /// After this timeout the outcome of an append is unknown and the coordinator reloads its groups. An unresponsive
@@ -80,15 +79,7 @@ impl CoordinatorLog for OffsetsPartitions {
             current_leader_epoch: ANY_EPOCH,
             last_fetched_epoch: ANY_EPOCH,
         };
-        async move {
-            let data = partition.read(spec).await.map_err(|error| read_error(&error))?;
-            let mut batches = Vec::with_capacity(data.batches.len());
-            for records in data.batches {
-                decompress_batches(records, &mut batches)?;
-            }
-            Ok(batches)
-        }
-        .boxed()
+        async move { Ok(partition.read(spec).await.map_err(|error| read_error(&error))?.batches) }.boxed()
     }
 
     fn bounds(&self, partition: i32) -> Result<Bounds, LogError> {
