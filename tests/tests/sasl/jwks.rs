@@ -122,3 +122,34 @@ fn the_broker_does_not_start_without_keys() -> anyhow::Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn a_token_with_an_audience_is_rejected_unless_one_is_expected() -> anyhow::Result<()> {
+    const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
+    let signer = Signer::new("a");
+    let server = Server::start(free_port()?, None, Reply::Keys(keys(&[&signer])))?;
+    let url = format!("http://127.0.0.1:{}/keys", server.port);
+    for (settings, expected) in [(&[][..], [true, false, false]), (&[(AUDIENCE, "kafka")], [false, true, false])] {
+        let (spec, port) = jwks_spec(&url, settings)?;
+        let broker = Broker::start(&spec)?;
+        for (token, expected) in
+            [signer.token(), signer.token_for("kafka"), signer.token_for("payroll")].iter().zip(expected)
+        {
+            assert_eq!(authenticates(port, token)?, expected, "{settings:?} {token}");
+        }
+        broker.stop()?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_key_that_is_only_for_encryption_verifies_no_token() -> anyhow::Result<()> {
+    let (encrypting, signing) = (Signer::new("a"), Signer::new("b"));
+    let jwks = keys(&[&encrypting, &signing]).replacen(r#""use":"sig""#, r#""key_ops":["encrypt"]"#, 1);
+    let server = Server::start(free_port()?, None, Reply::Keys(jwks))?;
+    let (spec, port) = jwks_spec(&format!("http://127.0.0.1:{}/keys", server.port), &[])?;
+    let broker = Broker::start(&spec)?;
+    assert!(authenticates(port, &signing.token())?);
+    assert!(!authenticates(port, &encrypting.token())?);
+    broker.stop().map(drop)
+}

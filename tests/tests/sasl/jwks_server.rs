@@ -135,9 +135,17 @@ impl Signer {
 
     /// A token for alice whose header claims the key `id`.
     pub fn token_as(&self, id: &str) -> String {
+        self.sign(id, "")
+    }
+
+    pub fn token_for(&self, audience: &str) -> String {
+        self.sign(self.id, &format!(r#","aud":"{audience}""#))
+    }
+
+    fn sign(&self, id: &str, more_claims: &str) -> String {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or(Duration::ZERO).as_secs();
         let header = URL_SAFE_NO_PAD.encode(format!(r#"{{"alg":"ES256","kid":"{id}"}}"#));
-        let claims = format!(r#"{{"sub":"alice","iat":{now},"exp":{}}}"#, now + 3600);
+        let claims = format!(r#"{{"sub":"alice","iat":{now},"exp":{}{more_claims}}}"#, now + 3600);
         let signed = format!("{header}.{}", URL_SAFE_NO_PAD.encode(claims));
         let signature = self.key.sign(&SystemRandom::new(), signed.as_bytes()).unwrap();
         format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))

@@ -235,6 +235,21 @@ fn removing_the_key_that_has_the_policy_grants_nothing() -> anyhow::Result<()> {
 }
 
 #[test]
+fn a_policy_with_a_malformed_action_or_resource_stops_the_start() -> anyhow::Result<()> {
+    for (valid, malformed) in [("kafka-cluster:WriteData\"", "WriteData\""), ("arn:aws:kafka:*:*:cluster", "cluster")] {
+        let (spec, _) = spec()?;
+        let keys = spec.dir.path().join("keys.json");
+        write_keys(&keys, &[(BOB, "bob", Some(&BOBS_POLICY.replace(valid, malformed)))])?;
+        let spec = spec.set("sasl.enabled.mechanisms", "AWS_MSK_IAM");
+        let mut broker = Broker::spawn(&spec.set("sasl.aws.msk.iam.keys.location", &keys.display().to_string()))?;
+        assert!(!broker.wait_exit(TIMEOUT)?.success());
+        let log = broker.log_text();
+        assert!(log.contains("keys.json") && log.contains(malformed.trim_end_matches('"')), "{log}");
+    }
+    Ok(())
+}
+
+#[test]
 fn a_connection_closes_when_its_key_or_connect_permission_is_revoked() -> anyhow::Result<()> {
     let cluster = start(&[])?;
     let no_connect = BOBS_POLICY.replace("\"kafka-cluster:Connect\", ", "");

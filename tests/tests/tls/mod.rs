@@ -81,6 +81,22 @@ fn client_certificates_determine_the_principal() {
 }
 
 #[test]
+fn a_number_sign_in_a_distinguished_name_is_escaped_as_in_kafka() {
+    let (spec, [.., required], authority) = secured();
+    let spec = spec
+        .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .set("super.users", r"User:CN=team\#1,O=tests;User:CN=team#2,O=tests");
+    let broker = Broker::start(&spec).unwrap();
+    let [escaped, unescaped] = ["team#1", "team#2"].map(|name| authority.issue(name));
+    let client =
+        |certificate| Client { port: required, ca_file: &authority.file, certificate: Some(certificate), user: None };
+    client(&escaped).write("t", "hello").unwrap();
+    let error = client(&unescaped).write("t", "no").unwrap_err();
+    assert!(error.contains("authoriz"), "{error}");
+    broker.stop().unwrap();
+}
+
+#[test]
 fn a_listener_prefix_applies_in_any_case() {
     let (spec, [none, ..], authority) = secured();
     let broker = Broker::start(&spec.set("listener.name.NONE.ssl.client.auth", "required")).unwrap();
