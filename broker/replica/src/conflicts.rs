@@ -26,19 +26,28 @@ pub struct Conflict {
 }
 
 #[derive(Default)]
-pub(crate) struct Conflicts(Mutex<BTreeMap<PartitionKey, Conflict>>);
+pub(crate) struct Conflicts {
+    current: Mutex<BTreeMap<PartitionKey, Conflict>>,
+    /// Recorded since the last [`Conflicts::take_new`], including those that a leader change has cleared.
+    new: Mutex<BTreeMap<PartitionKey, Side>>,
+}
 
 impl Conflicts {
     pub(crate) fn record(&self, partition: PartitionKey, leader_epoch: i32, side: Side, offsets: Range<i64>) {
-        self.0.lock().insert(partition, Conflict { partition, leader_epoch, side, offsets });
+        self.current.lock().insert(partition, Conflict { partition, leader_epoch, side, offsets });
+        self.new.lock().insert(partition, side);
     }
 
     pub(crate) fn list(&self) -> Vec<Conflict> {
-        self.0.lock().values().cloned().collect()
+        self.current.lock().values().cloned().collect()
+    }
+
+    pub(crate) fn take_new(&self) -> BTreeMap<PartitionKey, Side> {
+        std::mem::take(&mut self.new.lock())
     }
 
     /// Clears the conflict when the leader changes or the replica closes.
     pub(crate) fn resolve(&self, partition: &PartitionKey) {
-        self.0.lock().remove(partition);
+        self.current.lock().remove(partition);
     }
 }

@@ -11,7 +11,7 @@ use millrace_metadata::{DirId, Image, NodeId, PartitionImage, ResourceKind, Topi
 use millrace_store::StoreError;
 use parking_lot::{Mutex, RwLock};
 
-use crate::conflicts::Conflict;
+use crate::conflicts::{Conflict, Side};
 use crate::dir_moves::Moves;
 use crate::error::PartitionError;
 use crate::fetcher_manager::FetcherManager;
@@ -122,6 +122,11 @@ impl ReplicaManager {
 
     pub fn conflicts(&self) -> Vec<Conflict> {
         self.shared.conflicts.list()
+    }
+
+    /// The conflicts recorded since the last call, even if a leader change has ended them.
+    pub fn take_new_conflicts(&self) -> Vec<(PartitionKey, Side)> {
+        self.shared.conflicts.take_new().into_iter().collect()
     }
 
     /// A partition by topic name.

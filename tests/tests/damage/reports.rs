@@ -130,6 +130,11 @@ fn logs_that_older_metadata_does_not_know_are_kept_until_the_operator_deletes_th
     Ok(())
 }
 
+/// Writes twice: followers learn with the second write that the first is committed.
+fn write_committed(cluster: &mut Cluster, ledger: &mut Ledger) -> Result<()> {
+    (0..2).try_for_each(|_| ledger.write_small(cluster))
+}
+
 /// A copy from the same run passes every check at startup; only the followers know that it is short.
 #[test]
 fn followers_keep_committed_records_that_a_stale_leader_lacks() -> Result<()> {
@@ -139,12 +144,38 @@ fn followers_keep_committed_records_that_a_stale_leader_lacks() -> Result<()> {
     cluster.pause(victim)?;
     replace_dir(&store, &earlier)?;
     cluster.resume(victim)?;
-    ledger.write_small(&mut cluster)?;
+    write_committed(&mut cluster, &mut ledger)?;
     [TOPIC, "__consumer_offsets"].iter().try_for_each(|topic| cluster.wait_in_sync(topic, TIMEOUT))?;
     (1..=3).filter(|id| *id != victim).chain([victim]).try_for_each(|id| cluster.stop(id).map(drop))?;
     replace_dir(&earlier, &store)?;
     (1..=3).try_for_each(|id| cluster.spawn(id))?;
     cluster.wait_formed(TIMEOUT)?;
     [TOPIC, "__consumer_offsets"].iter().try_for_each(|topic| cluster.wait_in_sync(topic, TIMEOUT))?;
+    ledger.wait_served(&mut cluster)
+}
+
+#[test]
+fn two_stale_replicas_hand_the_leadership_to_the_intact_one() -> Result<()> {
+    const STALE: [i32; 2] = [1, 2];
+    let topics = [TOPIC, "__consumer_offsets"];
+    let (mut cluster, mut ledger) = Ledger::start(&plan(3)?)?;
+    let copies = STALE.map(|id| (id, cluster.spec(id).data_dir().join("store"), scratch(&cluster, id, "earlier")));
+    for (id, store, earlier) in &copies {
+        cluster.pause(*id)?;
+        replace_dir(store, earlier)?;
+        cluster.resume(*id)?;
+    }
+    topics.iter().try_for_each(|topic| cluster.wait_in_sync(topic, TIMEOUT))?;
+    write_committed(&mut cluster, &mut ledger)?;
+    topics.iter().try_for_each(|topic| cluster.wait_in_sync(topic, TIMEOUT))?;
+    [3, 2, 1].into_iter().try_for_each(|id| cluster.stop(id).map(drop))?;
+    copies.iter().try_for_each(|(_, store, earlier)| replace_dir(earlier, store))?;
+    STALE.into_iter().try_for_each(|id| cluster.spawn(id))?;
+    STALE.into_iter().try_for_each(|id| cluster.wait_up(id))?;
+    cluster.wait("an ISR of the two stale replicas", TIMEOUT, |cluster| {
+        Ok(cluster.leaders(TOPIC)?.iter().all(|view| view.isr.len() == STALE.len()).then_some(()))
+    })?;
+    cluster.start_node(3)?;
+    topics.iter().try_for_each(|topic| cluster.wait_in_sync(topic, TIMEOUT))?;
     ledger.wait_served(&mut cluster)
 }

@@ -3,3 +3,4 @@
 pub mod monitor;
 mod repair;
 pub mod scrub;
+mod stale_leaders;

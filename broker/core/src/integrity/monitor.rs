@@ -11,6 +11,7 @@ use millrace_store::StoreError;
 use tokio::sync::watch;
 
 use super::repair::{self, Repairs, partition_name};
+use super::stale_leaders::StaleLeaders;
 use crate::Broker;
 use crate::storage::{Fault, FaultKind, layout, partition_list};
 
@@ -37,6 +38,7 @@ impl StorageMonitor {
     /// Runs until it is dropped. `withdrawn` receives the replicas that must neither lead nor be in the ISR.
     pub async fn run(mut self, withdrawn: watch::Sender<BTreeSet<PartitionKey>>) {
         let (broker, mut repairs) = (self.broker.clone(), Repairs::default());
+        let mut stale_leaders = StaleLeaders::default();
         loop {
             let (mut faults, found, empty);
             let inspect = move || (self.inspect(), repair::find(&self.broker), self.empty_replacements(), self);
@@ -46,10 +48,13 @@ impl StorageMonitor {
             leaving.extend(empty);
             let conflicts = broker.replicas.conflicts();
             leaving.extend(conflicts.iter().filter(|c| c.side == Side::Leader).map(|c| c.partition));
+            stale_leaders.update(&broker);
+            leaving.extend(stale_leaders.withdrawn());
             faults.extend(conflicts.iter().take(MAX_PARTITIONS).filter_map(|conflict| diverged(&broker, conflict)));
             faults.extend(damaged);
             broker.storage.report(faults);
             withdrawn.send_if_modified(|before| std::mem::replace(before, leaving.clone()) != leaving);
+            stale_leaders.elect(&broker).await;
             repairs.run(&broker, &found, &leaving).await;
             tokio::time::sleep(INTERVAL).await;
         }
