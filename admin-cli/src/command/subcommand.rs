@@ -56,7 +56,7 @@ macro_rules! command_group {
         impl $crate::command::CommandGroup for $group {
             async fn run(self, cx: &mut $crate::command::Cx) -> Result<(), $crate::error::Error> {
                 match self {
-                    $($($group::$inner(command_group) => Box::pin($crate::command::CommandGroup::run(command_group, cx)).await,)*)?
+                    $($($group::$inner(group) => Box::pin($crate::command::CommandGroup::run(group, cx)).await,)*)?
                     $($group::$variant(subcommand) => Box::pin($crate::command::run_and_print(subcommand, cx)).await,)*
                 }
             }

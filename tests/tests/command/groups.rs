@@ -93,7 +93,7 @@ fn active_members_are_shown_and_block_reset_and_delete() -> anyhow::Result<()> {
     assert_eq!(output["members"][0]["partitions"], 2, "{output}");
     assert_eq!(output["partitions"][1]["client_id"], "till", "{output}");
     for (code, _, err) in refusals {
-        assert!(code == 1 && err.contains("1 member(s)") && err.contains("Stop them first"), "{code} {err}");
+        assert!(code == 1 && err.contains("1 active member(s)") && err.contains("Stop them first"), "{code} {err}");
     }
     // Only Millrace reports the reason for a rebalance.
     let reasons = [&output, &gone].map(|output| output["last_rebalance"]["reason"].as_str().unwrap_or("-"));

@@ -30,7 +30,7 @@ fn expect_refusal(cluster: &mut Cluster, reason: &str) -> Result<()> {
     cluster.spawn(OUTSIDER)?;
     cluster.wait(reason, TIMEOUT, |cluster| {
         cluster.reap()?;
-        let is_refusal = |line: &str| line.contains("refused") && line.contains(reason);
+        let is_refusal = |line: &str| line.contains("rejected") && line.contains(reason);
         Ok((1..=3).any(|id| cluster.log_text(id).lines().any(is_refusal)).then_some(()))
     })?;
     assert!(!cluster.connect(1)?.brokers()?.contains(&OUTSIDER));

@@ -269,10 +269,10 @@ impl LifecycleHandle {
             }
             if last_logged.elapsed() >= LOG_INTERVAL {
                 last_logged = Instant::now();
-                let (applied_index, lease) = (*applied_index.borrow(), controller.images().borrow().index);
+                let (applied_index, committed_index) = (*applied_index.borrow(), controller.images().borrow().index);
                 tracing::info!(
                     applied_index,
-                    committed_index = lease,
+                    committed_index,
                     "waiting for the active controller to unfence this broker"
                 );
             }
