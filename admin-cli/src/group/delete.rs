@@ -57,7 +57,7 @@ impl Subcommand for Delete {
             let coordinator = client.coordinator(&name).await?;
             let members = client.describe_group(&coordinator, &name).await?.members.len();
             if members > 0 {
-                return Err(Error::failed(format!("group {name} has {members} member(s)"), "Stop them first."));
+                return Err(Error::failed(format!("group {name} has {members} active member(s)"), "Stop them first."));
             }
             let partitions = client.committed_offsets(&coordinator, &name).await?.len();
             doomed.push((coordinator, Deleted { name, dry_run: self.only.dry_run, partitions }));
