@@ -33,6 +33,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long [`Cluster::on_any_broker`] retries.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a slow disk stays slow during a shutdown. At 64 KiB/s one journal segment would outlast any timeout.
+const SLOW_STOP: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(20);
 
 struct Node {
@@ -158,6 +160,12 @@ impl Cluster {
         self.resume(id)?;
         let broker = self.node_mut(id)?.process.take().with_context(|| format!("node {id} is not running"))?;
         self.save_logged_errors(id, &broker);
+        if let Some(slow) = self.node_mut(id)?.slow.take() {
+            std::thread::spawn(move || {
+                std::thread::sleep(SLOW_STOP);
+                drop(slow);
+            });
+        }
         broker.stop()
     }
 
