@@ -55,7 +55,8 @@ pub const SUITES: [Suite; 11] = [
     Suite { own_settings: true, ..plain("tools") },
     Suite { own_settings: true, single: true, ..plain("secured") },
     Suite { settings: &[("num.partitions", "3")], port: Some(9092), ..plain("rdkafka") },
-    Suite { settings: &[("auto.create.topics.enable", "false")], ..plain("rskafka") },
+    // Its records are dated 1970, so the first retention check would delete them.
+    Suite { settings: &[("auto.create.topics.enable", "false"), ("log.retention.ms", "-1")], ..plain("rskafka") },
     Suite { settings: &[("num.partitions", "3")], ..plain("kgo") },
     Suite { reference: true, single: true, ..plain("conformance") },
 ];
