@@ -1,8 +1,7 @@
 //! `millrace api-versions`.
 
 use clap::Args;
-use millrace_wire::extensions;
-use millrace_wire::kp::messages::ApiKey;
+use millrace_wire::header::api_name;
 use serde::Serialize;
 
 use crate::command::{Cx, Example, Subcommand, example};
@@ -44,10 +43,7 @@ impl Subcommand for ApiVersions {
         let connection = cx.cluster().await?.any_broker().await?;
         let api = |(&key, &(min_version, max_version)): (&i16, &(i16, i16))| Api {
             key,
-            name: ApiKey::try_from(key)
-                .ok()
-                .map(|api| format!("{api:?}"))
-                .or_else(|| extensions::name(key).map(str::to_owned)),
+            name: api_name(key),
             min_version,
             max_version,
         };

@@ -1,7 +1,7 @@
 //! Checks the partitions of an OffsetCommit or TxnOffsetCommit, and merges the coordinator's results back in.
 
 use millrace_groups::types::{CommitPartition, CommitTopic, TopicResult};
-use millrace_metadata::ErrorCode;
+use millrace_metadata::{ErrorCode, Image};
 use millrace_security::Operation;
 
 use crate::Cx;
@@ -10,13 +10,21 @@ use crate::Cx;
 pub struct Plan(Vec<Option<ErrorCode>>);
 
 impl Plan {
-    /// Also returns the offsets to send to the coordinator.
-    pub fn of<'a, P>(cx: &Cx, topics: impl Iterator<Item = (&'a str, P)>) -> (Plan, Vec<CommitTopic>)
+    /// Also returns the offsets to send to the coordinator. A topic without a name has an unknown id.
+    pub fn of<'a, P>(
+        cx: &Cx,
+        image: &Image,
+        topics: impl Iterator<Item = (Option<&'a str>, P)>,
+    ) -> (Plan, Vec<CommitTopic>)
     where
         P: Iterator<Item = CommitPartition>,
     {
-        let (image, mut errors, mut commits) = (cx.broker.image(), Vec::new(), Vec::new());
+        let (mut errors, mut commits) = (Vec::new(), Vec::new());
         for (name, partitions) in topics {
+            let Some(name) = name else {
+                errors.extend(partitions.map(|_| Some(ErrorCode::UnknownTopicId)));
+                continue;
+            };
             let (allowed, known) = (cx.allows_topic(Operation::Read, name), image.topic(name));
             let accepted = partitions.filter(|partition| {
                 let error = match known.and_then(|known| known.partition(partition.index)) {

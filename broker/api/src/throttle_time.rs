@@ -2,7 +2,7 @@
 
 use millrace_wire::extensions::*;
 use millrace_wire::fetch::FetchResponse;
-use millrace_wire::kp::messages::*;
+use millrace_wire::messages::*;
 
 #[diagnostic::on_unimplemented(message = "add {Self} to one of the lists in broker/api/src/throttle_time.rs")]
 pub trait SetThrottleTime {

@@ -2,22 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use millrace_metadata::ErrorCode;
 use millrace_records::Marker;
 use millrace_wire::kp::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
-use millrace_wire::kp::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
-use millrace_wire::kp::messages::{AddPartitionsToTxnRequest, ProducerId, TransactionalId, WriteTxnMarkersRequest};
+use millrace_wire::kp::messages::{AddPartitionsToTxnRequest, ProducerId, TransactionalId};
+use millrace_wire::messages::WriteTxnMarkersRequest;
+use millrace_wire::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 
 use crate::connection::Connection;
 use crate::error::{Error, check};
 use crate::protocol::{TopicPartition, str_bytes, topic_name};
-
-/// The tagged field of a WriteTxnMarkers entry that is present if each transaction has its own epoch. Version 2 of the
-/// API has a field for this (KIP-1228); Kafka ignores the tag.
-pub const EPOCH_PER_TXN_TAG: i32 = 10_000;
 
 /// The result for each partition of a response.
 pub type PartitionCodes = BTreeMap<TopicPartition, ErrorCode>;
@@ -32,17 +28,18 @@ pub async fn write_markers(
     partitions: &[TopicPartition],
 ) -> Result<PartitionCodes, Error> {
     let topics = partitions.chunk_by(|a, b| a.0 == b.0).map(|topic| {
-        let indexes = topic.iter().map(|(_, index)| *index).collect();
-        WritableTxnMarkerTopic::default().with_name(topic_name(&topic[0].0)).with_partition_indexes(indexes)
+        let partition_indexes = topic.iter().map(|(_, index)| *index).collect();
+        WritableTxnMarkerTopic { name: topic[0].0.clone(), partition_indexes }
     });
-    let mut entry = WritableTxnMarker::default()
-        .with_producer_id(ProducerId(marker.producer_id))
-        .with_producer_epoch(marker.producer_epoch)
-        .with_transaction_result(marker.committed)
-        .with_coordinator_epoch(marker.coordinator_epoch)
-        .with_topics(topics.collect());
-    entry.unknown_tagged_fields.extend(epoch_per_txn.then(|| (EPOCH_PER_TXN_TAG, Bytes::new())));
-    let response = connection.send(&WriteTxnMarkersRequest::default().with_markers(vec![entry])).await?;
+    let entry = WritableTxnMarker {
+        producer_id: marker.producer_id,
+        producer_epoch: marker.producer_epoch,
+        transaction_result: marker.committed,
+        coordinator_epoch: marker.coordinator_epoch,
+        topics: topics.collect(),
+        transaction_version: if epoch_per_txn { 2 } else { 1 },
+    };
+    let response = connection.send(&WriteTxnMarkersRequest { markers: vec![entry] }).await?;
     let topics = response.markers.iter().flat_map(|marker| &marker.topics);
     Ok(topics.flat_map(|t| t.partitions.iter().map(|p| entry_of(&t.name, p.partition_index, p.error_code))).collect())
 }

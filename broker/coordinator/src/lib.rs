@@ -1,7 +1,6 @@
 //! Runtime for a state machine that is replicated through an internal topic. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-pub mod codec;
 mod effects;
 mod hash;
 pub mod memory;
@@ -13,6 +12,7 @@ mod timers;
 pub use effects::{DeferredResponse, Effects, Records, Release};
 pub use hash::java_string_hash;
 pub use millrace_records::Marker;
+pub use millrace_schema::codec;
 pub use runtime::{PartitionHandle, Runtime, Uncommitted};
 pub use state_machine::{Event, ReplayRecord, RuntimeConfig, StateMachine};
 pub use storage::{Bounds, CoordinatorLog, LogError};

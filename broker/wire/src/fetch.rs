@@ -2,9 +2,10 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::codec::{CodecError, MAX_HEADER_BYTES, begin_response, finish_size};
+use crate::codec::{CodecError, MAX_HEADER_BYTES, begin_response};
 use crate::frame::Frame;
 use crate::message::WireResponse;
+use crate::vectored::Segments;
 use crate::write::{put_compact_string, put_count, put_nullable_compact_string, put_string, put_uvarint};
 
 /// First version with a top-level error code and session id.
@@ -17,9 +18,6 @@ const FIRST_FLEXIBLE: i16 = 12;
 const FIRST_WITH_TOPIC_ID: i16 = 13;
 /// First version with the endpoints of new leaders.
 const FIRST_WITH_ENDPOINTS: i16 = 16;
-
-/// Smaller record sets are copied, which is cheaper than another entry in the vectored write.
-const INLINE_BELOW: usize = 512;
 
 /// Approximate size of one partition's fixed fields.
 const PARTITION_BYTES: usize = 64;
@@ -130,50 +128,6 @@ impl WireResponse for FetchResponse {
         begin_response(&mut out.fixed, api_key, version, correlation_id);
         self.put(&mut out, version);
         out.into_frame()
-    }
-}
-
-/// Fixed fields and record sets, in wire order.
-struct Segments {
-    done: Vec<Bytes>,
-    fixed: BytesMut,
-}
-
-impl Segments {
-    fn with_capacity(capacity: usize) -> Self {
-        Self { done: Vec::new(), fixed: BytesMut::with_capacity(capacity) }
-    }
-
-    fn put_records(&mut self, records: Vec<Bytes>) {
-        for piece in records {
-            if piece.len() < INLINE_BELOW {
-                self.fixed.put_slice(&piece);
-            } else {
-                let before = self.fixed.split();
-                if !before.is_empty() {
-                    self.done.push(before.freeze());
-                }
-                self.done.push(piece);
-            }
-        }
-    }
-
-    /// Fills in the size field at the front of the first segment.
-    fn into_frame(mut self) -> Result<Frame, CodecError> {
-        if self.done.is_empty() {
-            finish_size(&mut self.fixed, 0)?;
-            return Ok(Frame::single(self.fixed.freeze()));
-        }
-        let following = self.done[1..].iter().map(Bytes::len).sum::<usize>() + self.fixed.len();
-        let first = std::mem::take(&mut self.done[0]);
-        // The first segment is uniquely owned, so this does not copy.
-        let mut first = BytesMut::from(first);
-        finish_size(&mut first, following)?;
-        self.done[0] = first.freeze();
-        if !self.fixed.is_empty() {
-            self.done.push(self.fixed.freeze());
-        }
-        Ok(Frame::from_segments(self.done))
     }
 }
 

@@ -1,9 +1,10 @@
 //! Parses request headers. `kafka-protocol`'s parser panics on short frames and rejects unknown API keys, which the
 //! broker must still be able to report.
 
-use crate::extensions;
+use crate::declare::Api;
 use crate::kp::messages::ApiKey;
 use crate::read::{Reader, WireError};
+use crate::{extensions, messages};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RequestHeader {
@@ -41,21 +42,32 @@ impl RequestHeader {
 
 /// The request header version for an API version, or `None` if that is unknown.
 pub fn request_header_version(api_key: i16, version: i16) -> Option<i16> {
-    if extensions::exists(api_key, version) {
-        return Some(2);
-    }
-    let key = ApiKey::try_from(api_key).ok()?;
-    let range = key.valid_versions();
     // Produce 0 to 2 are advertised for the sake of librdkafka but never served.
-    (range.min..=range.max).contains(&version).then(|| key.request_header_version(version))
+    let known = |key: &ApiKey| (key.valid_versions().min..=key.valid_versions().max).contains(&version);
+    let of_library = ApiKey::try_from(api_key).ok().filter(known).map(|key| key.request_header_version(version));
+    of_library.or_else(|| {
+        let api = declared_apis().find(|api| api.schema.api_key == api_key)?;
+        let flexible = version >= api.schema.flexible_from;
+        (api.versions.min..=api.versions.max).contains(&version).then_some(1 + i16::from(flexible))
+    })
+}
+
+pub(crate) fn declared_apis() -> impl Iterator<Item = &'static Api> {
+    messages::APIS.iter().chain(extensions::APIS)
+}
+
+/// The name of a Kafka API or an extension API.
+pub fn api_name(api_key: i16) -> Option<String> {
+    let declared = || declared_apis().find(|api| api.schema.api_key == api_key).map(|api| api.name.to_owned());
+    ApiKey::try_from(api_key).ok().map(|key| format!("{key:?}")).or_else(declared)
 }
 
 /// The response header version; 1 has tagged fields. ApiVersions always uses 0, so that any client can read it
 /// (KIP-511).
 pub fn response_header_version(api_key: i16, version: i16) -> i16 {
     match ApiKey::try_from(api_key) {
-        Err(()) if extensions::exists(api_key, version) => 1,
-        Ok(ApiKey::ApiVersions) | Err(()) => 0,
+        Err(()) => i16::from(request_header_version(api_key, version) == Some(2)),
+        Ok(ApiKey::ApiVersions) => 0,
         Ok(key) => key.response_header_version(version),
     }
 }

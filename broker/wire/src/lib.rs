@@ -4,12 +4,14 @@
 
 pub mod client;
 pub mod codec;
+mod declare;
 pub mod extensions;
 pub mod fetch;
 pub mod follower_fetch;
 pub mod frame;
 pub mod header;
 pub mod message;
+pub mod messages;
 pub mod produce;
 pub mod read;
 #[cfg(any(test, fuzzing))]
@@ -17,6 +19,7 @@ pub mod sample;
 pub mod sasl;
 mod schema;
 pub mod validate;
+mod vectored;
 pub mod write;
 
 pub use client::{Client, ClientError};
@@ -25,6 +28,8 @@ pub use frame::Frame;
 pub use header::RequestHeader;
 pub use kafka_protocol as kp;
 pub use message::{WireRequest, WireResponse};
+pub use millrace_schema::Records;
+pub use vectored::Vectored;
 
 // Former names.
 #[doc(hidden)]

@@ -8,6 +8,7 @@
 use std::sync::LazyLock;
 
 use crate::extensions;
+use crate::header::declared_apis;
 use crate::read::{Reader, WireError};
 use crate::schema::{self, Field, Kind, Schema};
 
@@ -35,7 +36,7 @@ pub fn knows(api_key: i16) -> bool {
 
 static INDEX: LazyLock<[Option<&'static Schema>; extensions::SLOTS]> = LazyLock::new(|| {
     let mut index = [None; extensions::SLOTS];
-    for schema in schema::KAFKA.into_iter().chain([extensions::SCHEMAS]).flatten() {
+    for schema in schema::KAFKA.into_iter().flatten().chain(declared_apis().map(|api| &api.schema)) {
         if let Some(slot) = extensions::slot(schema.api_key) {
             index[slot] = Some(schema);
         }

@@ -1,8 +1,8 @@
 use super::*;
 use crate::codec::decode_request;
 use crate::extensions::*;
-use crate::kp::messages::*;
 use crate::kp::protocol::{Message, Request};
+use crate::messages::*;
 use crate::sample::Writer;
 use bytes::{BufMut, Bytes, BytesMut};
 

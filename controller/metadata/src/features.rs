@@ -41,6 +41,10 @@ pub const TRANSACTIONS: i16 = 6;
 
 /// Kafka's feature for consumer groups (KIP-848). Earlier versions would ignore their records.
 pub const GROUP_VERSION: &str = "group.version";
+/// Kafka's feature for share groups (KIP-932).
+pub const SHARE_VERSION: &str = "share.version";
+/// Kafka's feature for streams groups (KIP-1071).
+pub const STREAMS_VERSION: &str = "streams.version";
 /// Kafka's feature for the transaction protocol. At level 2 clients bump their epoch with each transaction (KIP-890).
 pub const TRANSACTION_VERSION: &str = "transaction.version";
 
@@ -51,6 +55,8 @@ pub const TABLE: &[Feature] = &[
     Feature { name: GROUP_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: METADATA_VERSION, min: 7, max: 30, default: 30 },
     Feature { name: MILLRACE_VERSION, min: 0, max: TRANSACTIONS, default: TRANSACTIONS },
+    Feature { name: SHARE_VERSION, min: 0, max: 1, default: 1 },
+    Feature { name: STREAMS_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: TRANSACTION_VERSION, min: 0, max: 2, default: 2 },
 ];
 
@@ -193,11 +199,25 @@ pub fn require_configurations(image: &Image) -> Result<(), ApiError> {
 
 /// Checks that [`GROUP_VERSION`] enables the consumer protocol.
 pub fn require_consumer_groups(image: &Image) -> Result<(), ApiError> {
-    if image.level(GROUP_VERSION) >= 1 {
+    require_protocol(image, GROUP_VERSION, "consumer")
+}
+
+/// Checks that [`SHARE_VERSION`] enables the share protocol.
+pub fn require_share_groups(image: &Image) -> Result<(), ApiError> {
+    require_protocol(image, SHARE_VERSION, "share")
+}
+
+/// Checks that [`STREAMS_VERSION`] enables the streams protocol.
+pub fn require_streams_groups(image: &Image) -> Result<(), ApiError> {
+    require_protocol(image, STREAMS_VERSION, "streams")
+}
+
+fn require_protocol(image: &Image, feature: &str, protocol: &str) -> Result<(), ApiError> {
+    if image.level(feature) >= 1 {
         return Ok(());
     }
     let why = format!(
-        "The consumer protocol is not enabled on this cluster. Once all nodes are upgraded, run `kafka-features.sh --bootstrap-server HOST:PORT upgrade --feature {GROUP_VERSION}=1`."
+        "The {protocol} protocol is not enabled on this cluster. Once all nodes are upgraded, run `kafka-features.sh --bootstrap-server HOST:PORT upgrade --feature {feature}=1`."
     );
     Err(ApiError::new(ErrorCode::UnsupportedVersion, why))
 }

@@ -10,7 +10,7 @@ mod seeds;
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use millrace_wire::extensions::*;
-use millrace_wire::kp::messages::*;
+use millrace_wire::messages::*;
 use millrace_wire::kp::protocol::{Message, Request};
 use millrace_wire::{RequestHeader, decode_request, sample, validate};
 

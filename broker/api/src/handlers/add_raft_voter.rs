@@ -3,21 +3,21 @@
 use millrace_controller::NewVoter;
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_metadata::ids::DirId;
-use millrace_wire::kp::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
+use millrace_wire::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
 
-use crate::convert::{error_fields, text};
+use crate::convert::{error_fields, owned};
 use crate::{Cx, Response};
 
-/// Adds a voter and responds once the quorum has committed the change.
+/// Adds a voter and responds once the quorum has committed the change, even if `ack_when_committed` is unset.
 pub async fn handle(cx: Cx, request: AddRaftVoterRequest) -> Response<AddRaftVoterResponse> {
     let (code, message) = error_fields(&add(&cx, &request).await);
-    Response::Send(AddRaftVoterResponse::default().with_error_code(code).with_error_message(message))
+    Response::Send(AddRaftVoterResponse { throttle_time_ms: 0, error_code: code, error_message: owned(&message) })
 }
 
 async fn add(cx: &Cx, request: &AddRaftVoterRequest) -> Result<(), ApiError> {
     cx.check_cluster_id(request.cluster_id.as_deref())?;
     let invalid = |reason: &str| Err(ApiError::new(ErrorCode::InvalidRequest, reason));
-    if request.voter_id < 0 || request.voter_directory_id.is_nil() {
+    if request.voter_id < 0 || request.voter_directory_id == [0; 16] {
         return invalid("Add voter request didn't include a valid voter");
     }
     // Controllers connect to each other on one listener. The others are for clients, which the quorum does not serve.
@@ -30,15 +30,14 @@ async fn add(cx: &Cx, request: &AddRaftVoterRequest) -> Result<(), ApiError> {
     };
     let voter = NewVoter {
         id: request.voter_id,
-        dir: DirId(*request.voter_directory_id.as_bytes()),
-        host: listener.host.to_string(),
+        dir: DirId(request.voter_directory_id),
+        host: listener.host.clone(),
         port: listener.port,
     };
     cx.broker.controller.add_voter(voter, cx.timeout(request.timeout_ms)).await
 }
 
 pub fn refuse(_request: &AddRaftVoterRequest, _version: i16, error: ErrorCode) -> AddRaftVoterResponse {
-    AddRaftVoterResponse::default()
-        .with_error_code(error.code())
-        .with_error_message(Some(text(error.default_message())))
+    let error_message = Some(error.default_message().to_owned());
+    AddRaftVoterResponse { throttle_time_ms: 0, error_code: error.code(), error_message }
 }

@@ -4,33 +4,22 @@ use std::collections::{BTreeMap, HashSet};
 
 use millrace_metadata::error::ErrorCode;
 use millrace_replica::{DirReport, ReplicaReport};
-use millrace_wire::extensions::{BrokerClock, BrokerFault, BrokerFaults, Tagged};
-use millrace_wire::kp::messages::describe_log_dirs_response::{
+use millrace_wire::extensions::{BrokerClock, BrokerFault, BrokerFaults};
+use millrace_wire::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
-use millrace_wire::kp::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
+use millrace_wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 
-use crate::convert::{text, topic_name};
 use crate::{Cx, Response};
-
-/// First version with a top-level error code.
-const TOP_LEVEL_ERROR: i16 = 3;
-/// First version with total and usable bytes.
-const DISK_SIZES: i16 = 4;
 
 /// Reports every log directory, even one that holds none of the requested partitions.
 pub async fn handle(cx: Cx, request: DescribeLogDirsRequest) -> Response<DescribeLogDirsResponse> {
     let requested = requested(&request);
     let clock = BrokerClock { now_ms: cx.broker.clock.now_ms() };
-    let mut response = DescribeLogDirsResponse::default().with_unknown_tagged_fields(clock.tagged());
-    let faults = faults(&cx);
-    if !faults.is_empty() {
-        response.unknown_tagged_fields.extend(BrokerFaults { faults }.tagged());
-    }
-    for dir in cx.broker.replicas.describe_dirs().await {
-        response.results.push(report(cx.version(), &dir, requested.as_ref()));
-    }
-    Response::Send(response)
+    let faults = BrokerFaults { faults: faults(&cx) };
+    let dirs = cx.broker.replicas.describe_dirs().await;
+    let results = dirs.iter().map(|dir| report(dir, requested.as_ref())).collect();
+    Response::Send(DescribeLogDirsResponse { results, clock, faults, ..Default::default() })
 }
 
 fn faults(cx: &Cx) -> Vec<BrokerFault> {
@@ -48,17 +37,14 @@ fn requested(request: &DescribeLogDirsRequest) -> Option<Partitions> {
     Some(topics.flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic.to_string(), *index))).collect())
 }
 
-fn report(version: i16, dir: &DirReport, requested: Option<&Partitions>) -> DescribeLogDirsResult {
-    let mut out = DescribeLogDirsResult::default();
-    out.log_dir = text(&absolute(&dir.path));
+fn report(dir: &DirReport, requested: Option<&Partitions>) -> DescribeLogDirsResult {
+    let mut out = DescribeLogDirsResult { log_dir: absolute(&dir.path), ..Default::default() };
     if dir.offline {
         out.error_code = ErrorCode::KafkaStorageError.code();
         return out;
     }
-    if version >= DISK_SIZES {
-        out.total_bytes = i64::try_from(dir.total_bytes).unwrap_or(i64::MAX);
-        out.usable_bytes = i64::try_from(dir.usable_bytes).unwrap_or(i64::MAX);
-    }
+    out.total_bytes = i64::try_from(dir.total_bytes).unwrap_or(i64::MAX);
+    out.usable_bytes = i64::try_from(dir.usable_bytes).unwrap_or(i64::MAX);
     let mut topics: BTreeMap<&str, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     for replica in &dir.replicas {
         let is_requested = |requested: &Partitions| requested.contains(&(replica.topic.to_string(), replica.partition));
@@ -67,17 +53,18 @@ fn report(version: i16, dir: &DirReport, requested: Option<&Partitions>) -> Desc
         }
     }
     for (name, partitions) in topics {
-        out.topics.push(DescribeLogDirsTopic::default().with_name(topic_name(name)).with_partitions(partitions));
+        out.topics.push(DescribeLogDirsTopic { name: name.to_owned(), partitions });
     }
     out
 }
 
 fn describe(replica: &ReplicaReport) -> DescribeLogDirsPartition {
-    DescribeLogDirsPartition::default()
-        .with_partition_index(replica.partition)
-        .with_partition_size(i64::try_from(replica.bytes).unwrap_or(i64::MAX))
-        .with_offset_lag(replica.offset_lag)
-        .with_is_future_key(replica.is_future)
+    DescribeLogDirsPartition {
+        partition_index: replica.partition,
+        partition_size: i64::try_from(replica.bytes).unwrap_or(i64::MAX),
+        offset_lag: replica.offset_lag,
+        is_future_key: replica.is_future,
+    }
 }
 
 fn absolute(path: &str) -> String {
@@ -86,10 +73,6 @@ fn absolute(path: &str) -> String {
 }
 
 /// Versions without a top-level error code get an empty response.
-pub fn refuse(_request: &DescribeLogDirsRequest, version: i16, error: ErrorCode) -> DescribeLogDirsResponse {
-    let mut response = DescribeLogDirsResponse::default();
-    if version >= TOP_LEVEL_ERROR {
-        response.error_code = error.code();
-    }
-    response
+pub fn refuse(_request: &DescribeLogDirsRequest, _version: i16, error: ErrorCode) -> DescribeLogDirsResponse {
+    DescribeLogDirsResponse { error_code: error.code(), ..Default::default() }
 }

@@ -6,18 +6,15 @@ use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::Image;
 use millrace_replica::{Isolation, OffsetQuery, OffsetSpec};
 use millrace_security::{Granted, Operation};
-use millrace_wire::kp::messages::list_offsets_request::ListOffsetsPartition;
-use millrace_wire::kp::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
-use millrace_wire::kp::messages::{ListOffsetsRequest, ListOffsetsResponse};
+use millrace_wire::messages::list_offsets_request::ListOffsetsPartition;
+use millrace_wire::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
+use millrace_wire::messages::{ListOffsetsRequest, ListOffsetsResponse};
 
-use crate::convert::topic_name;
 use crate::{Cx, Response, error_codes};
 
 /// The replica ids of a consumer, and of a debugging tool that may query any replica.
 const CONSUMER: i32 = -1;
 const DEBUGGING: i32 = -2;
-/// First version that returns the offset's leader epoch.
-const LEADER_EPOCH: i16 = 4;
 /// First version with OFFSET_NOT_AVAILABLE.
 const OFFSET_NOT_AVAILABLE: i16 = 5;
 const READ_COMMITTED: i8 = 1;
@@ -30,18 +27,17 @@ pub fn handle(
     async move {
         let image = cx.broker.image();
         let options = ReadOptions {
-            isolation: match (request.replica_id.0, request.isolation_level) {
+            isolation: match (request.replica_id, request.isolation_level) {
                 (CONSUMER, READ_COMMITTED) => Isolation::ReadCommitted,
                 (CONSUMER, _) => Isolation::ReadUncommitted,
                 (_, _) => Isolation::LogEnd,
             },
-            any_replica: request.replica_id.0 == DEBUGGING,
+            any_replica: request.replica_id == DEBUGGING,
         };
         let mut response = ListOffsetsResponse::default();
         for (name, partitions) in distinct(&request) {
-            let mut out = ListOffsetsTopicResponse::default();
-            out.name = topic_name(name);
-            out.partitions = Vec::with_capacity(partitions.len());
+            let mut out =
+                ListOffsetsTopicResponse { name: name.to_owned(), partitions: Vec::with_capacity(partitions.len()) };
             let granted = cx.authorize_topic(Operation::Describe, name);
             for (index, requested) in partitions {
                 let found = match (&granted, requested) {
@@ -49,7 +45,7 @@ pub fn handle(
                     (Ok(_), Requested::Duplicate) => Err(ErrorCode::InvalidRequest),
                     (Ok(topic), Requested::Once(requested)) => find(&cx, &image, &options, topic, requested).await,
                 };
-                out.partitions.push(result(cx.version(), index, found));
+                out.partitions.push(result(index, found));
             }
             response.topics.push(out);
         }
@@ -89,6 +85,8 @@ fn offset_spec(timestamp: i64, version: i16) -> Option<OffsetSpec> {
         -3 => (OffsetSpec::MaxTimestamp, 7),
         -4 => (OffsetSpec::EarliestLocal, 8),
         -5 => (OffsetSpec::LatestTiered, 9),
+        // The earliest offset that waits for an upload (KIP-1023). Without tiered storage there is none.
+        -6 => (OffsetSpec::LatestTiered, 11),
         time if time >= 0 => (OffsetSpec::Timestamp(time), 1),
         _ => return None,
     };
@@ -125,63 +123,40 @@ async fn find(
     }
 }
 
-fn result(version: i16, index: i32, found: Result<OffsetResult, ErrorCode>) -> ListOffsetsPartitionResponse {
-    let mut out = ListOffsetsPartitionResponse::default();
-    out.partition_index = index;
-    match found {
-        Ok((offset, timestamp, leader_epoch)) => {
-            out.offset = offset;
-            out.timestamp = timestamp;
-            if version >= LEADER_EPOCH {
-                out.leader_epoch = leader_epoch;
-            }
-        }
-        Err(error) => out.error_code = error.code(),
-    }
-    out
+fn result(partition_index: i32, found: Result<OffsetResult, ErrorCode>) -> ListOffsetsPartitionResponse {
+    let (offset, timestamp, leader_epoch) = found.unwrap_or((-1, -1, -1));
+    let error_code = found.err().map_or(0, ErrorCode::code);
+    ListOffsetsPartitionResponse { partition_index, error_code, timestamp, offset, leader_epoch }
 }
 
-pub fn refuse(request: &ListOffsetsRequest, version: i16, error: ErrorCode) -> ListOffsetsResponse {
-    let mut response = ListOffsetsResponse::default();
-    for topic in &request.topics {
-        let mut out = ListOffsetsTopicResponse::default();
-        out.name = topic.name.clone();
-        let partitions = topic.partitions.iter();
-        out.partitions = partitions.map(|p| result(version, p.partition_index, Err(error))).collect();
-        response.topics.push(out);
-    }
-    response
+pub fn refuse(request: &ListOffsetsRequest, _version: i16, error: ErrorCode) -> ListOffsetsResponse {
+    let topics = request.topics.iter().map(|topic| ListOffsetsTopicResponse {
+        name: topic.name.clone(),
+        partitions: topic.partitions.iter().map(|partition| result(partition.partition_index, Err(error))).collect(),
+    });
+    ListOffsetsResponse { topics: topics.collect(), throttle_time_ms: 0 }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_wire::kp::messages::list_offsets_request::ListOffsetsTopic;
+    use millrace_wire::messages::list_offsets_request::ListOffsetsTopic;
 
     #[test]
     fn special_timestamps_require_their_versions() {
         let first = |timestamp| (0..=11).find(|version| offset_spec(timestamp, *version).is_some());
         assert_eq!([0, -1, -2].map(first), [Some(1); 3]);
-        assert_eq!([-3, -4, -5].map(first), [Some(7), Some(8), Some(9)]);
-        assert_eq!([-6, i64::MIN].map(first), [None; 2]);
+        assert_eq!([-3, -4, -5, -6].map(first), [Some(7), Some(8), Some(9), Some(11)]);
+        assert_eq!([-7, i64::MIN].map(first), [None; 2]);
     }
 
     #[test]
     fn duplicate_partitions_are_detected() {
-        let partition = |index| {
-            let mut partition = ListOffsetsPartition::default();
-            partition.partition_index = index;
-            partition
-        };
-        let topic = |name: &str, partitions| {
-            let mut topic = ListOffsetsTopic::default();
-            topic.name = topic_name(name);
-            topic.partitions = partitions;
-            topic
-        };
-        let mut request = ListOffsetsRequest::default();
-        request.topics =
+        let partition = |partition_index| ListOffsetsPartition { partition_index, ..Default::default() };
+        let topic = |name: &str, partitions| ListOffsetsTopic { name: name.to_owned(), partitions };
+        let topics =
             vec![topic("a", vec![partition(1), partition(0)]), topic("b", Vec::new()), topic("a", vec![partition(1)])];
+        let request = ListOffsetsRequest { topics, ..Default::default() };
         let distinct = distinct(&request);
         assert_eq!(distinct.keys().collect::<Vec<_>>(), [&"a"]);
         assert!(matches!(distinct["a"][&0], Requested::Once(_)));

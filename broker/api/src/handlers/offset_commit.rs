@@ -2,17 +2,18 @@
 
 use futures::future::{Either, ready};
 use millrace_groups::types::{CommitPartition, OffsetCommit};
-use millrace_metadata::error::ErrorCode;
+use millrace_metadata::{ErrorCode, TopicId};
 use millrace_security::Operation;
-use millrace_wire::kp::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
-use millrace_wire::kp::messages::{OffsetCommitRequest, OffsetCommitResponse};
+use millrace_wire::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
+use millrace_wire::messages::{OffsetCommitRequest, OffsetCommitResponse};
 
-use crate::convert::owned;
 use crate::offset_commits::Plan;
 use crate::{Cx, Response};
 
 /// First version that distinguishes a missing group from an illegal generation.
 const GROUP_ID_NOT_FOUND: i16 = 9;
+/// First version that names topics by id.
+const TOPIC_IDS: i16 = 10;
 /// Selects the broker's default retention time.
 const DEFAULT_RETENTION: i64 = -1;
 
@@ -26,24 +27,25 @@ pub fn handle(
         Ok(groups) => groups,
         Err(error) => return Either::Left(ready(Response::Send(refuse(&request, version, error)))),
     };
+    let image = cx.broker.image();
     let requested = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| CommitPartition {
             index: partition.partition_index,
             offset: partition.committed_offset,
             leader_epoch: partition.committed_leader_epoch,
-            metadata: owned(&partition.committed_metadata).unwrap_or_default(),
+            metadata: partition.committed_metadata.clone().unwrap_or_default(),
         });
-        (&**topic.name, partitions)
+        (if version >= TOPIC_IDS { image.topic_name(&TopicId(topic.topic_id)) } else { Some(&*topic.name) }, partitions)
     });
-    let (plan, topics) = Plan::of(&cx, requested);
+    let (plan, topics) = Plan::of(&cx, &image, requested);
     if topics.is_empty() {
         return Either::Left(ready(Response::Send(response(&request, plan.codes(Ok(Vec::new()))))));
     }
     let committed = groups.commit(OffsetCommit {
-        group_id: request.group_id.to_string(),
+        group_id: request.group_id.clone(),
         generation: request.generation_id_or_member_epoch,
-        member_id: request.member_id.to_string(),
-        instance_id: owned(&request.group_instance_id),
+        member_id: request.member_id.clone(),
+        instance_id: request.group_instance_id.clone(),
         retention_ms: (request.retention_time_ms != DEFAULT_RETENTION).then_some(request.retention_time_ms),
         unknown_group_error: if version >= GROUP_ID_NOT_FOUND {
             ErrorCode::GroupIdNotFound
@@ -63,11 +65,13 @@ pub fn refuse(request: &OffsetCommitRequest, _version: i16, error: ErrorCode) ->
 fn response(request: &OffsetCommitRequest, mut codes: impl Iterator<Item = ErrorCode>) -> OffsetCommitResponse {
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut codes).map(|(partition, code)| {
-            OffsetCommitResponsePartition::default()
-                .with_partition_index(partition.partition_index)
-                .with_error_code(code.code())
+            OffsetCommitResponsePartition { partition_index: partition.partition_index, error_code: code.code() }
         });
-        OffsetCommitResponseTopic::default().with_name(topic.name.clone()).with_partitions(partitions.collect())
+        OffsetCommitResponseTopic {
+            name: topic.name.clone(),
+            topic_id: topic.topic_id,
+            partitions: partitions.collect(),
+        }
     });
-    OffsetCommitResponse::default().with_topics(topics.collect())
+    OffsetCommitResponse { topics: topics.collect(), throttle_time_ms: 0 }
 }

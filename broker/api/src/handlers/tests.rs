@@ -2,7 +2,7 @@
 
 use millrace_metadata::error::ErrorCode;
 use millrace_wire::extensions::*;
-use millrace_wire::kp::messages::*;
+use millrace_wire::messages::*;
 use millrace_wire::produce::{ProducePartition, ProduceRequest, ProduceTopic};
 use millrace_wire::{WireRequest, WireResponse};
 
@@ -43,7 +43,7 @@ fn data_api_errors_encode() {
 
     let partition = with!(list_offsets_request::ListOffsetsPartition::default(), partition_index = 3);
     let topic =
-        with!(list_offsets_request::ListOffsetsTopic::default(), name = topic_name("t"), partitions = vec![partition],);
+        with!(list_offsets_request::ListOffsetsTopic::default(), name = "t".to_owned(), partitions = vec![partition],);
     check(&with!(ListOffsetsRequest::default(), topics = vec![topic]), list_offsets::refuse);
 
     let topic = with!(

@@ -36,9 +36,9 @@ pub async fn handle(cx: Cx, request: TxnOffsetCommitRequest) -> Response<TxnOffs
             leader_epoch: partition.committed_leader_epoch,
             metadata: owned(&partition.committed_metadata).unwrap_or_default(),
         });
-        (&**topic.name, partitions)
+        (Some(&**topic.name), partitions)
     });
-    let (plan, topics) = Plan::of(&cx, requested);
+    let (plan, topics) = Plan::of(&cx, &cx.broker.image(), requested);
     let committed = if topics.is_empty() { Ok(Vec::new()) } else { commit(&cx, &groups, &request, topics).await };
     let committed = committed.map_err(|error| match error {
         ErrorCode::CoordinatorLoadInProgress if cx.version() < LOAD_IN_PROGRESS => ErrorCode::CoordinatorNotAvailable,

@@ -2,13 +2,13 @@
 //! to abort a hanging transaction (KIP-664).
 
 use futures::future::join_all;
-use millrace_core::transactions::{EPOCH_PER_TXN_TAG, markers};
+use millrace_core::transactions::markers;
 use millrace_metadata::{ErrorCode, features};
 use millrace_records::Marker;
 use millrace_security::Operation;
-use millrace_wire::kp::messages::write_txn_markers_request::WritableTxnMarker;
-use millrace_wire::kp::messages::write_txn_markers_response::*;
-use millrace_wire::kp::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
+use millrace_wire::messages::write_txn_markers_request::WritableTxnMarker;
+use millrace_wire::messages::write_txn_markers_response::*;
+use millrace_wire::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
 use crate::{Cx, Response};
 
@@ -20,38 +20,38 @@ pub async fn handle(cx: Cx, request: WriteTxnMarkersRequest) -> Response<WriteTx
         return Response::Send(refuse(&request, cx.version(), error.code));
     }
     let results = join_all(request.markers.iter().map(|entry| write(&cx, entry))).await;
-    Response::Send(WriteTxnMarkersResponse::default().with_markers(results))
+    Response::Send(WriteTxnMarkersResponse { markers: results })
 }
 
 async fn write(cx: &Cx, entry: &WritableTxnMarker) -> WritableTxnMarkerResult {
-    if entry.producer_id.0 < 0 || entry.producer_epoch < 0 {
+    if entry.producer_id < 0 || entry.producer_epoch < 0 {
         return result(entry, std::iter::repeat(ErrorCode::InvalidRequest));
     }
     let marker = Marker {
-        producer_id: entry.producer_id.0,
+        producer_id: entry.producer_id,
         producer_epoch: entry.producer_epoch,
         coordinator_epoch: entry.coordinator_epoch,
         committed: entry.transaction_result,
     };
     let partitions =
         entry.topics.iter().flat_map(|t| t.partition_indexes.iter().map(|index| (t.name.to_string(), *index)));
-    let (partitions, epoch_per_txn): (Vec<_>, _) =
-        (partitions.collect(), entry.unknown_tagged_fields.contains_key(&EPOCH_PER_TXN_TAG));
+    let (partitions, epoch_per_txn): (Vec<_>, _) = (partitions.collect(), entry.transaction_version >= 2);
     result(entry, markers::write(&cx.broker, marker, epoch_per_txn, &partitions).await.into_iter())
 }
 
 /// `codes` are in request order.
 fn result(entry: &WritableTxnMarker, mut codes: impl Iterator<Item = ErrorCode>) -> WritableTxnMarkerResult {
-    let topics = entry.topics.iter().map(|topic| {
-        let partitions = topic.partition_indexes.iter().zip(&mut codes).map(|(index, code)| {
-            WritableTxnMarkerPartitionResult::default().with_partition_index(*index).with_error_code(code.code())
+    let topics =
+        entry.topics.iter().map(|topic| {
+            let partitions = topic.partition_indexes.iter().zip(&mut codes).map(|(index, code)| {
+                WritableTxnMarkerPartitionResult { partition_index: *index, error_code: code.code() }
+            });
+            WritableTxnMarkerTopicResult { name: topic.name.clone(), partitions: partitions.collect() }
         });
-        WritableTxnMarkerTopicResult::default().with_name(topic.name.clone()).with_partitions(partitions.collect())
-    });
-    WritableTxnMarkerResult::default().with_producer_id(entry.producer_id).with_topics(topics.collect())
+    WritableTxnMarkerResult { producer_id: entry.producer_id, topics: topics.collect() }
 }
 
 pub fn refuse(request: &WriteTxnMarkersRequest, _version: i16, error: ErrorCode) -> WriteTxnMarkersResponse {
     let results = request.markers.iter().map(|entry| result(entry, std::iter::repeat(error)));
-    WriteTxnMarkersResponse::default().with_markers(results.collect())
+    WriteTxnMarkersResponse { markers: results.collect() }
 }

@@ -13,7 +13,7 @@ use millrace_security::Operation::{self, *};
 use millrace_security::ResourceKind::{self, TransactionalId, *};
 use millrace_wire::extensions;
 use millrace_wire::extensions::*;
-use millrace_wire::kp::messages::*;
+use millrace_wire::messages::*;
 use millrace_wire::produce::ProduceRequest;
 use millrace_wire::{CodecError, Frame, WireRequest};
 
@@ -143,10 +143,10 @@ macro_rules! rows {
 rows! {
     ProduceRequest => produce, 3..=13, Authenticated, Rule::Each(&[(Write, Topic), (Write, TransactionalId)]), PRODUCE;
     FetchRequest => fetch, 4..=18, Authenticated, Rule::Each(&[(Read, Topic), (ClusterAction, Cluster)]), FETCH;
-    ListOffsetsRequest => list_offsets, 1..=10, Authenticated, Rule::Each(&[(Describe, Topic)]), LISTS;
+    ListOffsetsRequest => list_offsets, 1..=11, Authenticated, Rule::Each(&[(Describe, Topic)]), LISTS;
     MetadataRequest => metadata, 0..=13, Authenticated, Rule::Each(&[(Describe, Topic), (Create, Topic), (Create, Cluster)]), LISTS;
-    OffsetCommitRequest => offset_commit, 2..=9, Authenticated, Rule::Each(&[(Read, Group), (Read, Topic)]), LISTS;
-    OffsetFetchRequest => offset_fetch, 1..=9, Authenticated, Rule::Each(&[(Describe, Group), (Describe, Topic)]), LISTS;
+    OffsetCommitRequest => offset_commit, 2..=10, Authenticated, Rule::Each(&[(Read, Group), (Read, Topic)]), LISTS;
+    OffsetFetchRequest => offset_fetch, 1..=10, Authenticated, Rule::Each(&[(Describe, Group), (Describe, Topic)]), LISTS;
     FindCoordinatorRequest => find_coordinator, 0..=6, Authenticated, Rule::Each(&[(Describe, Group), (Describe, TransactionalId), (ClusterAction, Cluster)]), LISTS;
     JoinGroupRequest => join_group, 0..=9, Authenticated, Rule::Each(&[(Read, Group)]), LISTS;
     HeartbeatRequest => heartbeat, 0..=4, Authenticated, Rule::Each(&[(Read, Group)]), EXEMPT;
@@ -164,7 +164,7 @@ rows! {
     AddPartitionsToTxnRequest => add_partitions_to_txn, 0..=5, Authenticated, Rule::Each(&[(Write, TransactionalId), (Write, Topic), (ClusterAction, Cluster)]), LISTS;
     AddOffsetsToTxnRequest => add_offsets_to_txn, 0..=4, Authenticated, Rule::Each(&[(Write, TransactionalId), (Read, Group)]), LIGHT;
     EndTxnRequest => end_txn, 0..=5, Authenticated, Rule::Each(&[(Write, TransactionalId)]), LIGHT;
-    WriteTxnMarkersRequest => write_txn_markers, 1..=1, Authenticated, Rule::Each(&[(ClusterAction, Cluster), (Alter, Cluster)]), MARKERS;
+    WriteTxnMarkersRequest => write_txn_markers, 1..=2, Authenticated, Rule::Each(&[(ClusterAction, Cluster), (Alter, Cluster)]), MARKERS;
     TxnOffsetCommitRequest => txn_offset_commit, 0..=5, Authenticated, Rule::Each(&[(Write, TransactionalId), (Read, Group), (Read, Topic)]), LISTS;
     DescribeAclsRequest => describe_acls, 1..=3, Authenticated, Rule::Cluster(Operation::Describe), LIGHT;
     CreateAclsRequest => create_acls, 1..=3, Authenticated, Rule::Cluster(Operation::Alter), LISTS;
@@ -172,7 +172,7 @@ rows! {
     DescribeConfigsRequest => describe_configs, 1..=4, Authenticated, Rule::Each(&[(DescribeConfigs, Topic), (DescribeConfigs, Group), (DescribeConfigs, Cluster)]), LISTS;
     AlterConfigsRequest => alter_configs, 0..=2, Authenticated, Rule::Each(&[(AlterConfigs, Topic), (AlterConfigs, Group), (AlterConfigs, Cluster)]), LISTS;
     AlterReplicaLogDirsRequest => alter_replica_log_dirs, 1..=2, Authenticated, Rule::Cluster(Operation::Alter), LISTS;
-    DescribeLogDirsRequest => describe_log_dirs, 1..=4, Authenticated, Rule::Cluster(Operation::Describe), LISTS;
+    DescribeLogDirsRequest => describe_log_dirs, 1..=5, Authenticated, Rule::Cluster(Operation::Describe), LISTS;
     SaslAuthenticateRequest => sasl_authenticate, 0..=2, Open, Rule::Anyone, EXEMPT;
     CreatePartitionsRequest => create_partitions, 0..=3, Authenticated, Rule::Each(&[(Alter, Topic)]), MUTATION;
     CreateDelegationTokenRequest => create_delegation_token, 1..=3, Authenticated, Rule::Each(&[(CreateTokens, User)]), LIGHT;
@@ -200,7 +200,7 @@ rows! {
     ConsumerGroupDescribeRequest => consumer_group_describe, 0..=1, Authenticated, Rule::Each(&[(Describe, Group), (Describe, Topic)]), LISTS;
     ListConfigResourcesRequest => list_config_resources, 0..=1, Authenticated, Rule::Cluster(Operation::DescribeConfigs), LIGHT;
     DescribeTopicPartitionsRequest => describe_topic_partitions, 0..=0, Authenticated, Rule::Each(&[(Describe, Topic)]), LISTS;
-    AddRaftVoterRequest => add_raft_voter, 0..=0, Authenticated, Rule::Cluster(Operation::Alter), LIGHT;
+    AddRaftVoterRequest => add_raft_voter, 0..=1, Authenticated, Rule::Cluster(Operation::Alter), LIGHT;
     RemoveRaftVoterRequest => remove_raft_voter, 0..=0, Authenticated, Rule::Cluster(Operation::Alter), LIGHT;
     DescribeConfigurationsRequest => describe_configurations, 0..=0, Authenticated, Rule::Cluster(Operation::DescribeConfigs), LIGHT;
     AlterConfigurationsRequest => alter_configurations, 0..=0, Authenticated, Rule::Cluster(Operation::AlterConfigs), LIGHT;

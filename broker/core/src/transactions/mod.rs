@@ -3,5 +3,3 @@
 pub mod marker_sender;
 pub mod markers;
 pub mod verification;
-
-pub use millrace_client::inter_broker::EPOCH_PER_TXN_TAG;

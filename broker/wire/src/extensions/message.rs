@@ -2,100 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Result, ensure};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
+use millrace_schema::{Format, Reader, Value, structure};
 
-use super::FIRST_KEY;
-use super::value::{Value, field, skip_tagged};
-use crate::kp::protocol::buf::{ByteBuf, ByteBufMut};
-use crate::kp::protocol::{Decodable, Encodable, HeaderVersion, Message, Request, VersionRange};
-use crate::schema::{Field, Kind};
-use crate::write::put_uvarint;
+use crate::declare::apis;
 
-macro_rules! structure {
-    ($(#[$doc:meta])* $name:ident { $($(#[$about:meta])* $field:ident: $type:ty,)* }) => {
-        $(#[$doc])*
-        #[derive(Debug, Clone, Default, PartialEq, Eq)]
-        pub struct $name {
-            $($(#[$about])* pub $field: $type,)*
-        }
-
-        impl $name {
-            pub(crate) const FIELDS: &'static [Field] = &[$(field(<$type as Value>::KIND)),*];
-        }
-
-        impl Value for $name {
-            const KIND: Kind = Kind::Group(Self::FIELDS);
-            const ARRAY: Kind = Kind::Array(Self::FIELDS);
-
-            fn put<B: ByteBufMut>(&self, buf: &mut B) {
-                $(self.$field.put(buf);)*
-                put_uvarint(buf, 0);
-            }
-
-            fn get<B: ByteBuf>(buf: &mut B) -> Result<Self> {
-                let message = Self { $($field: Value::get(buf)?,)* };
-                skip_tagged(buf)?;
-                Ok(message)
-            }
-        }
-    };
-}
-
-macro_rules! message {
-    ($name:ident, $header:literal) => {
-        impl Message for $name {
-            const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
-            const DEPRECATED_VERSIONS: Option<VersionRange> = None;
-        }
-
-        impl HeaderVersion for $name {
-            fn header_version(_version: i16) -> i16 {
-                $header
-            }
-        }
-
-        impl Encodable for $name {
-            fn encode<B: ByteBufMut>(&self, buf: &mut B, version: i16) -> Result<()> {
-                ensure!(version == 0, "there is no version {version} of this message");
-                self.put(buf);
-                Ok(())
-            }
-
-            fn compute_size(&self, version: i16) -> Result<usize> {
-                let mut bytes = BytesMut::new();
-                self.encode(&mut bytes, version)?;
-                Ok(bytes.len())
-            }
-        }
-
-        impl Decodable for $name {
-            fn decode<B: ByteBuf>(buf: &mut B, version: i16) -> Result<Self> {
-                ensure!(version == 0, "there is no version {version} of this message");
-                Self::get(buf)
-            }
-        }
-    };
-}
-
-macro_rules! apis {
-    ($($request:ident => $response:ident, $key:expr;)*) => {
-        $(message!($request, 2);
-        message!($response, 1);
-
-        impl Request for $request {
-            const KEY: i16 = $key;
-            type Response = $response;
-        })*
-    };
-}
+/// The first extension API key.
+pub const FIRST_KEY: i16 = 20_000;
 
 apis! {
-    DescribeConfigurationsRequest => DescribeConfigurationsResponse, FIRST_KEY;
-    AlterConfigurationsRequest => AlterConfigurationsResponse, FIRST_KEY + 1;
-    DescribeOperationsRequest => DescribeOperationsResponse, FIRST_KEY + 2;
-    AlterOperationsRequest => AlterOperationsResponse, FIRST_KEY + 3;
-    BackupRequest => BackupResponse, FIRST_KEY + 4;
+    DescribeConfigurations: DescribeConfigurationsRequest => DescribeConfigurationsResponse, FIRST_KEY, 0..=0, 0;
+    AlterConfigurations: AlterConfigurationsRequest => AlterConfigurationsResponse, FIRST_KEY + 1, 0..=0, 0;
+    DescribeOperations: DescribeOperationsRequest => DescribeOperationsResponse, FIRST_KEY + 2, 0..=0, 0;
+    AlterOperations: AlterOperationsRequest => AlterOperationsResponse, FIRST_KEY + 3, 0..=0, 0;
+    Backup: BackupRequest => BackupResponse, FIRST_KEY + 4, 0..=0, 0;
 }
 
 structure! {
@@ -146,6 +66,7 @@ structure! {
 
 /// Far from the tags that Kafka assigns.
 const TAG: i32 = FIRST_KEY as i32;
+const TAGGED: Format = Format { version: 0, flexible: true };
 
 /// An extension that travels as a tagged field of a Kafka message. Other clients ignore it.
 pub trait Tagged: Sized {
@@ -160,13 +81,13 @@ macro_rules! tagged {
     ($($name:ident: $tag:expr;)*) => {
         $(impl Tagged for $name {
             fn tagged(&self) -> BTreeMap<i32, Bytes> {
-                let mut bytes = BytesMut::new();
-                self.put(&mut bytes);
-                BTreeMap::from([($tag, bytes.freeze())])
+                let mut bytes = Vec::new();
+                self.put(&mut bytes, TAGGED);
+                BTreeMap::from([($tag, bytes.into())])
             }
 
             fn among(tagged: &BTreeMap<i32, Bytes>) -> Option<Self> {
-                Self::get(&mut tagged.get(&$tag)?.clone()).ok()
+                Self::get(&mut Reader::new(tagged.get(&$tag)?.clone()), TAGGED).ok()
             }
         })*
     };

@@ -5,14 +5,9 @@
 //! Server's, which start at 10000 and which its tools recognize.
 
 mod message;
-mod value;
-
-use crate::schema::Schema;
 
 pub use message::*;
 
-/// The first extension API key.
-pub const FIRST_KEY: i16 = 20_000;
 /// Kafka's API keys, with headroom for future ones.
 const KAFKA_KEYS: usize = 128;
 /// Size of a table indexed by [`slot`].
@@ -27,27 +22,8 @@ pub const fn slot(api_key: i16) -> Option<usize> {
 
 /// The name of an extension API.
 pub fn name(api_key: i16) -> Option<&'static str> {
-    let names = ["DescribeConfigurations", "AlterConfigurations", "DescribeOperations", "AlterOperations", "Backup"];
-    names.get(usize::try_from(api_key.checked_sub(FIRST_KEY)?).ok()?).copied()
+    APIS.iter().find(|api| api.schema.api_key == api_key).map(|api| api.name)
 }
-
-/// Whether this version of an extension API exists.
-pub(crate) fn exists(api_key: i16, version: i16) -> bool {
-    version == 0 && SCHEMAS.iter().any(|schema| schema.api_key == api_key)
-}
-
-const fn schema(api_key: i16, fields: &'static [crate::schema::Field]) -> Schema {
-    Schema { api_key, flexible_from: 0, fields }
-}
-
-/// Request schemas, derived from the message definitions.
-pub(crate) static SCHEMAS: &[Schema] = &[
-    schema(FIRST_KEY, DescribeConfigurationsRequest::FIELDS),
-    schema(FIRST_KEY + 1, AlterConfigurationsRequest::FIELDS),
-    schema(FIRST_KEY + 2, DescribeOperationsRequest::FIELDS),
-    schema(FIRST_KEY + 3, AlterOperationsRequest::FIELDS),
-    schema(FIRST_KEY + 4, BackupRequest::FIELDS),
-];
 
 #[cfg(test)]
 mod tests {
@@ -68,7 +44,7 @@ mod tests {
             AlterOperationsRequest::KEY,
             BackupRequest::KEY,
         ];
-        assert!(SCHEMAS.iter().map(|schema| schema.api_key).eq(keys));
+        assert!(APIS.iter().map(|api| api.schema.api_key).eq(keys));
     }
 
     #[test]

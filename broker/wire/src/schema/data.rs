@@ -46,25 +46,6 @@ pub(super) static SCHEMAS: &[Schema] = &[
             ]).tagged(1),
         ],
     },
-    Schema { // ListOffsets
-        api_key: 2,
-        flexible_from: 6,
-        fields: &[
-            fixed(4, 0, LAST), // replica_id
-            fixed(1, 2, LAST), // isolation_level
-            // topics
-            array(0, LAST, &[
-                string(0, LAST), // name
-                // partitions
-                array(0, LAST, &[
-                    fixed(4, 0, LAST), // partition_index
-                    fixed(4, 4, LAST), // current_leader_epoch
-                    fixed(8, 0, LAST), // timestamp
-                ]),
-            ]),
-            fixed(4, 10, LAST), // timeout_ms
-        ],
-    },
     Schema { // Metadata
         api_key: 3,
         flexible_from: 9,
@@ -139,17 +120,6 @@ pub(super) static SCHEMAS: &[Schema] = &[
                     string(0, LAST), // name
                     items(4, 0, LAST), // partitions
                 ]),
-            ]),
-        ],
-    },
-    Schema { // DescribeLogDirs
-        api_key: 35,
-        flexible_from: 2,
-        fields: &[
-            // topics
-            array(0, LAST, &[
-                string(0, LAST), // topic
-                items(4, 0, LAST), // partitions
             ]),
         ],
     },

@@ -10,12 +10,11 @@ mod groups;
 mod security;
 mod transactions;
 
+pub(crate) use millrace_schema::layout::{Field, Kind, LAST};
+
 /// The schemas of Kafka's APIs.
 pub(crate) static KAFKA: [&[Schema]; 5] =
     [data::SCHEMAS, groups::SCHEMAS, admin::SCHEMAS, security::SCHEMAS, transactions::SCHEMAS];
-
-/// Upper bound of an open version range.
-pub(crate) const LAST: i16 = i16::MAX;
 
 /// First flexible version of an API that has none.
 pub(crate) const NEVER: i16 = i16::MAX;
@@ -27,52 +26,6 @@ pub(crate) struct Schema {
     /// First version with compact lengths and tagged fields.
     pub flexible_from: i16,
     pub fields: &'static [Field],
-}
-
-/// One field and the versions that have it.
-#[derive(Debug)]
-pub(crate) struct Field {
-    pub kind: Kind,
-    first: i16,
-    last: i16,
-    /// Set for a tagged field.
-    pub tag: Option<u32>,
-}
-
-/// A field's encoding.
-#[derive(Debug)]
-pub(crate) enum Kind {
-    /// This many bytes.
-    Fixed(usize),
-    /// With a 16-bit or compact length.
-    String,
-    /// With a 32-bit or compact length.
-    Bytes,
-    /// An array of structs, each with its tagged fields.
-    Array(&'static [Field]),
-    /// An array of values of this many bytes each.
-    Items(usize),
-    /// An array of strings.
-    Strings,
-    /// One struct with its tagged fields.
-    Group(&'static [Field]),
-    /// A nullable struct, preceded by a marker byte.
-    Optional(&'static [Field]),
-}
-
-impl Field {
-    pub fn in_version(&self, version: i16) -> bool {
-        (self.first..=self.last).contains(&version)
-    }
-
-    pub(crate) const fn new(kind: Kind, first: i16, last: i16) -> Self {
-        Self { kind, first, last, tag: None }
-    }
-
-    const fn tagged(mut self, tag: u32) -> Self {
-        self.tag = Some(tag);
-        self
-    }
 }
 
 const fn fixed(len: usize, first: i16, last: i16) -> Field {

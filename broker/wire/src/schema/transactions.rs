@@ -60,24 +60,6 @@ pub(super) static SCHEMAS: &[Schema] = &[
             fixed(1, 0, LAST), // committed
         ],
     },
-    Schema { // WriteTxnMarkers
-        api_key: 27,
-        flexible_from: 0,
-        fields: &[
-            // markers
-            array(0, LAST, &[
-                fixed(8, 0, LAST), // producer_id
-                fixed(2, 0, LAST), // producer_epoch
-                fixed(1, 0, LAST), // transaction_result
-                // topics
-                array(0, LAST, &[
-                    string(0, LAST), // name
-                    items(4, 0, LAST), // partition_indexes
-                ]),
-                fixed(4, 0, LAST), // coordinator_epoch
-            ]),
-        ],
-    },
     Schema { // TxnOffsetCommit
         api_key: 28,
         flexible_from: 3,

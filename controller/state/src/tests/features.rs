@@ -14,6 +14,8 @@ const NEXT: &[Feature] = &[
     Feature { name: "group.version", min: 0, max: 1, default: 1 },
     Feature { name: "metadata.version", min: 7, max: 30, default: 30 },
     Feature { name: MILLRACE_VERSION, min: 0, max: TRANSACTIONS + 1, default: 0 },
+    Feature { name: "share.version", min: 0, max: 1, default: 1 },
+    Feature { name: "streams.version", min: 0, max: 1, default: 1 },
     Feature { name: "transaction.version", min: 0, max: 2, default: 2 },
 ];
 

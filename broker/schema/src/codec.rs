@@ -1,11 +1,11 @@
-//! The Kafka primitive types that the records of the internal topics use.
+//! The Kafka primitive types of messages and of the records of the internal topics.
 
 use bytes::{Buf, BufMut, Bytes};
 
-/// A key or value that does not follow its schema.
+/// Input that does not follow its schema.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    #[error("the record is truncated")]
+    #[error("the input is truncated")]
     Truncated,
     #[error("a string is not UTF-8")]
     NotUtf8,
@@ -25,7 +25,11 @@ impl Reader {
         Reader(bytes)
     }
 
-    fn take(&mut self, len: usize) -> Result<Bytes> {
+    pub fn remaining(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(crate) fn take(&mut self, len: usize) -> Result<Bytes> {
         if len > self.0.len() {
             return Err(DecodeError::Truncated);
         }
@@ -83,15 +87,17 @@ impl Reader {
 
     /// Copies the bytes so that they do not keep the source buffer alive.
     pub fn bytes(&mut self, flexible: bool) -> Result<Bytes> {
-        let len = if flexible { self.length(true)? } else { usize::try_from(self.i32()?).ok() };
-        let raw = self.take(len.ok_or(DecodeError::UnexpectedNull)?)?;
-        Ok(Bytes::copy_from_slice(&raw))
+        let len = self.array(flexible)?;
+        Ok(Bytes::copy_from_slice(&self.take(len)?))
+    }
+
+    pub(crate) fn nullable_array(&mut self, flexible: bool) -> Result<Option<usize>> {
+        if flexible { self.length(true) } else { Ok(usize::try_from(self.i32()?).ok()) }
     }
 
     /// Reads the length of an array. Callers must not preallocate from it, because it is unverified.
     pub fn array(&mut self, flexible: bool) -> Result<usize> {
-        let len = if flexible { self.length(true)? } else { usize::try_from(self.i32()?).ok() };
-        len.ok_or(DecodeError::UnexpectedNull)
+        self.nullable_array(flexible)?.ok_or(DecodeError::UnexpectedNull)
     }
 
     /// Reads the tagged fields at the end of a flexible structure and passes each to `known`.
