@@ -76,6 +76,20 @@ impl Cx {
         features::require_consumer_groups(&self.broker.image()).map(|()| groups)
     }
 
+    /// [`Cx::authorize_consumer_group`] for the APIs of the streams protocol.
+    pub fn authorize_streams_group(
+        &self,
+        operation: Operation,
+        group: &str,
+    ) -> Result<Granted<&GroupCoordinator>, ApiError> {
+        let groups = self.authorize_group(operation, group)?;
+        if !self.broker.config.current().groups.streams.enabled {
+            let why = "The streams protocol is disabled. Add `streams` to group.coordinator.rebalance.protocols.";
+            return Err(ApiError::new(ErrorCode::UnsupportedVersion, why));
+        }
+        features::require_streams_groups(&self.broker.image()).map(|()| groups)
+    }
+
     /// Authorizes `operation` on the transactional id and returns the coordinator.
     ///
     /// # Errors

@@ -2,7 +2,9 @@
 
 use millrace_config::alter::{Plan, ResourceRequest, duplicate_resources, plan};
 use millrace_core::logging::{ROOT, find, level_names};
+use millrace_core::pattern::whole;
 use millrace_metadata::command::{Command, ConfigChange, Reply};
+use millrace_metadata::config::client_metrics;
 use millrace_metadata::{ApiError, ErrorCode, ResourceKind};
 use millrace_security::Operation;
 
@@ -19,6 +21,7 @@ pub async fn alter(cx: &Cx, requested: Vec<ResourceRequest>, validate_only: bool
             Err(ApiError::new(ErrorCode::InvalidRequest, "The request names this resource more than once."))
         } else {
             authorize(cx, Operation::AlterConfigs, resource.kind, &resource.name)
+                .and_then(|()| check_patterns(resource))
                 .and_then(|()| plan(resource, cx.broker.node_id, &image, &cx.broker.config))
         };
         results.push(match planned {
@@ -47,6 +50,15 @@ pub(crate) fn authorize(cx: &Cx, operation: Operation, kind: i8, name: &str) -> 
         None => (true, ErrorCode::None),
     };
     if allowed { Ok(()) } else { Err(code.into()) }
+}
+
+/// The controller has no regular expression engine, so the broker checks those of a client metrics subscription.
+fn check_patterns(resource: &ResourceRequest) -> Result<(), ApiError> {
+    let ops = resource.ops.iter().filter(|_| resource.kind == ResourceKind::ClientMetrics as i8);
+    let values = ops.filter(|op| op.key == client_metrics::MATCH).filter_map(|op| op.value.as_deref());
+    let mut conditions = values.filter_map(client_metrics::conditions).flatten();
+    let checked = conditions.try_for_each(|(_, pattern)| whole(pattern).map(drop));
+    checked.map_err(|error| ApiError { code: ErrorCode::InvalidConfig, ..error })
 }
 
 /// The controller returns results in the order of `changes`, because no resource appears twice.

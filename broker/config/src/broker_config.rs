@@ -84,6 +84,8 @@ pub struct BrokerConfig {
     pub fetch_session_slots: usize,
     pub request_partition_limit: i32,
     pub request_timeout_ms: i32,
+    /// `telemetry.max.bytes`
+    pub telemetry_max_bytes: i32,
     /// `controlled.shutdown.enable`: move leadership away before the broker stops.
     pub controlled_shutdown: bool,
     /// `leader.imbalance.check.interval.seconds`; `None` without `auto.leader.rebalance.enable`.
@@ -201,6 +203,20 @@ pub struct GroupsConfig {
     pub offsets_replication_explicit: bool,
     pub offsets_segment_bytes: i32,
     pub consumer: ConsumerGroupsConfig,
+    pub streams: StreamsGroupsConfig,
+}
+
+/// The `group.streams.*` settings (KIP-1071).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StreamsGroupsConfig {
+    /// Whether `group.coordinator.rebalance.protocols` has this protocol.
+    pub enabled: bool,
+    pub session_timeout_ms: i32,
+    pub heartbeat_interval_ms: i32,
+    pub assignment_interval_ms: i32,
+    pub initial_delay_ms: i32,
+    pub standby_replicas: i32,
+    pub max_size: usize,
 }
 
 /// The `group.consumer.*` settings (KIP-848).
@@ -349,6 +365,15 @@ pub(super) fn groups(read: &Reader<'_>, replication_pinned: bool) -> GroupsConfi
             max_size: read.number("group.consumer.max.size"),
             assignors: read.list("group.consumer.assignors"),
             migration_policy: read.text("group.consumer.migration.policy").to_ascii_lowercase(),
+        },
+        streams: StreamsGroupsConfig {
+            enabled: read.list("group.coordinator.rebalance.protocols").iter().any(|name| name == "streams"),
+            session_timeout_ms: read.number("group.streams.session.timeout.ms"),
+            heartbeat_interval_ms: read.number("group.streams.heartbeat.interval.ms"),
+            assignment_interval_ms: read.number("group.streams.assignment.interval.ms"),
+            initial_delay_ms: read.number("group.streams.initial.rebalance.delay.ms"),
+            standby_replicas: read.number("group.streams.num.standby.replicas"),
+            max_size: read.number("group.streams.max.size"),
         },
     }
 }

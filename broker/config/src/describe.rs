@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millrace_metadata::config::{ConfigDef, Dynamic, Kind, broker, group, list_items, parse_bool, topic};
+use millrace_metadata::config::{
+    ConfigDef, Dynamic, Kind, broker, client_metrics, group, list_items, parse_bool, topic,
+};
 
 use crate::defaults::fallback;
 use crate::dynamic::LiveConfig;
@@ -18,6 +20,7 @@ pub enum ConfigSource {
     Static = 4,
     Default = 5,
     Logger = 6,
+    ClientMetrics = 7,
     Group = 8,
 }
 
@@ -94,6 +97,16 @@ pub fn group(config: &LiveConfig, own: &BTreeMap<String, String>) -> Vec<Entry> 
         entry(def, def.name, value, synonyms, false)
     };
     group::TABLE.iter().map(describe).collect()
+}
+
+/// All settings of a client metrics subscription that has the values `own`.
+pub fn client_metrics(own: &BTreeMap<String, String>) -> Vec<Entry> {
+    let describe = |def: &'static ConfigDef| {
+        let value = own.get(def.name).map(String::as_str).or(def.default).map(|value| normalize(def.kind, value));
+        let itself = own.get(def.name).map(|_| Synonym::new(def.name, value.clone(), ConfigSource::ClientMetrics));
+        entry(def, def.name, value, itself.into_iter().collect(), false)
+    };
+    client_metrics::TABLE.iter().map(describe).collect()
 }
 
 /// All settings of this broker, including plugin settings.

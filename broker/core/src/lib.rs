@@ -3,6 +3,7 @@
 
 pub mod auto_create_topics;
 pub mod broker;
+pub mod client_telemetry;
 pub mod clock;
 pub mod coordinator;
 pub mod directory_assignments;
@@ -11,6 +12,7 @@ pub mod integrity;
 pub mod log_cleaner;
 pub mod logging;
 pub mod metrics;
+pub mod pattern;
 pub mod peers;
 pub mod producer_id_blocks;
 pub mod quotas;

@@ -1,5 +1,10 @@
 //! Settings of the group coordinator, under Kafka's names (`GroupCoordinatorConfig.java`).
 
+use std::str::FromStr;
+
+use millrace_metadata::Image;
+use millrace_metadata::record::{ConfigResource, ResourceKind};
+
 /// Times are in milliseconds, sizes in bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupSettings {
@@ -22,6 +27,7 @@ pub struct GroupSettings {
     /// The largest batch that `__consumer_offsets` accepts. A group whose record is larger cannot be stored.
     pub max_batch_bytes: usize,
     pub consumer: ConsumerSettings,
+    pub streams: StreamsSettings,
 }
 
 /// The `group.consumer.*` settings. A group's own config overrides the first three.
@@ -37,6 +43,22 @@ pub struct ConsumerSettings {
     /// `migration.policy`: whether a group with members may change to the consumer protocol, and back.
     pub may_upgrade: bool,
     pub may_downgrade: bool,
+}
+
+/// The `group.streams.*` settings. A group's own config overrides all but `max_size`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StreamsSettings {
+    pub session_timeout_ms: i32,
+    pub heartbeat_interval_ms: i32,
+    pub assignment_interval_ms: i32,
+    pub initial_delay_ms: i32,
+    pub standby_replicas: i32,
+    pub max_size: usize,
+}
+
+/// A config that was set on the group itself.
+pub fn group_config<T: FromStr>(image: &Image, group: &str, name: &str) -> Option<T> {
+    image.config(&ConfigResource { kind: ResourceKind::Group, name: group.to_owned() })?.get(name)?.trim().parse().ok()
 }
 
 impl Default for GroupSettings {
@@ -60,6 +82,14 @@ impl Default for GroupSettings {
                 assignors: vec!["uniform".to_owned(), "range".to_owned()],
                 may_upgrade: true,
                 may_downgrade: true,
+            },
+            streams: StreamsSettings {
+                session_timeout_ms: 45_000,
+                heartbeat_interval_ms: 5_000,
+                assignment_interval_ms: 1_000,
+                initial_delay_ms: 3_000,
+                standby_replicas: 0,
+                max_size: i32::MAX as usize,
             },
         }
     }

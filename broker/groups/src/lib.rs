@@ -1,4 +1,4 @@
-//! The group coordinator: classic and consumer groups, and their committed offsets. See `README.md`.
+//! The group coordinator: groups of every protocol, and their committed offsets. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod classic;
@@ -8,9 +8,10 @@ mod coordinator;
 mod effects;
 mod records;
 mod shard;
+pub mod streams;
 pub mod types;
 
-pub use config::{ConsumerSettings, DEFAULT_MAX_BATCH_BYTES, GroupSettings};
+pub use config::{ConsumerSettings, DEFAULT_MAX_BATCH_BYTES, GroupSettings, StreamsSettings};
 pub use coordinator::{Dependencies, GroupCoordinator, OFFSETS_TOPIC, UuidFactory};
 pub use shard::UuidSource;
 

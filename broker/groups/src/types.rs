@@ -197,6 +197,12 @@ pub struct OffsetCommit {
 }
 
 impl OffsetCommit {
+    /// Whether the commit is valid without membership in a consumer or streams group.
+    pub(crate) fn needs_no_member(&self, is_group_empty: bool, is_transactional: bool) -> bool {
+        let is_anonymous = self.generation == -1 && self.member_id.is_empty() && self.instance_id.is_none();
+        (self.generation < 0 && is_group_empty) || (is_transactional && is_anonymous)
+    }
+
     /// Whether the request has version 9 or later.
     pub(crate) fn supports_member_epoch(&self) -> bool {
         self.unknown_group_error == ErrorCode::GroupIdNotFound

@@ -35,6 +35,10 @@ pub trait RecordValue: Value {
         self.put(out, VALUE);
     }
 
+    fn encoded_len(&self) -> usize {
+        size_of::<i16>() + self.size(VALUE)
+    }
+
     fn decode(bytes: Bytes) -> Result<Self> {
         let mut reader = Reader::new(bytes);
         match reader.i16()? {

@@ -44,6 +44,9 @@ pub const OPERATIONS_OPEN_MAX: usize = 10;
 pub const OPERATIONS_KEPT: usize = 100;
 /// Groups with config overrides per cluster. Every broker keeps all of them in memory.
 pub const GROUP_CONFIGS_MAX: usize = 100_000;
+
+/// Client metrics subscriptions. A broker matches each client against all of them.
+pub const CLIENT_METRICS_MAX: usize = 100;
 /// Characters of a configuration value.
 pub const CONFIG_VALUE_MAX: usize = 32_767;
 /// Producer ids per allocation (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind, Heartbeat};
 use millrace_metadata::config::{self, ConfigDef, Kind, TopicConfig};
-use millrace_metadata::limits::GROUP_CONFIGS_MAX;
+use millrace_metadata::limits::{CLIENT_METRICS_MAX, GROUP_CONFIGS_MAX};
 use millrace_metadata::names::validate_topic_name;
 use millrace_metadata::{ApiError, ConfigResource, ErrorCode, Image, Record, ResourceKind};
 
@@ -61,6 +61,11 @@ fn alter_one(
             return Err(limit_reached(format!("The limit of {GROUP_CONFIGS_MAX} groups with settings is reached.")));
         }
         *known += 1;
+    }
+    let is_subscription = |resource: &ConfigResource| resource.kind == ResourceKind::ClientMetrics;
+    let subscriptions = || draft.image().configs().filter(|(known, _)| is_subscription(known)).count();
+    if is_subscription(resource) && before.is_empty() && !after.is_empty() && subscriptions() >= CLIENT_METRICS_MAX {
+        return Err(limit_reached(format!("The limit of {CLIENT_METRICS_MAX} subscriptions is reached; delete one.")));
     }
     for (key, value) in &after {
         // A broker reloads the file that a setting points to, such as a key store, even if the value is unchanged.
@@ -200,7 +205,8 @@ fn definition(kind: ResourceKind, key: &str) -> Option<&'static ConfigDef> {
         ResourceKind::Topic => config::find(config::topic::TABLE, key),
         ResourceKind::Group => config::find(config::group::TABLE, key),
         ResourceKind::Broker => config::broker::find(config::broker::base_name(key).unwrap_or(key)),
-        ResourceKind::BrokerLogger | ResourceKind::ClientMetrics => None,
+        ResourceKind::ClientMetrics => config::find(config::client_metrics::TABLE, key),
+        ResourceKind::BrokerLogger => None,
     }
 }
 
@@ -208,8 +214,9 @@ fn validate_value(resource: &ConfigResource, key: &str, value: &str) -> Result<(
     match resource.kind {
         ResourceKind::Topic => config::validate_topic(&resource.name, key, value),
         ResourceKind::Group => config::validate_group(key, value),
+        ResourceKind::ClientMetrics => config::validate_client_metrics(key, value),
         // Valid broker values depend on the broker's static config, so the broker validates them before forwarding.
-        ResourceKind::Broker | ResourceKind::BrokerLogger | ResourceKind::ClientMetrics => Ok(()),
+        ResourceKind::Broker | ResourceKind::BrokerLogger => Ok(()),
     }
 }
 
@@ -224,9 +231,10 @@ fn validate_name(resource: &ConfigResource) -> Result<(), ApiError> {
             _ => bad(format!("'{}' is not a broker id.", resource.name)),
         },
         ResourceKind::Group if resource.name.is_empty() => bad("There are no default group resources.".to_owned()),
-        ResourceKind::Group => Ok(()),
-        // Logger levels live in the broker's memory, and client metrics are not supported.
-        ResourceKind::BrokerLogger | ResourceKind::ClientMetrics => {
+        ResourceKind::ClientMetrics if resource.name.is_empty() => bad("A subscription needs a name.".to_owned()),
+        ResourceKind::Group | ResourceKind::ClientMetrics => Ok(()),
+        // Logger levels live in the broker's memory.
+        ResourceKind::BrokerLogger => {
             bad(format!("The controller keeps no configuration of {} resources.", resource.kind))
         }
     }

@@ -1,5 +1,6 @@
 //! ConsumerGroupHeartbeat (KIP-848; `KafkaApis.handleConsumerGroupHeartbeat`).
 
+use millrace_core::pattern;
 use millrace_groups::types::{ConsumerHeartbeat, ConsumerHeartbeatResponse};
 use millrace_metadata::{ApiError, ErrorCode, Image};
 use millrace_security::Operation;
@@ -7,7 +8,7 @@ use millrace_wire::kp::messages::consumer_group_heartbeat_response::{Assignment,
 use millrace_wire::kp::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
 use crate::convert::{message_field, owned, text, topic_id, uuid};
-use crate::{Cx, Response, pattern};
+use crate::{Cx, Response};
 
 /// First version in which the client generates its member id (KIP-1082).
 const OWN_MEMBER_ID: i16 = 1;

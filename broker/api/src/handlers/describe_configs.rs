@@ -95,8 +95,7 @@ fn entries(cx: &Cx, resource: &DescribeConfigsResource) -> Result<Vec<Entry>, Ap
         }
         ResourceKind::ClientMetrics => {
             require_name("The subscription name")?;
-            // Client metrics subscriptions are not stored, so there is nothing to describe.
-            Ok(overrides.iter().map(|(key, value)| plain(key, value, ConfigSource::Default)).collect())
+            Ok(describe::client_metrics(&overrides))
         }
     }
 }

@@ -2,13 +2,13 @@
 
 use std::collections::HashSet;
 
+use millrace_core::pattern::whole;
 use millrace_metadata::ErrorCode;
 use millrace_transactions::State;
 use millrace_wire::kp::messages::list_transactions_response::TransactionState;
 use millrace_wire::kp::messages::{ListTransactionsRequest, ListTransactionsResponse, ProducerId, TransactionalId};
 
 use crate::convert::text;
-use crate::pattern::whole;
 use crate::{Cx, Response};
 
 /// Kafka's states that a transaction never has here.

@@ -198,10 +198,14 @@ rows! {
     ListTransactionsRequest => list_transactions, 0..=2, Authenticated, Rule::Each(&[(Describe, TransactionalId)]), LIGHT;
     ConsumerGroupHeartbeatRequest => consumer_group_heartbeat, 0..=1, Authenticated, Rule::Each(&[(Read, Group), (Describe, Topic)]), LISTS;
     ConsumerGroupDescribeRequest => consumer_group_describe, 0..=1, Authenticated, Rule::Each(&[(Describe, Group), (Describe, Topic)]), LISTS;
+    GetTelemetrySubscriptionsRequest => get_telemetry_subscriptions, 0..=0, Authenticated, Rule::Anyone, LIGHT;
+    PushTelemetryRequest => push_telemetry, 0..=0, Authenticated, Rule::Anyone, LISTS;
     ListConfigResourcesRequest => list_config_resources, 0..=1, Authenticated, Rule::Cluster(Operation::DescribeConfigs), LIGHT;
     DescribeTopicPartitionsRequest => describe_topic_partitions, 0..=0, Authenticated, Rule::Each(&[(Describe, Topic)]), LISTS;
     AddRaftVoterRequest => add_raft_voter, 0..=1, Authenticated, Rule::Cluster(Operation::Alter), LIGHT;
     RemoveRaftVoterRequest => remove_raft_voter, 0..=0, Authenticated, Rule::Cluster(Operation::Alter), LIGHT;
+    StreamsGroupHeartbeatRequest => streams_group_heartbeat, 0..=0, Authenticated, Rule::Each(&[(Read, Group), (Describe, Topic)]), LISTS;
+    StreamsGroupDescribeRequest => streams_group_describe, 0..=0, Authenticated, Rule::Each(&[(Describe, Group), (Describe, Topic)]), LISTS;
     DescribeConfigurationsRequest => describe_configurations, 0..=0, Authenticated, Rule::Cluster(Operation::DescribeConfigs), LIGHT;
     AlterConfigurationsRequest => alter_configurations, 0..=0, Authenticated, Rule::Cluster(Operation::AlterConfigs), LIGHT;
     DescribeOperationsRequest => describe_operations, 0..=0, Authenticated, Rule::Cluster(Operation::Describe), LIGHT;

@@ -8,6 +8,7 @@ use millrace_wire::kp::messages::consumer_group_describe_response::{Assignment, 
 use millrace_wire::kp::messages::describe_groups_response::DescribedGroupMember;
 use millrace_wire::kp::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use millrace_wire::kp::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest, OffsetFetchRequest};
+use millrace_wire::messages::{StreamsGroupDescribeRequest, streams_group_describe_response as streams};
 
 use crate::client::Client;
 use crate::coordinator::retry_while_loading;
@@ -57,6 +58,11 @@ impl Client {
             Err(error) if error.is_unsupported() => {}
             found => return found,
         }
+        match self.describe_streams_group(coordinator, name).await {
+            Err(Error::Api { code: ErrorCode::GroupIdNotFound, .. }) => {}
+            Err(error) if error.is_unsupported() => {}
+            found => return found,
+        }
         let request = DescribeGroupsRequest::default().with_groups(vec![group_id(name)]);
         let response = self.broker(coordinator).send(&request).await?;
         let result = response.groups.into_iter().next().ok_or(Error::MissingEntry("group"))?;
@@ -92,6 +98,21 @@ impl Client {
             assignor: result.assignor_name.to_string(),
             last_rebalance: GroupRebalance::among(&result.unknown_tagged_fields),
             members: result.members.into_iter().map(member).collect(),
+        })
+    }
+
+    /// For the streams protocol of KIP-1071. A member's partitions are the inputs of its active tasks.
+    async fn describe_streams_group(&self, coordinator: &Broker, name: &str) -> Result<Group, Error> {
+        let request = StreamsGroupDescribeRequest { group_ids: vec![name.to_owned()], ..Default::default() };
+        let response = self.broker(coordinator).send(&request).await?;
+        let result = response.groups.into_iter().next().ok_or(Error::MissingEntry("group"))?;
+        check(&format!("group {name}"), result.error_code, result.error_message.as_deref())?;
+        let subtopologies = result.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
+        Ok(Group {
+            state: result.group_state,
+            assignor: "sticky".to_owned(),
+            last_rebalance: Some(result.last_rebalance).filter(|last| last.at_ms != 0),
+            members: result.members.into_iter().map(|member| streams_member(member, &subtopologies)).collect(),
         })
     }
 
@@ -144,4 +165,16 @@ fn classic_member(member: DescribedGroupMember, is_consumer: bool) -> Member {
         host: member.client_host.to_string(),
         partitions: assignment.unwrap_or_default(),
     }
+}
+
+fn streams_member(member: streams::Member, subtopologies: &[streams::Subtopology]) -> Member {
+    let mut partitions = BTreeMap::new();
+    for tasks in &member.assignment.active_tasks {
+        for sub in subtopologies.iter().filter(|sub| sub.subtopology_id == tasks.subtopology_id) {
+            let inputs = sub.source_topics.iter().chain(sub.repartition_source_topics.iter().map(|topic| &topic.name));
+            partitions.extend(inputs.map(|topic| (topic.clone(), tasks.partitions.clone())));
+        }
+    }
+    let streams::Member { member_id: id, instance_id, client_id, client_host: host, .. } = member;
+    Member { id, instance_id, client_id, host, partitions }
 }

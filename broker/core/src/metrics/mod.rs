@@ -12,6 +12,8 @@ use std::time::Instant;
 use millrace_log::PartitionKey;
 use parking_lot::Mutex;
 
+use crate::client_telemetry::ClientTelemetry;
+
 pub use histogram::HistogramSnapshot;
 pub use replication::ReplicationMetrics;
 pub use requests::RequestMetrics;
@@ -22,6 +24,7 @@ pub struct Metrics {
     pub requests: RequestMetrics,
     pub authentications: AuthenticationCounts,
     pub cleaner: CleanerStats,
+    pub clients: ClientTelemetry,
     /// For each led partition with an open transaction: its first offset, and when a scrape first saw it.
     pub open_transactions: Mutex<BTreeMap<PartitionKey, (i64, Instant)>>,
     /// Whether the log has said that transactions are not enabled.

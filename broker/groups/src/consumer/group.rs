@@ -139,8 +139,7 @@ impl ConsumerGroup {
 
     /// Checks that the sender may commit (`ConsumerGroup.validateOffsetCommit`).
     pub fn check_commit(&self, commit: &OffsetCommit, is_transactional: bool) -> Result<(), ErrorCode> {
-        let is_anonymous = commit.generation == -1 && commit.member_id.is_empty() && commit.instance_id.is_none();
-        if (commit.generation < 0 && self.members.is_empty()) || (is_transactional && is_anonymous) {
+        if commit.needs_no_member(self.members.is_empty(), is_transactional) {
             return Ok(());
         }
         let member = self.member(&commit.member_id, None)?;

@@ -9,6 +9,7 @@ use super::GroupCoordinator;
 use super::state_machine::GroupShard;
 use crate::records::put_offset_key;
 use crate::shard::Matcher;
+use crate::streams::{StreamsGroupDescription, StreamsHeartbeat, StreamsHeartbeatResponse};
 use crate::types::*;
 
 type Result<T> = std::result::Result<T, ErrorCode>;
@@ -64,6 +65,20 @@ impl GroupCoordinator {
     /// ConsumerGroupDescribe, for one group; `None` unless it is a consumer group.
     pub fn describe_consumer_group(&self, group_id: &str) -> Result<Option<ConsumerGroupDescription>> {
         self.partition_of_named(group_id)?.run(|shard, _, _| shard.describe_consumer_group(group_id))
+    }
+
+    /// StreamsGroupHeartbeat.
+    pub async fn streams_heartbeat(
+        &self,
+        request: StreamsHeartbeat,
+    ) -> std::result::Result<StreamsHeartbeatResponse, ApiError> {
+        let partition = self.partition(&request.group_id)?;
+        partition.run_committed(|shard, now, out| Ok(shard.streams_heartbeat(request, now, out)))?.wait().await?
+    }
+
+    /// StreamsGroupDescribe, for one group; `None` unless it is a streams group.
+    pub fn describe_streams_group(&self, group_id: &str) -> Result<Option<StreamsGroupDescription>> {
+        self.partition_of_named(group_id)?.run(|shard, _, _| shard.describe_streams_group(group_id))
     }
 
     /// LeaveGroup.

@@ -4,7 +4,7 @@
 //! ```text
 //! key    version i16 = 0, 1 │ group string │ topic string │ partition i32        an offset
 //!        version i16 = 2    │ group string                                       a group
-//!        version i16 ≥ 3    │ …               `consumer_group`; share and streams groups are not read
+//!        version i16 ≥ 3    │ …               the modules of the other group protocols
 //! value  version i16 │ …                      null: a tombstone
 //! ```
 //! Like Kafka 4.3, this module writes offsets at version 4 (version 1 if they have an expiry time) and groups at
@@ -13,6 +13,7 @@
 pub mod consumer_group;
 mod group_metadata;
 mod offset_commit;
+pub mod streams_group;
 
 pub use group_metadata::{GroupMetadata, MemberMetadata};
 pub use millrace_coordinator::codec::{DecodeError, Reader};
@@ -22,6 +23,7 @@ use bytes::{BufMut, Bytes};
 use millrace_coordinator::codec::put_string;
 
 use consumer_group::ConsumerKey;
+use streams_group::StreamsKey;
 
 const OFFSET_KEY_VERSION: i16 = 1;
 const GROUP_KEY_VERSION: i16 = 2;
@@ -41,6 +43,10 @@ pub enum Key {
         group: String,
         key: ConsumerKey<String>,
     },
+    Streams {
+        group: String,
+        key: StreamsKey<String>,
+    },
     /// A record of an unknown group protocol. It stays in the log and is not interpreted.
     Unknown {
         version: i16,
@@ -59,6 +65,9 @@ impl Key {
             GROUP_KEY_VERSION => Ok(Key::Group { group: reader.string(false)? }),
             version if ConsumerKey::VERSIONS.contains(&version) => {
                 Ok(Key::Consumer { group: reader.string(false)?, key: ConsumerKey::decode(version, &mut reader)? })
+            }
+            version if StreamsKey::TYPES.contains(&version) => {
+                Ok(Key::Streams { group: reader.string(false)?, key: StreamsKey::decode(version, &mut reader)? })
             }
             version => Ok(Key::Unknown { version }),
         }

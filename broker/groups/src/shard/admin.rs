@@ -24,6 +24,7 @@ impl<W: Waiters> Shard<W> {
                 match &entry.group {
                     Group::Classic(group) => ("classic", group.protocol_type.as_deref().unwrap_or_default()),
                     Group::Consumer(_) => ("consumer", CONSUMER),
+                    Group::Streams(_) => ("streams", "streams"),
                 },
             );
             let listing = || GroupListing {
@@ -89,6 +90,9 @@ impl<W: Waiters> Shard<W> {
     /// Leaves only the group's offsets, as in a classic group that no member ever joined.
     pub(super) fn reset_group(&mut self, group_id: &str, now: Now, records: &mut Records) {
         if let Some(mut change) = self.change(group_id, now, records) {
+            change.clear();
+        }
+        if let Some(mut change) = self.streams_change(group_id, now, records) {
             change.clear();
         }
         let Some(entry) = self.groups.get_mut(group_id) else { return };

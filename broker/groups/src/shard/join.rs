@@ -29,6 +29,11 @@ impl<W: Waiters> Shard<W> {
         if checked.is_ok() && !self.reserve_metadata(metadata_bytes(&join.protocols)) {
             checked = Err(ErrorCode::CoordinatorNotAvailable);
         }
+        match self.streams_group(&join.group_id).filter(|_| checked.is_ok()).map(|group| group.members.is_empty()) {
+            Some(true) => self.reset_group(&join.group_id, now, &mut out.records),
+            Some(false) => checked = Err(ErrorCode::InconsistentGroupProtocol),
+            None => {}
+        }
         if let Err(error) = checked {
             out.responses.push((Response::Join(waiter, JoinResponse::error(error, join.member_id)), Release::Now));
             return;
@@ -90,6 +95,7 @@ impl<W: Waiters> Shard<W> {
                 match &entry.group {
                     Group::Classic(group) => group.members.values().map(|m| metadata_bytes(&m.protocols)).sum(),
                     Group::Consumer(group) => group.metadata_bytes(),
+                    Group::Streams(group) => group.metadata_bytes(),
                 }
             };
             self.metadata_bytes = bytes + self.groups.values().map(of_group).sum::<usize>();

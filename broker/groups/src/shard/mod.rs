@@ -8,6 +8,7 @@ mod members;
 mod offsets;
 mod rebalance;
 mod replay;
+mod streams;
 mod sync;
 mod tick;
 mod transactions;
@@ -26,6 +27,7 @@ use crate::classic::ClassicGroup;
 use crate::config::{GroupSettings, MAX_STRING};
 use crate::consumer::ConsumerGroup;
 use crate::effects::{Effects, Response, Waiters};
+use crate::streams::group::StreamsGroup;
 use crate::types::{JoinResponse, SyncResponse};
 use offsets::Offsets;
 use rebalance::Transition;
@@ -44,11 +46,14 @@ enum TimerKey {
     Sync { group: Arc<str> },
     /// The session or the rebalance timeout of a member of a consumer group.
     Consumer { group: Arc<str>, member: Arc<str> },
+    /// The same, of a member of a streams group.
+    Streams { group: Arc<str>, member: Arc<str> },
 }
 
 enum Group<W: Waiters> {
     Classic(ClassicGroup<W>),
     Consumer(ConsumerGroup),
+    Streams(StreamsGroup),
 }
 
 impl<W: Waiters> Group<W> {
@@ -57,6 +62,7 @@ impl<W: Waiters> Group<W> {
         match self {
             Group::Classic(group) => group.state.name(),
             Group::Consumer(group) => group.state(),
+            Group::Streams(group) => group.state(),
         }
     }
 
@@ -64,6 +70,7 @@ impl<W: Waiters> Group<W> {
         match self {
             Group::Classic(group) => group.members.len(),
             Group::Consumer(group) => group.members.len(),
+            Group::Streams(group) => group.members.len(),
         }
     }
 
@@ -72,6 +79,7 @@ impl<W: Waiters> Group<W> {
         match self {
             Group::Classic(group) => group.has_no_members(),
             Group::Consumer(group) => group.members.is_empty(),
+            Group::Streams(group) => group.members.is_empty(),
         }
     }
 
@@ -79,6 +87,7 @@ impl<W: Waiters> Group<W> {
         match self {
             Group::Classic(group) => group.is_subscribed(topic),
             Group::Consumer(group) => group.is_subscribed(topic),
+            Group::Streams(group) => group.is_subscribed(topic),
         }
     }
 }

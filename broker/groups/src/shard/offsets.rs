@@ -122,6 +122,9 @@ impl<W: Waiters> Shard<W> {
         if let Some(group) = self.consumer_group(&commit.group_id) {
             return group.check_commit(commit, false);
         }
+        if let Some(group) = self.streams_group(&commit.group_id) {
+            return group.check_commit(commit, false);
+        }
         let Some(mut transition) = self.transition(&commit.group_id, now, out) else {
             // A commit from an admin tool or a consumer without membership creates the group.
             return if commit.generation < 0 { Ok(()) } else { Err(commit.unknown_group_error) };
@@ -160,11 +163,14 @@ impl<W: Waiters> Shard<W> {
         self.groups.get(group_id).map(|entry| entry.pending.keys().collect()).unwrap_or_default()
     }
 
-    /// Checks the epoch of an OffsetFetch from a member of a consumer group.
+    /// Checks the epoch of an OffsetFetch from a member of a consumer or streams group.
     pub fn check_fetch(&self, fetch: &OffsetFetch) -> Result<(), ErrorCode> {
-        let (Some((id, epoch)), Some(group)) = (&fetch.member, self.consumer_group(&fetch.group_id)) else {
-            return Ok(());
-        };
+        let Some((id, epoch)) = &fetch.member else { return Ok(()) };
+        if let Some(group) = self.streams_group(&fetch.group_id) {
+            let member = group.members.get(&**id).ok_or(ErrorCode::UnknownMemberId)?;
+            return if member.current.epoch == *epoch { Ok(()) } else { Err(ErrorCode::StaleMemberEpoch) };
+        }
+        let Some(group) = self.consumer_group(&fetch.group_id) else { return Ok(()) };
         let member = group.member(id, None)?;
         if member.current.epoch == *epoch { Ok(()) } else { Err(member.stale_epoch()) }
     }
@@ -284,7 +290,7 @@ fn check_commit<W: Waiters>(group: &ClassicGroup<W>, commit: &OffsetCommit) -> R
 /// `ClassicGroup.offsetExpirationCondition` and `OffsetExpirationConditionImpl`.
 fn is_expired<W: Waiters>(group: &Group<W>, topic: &str, value: &OffsetValue, now_ms: i64, retention_ms: i64) -> bool {
     let since_ms = match group {
-        Group::Consumer(_) => value.commit_time_ms,
+        Group::Consumer(_) | Group::Streams(_) => value.commit_time_ms,
         Group::Classic(group) => match group.state {
             // In a simple group, each offset expires independently.
             _ if group.protocol_type.is_none() => value.commit_time_ms,

@@ -38,6 +38,8 @@ impl<W: Waiters> Shard<W> {
             (Key::Group { group }, Some(value)) => self.replay_group(&group, value, wall_ms)?,
             (Key::Consumer { group, key }, Some(value)) => self.replay_consumer(&group, key, value, wall_ms)?,
             (Key::Consumer { group, key }, None) => self.replay_consumer_tombstone(&group, key, wall_ms),
+            (Key::Streams { group, key }, Some(value)) => self.replay_streams(&group, key, value, wall_ms)?,
+            (Key::Streams { group, key }, None) => self.replay_streams_tombstone(&group, key, wall_ms),
             (Key::Group { group }, None) => self.replay_group_tombstone(&group, wall_ms),
         }
         Ok(())
@@ -66,6 +68,9 @@ impl<W: Waiters> Shard<W> {
         let ids: Vec<Arc<str>> = self.groups.keys().cloned().collect();
         for id in ids {
             if let Some(mut change) = self.change(&id, now, &mut out.records) {
+                change.loaded();
+            }
+            if let Some(mut change) = self.streams_change(&id, now, &mut out.records) {
                 change.loaded();
             }
             let Some(mut transition) = self.transition(&id, now, out) else {

@@ -102,6 +102,9 @@ impl<W: Waiters> Shard<W> {
         if let Some(group) = self.consumer_group(&commit.group_id) {
             return group.check_commit(commit, true);
         }
+        if let Some(group) = self.streams_group(&commit.group_id) {
+            return group.check_commit(commit, true);
+        }
         let Some(Entry { group: Group::Classic(group), .. }) = self.groups.get(&*commit.group_id) else {
             return if commit.generation < 0 { Ok(()) } else { Err(ErrorCode::IllegalGeneration) };
         };

@@ -58,6 +58,11 @@ impl<'a> Page<'a> {
         self.one(series, value);
     }
 
+    /// Counts one line of a [`foreign`](Page::foreign) series against the limit, and returns whether it fits.
+    pub fn reserve_line(&mut self) -> bool {
+        self.budget.take(1)
+    }
+
     /// Adds series collected by a library.
     pub fn foreign(&mut self, families: Vec<MetricFamily>) {
         self.families.extend(families.into_iter().filter(|family| !family.get_metric().is_empty()));

@@ -3,6 +3,7 @@
 //! Components count in atomics. A scrape reads those and queries the components for the rest; no request waits for it.
 
 mod cleaner;
+mod clients;
 mod consumer_lag;
 mod controller;
 mod exposition;

@@ -22,7 +22,8 @@ use super::partition_counts::{BrokerCounts, ClusterCounts, PerImage};
 use super::process::Process;
 use super::series::Series;
 use super::{
-    cleaner, controller, groups, network, partitions, replication, requests, security, storage, topics, transactions,
+    cleaner, clients, controller, groups, network, partitions, replication, requests, security, storage, topics,
+    transactions,
 };
 
 const SECONDS: Series = Series::gauge("millrace_scrape_seconds", "Duration of the previous scrape.");
@@ -126,6 +127,7 @@ impl Scraper {
             // The most numerous series come last, so that the series limit cuts them first.
             topics::collect(&mut page, broker);
             partitions::collect(&mut page, broker);
+            clients::collect(&mut page, broker);
         }
         let left_out = page.left_out();
         page.always(&LEFT_OUT, left_out);

@@ -12,7 +12,7 @@ use millrace_core::clock::Clock;
 use millrace_core::log_cleaner::Cleaner;
 use millrace_core::security::jwks::TokenKeys;
 use millrace_core::storage::layout::{METADATA, RESTORED_METADATA};
-use millrace_groups::{ConsumerSettings, GroupSettings};
+use millrace_groups::{ConsumerSettings, GroupSettings, StreamsSettings};
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::scram::ScramUser;
@@ -193,6 +193,7 @@ pub fn group_settings(config: &BrokerConfig, topic: &TopicConfig) -> GroupSettin
         offsets_retention_ms,
         offsets_retention_check_interval_ms,
         ref consumer,
+        ref streams,
         ..
     } = config.groups;
     GroupSettings {
@@ -215,6 +216,14 @@ pub fn group_settings(config: &BrokerConfig, topic: &TopicConfig) -> GroupSettin
             assignors: consumer.assignors.clone(),
             may_upgrade: matches!(&*consumer.migration_policy, "upgrade" | "bidirectional"),
             may_downgrade: matches!(&*consumer.migration_policy, "downgrade" | "bidirectional"),
+        },
+        streams: StreamsSettings {
+            session_timeout_ms: streams.session_timeout_ms,
+            heartbeat_interval_ms: streams.heartbeat_interval_ms,
+            assignment_interval_ms: streams.assignment_interval_ms,
+            initial_delay_ms: streams.initial_delay_ms,
+            standby_replicas: streams.standby_replicas,
+            max_size: streams.max_size,
         },
     }
 }

@@ -10,6 +10,7 @@ use millrace_metadata::error::ErrorCode;
 use millrace_wire::extensions::*;
 use millrace_wire::kp::messages::*;
 use millrace_wire::kp::protocol::{Request, StrBytes};
+use millrace_wire::messages::{self, streams_group_heartbeat_request as streams};
 use uuid::Uuid;
 
 use super::Client;
@@ -55,6 +56,8 @@ const ABSENT: &str = "absent";
 const GROUP: &str = "readers";
 /// A consumer group whose member owns [`TOPIC`].
 const CONSUMERS: &str = "consumers";
+/// A streams group that reads [`TOPIC`].
+const APPLICATION: &str = "application";
 const TRANSACTION: &str = "checkout";
 
 fn case<R: Request<Response: Debug> + Clone + Send + Sync + 'static>(
@@ -122,7 +125,8 @@ pub async fn prepare(root: &Client) -> bool {
         ConsumerGroupHeartbeatRequest::default().with_group_id(GroupId(text(CONSUMERS))).with_member_id(text("m"));
     let join = join.with_subscribed_topic_names(Some(vec![named(TOPIC)])).with_topic_partitions(Some(Vec::new()));
     let joined = root.call(1, &join.with_rebalance_timeout_ms(10_000)).await;
-    let done = super::errors(&(committed + &initialized + &joined)) == [0].into();
+    let streaming = root.call(0, &join_application()).await;
+    let done = super::errors(&(committed + &initialized + &joined + &streaming)) == [0].into();
     if done {
         root.call(3, &CreateDelegationTokenRequest::default()).await;
     }
@@ -204,11 +208,14 @@ fn commit() -> OffsetCommitRequest {
 pub fn cases() -> Vec<Case> {
     let mut cases = data_cases();
     cases.extend(group_cases());
+    cases.extend(streams_cases());
     cases.extend(transaction_cases());
     cases.extend(topic_cases());
     cases.extend(config_cases());
     cases.extend(cluster_cases());
     cases.extend(operation_cases());
+    cases.push(open(0, messages::GetTelemetrySubscriptionsRequest::default(), &[]));
+    cases.push(open(0, messages::PushTelemetryRequest::default(), &[]));
     cases
 }
 
@@ -312,6 +319,27 @@ fn group_cases() -> Vec<Case> {
         case(2, delete, &[absent], GROUP_DENIED),
         case(0, forget, &[on_group(Delete), topic(Read)], GROUP_DENIED),
     ]
+}
+
+fn join_application() -> messages::StreamsGroupHeartbeatRequest {
+    let subtopology = streams::Subtopology { source_topics: vec![TOPIC.into()], ..Default::default() };
+    messages::StreamsGroupHeartbeatRequest {
+        group_id: APPLICATION.into(),
+        member_id: "m".into(),
+        rebalance_timeout_ms: 10_000,
+        topology: Some(streams::Topology { epoch: 0, subtopologies: vec![subtopology] }),
+        active_tasks: Some(Vec::new()),
+        standby_tasks: Some(Vec::new()),
+        warmup_tasks: Some(Vec::new()),
+        ..Default::default()
+    }
+}
+
+fn streams_cases() -> Vec<Case> {
+    use Operation::*;
+    let needs = |operation| [Grant(operation, ResourceKind::Group, APPLICATION), topic(Describe)];
+    let describe = messages::StreamsGroupDescribeRequest { group_ids: vec![APPLICATION.into()], ..Default::default() };
+    vec![case(0, join_application(), &needs(Read), GROUP_DENIED), case(0, describe, &needs(Describe), GROUP_DENIED)]
 }
 
 fn topic_cases() -> Vec<Case> {

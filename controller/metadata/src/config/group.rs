@@ -1,4 +1,4 @@
-//! Group settings (`GroupConfig.java`). Those of share and streams groups are stored, but have no effect.
+//! Group settings (`GroupConfig.java`). Those of share groups are stored, but have no effect.
 
 use super::def::Kind::{Bool, Int, String};
 use super::def::{Check, ConfigDef, Kind};
@@ -7,17 +7,17 @@ const fn def(name: &'static str, kind: Kind, default: &'static str, check: Check
     ConfigDef::new(name, kind, default, check, doc).cluster_wide().unused()
 }
 
-const fn consumer(name: &'static str, default: &'static str, check: Check, doc: &'static str) -> ConfigDef {
+const fn int(name: &'static str, default: &'static str, check: Check, doc: &'static str) -> ConfigDef {
     ConfigDef::new(name, Int, default, check, doc).cluster_wide()
 }
 
 #[rustfmt::skip]
 pub static TABLE: &[ConfigDef] = &[
-    consumer("consumer.assignment.interval.ms", "1000", Check::AtLeast(0),
+    int("consumer.assignment.interval.ms", "1000", Check::AtLeast(0),
         "Minimum time between assignments of the group."),
-    consumer("consumer.heartbeat.interval.ms", "5000", Check::AtLeast(1),
+    int("consumer.heartbeat.interval.ms", "5000", Check::AtLeast(1),
         "Heartbeat interval of the group's members."),
-    consumer("consumer.session.timeout.ms", "45000", Check::AtLeast(1),
+    int("consumer.session.timeout.ms", "45000", Check::AtLeast(1),
         "Session timeout of the group's members."),
     def("share.assignment.interval.ms", Int, "1000", Check::AtLeast(0),
         "Minimum time between assignments of the share group."),
@@ -37,15 +37,15 @@ pub static TABLE: &[ConfigDef] = &[
         "Lets consumers renew a record lock."),
     def("share.session.timeout.ms", Int, "45000", Check::AtLeast(1),
         "Session timeout of the share group's members."),
-    def("streams.assignment.interval.ms", Int, "1000", Check::AtLeast(0),
+    int("streams.assignment.interval.ms", "1000", Check::AtLeast(0),
         "Minimum time between assignments of the streams group."),
-    def("streams.heartbeat.interval.ms", Int, "5000", Check::AtLeast(1),
+    int("streams.heartbeat.interval.ms", "5000", Check::AtLeast(1),
         "Heartbeat interval of the streams group's members."),
-    def("streams.initial.rebalance.delay.ms", Int, "3000", Check::AtLeast(0),
+    int("streams.initial.rebalance.delay.ms", "3000", Check::AtLeast(0),
         "Time to wait for more members before the first assignment."),
-    def("streams.num.standby.replicas", Int, "0", Check::AtLeast(0),
+    int("streams.num.standby.replicas", "0", Check::AtLeast(0),
         "Number of standby replicas of each task."),
-    def("streams.session.timeout.ms", Int, "45000", Check::AtLeast(1),
+    int("streams.session.timeout.ms", "45000", Check::AtLeast(1),
         "Session timeout of the streams group's members."),
 ];
 

@@ -3,6 +3,7 @@
 
 pub mod broker;
 pub mod check;
+pub mod client_metrics;
 pub mod def;
 pub mod group;
 pub mod properties;
@@ -51,6 +52,21 @@ pub fn validate_group(key: &str, value: &str) -> Result<(), ApiError> {
         return Err(ApiError::new(ErrorCode::InvalidConfig, format!("Unknown group config name: {key}")));
     };
     check(def, value, true).map_err(|why| invalid(key, value, &why))
+}
+
+/// Validates one setting of a client metrics subscription, except for the syntax of its regular expressions.
+pub fn validate_client_metrics(key: &str, value: &str) -> Result<(), ApiError> {
+    let Some(def) = find(client_metrics::TABLE, key) else {
+        return Err(ApiError::new(ErrorCode::InvalidRequest, format!("Unknown client metrics configuration: {key}")));
+    };
+    let is_out_of_range = key == client_metrics::INTERVAL && value.trim().parse::<i32>().is_ok();
+    let code = if is_out_of_range { ErrorCode::InvalidRequest } else { ErrorCode::InvalidConfig };
+    check(def, value, true).map_err(|why| ApiError { code, ..invalid(key, value, &why) })?;
+    if key == client_metrics::MATCH && client_metrics::conditions(value).is_none() {
+        let why = format!("each item must be SELECTOR=REGEX, with one of {}", client_metrics::SELECTORS.join(", "));
+        return Err(invalid(key, value, &Invalid(why)));
+    }
+    Ok(())
 }
 
 /// Validates a per-broker or cluster-wide dynamic update. Fails with `InvalidRequest`, as Kafka does (KAFKA-13609).

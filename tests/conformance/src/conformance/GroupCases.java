@@ -36,9 +36,9 @@ final class GroupCases {
         };
     }
 
-    private static OffsetCommitRequestData commit(String own, String member, int generation, String topic, int partition, String metadata) {
+    private static OffsetCommitRequestData commit(World w, String own, String member, int generation, String topic, int partition, String metadata) {
         return new OffsetCommitRequestData().setGroupId(own + "g").setMemberId(member).setGenerationIdOrMemberEpoch(generation).setTopics(new ArrayList<>(List.of(
-            new OffsetCommitRequestData.OffsetCommitRequestTopic().setName(topic).setPartitions(new ArrayList<>(List.of(
+            new OffsetCommitRequestData.OffsetCommitRequestTopic().setName(topic).setTopicId(w.id(topic)).setPartitions(new ArrayList<>(List.of(
                 new OffsetCommitRequestData.OffsetCommitRequestPartition().setPartitionIndex(partition).setCommittedOffset(7).setCommittedMetadata(metadata)))))));
     }
 
@@ -46,15 +46,15 @@ final class GroupCases {
         ApiKeys api = ApiKeys.OFFSET_COMMIT;
         Template.After stored = (w, own) -> stored(w, own + "g");
         return List.of(
-            Template.of(api, "typical", (w, own, v, p) -> commit(own, "", -1, World.BASE, 0, "m")).prepare(COORDINATOR).after(stored).skip("retentionTimeMs"),
-            Template.of(api, "member", (w, own, v, p) -> commit(own, (String) p, 1, World.BASE, 0, "m")).prepare(STABLE).after(stored).skip("retentionTimeMs"),
-            Template.of(api, "before-sync", (w, own, v, p) -> commit(own, (String) p, 1, World.BASE, 0, "m")).prepare((w, own) -> w.join(own + "g")).after(stored).once(),
-            Template.of(api, "outsider", (w, own, v, p) -> commit(own, "", -1, World.BASE, 0, "m")).prepare(STABLE).after(stored).once(),
-            Template.of(api, "old-generation", (w, own, v, p) -> commit(own, (String) p, 0, World.BASE, 0, "m")).prepare(STABLE).after(stored).once(),
-            Template.of(api, "unknown-topic", (w, own, v, p) -> commit(own, "", -1, "no-such-topic", 0, "m")).prepare(COORDINATOR).once(),
-            Template.of(api, "unknown-partition", (w, own, v, p) -> commit(own, "", -1, World.BASE, 9, "m")).prepare(COORDINATOR).once(),
-            Template.of(api, "large-metadata", (w, own, v, p) -> commit(own, "", -1, World.BASE, 0, "m".repeat(5_000))).prepare(COORDINATOR).after(stored).once(),
-            Template.of(api, "largest-metadata", (w, own, v, p) -> commit(own, "", -1, World.BASE, 0, "m".repeat(4_096))).prepare(COORDINATOR).after(stored).once());
+            Template.of(api, "typical", (w, own, v, p) -> commit(w, own, "", -1, World.BASE, 0, "m")).prepare(COORDINATOR).after(stored).skip("retentionTimeMs"),
+            Template.of(api, "member", (w, own, v, p) -> commit(w, own, (String) p, 1, World.BASE, 0, "m")).prepare(STABLE).after(stored).skip("retentionTimeMs"),
+            Template.of(api, "before-sync", (w, own, v, p) -> commit(w, own, (String) p, 1, World.BASE, 0, "m")).prepare((w, own) -> w.join(own + "g")).after(stored).once(),
+            Template.of(api, "outsider", (w, own, v, p) -> commit(w, own, "", -1, World.BASE, 0, "m")).prepare(STABLE).after(stored).once(),
+            Template.of(api, "old-generation", (w, own, v, p) -> commit(w, own, (String) p, 0, World.BASE, 0, "m")).prepare(STABLE).after(stored).once(),
+            Template.of(api, "unknown-topic", (w, own, v, p) -> commit(w, own, "", -1, "no-such-topic", 0, "m")).prepare(COORDINATOR).once(),
+            Template.of(api, "unknown-partition", (w, own, v, p) -> commit(w, own, "", -1, World.BASE, 9, "m")).prepare(COORDINATOR).once(),
+            Template.of(api, "large-metadata", (w, own, v, p) -> commit(w, own, "", -1, World.BASE, 0, "m".repeat(5_000))).prepare(COORDINATOR).after(stored).once(),
+            Template.of(api, "largest-metadata", (w, own, v, p) -> commit(w, own, "", -1, World.BASE, 0, "m".repeat(4_096))).prepare(COORDINATOR).after(stored).once());
     }
 
     private static String stored(World w, String group) throws java.io.IOException {
@@ -64,24 +64,24 @@ final class GroupCases {
         return out.toString();
     }
 
-    private static OffsetFetchRequestData fetch(String group, short v, boolean all, boolean stable, String topic, Integer... partitions) {
+    private static OffsetFetchRequestData fetch(World w, String group, short v, boolean all, boolean stable, String topic, Integer... partitions) {
         if (v < 8) return new OffsetFetchRequestData().setGroupId(group).setRequireStable(stable).setTopics(all ? null : new ArrayList<>(List.of(
             new OffsetFetchRequestData.OffsetFetchRequestTopic().setName(topic).setPartitionIndexes(List.of(partitions)))));
         return new OffsetFetchRequestData().setRequireStable(stable).setGroups(new ArrayList<>(List.of(new OffsetFetchRequestData.OffsetFetchRequestGroup().setGroupId(group).setTopics(all ? null : new ArrayList<>(List.of(
-            new OffsetFetchRequestData.OffsetFetchRequestTopics().setName(topic).setPartitionIndexes(List.of(partitions))))))));
+            new OffsetFetchRequestData.OffsetFetchRequestTopics().setName(topic).setTopicId(w.id(topic)).setPartitionIndexes(List.of(partitions))))))));
     }
 
     private static List<Template> fetch() {
         ApiKeys api = ApiKeys.OFFSET_FETCH;
         return List.of(
-            Template.of(api, "typical", (w, own, v, p) -> fetch(own + "g", v, false, false, World.BASE, 0, 1)).prepare(COMMITTED),
-            Template.of(api, "all", (w, own, v, p) -> fetch(own + "g", v, true, false, null)).prepare(COMMITTED).from(2).once(),
-            Template.of(api, "stable", (w, own, v, p) -> fetch(own + "g", v, false, true, World.BASE, 0)).prepare(COMMITTED).from(7).once(),
-            Template.of(api, "unknown-group", (w, own, v, p) -> fetch(own + "h", v, false, false, World.BASE, 0)).prepare((w, own) -> { w.coordinator(own + "h"); return null; }).once(),
-            Template.of(api, "unknown-group-all", (w, own, v, p) -> fetch(own + "h", v, true, false, null)).prepare((w, own) -> { w.coordinator(own + "h"); return null; }).from(2).once(),
-            Template.of(api, "unknown-topic", (w, own, v, p) -> fetch(own + "g", v, false, false, "no-such-topic", 0)).prepare(COMMITTED).once(),
+            Template.of(api, "typical", (w, own, v, p) -> fetch(w, own + "g", v, false, false, World.BASE, 0, 1)).prepare(COMMITTED),
+            Template.of(api, "all", (w, own, v, p) -> fetch(w, own + "g", v, true, false, null)).prepare(COMMITTED).from(2).once(),
+            Template.of(api, "stable", (w, own, v, p) -> fetch(w, own + "g", v, false, true, World.BASE, 0)).prepare(COMMITTED).from(7).once(),
+            Template.of(api, "unknown-group", (w, own, v, p) -> fetch(w, own + "h", v, false, false, World.BASE, 0)).prepare((w, own) -> { w.coordinator(own + "h"); return null; }).once(),
+            Template.of(api, "unknown-group-all", (w, own, v, p) -> fetch(w, own + "h", v, true, false, null)).prepare((w, own) -> { w.coordinator(own + "h"); return null; }).from(2).once(),
+            Template.of(api, "unknown-topic", (w, own, v, p) -> fetch(w, own + "g", v, false, false, "no-such-topic", 0)).prepare(COMMITTED).once(),
             Template.of(api, "member", (w, own, v, p) -> {
-                OffsetFetchRequestData r = fetch(own + "g", v, false, false, World.BASE, 0);
+                OffsetFetchRequestData r = fetch(w, own + "g", v, false, false, World.BASE, 0);
                 r.groups().get(0).setMemberId((String) p).setMemberEpoch(1);
                 return r;
             }).prepare(STABLE).from(9).once());

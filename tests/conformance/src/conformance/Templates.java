@@ -21,6 +21,8 @@ final class Templates {
             case ADD_PARTITIONS_TO_TXN, ADD_OFFSETS_TO_TXN, END_TXN, WRITE_TXN_MARKERS, TXN_OFFSET_COMMIT, DESCRIBE_TRANSACTIONS,
                 LIST_TRANSACTIONS -> TransactionCases.of(api);
             case CONSUMER_GROUP_HEARTBEAT, CONSUMER_GROUP_DESCRIBE -> ConsumerGroupCases.of(api);
+            case STREAMS_GROUP_HEARTBEAT, STREAMS_GROUP_DESCRIBE -> StreamsGroupCases.of(api);
+            case GET_TELEMETRY_SUBSCRIPTIONS, PUSH_TELEMETRY -> TelemetryCases.of(api);
             case FETCH, LIST_OFFSETS, OFFSET_FOR_LEADER_EPOCH -> FetchCases.of(api);
             case JOIN_GROUP, SYNC_GROUP, HEARTBEAT, LEAVE_GROUP -> MemberCases.of(api);
             case OFFSET_COMMIT, OFFSET_FETCH, OFFSET_DELETE, LIST_GROUPS, DESCRIBE_GROUPS, DELETE_GROUPS -> GroupCases.of(api);

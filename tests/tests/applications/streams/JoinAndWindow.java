@@ -9,7 +9,7 @@ import org.apache.kafka.streams.kstream.TimeWindows;
 
 /**
  * Joins each number of `input` with the number 1,000 above it, and counts the pairs by last digit and second. Writes
- * pairs and counts to `output`, exactly once. Arguments: bootstrap servers and state directory.
+ * pairs and counts to `output`, exactly once. Arguments: bootstrap servers, state directory and group protocol.
  */
 public final class JoinAndWindow {
     private static final Duration SECOND = Duration.ofSeconds(1);
@@ -28,8 +28,11 @@ public final class JoinAndWindow {
         settings.put("default.value.serde", Serdes.StringSerde.class);
         // Every update is emitted, so the output shows a lost or repeated one.
         settings.put("statestore.cache.max.bytes", 0);
-        // A restarted instance waits for the killed one's session to end.
-        settings.put("session.timeout.ms", 6000);
+        settings.put("group.protocol", args[2]);
+        if (args[2].equals("classic")) {
+            // A restarted instance waits for the killed one's session to end.
+            settings.put("session.timeout.ms", 6000);
+        }
         // Changelogs are compacted, and repartition topics purged, during the test.
         settings.put("topic.segment.ms", 500);
         settings.put("repartition.purge.interval.ms", 1000);

@@ -1,13 +1,18 @@
 //! Kafka Streams with `exactly_once_v2`.
 
 use std::collections::BTreeMap;
+use std::process::Command;
 
 use anyhow::{Result, ensure};
-use millrace_tests::harness::kafka_jars;
+use millrace_tests::cluster::{Cluster, Plan};
+use millrace_tests::harness::{Dir, Peer, kafka_jars, kafka_tool, program};
 
-use super::pipeline::{Pipeline, Record};
+use super::pipeline::{Input, OUTPUT, PARTITIONS, Pipeline, Record};
 use super::process::{Java, LOG};
 use super::{produce, start, wait_for};
+
+/// The `application.id` of `JoinAndWindow.java`.
+const GROUP: &str = "join-and-window";
 
 /// Each round kills the application, which restores its state from the changelog, and then a broker.
 fn streams_counts_each_word_once(nodes: i32, rounds: i32) -> Result<()> {
@@ -58,22 +63,72 @@ fn joined_and_counted(n: usize) -> Vec<Record> {
 }
 
 /// Each start has an empty state directory, so it restores the join and window stores from their changelogs.
-fn joins_and_windows_are_exact(nodes: i32) -> Result<()> {
+fn joins_and_windows_are_exact(nodes: i32, protocol: &str) -> Result<()> {
     let jars = kafka_jars()?;
     let mut pipeline = Pipeline::between_topics(nodes, joined_and_counted)?;
     let (java, bootstrap) = (Java::new(&jars, pipeline.dir()), pipeline.cluster.bootstrap());
     java.compile("streams/JoinAndWindow.java")?;
     pipeline.feed(2_000)?;
-    pipeline.run_with_kills(|round| java.start("JoinAndWindow", &[&bootstrap, &format!("state-{round}")]))?;
+    pipeline.run_with_kills(|round| java.start("JoinAndWindow", &[&bootstrap, &format!("state-{round}"), protocol]))?;
     Ok(())
 }
 
 #[test]
 fn all_joins_and_windows_are_exact_on_one_node() -> Result<()> {
-    joins_and_windows_are_exact(1)
+    joins_and_windows_are_exact(1, "classic")
 }
 
 #[test]
 fn all_joins_and_windows_are_exact_on_three_nodes() -> Result<()> {
-    joins_and_windows_are_exact(3)
+    joins_and_windows_are_exact(3, "classic")
+}
+
+#[test]
+fn all_joins_and_windows_are_exact_in_a_streams_group_with_default_settings() -> Result<()> {
+    joins_and_windows_are_exact(1, "streams")
+}
+
+/// Two instances share the tasks and keep standbys. One is killed together with the coordinator.
+#[test]
+fn a_streams_group_moves_tasks_across_a_coordinator_crash() -> Result<()> {
+    let jars = kafka_jars()?;
+    let timing = [
+        ("min.heartbeat.interval", "200"),
+        ("heartbeat.interval", "200"),
+        ("min.session.timeout", "10000"),
+        ("session.timeout", "10000"),
+    ];
+    let plan = Plan::combined(Peer::from_env(), 3).set("group.streams.num.standby.replicas", "1");
+    let mut cluster =
+        Cluster::start(&timing.iter().fold(plan, |plan, (key, ms)| plan.set(&format!("group.streams.{key}.ms"), ms)))?;
+    let input = Input::topic(&mut cluster, "input", &[])?;
+    cluster.create_topic(OUTPUT, PARTITIONS, -1, &[])?;
+    let mut pipeline = Pipeline::new(cluster, Dir::temp()?, input, joined_and_counted);
+    let (java, bootstrap) = (Java::new(&jars, pipeline.dir()), pipeline.cluster.bootstrap());
+    java.compile("streams/JoinAndWindow.java")?;
+    let start = |state| java.start("JoinAndWindow", &[&bootstrap, state, "streams"]);
+    let (mut first, second) = (start("first")?, start("second")?);
+    let describe = format!("--bootstrap-server {bootstrap} --group {GROUP} --describe --members");
+    pipeline.feed(2_000)?;
+    pipeline.catch_up(&mut first)?;
+    pipeline.wait("standbys on both instances", &mut first, |_| {
+        let members = kafka_tool(
+            &[],
+            "org.apache.kafka.tools.streams.StreamsGroupCommand",
+            &Vec::from_iter(describe.split(' ')),
+        )?;
+        Ok((members.lines().filter(|line| line.contains("ACTIVE") && line.contains("STANDBY")).count() == 2)
+            .then_some(()))
+    })?;
+    let mut millrace = Command::new(program("millrace"));
+    let output = millrace.env("MILLRACE_BOOTSTRAP_SERVER", &bootstrap).args(["group", "describe", GROUP]).output()?;
+    let described = String::from_utf8_lossy(&output.stdout);
+    ensure!(
+        described.contains("sticky") && described.lines().any(|l| l.contains("input") && l.contains("StreamThread")),
+        "{output:?}"
+    );
+    let coordinator = pipeline.cluster.on_any_broker(|conn| conn.coordinator(GROUP))?;
+    drop(second);
+    pipeline.cluster.kill9(coordinator)?;
+    pipeline.catch_up(&mut first)
 }

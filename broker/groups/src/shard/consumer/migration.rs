@@ -20,7 +20,8 @@ impl<W: Waiters> Shard<W> {
     pub(super) fn upgrade(&mut self, id: &str, now: Now, out: &mut Effects<W>) -> Result<(), ApiError> {
         let (mut epoch, mut members) = (1, Vec::new());
         match self.groups.get(id).map(|entry| &entry.group) {
-            Some(Group::Consumer(_)) => return Ok(()),
+            // The caller refuses a group of another protocol.
+            Some(Group::Consumer(_) | Group::Streams(_)) => return Ok(()),
             Some(Group::Classic(group)) if !group.members.is_empty() => {
                 let refuse = |why| {
                     ApiError::new(

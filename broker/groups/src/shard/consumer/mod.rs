@@ -10,13 +10,12 @@ mod replay;
 use std::sync::Arc;
 
 use millrace_coordinator::{Now, Records, TimerId, Timers};
-use millrace_metadata::record::{ConfigResource, ResourceKind};
 use millrace_metadata::{ApiError, ErrorCode, Image};
 
 pub use heartbeat::Matcher;
 
 use super::{Group, Shard, TimerKey};
-use crate::config::GroupSettings;
+use crate::config::{GroupSettings, group_config};
 use crate::consumer::{ConsumerGroup, Member};
 use crate::effects::{Effects, Waiters};
 use crate::records::consumer_group::{ConsumerKey, Subscription, Value};
@@ -35,10 +34,8 @@ pub(super) struct Change<'a> {
 
 impl<W: Waiters> Shard<W> {
     pub(super) fn consumer_group(&self, id: &str) -> Option<&ConsumerGroup> {
-        match &self.groups.get(id)?.group {
-            Group::Consumer(group) => Some(group),
-            Group::Classic(_) => None,
-        }
+        let Group::Consumer(group) = &self.groups.get(id)?.group else { return None };
+        Some(group)
     }
 
     /// Starts a transition; `None` unless the group exists and is a consumer group.
@@ -87,8 +84,7 @@ impl<W: Waiters> Shard<W> {
 impl Change<'_> {
     /// A group config, or else the broker's setting.
     fn setting(&self, name: &str, default: i32) -> i32 {
-        let own = self.image.config(&ConfigResource { kind: ResourceKind::Group, name: self.id.to_string() });
-        own.and_then(|own| own.get(name)?.trim().parse().ok()).unwrap_or(default)
+        group_config(&self.image, &self.id, name).unwrap_or(default)
     }
 
     fn put(&mut self, key: ConsumerKey<&str>, value: &impl Value) {

@@ -44,7 +44,7 @@ impl<W: Waiters> Shard<W> {
             }
         }?;
         let entry = self.groups.entry(Arc::from(id)).or_insert_with(|| Entry::new(wall_ms));
-        if matches!(entry.group, Group::Classic(_)) {
+        if !matches!(entry.group, Group::Consumer(_)) {
             (entry.group, entry.stored) = (Group::Consumer(ConsumerGroup::new(1)), true);
         }
         if let Group::Consumer(group) = &mut entry.group {

@@ -10,7 +10,7 @@ use crate::classic::subscription::read_assignment;
 
 const TOPIC: TopicId = TopicId([7; 16]);
 
-fn with_topic(partitions: i32) -> Harness {
+pub fn with_topic(partitions: i32) -> Harness {
     let h = Harness::new();
     h.images.send_modify(|image| Arc::make_mut(image).apply(&Record::Topic { name: "t".into(), id: TOPIC }));
     (0..partitions).for_each(|_| add_partition(&h));
@@ -30,7 +30,7 @@ fn add_partition(h: &Harness) {
 }
 
 /// Replaces the shard with one that loads the compacted log.
-fn fail_over(h: &mut Harness) {
+pub fn fail_over(h: &mut Harness) {
     h.collect(|shard, _, out| shard.reject_all(ErrorCode::NotCoordinator, out));
     let latest: BTreeMap<_, _> = h.log.iter().enumerate().map(|(at, (key, _))| (key.clone(), at)).collect();
     let mut next = h.log.len() as u128 * 1_000;

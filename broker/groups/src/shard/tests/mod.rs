@@ -6,6 +6,7 @@ mod offsets;
 mod random;
 mod reload;
 mod static_members;
+mod streams;
 
 use std::sync::Arc;
 

@@ -57,5 +57,5 @@ pub static TABLE: &[ConfigDef] = &[
     def("socket.send.buffer.bytes", Int, "102400", Check::Any,
         "Socket send buffer size in bytes; -1 uses the OS default.").high(),
     def("telemetry.max.bytes", Int, "1048576", Check::AtLeast(1),
-        "Maximum size of a client telemetry push (KIP-714).").low().unused(),
+        "Maximum size of a client telemetry push (KIP-714).").low(),
 ];

@@ -1,0 +1,205 @@
+//! StreamsGroupHeartbeat: joins, leaves, and reconciles the sender's tasks.
+
+use std::sync::Arc;
+
+use millrace_coordinator::Now;
+use millrace_metadata::{ApiError, ErrorCode};
+use millrace_schema::RecordValue;
+
+use super::Change;
+use super::assignment::{check_tasks, checked_plan};
+use crate::effects::{Effects, Waiters};
+use crate::records::streams_group::StreamsKey;
+use crate::shard::{Entry, Group, Shard, storable};
+use crate::streams::group::StreamsGroup;
+use crate::streams::{MemberMetadata, Status, StreamsHeartbeat, StreamsHeartbeatResponse, Tasks, Topology, topology};
+
+fn invalid(why: &str) -> ApiError {
+    ApiError::new(ErrorCode::InvalidRequest, why)
+}
+
+impl<W: Waiters> Shard<W> {
+    /// The response, also an error, must wait until the records are committed.
+    pub fn streams_heartbeat(
+        &mut self,
+        request: StreamsHeartbeat,
+        now: Now,
+        out: &mut Effects<W>,
+    ) -> Result<StreamsHeartbeatResponse, ApiError> {
+        let metadata = self.check_streams_heartbeat(&request)?;
+        let is_vacant = |entry: &Entry<W>| matches!(&entry.group, Group::Classic(group) if group.members.is_empty());
+        if let Some(topology) = &request.topology
+            && self.groups.get(&*request.group_id).is_none_or(is_vacant)
+        {
+            checked_plan(topology, &self.images.borrow(), &self.settings)?;
+            self.reset_group(&request.group_id, now, &mut out.records);
+            let entry = self.groups.entry(request.group_id.as_str().into()).or_insert_with(|| Entry::new(now.wall_ms));
+            (entry.group, entry.stored) = (Group::Streams(StreamsGroup::new()), true);
+        }
+        let missing = || ApiError::new(ErrorCode::GroupIdNotFound, "No streams group has this id.");
+        let mut change = self.streams_change(&request.group_id, now, &mut out.records).ok_or_else(missing)?;
+        let id: Arc<str> = request.member_id.as_str().into();
+        match change.group.members.get(&id) {
+            None if request.member_epoch != 0 => Err(ErrorCode::UnknownMemberId.into()),
+            Some(_) if request.member_epoch < 0 => {
+                change.request_shutdown(&id, request.shutdown);
+                change.fence(&id, "left");
+                Ok(StreamsHeartbeatResponse { member_epoch: request.member_epoch, ..Default::default() })
+            }
+            Some(member) if !member.accepts(request.member_epoch, request.owned.as_ref()) => {
+                Err(ErrorCode::FencedMemberEpoch.into())
+            }
+            _ => change.heartbeat(id, request, metadata),
+        }
+    }
+
+    /// Returns the member's metadata after the request.
+    fn check_streams_heartbeat(&mut self, request: &StreamsHeartbeat) -> Result<MemberMetadata, ApiError> {
+        let StreamsHeartbeat { group_id, member_id, member_epoch: epoch, topology, .. } = request;
+        let is_blank = |text: &str| text.trim().is_empty();
+        let why = match () {
+            () if is_blank(member_id) => Some("MemberId can't be empty."),
+            () if is_blank(group_id) => Some("GroupId can't be empty."),
+            () if request.rack_id.as_deref().is_some_and(is_blank) => Some("RackId can't be empty."),
+            () if !storable(group_id) || !storable(member_id) => Some("An id exceeds 32,767 bytes."),
+            () if *epoch < -1 => Some("MemberEpoch is invalid."),
+            () if *epoch != 0 => topology.as_ref().map(|_| "Only a joining member may send a topology."),
+            () if request.rebalance_timeout_ms.is_none() => Some("The first request must have RebalanceTimeoutMs."),
+            () if !request.owned.as_ref().is_some_and(Tasks::is_empty) => Some("A joining member must own no tasks."),
+            () => topology.is_none().then_some("A joining member must send its topology."),
+        };
+        why.map_or(Ok(()), |why| Err(invalid(why)))?;
+        topology.iter().try_for_each(topology::validate)?;
+        let old = self.streams_group(group_id).and_then(|group| group.members.get(&**member_id)).map(|m| &m.metadata);
+        let metadata = merge(old.cloned().unwrap_or_default(), request);
+        let (is_changed, bytes) =
+            (old != Some(&metadata), metadata.encoded_len() + topology.as_ref().map_or(0, Topology::encoded_len));
+        if bytes > self.settings.max_value_bytes() {
+            return Err(invalid("The topology and tags exceed max.message.bytes of __consumer_offsets; raise it."));
+        }
+        if is_changed && *epoch >= 0 && !self.reserve_metadata(bytes + member_id.len()) {
+            return Err(ErrorCode::CoordinatorNotAvailable.into());
+        }
+        Ok(metadata)
+    }
+}
+
+fn merge(old: MemberMetadata, request: &StreamsHeartbeat) -> MemberMetadata {
+    let mut client_tags = request.tags.clone().unwrap_or(old.client_tags);
+    client_tags.sort_by(|a, b| a.key.cmp(&b.key));
+    MemberMetadata {
+        instance_id: None,
+        rack_id: request.rack_id.clone().or(old.rack_id),
+        client_id: request.client_id.clone(),
+        client_host: request.client_host.clone(),
+        rebalance_timeout_ms: request.rebalance_timeout_ms.unwrap_or(old.rebalance_timeout_ms),
+        topology_epoch: request.topology.as_ref().map_or(old.topology_epoch, |topology| topology.epoch),
+        process_id: request.process_id.clone().unwrap_or(old.process_id),
+        user_endpoint: request.endpoint.clone().or(old.user_endpoint),
+        client_tags,
+    }
+}
+
+impl Change<'_> {
+    fn heartbeat(
+        &mut self,
+        id: Arc<str>,
+        request: StreamsHeartbeat,
+        metadata: MemberMetadata,
+    ) -> Result<StreamsHeartbeatResponse, ApiError> {
+        let (max, mut statuses) = (self.settings.streams.max_size, Vec::new());
+        if !self.group.members.contains_key(&id) && self.group.members.len() >= max {
+            let why = format!("The group has {max} members, the limit of group.streams.max.size.");
+            return Err(ApiError::new(ErrorCode::GroupMaxSizeReached, why));
+        }
+        let topology = self.topology_for(request.topology)?;
+        let (plan, hash) = self.plan(&topology)?;
+        if plan.obstacle.is_none() {
+            request.owned.iter().try_for_each(|owned| check_tasks(owned, &topology, &plan))?;
+        }
+        if metadata.topology_epoch < topology.epoch {
+            let why = format!(
+                "The member has topology epoch {}, but the group has {}.",
+                metadata.topology_epoch, topology.epoch
+            );
+            statuses.push((Status::StaleTopology, why));
+        }
+
+        // Nothing fails from here on.
+        if self.group.topology.replace(topology.clone()).is_none() {
+            self.put(StreamsKey::Topology, &*topology);
+        }
+        let of_member = self.update_member(&id, metadata);
+        let of_group = self.update_inputs(&topology, &plan, hash);
+        of_member.or(of_group).into_iter().for_each(|reason| self.bump(reason));
+        statuses.extend(self.maybe_assign(&topology, &plan).map(|why| (Status::AssignmentDelayed, why.to_owned())));
+        let is_changed = self.reconcile(&id, request.owned.as_ref());
+        self.restart_session(&id);
+        self.request_shutdown(&id, request.shutdown);
+        statuses.extend(plan.obstacle.clone());
+        statuses.extend(self.group.shutdown_by.iter().map(|by| {
+            (
+                Status::ShutdownApplication,
+                format!("Member {by} had a fatal error and asked the application to shut down."),
+            )
+        }));
+
+        let member = self.group.members.get(&id).ok_or(ErrorCode::UnknownMemberId)?;
+        if (is_changed || request.member_epoch == 0) && member.metadata.user_endpoint.is_some() {
+            self.group.endpoints_epoch = self.group.endpoints_epoch.wrapping_add(1);
+        }
+        // A member whose last response was lost reports other tasks than it was given.
+        let assigned = member.current.assigned.keys();
+        let is_behind = request.owned.is_some_and(|owned| !assigned.clone().eq(&owned));
+        Ok(StreamsHeartbeatResponse {
+            member_epoch: member.current.epoch,
+            interval_ms: self.setting("streams.heartbeat.interval.ms", self.settings.streams.heartbeat_interval_ms),
+            statuses,
+            assignment: (is_changed || is_behind || request.member_epoch == 0).then(|| assigned.cloned().collect()),
+            endpoints_epoch: self.group.endpoints_epoch,
+            endpoints: (request.endpoints_epoch != self.group.endpoints_epoch)
+                .then(|| self.group.endpoints(&self.image)),
+            missing_topics: plan.missing_topics.clone(),
+        })
+    }
+
+    /// The first member defines the topology. As in Kafka 4.3, it cannot change afterwards.
+    fn topology_for(&self, sent: Option<Topology>) -> Result<Arc<Topology>, ApiError> {
+        let sorted = |topology: &Topology| {
+            let mut subtopologies = topology.subtopologies.clone();
+            subtopologies.sort_by(|a, b| a.subtopology_id.cmp(&b.subtopology_id));
+            (topology.epoch, subtopologies)
+        };
+        match (&self.group.topology, sent) {
+            (None, None) => Err(ErrorCode::FencedMemberEpoch.into()),
+            (None, Some(sent)) => Ok(Arc::new(sent)),
+            (Some(known), Some(sent)) if sent.epoch >= known.epoch && sorted(&sent) != sorted(known) => Err(invalid(
+                "The group has another topology. Use a new application.id, or delete the group with kafka-streams-groups.sh.",
+            )),
+            (Some(known), _) => Ok(known.clone()),
+        }
+    }
+
+    /// Adds or updates a member. Returns the reason for a new epoch, if there is one.
+    fn update_member(&mut self, id: &Arc<str>, metadata: MemberMetadata) -> Option<String> {
+        let old = self.group.members.get(id).map(|member| &member.metadata);
+        if old == Some(&metadata) {
+            return None;
+        }
+        let cause = if old.is_some() { "changed its metadata" } else { "joined" };
+        if self.group.members.is_empty() {
+            let delay_ms = self.setting("streams.initial.rebalance.delay.ms", self.settings.streams.initial_delay_ms);
+            self.group.delayed_until_ms = Some(self.now.monotonic_ms + i64::from(delay_ms));
+        }
+        self.put(StreamsKey::Member(id), &metadata);
+        let member = self.group.members.entry(id.clone()).or_default();
+        member.metadata = metadata;
+        Some(format!("{} {cause}", member.label()))
+    }
+
+    fn request_shutdown(&mut self, id: &Arc<str>, is_requested: bool) {
+        if is_requested {
+            self.group.shutdown_by.get_or_insert_with(|| id.clone());
+        }
+    }
+}
