@@ -93,13 +93,17 @@ fn check(
             }
         }
     };
+    // Only a batch that is rebuilt anyway gets new offset deltas.
+    if !summary.has_consecutive_deltas && target.is_none() {
+        return Err(AppendError::invalid("the record offset deltas are not consecutive from 0"));
+    }
     records.truncate(size);
     let (max_timestamp, log_append_time) = match spec.config.message_timestamp_type {
         TimestampType::CreateTime => (summary.max_timestamp, NO_TIMESTAMP),
         TimestampType::LogAppendTime => (spec.now_ms, spec.now_ms),
     };
     if let Some(target) = target {
-        *records = recompress(records, summary.bytes, target, spec.config)?;
+        *records = recompress(records, &summary, target, spec.config)?;
     }
     let stamped = spec.config.message_timestamp_type == TimestampType::LogAppendTime;
     batch::set_max_timestamp(records, stamped, max_timestamp);
@@ -203,6 +207,8 @@ struct RecordSummary {
     /// Uncompressed size of all records.
     bytes: u64,
     max_timestamp: i64,
+    /// Whether the offset deltas are 0, 1, 2 …
+    has_consecutive_deltas: bool,
 }
 
 /// Validates all records. Allocates only for the error list of a rejected batch.
@@ -218,11 +224,10 @@ fn validate_records<S: Source>(
     let mut max_timestamp = NO_TIMESTAMP;
     let mut errors = Vec::new();
     let mut bad_timestamp = false;
+    let mut has_consecutive_deltas = true;
     for index in 0..count {
         let record = skip_record(source).map_err(malformed)?;
-        if record.offset_delta != index {
-            return Err(AppendError::invalid("the record offset deltas are not consecutive from 0"));
-        }
+        has_consecutive_deltas &= record.offset_delta == index;
         let timestamp = base.wrapping_add(record.timestamp_delta);
         max_timestamp = max_timestamp.max(timestamp);
         let error = if needs_key && record.key_len < 0 {
@@ -241,7 +246,7 @@ fn validate_records<S: Source>(
         return Err(AppendError::invalid("the batch has trailing bytes after its last record"));
     }
     match (errors.is_empty(), bad_timestamp) {
-        (true, _) => Ok(RecordSummary { count, bytes: source.position(), max_timestamp }),
+        (true, _) => Ok(RecordSummary { count, bytes: source.position(), max_timestamp, has_consecutive_deltas }),
         (false, true) => Err(AppendError::InvalidTimestamp { records: errors }),
         (false, false) => {
             Err(AppendError::InvalidRecord { message: "one or more records have been rejected", records: errors })
@@ -283,16 +288,25 @@ fn malformed(error: DecodeError) -> AppendError {
     }
 }
 
-/// Re-encodes a batch of `len` uncompressed record bytes with another codec. Records, producer id, epoch and sequence
-/// are unchanged.
-fn recompress(records: &[u8], len: u64, to: Compression, config: &TopicConfig) -> Result<BytesMut, AppendError> {
+/// Re-encodes a batch with another codec and consecutive offset deltas. Keys, values, headers, timestamps, producer id,
+/// epoch and sequence are unchanged.
+fn recompress(
+    records: &[u8],
+    summary: &RecordSummary,
+    to: Compression,
+    config: &TopicConfig,
+) -> Result<BytesMut, AppendError> {
     let (header, payload) = records.split_at(HEADER_LEN);
     let codec = BatchView::new(records).map_or(0, |view| view.codec());
     let limit = usize::try_from(config.max_message_bytes).unwrap_or(0);
     let mut out = BytesMut::with_capacity(records.len());
     out.extend_from_slice(header);
     let max_payload = limit.saturating_sub(HEADER_LEN);
-    compression::recompress((codec, payload), len, to, &mut out, max_payload).map_err(|error| match error.kind() {
+    let encoded = match summary.has_consecutive_deltas {
+        true => compression::recompress((codec, payload), summary.bytes, to, &mut out, max_payload),
+        false => compression::recompress_renumbered((codec, payload), to, &mut out, max_payload),
+    };
+    encoded.map_err(|error| match error.kind() {
         // Compression stopped at the limit, so the final size, which Kafka reports, is unknown.
         std::io::ErrorKind::FileTooLarge => AppendError::TooLarge { size: limit + 1, limit },
         _ => AppendError::invalid("failed to recompress the records"),

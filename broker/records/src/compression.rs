@@ -8,6 +8,7 @@ use bytes::BytesMut;
 
 use crate::error::DecodeError;
 use crate::record::Source;
+use crate::renumber::Renumbered;
 use crate::snappy;
 
 /// A codec and its level (`compression.type`, `compression.<codec>.level`).
@@ -191,11 +192,29 @@ pub fn recompress(
     out: &mut BytesMut,
     limit: usize,
 ) -> io::Result<()> {
+    encode_limited(to, len, &mut decompressed(from, payload)?, out, limit)
+}
+
+/// Like [`recompress`], and sets the offset deltas of the records, which must be well formed, to 0, 1, 2 …
+pub fn recompress_renumbered(
+    (from, payload): (u8, &[u8]),
+    to: Compression,
+    out: &mut BytesMut,
+    limit: usize,
+) -> io::Result<()> {
+    let records = || decompressed(from, payload).map(Renumbered::new);
+    // The deltas are varints, so the size changes, and zstd needs it in advance.
+    let len = io::copy(&mut records()?, &mut io::sink())?;
+    encode_limited(to, len, &mut records()?, out, limit)
+}
+
+fn decompressed(codec: u8, payload: &[u8]) -> io::Result<Box<dyn Read + '_>> {
+    Ok(if codec == 0 { Box::new(payload) } else { Box::new(Decoder::new(codec, payload)?) })
+}
+
+fn encode_limited(to: Compression, len: u64, from: &mut dyn Read, out: &mut BytesMut, limit: usize) -> io::Result<()> {
     let mut out = LimitedWriter { out, left: limit, exceeded: false };
-    let done = match from {
-        0 => encode(to, len, &mut &*payload, &mut out),
-        codec => encode(to, len, &mut Decoder::new(codec, payload)?, &mut out),
-    };
+    let done = encode(to, len, from, &mut out);
     // The encoders may replace the writer's error with their own.
     if out.exceeded { Err(io::ErrorKind::FileTooLarge.into()) } else { done }
 }

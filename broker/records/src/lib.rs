@@ -9,6 +9,7 @@ pub mod filter;
 mod marker;
 mod reader;
 pub mod record;
+mod renumber;
 mod snappy;
 
 pub use batch::{BatchHeader, BatchView, HEADER_LEN, LOG_OVERHEAD};

@@ -1,6 +1,7 @@
 use bytes::BytesMut;
 use millrace_metadata::config::{CleanupPolicy, CompressionType, TopicConfig};
 use millrace_records::batch::BatchHeader;
+use millrace_records::record::{Record, put_record};
 use proptest::prelude::*;
 
 use super::*;
@@ -31,6 +32,40 @@ fn forged(change: impl FnOnce(&mut BatchHeader)) -> BytesMut {
     let mut fields = BatchHeader::new(3, NOW);
     change(&mut fields);
     fields.encode(view.payload())
+}
+
+/// A batch with these offset deltas. Its values have sizes around the boundaries of varints and buffers.
+fn with_deltas(codec: Compression, deltas: impl ExactSizeIterator<Item = i32>) -> BytesMut {
+    let mut header = BatchHeader::new(deltas.len() as i32, NOW);
+    let mut payload = Vec::new();
+    for (index, offset_delta) in deltas.enumerate() {
+        let value = vec![index as u8; if index == 2 { 20_000 } else { index % 70 }];
+        let record = Record { timestamp_delta: -(index as i64), offset_delta, key: None, value: Some(&value) };
+        put_record(&mut payload, record, &[("h", Some(b"v"))]);
+    }
+    header.attributes |= i16::from(codec.id());
+    header.encode(&compression::compress(codec, &payload).unwrap())
+}
+
+#[test]
+fn offset_deltas_are_renumbered_if_the_codec_changes_and_rejected_otherwise() {
+    use CompressionType::*;
+    let wrong: [fn(i32) -> i32; 4] = [|_| 0, |index| -index, |index| index + 1, |index| i32::MAX - index];
+    for (from, delta) in Compression::ALL.into_iter().flat_map(|from| wrong.map(|delta| (from, delta))) {
+        for compression_type in [Producer, Uncompressed, Gzip, Snappy, Lz4, Zstd] {
+            let config = TopicConfig { compression_type, ..TopicConfig::default() };
+            let mut records = with_deltas(from, (0..200).map(delta));
+            let result = run(&config, 9, &mut records);
+            if topic_compression(&config).is_none_or(|to| to.id() == from.id()) {
+                assert!(is_invalid(result), "{from:?} to {compression_type:?}");
+                continue;
+            }
+            assert_eq!(result.unwrap().record_count, 200);
+            let (view, expected) = (BatchView::new(&records).unwrap(), with_deltas(Compression::None, 0..200));
+            assert!(view.crc_matches());
+            assert_eq!(compression::decompress(view.codec(), view.payload(), 1 << 20).unwrap(), expected[HEADER_LEN..]);
+        }
+    }
 }
 
 #[test]
