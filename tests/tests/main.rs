@@ -18,6 +18,7 @@ mod full_disk;
 mod hostile;
 mod metadata;
 mod metrics;
+mod old_producers;
 mod operations;
 mod protocol;
 mod quotas;

@@ -28,6 +28,8 @@ pub struct LogDir {
     partitions: AtomicUsize,
     /// A drained directory gets new logs only if no other directory can.
     drained: AtomicBool,
+    /// Whether the feature level allows the rows of `append_times.rs`.
+    stores_append_times: AtomicBool,
     /// Held from reading the next log id until its successor is persisted.
     id_allocation: Mutex<()>,
 }
@@ -48,6 +50,7 @@ impl LogDir {
             failure,
             partitions: AtomicUsize::new(0),
             drained: AtomicBool::new(false),
+            stores_append_times: AtomicBool::new(false),
             id_allocation: Mutex::default(),
         }
     }
@@ -58,6 +61,15 @@ impl LogDir {
 
     pub fn id(&self) -> DirId {
         self.id
+    }
+
+    /// Lets logs store when batches without timestamps were appended. Until then, those batches do not age.
+    pub fn set_stores_append_times(&self, allowed: bool) {
+        self.stores_append_times.store(allowed, Ordering::Relaxed);
+    }
+
+    pub(crate) fn stores_append_times(&self) -> bool {
+        self.stores_append_times.load(Ordering::Relaxed)
     }
 
     /// Why the directory is offline.

@@ -1,6 +1,7 @@
 //! The partition log: validates record batches, assigns offsets, stores and reads them. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod append_times;
 pub mod cleaner;
 pub mod config;
 pub mod dir;

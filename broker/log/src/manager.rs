@@ -219,6 +219,7 @@ impl LogManager {
             let mut batch = KvBatch::default();
             rows::delete_assignment(&mut batch, slot.plog);
             rows::delete_state(&mut batch, slot.plog);
+            rows::delete_append_times(&mut batch, slot.plog);
             rows::delete_high_watermark(&mut batch, slot.plog);
             rows::delete_first_gap(&mut batch, slot.plog);
             slot.dir.rows()?.write(batch, false)

@@ -19,14 +19,21 @@ impl PartitionLog {
         if !config.cleanup_policy.delete || bounds.bytes == 0 || !(by_size || by_time) {
             return Ok(None);
         }
+        let expired_before = if by_time { now_ms.saturating_sub(config.retention_ms) } else { i64::MIN };
+        let append_times = self.append_times_if_needed(high_watermark, now_ms)?;
         let mut scan = RetentionScan {
             high_watermark,
             excess_bytes: if by_size { (bounds.bytes - config.retention_bytes as u64) as i64 } else { -1 },
-            expired_before: if by_time { now_ms.saturating_sub(config.retention_ms) } else { i64::MIN },
+            expired_before,
+            appended_before_end: append_times.end_before(expired_before),
             new_start: bounds.log_start,
         };
         // Scan whole extents first, then the batches of the first extent that must partly stay.
-        let from = scan.walk(bounds.log_start, |from| self.extents(from, CHUNK))?;
+        // An extent's max timestamp says nothing about its batches without one, so stop where their age is unknown.
+        let whole_until = if append_times.is_empty() { i64::MAX } else { scan.appended_before_end };
+        let whole = |extent: &Extent| extent.last_offset < whole_until || extent.max_timestamp < 0;
+        let extents = |from| Ok(self.extents(from, CHUNK)?.into_iter().take_while(whole).collect());
+        let from = scan.walk(bounds.log_start, extents)?;
         scan.walk(from, |from| Ok(self.index(from, CHUNK)?.into_iter().map(as_extent).collect()))?;
         if scan.new_start <= bounds.log_start {
             return Ok(None);
@@ -49,6 +56,8 @@ struct RetentionScan {
     excess_bytes: i64,
     /// Batches whose newest record is older than this have expired.
     expired_before: i64,
+    /// Batches without timestamps have expired below this offset.
+    appended_before_end: i64,
     new_start: i64,
 }
 
@@ -82,9 +91,11 @@ impl RetentionScan {
             return false;
         }
         self.excess_bytes = excess_bytes;
-        // An extent without timestamps expires together with the one that follows it.
+        // An extent without timestamps expires by its append times, or else together with the one that follows it.
         if excess_bytes >= 0 || extent.max_timestamp >= 0 {
             self.new_start = end;
+        } else {
+            self.new_start = self.new_start.max(end.min(self.appended_before_end));
         }
         true
     }

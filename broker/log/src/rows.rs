@@ -10,6 +10,7 @@
 //! 0x16 plog:u64                 → 4 × i64   the cleaner's checkpoint, see `cleaner/plan.rs`
 //! 0x17 plog:u64 marker:i64      → producer:i64 first offset:i64   an aborted transaction
 //! 0x18 plog:u64                 → (marker:i64 first offset:i64)*   see `MarkerSpans`
+//! 0x19 plog:u64                 → (end:i64 epoch:i64 time:i64)*   see `append_times.rs`
 //! ```
 //!
 //! All numbers are big-endian, so the rows of one log are adjacent.
@@ -30,6 +31,7 @@ const FIRST_GAP: u8 = 0x15;
 const CLEANER: u8 = 0x16;
 const ABORTED: u8 = 0x17;
 const MARKER_SPANS: u8 = 0x18;
+const APPEND_TIMES: u8 = 0x19;
 
 const VERSION: u8 = 1;
 
@@ -201,6 +203,19 @@ pub fn get_cleaner(rows: &dyn Kv, plog: PlogId) -> Result<Option<[i64; 4]>, Stor
 
 pub fn put_cleaner(out: &mut KvBatch, plog: PlogId, checkpoint: [i64; 4]) {
     out.put(key(CLEANER, plog), encode_numbers(checkpoint));
+}
+
+pub fn get_append_times(rows: &dyn Kv, plog: PlogId) -> Result<Vec<[i64; 3]>, StoreError> {
+    Ok(decode_numbers(&rows.get(&key(APPEND_TIMES, plog))?.unwrap_or_default()).as_chunks().0.to_vec())
+}
+
+pub fn put_append_times(out: &mut KvBatch, plog: PlogId, marks: &[[i64; 3]]) {
+    out.put(key(APPEND_TIMES, plog), encode_numbers(marks.concat()));
+}
+
+/// Separate from [`delete_state`], because batches cannot restore these times.
+pub fn delete_append_times(out: &mut KvBatch, plog: PlogId) {
+    out.delete(key(APPEND_TIMES, plog));
 }
 
 /// Removes everything that was derived from a log's batches.

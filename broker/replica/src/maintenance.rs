@@ -40,8 +40,13 @@ impl ReplicaManager {
     /// Applies retention to all partitions led here. Blocks on disk. Returns the number of logs that it shortened.
     pub fn apply_retention(&self, now_ms: i64) -> usize {
         let mut shortened = 0;
-        for partition in self.partitions().iter().filter(|p| p.is_leader() && p.failure().is_none()) {
-            match partition.log().apply_retention(partition.high_watermark(), now_ms) {
+        for partition in self.partitions().iter().filter(|p| p.failure().is_none()) {
+            let (log, high_watermark) = (partition.log(), partition.high_watermark());
+            let applied = match partition.is_leader() {
+                true => log.apply_retention(high_watermark, now_ms),
+                false => log.note_append_times(high_watermark, now_ms).map(|()| None),
+            };
+            match applied {
                 Ok(Some(log_start)) => {
                     shortened += 1;
                     partition.progress().log_start_moved();

@@ -38,6 +38,8 @@ pub const DELEGATION_TOKENS: i16 = 4;
 pub const CONFIGURATIONS: i16 = 5;
 /// The [`MILLRACE_VERSION`] level that adds transactions. Earlier versions would serve aborted records.
 pub const TRANSACTIONS: i16 = 6;
+/// The [`MILLRACE_VERSION`] level that stores when batches without timestamps were appended.
+pub const APPEND_TIMES: i16 = TRANSACTIONS;
 
 /// Kafka's feature for consumer groups (KIP-848). Earlier versions would ignore their records.
 pub const GROUP_VERSION: &str = "group.version";

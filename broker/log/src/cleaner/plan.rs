@@ -1,6 +1,8 @@
 //! Decides whether a log is due for cleaning, and up to which offset (`LogCleanerManager.java`).
 
-use millrace_store::{KvBatch, StoreError};
+use std::ops::Range;
+
+use millrace_store::{BatchMeta, KvBatch, StoreError};
 
 use crate::partition_log::{LogLocation, PartitionLog};
 use crate::rows;
@@ -94,7 +96,10 @@ impl PartitionLog {
         let mut until = checkpoint.active_start.max(checkpoint.clean_end).min(stable);
         if config.min_compaction_lag_ms > 0 {
             let newest_ms = now_ms.saturating_sub(config.min_compaction_lag_ms);
-            until = self.first_newer(checkpoint.clean_end, until, newest_ms)?;
+            // Without append times, batches without timestamps count as old.
+            let old_end =
+                || Ok(self.append_times(stable, now_ms)?.map_or(i64::MAX, |times| times.end_before(newest_ms)));
+            until = self.first_newer(checkpoint.clean_end..until, newest_ms, old_end)?;
         }
         let dirty_bytes = self.bytes_between(checkpoint.clean_end, until)?;
         let dirty_ratio = dirty_bytes as f64 / self.bytes_between(bounds.log_start, until)?.max(1) as f64;
@@ -132,12 +137,25 @@ impl PartitionLog {
         Ok(bytes)
     }
 
-    /// The start of the first batch in `[from, until)` with a record after `newest_ms`, or else `until`.
-    fn first_newer(&self, from: i64, until: i64, newest_ms: i64) -> Result<i64, StoreError> {
-        let mut at = from;
+    /// The start of the first batch in the range with a record after `newest_ms`, or else the range's end. A batch
+    /// without timestamps is newer unless it lies below `old_end`.
+    fn first_newer(
+        &self,
+        Range { start: from, end: until }: Range<i64>,
+        newest_ms: i64,
+        old_end: impl Fn() -> Result<i64, StoreError>,
+    ) -> Result<i64, StoreError> {
+        let (mut at, mut known_old_end) = (from, None);
         while at < until {
             let batches = self.index(at, CHUNK)?;
-            if let Some(newer) = batches.iter().find(|batch| batch.max_timestamp > newest_ms) {
+            if known_old_end.is_none() && batches.iter().any(|batch| batch.max_timestamp < 0) {
+                known_old_end = Some(old_end()?);
+            }
+            let is_newer = |batch: &&BatchMeta| match batch.max_timestamp {
+                ..0 => known_old_end.is_some_and(|end| batch.last_offset >= end),
+                timestamp => timestamp > newest_ms,
+            };
+            if let Some(newer) = batches.iter().find(is_newer) {
                 return Ok(newer.base_offset.max(from).min(until));
             }
             at = batches.last().map_or(until, |batch| batch.last_offset + 1);
