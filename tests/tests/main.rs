@@ -1,6 +1,7 @@
 //! End-to-end tests: real broker processes, sockets, disks and clients.
 #![allow(clippy::unwrap_used)]
 
+mod absent_configs;
 mod access;
 mod anomalies;
 mod applications;
@@ -11,6 +12,7 @@ mod command;
 mod compaction;
 mod compat;
 mod consumer_groups;
+mod controller_clients;
 mod crash;
 mod damage;
 mod decisions;

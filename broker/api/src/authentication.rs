@@ -4,12 +4,12 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use millrace_core::Broker;
+use millrace_core::Node;
 use millrace_net::{Conn, Outcome};
 use millrace_security::sasl::{Admission, AuthError, AuthProgress, RequestKind, Session, random_text};
 use millrace_wire::Frame;
 
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// The API keys that take part in authentication.
 const HANDSHAKE: i16 = 17;
@@ -56,38 +56,38 @@ pub fn handshake(conn: &Conn, mechanism: &str, framed: bool) -> Result<(), AuthE
 ///
 /// # Errors
 /// See [`Session::token`].
-pub fn authenticate(broker: &Broker, conn: &Conn, token: &[u8]) -> Result<AuthProgress, AuthError> {
+pub fn authenticate(node: &dyn Node, conn: &Conn, token: &[u8]) -> Result<AuthProgress, AuthError> {
     let step = with_session(conn, "SaslAuthenticate", |session| session.token(token, Instant::now()))?;
     if let Some(user) = &step.user {
         conn.set_principal(user.clone());
-        broker.metrics.authentications.succeeded.fetch_add(1, Ordering::Relaxed);
+        node.metrics().authentications.succeeded.fetch_add(1, Ordering::Relaxed);
         tracing::debug!(conn = conn.id, peer = %conn.peer_addr, %user, "authenticated");
     }
     Ok(step)
 }
 
 /// Counts a failure and sleeps for `connection.failed.authentication.delay.ms` to slow down password guessing.
-async fn delay_failure(broker: &Broker) {
-    broker.metrics.authentications.failed.fetch_add(1, Ordering::Relaxed);
-    tokio::time::sleep(Duration::from_millis(broker.config.current().sasl.failure_delay_ms)).await;
+async fn delay_failure(node: &dyn Node) {
+    node.metrics().authentications.failed.fetch_add(1, Ordering::Relaxed);
+    tokio::time::sleep(Duration::from_millis(node.config().current().sasl.failure_delay_ms)).await;
 }
 
 /// Sends the error response. A fatal error also delays it and closes the connection.
-pub async fn reject<T>(cx: Cx, response: T, refusal: AuthError) -> Response<T> {
+pub async fn reject<T>(cx: NodeCx, response: T, refusal: AuthError) -> Response<T> {
     if refusal.keep_open {
         return Response::Send(response);
     }
-    delay_failure(&cx.broker).await;
+    delay_failure(cx.node()).await;
     Response::SendAndClose(response, refusal.reason)
 }
 
 /// Handles a token without a request header, as sent by clients that predate SaslAuthenticate. As in Kafka, a failure
 /// closes the connection without a response.
-pub async fn raw_token(broker: &Broker, conn: &Conn, token: &[u8]) -> Outcome {
-    match authenticate(broker, conn, token) {
+pub async fn raw_token(node: &dyn Node, conn: &Conn, token: &[u8]) -> Outcome {
+    match authenticate(node, conn, token) {
         Ok(step) => Outcome::Send(length_prefixed(&step.token)),
         Err(refusal) => {
-            delay_failure(broker).await;
+            delay_failure(node).await;
             Outcome::Close(refusal.reason)
         }
     }

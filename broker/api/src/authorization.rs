@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use millrace_core::Node;
 use millrace_groups::GroupCoordinator;
 use millrace_groups::types::{GroupListing, ListFilter};
 use millrace_metadata::image::TopicImage;
@@ -13,27 +14,29 @@ use millrace_transactions::TransactionCoordinator;
 
 use crate::{Cx, error_codes};
 
-impl Cx {
+impl<N: Node + ?Sized> Cx<N> {
     /// Authorizes `operation` on the topic.
     ///
     /// # Errors
     /// `TOPIC_AUTHORIZATION_FAILED`
     pub fn authorize_topic<'a>(&self, operation: Operation, topic: &'a str) -> Result<Granted<&'a str>, ErrorCode> {
-        let granted = self.broker.authorizer.grant_topic(self.subject(), operation, topic, &self.conn.allowed);
+        let granted = self.node().authorizer().grant_topic(self.subject(), operation, topic, &self.conn.allowed);
         granted.map_err(|_| ErrorCode::TopicAuthorizationFailed)
     }
 
     /// Authorizes `operation` on the cluster.
     pub fn authorize_cluster(&self, operation: Operation) -> Option<Granted<&'static str>> {
-        self.broker.authorizer.grant(self.subject(), operation, ResourceKind::Cluster, CLUSTER_NAME).ok()
+        self.node().authorizer().grant(self.subject(), operation, ResourceKind::Cluster, CLUSTER_NAME).ok()
     }
 
     /// Checks for a cluster permission that covers every resource. `None` is not a denial: the caller then checks the
     /// individual resource.
     pub fn cluster_wide_grant(&self, operation: Operation) -> Option<Granted<&'static str>> {
-        self.broker.authorizer.would_grant(self.subject(), operation, ResourceKind::Cluster, CLUSTER_NAME)
+        self.node().authorizer().would_grant(self.subject(), operation, ResourceKind::Cluster, CLUSTER_NAME)
     }
+}
 
+impl Cx {
     /// Looks up a local partition. Handlers reach partitions only through a [`Granted`] topic.
     ///
     /// # Errors
@@ -127,7 +130,9 @@ impl Cx {
         }
         Ok(groups)
     }
+}
 
+impl<N: Node + ?Sized> Cx<N> {
     pub fn allows_topic(&self, operation: Operation, topic: &str) -> bool {
         self.authorize_topic(operation, topic).is_ok()
     }
@@ -137,20 +142,20 @@ impl Cx {
     }
 
     pub fn allows_group(&self, operation: Operation, group: &str) -> bool {
-        self.authorize_group(operation, group).is_ok()
+        self.node().authorizer().allows(self.subject(), operation, ResourceKind::Group, group)
     }
 
     pub fn allows_transactional_id(&self, operation: Operation, id: &str) -> bool {
-        self.broker.authorizer.allows(self.subject(), operation, ResourceKind::TransactionalId, id)
+        self.node().authorizer().allows(self.subject(), operation, ResourceKind::TransactionalId, id)
     }
 
     /// Whether the client may describe the topic. Used to filter responses, so a denial is not reported.
     pub fn is_topic_visible(&self, topic: &str) -> bool {
-        self.broker.authorizer.would_allow(self.subject(), Operation::Describe, ResourceKind::Topic, topic)
+        self.node().authorizer().would_allow(self.subject(), Operation::Describe, ResourceKind::Topic, topic)
     }
 
     fn is_group_visible(&self, group: &str) -> bool {
-        self.broker.authorizer.would_allow(self.subject(), Operation::Describe, ResourceKind::Group, group)
+        self.node().authorizer().would_allow(self.subject(), Operation::Describe, ResourceKind::Group, group)
     }
 
     /// See [`Cx::cluster_wide_grant`].
@@ -160,7 +165,7 @@ impl Cx {
 
     /// Whether the client may write to at least one topic.
     pub fn allows_any_topic_write(&self) -> bool {
-        self.broker.authorizer.allows_any(self.subject(), Operation::Write, ResourceKind::Topic)
+        self.node().authorizer().allows_any(self.subject(), Operation::Write, ResourceKind::Topic)
     }
 
     /// The client's authorized operations on the topic, as a bit field (KIP-430).
@@ -183,6 +188,6 @@ impl Cx {
     }
 
     fn operations(&self, kind: ResourceKind, name: &str) -> OperationSet {
-        self.broker.authorizer.operations(self.subject(), kind, name)
+        self.node().authorizer().operations(self.subject(), kind, name)
     }
 }

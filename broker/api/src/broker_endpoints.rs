@@ -7,12 +7,13 @@
 
 use std::net::IpAddr;
 
+use millrace_controller::{Controller, VoterAddress};
 use millrace_metadata::ids::NodeId;
 use millrace_metadata::image::{BrokerImage, Image};
 
-use crate::Cx;
+use crate::{Cx, NodeCx};
 
-/// A broker's endpoint on one listener.
+/// A node's endpoint on one listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
     pub id: NodeId,
@@ -36,6 +37,17 @@ pub fn registered(cx: &Cx, image: &Image) -> Vec<Node> {
 /// The given broker, if it is unfenced and has the client's listener.
 pub fn live_one(cx: &Cx, image: &Image, id: NodeId) -> Option<Node> {
     image.broker(id).filter(|broker| !broker.fenced).and_then(|broker| node(cx, image, broker))
+}
+
+/// The controllers' endpoints on the controller listener, by ascending id. Empty on a node without a controller.
+pub fn controllers(cx: &NodeCx) -> Vec<Node> {
+    let addresses = cx.node().controller().controller().map(Controller::addresses).unwrap_or_default();
+    let node = |VoterAddress { node_id: id, host, port }| {
+        // The listener of a single controller may have an ephemeral port.
+        let port = if port == 0 && id == cx.node().id() { cx.conn.local_addr.port() } else { port };
+        (port != 0).then_some(Node { id, host, port: i32::from(port), rack: None, fenced: false })
+    };
+    addresses.into_iter().filter_map(node).collect()
 }
 
 fn node(cx: &Cx, image: &Image, broker: &BrokerImage) -> Option<Node> {

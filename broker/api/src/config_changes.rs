@@ -1,6 +1,6 @@
 //! Applies the changes of AlterConfigs and IncrementalAlterConfigs, with one result per resource.
 
-use millrace_config::alter::{Plan, ResourceRequest, duplicate_resources, plan};
+use millrace_config::alter::{Plan, ResourceRequest, duplicate_resources, plan, plan_on_controller};
 use millrace_core::logging::{ROOT, find, level_names};
 use millrace_core::pattern::whole;
 use millrace_metadata::command::{Command, ConfigChange, Reply};
@@ -8,21 +8,22 @@ use millrace_metadata::config::client_metrics;
 use millrace_metadata::{ApiError, ErrorCode, ResourceKind};
 use millrace_security::Operation;
 
-use crate::Cx;
+use crate::NodeCx;
 
 /// Alters each resource atomically. Results are in request order.
-pub async fn alter(cx: &Cx, requested: Vec<ResourceRequest>, validate_only: bool) -> Vec<Result<(), ApiError>> {
+pub async fn alter(cx: &NodeCx, requested: Vec<ResourceRequest>, validate_only: bool) -> Vec<Result<(), ApiError>> {
     let duplicates = duplicate_resources(&requested);
-    let image = cx.broker.image();
+    let image = cx.node().image();
+    let plan = if cx.node().is_controller() { plan_on_controller } else { plan };
     let mut results: Vec<Option<Result<(), ApiError>>> = Vec::with_capacity(requested.len());
     let mut changes: Vec<ConfigChange> = Vec::new();
     for resource in &requested {
         let planned = if duplicates.contains(&(resource.kind, resource.name.clone())) {
             Err(ApiError::new(ErrorCode::InvalidRequest, "The request names this resource more than once."))
         } else {
-            authorize(cx, Operation::AlterConfigs, resource.kind, &resource.name)
+            authorize(cx, required_operation(cx, resource.kind), resource.kind, &resource.name)
                 .and_then(|()| check_patterns(resource))
-                .and_then(|()| plan(resource, cx.broker.node_id, &image, &cx.broker.config))
+                .and_then(|()| plan(resource, cx.node().id(), &image, cx.node().config()))
         };
         results.push(match planned {
             Ok(Plan::Submit(change)) => {
@@ -39,8 +40,16 @@ pub async fn alter(cx: &Cx, requested: Vec<ResourceRequest>, validate_only: bool
     results.into_iter().map(|result| result.or_else(|| submitted.next()).unwrap_or_else(missing)).collect()
 }
 
+/// A controller's log levels need `ClusterAction` (`ControllerApis.handleIncrementalAlterConfigs`).
+fn required_operation(cx: &NodeCx, kind: i8) -> Operation {
+    match ResourceKind::from_code(kind) {
+        Some(ResourceKind::BrokerLogger) if cx.node().is_controller() => Operation::ClusterAction,
+        _ => Operation::AlterConfigs,
+    }
+}
+
 /// Authorizes `operation` on the configs of a resource. An unknown resource type passes; the caller rejects it.
-pub(crate) fn authorize(cx: &Cx, operation: Operation, kind: i8, name: &str) -> Result<(), ApiError> {
+pub(crate) fn authorize(cx: &NodeCx, operation: Operation, kind: i8, name: &str) -> Result<(), ApiError> {
     let (allowed, code) = match ResourceKind::from_code(kind) {
         Some(ResourceKind::Topic) => (cx.allows_topic(operation, name), ErrorCode::TopicAuthorizationFailed),
         Some(ResourceKind::Group) => (cx.allows_group(operation, name), ErrorCode::GroupAuthorizationFailed),
@@ -52,7 +61,7 @@ pub(crate) fn authorize(cx: &Cx, operation: Operation, kind: i8, name: &str) -> 
     if allowed { Ok(()) } else { Err(code.into()) }
 }
 
-/// The controller has no regular expression engine, so the broker checks those of a client metrics subscription.
+/// The state machine has no regular expression engine, so the handler checks those of a client metrics subscription.
 fn check_patterns(resource: &ResourceRequest) -> Result<(), ApiError> {
     let ops = resource.ops.iter().filter(|_| resource.kind == ResourceKind::ClientMetrics as i8);
     let values = ops.filter(|op| op.key == client_metrics::MATCH).filter_map(|op| op.value.as_deref());
@@ -62,12 +71,12 @@ fn check_patterns(resource: &ResourceRequest) -> Result<(), ApiError> {
 }
 
 /// The controller returns results in the order of `changes`, because no resource appears twice.
-async fn submit(cx: &Cx, changes: Vec<ConfigChange>, validate_only: bool) -> Vec<Result<(), ApiError>> {
+async fn submit(cx: &NodeCx, changes: Vec<ConfigChange>, validate_only: bool) -> Vec<Result<(), ApiError>> {
     let count = changes.len();
     if count == 0 {
         return Vec::new();
     }
-    match cx.broker.submit_and_apply(Command::AlterConfigs { changes, validate_only }).await {
+    match cx.node().submit_and_apply(Command::AlterConfigs { changes, validate_only }).await {
         Ok(Reply::AlterConfigs(results)) => results.into_iter().map(|(_, result)| result).collect(),
         Ok(_) => vec![Err(ErrorCode::UnknownServerError.into()); count],
         Err(error) => vec![Err(error); count],
@@ -75,7 +84,7 @@ async fn submit(cx: &Cx, changes: Vec<ConfigChange>, validate_only: bool) -> Vec
 }
 
 /// Validates all levels before changing any (`RuntimeLoggerManager.java`).
-fn set_levels(cx: &Cx, levels: &[(String, Option<String>)], validate_only: bool) -> Result<(), ApiError> {
+fn set_levels(cx: &NodeCx, levels: &[(String, Option<String>)], validate_only: bool) -> Result<(), ApiError> {
     let mut changes = Vec::with_capacity(levels.len());
     for (name, level) in levels {
         let Some(logger) = find(name) else {
@@ -95,7 +104,7 @@ fn set_levels(cx: &Cx, levels: &[(String, Option<String>)], validate_only: bool)
         }
     }
     if !validate_only {
-        cx.broker.loggers.change(&changes);
+        cx.node().loggers().change(&changes);
     }
     Ok(())
 }

@@ -6,12 +6,12 @@ use millrace_metadata::features::require_delegation_tokens;
 use millrace_metadata::{ApiError, Command, ErrorCode, Reply, TokenId};
 use millrace_security::{Operation, Principal, ResourceKind};
 
-use crate::Cx;
+use crate::NodeCx;
 
 /// Kafka's timestamp in responses to requests that are rejected before they reach the controller.
 pub const ERROR_TIMESTAMP: i64 = -1;
 
-impl Cx {
+impl NodeCx {
     /// Whether the client authenticated by other means than a token (`KafkaApis.allowTokenRequests`). A token that
     /// could create tokens would never expire.
     pub fn allows_token_requests(&self) -> bool {
@@ -23,13 +23,13 @@ impl Cx {
 
     /// Whether the client may create tokens for another principal.
     pub fn allows_creating_tokens_for(&self, owner: &str) -> bool {
-        self.broker.authorizer.allows(self.subject(), Operation::CreateTokens, ResourceKind::User, owner)
+        self.node().authorizer().allows(self.subject(), Operation::CreateTokens, ResourceKind::User, owner)
     }
 
     /// Whether the client may describe the token (`DelegationTokenManager.filterToken`).
     pub fn is_token_visible(&self, token: &DelegationToken) -> bool {
         let allows =
-            |operation, kind, name: &str| self.broker.authorizer.would_allow(self.subject(), operation, kind, name);
+            |operation, kind, name: &str| self.node().authorizer().would_allow(self.subject(), operation, kind, name);
         token.involves(&self.conn.principal().to_string())
             || allows(Operation::Describe, ResourceKind::DelegationToken, &token.id.to_string())
             || allows(Operation::DescribeTokens, ResourceKind::User, &token.owner)
@@ -38,10 +38,10 @@ impl Cx {
     /// Checks that tokens are enabled. The feature level check keeps token commands from a controller that may not
     /// understand them.
     fn require_tokens(&self) -> Result<(), ApiError> {
-        if !self.broker.tokens.is_enabled() {
+        if !self.node().tokens().is_enabled() {
             return Err(ErrorCode::DelegationTokenAuthDisabled.into());
         }
-        require_delegation_tokens(&self.broker.image())
+        require_delegation_tokens(&self.node().image())
     }
 
     /// Submits a token action to the controller and returns the resulting token.
@@ -51,7 +51,7 @@ impl Cx {
     pub async fn change_token(&self, action: TokenAction) -> Result<DelegationToken, ApiError> {
         self.require_tokens()?;
         let requester = self.conn.principal().to_string();
-        match self.broker.submit_and_apply(Command::DelegationToken(TokenCommand { requester, action })).await? {
+        match self.node().submit_and_apply(Command::DelegationToken(TokenCommand { requester, action })).await? {
             Reply::DelegationToken(result) => result,
             _ => Err(ErrorCode::UnknownServerError.into()),
         }
@@ -64,7 +64,7 @@ impl Cx {
         }
         let changed = async {
             self.require_tokens()?;
-            let id = self.broker.tokens.find_by_hmac(hmac).ok_or(ErrorCode::DelegationTokenNotFound)?;
+            let id = self.node().tokens().find_by_hmac(hmac).ok_or(ErrorCode::DelegationTokenNotFound)?;
             self.change_token(action(id)).await
         };
         match changed.await {

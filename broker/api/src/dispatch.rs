@@ -6,16 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use millrace_core::Broker;
 use millrace_core::quotas::Charge;
-use millrace_metadata::error::ErrorCode;
+use millrace_core::{Broker, Node};
+use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_net::{Conn, Dispatched, FrameRule, Outcome, RequestTiming, ResponseMemory, Service};
 use millrace_security::ResourceKind;
 use millrace_security::sasl::Admission;
-use millrace_wire::RequestHeader;
+use millrace_wire::kp::messages::ApiKey;
+use millrace_wire::{RequestHeader, WireResponse};
 
+use crate::handlers::describe_cluster;
 use crate::table::{self, Access, Load, Quota, Row, Rule, api_versions};
-use crate::{Cx, authentication};
+use crate::{Cx, NodeCx, authentication, controller_access};
 
 /// Exposes the API table to the network layer.
 #[derive(Debug)]
@@ -29,11 +31,7 @@ impl Service for Dispatcher {
 
     #[inline]
     fn frame_rule(&self, api_key: i16) -> FrameRule {
-        match table::row(api_key) {
-            Some(row) => FrameRule { max_frame: row.load.max_frame, overlaps: row.load.overlaps },
-            // Dispatch rejects the request and logs its API key. Until then, only a small frame is read.
-            None => FrameRule { max_frame: Load::LIGHT.max_frame, overlaps: false },
-        }
+        frame_rule(table::row(api_key))
     }
 
     fn admit(&self, ip: IpAddr) -> Result<(), Duration> {
@@ -55,11 +53,20 @@ impl Service for Dispatcher {
     }
 }
 
+#[inline]
+pub(crate) fn frame_rule(row: Option<&Row>) -> FrameRule {
+    match row {
+        Some(row) => FrameRule { max_frame: row.load.max_frame, overlaps: row.load.overlaps },
+        // Dispatch rejects the request and logs its API key. Until then, only a small frame is read.
+        None => FrameRule { max_frame: Load::LIGHT.max_frame, overlaps: false },
+    }
+}
+
 /// Dispatches one frame, given without its size prefix.
-pub fn dispatch(broker: &Arc<Broker>, conn: &Arc<Conn>, mut frame: BytesMut) -> Dispatched {
+pub fn dispatch(node: &Arc<impl Node>, conn: &Arc<Conn>, mut frame: BytesMut) -> Dispatched {
     if conn.sasl_session().is_some_and(|session| session.lock().takes_raw_token()) {
-        let (broker, conn) = (broker.clone(), conn.clone());
-        return Dispatched::Running(Box::pin(async move { authentication::raw_token(&broker, &conn, &frame).await }));
+        let (node, conn) = (node.clone(), conn.clone());
+        return Dispatched::Running(Box::pin(async move { authentication::raw_token(&*node, &conn, &frame).await }));
     }
     let (header, body_offset) = match RequestHeader::parse(&frame) {
         Ok(parsed) => parsed,
@@ -68,6 +75,9 @@ pub fn dispatch(broker: &Arc<Broker>, conn: &Arc<Conn>, mut frame: BytesMut) -> 
     let Some(row) = table::row(header.api_key) else {
         return close(format!("API {} is not served", header.api_key));
     };
+    if node.is_controller() && !row.on_controller {
+        return close(format!("{} is not served on the controller listener; connect to a broker", row.name));
+    }
     if !row.serves(header.api_version) {
         if header.api_key == api_versions::KEY {
             return Dispatched::Done(api_versions::unsupported_version(header.correlation_id));
@@ -83,15 +93,21 @@ pub fn dispatch(broker: &Arc<Broker>, conn: &Arc<Conn>, mut frame: BytesMut) -> 
         return close(format!("{} before authentication", row.name));
     }
     // Rejected requests do not count against quotas.
-    let charge = if rejected { None } else { charge(broker, conn, &header, (row.load.quota, frame.len())) };
+    let charge = if rejected { None } else { charge(node, conn, &header, (row.load.quota, frame.len())) };
     // Split off the header so that the handler owns the body and can mutate it.
     let body = frame.split_off(body_offset);
-    let cx = Cx { broker: broker.clone(), conn: conn.clone(), api: row.name, header, charge };
+    let cx: NodeCx = Cx { broker: node.clone(), conn: conn.clone(), api: row.name, header, charge };
     if rejected {
         return match (row.refuse)(&cx, body, ErrorCode::IllegalSaslState) {
             Ok(frame) => Dispatched::Done(Outcome::Last(frame, format!("{} during authentication", row.name))),
             Err(error) => close(format!("{}: {error}", row.name)),
         };
+    }
+    if node.is_controller()
+        && row.access == Access::Authenticated
+        && let Err(error) = controller_access::check(&cx)
+    {
+        return refuse_client(row, &cx, body, &error);
     }
     if let Some(error) = check_cluster_acl(row, &cx) {
         return match (row.refuse)(&cx, body, error) {
@@ -107,7 +123,7 @@ pub fn dispatch(broker: &Arc<Broker>, conn: &Arc<Conn>, mut frame: BytesMut) -> 
 
 /// Finds the quotas that apply to the request. Produce bytes are recorded immediately.
 fn charge(
-    broker: &Arc<Broker>,
+    node: &Arc<impl Node>,
     conn: &Arc<Conn>,
     header: &RequestHeader,
     (quota, bytes): (Quota, usize),
@@ -115,22 +131,35 @@ fn charge(
     if quota == Quota::Exempt {
         return None;
     }
-    let charge = Charge::of(broker, conn, header.client_id.as_deref())?;
+    let charge = Charge::of(node, conn, header.client_id.as_deref())?;
     if quota == Quota::Produce {
         charge.produced(bytes);
     }
     Some(charge)
 }
 
+/// Sends the error and closes the connection. An admin client starts with DescribeCluster, so that response carries the
+/// reason.
+fn refuse_client(row: &Row, cx: &NodeCx, body: BytesMut, error: &ApiError) -> Dispatched {
+    let frame = match row.key == ApiKey::DescribeCluster as i16 {
+        true => describe_cluster::failure(error).encode_frame(row.key, cx.version(), cx.header.correlation_id),
+        false => (row.refuse)(cx, body, error.code),
+    };
+    match frame {
+        Ok(frame) => Dispatched::Done(Outcome::Last(frame, error.message.to_string())),
+        Err(error) => close(format!("{}: {error}", row.name)),
+    }
+}
+
 fn close(reason: String) -> Dispatched {
     Dispatched::Done(Outcome::Close(reason))
 }
 
-fn check_cluster_acl(row: &Row, cx: &Cx) -> Option<ErrorCode> {
+fn check_cluster_acl(row: &Row, cx: &NodeCx) -> Option<ErrorCode> {
     let Rule::Cluster(operation) = row.acls else {
         return None;
     };
     let allowed =
-        cx.broker.authorizer.allows(cx.subject(), operation, ResourceKind::Cluster, millrace_security::CLUSTER_NAME);
+        cx.node().authorizer().allows(cx.subject(), operation, ResourceKind::Cluster, millrace_security::CLUSTER_NAME);
     (!allowed).then_some(ErrorCode::ClusterAuthorizationFailed)
 }

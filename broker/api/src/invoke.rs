@@ -1,6 +1,6 @@
 //! Decodes a request, runs its handler and encodes the response.
 
-use std::future::poll_fn;
+use std::future::{poll_fn, ready};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,12 +11,23 @@ use millrace_metadata::error::ErrorCode;
 use millrace_net::{Outcome, Pending};
 use millrace_wire::{CodecError, Frame, WireRequest, WireResponse};
 
+use crate::context::ServingNode;
 use crate::throttle_time::SetThrottleTime;
-use crate::{Cx, Response};
+use crate::{Cx, NodeCx, Response};
+
+/// Whether the controller listener can run this handler.
+pub(super) const fn runs_on_controller<N: ServingNode + ?Sized, R, F>(_: &impl FnOnce(Cx<N>, R) -> F) -> bool {
+    N::MAY_BE_CONTROLLER
+}
 
 /// Decodes the body and starts its handler. The returned future encodes the response.
-pub(super) fn start<R, S, F>(cx: Cx, body: BytesMut, handle: impl FnOnce(Cx, R) -> F) -> Result<Pending, CodecError>
+pub(super) fn start<N, R, S, F>(
+    cx: NodeCx,
+    body: BytesMut,
+    handle: impl FnOnce(Cx<N>, R) -> F,
+) -> Result<Pending, CodecError>
 where
+    N: ServingNode + ?Sized,
     R: WireRequest,
     S: WireResponse + SetThrottleTime,
     F: Future<Output = Response<S>> + Send + 'static,
@@ -24,6 +35,9 @@ where
     let (version, correlation_id) = (cx.header.api_version, cx.header.correlation_id);
     let mut timer = cx.charge.clone().map(Stopwatch::start);
     let request = decode::<R>(&cx, body)?;
+    let Some(cx) = N::narrow(cx) else {
+        return Ok(Box::pin(ready(Outcome::Close("only brokers serve this API".to_owned()))));
+    };
     let handled = handle(cx, request);
     timer.as_mut().map(Stopwatch::pause);
     Ok(Box::pin(async move {
@@ -82,7 +96,7 @@ impl Stopwatch {
 
 /// Decodes the body and encodes an error response for it.
 pub(super) fn refuse_with<R, S>(
-    cx: &Cx,
+    cx: &NodeCx,
     body: BytesMut,
     error: ErrorCode,
     refuse: impl FnOnce(&R, i16, ErrorCode) -> S,
@@ -96,7 +110,7 @@ where
     refuse(&request, version, error).encode_frame(R::KEY, version, cx.header.correlation_id)
 }
 
-fn decode<R: WireRequest>(cx: &Cx, body: BytesMut) -> Result<R, CodecError> {
+fn decode<R: WireRequest>(cx: &NodeCx, body: BytesMut) -> Result<R, CodecError> {
     let (request, trailing) = R::decode_body(body, cx.header.api_version)?;
     if trailing > 0 {
         tracing::debug!(

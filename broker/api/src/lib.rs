@@ -8,6 +8,8 @@ pub mod broker_endpoints;
 mod client_telemetry;
 pub mod config_changes;
 mod context;
+mod controller_access;
+pub mod controller_dispatch;
 mod convert;
 pub mod delayed_fetch;
 pub mod delegation_tokens;
@@ -23,7 +25,7 @@ mod throttle_time;
 pub mod topic_metadata;
 mod transactions;
 
-pub use context::{Cx, Response};
+pub use context::{Cx, NodeCx, Response};
 
 // Names from the 0.1 API.
 #[doc(hidden)]

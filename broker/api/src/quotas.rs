@@ -1,10 +1,11 @@
 //! Applies the fetch and controller mutation quotas on behalf of a handler.
 
+use millrace_core::clock::Clock;
 use millrace_metadata::error::{ApiError, ErrorCode};
 
 use crate::Cx;
 
-impl Cx {
+impl<N: ?Sized> Cx<N> {
     /// Exempts a request that comes from a broker.
     pub fn exempt_from_quotas(&self) {
         if let Some(charge) = &self.charge {
@@ -16,7 +17,7 @@ impl Cx {
     pub fn is_fetch_throttled(&self) -> bool {
         let Some(charge) = &self.charge else { return false };
         let Some(meter) = charge.meters.consumed() else { return false };
-        let wait_ms = meter.wait_ms(self.broker.clock.monotonic_ms());
+        let wait_ms = meter.wait_ms(Clock.monotonic_ms());
         charge.mute(wait_ms);
         wait_ms > 0
     }
@@ -30,7 +31,7 @@ impl Cx {
     /// Records fetched bytes. Any excess throttles the next fetch.
     pub fn record_fetch_bytes(&self, bytes: usize) {
         if let Some(meter) = self.charge.as_ref().and_then(|charge| charge.meters.consumed()) {
-            meter.take(bytes as f64, self.broker.clock.monotonic_ms());
+            meter.take(bytes as f64, Clock.monotonic_ms());
         }
     }
 
@@ -53,7 +54,7 @@ impl Cx {
             self.record_mutations(partitions);
             return Ok(());
         }
-        meter.take_unless_exhausted(partitions as f64, self.broker.clock.monotonic_ms()).map_err(|wait_ms| {
+        meter.take_unless_exhausted(partitions as f64, Clock.monotonic_ms()).map_err(|wait_ms| {
             charge.mute(wait_ms);
             ErrorCode::ThrottlingQuotaExceeded.into()
         })

@@ -66,15 +66,7 @@ pub fn duplicate_resources(request: &[ResourceRequest]) -> BTreeSet<(i8, String)
 
 /// Validates one resource, with the checks in Kafka's order.
 pub fn plan(request: &ResourceRequest, node_id: NodeId, image: &Image, live: &LiveConfig) -> Result<Plan, ApiError> {
-    let mut keys = BTreeSet::new();
-    if request.ops.iter().any(|op| !keys.insert(op.key.as_str())) {
-        return Err(invalid_request("The request changes a key more than once."));
-    }
-    let nulls: Vec<&str> =
-        request.ops.iter().filter(|op| op.op != DELETE && op.value.is_none()).map(|op| op.key.as_str()).collect();
-    if !nulls.is_empty() {
-        return Err(invalid_request(format!("The request has no value for {}.", nulls.join(", "))));
-    }
+    check_ops(request)?;
     let Some(kind) = ResourceKind::from_code(request.kind) else {
         return Err(unknown_resource_type(request.kind));
     };
@@ -107,6 +99,38 @@ pub fn plan(request: &ResourceRequest, node_id: NodeId, image: &Image, live: &Li
         }
         ResourceKind::ClientMetrics => Ok(Plan::Submit(change(kind, request)?)),
     }
+}
+
+/// Like [`plan`], on a controller, to which clients send the changes of every node (KIP-919). It cannot check a value
+/// against another node's files and static settings; a node keeps its previous configuration if they conflict.
+pub fn plan_on_controller(
+    request: &ResourceRequest,
+    node_id: NodeId,
+    image: &Image,
+    live: &LiveConfig,
+) -> Result<Plan, ApiError> {
+    let is_other_node = request.name.parse::<NodeId>().is_ok_and(|id| id != node_id);
+    if ResourceKind::from_code(request.kind) != Some(ResourceKind::Broker) || !is_other_node {
+        return plan(request, node_id, image, live);
+    }
+    check_ops(request)?;
+    let change = change(ResourceKind::Broker, request)?;
+    let before = image.config(&change.resource).map(|values| (**values).clone()).unwrap_or_default();
+    broker_values(&change, before, live)?;
+    Ok(Plan::Submit(change))
+}
+
+fn check_ops(request: &ResourceRequest) -> Result<(), ApiError> {
+    let mut keys = BTreeSet::new();
+    if request.ops.iter().any(|op| !keys.insert(op.key.as_str())) {
+        return Err(invalid_request("The request changes a key more than once."));
+    }
+    let nulls: Vec<&str> =
+        request.ops.iter().filter(|op| op.op != DELETE && op.value.is_none()).map(|op| op.key.as_str()).collect();
+    if !nulls.is_empty() {
+        return Err(invalid_request(format!("The request has no value for {}.", nulls.join(", "))));
+    }
+    Ok(())
 }
 
 fn unknown_resource_type(code: i8) -> ApiError {
@@ -191,6 +215,17 @@ fn apply_ops(
 fn check_broker(change: &ConfigChange, live: &LiveConfig) -> Result<(), ApiError> {
     let per_broker = !change.resource.name.is_empty();
     let before = if per_broker { live.broker_values() } else { live.cluster_values() };
+    let values = broker_values(change, before, live)?;
+    live.try_change(&values, per_broker).map_err(|error| invalid_request(error.to_string()))
+}
+
+/// The dynamic values after the change. Each value that it sets is validated on its own.
+fn broker_values(
+    change: &ConfigChange,
+    before: BTreeMap<String, String>,
+    live: &LiveConfig,
+) -> Result<BTreeMap<String, String>, ApiError> {
+    let per_broker = !change.resource.name.is_empty();
     let default_of = |key: &str| match definition(key) {
         Some(def) => Ok((
             def.kind,
@@ -198,11 +233,6 @@ fn check_broker(change: &ConfigChange, live: &LiveConfig) -> Result<(), ApiError
         )),
         None => Err(invalid_config(format!("{key} is not a broker setting"))),
     };
-    for op in change.ops.iter().filter(|op| op.op == ConfigOpKind::Delete) {
-        if let Some(reason) = broker::dynamic_update_error(&op.key, per_broker) {
-            return Err(invalid_request(reason));
-        }
-    }
     let (values, set) = apply_ops(change, before, &default_of)?;
     for key in &set {
         if broker::split_listener_prefix(key).is_some_and(|(listener, _)| listener.contains(char::is_uppercase)) {
@@ -212,7 +242,7 @@ fn check_broker(change: &ConfigChange, live: &LiveConfig) -> Result<(), ApiError
             config::validate_broker(key, value, per_broker)?;
         }
     }
-    live.try_change(&values, per_broker).map_err(|error| invalid_request(error.to_string()))
+    Ok(values)
 }
 
 fn check_group(change: &ConfigChange, image: &Image, live: &LiveConfig) -> Result<(), ApiError> {

@@ -56,6 +56,19 @@ impl LiveConfig {
         })
     }
 
+    /// A copy that images update independently. It has no subscribers.
+    #[must_use]
+    pub fn fork(&self) -> LiveConfig {
+        LiveConfig {
+            settings: self.settings.clone(),
+            node_id: self.node_id,
+            dynamic: ArcSwap::new(self.dynamic.load_full()),
+            current: ArcSwap::new(self.current()),
+            changes: watch::Sender::new(self.current()),
+            clash: ArcSwapOption::new(self.conflict()),
+        }
+    }
+
     #[inline]
     pub fn current(&self) -> Arc<BrokerConfig> {
         self.current.load_full()

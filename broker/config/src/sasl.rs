@@ -50,6 +50,8 @@ pub struct ControllerSasl {
     /// Mechanisms that this node's controller accepts.
     pub enabled: Vec<Mechanism>,
     pub plain: PlainUsers,
+    /// Session lifetimes of Kafka clients in ms, as in [`SaslListener`].
+    pub lifetimes: BTreeMap<Mechanism, u64>,
 }
 
 /// SASL settings of one broker listener.
@@ -103,15 +105,11 @@ fn listener(read: &Reader<'_>, name: &str) -> Result<SaslListener, String> {
         return Err(format!("listener {name} uses SASL, and {MECHANISMS} names no mechanism; set it to SCRAM-SHA-512"));
     }
     let mut plain = PlainUsers::default();
-    let mut lifetimes = BTreeMap::new();
     for mechanism in &mechanisms {
         let module = entry(read, name, *mechanism)?;
         if *mechanism == Mechanism::Plain {
             plain = module.map(|entry| entry.users()).unwrap_or_default();
         }
-        let lifetime =
-            first_set(read, names(name, Some(*mechanism), REAUTH)).and_then(|(_, ms)| ms.parse::<u64>().ok());
-        lifetimes.extend(lifetime.filter(|ms| *ms > 0).map(|ms| (*mechanism, ms)));
     }
     if mechanisms.contains(&Mechanism::Plain) && plain.is_empty() {
         let key = &names(name, Some(Mechanism::Plain), JAAS)[0];
@@ -123,7 +121,15 @@ fn listener(read: &Reader<'_>, name: &str) -> Result<SaslListener, String> {
         true => tokens(read, name, mechanisms.contains(&Mechanism::AwsMskIam))?,
         false => None,
     };
-    Ok(SaslListener { mechanisms, plain, lifetimes, tokens })
+    Ok(SaslListener { lifetimes: lifetimes(read, name, &mechanisms), mechanisms, plain, tokens })
+}
+
+fn lifetimes(read: &Reader<'_>, name: &str, mechanisms: &[Mechanism]) -> BTreeMap<Mechanism, u64> {
+    let lifetime = |mechanism: &Mechanism| {
+        let (_, ms) = first_set(read, names(name, Some(*mechanism), REAUTH))?;
+        ms.parse().ok().filter(|ms| *ms > 0).map(|ms| (*mechanism, ms))
+    };
+    mechanisms.iter().filter_map(lifetime).collect()
 }
 
 fn controller_listener(read: &Reader<'_>, name: &str, listens: bool) -> Result<ControllerSasl, String> {
@@ -151,7 +157,7 @@ fn controller_listener(read: &Reader<'_>, name: &str, listens: bool) -> Result<C
     if listens && mechanism == Mechanism::Plain && plain.is_empty() {
         return Err(format!("listener {name} has no PLAIN users; name them in {}, as user_node=\"…\"", key(mechanism)));
     }
-    Ok(ControllerSasl { mechanism, credentials, enabled, plain })
+    Ok(ControllerSasl { mechanism, credentials, lifetimes: lifetimes(read, name, &enabled), enabled, plain })
 }
 
 fn access_keys(read: &Reader<'_>, listeners: &BTreeMap<String, SaslListener>) -> Result<Option<PathBuf>, String> {

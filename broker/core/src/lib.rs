@@ -12,6 +12,7 @@ pub mod integrity;
 pub mod log_cleaner;
 pub mod logging;
 pub mod metrics;
+pub mod node;
 pub mod pattern;
 pub mod peers;
 pub mod producer_id_blocks;
@@ -24,6 +25,7 @@ pub mod throttle;
 pub mod transactions;
 
 pub use broker::{Broker, LeaderLease};
+pub use node::Node;
 
 // Former name.
 #[doc(hidden)]

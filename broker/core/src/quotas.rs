@@ -9,12 +9,13 @@ use std::time::Duration;
 use millrace_net::Conn;
 use millrace_security::quota::{Meter, Meters};
 
-use crate::Broker;
+use crate::clock::Clock;
+use crate::{Broker, Node};
 
 /// The quotas that apply to one request.
 #[derive(Debug)]
 pub struct Charge {
-    broker: Arc<Broker>,
+    node: Arc<dyn Node>,
     conn: Arc<Conn>,
     pub meters: Arc<Meters>,
     waived: AtomicBool,
@@ -23,18 +24,18 @@ pub struct Charge {
 impl Charge {
     /// Looks up the quotas of the connection's principal and the client id. `None` if there are none.
     #[inline]
-    pub fn of(broker: &Arc<Broker>, conn: &Arc<Conn>, client: Option<&str>) -> Option<Arc<Self>> {
+    pub fn of(node: &Arc<impl Node>, conn: &Arc<Conn>, client: Option<&str>) -> Option<Arc<Self>> {
         let client = client.unwrap_or_default();
-        let now_ms = || broker.clock.monotonic_ms();
-        let meters = broker.quotas.meters(&conn.meters, conn.principal().name(), client, now_ms)?;
-        let (broker, conn) = (broker.clone(), conn.clone());
-        Some(Arc::new(Self { broker, conn, meters, waived: AtomicBool::new(false) }))
+        let now_ms = || Clock.monotonic_ms();
+        let meters = node.quotas().meters(&conn.meters, conn.principal().name(), client, now_ms)?;
+        let (node, conn) = (node.clone(), conn.clone());
+        Some(Arc::new(Self { node, conn, meters, waived: AtomicBool::new(false) }))
     }
 
     /// Charges `units`, and mutes the connection if they exceed the quota.
     pub fn count(&self, meter: Option<&Meter>, units: f64) {
         if let Some(meter) = meter {
-            self.mute(meter.take(units, self.broker.clock.monotonic_ms()));
+            self.mute(meter.take(units, Clock.monotonic_ms()));
         }
     }
 
@@ -46,7 +47,7 @@ impl Charge {
     /// Stops reading from the connection for `ms`.
     pub fn mute(&self, ms: u64) {
         if ms > 0 {
-            self.broker.metrics.count_throttled();
+            self.node.metrics().count_throttled();
             self.conn.mute.hold(ms);
         }
     }
@@ -65,7 +66,7 @@ impl Charge {
         }
         let ms = i32::try_from(self.conn.mute.left_ms()).unwrap_or(i32::MAX);
         if ms > 0 {
-            self.broker.metrics.requests.throttled(api_key, ms);
+            self.node.metrics().requests.throttled(api_key, ms);
         }
         ms
     }

@@ -22,7 +22,7 @@ pub mod tls;
 
 pub use connection_limits::ConnLimits;
 pub use connection_state::{Conn, Hold, Outcome, Software};
-pub use listener::{BindError, BoundListener, ListenerSpec, Server};
+pub use listener::{Adopted, BindError, BoundListener, ListenerSpec, Server};
 pub use min_rate::MinRate;
 pub use options::{NetOptions, Timeouts};
 pub use request_timing::RequestTiming;

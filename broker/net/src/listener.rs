@@ -12,6 +12,7 @@ use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
+use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -144,6 +145,18 @@ fn listen(addr: SocketAddr, options: &NetOptions) -> io::Result<TcpListener> {
     TcpListener::from_std(socket.into())
 }
 
+/// A connection that another component accepted, after its TLS handshake.
+#[derive(Debug)]
+pub struct Adopted {
+    pub listener: Arc<str>,
+    pub local_addr: SocketAddr,
+    pub peer_addr: SocketAddr,
+    /// Maps the certificate to a principal. `None` on a listener without TLS.
+    pub tls: Option<Arc<ListenerTls>>,
+    /// The verified client certificate.
+    pub certificate: Option<CertificateDer<'static>>,
+}
+
 /// The running network layer.
 pub struct Server<S> {
     inner: Arc<Inner<S>>,
@@ -191,6 +204,31 @@ impl<S: Service> Server<S> {
             }
         }
         Self { inner, tasks }
+    }
+
+    /// Waits for a connection slot, and serves the connection like one of this server's listeners.
+    pub async fn adopt(&self, io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, adopted: Adopted) {
+        let Adopted { listener, local_addr, peer_addr, tls, certificate } = adopted;
+        let inner = self.inner.clone();
+        let chain = certificate.as_ref().map(std::slice::from_ref);
+        let principal = match tls.map(|tls| tls.context().principal(chain)).transpose() {
+            Ok(principal) => principal.unwrap_or_else(Principal::anonymous),
+            Err(why) => {
+                return inner.log_handshake(&listener, peer_addr, &HandshakeError::NoPrincipal(why.to_string()));
+            }
+        };
+        let slot = inner.limiter.acquire(0).await;
+        let Some(ip_slot) = inner.limiter.acquire_ip(peer_addr.ip()) else {
+            return inner.log_refused(peer_addr, "too many connections from this address");
+        };
+        let id = inner.next_id.fetch_add(1, Ordering::Relaxed);
+        let conn = inner.conn(id, listener, (local_addr, peer_addr), principal).with_certificate(certificate);
+        self.tasks.spawn(async move {
+            let mut connection = inner.connection(io, conn);
+            inner.run(&mut connection).await;
+            connection.send_close_notify().await;
+            drop((slot, ip_slot));
+        });
     }
 
     /// Replaces the connection limits. Existing connections stay open.

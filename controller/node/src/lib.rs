@@ -27,6 +27,7 @@ pub use options::{ControllerOptions, PeriodicTaskOptions, VoterAddress};
 pub use quorum::describe::{QuorumInfo, Voter};
 pub use quorum::voter_change::{NewVoter, VoterId};
 pub use transport::dialer::Dialer;
+pub use transport::protocol::{ClientConnection, SniffedStream};
 pub use transport::security::{Caller, NodeAuthorizer, NodeSasl, NodeTls, SaslExchange, SaslStep};
 
 // Former names.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use millrace_metadata::scram::ScramUser;
 use millrace_metadata::{Image, NodeId};
 use millrace_state::Defaults;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use crate::clock::Clock;
 use crate::error::StartError;
@@ -16,6 +16,7 @@ use crate::transport::address_book::AddressBook;
 use crate::transport::dialer::Dialer;
 use crate::transport::endpoints::NodeEndpoints;
 use crate::transport::peer_auth::{PeerAuthenticator, Security};
+use crate::transport::protocol::ClientConnection;
 use crate::transport::security::{NodeAuthorizer, NodeSasl, NodeTls};
 
 /// An entry of `controller.quorum.voters`.
@@ -83,6 +84,8 @@ pub struct ControllerOptions {
     pub advertised: Option<(String, u16)>,
     /// The listener for other controllers and brokers; an embedded single voter needs none.
     pub listener: Option<Arc<std::net::TcpListener>>,
+    /// Receives the listener's Kafka clients (KIP-919). They are rejected without it, and while it is full.
+    pub clients: Option<mpsc::Sender<ClientConnection>>,
     /// TLS for the listener and for outgoing connections; `None` means plaintext.
     pub tls: Option<Arc<dyn NodeTls>>,
     pub sasl: Option<Arc<dyn NodeSasl>>,
@@ -125,21 +128,18 @@ impl ControllerOptions {
         AddressBook { static_voters, dialer: self.dialer() }
     }
 
-    /// `None` if the listener has no TLS, SASL or authorizer, and accepts every connection.
-    pub(crate) fn authenticator(
-        &self,
-        quorum: Option<(Raft, watch::Receiver<Arc<Image>>)>,
-    ) -> Option<Arc<PeerAuthenticator>> {
+    /// The controllers' addresses that the configuration gives, including this node's.
+    pub(crate) fn configured_addresses(&self) -> Vec<VoterAddress> {
+        let own = self.own_address().map(|(host, port)| VoterAddress { node_id: self.node_id, host, port });
+        self.voters.iter().cloned().chain(own).collect()
+    }
+
+    pub(crate) fn authenticator(&self, quorum: Option<(Raft, watch::Receiver<Arc<Image>>)>) -> Arc<PeerAuthenticator> {
         let security = Security { tls: self.tls.clone(), sasl: self.sasl.clone(), authorizer: self.authorizer.clone() };
-        let is_open = security.tls.is_none() && security.sasl.is_none() && security.authorizer.is_none();
         let bootstrap = self.bootstrap.iter().map(|(host, _)| host.clone()).collect();
         let alone = self.is_standalone().then_some(self.node_id);
-        (!is_open).then(|| {
-            Arc::new(PeerAuthenticator::new(
-                security,
-                NodeEndpoints { address_book: self.address_book(), quorum, bootstrap, alone },
-            ))
-        })
+        let endpoints = NodeEndpoints { address_book: self.address_book(), quorum, bootstrap, alone };
+        Arc::new(PeerAuthenticator::new(security, endpoints))
     }
 
     fn dialer(&self) -> Dialer {
@@ -166,6 +166,7 @@ impl ControllerOptions {
             auto_join: false,
             advertised: None,
             listener: None,
+            clients: None,
             tls: None,
             sasl: None,
             authorizer: None,

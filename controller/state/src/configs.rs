@@ -241,14 +241,15 @@ fn validate_name(resource: &ConfigResource) -> Result<(), ApiError> {
 }
 
 fn exists(image: &Image, resource: &ConfigResource) -> Result<(), ApiError> {
-    let is_registered = || resource.name.parse().is_ok_and(|id| image.broker(id).is_some());
+    let is_registered =
+        || resource.name.parse().is_ok_and(|id| image.broker(id).is_some() || image.controller(id).is_some());
     match resource.kind {
         ResourceKind::Topic if image.topic(&resource.name).is_none() => {
             let text = format!("The topic '{}' does not exist.", resource.name);
             Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, text))
         }
         ResourceKind::Broker if !resource.name.is_empty() && !is_registered() => {
-            let text = format!("No broker with id {} is registered.", resource.name);
+            let text = format!("No broker or controller with id {} is registered.", resource.name);
             Err(ApiError::new(ErrorCode::BrokerIdNotRegistered, text))
         }
         _ => Ok(()),

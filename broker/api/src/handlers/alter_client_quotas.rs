@@ -11,10 +11,10 @@ use millrace_wire::kp::messages::{AlterClientQuotasRequest, AlterClientQuotasRes
 use millrace_wire::kp::protocol::StrBytes;
 
 use crate::convert::{error_fields, owned};
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// Submits the valid changes to the controller and returns one result per entity.
-pub async fn handle(cx: Cx, request: AlterClientQuotasRequest) -> Response<AlterClientQuotasResponse> {
+pub async fn handle(cx: NodeCx, request: AlterClientQuotasRequest) -> Response<AlterClientQuotasResponse> {
     let mut seen = BTreeSet::new();
     let parsed: Vec<_> = request.entries.iter().map(|entry| change(entry, &mut seen)).collect();
     let changes: Vec<QuotaChange> = parsed.iter().filter_map(|change| change.clone().ok()).collect();
@@ -22,7 +22,7 @@ pub async fn handle(cx: Cx, request: AlterClientQuotasRequest) -> Response<Alter
         Vec::new()
     } else {
         let (count, validate_only) = (changes.len(), request.validate_only);
-        match cx.broker.submit_and_apply(Command::AlterClientQuotas { changes, validate_only }).await {
+        match cx.node().submit_and_apply(Command::AlterClientQuotas { changes, validate_only }).await {
             Ok(Reply::AlterClientQuotas(results)) => results,
             Ok(_) => vec![Err(ErrorCode::UnknownServerError.into()); count],
             Err(error) => vec![Err(error); count],
@@ -60,7 +60,11 @@ fn change(entry: &EntryData, seen: &mut BTreeSet<QuotaEntity>) -> Result<QuotaCh
         if !keys.insert(&*op.key) {
             return Err(invalid(format!("Duplicate quota key {} for this entity.", &*op.key)));
         }
-        let key = QuotaKey::of(&entity, &op.key).map_err(invalid)?;
+        let key = match QuotaKey::of(&entity, &op.key) {
+            // The entity cannot have this quota, so there is nothing to remove.
+            Err(_) if op.remove => continue,
+            key => key.map_err(invalid)?,
+        };
         let value = if op.remove { None } else { Some(key.value(op.value).map_err(invalid)?) };
         limits.push((key, value));
     }

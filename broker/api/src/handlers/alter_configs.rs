@@ -9,13 +9,13 @@ use millrace_wire::kp::messages::{AlterConfigsRequest, AlterConfigsResponse};
 
 use crate::config_changes::{alter, alter_response};
 use crate::convert::{error_fields, owned, text};
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// The only config operation in this API.
 const SET: i8 = 0;
 
 /// Sets the given configs and deletes all others.
-pub async fn handle(cx: Cx, request: AlterConfigsRequest) -> Response<AlterConfigsResponse> {
+pub async fn handle(cx: NodeCx, request: AlterConfigsRequest) -> Response<AlterConfigsResponse> {
     let results = alter(&cx, request.resources.iter().map(requested).collect(), request.validate_only).await;
     Response::Send(alter_response!(AlterConfigsResponse, request, results.iter().map(error_fields)))
 }

@@ -9,14 +9,14 @@ use millrace_wire::kp::messages::{AlterPartitionReassignmentsRequest, AlterParti
 use millrace_wire::kp::protocol::StrBytes;
 
 use crate::convert::error_fields;
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// First version that echoes `allow_replication_factor_change`.
 const ALLOW_RF_CHANGE: i16 = 1;
 
 /// Starts, changes or cancels reassignments, with one result per partition.
 pub async fn handle(
-    cx: Cx,
+    cx: NodeCx,
     request: AlterPartitionReassignmentsRequest,
 ) -> Response<AlterPartitionReassignmentsResponse> {
     let version = cx.version();
@@ -26,7 +26,7 @@ pub async fn handle(
     }
     let allow_rf_change = request.allow_replication_factor_change;
     let command = Command::AlterPartitionReassignments { partitions: reassignments(&request), allow_rf_change };
-    Response::Send(match cx.broker.submit_within(command, request.timeout_ms).await {
+    Response::Send(match cx.node().submit_within(command, request.timeout_ms).await {
         Ok(Reply::AlterPartitionReassignments(results)) => response(&request, version, &results),
         Ok(_) => refuse(&request, version, ErrorCode::UnknownServerError),
         Err(error) => refuse(&request, version, error.code),

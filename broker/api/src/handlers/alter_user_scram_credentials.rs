@@ -14,15 +14,18 @@ use millrace_wire::kp::messages::alter_user_scram_credentials_response::AlterUse
 use millrace_wire::kp::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 
 use crate::convert::{error_fields, text};
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 type Results = Vec<(String, Result<(), ApiError>)>;
 
-pub async fn handle(cx: Cx, request: AlterUserScramCredentialsRequest) -> Response<AlterUserScramCredentialsResponse> {
+pub async fn handle(
+    cx: NodeCx,
+    request: AlterUserScramCredentialsRequest,
+) -> Response<AlterUserScramCredentialsResponse> {
     let deletion = |d: &ScramCredentialDeletion| ScramDeletion { name: d.name.to_string(), mechanism: d.mechanism };
     let deletions = request.deletions.iter().map(deletion).collect();
     let upsertions = request.upsertions.iter().map(upsertion).collect();
-    Response::Send(response(match cx.broker.submit_and_apply(Command::AlterScram { deletions, upsertions }).await {
+    Response::Send(response(match cx.node().submit_and_apply(Command::AlterScram { deletions, upsertions }).await {
         Ok(Reply::AlterScram(results)) => results,
         Ok(_) => fail_all(&request, &ErrorCode::UnknownServerError.into()),
         Err(error) => fail_all(&request, &error),

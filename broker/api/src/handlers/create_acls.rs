@@ -9,14 +9,14 @@ use millrace_wire::kp::messages::{CreateAclsRequest, CreateAclsResponse};
 
 use crate::acl_bindings::{AclCodes, InvalidBinding, NO_AUTHORIZER, UNKNOWN_ELEMENT, binding};
 use crate::convert::error_fields;
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// Submits the valid ACLs to the controller and returns one result per creation.
-pub async fn handle(cx: Cx, request: CreateAclsRequest) -> Response<CreateAclsResponse> {
+pub async fn handle(cx: NodeCx, request: CreateAclsRequest) -> Response<CreateAclsResponse> {
     if request.creations.iter().any(|creation| codes(creation).has_unknown()) {
         return Response::Close("CreateAcls request contains UNKNOWN elements".to_owned());
     }
-    if !cx.broker.authorizer.has_acls() {
+    if !cx.node().authorizer().has_acls() {
         let error = ApiError::new(ErrorCode::SecurityDisabled, NO_AUTHORIZER);
         return Response::Send(response(request.creations.iter().map(|_| Err(error.clone()))));
     }
@@ -52,12 +52,12 @@ fn parse(creation: &AclCreation) -> Result<Acl, InvalidBinding> {
     )
 }
 
-async fn create(cx: &Cx, acls: Vec<Acl>) -> Vec<Result<(), ApiError>> {
+async fn create(cx: &NodeCx, acls: Vec<Acl>) -> Vec<Result<(), ApiError>> {
     let count = acls.len();
     if count == 0 {
         return Vec::new();
     }
-    match cx.broker.submit_and_apply(Command::CreateAcls { acls }).await {
+    match cx.node().submit_and_apply(Command::CreateAcls { acls }).await {
         Ok(Reply::CreateAcls(results)) => results,
         Ok(_) => vec![Err(ErrorCode::UnknownServerError.into()); count],
         Err(error) => vec![Err(error); count],

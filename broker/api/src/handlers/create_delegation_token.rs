@@ -7,7 +7,7 @@ use millrace_wire::kp::messages::{CreateDelegationTokenRequest, CreateDelegation
 
 use crate::convert::text;
 use crate::delegation_tokens::ERROR_TIMESTAMP;
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// The only principal type that can authenticate.
 const USER: &str = "User";
@@ -15,7 +15,7 @@ const USER: &str = "User";
 const WITH_OWNER: i16 = 3;
 
 /// Has the controller create the token, and returns it with its HMAC.
-pub async fn handle(cx: Cx, request: CreateDelegationTokenRequest) -> Response<CreateDelegationTokenResponse> {
+pub async fn handle(cx: NodeCx, request: CreateDelegationTokenRequest) -> Response<CreateDelegationTokenResponse> {
     let principals = Principals::of(&cx, &request);
     if let Err(error) = principals.check(&cx, &request) {
         return Response::Send(principals.error_response(cx.version(), error));
@@ -29,7 +29,7 @@ pub async fn handle(cx: Cx, request: CreateDelegationTokenRequest) -> Response<C
             .with_expiry_timestamp_ms(token.expires_ms)
             .with_max_timestamp_ms(token.max_ms)
             .with_token_id(text(&token.id.to_string()))
-            .with_hmac(cx.broker.tokens.hmac(token.id).unwrap_or_default().into()),
+            .with_hmac(cx.node().tokens().hmac(token.id).unwrap_or_default().into()),
         Err(error) => response.with_error_code(error.code.code()),
     })
 }
@@ -42,7 +42,7 @@ struct Principals {
 }
 
 impl Principals {
-    fn of(cx: &Cx, request: &CreateDelegationTokenRequest) -> Principals {
+    fn of(cx: &NodeCx, request: &CreateDelegationTokenRequest) -> Principals {
         let requester = cx.conn.principal().clone();
         match request.owner_principal_name.as_deref().filter(|name| !name.is_empty()) {
             Some(name) => {
@@ -59,7 +59,7 @@ impl Principals {
 
     /// The checks run in Kafka's order. Kafka also accepts owners of other principal types, whose tokens then
     /// authenticate as the user of the same name.
-    fn check(&self, cx: &Cx, request: &CreateDelegationTokenRequest) -> Result<(), ErrorCode> {
+    fn check(&self, cx: &NodeCx, request: &CreateDelegationTokenRequest) -> Result<(), ErrorCode> {
         if !cx.allows_token_requests() {
             return Err(ErrorCode::DelegationTokenRequestNotAllowed);
         }

@@ -10,12 +10,12 @@ use millrace_wire::kp::messages::create_partitions_response::CreatePartitionsTop
 use millrace_wire::kp::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 
 use crate::convert::{specific_message, topic_name};
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// First version that is rejected, rather than only throttled, when it exceeds the mutation quota (KIP-599).
 const STRICT_QUOTA: i16 = 3;
 
-pub async fn handle(cx: Cx, request: CreatePartitionsRequest) -> Response<CreatePartitionsResponse> {
+pub async fn handle(cx: NodeCx, request: CreatePartitionsRequest) -> Response<CreatePartitionsResponse> {
     let (mut results, mut accepted) = validate(&cx, &request);
     accepted.retain(|topic| match cx.try_record_mutations(added_partitions(&cx, topic), STRICT_QUOTA) {
         Ok(()) => true,
@@ -29,7 +29,7 @@ pub async fn handle(cx: Cx, request: CreatePartitionsRequest) -> Response<Create
         let command = Command::CreatePartitions { topics: accepted, validate_only: request.validate_only };
         let success = ApiError::new(ErrorCode::None, "");
         let fail_all = |error: ApiError| names.iter().map(|name| result(name, &error)).collect::<Vec<_>>();
-        results.extend(match cx.broker.submit_within(command, request.timeout_ms).await {
+        results.extend(match cx.node().submit_within(command, request.timeout_ms).await {
             Ok(Reply::CreatePartitions(replies)) => replies
                 .into_iter()
                 .map(|reply| match reply {
@@ -44,7 +44,7 @@ pub async fn handle(cx: Cx, request: CreatePartitionsRequest) -> Response<Create
     Response::Send(CreatePartitionsResponse::default().with_results(results))
 }
 
-fn validate(cx: &Cx, request: &CreatePartitionsRequest) -> (Vec<CreatePartitionsTopicResult>, Vec<NewPartitions>) {
+fn validate(cx: &NodeCx, request: &CreatePartitionsRequest) -> (Vec<CreatePartitionsTopicResult>, Vec<NewPartitions>) {
     let mut seen = HashSet::new();
     let duplicates: HashSet<&str> =
         request.topics.iter().map(|topic| &**topic.name).filter(|name| !seen.insert(*name)).collect();
@@ -63,8 +63,8 @@ fn validate(cx: &Cx, request: &CreatePartitionsRequest) -> (Vec<CreatePartitions
 }
 
 /// The number of partitions to add; 0 if the controller will reject the request.
-fn added_partitions(cx: &Cx, topic: &NewPartitions) -> usize {
-    let existing = cx.broker.image().topic(&topic.name).map(|known| known.partitions.len());
+fn added_partitions(cx: &NodeCx, topic: &NewPartitions) -> usize {
+    let existing = cx.node().image().topic(&topic.name).map(|known| known.partitions.len());
     usize::try_from(topic.count).unwrap_or(0).saturating_sub(existing.unwrap_or(usize::MAX))
 }
 

@@ -12,7 +12,7 @@ use millrace_wire::kp::messages::create_topics_response::{CreatableTopicConfigs,
 use millrace_wire::kp::messages::{CreateTopicsRequest, CreateTopicsResponse};
 
 use crate::convert::{message_field, owned, topic_name, uuid};
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// The metadata log's topic name, which clients may not create.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
@@ -21,7 +21,7 @@ const STRICT_QUOTA: i16 = 6;
 /// First version that returns the partition count, replication factor and configs.
 const CONFIGS: i16 = 5;
 
-pub async fn handle(cx: Cx, request: CreateTopicsRequest) -> Response<CreateTopicsResponse> {
+pub async fn handle(cx: NodeCx, request: CreateTopicsRequest) -> Response<CreateTopicsResponse> {
     let (mut results, mut accepted) = validate(&cx, &request);
     accepted.retain(|topic| match cx.try_record_mutations(new_partitions(&cx, topic), STRICT_QUOTA) {
         Ok(()) => true,
@@ -38,7 +38,7 @@ pub async fn handle(cx: Cx, request: CreateTopicsRequest) -> Response<CreateTopi
             Ok(topic) => succeeded(&cx, topic),
             Err((name, error)) => failed(&name, &error),
         };
-        results.extend(match cx.broker.submit_within(command, request.timeout_ms).await {
+        results.extend(match cx.node().submit_within(command, request.timeout_ms).await {
             Ok(Reply::CreateTopics(created)) => created.into_iter().map(result).collect(),
             Ok(_) => fail_all(ErrorCode::UnknownServerError.into()),
             Err(error) => fail_all(error),
@@ -48,7 +48,7 @@ pub async fn handle(cx: Cx, request: CreateTopicsRequest) -> Response<CreateTopi
 }
 
 /// Returns the results of topics rejected locally, and the topics to submit to the controller.
-fn validate(cx: &Cx, request: &CreateTopicsRequest) -> (Vec<CreatableTopicResult>, Vec<NewTopic>) {
+fn validate(cx: &NodeCx, request: &CreateTopicsRequest) -> (Vec<CreatableTopicResult>, Vec<NewTopic>) {
     let mut seen = HashSet::new();
     let duplicates: HashSet<&str> =
         request.topics.iter().map(|topic| &**topic.name).filter(|name| !seen.insert(*name)).collect();
@@ -65,7 +65,7 @@ fn validate(cx: &Cx, request: &CreateTopicsRequest) -> (Vec<CreatableTopicResult
             Some(ApiError::new(ErrorCode::TopicAuthorizationFailed, "Authorization failed."))
         } else {
             let mut set = topic.configs.iter().filter_map(|config| Some((&config.name, config.value.as_ref()?)));
-            set.find_map(|(key, value)| cx.broker.config.check_topic(key, value).err())
+            set.find_map(|(key, value)| cx.node().config().check_topic(key, value).err())
         };
         match rejection {
             None => accepted.push(new_topic(topic)),
@@ -77,14 +77,14 @@ fn validate(cx: &Cx, request: &CreateTopicsRequest) -> (Vec<CreatableTopicResult
 }
 
 /// The number of partitions to create; 0 if the topic exists.
-fn new_partitions(cx: &Cx, topic: &NewTopic) -> usize {
-    if cx.broker.image().topic(&topic.name).is_some() {
+fn new_partitions(cx: &NodeCx, topic: &NewTopic) -> usize {
+    if cx.node().image().topic(&topic.name).is_some() {
         return 0;
     }
     match usize::try_from(topic.partitions) {
         Ok(partitions) => partitions,
         Err(_) if !topic.assignments.is_empty() => topic.assignments.len(),
-        Err(_) => cx.broker.config.current().topics.num_partitions.unsigned_abs() as usize,
+        Err(_) => cx.node().config().current().topics.num_partitions.unsigned_abs() as usize,
     }
 }
 
@@ -102,7 +102,7 @@ fn new_topic(topic: &CreatableTopic) -> NewTopic {
     }
 }
 
-fn succeeded(cx: &Cx, topic: CreatedTopic) -> CreatableTopicResult {
+fn succeeded(cx: &NodeCx, topic: CreatedTopic) -> CreatableTopicResult {
     let mut result = CreatableTopicResult::default();
     result.name = topic_name(&topic.name);
     result.topic_id = uuid(topic.id);
@@ -116,7 +116,7 @@ fn succeeded(cx: &Cx, topic: CreatedTopic) -> CreatableTopicResult {
     }
     result.num_partitions = topic.partitions;
     result.replication_factor = topic.replication_factor;
-    let configs = topic_configs::effective(&cx.broker.config, &topic.configs).into_iter();
+    let configs = topic_configs::effective(cx.node().config(), &topic.configs).into_iter();
     result.configs = Some(configs.map(config).collect());
     result
 }

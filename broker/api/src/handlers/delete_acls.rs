@@ -9,21 +9,21 @@ use millrace_wire::kp::messages::{DeleteAclsRequest, DeleteAclsResponse};
 
 use crate::acl_bindings::{AclCodes, NO_AUTHORIZER, UNKNOWN_ELEMENT, filter};
 use crate::convert::{error_fields, owned, text};
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
-pub async fn handle(cx: Cx, request: DeleteAclsRequest) -> Response<DeleteAclsResponse> {
+pub async fn handle(cx: NodeCx, request: DeleteAclsRequest) -> Response<DeleteAclsResponse> {
     if request.filters.iter().any(|filter| codes(filter).has_unknown()) {
         return Response::Close("DeleteAcls request contains UNKNOWN elements".to_owned());
     }
     let count = request.filters.len();
     let failed = |code, reason| Response::Send(response(vec![Err(ApiError::new(code, reason)); count]));
-    if !cx.broker.authorizer.has_acls() {
+    if !cx.node().authorizer().has_acls() {
         return failed(ErrorCode::SecurityDisabled, NO_AUTHORIZER);
     }
     let Some(filters) = request.filters.iter().map(parse).collect::<Option<Vec<AclFilter>>>() else {
         return failed(ErrorCode::InvalidRequest, UNKNOWN_ELEMENT);
     };
-    Response::Send(response(match cx.broker.submit_and_apply(Command::DeleteAcls { filters }).await {
+    Response::Send(response(match cx.node().submit_and_apply(Command::DeleteAcls { filters }).await {
         Ok(Reply::DeleteAcls(results)) => results,
         Ok(_) => vec![Err(ErrorCode::UnknownServerError.into()); count],
         Err(error) => vec![Err(error); count],

@@ -11,7 +11,7 @@ use millrace_wire::kp::messages::delete_topics_response::DeletableTopicResult;
 use millrace_wire::kp::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 
 use crate::convert::{message_field, topic_id, topic_name, uuid};
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// First version with TOPIC_DELETION_DISABLED.
 const DELETION_DISABLED: i16 = 3;
@@ -20,8 +20,8 @@ const STRICT_QUOTA: i16 = 5;
 /// First version with topic ids.
 const TOPIC_IDS: i16 = 6;
 
-pub async fn handle(cx: Cx, request: DeleteTopicsRequest) -> Response<DeleteTopicsResponse> {
-    if !cx.broker.config.current().topics.delete_enable {
+pub async fn handle(cx: NodeCx, request: DeleteTopicsRequest) -> Response<DeleteTopicsResponse> {
+    if !cx.node().config().current().topics.delete_enable {
         let error = match cx.version() {
             old if old < DELETION_DISABLED => ErrorCode::InvalidRequest,
             _ => ErrorCode::TopicDeletionDisabled,
@@ -29,7 +29,7 @@ pub async fn handle(cx: Cx, request: DeleteTopicsRequest) -> Response<DeleteTopi
         return Response::Send(refuse(&request, cx.version(), error));
     }
     let mut results = Vec::new();
-    let image = cx.broker.image();
+    let image = cx.node().image();
     let mut to_delete = resolve(&cx, &image, requested_topics(&request, &mut results), &mut results);
     to_delete.retain(|id, name| {
         let partitions = image.topic_by_id(id).map_or(0, |topic| topic.partitions.len());
@@ -92,7 +92,7 @@ fn requested_topics(request: &DeleteTopicsRequest, results: &mut Vec<DeletableTo
 
 /// Resolves the topics to delete, and adds error results for unknown and unauthorized ones.
 fn resolve(
-    cx: &Cx,
+    cx: &NodeCx,
     image: &Image,
     mut requested_topics: RequestedTopics,
     results: &mut Vec<DeletableTopicResult>,
@@ -137,7 +137,7 @@ fn resolve(
 }
 
 async fn delete(
-    cx: &Cx,
+    cx: &NodeCx,
     to_delete: BTreeMap<TopicId, String>,
     timeout_ms: i32,
     results: &mut Vec<DeletableTopicResult>,
@@ -146,7 +146,7 @@ async fn delete(
     let fail_all = |results: &mut Vec<DeletableTopicResult>, error: &ApiError| {
         results.extend(to_delete.iter().map(|(id, name)| result(Some(name), *id, error)));
     };
-    match cx.broker.submit_within(Command::DeleteTopics { topics }, timeout_ms).await {
+    match cx.node().submit_within(Command::DeleteTopics { topics }, timeout_ms).await {
         Ok(Reply::DeleteTopics(replies)) => {
             for reply in replies {
                 results.push(match reply {

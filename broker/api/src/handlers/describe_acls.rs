@@ -9,10 +9,10 @@ use millrace_wire::kp::messages::{DescribeAclsRequest, DescribeAclsResponse};
 
 use crate::acl_bindings::{AclCodes, UNKNOWN_ELEMENT, filter};
 use crate::convert::{owned, text};
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 pub fn handle(
-    cx: Cx,
+    cx: NodeCx,
     request: DescribeAclsRequest,
 ) -> impl Future<Output = Response<DescribeAclsResponse>> + Send + 'static {
     let codes = AclCodes {
@@ -27,12 +27,12 @@ pub fn handle(
         return ready(Response::Close("DescribeAcls request contains UNKNOWN elements".to_owned()));
     }
     ready(Response::Send(match filter(codes, name, principal, host) {
-        _ if !cx.broker.authorizer.has_acls() => {
+        _ if !cx.node().authorizer().has_acls() => {
             failed(ErrorCode::SecurityDisabled, "No Authorizer is configured on the broker")
         }
         None => failed(ErrorCode::InvalidRequest, UNKNOWN_ELEMENT),
         Some(filter) => {
-            let image = cx.broker.image();
+            let image = cx.node().image();
             describe(image.acls().iter().map(|acl| &**acl).filter(|acl| filter.matches(acl)))
         }
     }))

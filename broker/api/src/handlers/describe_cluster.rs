@@ -1,37 +1,43 @@
-//! DescribeCluster (KIP-700, KIP-919): the brokers' endpoints on the client's listener.
+//! DescribeCluster (KIP-700, KIP-919): the endpoints of the brokers, or of the controllers, on the client's listener.
 
 use std::future::ready;
 
-use millrace_metadata::error::ErrorCode;
-use millrace_security::OperationSet;
+use millrace_core::Broker;
+use millrace_metadata::{ApiError, ErrorCode, NO_NODE, NodeId};
+use millrace_security::{Operation, OperationSet};
 use millrace_wire::kp::messages::describe_cluster_response::DescribeClusterBroker;
 use millrace_wire::kp::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 
+use crate::broker_endpoints::{self, Node};
+use crate::context::ServingNode;
 use crate::convert::text;
-use crate::{Cx, Response, broker_endpoints};
+use crate::{Cx, NodeCx, Response};
 
 /// Endpoint types.
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
 pub fn handle(
-    cx: Cx,
+    cx: NodeCx,
     request: DescribeClusterRequest,
 ) -> impl Future<Output = Response<DescribeClusterResponse>> + Send + 'static {
-    ready(Response::Send(response(&cx, &request)))
+    ready(Response::Send(response(&cx, &request).unwrap_or_else(|error| failure(&error))))
 }
 
-fn response(cx: &Cx, request: &DescribeClusterRequest) -> DescribeClusterResponse {
-    if request.endpoint_type != BROKERS {
-        return wrong_endpoint(cx.version(), request.endpoint_type);
+fn response(cx: &NodeCx, request: &DescribeClusterRequest) -> Result<DescribeClusterResponse, ApiError> {
+    // As in Kafka, only administrators may discover the controllers.
+    if cx.node().is_controller() && !cx.allows_cluster(Operation::Alter) {
+        let why = format!("{} needs Alter on the cluster to use the controller listener.", cx.conn.principal());
+        return Err(ApiError::new(ErrorCode::ClusterAuthorizationFailed, why));
     }
-    let image = cx.broker.image();
-    let nodes = match request.include_fenced_brokers {
-        true => broker_endpoints::registered(cx, &image),
-        false => broker_endpoints::live(cx, &image),
+    let endpoint_type = if cx.node().is_controller() { CONTROLLERS } else { BROKERS };
+    if request.endpoint_type != endpoint_type {
+        return Err(wrong_endpoint(cx.version(), request.endpoint_type));
+    }
+    let (nodes, controller) = match Broker::narrow(cx.clone()) {
+        Some(cx) => brokers(&cx, request.include_fenced_brokers),
+        None => controllers(cx),
     };
-    // Every live broker forwards requests to the controller, so any of them can be reported as the controller.
-    let controller = nodes.iter().find(|node| !node.fenced).map_or(-1, |node| node.id);
     let brokers = nodes.into_iter().map(|node| {
         DescribeClusterBroker::default()
             .with_broker_id(BrokerId(node.id))
@@ -41,29 +47,53 @@ fn response(cx: &Cx, request: &DescribeClusterRequest) -> DescribeClusterRespons
             .with_is_fenced(node.fenced)
     });
     let mut response = DescribeClusterResponse::default();
-    response.cluster_id = text(&cx.broker.cluster_id);
-    response.controller_id = BrokerId(controller);
+    response.cluster_id = text(cx.node().controller().cluster_id());
+    response.controller_id = BrokerId(controller.unwrap_or(NO_NODE));
     response.brokers = brokers.collect();
-    response.endpoint_type = BROKERS;
+    response.endpoint_type = endpoint_type;
     response.cluster_authorized_operations = match request.include_cluster_authorized_operations {
         true => cx.cluster_operations(),
         false => OperationSet::NOT_REQUESTED,
     };
-    response
+    Ok(response)
 }
 
-fn wrong_endpoint(version: i16, endpoint_type: i8) -> DescribeClusterResponse {
-    let known = endpoint_type == CONTROLLERS;
-    let code = match (version, known) {
+/// The brokers, and the one to report as the controller. Any live one will do, because each forwards requests.
+fn brokers(cx: &Cx, include_fenced: bool) -> (Vec<Node>, Option<NodeId>) {
+    let image = cx.broker.image();
+    let nodes = match include_fenced {
+        true => broker_endpoints::registered(cx, &image),
+        false => broker_endpoints::live(cx, &image),
+    };
+    let controller = nodes.iter().find(|node| !node.fenced).map(|node| node.id);
+    (nodes, controller)
+}
+
+/// The controllers, and the active one if it is among them.
+fn controllers(cx: &NodeCx) -> (Vec<Node>, Option<NodeId>) {
+    let nodes = broker_endpoints::controllers(cx);
+    let leader = cx.node().controller().controller().and_then(|local| local.quorum().leader);
+    let active = leader.filter(|leader| nodes.iter().any(|node| node.id == *leader));
+    (nodes, active)
+}
+
+fn wrong_endpoint(version: i16, requested: i8) -> ApiError {
+    let message = match requested {
+        CONTROLLERS => "The request asks for controller endpoints but was sent to a broker endpoint".to_owned(),
+        BROKERS => "The request asks for broker endpoints but was sent to a controller endpoint".to_owned(),
+        _ => format!("Unknown endpoint type {requested}"),
+    };
+    let code = match (version, requested) {
         (0, _) => ErrorCode::InvalidRequest,
-        (_, true) => ErrorCode::MismatchedEndpointType,
-        (_, false) => ErrorCode::UnsupportedEndpointType,
+        (_, BROKERS | CONTROLLERS) => ErrorCode::MismatchedEndpointType,
+        _ => ErrorCode::UnsupportedEndpointType,
     };
-    let message = match known {
-        true => "The request asks for controller endpoints but was sent to a broker endpoint".to_owned(),
-        false => format!("Unknown endpoint type {endpoint_type}"),
-    };
-    DescribeClusterResponse::default().with_error_code(code.code()).with_error_message(Some(message.into()))
+    ApiError::new(code, message)
+}
+
+/// An error response with its message.
+pub fn failure(error: &ApiError) -> DescribeClusterResponse {
+    DescribeClusterResponse::default().with_error_code(error.code.code()).with_error_message(Some(text(&error.message)))
 }
 
 pub fn refuse(_request: &DescribeClusterRequest, _version: i16, error: ErrorCode) -> DescribeClusterResponse {

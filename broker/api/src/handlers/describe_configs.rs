@@ -17,11 +17,11 @@ use millrace_wire::kp::messages::{DescribeConfigsRequest, DescribeConfigsRespons
 
 use crate::config_changes::authorize;
 use crate::convert::text;
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// Describes the configs of topics, brokers, groups and loggers.
 pub fn handle(
-    cx: Cx,
+    cx: NodeCx,
     request: DescribeConfigsRequest,
 ) -> impl Future<Output = Response<DescribeConfigsResponse>> + Send + 'static {
     // An unknown resource type fails the whole request.
@@ -35,7 +35,11 @@ pub fn handle(
     ready(Response::Send(response))
 }
 
-fn describe(cx: &Cx, request: &DescribeConfigsRequest, resource: &DescribeConfigsResource) -> DescribeConfigsResult {
+fn describe(
+    cx: &NodeCx,
+    request: &DescribeConfigsRequest,
+    resource: &DescribeConfigsResource,
+) -> DescribeConfigsResult {
     let authorized = authorize(cx, Operation::DescribeConfigs, resource.resource_type, &resource.resource_name);
     let mut result = DescribeConfigsResult::default();
     result.resource_type = resource.resource_type;
@@ -57,13 +61,13 @@ fn describe(cx: &Cx, request: &DescribeConfigsRequest, resource: &DescribeConfig
     result
 }
 
-fn entries(cx: &Cx, resource: &DescribeConfigsResource) -> Result<Vec<Entry>, ApiError> {
+fn entries(cx: &NodeCx, resource: &DescribeConfigsResource) -> Result<Vec<Entry>, ApiError> {
     let name: &str = &resource.resource_name;
-    let config = &*cx.broker.config;
+    let config = cx.node().config();
     let Some(kind) = ResourceKind::from_code(resource.resource_type) else {
         return Err(ErrorCode::InvalidRequest.into());
     };
-    let image = cx.broker.image();
+    let image = cx.node().image();
     let overrides =
         image.config(&ConfigResource::new(kind, name)).map(|overrides| (**overrides).clone()).unwrap_or_default();
     let require_name = |what: &str| match name.is_empty() {
@@ -80,13 +84,13 @@ fn entries(cx: &Cx, resource: &DescribeConfigsResource) -> Result<Vec<Entry>, Ap
         }
         ResourceKind::Broker if name.is_empty() => Ok(describe::cluster(config)),
         ResourceKind::Broker => {
-            check_broker_id(name, cx.broker.node_id)?;
+            check_broker_id(name, cx.node().id())?;
             Ok(describe::broker(config))
         }
         ResourceKind::BrokerLogger => {
             require_name("The broker id")?;
-            check_broker_id(name, cx.broker.node_id)?;
-            let levels = cx.broker.loggers.levels().into_iter();
+            check_broker_id(name, cx.node().id())?;
+            let levels = cx.node().loggers().levels().into_iter();
             Ok(levels.map(|(logger, level)| plain(logger, level, ConfigSource::Logger)).collect())
         }
         ResourceKind::Group => {

@@ -12,19 +12,19 @@ use millrace_wire::kp::messages::describe_delegation_token_response::{
 use millrace_wire::kp::messages::{DescribeDelegationTokenRequest, DescribeDelegationTokenResponse};
 
 use crate::convert::text;
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// First version with the token's requester.
 const WITH_REQUESTER: i16 = 3;
 
 /// A null owner list selects the tokens of all owners.
 pub fn handle(
-    cx: Cx,
+    cx: NodeCx,
     request: DescribeDelegationTokenRequest,
 ) -> impl Future<Output = Response<DescribeDelegationTokenResponse>> + Send + 'static {
     let response = if !cx.allows_token_requests() {
         refuse(&request, cx.version(), ErrorCode::DelegationTokenRequestNotAllowed)
-    } else if !cx.broker.tokens.is_enabled() {
+    } else if !cx.node().tokens().is_enabled() {
         refuse(&request, cx.version(), ErrorCode::DelegationTokenAuthDisabled)
     } else {
         let principal =
@@ -32,7 +32,7 @@ pub fn handle(
         let owners: Option<Vec<String>> = request.owners.as_ref().map(|owners| owners.iter().map(principal).collect());
         let is_requested =
             |token: &DelegationToken| owners.as_ref().is_none_or(|o| o.iter().any(|owner| token.involves(owner)));
-        let image = cx.broker.image();
+        let image = cx.node().image();
         let visible =
             image.delegation_tokens().values().filter(|token| is_requested(token) && cx.is_token_visible(token));
         DescribeDelegationTokenResponse::default().with_tokens(visible.map(|token| described(&cx, token)).collect())
@@ -40,7 +40,7 @@ pub fn handle(
     ready(Response::Send(response))
 }
 
-fn described(cx: &Cx, token: &DelegationToken) -> DescribedDelegationToken {
+fn described(cx: &NodeCx, token: &DelegationToken) -> DescribedDelegationToken {
     let renewer = |name: &String| {
         let renewer = Principal::read(name);
         DescribedDelegationTokenRenewer::default()
@@ -55,7 +55,7 @@ fn described(cx: &Cx, token: &DelegationToken) -> DescribedDelegationToken {
         .with_expiry_timestamp(token.expires_ms)
         .with_max_timestamp(token.max_ms)
         .with_token_id(text(&token.id.to_string()))
-        .with_hmac(cx.broker.tokens.hmac(token.id).unwrap_or_default().into())
+        .with_hmac(cx.node().tokens().hmac(token.id).unwrap_or_default().into())
         .with_renewers(token.renewers.iter().map(renewer).collect());
     if cx.version() < WITH_REQUESTER {
         return out;

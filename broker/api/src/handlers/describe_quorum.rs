@@ -9,8 +9,9 @@ use millrace_wire::kp::messages::describe_quorum_response::{Listener, Node, Part
 use millrace_wire::kp::messages::{BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
 use uuid::Uuid;
 
+use crate::broker_endpoints::{self, controllers};
 use crate::convert::{text, topic_name};
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// The metadata log's topic name.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
@@ -22,11 +23,11 @@ const NODES: i16 = 2;
 const DIRECTORIES: i16 = 2;
 
 /// Returns the active controller's view of the quorum.
-pub async fn handle(cx: Cx, request: DescribeQuorumRequest) -> Response<DescribeQuorumResponse> {
+pub async fn handle(cx: NodeCx, request: DescribeQuorumRequest) -> Response<DescribeQuorumResponse> {
     if !is_for_metadata_partition(&request) {
         return Response::Send(unknown_partitions(&request, cx.version()));
     }
-    Response::Send(match cx.broker.controller.quorum().await {
+    Response::Send(match cx.node().controller().quorum().await {
         Ok(quorum) => describe(&cx, &quorum),
         Err(error) => refuse(&request, cx.version(), error.code),
     })
@@ -61,7 +62,7 @@ fn unknown_partitions(request: &DescribeQuorumRequest, version: i16) -> Describe
     response
 }
 
-fn describe(cx: &Cx, quorum: &QuorumInfo) -> DescribeQuorumResponse {
+fn describe(cx: &NodeCx, quorum: &QuorumInfo) -> DescribeQuorumResponse {
     let replicas = |list: &[Voter]| list.iter().map(|replica| state(cx.version(), replica)).collect();
     let mut partition = PartitionData::default();
     partition.leader_id = BrokerId(quorum.leader.unwrap_or(NO_NODE));
@@ -74,12 +75,21 @@ fn describe(cx: &Cx, quorum: &QuorumInfo) -> DescribeQuorumResponse {
     topic.partitions.push(partition);
     let mut response = DescribeQuorumResponse::default();
     response.topics.push(topic);
-    if cx.version() >= NODES {
-        let image = cx.broker.image();
+    if cx.version() >= NODES && cx.node().is_controller() {
+        let voters = controllers(cx).into_iter().filter(|node| quorum.voters.iter().any(|voter| voter.id == node.id));
+        response.nodes = voters.map(|voter| controller_node(&cx.conn.listener, &voter)).collect();
+    } else if cx.version() >= NODES {
+        let image = cx.node().image();
         let voters = quorum.voters.iter().filter_map(|voter| image.broker(voter.id));
         response.nodes = voters.map(|broker| node(broker)).collect();
     }
     response
+}
+
+fn controller_node(listener: &str, voter: &broker_endpoints::Node) -> Node {
+    let port = u16::try_from(voter.port).unwrap_or_default();
+    let listener = Listener::default().with_name(text(listener)).with_host(text(&voter.host)).with_port(port);
+    Node::default().with_node_id(BrokerId(voter.id)).with_listeners(vec![listener])
 }
 
 /// Brokers forward requests to the controller, so a voter is reported with its broker's listeners.

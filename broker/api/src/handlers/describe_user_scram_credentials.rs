@@ -12,17 +12,17 @@ use millrace_wire::kp::messages::describe_user_scram_credentials_response::{
 use millrace_wire::kp::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
 
 use crate::convert::text;
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 const DUPLICATE_USER: &str = "Cannot describe SCRAM credentials for the same user twice in a single request: ";
 const UNKNOWN_USER: &str = "Attempt to describe a user credential that does not exist: ";
 
 /// An empty or null user list selects all users.
 pub fn handle(
-    cx: Cx,
+    cx: NodeCx,
     request: DescribeUserScramCredentialsRequest,
 ) -> impl Future<Output = Response<DescribeUserScramCredentialsResponse>> + Send + 'static {
-    let image = cx.broker.image();
+    let image = cx.node().image();
     let mut requested: BTreeMap<&str, usize> = BTreeMap::new();
     for user in request.users.iter().flatten() {
         *requested.entry(&user.name).or_default() += 1;

@@ -8,7 +8,7 @@ use millrace_wire::kp::messages::elect_leaders_response::{PartitionResult, Repli
 use millrace_wire::kp::messages::{ElectLeadersRequest, ElectLeadersResponse};
 
 use crate::convert::{message_field, topic_name};
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// Election types. Version 0 supports only preferred elections.
 const PREFERRED: i8 = 0;
@@ -16,7 +16,7 @@ const UNCLEAN: i8 = 1;
 /// First version with a top-level error code.
 const TOP_LEVEL_ERROR: i16 = 1;
 
-pub async fn handle(cx: Cx, request: ElectLeadersRequest) -> Response<ElectLeadersResponse> {
+pub async fn handle(cx: NodeCx, request: ElectLeadersRequest) -> Response<ElectLeadersResponse> {
     let version = cx.version();
     if !matches!(request.election_type, PREFERRED | UNCLEAN) {
         let message = format!("Unknown election type {}", request.election_type);
@@ -28,7 +28,7 @@ pub async fn handle(cx: Cx, request: ElectLeadersRequest) -> Response<ElectLeade
         .as_ref()
         .map(|topics| topics.iter().map(|topic| (topic.topic.to_string(), topic.partitions.clone())).collect());
     let unclean = request.election_type == UNCLEAN;
-    let reply = cx.broker.submit_within(Command::ElectLeaders { unclean, partitions }, request.timeout_ms).await;
+    let reply = cx.node().submit_within(Command::ElectLeaders { unclean, partitions }, request.timeout_ms).await;
     Response::Send(match reply {
         Ok(Reply::ElectLeaders(results)) => response(&cx, &request, &results),
         Ok(_) => refuse(&request, version, ErrorCode::UnknownServerError),
@@ -37,7 +37,7 @@ pub async fn handle(cx: Cx, request: ElectLeadersRequest) -> Response<ElectLeade
 }
 
 fn response(
-    cx: &Cx,
+    cx: &NodeCx,
     request: &ElectLeadersRequest,
     results: &BTreeMap<PartitionKey, Result<(), ApiError>>,
 ) -> ElectLeadersResponse {
@@ -52,7 +52,7 @@ fn response(
                     .with_topic(topic_name(name))
                     .with_partition_result(partitions.collect())
             };
-            cx.broker.image().topics().map(|topic| result(&topic.name)).collect()
+            cx.node().image().topics().map(|topic| result(&topic.name)).collect()
         }
     };
     ElectLeadersResponse::default().with_replica_election_results(topics)

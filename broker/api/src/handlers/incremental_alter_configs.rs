@@ -9,10 +9,10 @@ use millrace_wire::kp::messages::{IncrementalAlterConfigsRequest, IncrementalAlt
 
 use crate::config_changes::{alter, alter_response};
 use crate::convert::{error_fields, owned, text};
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// Sets, deletes, appends and subtracts values.
-pub async fn handle(cx: Cx, request: IncrementalAlterConfigsRequest) -> Response<IncrementalAlterConfigsResponse> {
+pub async fn handle(cx: NodeCx, request: IncrementalAlterConfigsRequest) -> Response<IncrementalAlterConfigsResponse> {
     let results = alter(&cx, request.resources.iter().map(requested).collect(), request.validate_only).await;
     Response::Send(alter_response!(IncrementalAlterConfigsResponse, request, results.iter().map(error_fields)))
 }

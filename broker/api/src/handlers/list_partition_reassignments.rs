@@ -10,14 +10,14 @@ use millrace_wire::kp::messages::list_partition_reassignments_response::{
 use millrace_wire::kp::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 
 use crate::convert::{broker_ids, topic_name};
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// Lists ongoing reassignments. Omits unknown partitions and those that are not being reassigned.
 pub fn handle(
-    cx: Cx,
+    cx: NodeCx,
     request: ListPartitionReassignmentsRequest,
 ) -> impl Future<Output = Response<ListPartitionReassignmentsResponse>> + Send + 'static {
-    let image = cx.broker.image();
+    let image = cx.node().image();
     let mut response = ListPartitionReassignmentsResponse::default();
     response.error_message = None;
     match &request.topics {

@@ -7,21 +7,21 @@ use millrace_metadata::ids::DirId;
 use millrace_wire::kp::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 
 use crate::convert::{error_fields, text};
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// Removes a voter and responds once the quorum has committed the change.
-pub async fn handle(cx: Cx, request: RemoveRaftVoterRequest) -> Response<RemoveRaftVoterResponse> {
+pub async fn handle(cx: NodeCx, request: RemoveRaftVoterRequest) -> Response<RemoveRaftVoterResponse> {
     let (code, message) = error_fields(&remove(&cx, &request).await);
     Response::Send(RemoveRaftVoterResponse::default().with_error_code(code).with_error_message(message))
 }
 
-async fn remove(cx: &Cx, request: &RemoveRaftVoterRequest) -> Result<(), ApiError> {
+async fn remove(cx: &NodeCx, request: &RemoveRaftVoterRequest) -> Result<(), ApiError> {
     cx.check_cluster_id(request.cluster_id.as_deref())?;
     if request.voter_id < 0 || request.voter_directory_id.is_nil() {
         return Err(ApiError::new(ErrorCode::InvalidRequest, "Remove voter request didn't include a valid voter"));
     }
     let voter = VoterId { id: request.voter_id, dir: DirId(*request.voter_directory_id.as_bytes()) };
-    cx.broker.controller.remove_voter(voter, cx.timeout(0)).await
+    cx.node().controller().remove_voter(voter, cx.timeout(0)).await
 }
 
 pub fn refuse(_request: &RemoveRaftVoterRequest, _version: i16, error: ErrorCode) -> RemoveRaftVoterResponse {

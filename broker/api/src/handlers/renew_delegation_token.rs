@@ -5,10 +5,10 @@ use millrace_metadata::error::ErrorCode;
 use millrace_wire::kp::messages::{RenewDelegationTokenRequest, RenewDelegationTokenResponse};
 
 use crate::delegation_tokens::ERROR_TIMESTAMP;
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// Returns the new expiry timestamp.
-pub async fn handle(cx: Cx, request: RenewDelegationTokenRequest) -> Response<RenewDelegationTokenResponse> {
+pub async fn handle(cx: NodeCx, request: RenewDelegationTokenRequest) -> Response<RenewDelegationTokenResponse> {
     let action = |id| TokenAction::Renew { id, period_ms: request.renew_period_ms };
     let (error, expires_ms) = cx.change_token_by_hmac(&request.hmac, action).await;
     Response::Send(RenewDelegationTokenResponse::default().with_error_code(error).with_expiry_timestamp_ms(expires_ms))

@@ -4,14 +4,14 @@ use millrace_metadata::error::ErrorCode;
 use millrace_wire::kp::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 
 use crate::convert::text;
-use crate::{Cx, Response, authentication};
+use crate::{NodeCx, Response, authentication};
 
 /// Returns the server's token. A failure is reported after a delay and closes the connection.
 pub fn handle(
-    cx: Cx,
+    cx: NodeCx,
     request: SaslAuthenticateRequest,
 ) -> impl Future<Output = Response<SaslAuthenticateResponse>> + Send + 'static {
-    let result = authentication::authenticate(&cx.broker, &cx.conn, &request.auth_bytes);
+    let result = authentication::authenticate(cx.node(), &cx.conn, &request.auth_bytes);
     async move {
         match result {
             Ok(step) => Response::Send(

@@ -4,14 +4,14 @@ use millrace_metadata::error::ErrorCode;
 use millrace_wire::kp::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
 
 use crate::convert::text;
-use crate::{Cx, Response, authentication};
+use crate::{NodeCx, Response, authentication};
 
 /// First version after which tokens are wrapped in SaslAuthenticate requests.
 const FIRST_WITH_REQUESTS: i16 = 1;
 
 /// Returns the listener's enabled mechanisms.
 pub fn handle(
-    cx: Cx,
+    cx: NodeCx,
     request: SaslHandshakeRequest,
 ) -> impl Future<Output = Response<SaslHandshakeResponse>> + Send + 'static {
     let result = authentication::handshake(&cx.conn, &request.mechanism, cx.version() >= FIRST_WITH_REQUESTS);
@@ -29,7 +29,7 @@ pub fn handle(
     }
 }
 
-fn mechanisms(cx: &Cx) -> Vec<millrace_wire::kp::protocol::StrBytes> {
+fn mechanisms(cx: &NodeCx) -> Vec<millrace_wire::kp::protocol::StrBytes> {
     cx.conn.sasl_session().map(|session| session.lock().mechanisms().map(text).collect()).unwrap_or_default()
 }
 

@@ -6,12 +6,12 @@ use millrace_metadata::error::ErrorCode;
 use millrace_wire::kp::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
 use crate::convert::{error_fields, text};
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// A broker that is still running registers again automatically.
-pub async fn handle(cx: Cx, request: UnregisterBrokerRequest) -> Response<UnregisterBrokerResponse> {
+pub async fn handle(cx: NodeCx, request: UnregisterBrokerRequest) -> Response<UnregisterBrokerResponse> {
     let command = Command::UnregisterBroker { broker: request.broker_id.0 };
-    let result = match cx.broker.submit_and_apply(command).await {
+    let result = match cx.node().submit_and_apply(command).await {
         Ok(Reply::UnregisterBroker(result)) => result,
         Ok(_) => Err(ErrorCode::UnknownServerError.into()),
         Err(error) => Err(error),

@@ -7,23 +7,23 @@ use millrace_wire::kp::messages::update_features_response::UpdatableFeatureResul
 use millrace_wire::kp::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
 use crate::convert::text;
-use crate::{Cx, Response};
+use crate::{NodeCx, Response};
 
 /// Last version with per-feature results.
 const RESULT_PER_FEATURE: i16 = 1;
 
 /// Updates the finalized feature levels atomically.
-pub async fn handle(cx: Cx, request: UpdateFeaturesRequest) -> Response<UpdateFeaturesResponse> {
+pub async fn handle(cx: NodeCx, request: UpdateFeaturesRequest) -> Response<UpdateFeaturesResponse> {
     Response::Send(match update(&cx, &request).await {
         Ok(()) => succeeded(&request, cx.version()),
         Err(error) => failed(&error),
     })
 }
 
-async fn update(cx: &Cx, request: &UpdateFeaturesRequest) -> Result<(), ApiError> {
+async fn update(cx: &NodeCx, request: &UpdateFeaturesRequest) -> Result<(), ApiError> {
     let changes = request.feature_updates.iter().map(change).collect::<Result<Vec<_>, ApiError>>()?;
     let command = Command::UpdateFeatures { changes, validate_only: request.validate_only };
-    match cx.broker.submit_within(command, request.timeout_ms).await? {
+    match cx.node().submit_within(command, request.timeout_ms).await? {
         Reply::UpdateFeatures(result) => result,
         _ => Err(ErrorCode::UnknownServerError.into()),
     }

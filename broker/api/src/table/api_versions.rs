@@ -11,7 +11,7 @@ use millrace_wire::kp::messages::{ApiKey, ApiVersionsRequest, ApiVersionsRespons
 use millrace_wire::kp::protocol::StrBytes;
 
 use super::Row;
-use crate::{Cx, Response, table};
+use crate::{NodeCx, Response, table};
 
 pub const KEY: i16 = ApiKey::ApiVersions as i16;
 
@@ -25,7 +25,7 @@ const FIRST_WITH_LEVEL_ZERO: i16 = 4;
 const MAX_SOFTWARE_NAME: usize = 255;
 
 pub fn handle(
-    cx: Cx,
+    cx: NodeCx,
     request: ApiVersionsRequest,
 ) -> impl Future<Output = Response<ApiVersionsResponse>> + Send + 'static {
     ready(Response::Send(response(&cx, &request)))
@@ -47,7 +47,7 @@ pub fn unsupported_version(correlation_id: i32) -> Outcome {
     }
 }
 
-fn response(cx: &Cx, request: &ApiVersionsRequest) -> ApiVersionsResponse {
+fn response(cx: &NodeCx, request: &ApiVersionsRequest) -> ApiVersionsResponse {
     if cx.version() >= FIRST_WITH_SOFTWARE {
         let (name, version) = (&*request.client_software_name, &*request.client_software_version);
         if !is_valid_software_field(name) || !is_valid_software_field(version) {
@@ -55,9 +55,10 @@ fn response(cx: &Cx, request: &ApiVersionsRequest) -> ApiVersionsResponse {
         }
         cx.conn.set_software(Software { name: name.to_owned(), version: version.to_owned() });
     }
-    let image = cx.broker.image();
+    let image = cx.node().image();
+    let served = table::ROWS.iter().filter(|row| row.on_controller || !cx.node().is_controller());
     ApiVersionsResponse::default()
-        .with_api_keys(table::ROWS.iter().map(version_range).collect())
+        .with_api_keys(served.map(version_range).collect())
         .with_supported_features(supported_features(cx.version()))
         .with_finalized_features_epoch(i64::try_from(image.features_index).unwrap_or(i64::MAX))
         .with_finalized_features(finalized_features(&image))

@@ -17,9 +17,9 @@ use millrace_wire::messages::*;
 use millrace_wire::produce::ProduceRequest;
 use millrace_wire::{CodecError, Frame, WireRequest};
 
-use crate::Cx;
+use crate::NodeCx;
 use crate::handlers::*;
-use crate::invoke::{refuse_with, start};
+use crate::invoke::{refuse_with, runs_on_controller, start};
 
 const KIB: usize = 1024;
 
@@ -104,10 +104,12 @@ pub struct Row {
     pub access: Access,
     pub acls: Rule,
     pub load: Load,
+    /// Whether the controller listener serves the API too: its handler takes a [`NodeCx`].
+    pub on_controller: bool,
     /// Decodes a body and starts its handler.
-    pub start: fn(Cx, BytesMut) -> Result<Pending, CodecError>,
+    pub start: fn(NodeCx, BytesMut) -> Result<Pending, CodecError>,
     /// Decodes a body and encodes an error response for it.
-    pub refuse: fn(&Cx, BytesMut, ErrorCode) -> Result<Frame, CodecError>,
+    pub refuse: fn(&NodeCx, BytesMut, ErrorCode) -> Result<Frame, CodecError>,
 }
 
 impl Row {
@@ -134,6 +136,7 @@ macro_rules! rows {
             access: Access::$access,
             acls: $rule,
             load: Load::$load,
+            on_controller: runs_on_controller(&$module::handle),
             start: |cx, body| start(cx, body, $module::handle),
             refuse: |cx, body, error| refuse_with(cx, body, error, $module::refuse),
         },)*];

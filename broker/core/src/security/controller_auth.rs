@@ -63,7 +63,7 @@ impl NodeAuthorizer for ControllerAuthorizer {
     }
 }
 
-/// PLAIN and SCRAM between nodes and controllers.
+/// PLAIN and SCRAM on the controller listener.
 #[derive(Debug)]
 pub struct ControllerLogin {
     config: ControllerSasl,
@@ -86,6 +86,32 @@ impl ControllerLogin {
         };
         ControllerLogin { config, own_user, bootstrap_users }
     }
+
+    /// Fills `scram` with the users that the controller listener accepts.
+    pub fn load_users(&self, scram: &ScramCredentialCache, image: &Image) {
+        let mut users = image.scram().clone();
+        for user in self.bootstrap_users.iter().filter(|_| image.cluster_id.is_empty()) {
+            if users.credential(&user.name, user.mechanism).is_none() {
+                users.set(user);
+            }
+        }
+        self.own_user.iter().for_each(|own_user| users.set(own_user));
+        scram.update(&users);
+    }
+
+    /// The listener's mechanisms, for nodes and Kafka clients alike.
+    pub fn sasl_config(&self, scram: Arc<ScramCredentialCache>) -> SaslConfig {
+        let lifetimes = self.config.lifetimes.iter().map(|(mechanism, ms)| (*mechanism, Duration::from_millis(*ms)));
+        SaslConfig {
+            mechanisms: self.config.enabled.clone(),
+            plain: self.config.plain.clone(),
+            scram,
+            lifetimes: lifetimes.collect(),
+            tokens: None,
+            access_keys: None,
+            clock: Duration::default,
+        }
+    }
 }
 
 impl NodeSasl for ControllerLogin {
@@ -99,24 +125,10 @@ impl NodeSasl for ControllerLogin {
         if mechanism.is_empty() {
             return Err("it does not use SASL; give all nodes the same protocol for the controller listener".to_owned());
         }
-        let mut users = image.scram().clone();
-        for user in self.bootstrap_users.iter().filter(|_| image.cluster_id.is_empty()) {
-            if users.credential(&user.name, user.mechanism).is_none() {
-                users.set(user);
-            }
-        }
-        self.own_user.iter().for_each(|own_user| users.set(own_user));
         let scram = Arc::new(ScramCredentialCache::new(rand::random()));
-        scram.update(&users);
-        let mut session = Session::new(Arc::new(SaslConfig {
-            mechanisms: self.config.enabled.clone(),
-            plain: self.config.plain.clone(),
-            scram,
-            lifetimes: BTreeMap::new(),
-            tokens: None,
-            access_keys: None,
-            clock: Duration::default,
-        }));
+        self.load_users(&scram, image);
+        // Nodes do not re-authenticate.
+        let mut session = Session::new(Arc::new(SaslConfig { lifetimes: BTreeMap::new(), ..self.sasl_config(scram) }));
         session
             .handshake(mechanism, true, Instant::now(), random_text(rand::random()))
             .map_err(|error| error.reason)?;

@@ -12,6 +12,7 @@ use millrace_net::tls;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use super::controller_clients::ControllerClients;
 use super::endpoints::{self, ControllerTransport};
 use super::identity::{self, DataDirs};
 use super::{StartError, ballast, options};
@@ -24,6 +25,7 @@ const PROGRAM: &str = "millrace-controller";
 /// A running controller-only node.
 pub struct ControllerNode {
     link: Arc<ControllerLink>,
+    clients: ControllerClients,
     http: HttpServer,
     data: DataDirs,
     address: String,
@@ -40,8 +42,8 @@ pub async fn start(
     let config = &live.current();
     let part = |error: &dyn std::fmt::Display| StartError::part("controller", error);
     let tls = Arc::new(endpoints::load_tls(config)?);
-    let http = HttpServer::open(config, PROGRAM, loggers).await?;
-    let transport = ControllerTransport::open(config, &tls)?;
+    let http = HttpServer::open(config, PROGRAM, loggers.clone()).await?;
+    let (transport, clients) = ControllerTransport::open(config, &tls)?;
     let address = match &transport.socket {
         Some(socket) => socket.local_addr().map_err(|error| part(&error))?.to_string(),
         None => "no listener".to_owned(),
@@ -56,6 +58,7 @@ pub async fn start(
     let controller = controller.map_err(|error| part(&error))?;
     let link = Arc::new(ControllerLink::local(controller));
     let data = claimed.format(link.cluster_id())?;
+    let clients = clients.serve((live.clone(), options::net_options(config)), link.clone(), loggers);
     tasks.spawn(ballast::keep(data.paths()));
     tasks.spawn(follow_settings(live.clone(), link.images()));
     let sources = NodeSources { tls, metadata_dir: data.metadata_path() };
@@ -65,7 +68,7 @@ pub async fn start(
     tasks.spawn(export.run());
     // The state of other controllers never makes this one unready: restarting it would not help.
     http.readiness().begin(Arc::new(|| ready(Ok(())).boxed()));
-    Ok(ControllerNode { link, http, data, address, _tasks: tasks })
+    Ok(ControllerNode { link, clients, http, data, address, _tasks: tasks })
 }
 
 /// Applies dynamic configuration from each metadata image.
@@ -102,6 +105,7 @@ impl ControllerNode {
         self.http.readiness().stopping();
         // Transfer explicitly: the shutdown below is skipped if a scrape still holds the link.
         self.link.transfer_leadership().await;
+        self.clients.stop().await;
         self.http.close().await;
         if let Some(link) = Arc::into_inner(self.link) {
             link.shutdown().await;

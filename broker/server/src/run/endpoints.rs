@@ -5,15 +5,17 @@ use std::sync::Arc;
 
 use millrace_config::BrokerConfig;
 use millrace_config::listeners::{Listener, Protocol, is_loopback};
-use millrace_controller::{NodeAuthorizer, NodeSasl, NodeTls};
+use millrace_controller::{ClientConnection, NodeAuthorizer, NodeSasl, NodeTls};
 use millrace_core::security::controller_auth::{ControllerAuthorizer, ControllerLogin};
 use millrace_core::security::controller_tls::NodeCertificates;
 use millrace_metadata::record::Endpoint;
 use millrace_net::tls::TlsListeners;
 use millrace_net::{BindError, BoundListener, ListenerSpec, NetOptions};
 use millrace_security::tls::{NodeAuth, TlsError};
+use tokio::sync::mpsc;
 
 use super::StartError;
+use super::controller_clients::ClientQueue;
 
 /// The host name, or `localhost` if it is unavailable.
 fn host_name() -> String {
@@ -74,6 +76,8 @@ fn listener_error(listener: &Listener, error: &BindError) -> StartError {
 pub struct ControllerTransport {
     /// The listener of this node's controller, if it has one.
     pub socket: Option<std::net::TcpListener>,
+    /// Receives the Kafka clients of `socket`.
+    pub clients: mpsc::Sender<ClientConnection>,
     /// `None` means plaintext.
     pub tls: Option<Arc<dyn NodeTls>>,
     pub sasl: Option<Arc<dyn NodeSasl>>,
@@ -82,7 +86,7 @@ pub struct ControllerTransport {
 
 impl ControllerTransport {
     /// Binds the controller listener and sets up its authentication and authorization.
-    pub fn open(config: &BrokerConfig, tls: &TlsListeners) -> Result<Self, StartError> {
+    pub fn open(config: &BrokerConfig, tls: &TlsListeners) -> Result<(Self, ClientQueue), StartError> {
         let socket = bind_controller(config)?;
         if let Some((listener, address)) =
             config.controller_listener().zip(socket.as_ref().and_then(|s| s.local_addr().ok()))
@@ -94,8 +98,10 @@ impl ControllerTransport {
         let authorizer =
             config.authorizer.clone().map(|policy| Arc::new(ControllerAuthorizer::new(policy, tls.clone())) as _);
         let sasl = config.sasl.controller.clone().map(|sasl| ControllerLogin::new(sasl, config.initial_users.clone()));
+        let sasl = sasl.map(Arc::new);
+        let (clients, queue) = ClientQueue::new(tls.clone(), sasl.clone());
         let tls = tls.map(|tls| Arc::new(NodeCertificates::new(tls)) as _);
-        Ok(Self { socket, tls, sasl: sasl.map(|sasl| Arc::new(sasl) as _), authorizer })
+        Ok((Self { socket, clients, tls, sasl: sasl.map(|sasl| sasl as _), authorizer }, queue))
     }
 }
 

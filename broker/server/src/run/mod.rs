@@ -4,6 +4,7 @@ mod access_keys;
 pub mod args;
 mod ballast;
 mod controller;
+mod controller_clients;
 mod coordinators;
 mod damaged_store;
 mod endpoints;

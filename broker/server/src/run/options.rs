@@ -127,6 +127,7 @@ pub fn controller_options(
         first_users: first_users(config, claimed),
         advertised: endpoints::advertised_controller(config),
         listener: transport.socket.map(Arc::new),
+        clients: Some(transport.clients),
         tls: transport.tls,
         sasl: transport.sasl,
         authorizer: transport.authorizer,

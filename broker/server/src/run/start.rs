@@ -15,6 +15,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use millrace_api::dispatch::Dispatcher;
 use millrace_config::{BrokerConfig, LiveConfig, flush};
 use millrace_controller::{Controller, ControllerLink, StartError as ControllerError};
@@ -45,6 +46,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
 
 use super::access_keys::KeyFile;
+use super::controller_clients::ControllerClients;
 use super::coordinators::Coordinators;
 use super::endpoints::{self, ControllerTransport};
 use super::full_dirs::FullDirs;
@@ -72,6 +74,8 @@ const DIR_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 pub struct Running {
     broker: Arc<Broker>,
     server: Arc<Server<Dispatcher>>,
+    /// Kafka clients of the controller listener.
+    controller_clients: Option<ControllerClients>,
     http: HttpServer,
     groups: GroupCoordinator,
     tasks: Tasks,
@@ -151,14 +155,16 @@ pub async fn start(
     let http = HttpServer::open(&config, PROGRAM, loggers.clone()).await?;
     let keys = config.sasl.listeners.iter().filter_map(|(name, sasl)| Some((name, sasl.tokens.as_ref()?)));
     let keys = TokenKeys::load(keys).await.map_err(|why| StartError::part("OAUTHBEARER keys", why))?;
-    let transport = ControllerTransport::open(&config, &tls)?;
+    let (transport, clients) = ControllerTransport::open(&config, &tls)?;
     let claimed =
         identity::claim(identity::configured_dirs(&config), config.node_id, cluster_id.as_deref(), &mut rand::random)?;
     // Reload certificates while waiting for the controllers too: a bad certificate may be what blocks the connection.
     let mut certificates = Tasks(vec![tokio::spawn(tls::watch(tls.clone(), live.clone()))]);
     let (mut base, data, recorder) = within(deadline, open_components(live, claimed, transport)).await?;
     (base.deadline, base.tls, base.keys) = (deadline, tls, keys);
+    let clients = clients.serve((base.live.clone(), net.clone()), base.controller.clone(), loggers.clone());
     let mut running = serve(base, (data, recorder), (bound, http), net, loggers).await?;
+    running.controller_clients = Some(clients);
     running.tasks.0.append(&mut certificates.0);
     Ok(running)
 }
@@ -299,7 +305,18 @@ async fn serve(
         .begin(BrokerReadiness::of((config.node_id, &handle), metadata, groups.clone()).check(broker.storage.clone()));
     let (restart, restarting) = watch::channel(false);
     tasks.0.push(tokio::spawn(revisions::RevisionFollower::new(&broker, restart)?.run()));
-    Ok(Running { broker, server, http, groups, tasks, handle, addresses, data, restart: restarting })
+    Ok(Running {
+        broker,
+        server,
+        controller_clients: None,
+        http,
+        groups,
+        tasks,
+        handle,
+        addresses,
+        data,
+        restart: restarting,
+    })
 }
 
 fn storage_tasks(broker: &Arc<Broker>, data: &DataDirs) -> Vec<JoinHandle<()>> {
@@ -473,7 +490,8 @@ impl Running {
             self.handle.shut_down(&self.broker.controller).await;
         }
         self.broker.controller.transfer_leadership().await;
-        self.server.shutdown().await;
+        let controller_clients = OptionFuture::from(self.controller_clients.take().map(ControllerClients::stop));
+        tokio::join!(self.server.shutdown(), controller_clients);
         self.http.close().await;
         self.groups.shutdown();
         self.broker.transactions.shutdown();

@@ -4,6 +4,7 @@ mod startup;
 mod storage;
 mod tasks;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -17,13 +18,14 @@ use crate::client::active_controller::ActiveController;
 use crate::client::voter_change::change_voters;
 use crate::leader::broker_liveness::BrokerLiveness;
 use crate::leader::observers::describe_quorum;
+use crate::options::VoterAddress;
 use crate::quorum::describe::QuorumInfo;
 use crate::quorum::identity::Identity;
 use crate::quorum::membership::MembershipManager;
 use crate::quorum::voter_change::{Change, Kind, NewVoter, VoterId};
-use crate::raft::Raft;
 use crate::raft::leadership::{hand_over, leader_term_with_quorum, wait_for_failure};
 use crate::raft::peer_activity::PeerActivity;
+use crate::raft::{Peer, Raft};
 
 /// How long shutdown waits for the store to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -43,6 +45,7 @@ pub struct Controller {
     handed_over: AtomicBool,
     unclean_elections: Arc<AtomicU64>,
     lease: Duration,
+    configured_addresses: Vec<VoterAddress>,
     closed: oneshot::Receiver<()>,
 }
 
@@ -68,6 +71,19 @@ impl Controller {
     /// This node's view of the quorum.
     pub fn quorum(&self) -> QuorumInfo {
         describe_quorum(&self.raft, &self.images, &self.activity, &self.liveness)
+    }
+
+    /// The listener addresses of the voters and observing controllers, by ascending id. A configured address overrides
+    /// the committed one.
+    pub fn addresses(&self) -> Vec<VoterAddress> {
+        let leader_info = self.active.leader_info.borrow();
+        let address = |peer: &Peer| {
+            let configured = self.configured_addresses.iter().find(|known| known.node_id == peer.controller).cloned();
+            configured.unwrap_or(VoterAddress { node_id: peer.controller, host: peer.host.clone(), port: peer.port })
+        };
+        // A controller that lost its directory is a member twice, until its former self is removed.
+        let by_id: BTreeMap<_, _> = leader_info.nodes.values().map(|peer| (peer.controller, address(peer))).collect();
+        by_id.into_values().collect()
     }
 
     /// Whether this node is the active controller and in contact with a majority.

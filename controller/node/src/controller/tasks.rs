@@ -38,6 +38,7 @@ use crate::raft::snapshot_trigger::trigger_snapshots;
 use crate::raft::{Peer, Raft, raft_id};
 use crate::server::metadata_stream::{WATCHERS_MAX, WatchServer};
 use crate::server::{Services, serve};
+use crate::transport::listener::Acceptor;
 use crate::transport::raft_client::Network;
 
 impl Controller {
@@ -87,6 +88,7 @@ impl Controller {
             handed_over: AtomicBool::new(false),
             unclean_elections: Arc::default(),
             lease: timing.lease(),
+            configured_addresses: options.configured_addresses(),
             closed,
         };
 
@@ -99,7 +101,8 @@ impl Controller {
             let listener = listen(listener).map_err(|e| failed(&e))?;
             let (stop, stopping) = watch::channel(());
             let services = controller.services(&options, decisions, recent_entries, log.clone(), stopping.clone());
-            controller.spawn(serve(services, listener, stopping));
+            let acceptor = Acceptor::new(Arc::clone(&services.authenticator), options.clients.clone());
+            controller.spawn(serve(services, (listener, acceptor), stopping));
             controller.stop_serving = Some(stop);
         }
         let (error_sender, fatal_error) = oneshot::channel();

@@ -26,7 +26,7 @@ use crate::quorum::identity::{self, Identity};
 use crate::raft::codec::peer_to_pb;
 use crate::raft::{Peer, RaftId, raft_id};
 use crate::transport::dialer::Dialer;
-use crate::transport::peer_auth::serve_at;
+use crate::transport::listener::{Acceptor, serve_at};
 
 /// Backoff between rounds of `Identify` requests.
 const ROUND_BACKOFF: Duration = Duration::from_millis(100);
@@ -82,7 +82,8 @@ pub async fn bootstrap_quorum(
         let router = Server::builder().add_service(QuorumServer::new(service.clone()));
         // On `stop` the server releases the port at once, and finishes the requests in flight.
         let stop = async move { drop(stopped.changed().await) };
-        tokio::spawn(serve_at(router, (listener, options.authenticator(None)), stop));
+        let acceptor = Acceptor::new(options.authenticator(None), options.clients.clone());
+        tokio::spawn(serve_at(router, (listener, acceptor), stop));
     }
     let polling = poll_peers(options, identity, &service);
     let result = tokio::select! {

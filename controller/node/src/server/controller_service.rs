@@ -26,8 +26,8 @@ impl ControllerService for Services {
     async fn submit(&self, request: Request<pb::Command>) -> Result<Response<pb::SubmitReply>, Status> {
         let identity = PeerIdentity::of(&request);
         let command: Command = command_from_pb(self.accept(request)?).map_err(malformed)?;
-        let allowed = match (&self.authenticator, &identity) {
-            (Some(authenticator), Some(identity)) => authenticator.check(identity, &command),
+        let allowed = match &identity {
+            Some(identity) if !self.authenticator.is_open() => self.authenticator.check(identity, &command),
             _ => Ok(()),
         };
         let result: Result<Reply, ApiError> = match allowed {

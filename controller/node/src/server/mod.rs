@@ -27,7 +27,8 @@ use crate::raft::{Raft, RaftId};
 use crate::server::metadata_stream::WatchServer;
 use crate::transport::address_book::AddressBook;
 use crate::transport::dialer::{PING_INTERVAL, PING_TIMEOUT};
-use crate::transport::peer_auth::{PeerAuthenticator, serve_at};
+use crate::transport::listener::{Acceptor, serve_at};
+use crate::transport::peer_auth::PeerAuthenticator;
 use crate::transport::rpc::{CLUSTER_KEY, MESSAGE_MAX, NODE_KEY, check_protocol};
 
 /// Concurrent requests per connection.
@@ -51,17 +52,15 @@ pub struct Services {
     pub features: &'static [Feature],
     /// How long a voter honours the lease of a silent leader.
     pub lease: Duration,
-    /// `None` if the listener accepts every connection.
-    pub authenticator: Option<Arc<PeerAuthenticator>>,
+    pub authenticator: Arc<PeerAuthenticator>,
     /// Closes when the controller stops.
     pub stopping: watch::Receiver<()>,
 }
 
 /// Serves until the sender of `stop` is dropped.
-pub async fn serve(services: Services, listener: TcpListener, mut stop: watch::Receiver<()>) {
+pub async fn serve(services: Services, listener: (TcpListener, Acceptor), mut stop: watch::Receiver<()>) {
     let raft = RaftServer::new(services.clone()).max_decoding_message_size(MESSAGE_MAX);
     let controller = ControllerServer::new(services.clone()).max_decoding_message_size(MESSAGE_MAX);
-    let authenticator = services.authenticator.clone();
     let quorum = QuorumServer::new(services);
     let mut server = Server::builder()
         .concurrency_limit_per_connection(CALLS_PER_CONNECTION)
@@ -73,7 +72,7 @@ pub async fn serve(services: Services, listener: TcpListener, mut stop: watch::R
         // Nothing is ever sent.
         stop.changed().await.ok();
     };
-    if let Err(error) = serve_at(router, (listener, authenticator), stopped).await {
+    if let Err(error) = serve_at(router, listener, stopped).await {
         tracing::error!(%error, "the controller's listener stopped");
     }
 }

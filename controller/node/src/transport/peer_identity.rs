@@ -15,7 +15,7 @@ use crate::transport::security::Caller;
 pub enum NodeIds {
     /// The id that the peer declared in its handshake.
     Declared(NodeId),
-    /// An anonymous peer with `ClusterAction`.
+    /// An anonymous peer with `ClusterAction`, or on a listener without an authorizer.
     Any,
     /// An anonymous peer without `ClusterAction`: the known nodes at its address.
     AtAddress(Arc<[NodeId]>),
@@ -32,7 +32,7 @@ pub struct PeerIdentity {
 }
 
 impl PeerIdentity {
-    /// The sender of the request; `None` on a listener without TLS, SASL or an authorizer.
+    /// The sender of the request; `None` if it did not come through the listener.
     pub fn of<T>(request: &Request<T>) -> Option<PeerIdentity> {
         request.extensions().get().cloned()
     }

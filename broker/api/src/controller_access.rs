@@ -1,0 +1,50 @@
+//! Keeps a controller listener without authentication from becoming a way around that of the brokers.
+//!
+//! Such a listener is common beside secured client listeners, and all its clients are `User:ANONYMOUS`. Rules such as
+//! `User:*` and `allow.everyone.if.no.acl.found` were then written for authenticated users, so they do not count here.
+
+use millrace_config::listeners::Protocol;
+use millrace_core::Node;
+use millrace_metadata::{ApiError, ErrorCode};
+use millrace_security::{CLUSTER_NAME, Decision, Operation, Principal, ResourceKind};
+
+use crate::NodeCx;
+
+/// Admits a client of the controller listener. Each API's ACLs apply in addition.
+///
+/// # Errors
+/// `CLUSTER_AUTHORIZATION_FAILED` for an anonymous client of a secured cluster, unless a rule names that principal.
+pub fn check(cx: &NodeCx) -> Result<(), ApiError> {
+    let anonymous = Principal::anonymous();
+    if *cx.conn.principal() != anonymous || !is_secured(cx.node()) {
+        return Ok(());
+    }
+    let names_anonymous = |decision: Decision<'_>| match decision {
+        Decision::Allowed(acl) => acl.principal == anonymous.to_string(),
+        other => matches!(other, Decision::SuperUser),
+    };
+    if cx.node().authorizer().decide(
+        cx.subject(),
+        Operation::Alter,
+        ResourceKind::Cluster,
+        CLUSTER_NAME,
+        names_anonymous,
+    ) {
+        return Ok(());
+    }
+    let why = format!(
+        "The brokers of this cluster use TLS or SASL, and listener {} did not authenticate this client. Use --bootstrap-server, require SASL or client certificates on that listener, or allow {anonymous} to Alter the cluster.",
+        cx.conn.listener
+    );
+    Err(ApiError::new(ErrorCode::ClusterAuthorizationFailed, why))
+}
+
+/// Whether any broker listener may authenticate its clients. A registration does not say whether a TLS listener asks
+/// for certificates, so each counts. Until a broker has registered, SCRAM users show the intent.
+fn is_secured(node: &dyn Node) -> bool {
+    let image = node.image();
+    let mut registered = image.brokers().flat_map(|broker| &broker.endpoints);
+    node.config().current().listeners.iter().any(|listener| listener.protocol != Protocol::Plaintext)
+        || registered.any(|endpoint| endpoint.security_protocol != Protocol::Plaintext.code())
+        || (image.brokers().next().is_none() && !image.scram().is_empty())
+}
