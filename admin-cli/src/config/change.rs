@@ -5,7 +5,7 @@ use millrace_metadata::ConfigResource;
 use serde::Serialize;
 
 use super::target::Kind;
-use crate::admin::config_sources::{Source, loss, settings, subject};
+use crate::admin::config_sources::{Source, loss, may_have, settings, subject};
 use crate::admin::configs::{Changes, alter, setting};
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
@@ -36,6 +36,9 @@ pub struct Unset {
     /// Topic name, group name or broker ID, followed by the keys
     #[arg(required = true, value_name = "NAME KEY")]
     words: Vec<String>,
+    /// Skip keys that name no setting, as kafka-configs.sh does
+    #[arg(long, hide = true)]
+    ignore_unknown: bool,
     #[command(flatten)]
     guard: Destructive,
 }
@@ -109,7 +112,15 @@ impl Subcommand for Unset {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Changed, Error> {
-        let (of, unset) = self.kind.split(self.words)?;
+        let (of, mut unset) = self.kind.split(self.words)?;
+        if self.ignore_unknown && !unset.is_empty() {
+            let listed = settings(cx.cluster().await?, &of, &unset).await?;
+            unset.retain(|key| may_have(of.kind, key) || listed.iter().any(|setting| setting.key == *key));
+            if unset.is_empty() {
+                let (resource, dry_run) = (subject(&of), self.guard.dry_run());
+                return Ok(Changed { resource, dry_run, settings: Vec::new(), losses: Vec::new() });
+            }
+        }
         change(cx, &of, Changes { set: Vec::new(), unset }, self.guard).await
     }
 }

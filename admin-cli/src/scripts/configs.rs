@@ -197,7 +197,7 @@ impl Configs {
             return Ok(vec![[self.connection.to(words("config list")), all, of].concat()]);
         }
         let set: Line = set.into_iter().map(|(key, value)| format!("{key}={value}")).collect();
-        let changes = [("config set --yes", set), ("config unset --yes", self.delete_config.clone())];
+        let changes = [("config set --yes", set), ("config unset --yes --ignore-unknown", self.delete_config.clone())];
         let changes = changes.into_iter().filter(|(_, settings)| !settings.is_empty());
         Ok(changes
             .map(|(subcommand, settings)| [self.connection.to(words(subcommand)), of.clone(), settings].concat())

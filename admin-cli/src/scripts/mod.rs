@@ -164,7 +164,7 @@ mod tests {
             "kafka-configs.sh --alter --entity-type topics --entity-name t --add-config cleanup.policy=[compact,delete],retention.ms=-1 --delete-config segment.bytes",
             &[
                 "config set --yes topic t cleanup.policy=compact,delete retention.ms=-1",
-                "config unset --yes topic t segment.bytes",
+                "config unset --yes --ignore-unknown topic t segment.bytes",
             ],
         ),
         (

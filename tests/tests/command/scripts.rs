@@ -21,6 +21,8 @@ done
 ./kafka-configs.sh $at --alter --entity-type users --entity-name ann --add-config 'SCRAM-SHA-256=[password=one],producer_byte_rate=1048576'
 ./kafka-configs.sh $at --alter --entity-type users --entity-name ann --add-config 'SCRAM-SHA-256=[password=two]'
 ./kafka-configs.sh $at --alter --topic orders --add-config cleanup.policy=[delete],segment.bytes=1048576
+./kafka-configs.sh $at --alter --topic orders --delete-config no.such
+./kafka-configs.sh $at --alter --entity-type brokers --entity-default --delete-config no.such,log.dirs
 ./kafka-acls.sh $at --add --allow-principal User:ann --producer --consumer --topic orders --group billing
 ./kafka-acls.sh $at --add --allow-principal User:bob --producer --topic orders
 ./kafka-acls.sh $at --remove --allow-principal User:bob --producer --topic orders --force
