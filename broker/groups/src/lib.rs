@@ -6,6 +6,8 @@ mod config;
 mod consumer;
 mod coordinator;
 mod effects;
+#[cfg(fuzzing)]
+pub mod fuzz;
 mod records;
 mod shard;
 pub mod streams;
