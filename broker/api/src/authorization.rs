@@ -73,8 +73,7 @@ impl Cx {
     ) -> Result<Granted<&GroupCoordinator>, ApiError> {
         let groups = self.authorize_group(operation, group)?;
         if !self.broker.config.current().groups.consumer.enabled {
-            let why = "The consumer protocol is disabled. Add `consumer` to group.coordinator.rebalance.protocols.";
-            return Err(ApiError::new(ErrorCode::UnsupportedVersion, why));
+            return Err(ErrorCode::UnsupportedVersion.into());
         }
         features::require_consumer_groups(&self.broker.image()).map(|()| groups)
     }
@@ -87,8 +86,7 @@ impl Cx {
     ) -> Result<Granted<&GroupCoordinator>, ApiError> {
         let groups = self.authorize_group(operation, group)?;
         if !self.broker.config.current().groups.streams.enabled {
-            let why = "The streams protocol is disabled. Add `streams` to group.coordinator.rebalance.protocols.";
-            return Err(ApiError::new(ErrorCode::UnsupportedVersion, why));
+            return Err(ErrorCode::UnsupportedVersion.into());
         }
         features::require_streams_groups(&self.broker.image()).map(|()| groups)
     }

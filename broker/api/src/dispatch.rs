@@ -78,7 +78,8 @@ pub fn dispatch(node: &Arc<impl Node>, conn: &Arc<Conn>, mut frame: BytesMut) ->
     if node.is_controller() && !row.on_controller {
         return close(format!("{} is not served on the controller listener; connect to a broker", row.name));
     }
-    if !row.serves(header.api_version) {
+    let allows_unstable = || header.api_version == row.unstable_max() && node.config().current().unstable_api_versions;
+    if !row.serves(header.api_version) && !allows_unstable() {
         if header.api_key == api_versions::KEY {
             return Dispatched::Done(api_versions::unsupported_version(header.correlation_id));
         }

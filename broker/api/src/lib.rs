@@ -15,6 +15,7 @@ pub mod delayed_fetch;
 pub mod delegation_tokens;
 pub mod dispatch;
 pub mod error_codes;
+mod group_rebalance;
 pub mod handlers;
 mod invoke;
 mod offset_commits;

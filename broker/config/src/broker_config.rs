@@ -86,6 +86,8 @@ pub struct BrokerConfig {
     pub request_timeout_ms: i32,
     /// `telemetry.max.bytes`
     pub telemetry_max_bytes: i32,
+    /// `unstable.api.versions.enable`
+    pub unstable_api_versions: bool,
     /// `controlled.shutdown.enable`: move leadership away before the broker stops.
     pub controlled_shutdown: bool,
     /// `leader.imbalance.check.interval.seconds`; `None` without `auto.leader.rebalance.enable`.

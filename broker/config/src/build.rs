@@ -103,6 +103,7 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         request_partition_limit: read.number("max.request.partition.size.limit"),
         request_timeout_ms: read.number("request.timeout.ms"),
         telemetry_max_bytes: read.number("telemetry.max.bytes"),
+        unstable_api_versions: read.flag("unstable.api.versions.enable"),
         controlled_shutdown: read.flag("controlled.shutdown.enable"),
         balance_leaders_ms: balance_leaders_ms(read),
         unclean_election_interval_ms: read.number("unclean.leader.election.interval.ms"),

@@ -102,7 +102,7 @@ fn run<S: AsRef<str>>(wrapper: &[&str], classes: &str, class: &str, args: &[S]) 
     let mut words = [wrapper, &java].concat();
     words.extend(args.iter().map(AsRef::as_ref));
     let out = Command::new(words[0]).args(&words[1..]).stdin(Stdio::null()).output().context("java")?;
-    anyhow::ensure!(out.status.success(), "{class}: {}", String::from_utf8_lossy(&out.stderr));
+    anyhow::ensure!(out.status.success(), "{class}: {}", String::from_utf8_lossy(&[out.stderr, out.stdout].concat()));
     Ok(String::from_utf8_lossy(&out.stdout).into_owned())
 }
 

@@ -3,13 +3,14 @@
 use millrace_groups::types::{self, ConsumerDescription};
 use millrace_metadata::{ApiError, ErrorCode, Image};
 use millrace_security::Operation;
-use millrace_wire::extensions::{GroupRebalance, Tagged};
+use millrace_wire::extensions::Tagged;
 use millrace_wire::kp::messages::consumer_group_describe_response::{
     Assignment, DescribedGroup, Member, TopicPartitions,
 };
 use millrace_wire::kp::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
 
 use crate::convert::{specific_message, text, topic_name, uuid};
+use crate::group_rebalance::group_rebalance;
 use crate::{Cx, Response};
 
 pub async fn handle(cx: Cx, request: ConsumerGroupDescribeRequest) -> Response<ConsumerGroupDescribeResponse> {
@@ -23,7 +24,6 @@ pub async fn handle(cx: Cx, request: ConsumerGroupDescribeRequest) -> Response<C
 
 fn describe(cx: &Cx, id: &GroupId) -> Result<DescribedGroup, ApiError> {
     let group = cx.authorize_consumer_group(Operation::Describe, id)?.describe_consumer_group(id)?;
-    let group = group.ok_or_else(|| ApiError::new(ErrorCode::GroupIdNotFound, "No consumer group has this id."))?;
     let image = cx.broker.image();
     let members = Vec::from_iter(group.members.into_iter().map(|member| described(member, &image)));
     let mut topics =
@@ -32,7 +32,7 @@ fn describe(cx: &Cx, id: &GroupId) -> Result<DescribedGroup, ApiError> {
         let why = "The group has topics that this client may not describe.";
         return Err(ApiError::new(ErrorCode::TopicAuthorizationFailed, why));
     }
-    let rebalance = group.last_rebalance.map(|last| GroupRebalance { at_ms: last.at_ms, reason: last.reason });
+    let rebalance = group_rebalance(cx, group.last_rebalance);
     Ok(failed(id, ErrorCode::None)
         .with_group_state(text(group.state))
         .with_group_epoch(group.epoch)

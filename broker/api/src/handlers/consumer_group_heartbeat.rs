@@ -7,7 +7,7 @@ use millrace_security::Operation;
 use millrace_wire::kp::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use millrace_wire::kp::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
-use crate::convert::{message_field, owned, text, topic_id, uuid};
+use crate::convert::{owned, specific_message, text, topic_id, uuid};
 use crate::{Cx, Response};
 
 /// First version in which the client generates its member id (KIP-1082).
@@ -19,7 +19,7 @@ pub async fn handle(cx: Cx, request: ConsumerGroupHeartbeatRequest) -> Response<
         Err(error) => Err(error),
     };
     Response::Send(result.map_or_else(
-        |error| refuse(&request, cx.version(), error.code).with_error_message(message_field(&error)),
+        |error| refuse(&request, cx.version(), error.code).with_error_message(specific_message(&error)),
         response,
     ))
 }

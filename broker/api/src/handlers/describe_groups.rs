@@ -5,12 +5,13 @@ use std::future::ready;
 use millrace_groups::types::{GroupDescription, MemberDescription};
 use millrace_metadata::error::ErrorCode;
 use millrace_security::{Operation, OperationSet};
-use millrace_wire::extensions::{GroupRebalance, Tagged};
+use millrace_wire::extensions::Tagged;
 use millrace_wire::kp::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use millrace_wire::kp::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
 use millrace_wire::kp::protocol::StrBytes;
 
 use crate::convert::text;
+use crate::group_rebalance::group_rebalance;
 use crate::{Cx, Response};
 
 /// First version with authorized operations (KIP-430).
@@ -44,15 +45,15 @@ pub fn refuse(request: &DescribeGroupsRequest, _version: i16, error: ErrorCode) 
 
 fn describe(cx: &Cx, id: &GroupId) -> DescribedGroup {
     match cx.authorize_group(Operation::Describe, id).and_then(|groups| groups.describe(id)) {
-        Ok(Some(group)) => described(id, group, cx.version()),
+        Ok(Some(group)) => described(cx, id, group),
         Ok(None) => missing(id, cx.version()),
         Err(error) => failed(id, error),
     }
 }
 
-fn described(id: &GroupId, group: GroupDescription, version: i16) -> DescribedGroup {
-    let members = group.members.into_iter().map(|member| described_member(member, version));
-    let rebalance = group.last_rebalance.map(|last| GroupRebalance { at_ms: last.at_ms, reason: last.reason });
+fn described(cx: &Cx, id: &GroupId, group: GroupDescription) -> DescribedGroup {
+    let members = group.members.into_iter().map(|member| described_member(member, cx.version()));
+    let rebalance = group_rebalance(cx, group.last_rebalance);
     empty(id)
         .with_group_state(text(group.state))
         .with_protocol_type(StrBytes::from_string(group.protocol_type))

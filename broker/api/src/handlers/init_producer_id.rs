@@ -3,9 +3,9 @@
 use millrace_metadata::error::ErrorCode;
 use millrace_security::Operation;
 use millrace_transactions::ProducerEpoch;
-use millrace_wire::kp::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId};
+use millrace_wire::messages::{InitProducerIdRequest, InitProducerIdResponse};
 
-use crate::transactions::{for_version, producer};
+use crate::transactions::for_version;
 use crate::{Cx, Response};
 
 /// The value of an absent producer id or epoch.
@@ -14,9 +14,7 @@ const PRODUCER_FENCED: i16 = 4;
 
 pub async fn handle(cx: Cx, request: InitProducerIdRequest) -> Response<InitProducerIdResponse> {
     Response::Send(match init(&cx, &request).await {
-        Ok(new) => {
-            InitProducerIdResponse::default().with_producer_id(ProducerId(new.id)).with_producer_epoch(new.epoch)
-        }
+        Ok(new) => InitProducerIdResponse { producer_id: new.id, producer_epoch: new.epoch, ..Default::default() },
         Err(error) => refuse(&request, cx.version(), error),
     })
 }
@@ -27,20 +25,23 @@ async fn init(cx: &Cx, request: &InitProducerIdRequest) -> Result<ProducerEpoch,
         None if cx.allows_any_topic_write() || cx.allows_cluster(Operation::IdempotentWrite) => None,
         None => return Err(ErrorCode::ClusterAuthorizationFailed),
     };
-    let has_id = request.producer_id.0 != i64::from(NONE);
+    let has_id = request.producer_id != i64::from(NONE);
     if has_id != (request.producer_epoch != NONE) {
         return Err(ErrorCode::InvalidRequest);
     }
     let new_id = || cx.broker.next_producer_id();
     let Some((id, coordinator)) = transactional else { return Ok(ProducerEpoch { id: new_id().await?, epoch: 0 }) };
-    let expected = has_id.then(|| producer(request.producer_id, request.producer_epoch));
+    // Two-phase commit (KIP-939) is not implemented. These are Kafka's responses while it is disabled.
+    if request.enable2_pc {
+        return Err(ErrorCode::TransactionalIdAuthorizationFailed);
+    } else if request.keep_prepared_txn {
+        return Err(ErrorCode::UnsupportedVersion);
+    }
+    let expected = has_id.then_some(ProducerEpoch { id: request.producer_id, epoch: request.producer_epoch });
     coordinator.init(id, expected, request.transaction_timeout_ms, new_id).await
 }
 
 pub fn refuse(_request: &InitProducerIdRequest, version: i16, error: ErrorCode) -> InitProducerIdResponse {
-    let mut response = InitProducerIdResponse::default();
-    response.error_code = for_version(error, version, PRODUCER_FENCED).code();
-    response.producer_id = ProducerId(i64::from(NONE));
-    response.producer_epoch = NONE;
-    response
+    let error_code = for_version(error, version, PRODUCER_FENCED).code();
+    InitProducerIdResponse { error_code, producer_id: NONE.into(), producer_epoch: NONE, ..Default::default() }
 }

@@ -3,11 +3,11 @@
 use millrace_groups::streams::{self, Role, StreamsMemberDescription, Tasks, by_subtopology};
 use millrace_metadata::{ApiError, ErrorCode};
 use millrace_security::Operation;
-use millrace_wire::extensions::GroupRebalance;
 use millrace_wire::messages::StreamsGroupDescribeRequest;
 use millrace_wire::messages::streams_group_describe_response::*;
 
 use crate::convert::{owned, specific_message};
+use crate::group_rebalance::group_rebalance;
 use crate::{Cx, Response};
 
 pub async fn handle(cx: Cx, request: StreamsGroupDescribeRequest) -> Response<StreamsGroupDescribeResponse> {
@@ -23,13 +23,12 @@ pub async fn handle(cx: Cx, request: StreamsGroupDescribeRequest) -> Response<St
 
 fn describe(cx: &Cx, id: &str) -> Result<DescribedGroup, ApiError> {
     let group = cx.authorize_streams_group(Operation::Describe, id)?.describe_streams_group(id)?;
-    let group = group.ok_or_else(|| ApiError::new(ErrorCode::GroupIdNotFound, "No streams group has this id."))?;
     if !streams::topics_of(&group.topology).all(|topic| cx.allows_topic(Operation::Describe, topic)) {
         let why = "The group has topics that this client may not describe.";
         return Err(ApiError::new(ErrorCode::TopicAuthorizationFailed, why));
     }
     let subtopologies = Some(group.topology.subtopologies.into_iter().map(subtopology).collect());
-    let rebalance = group.last_rebalance.map(|last| GroupRebalance { at_ms: last.at_ms, reason: last.reason });
+    let rebalance = group_rebalance(cx, group.last_rebalance);
     Ok(DescribedGroup {
         group_state: group.state.to_owned(),
         group_epoch: group.epoch,

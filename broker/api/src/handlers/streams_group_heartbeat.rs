@@ -9,7 +9,7 @@ use millrace_wire::messages::streams_group_heartbeat_request as sent;
 use millrace_wire::messages::streams_group_heartbeat_response::{self as reply, EndpointToPartitions, TopicPartition};
 use millrace_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
-use crate::convert::{message_field, owned};
+use crate::convert::{owned, specific_message};
 use crate::{Cx, Response};
 
 /// How long a heartbeat waits for the internal topics. The next one tries again.
@@ -20,7 +20,7 @@ pub async fn handle(cx: Cx, request: StreamsGroupHeartbeatRequest) -> Response<S
     Response::Send(match heartbeat(&cx, request).await {
         Ok(result) => response(member_id, result),
         Err(error) => {
-            StreamsGroupHeartbeatResponse { error_message: owned(&message_field(&error)), ..failed(error.code) }
+            StreamsGroupHeartbeatResponse { error_message: owned(&specific_message(&error)), ..failed(error.code) }
         }
     })
 }

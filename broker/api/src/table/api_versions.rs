@@ -38,7 +38,7 @@ pub fn refuse(_: &ApiVersionsRequest, _: i16, error: ErrorCode) -> ApiVersionsRe
 /// The response to an unsupported version. It uses version 0, which every client can read, and lists only the versions
 /// of ApiVersions itself (KIP-511).
 pub fn unsupported_version(correlation_id: i32) -> Outcome {
-    let api_keys = table::row(KEY).map(version_range).into_iter().collect();
+    let api_keys = table::row(KEY).map(|row| version_range(row, false)).into_iter().collect();
     let response =
         ApiVersionsResponse::default().with_error_code(ErrorCode::UnsupportedVersion.code()).with_api_keys(api_keys);
     match encode_response(KEY, 0, correlation_id, &response) {
@@ -56,9 +56,10 @@ fn response(cx: &NodeCx, request: &ApiVersionsRequest) -> ApiVersionsResponse {
         cx.conn.set_software(Software { name: name.to_owned(), version: version.to_owned() });
     }
     let image = cx.node().image();
+    let unstable = cx.node().config().current().unstable_api_versions;
     let served = table::ROWS.iter().filter(|row| row.on_controller || !cx.node().is_controller());
     ApiVersionsResponse::default()
-        .with_api_keys(served.map(version_range).collect())
+        .with_api_keys(served.map(|row| version_range(row, unstable)).collect())
         .with_supported_features(supported_features(cx.version()))
         .with_finalized_features_epoch(i64::try_from(image.features_index).unwrap_or(i64::MAX))
         .with_finalized_features(finalized_features(&image))
@@ -92,8 +93,9 @@ fn finalized_features(image: &Image) -> Vec<FinalizedFeatureKey> {
         .collect()
 }
 
-fn version_range(row: &Row) -> ApiVersion {
-    ApiVersion::default().with_api_key(row.key).with_min_version(row.advertised_min()).with_max_version(row.max)
+fn version_range(row: &Row, unstable: bool) -> ApiVersion {
+    let max = if unstable { row.unstable_max() } else { row.max };
+    ApiVersion::default().with_api_key(row.key).with_min_version(row.advertised_min()).with_max_version(max)
 }
 
 /// ASCII letters and digits, plus `-` and `.` except at either end (`ApiVersionsRequest.java`).

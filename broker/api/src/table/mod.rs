@@ -117,6 +117,11 @@ impl Row {
         (self.min..=self.max).contains(&version)
     }
 
+    /// The highest version with `unstable.api.versions.enable`, which adds those that Kafka marks as unstable.
+    pub fn unstable_max(&self) -> i16 {
+        self.max + i16::from(self.key == ApiKey::InitProducerId as i16)
+    }
+
     /// The lowest version that ApiVersions advertises. librdkafka disables compression unless Produce starts at version
     /// 0 (KAFKA-18659).
     pub fn advertised_min(&self) -> i16 {

@@ -13,6 +13,7 @@ use crate::streams::{StreamsGroupDescription, StreamsHeartbeat, StreamsHeartbeat
 use crate::types::*;
 
 type Result<T> = std::result::Result<T, ErrorCode>;
+type ApiResult<T> = std::result::Result<T, ApiError>;
 
 impl GroupCoordinator {
     fn partition(&self, group_id: &str) -> Result<PartitionHandle<'_, GroupShard>> {
@@ -55,30 +56,31 @@ impl GroupCoordinator {
         &self,
         request: ConsumerHeartbeat,
         matcher: Matcher<'_>,
-    ) -> impl Future<Output = std::result::Result<ConsumerHeartbeatResponse, ApiError>> + Send + use<> {
+    ) -> impl Future<Output = ApiResult<ConsumerHeartbeatResponse>> + Send + use<> {
         let partition = self.partition(&request.group_id);
         let started = partition
             .and_then(|p| p.run_committed(|shard, now, out| Ok(shard.consumer_heartbeat(request, matcher, now, out))));
         async move { committed(started).await? }
     }
 
-    /// ConsumerGroupDescribe, for one group; `None` unless it is a consumer group.
-    pub fn describe_consumer_group(&self, group_id: &str) -> Result<Option<ConsumerGroupDescription>> {
-        self.partition_of_named(group_id)?.run(|shard, _, _| shard.describe_consumer_group(group_id))
+    /// ConsumerGroupDescribe, for one group.
+    pub fn describe_consumer_group(&self, group_id: &str) -> ApiResult<ConsumerGroupDescription> {
+        self.partition_of_named(group_id)?.run(|shard, _, _| {
+            shard.describe_consumer_group(group_id).ok_or_else(|| shard.not_found(group_id, "consumer"))
+        })?
     }
 
     /// StreamsGroupHeartbeat.
-    pub async fn streams_heartbeat(
-        &self,
-        request: StreamsHeartbeat,
-    ) -> std::result::Result<StreamsHeartbeatResponse, ApiError> {
+    pub async fn streams_heartbeat(&self, request: StreamsHeartbeat) -> ApiResult<StreamsHeartbeatResponse> {
         let partition = self.partition(&request.group_id)?;
         partition.run_committed(|shard, now, out| Ok(shard.streams_heartbeat(request, now, out)))?.wait().await?
     }
 
-    /// StreamsGroupDescribe, for one group; `None` unless it is a streams group.
-    pub fn describe_streams_group(&self, group_id: &str) -> Result<Option<StreamsGroupDescription>> {
-        self.partition_of_named(group_id)?.run(|shard, _, _| shard.describe_streams_group(group_id))
+    /// StreamsGroupDescribe, for one group.
+    pub fn describe_streams_group(&self, group_id: &str) -> ApiResult<StreamsGroupDescription> {
+        self.partition_of_named(group_id)?.run(|shard, _, _| {
+            shard.describe_streams_group(group_id).ok_or_else(|| shard.not_found(group_id, "streams"))
+        })?
     }
 
     /// LeaveGroup.

@@ -42,7 +42,7 @@ impl<W: Waiters> Shard<W> {
             Some(true) => self.reset_group(&join.group_id, now, &mut out.records),
             Some(false) => {
                 let response = self.join_consumer_group(&join, now, out);
-                let response = response.unwrap_or_else(|error| JoinResponse::error(error, join.member_id));
+                let response = response.unwrap_or_else(|error| JoinResponse::error(error, ""));
                 return out.responses.push((Response::Join(waiter, response), Release::Committed));
             }
             None => {}

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millrace_coordinator::{Now, Release, Timers};
-use millrace_metadata::{ErrorCode, Image};
+use millrace_metadata::{ApiError, ErrorCode, Image};
 use tokio::sync::watch;
 
 pub use consumer::Matcher;
@@ -28,7 +28,7 @@ use crate::config::{GroupSettings, MAX_STRING};
 use crate::consumer::ConsumerGroup;
 use crate::effects::{Effects, Response, Waiters};
 use crate::streams::group::StreamsGroup;
-use crate::types::{JoinResponse, SyncResponse};
+use crate::types::{JoinResponse, SyncResponse, sanitize};
 use offsets::Offsets;
 use rebalance::Transition;
 use transactions::{PendingOffsets, Producers};
@@ -189,6 +189,13 @@ impl<W: Waiters> Shard<W> {
             now,
             out,
         })
+    }
+
+    /// The error for a group that does not exist, or does not use `protocol`.
+    pub fn not_found(&self, id: &str, protocol: &str) -> ApiError {
+        let problem =
+            if self.groups.contains_key(id) { format!("is not a {protocol} group") } else { "not found".into() };
+        ApiError::new(ErrorCode::GroupIdNotFound, format!("Group {} {problem}.", sanitize(id)))
     }
 
     fn remove_if_unused(&mut self, id: &str) {

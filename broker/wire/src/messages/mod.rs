@@ -7,6 +7,7 @@ mod delete_share_group_state;
 mod describe_log_dirs;
 mod describe_share_group_offsets;
 mod get_telemetry_subscriptions;
+mod init_producer_id;
 mod initialize_share_group_state;
 mod list_offsets;
 mod offset_commit;
@@ -39,6 +40,8 @@ pub use describe_share_group_offsets::describe_share_group_offsets_response::{
 };
 pub use get_telemetry_subscriptions::get_telemetry_subscriptions_request::{self, GetTelemetrySubscriptionsRequest};
 pub use get_telemetry_subscriptions::get_telemetry_subscriptions_response::{self, GetTelemetrySubscriptionsResponse};
+pub use init_producer_id::init_producer_id_request::{self, InitProducerIdRequest};
+pub use init_producer_id::init_producer_id_response::{self, InitProducerIdResponse};
 pub use initialize_share_group_state::initialize_share_group_state_request::{self, InitializeShareGroupStateRequest};
 pub use initialize_share_group_state::initialize_share_group_state_response::{
     self, InitializeShareGroupStateResponse,
@@ -87,6 +90,7 @@ crate::declare::apis! {
     DescribeLogDirs: DescribeLogDirsRequest => DescribeLogDirsResponse, 35, 1..=5, 2;
     DescribeShareGroupOffsets: DescribeShareGroupOffsetsRequest => DescribeShareGroupOffsetsResponse, 90, 0..=1, 0;
     GetTelemetrySubscriptions: GetTelemetrySubscriptionsRequest => GetTelemetrySubscriptionsResponse, 71, 0..=0, 0;
+    InitProducerId: InitProducerIdRequest => InitProducerIdResponse, 22, 0..=6, 2;
     InitializeShareGroupState: InitializeShareGroupStateRequest => InitializeShareGroupStateResponse, 83, 0..=0, 0;
     ListOffsets: ListOffsetsRequest => ListOffsetsResponse, 2, 1..=11, 6;
     OffsetCommit: OffsetCommitRequest => OffsetCommitResponse, 8, 2..=10, 8;

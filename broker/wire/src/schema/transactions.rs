@@ -4,16 +4,6 @@ use super::{LAST, Schema, array, fixed, items, string, strings};
 
 #[rustfmt::skip]
 pub(super) static SCHEMAS: &[Schema] = &[
-    Schema { // InitProducerId
-        api_key: 22,
-        flexible_from: 2,
-        fields: &[
-            string(0, LAST), // transactional_id
-            fixed(4, 0, LAST), // transaction_timeout_ms
-            fixed(8, 3, LAST), // producer_id
-            fixed(2, 3, LAST), // producer_epoch
-        ],
-    },
     Schema { // AddPartitionsToTxn
         api_key: 24,
         flexible_from: 3,

@@ -67,6 +67,9 @@ impl Change<'_> {
         if !is_supported || !(policy.may_upgrade || policy.may_downgrade) {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
+        if instance_id.is_none() && join.member_id.is_empty() && join.require_known_member_id {
+            return Ok(JoinResponse::error(ErrorCode::MemberIdRequired, &**id));
+        }
         let first = &join.protocols[0];
         let embedded =
             read_subscription(&first.metadata, &self.image).map_err(|_| ErrorCode::InconsistentGroupProtocol)?;
@@ -76,9 +79,6 @@ impl Change<'_> {
             return Err(ErrorCode::InvalidRequest);
         }
         match instance_id {
-            None if join.member_id.is_empty() && join.require_known_member_id => {
-                return Ok(JoinResponse::error(ErrorCode::MemberIdRequired, &**id));
-            }
             None => {}
             Some(_) if !join.member_id.is_empty() => self.group.member(id, instance_id).map(drop)?,
             Some(instance) => {

@@ -37,8 +37,9 @@ impl<W: Waiters> Shard<W> {
             self.upgrade(&request.group_id, now, out)?;
         }
         let id: Arc<str> = request.member_id.as_str().into();
-        let missing = || ApiError::new(ErrorCode::GroupIdNotFound, "No consumer group has this id.");
-        let mut change = self.change(&request.group_id, now, &mut out.records).ok_or_else(missing)?;
+        let Some(mut change) = self.change(&request.group_id, now, &mut out.records) else {
+            return Err(self.not_found(&request.group_id, "consumer"));
+        };
         if request.member_epoch >= 0 {
             let (group_id, matched) = (request.group_id.clone(), Cell::new(0));
             let counting = |regex: &str, image: &Image| {
@@ -190,8 +191,8 @@ impl Change<'_> {
                 "The matching topic names exceed max.message.bytes of __consumer_offsets; match fewer or raise it.";
             return Err(ApiError::new(ErrorCode::InvalidRequest, why));
         }
-        let is_changed = old.is_none_or(|old| old.topics != matches.topics);
-        if is_changed {
+        let is_changed = old.map_or(!matches.topics.is_empty(), |old| old.topics != matches.topics);
+        if is_changed || old.is_none() {
             self.put(ConsumerKey::Regex(regex), &matches);
         }
         self.group.regexes.insert(regex.to_owned(), matches);

@@ -13,6 +13,7 @@ use crate::records::streams_group::StreamsKey;
 use crate::shard::{Entry, Group, Shard, storable};
 use crate::streams::group::StreamsGroup;
 use crate::streams::{MemberMetadata, Status, StreamsHeartbeat, StreamsHeartbeatResponse, Tasks, Topology, topology};
+use crate::types::sanitize;
 
 fn invalid(why: &str) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, why)
@@ -36,11 +37,15 @@ impl<W: Waiters> Shard<W> {
             let entry = self.groups.entry(request.group_id.as_str().into()).or_insert_with(|| Entry::new(now.wall_ms));
             (entry.group, entry.stored) = (Group::Streams(StreamsGroup::new()), true);
         }
-        let missing = || ApiError::new(ErrorCode::GroupIdNotFound, "No streams group has this id.");
-        let mut change = self.streams_change(&request.group_id, now, &mut out.records).ok_or_else(missing)?;
+        let Some(mut change) = self.streams_change(&request.group_id, now, &mut out.records) else {
+            return Err(self.not_found(&request.group_id, "streams"));
+        };
         let id: Arc<str> = request.member_id.as_str().into();
         match change.group.members.get(&id) {
-            None if request.member_epoch != 0 => Err(ErrorCode::UnknownMemberId.into()),
+            None if request.member_epoch != 0 => {
+                let why = format!("Member {} is not a member of group {}.", sanitize(&id), sanitize(&request.group_id));
+                Err(ApiError::new(ErrorCode::UnknownMemberId, why))
+            }
             Some(_) if request.member_epoch < 0 => {
                 change.request_shutdown(&id, request.shutdown);
                 change.fence(&id, "left");
@@ -133,7 +138,8 @@ impl Change<'_> {
         let of_group = self.update_inputs(&topology, &plan, hash);
         of_member.or(of_group).into_iter().for_each(|reason| self.bump(reason));
         statuses.extend(self.maybe_assign(&topology, &plan).map(|why| (Status::AssignmentDelayed, why.to_owned())));
-        let is_changed = self.reconcile(&id, request.owned.as_ref());
+        let missed_epoch = self.group.members.get(&id).is_some_and(|m| m.current.epoch != request.member_epoch);
+        let is_changed = self.reconcile(&id, request.owned.as_ref()) || request.member_epoch == 0;
         self.restart_session(&id);
         self.request_shutdown(&id, request.shutdown);
         statuses.extend(plan.obstacle.clone());
@@ -144,18 +150,24 @@ impl Change<'_> {
             )
         }));
 
-        let member = self.group.members.get(&id).ok_or(ErrorCode::UnknownMemberId)?;
-        if (is_changed || request.member_epoch == 0) && member.metadata.user_endpoint.is_some() {
+        let interval_ms = self.setting("streams.heartbeat.interval.ms", self.settings.streams.heartbeat_interval_ms);
+        let member = self.group.members.get_mut(&id).ok_or(ErrorCode::UnknownMemberId)?;
+        let sends = member.needs_assignment(
+            is_changed || missed_epoch,
+            request.owned.as_ref(),
+            self.now.monotonic_ms,
+            interval_ms,
+        );
+        let (member_epoch, assignment) =
+            (member.current.epoch, sends.then(|| member.current.assigned.keys().cloned().collect()));
+        if is_changed && member.metadata.user_endpoint.is_some() {
             self.group.endpoints_epoch = self.group.endpoints_epoch.wrapping_add(1);
         }
-        // A member whose last response was lost reports other tasks than it was given.
-        let assigned = member.current.assigned.keys();
-        let is_behind = request.owned.is_some_and(|owned| !assigned.clone().eq(&owned));
         Ok(StreamsHeartbeatResponse {
-            member_epoch: member.current.epoch,
-            interval_ms: self.setting("streams.heartbeat.interval.ms", self.settings.streams.heartbeat_interval_ms),
+            member_epoch,
+            interval_ms,
             statuses,
-            assignment: (is_changed || is_behind || request.member_epoch == 0).then(|| assigned.cloned().collect()),
+            assignment,
             endpoints_epoch: self.group.endpoints_epoch,
             endpoints: (request.endpoints_epoch != self.group.endpoints_epoch)
                 .then(|| self.group.endpoints(&self.image)),

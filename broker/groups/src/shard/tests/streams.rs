@@ -54,7 +54,7 @@ fn request(n: usize, epoch: i32, owned: &Tasks) -> StreamsHeartbeat {
         group_id: "g".into(),
         member_id: n.to_string(),
         member_epoch: epoch,
-        rebalance_timeout_ms: Some(20_000),
+        rebalance_timeout_ms: Some(60_000),
         topology: (epoch == 0).then(topology),
         process_id: Some((n % 3).to_string()),
         endpoint: Some(Endpoint { host: "h".into(), port: n as u16 }),
@@ -181,7 +181,7 @@ proptest! {
             }
         }
         for _ in 0..10 {
-            h.advance(1_000);
+            h.advance(5_000);
             clients.iter_mut().enumerate().for_each(|(n, client)| step(&mut h, n, client));
         }
         let count = |role| clients.iter().flat_map(|client| &client.owned).filter(|task| task.role == role).count();

@@ -59,7 +59,7 @@ pub static TABLE: &[ConfigDef] = &[
     def("server.max.startup.time.ms", Long, "9223372036854775807", Check::AtLeast(0),
         "Startup timeout.").unused().hidden(),
     def("unstable.api.versions.enable", Bool, "false", Check::Any,
-        "Enables unstable API versions.").high().unused().hidden(),
+        "Enables unstable API versions.").high().hidden(),
     def("unstable.feature.versions.enable", Bool, "false", Check::Any,
         "Enables unstable feature levels.").high().unused().hidden(),
 ];
