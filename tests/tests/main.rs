@@ -26,6 +26,7 @@ mod protocol;
 mod quotas;
 mod replication;
 mod sasl;
+mod share_groups;
 mod tls;
 mod topics;
 mod transactions;

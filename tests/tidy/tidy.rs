@@ -28,20 +28,25 @@ const CRATES: &[(&str, &str)] = &[
     ("broker/coordinator", "metadata records schema"),
     ("broker/groups", "metadata records schema coordinator"),
     ("broker/transactions", "metadata records coordinator"),
+    ("broker/share", "metadata records schema coordinator"),
     ("broker/security", "metadata"),
-    ("broker/client", "metadata records wire security"),
+    ("broker/client", "metadata records wire share security"),
     ("broker/connect", "client"),
     ("broker/config", "metadata controller security"),
     ("broker/net", "wire security client config"),
     (
         "broker/core",
-        "metadata controller records wire store log replica coordinator groups transactions security client config net",
+        "metadata controller records wire store log replica coordinator groups transactions share security client config \
+         net",
     ),
-    ("broker/api", "metadata state controller records wire log replica groups transactions security config net core"),
+    (
+        "broker/api",
+        "metadata state controller records wire log replica groups transactions share security config net core",
+    ),
     (
         "broker/server",
-        "metadata state kv controller records wire store log replica coordinator groups transactions security config net \
-         core api",
+        "metadata state kv controller records wire store log replica coordinator groups transactions share security \
+         config net core api",
     ),
     ("admin-cli", "metadata records wire security client"),
 ];
@@ -56,6 +61,7 @@ const PURE: &[&str] = &[
     "broker/coordinator",
     "broker/groups",
     "broker/transactions",
+    "broker/share",
 ];
 const HANDLERS: &str = "broker/api/src/handlers/";
 const CLOCKS: [&str; 7] =

@@ -6,6 +6,7 @@ mod controllers;
 mod disks;
 mod finding;
 mod replicas;
+mod share_groups;
 mod transactions;
 
 use clap::Args;
@@ -103,6 +104,10 @@ impl Subcommand for Doctor {
         report.add("controllers and clocks", controllers::check(client, &cluster, &working).await);
         report.add("access rules", acls::check(client, &reached).await);
         report.add("transactions", transactions::check(client, &working).await);
+        let groups = share_groups::list(client, &working).await;
+        if !groups.is_empty() {
+            report.add("share groups", share_groups::check(client, &groups).await);
+        }
         report.findings.sort_by_key(|finding| finding.severity);
         report.well = report.findings.iter().all(|finding| finding.severity == Severity::Note);
         if !report.well {

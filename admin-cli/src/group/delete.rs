@@ -42,11 +42,12 @@ impl Subcommand for Delete {
         for name in self.groups {
             let client = cx.cluster().await?;
             let coordinator = client.coordinator(&name).await?;
-            let members = client.describe_group(&coordinator, &name).await?.members.len();
+            let group = client.describe_group(&coordinator, &name).await?;
+            let members = group.members.len();
             if members > 0 {
                 return Err(Error::failed(format!("group {name} has {members} active member(s)"), "Stop them first."));
             }
-            let partitions = client.committed_offsets(&coordinator, &name).await?.len();
+            let partitions = client.positions(&coordinator, &name, group.is_share).await?.offsets.len();
             to_delete.push((coordinator, Deleted { name, dry_run: self.guard.dry_run(), partitions }));
         }
         let lines = to_delete.iter().map(|(_, one)| format!("{}: {} partition(s)", one.name, one.partitions));

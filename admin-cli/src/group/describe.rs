@@ -4,6 +4,7 @@ use clap::Args;
 use millrace_client::Client;
 use millrace_client::admin::groups;
 use millrace_client::admin::offsets::LATEST;
+use millrace_client::admin::share_groups::Positions;
 use serde::Serialize;
 
 use super::READ;
@@ -110,7 +111,7 @@ impl Subcommand for Describe {
 async fn describe(client: &Client, name: String) -> Result<Described, Error> {
     let coordinator = client.coordinator(&name).await?;
     let group = client.describe_group(&coordinator, &name).await?;
-    let committed = client.committed_offsets(&coordinator, &name).await?;
+    let Positions { offsets: committed, lags } = client.positions(&coordinator, &name, group.is_share).await?;
     let mut topics: Vec<String> = committed.keys().map(|(topic, _)| topic.clone()).collect();
     topics.dedup();
     let metadata = client.metadata(Some(&topics)).await?;
@@ -118,7 +119,7 @@ async fn describe(client: &Client, name: String) -> Result<Described, Error> {
     let ends = client.list_offsets(&metadata, has_offset, LATEST).await?;
     let offset = |(key, committed): (&(String, i32), &i64)| {
         let end = ends.get(key).copied();
-        let lag = end.map(|end| end.saturating_sub(*committed).max(0));
+        let lag = lags.get(key).copied().or(end.map(|end| end.saturating_sub(*committed).max(0)));
         let reads = |member: &&groups::Member| member.partitions.get(&key.0).is_some_and(|all| all.contains(&key.1));
         let reader = group.members.iter().find(reads);
         Offset {

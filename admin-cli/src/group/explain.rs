@@ -133,7 +133,7 @@ impl Subcommand for Explain {
         let client = cx.cluster().await?;
         let coordinator = client.coordinator(&self.group).await?;
         let group = client.describe_group(&coordinator, &self.group).await?;
-        let committed = client.committed_offsets(&coordinator, &self.group).await?;
+        let committed = client.positions(&coordinator, &self.group, group.is_share).await?.offsets;
         let partitions = positions(client, &group, &committed).await?;
         let findings = findings(&group, &partitions, coordinator.id);
         let members = group.members.iter().map(|member| Member {
@@ -292,7 +292,8 @@ mod tests {
     }
 
     fn reported(state: &str, members: Vec<groups::Member>, positions: &[PartitionOffsets]) -> String {
-        let group = Group { state: state.to_owned(), assignor: String::new(), members, last_rebalance: None };
+        let group =
+            Group { is_share: false, state: state.to_owned(), assignor: String::new(), members, last_rebalance: None };
         findings(&group, positions, 1).into_iter().map(|finding| finding.text + "\n").collect()
     }
 

@@ -139,8 +139,8 @@ impl Subcommand for ResetOffsets {
     async fn run(self, cx: &mut Cx) -> Result<Reset, Error> {
         let client = cx.cluster().await?;
         let coordinator = client.coordinator(&self.group).await?;
-        idle(client, &coordinator, &self.group).await?;
-        let before = client.committed_offsets(&coordinator, &self.group).await?;
+        let is_share = idle(client, &coordinator, &self.group).await?;
+        let before = client.positions(&coordinator, &self.group, is_share).await?.offsets;
         let (metadata, keys) = partitions(client, &before, &self.topic).await?;
         if keys.is_empty() {
             let what = format!("group {} has no matching committed offsets", self.group);
@@ -151,7 +151,8 @@ impl Subcommand for ResetOffsets {
             let before = before.get(&(topic.clone(), partition)).copied();
             Moved { topic, partition, before, offset }
         });
-        let moved: Vec<Moved> = moved.filter(|moved| moved.before != Some(moved.offset)).collect();
+        // A share group also forgets what it has acknowledged after an unchanged start offset.
+        let moved: Vec<Moved> = moved.filter(|moved| is_share || moved.before != Some(moved.offset)).collect();
         if !self.guard.dry_run() && !moved.is_empty() {
             let lines = moved.iter().map(|one| {
                 let before = one.before.map_or_else(|| "nothing".to_owned(), |before| before.to_string());
@@ -163,16 +164,22 @@ impl Subcommand for ResetOffsets {
                 lines.collect::<String>()
             );
             self.guard.confirm(&loss)?;
-            commit(client, &coordinator, &self.group, &moved).await?;
+            if is_share {
+                let offsets = moved.iter().map(|one| ((one.topic.clone(), one.partition), one.offset)).collect();
+                client.reset_share_offsets(&coordinator, &self.group, &offsets).await?;
+            } else {
+                commit(client, &coordinator, &self.group, &moved).await?;
+            }
         }
         Ok(Reset { name: self.group, dry_run: self.guard.dry_run(), partitions: moved })
     }
 }
 
-/// Fails if the group has members, which would overwrite the new offsets. A missing group passes.
-async fn idle(client: &Client, coordinator: &Broker, name: &str) -> Result<(), Error> {
+/// Fails if the group has members, which would overwrite the new offsets. A missing group passes. Returns whether it
+/// is a share group.
+async fn idle(client: &Client, coordinator: &Broker, name: &str) -> Result<bool, Error> {
     match client.describe_group(coordinator, name).await.map_err(Error::from) {
-        Ok(group) if group.members.is_empty() => Ok(()),
+        Ok(group) if group.members.is_empty() => Ok(group.is_share),
         Ok(group) => {
             let what = format!(
                 "group {name} has {} active member(s), which would overwrite the new offsets",
@@ -180,7 +187,7 @@ async fn idle(client: &Client, coordinator: &Broker, name: &str) -> Result<(), E
             );
             Err(Error::failed(what, "Stop them first."))
         }
-        Err(Error::Refused { code: ErrorCode::GroupIdNotFound, .. }) => Ok(()),
+        Err(Error::Refused { code: ErrorCode::GroupIdNotFound, .. }) => Ok(false),
         Err(error) => Err(error),
     }
 }

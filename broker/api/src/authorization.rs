@@ -91,6 +91,23 @@ impl Cx {
         features::require_streams_groups(&self.broker.image()).map(|()| groups)
     }
 
+    /// [`Cx::authorize_group`] for the APIs of share groups.
+    ///
+    /// # Errors
+    /// Also `UNSUPPORTED_VERSION` until the cluster has enabled share groups.
+    pub fn authorize_share_group(
+        &self,
+        operation: Operation,
+        group: &str,
+    ) -> Result<Granted<&GroupCoordinator>, ApiError> {
+        let groups = self.authorize_group(operation, group)?;
+        features::require_share_groups(&self.broker.image()).map(|()| groups).inspect_err(|error| {
+            if !self.broker.metrics.warned_of_disabled_share_groups.swap(true, Ordering::Relaxed) {
+                tracing::warn!(%error, "refused a share group request");
+            }
+        })
+    }
+
     /// Authorizes `operation` on the transactional id and returns the coordinator.
     ///
     /// # Errors

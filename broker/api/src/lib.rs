@@ -21,6 +21,8 @@ mod invoke;
 mod offset_commits;
 mod peer_identity;
 mod quotas;
+mod share_requests;
+mod share_state;
 pub mod table;
 mod throttle_time;
 pub mod topic_metadata;

@@ -16,6 +16,12 @@ impl SetThrottleTime for FetchResponse {
     }
 }
 
+impl SetThrottleTime for millrace_wire::Vectored<ShareFetchResponse> {
+    fn set_throttle_time(&mut self, ms: i32) {
+        self.0.throttle_time_ms = ms;
+    }
+}
+
 macro_rules! with_throttle_time {
     ($($response:ident),* $(,)?) => {
         $(impl SetThrottleTime for $response {
@@ -36,6 +42,7 @@ with_throttle_time!(
     AlterOperationsResponse,
     AlterPartitionReassignmentsResponse,
     AlterReplicaLogDirsResponse,
+    AlterShareGroupOffsetsResponse,
     AlterUserScramCredentialsResponse,
     BackupResponse,
     ApiVersionsResponse,
@@ -46,6 +53,7 @@ with_throttle_time!(
     DeleteAclsResponse,
     DeleteGroupsResponse,
     DeleteRecordsResponse,
+    DeleteShareGroupOffsetsResponse,
     DeleteTopicsResponse,
     DescribeAclsResponse,
     DescribeClientQuotasResponse,
@@ -57,6 +65,7 @@ with_throttle_time!(
     DescribeOperationsResponse,
     DescribeLogDirsResponse,
     DescribeProducersResponse,
+    DescribeShareGroupOffsetsResponse,
     DescribeTopicPartitionsResponse,
     ConsumerGroupDescribeResponse,
     ConsumerGroupHeartbeatResponse,
@@ -86,6 +95,9 @@ with_throttle_time!(
     PushTelemetryResponse,
     RemoveRaftVoterResponse,
     RenewDelegationTokenResponse,
+    ShareAcknowledgeResponse,
+    ShareGroupDescribeResponse,
+    ShareGroupHeartbeatResponse,
     StreamsGroupDescribeResponse,
     StreamsGroupHeartbeatResponse,
     SyncGroupResponse,
@@ -104,6 +116,11 @@ macro_rules! without_throttle_time {
 }
 
 without_throttle_time!(
+    DeleteShareGroupStateResponse,
+    InitializeShareGroupStateResponse,
+    ReadShareGroupStateResponse,
+    ReadShareGroupStateSummaryResponse,
+    WriteShareGroupStateResponse,
     DescribeQuorumResponse,
     SaslAuthenticateResponse,
     SaslHandshakeResponse,

@@ -1,19 +1,24 @@
-//! The requests between transaction coordinators and partition leaders.
+//! The requests between coordinators and partition leaders.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use millrace_metadata::ErrorCode;
 use millrace_records::Marker;
 use millrace_wire::kp::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
-use millrace_wire::kp::messages::{AddPartitionsToTxnRequest, ProducerId, TransactionalId};
+use millrace_wire::kp::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use millrace_wire::kp::messages::{AddPartitionsToTxnRequest, ProduceRequest, ProducerId, TransactionalId};
 use millrace_wire::messages::WriteTxnMarkersRequest;
+use millrace_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use millrace_wire::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 
 use crate::connection::Connection;
 use crate::error::{Error, check};
-use crate::protocol::{TopicPartition, str_bytes, topic_name};
+use crate::protocol::{
+    LAST_VERSION_WITH_TOPIC_NAMES, Offsets, SERVER_TIMEOUT_MS, TopicPartition, str_bytes, topic_name,
+};
 
 /// The result for each partition of a response.
 pub type PartitionCodes = BTreeMap<TopicPartition, ErrorCode>;
@@ -71,6 +76,43 @@ pub async fn add_partitions(
         t.results_by_partition.iter().map(|p| entry_of(&t.name, p.partition_index, p.partition_error_code))
     });
     Ok(codes.collect())
+}
+
+/// The high watermarks of those of `partitions` that the broker leads. They must be grouped by topic.
+///
+/// # Errors
+/// There was no response.
+pub async fn latest_offsets(connection: &Connection, partitions: &[TopicPartition]) -> Result<Offsets, Error> {
+    let latest = |(_, index): &TopicPartition| ListOffsetsPartition {
+        partition_index: *index,
+        current_leader_epoch: -1,
+        timestamp: -1,
+    };
+    let topics = partitions.chunk_by(|a, b| a.0 == b.0);
+    let topics = topics
+        .map(|topic| ListOffsetsTopic { name: topic[0].0.clone(), partitions: topic.iter().map(latest).collect() });
+    let response =
+        connection.send(&ListOffsetsRequest { replica_id: -1, topics: topics.collect(), ..Default::default() }).await?;
+    let listed =
+        response.topics.iter().flat_map(|topic| topic.partitions.iter().map(|partition| (&topic.name, partition)));
+    Ok(listed
+        .filter(|(_, p)| p.error_code == 0)
+        .map(|(name, p)| ((name.clone(), p.partition_index), p.offset))
+        .collect())
+}
+
+/// Writes one batch with `acks=all`.
+///
+/// # Errors
+/// The batch may have been written.
+pub async fn produce(connection: &Connection, (topic, index): (&str, i32), batch: Bytes) -> Result<(), Error> {
+    let partition = PartitionProduceData::default().with_index(index).with_records(Some(batch));
+    let data = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(vec![partition]);
+    let request =
+        ProduceRequest::default().with_acks(-1).with_timeout_ms(SERVER_TIMEOUT_MS).with_topic_data(vec![data]);
+    let response = connection.send_version(LAST_VERSION_WITH_TOPIC_NAMES, &request).await?;
+    let result = response.responses.iter().flat_map(|topic| &topic.partition_responses).next();
+    check(topic, result.map_or(ErrorCode::UnknownServerError.code(), |partition| partition.error_code), None)
 }
 
 fn entry_of(topic: &str, index: i32, code: i16) -> (TopicPartition, ErrorCode) {

@@ -19,6 +19,7 @@ mod pipeline;
 pub mod producer;
 mod protocol;
 pub mod sasl;
+pub mod share_state;
 #[cfg(test)]
 mod tests;
 pub mod tls;

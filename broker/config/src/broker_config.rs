@@ -79,6 +79,7 @@ pub struct BrokerConfig {
     pub groups: GroupsConfig,
     pub cleaner: CleanerConfig,
     pub transactions: crate::transactions::TransactionsConfig,
+    pub share: crate::share::ShareConfig,
     pub replication: ReplicationConfig,
     pub fetch_max_bytes: i32,
     pub fetch_session_slots: usize,

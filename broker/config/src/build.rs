@@ -13,6 +13,7 @@ use crate::reader::Reader;
 use crate::replication::replication;
 use crate::sasl::sasl;
 use crate::settings::Settings;
+use crate::share::share;
 use crate::transactions::transactions;
 use crate::{flush, tls, unenforced};
 
@@ -95,6 +96,7 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         memory_limit: read.number("memory.limit"),
         topics: broker_config::topics(read),
         groups: broker_config::groups(read, set("offsets.topic.replication.factor").is_some()),
+        share: share(read, set("share.coordinator.state.topic.replication.factor").is_some()),
         transactions: transactions(read, set("transaction.state.log.replication.factor").is_some()),
         cleaner: broker_config::cleaner(read),
         replication: replication(read)?,

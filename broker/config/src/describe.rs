@@ -96,7 +96,7 @@ pub fn group(config: &LiveConfig, own: &BTreeMap<String, String>) -> Vec<Entry> 
         }
         entry(def, def.name, value, synonyms, false)
     };
-    group::TABLE.iter().map(describe).collect()
+    group::TABLE.iter().filter(|def| !def.internal || own.contains_key(def.name)).map(describe).collect()
 }
 
 /// All settings of a client metrics subscription that has the values `own`.

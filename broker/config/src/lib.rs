@@ -24,6 +24,7 @@ mod replication;
 mod revision_overlay;
 mod sasl;
 mod settings;
+mod share;
 mod tls;
 pub mod topic_configs;
 mod transactions;
@@ -43,6 +44,7 @@ pub use quorum::Roles;
 pub use replication::ReplicationConfig;
 pub use sasl::{ControllerSasl, SaslConfig, SaslListener};
 pub use settings::{Setting, Settings, Source, definition};
+pub use share::ShareConfig;
 pub use transactions::TransactionsConfig;
 pub use unenforced::Unenforced;
 

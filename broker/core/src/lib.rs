@@ -19,6 +19,8 @@ pub mod producer_id_blocks;
 pub mod quotas;
 pub mod replication;
 pub mod security;
+pub mod share;
+pub mod share_partitions;
 pub mod storage;
 pub mod suspect_leaders;
 pub mod throttle;

@@ -21,6 +21,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 pub enum Lane {
     Markers,
     Verification,
+    Share,
 }
 
 #[derive(Default)]

@@ -5,6 +5,8 @@ use std::str::FromStr;
 use millrace_metadata::Image;
 use millrace_metadata::record::{ConfigResource, ResourceKind};
 
+use crate::share::types::ShareSettings;
+
 /// Times are in milliseconds, sizes in bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupSettings {
@@ -26,6 +28,7 @@ pub struct GroupSettings {
     pub commit_timeout_ms: u64,
     /// The largest batch that `__consumer_offsets` accepts. A group whose record is larger cannot be stored.
     pub max_batch_bytes: usize,
+    pub share: ShareSettings,
     pub consumer: ConsumerSettings,
     pub streams: StreamsSettings,
 }
@@ -73,6 +76,7 @@ impl Default for GroupSettings {
             retention_check_interval_ms: 600_000,
             commit_timeout_ms: 5_000,
             max_batch_bytes: DEFAULT_MAX_BATCH_BYTES,
+            share: ShareSettings::default(),
             consumer: ConsumerSettings {
                 session_timeout_ms: 45_000,
                 heartbeat_interval_ms: 5_000,

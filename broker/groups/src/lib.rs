@@ -10,12 +10,14 @@ mod effects;
 pub mod fuzz;
 mod records;
 mod shard;
+mod share;
 pub mod streams;
 pub mod types;
 
 pub use config::{ConsumerSettings, DEFAULT_MAX_BATCH_BYTES, GroupSettings, StreamsSettings};
 pub use coordinator::{Dependencies, GroupCoordinator, OFFSETS_TOPIC, UuidFactory};
 pub use shard::UuidSource;
+pub use share::types as share_types;
 
 // Former names and paths.
 #[doc(hidden)]

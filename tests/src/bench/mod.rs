@@ -12,6 +12,7 @@ pub mod load;
 pub mod operations;
 pub mod report;
 pub mod scenarios;
+pub mod share_groups;
 pub mod tools;
 pub mod transactions;
 

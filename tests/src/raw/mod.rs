@@ -8,6 +8,7 @@ mod codec;
 mod groups;
 mod records;
 mod sasl;
+pub mod share;
 mod transport;
 mod typed;
 

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use futures::future::join_all;
+use futures::future::{Either, join_all};
+use millrace_core::share::group_state;
 use millrace_metadata::error::ErrorCode;
 use millrace_security::Operation;
 use millrace_wire::kp::messages::delete_groups_response::DeletableGroupResult;
@@ -19,7 +20,10 @@ pub fn handle(
     let distinct = request.groups_names.into_iter().filter(|id| seen.insert(id.clone()));
     let deletions: Vec<_> = distinct
         .map(|id| {
-            let deleted = cx.authorize_group(Operation::Delete, &id).map(|groups| groups.delete_group(&id));
+            let deleted = cx.authorize_group(Operation::Delete, &id).map(|groups| match groups.is_share_group(&id) {
+                true => Either::Left(group_state::delete_group(cx.broker.clone(), id.to_string())),
+                false => Either::Right(groups.delete_group(&id)),
+            });
             async move {
                 let error = match deleted {
                     Ok(deleted) => deleted.await.err().unwrap_or(ErrorCode::None),

@@ -1,12 +1,14 @@
-//! FindCoordinator: the broker that leads the partition of a group or a transactional id
+//! FindCoordinator: the broker that leads the partition of a group, a transactional id or a share partition
 //! (`KafkaApis.handleFindCoordinatorRequest`).
 //!
 //! Unlike Kafka, the handler waits if it has to create the internal topic, and returns the coordinator without a client retry.
 
 use millrace_core::coordinator::internal_topics;
 use millrace_metadata::error::{ApiError, ErrorCode};
-use millrace_metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
+use millrace_metadata::features;
+use millrace_metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use millrace_security::Operation;
+use millrace_share::{ShareCoordinator, ShareKey};
 use millrace_wire::kp::messages::find_coordinator_response::Coordinator;
 use millrace_wire::kp::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use millrace_wire::kp::protocol::StrBytes;
@@ -64,8 +66,12 @@ async fn find(cx: &Cx, key_type: i8, key: &str) -> Result<Node, ApiError> {
             internal_topics::ensure(&cx.broker, TRANSACTION_STATE).await?;
             (TRANSACTION_STATE, transactions.partition_for(key))
         }
-        KEY_SHARE if cx.version() >= SHARE && !cx.allows_cluster(Operation::ClusterAction) => {
-            return Err(ErrorCode::ClusterAuthorizationFailed.into());
+        KEY_SHARE if cx.version() >= SHARE => {
+            cx.authorize_cluster(Operation::ClusterAction).ok_or(ErrorCode::ClusterAuthorizationFailed)?;
+            let key: ShareKey = key.parse()?;
+            features::require_share_groups(&cx.broker.image())?;
+            internal_topics::ensure(&cx.broker, SHARE_GROUP_STATE).await?;
+            (SHARE_GROUP_STATE, ShareCoordinator::partition_for(&cx.broker.image(), &key).unwrap_or(-1))
         }
         _ => return Err(ErrorCode::InvalidRequest.into()),
     };

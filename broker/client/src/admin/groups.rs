@@ -8,7 +8,9 @@ use millrace_wire::kp::messages::consumer_group_describe_response::{Assignment, 
 use millrace_wire::kp::messages::describe_groups_response::DescribedGroupMember;
 use millrace_wire::kp::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use millrace_wire::kp::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest, OffsetFetchRequest};
-use millrace_wire::messages::{StreamsGroupDescribeRequest, streams_group_describe_response as streams};
+use millrace_wire::messages::{
+    ShareGroupDescribeRequest, StreamsGroupDescribeRequest, streams_group_describe_response as streams,
+};
 
 use crate::client::Client;
 use crate::coordinator::retry_while_loading;
@@ -31,6 +33,8 @@ pub struct Group {
     pub members: Vec<Member>,
     /// `None` before the first rebalance, and always with Apache Kafka.
     pub last_rebalance: Option<GroupRebalance>,
+    /// A share group has start offsets instead of committed offsets, and its members share partitions.
+    pub is_share: bool,
 }
 
 #[derive(Debug)]
@@ -63,6 +67,11 @@ impl Client {
             Err(error) if error.is_unsupported() => {}
             found => return found,
         }
+        match self.describe_share_group(coordinator, name).await {
+            Err(Error::Api { code: ErrorCode::GroupIdNotFound, .. }) => {}
+            Err(error) if error.is_unsupported() => {}
+            found => return found,
+        }
         let request = DescribeGroupsRequest::default().with_groups(vec![group_id(name)]);
         let response = self.broker(coordinator).send(&request).await?;
         let result = response.groups.into_iter().next().ok_or(Error::MissingEntry("group"))?;
@@ -73,6 +82,7 @@ impl Client {
         }
         let consumers = &*result.protocol_type == CONSUMER_PROTOCOL;
         Ok(Group {
+            is_share: false,
             state: result.group_state.to_string(),
             assignor: result.protocol_data.to_string(),
             last_rebalance: GroupRebalance::among(&result.unknown_tagged_fields),
@@ -94,6 +104,7 @@ impl Client {
             partitions: assigned(member.assignment),
         };
         Ok(Group {
+            is_share: false,
             state: result.group_state.to_string(),
             assignor: result.assignor_name.to_string(),
             last_rebalance: GroupRebalance::among(&result.unknown_tagged_fields),
@@ -109,11 +120,29 @@ impl Client {
         check(&format!("group {name}"), result.error_code, result.error_message.as_deref())?;
         let subtopologies = result.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
         Ok(Group {
+            is_share: false,
             state: result.group_state,
             assignor: "sticky".to_owned(),
             last_rebalance: Some(result.last_rebalance).filter(|last| last.at_ms != 0),
             members: result.members.into_iter().map(|member| streams_member(member, &subtopologies)).collect(),
         })
+    }
+
+    /// For the share protocol of KIP-932.
+    async fn describe_share_group(&self, coordinator: &Broker, name: &str) -> Result<Group, Error> {
+        let request = ShareGroupDescribeRequest { group_ids: vec![name.to_owned()], ..Default::default() };
+        let response = self.broker(coordinator).send(&request).await?;
+        let result = response.groups.into_iter().next().ok_or(Error::MissingEntry("group"))?;
+        check(&format!("group {name}"), result.error_code, result.error_message.as_deref())?;
+        let members = result.members.into_iter().map(|member| Member {
+            id: member.member_id,
+            instance_id: None,
+            client_id: member.client_id,
+            host: member.client_host,
+            partitions: member.assignment.topic_partitions.into_iter().map(|t| (t.topic_name, t.partitions)).collect(),
+        });
+        let (state, assignor) = (result.group_state, result.assignor_name);
+        Ok(Group { is_share: true, state, assignor, last_rebalance: None, members: members.collect() })
     }
 
     /// All of a group's committed offsets.

@@ -8,5 +8,6 @@ pub mod log_dirs;
 pub mod offsets;
 pub mod quotas;
 pub mod scram;
+pub mod share_groups;
 pub mod topics;
 pub mod transactions;

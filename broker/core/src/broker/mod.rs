@@ -17,6 +17,7 @@ use millrace_replica::ReplicaManager;
 use millrace_security::Authorizer;
 use millrace_security::quota::Quotas;
 use millrace_security::sasl::DelegationTokenCache;
+use millrace_share::{Rules, ShareCoordinator};
 use millrace_transactions::{ProducerIds, TransactionCoordinator};
 use tokio::sync::{Semaphore, watch};
 
@@ -25,6 +26,7 @@ use crate::fetch_sessions::FetchSessions;
 use crate::logging::Loggers;
 use crate::metrics::{Metrics, ReplicationMetrics, Tracer};
 use crate::peers::{Lane, Peers};
+use crate::share_partitions::{self, Registry};
 use crate::storage::{Backups, StorageHealth};
 use crate::suspect_leaders::SuspectLeaders;
 use crate::throttle::Throttles;
@@ -48,6 +50,8 @@ pub struct Broker {
     pub replicas: Arc<ReplicaManager>,
     pub groups: GroupCoordinator,
     pub transactions: TransactionCoordinator,
+    pub share_coordinator: ShareCoordinator,
+    pub share_partitions: Registry,
     pub peers: Peers,
     pub producer_ids: ProducerIds,
     pub sessions: FetchSessions,
@@ -128,6 +132,11 @@ impl Broker {
         request: impl FnOnce(Arc<Connection>) -> F,
     ) -> Result<T, String> {
         self.peers.call((&self.config.current(), &self.tls, self.images.clone()), peer, request).await
+    }
+
+    /// The delivery settings of a share group.
+    pub fn share_rules(&self, group: &str) -> Rules {
+        share_partitions::rules(&self.config.current().share, &self.image(), group)
     }
 
     /// Whether `advertised.listeners` sets the address of this listener.

@@ -1,9 +1,9 @@
-//! Creates `__consumer_offsets` and `__transaction_state` on first use.
+//! Creates the coordinators' topics on first use.
 
 use millrace_config::BrokerConfig;
 use millrace_metadata::command::{Command, NewTopic, Reply};
 use millrace_metadata::error::ErrorCode;
-use millrace_metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
+use millrace_metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 
 use crate::Broker;
 
@@ -55,11 +55,17 @@ pub async fn ensure(broker: &Broker, name: &str) -> Result<(), ErrorCode> {
 /// starting cluster would leave the topic with one replica permanently. A node that is the only controller caps the
 /// factor at the number of brokers, unless the factor is set explicitly.
 fn new_topic(name: &str, config: &BrokerConfig, brokers: usize) -> NewTopic {
-    let (groups, txns) = (&config.groups, &config.transactions);
+    let (groups, txns, share) = (&config.groups, &config.transactions, &config.share);
     let (partitions, configured, is_explicit, segment_bytes) = match name {
         TRANSACTION_STATE => {
             (txns.log_partitions, txns.log_replication_factor, txns.log_replication_explicit, txns.log_segment_bytes)
         }
+        SHARE_GROUP_STATE => (
+            share.topic_partitions,
+            share.topic_replication_factor,
+            share.topic_replication_explicit,
+            share.topic_segment_bytes,
+        ),
         _ => (
             groups.offsets_partitions,
             groups.offsets_replication_factor,
@@ -70,14 +76,16 @@ fn new_topic(name: &str, config: &BrokerConfig, brokers: usize) -> NewTopic {
     let possible = i16::try_from(brokers.max(1)).unwrap_or(i16::MAX);
     let sole_controller =
         config.roles.controller && config.quorum_voters.len() <= 1 && config.quorum_bootstrap.len() <= 1;
-    let factor = if is_explicit || !sole_controller { configured } else { configured.min(possible) };
+    let may_cap = sole_controller || (name == SHARE_GROUP_STATE && share.is_state_optional);
+    let factor = if is_explicit || !may_cap { configured } else { configured.min(possible) };
     let mut topic = NewTopic::new(name.to_owned(), partitions, factor);
     let mut set = |key: &str, value: &dyn ToString| topic.configs.push((key.to_owned(), Some(value.to_string())));
     set("cleanup.policy", &"compact");
     set("compression.type", &if name == TRANSACTION_STATE { "uncompressed" } else { "producer" });
     set("segment.bytes", &segment_bytes);
-    if name == TRANSACTION_STATE {
-        set("min.insync.replicas", &txns.log_min_isr.min(factor.into()));
+    if name != CONSUMER_OFFSETS {
+        let min_isr = if name == TRANSACTION_STATE { txns.log_min_isr } else { share.topic_min_isr };
+        set("min.insync.replicas", &min_isr.min(factor.into()));
         set("unclean.leader.election.enable", &false);
     }
     topic

@@ -43,6 +43,7 @@ pub const LOGGERS: &[(&str, &[&str])] = &[
     ("millrace_replica", &[]),
     ("millrace_rpc", &[]),
     ("millrace_security", &[]),
+    ("millrace_share", &["millrace_core::share"]),
     ("millrace_state", &[]),
     ("millrace_store", &["millrace_kv"]),
     ("millrace_transactions", &["millrace_core::peers", "millrace_core::transactions"]),

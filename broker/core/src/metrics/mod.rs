@@ -29,6 +29,7 @@ pub struct Metrics {
     pub open_transactions: Mutex<BTreeMap<PartitionKey, (i64, Instant)>>,
     /// Whether the log has said that transactions are not enabled.
     pub warned_of_disabled_transactions: AtomicBool,
+    pub warned_of_disabled_share_groups: AtomicBool,
     /// Requests that failed to decode or are unsupported.
     pub malformed: AtomicU64,
     /// Requests that exceeded a quota.

@@ -1,6 +1,7 @@
 //! The public coordinator: maps groups to partitions and runs their shards on the coordinator runtime.
 
 mod requests;
+mod share_requests;
 mod state_machine;
 
 use std::sync::Arc;

@@ -22,6 +22,7 @@ pub use offset_commit::OffsetValue;
 use bytes::{BufMut, Bytes};
 use millrace_coordinator::codec::put_string;
 
+use crate::share::records::ShareKey;
 use consumer_group::ConsumerKey;
 use streams_group::StreamsKey;
 
@@ -38,6 +39,10 @@ pub enum Key {
     },
     Group {
         group: String,
+    },
+    Share {
+        group: String,
+        key: ShareKey<String>,
     },
     Consumer {
         group: String,
@@ -63,6 +68,9 @@ impl Key {
                 Ok(Key::Offset { group, topic, partition: reader.i32()? })
             }
             GROUP_KEY_VERSION => Ok(Key::Group { group: reader.string(false)? }),
+            version if ShareKey::VERSIONS.contains(&version) => {
+                Ok(Key::Share { group: reader.string(false)?, key: ShareKey::decode(version, &mut reader)? })
+            }
             version if ConsumerKey::VERSIONS.contains(&version) => {
                 Ok(Key::Consumer { group: reader.string(false)?, key: ConsumerKey::decode(version, &mut reader)? })
             }

@@ -22,6 +22,7 @@ impl<W: Waiters> Shard<W> {
             let (state, (group_type, protocol_type)) = (
                 entry.group.state(),
                 match &entry.group {
+                    Group::Share(_) => ("share", "share"),
                     Group::Classic(group) => ("classic", group.protocol_type.as_deref().unwrap_or_default()),
                     Group::Consumer(_) => ("consumer", CONSUMER),
                     Group::Streams(_) => ("streams", "streams"),
@@ -65,6 +66,10 @@ impl<W: Waiters> Shard<W> {
 
     /// Deletes an empty group with its offsets.
     pub fn delete(&mut self, group_id: &str, now: Now, out: &mut Effects<W>) -> Result<(), ErrorCode> {
+        if self.is_share_group(group_id) {
+            // It was created after the caller looked. The client retries, and the caller then deletes its state first.
+            return Err(ErrorCode::CoordinatorLoadInProgress);
+        }
         if self.groups.get(group_id).ok_or(ErrorCode::GroupIdNotFound)?.group.state() != State::Empty.name() {
             return Err(ErrorCode::NonEmptyGroup);
         }

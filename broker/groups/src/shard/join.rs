@@ -26,6 +26,9 @@ impl<W: Waiters> Shard<W> {
     /// Handles JoinGroup. A later transition may produce the response.
     pub fn join(&mut self, join: JoinRequest, waiter: W::Join, now: Now, out: &mut Effects<W>) {
         let mut checked = self.check_join(&join);
+        if self.is_share_group(&join.group_id) {
+            checked = Err(ErrorCode::InconsistentGroupProtocol);
+        }
         if checked.is_ok() && !self.reserve_metadata(metadata_bytes(&join.protocols)) {
             checked = Err(ErrorCode::CoordinatorNotAvailable);
         }
@@ -93,6 +96,7 @@ impl<W: Waiters> Shard<W> {
         if self.metadata_bytes > MAX_METADATA_BYTES {
             let of_group = |entry: &Entry<W>| -> usize {
                 match &entry.group {
+                    Group::Share(group) => group.metadata_bytes(),
                     Group::Classic(group) => group.members.values().map(|m| metadata_bytes(&m.protocols)).sum(),
                     Group::Consumer(group) => group.metadata_bytes(),
                     Group::Streams(group) => group.metadata_bytes(),

@@ -8,6 +8,7 @@ mod members;
 mod offsets;
 mod rebalance;
 mod replay;
+mod share;
 mod streams;
 mod sync;
 mod tick;
@@ -27,6 +28,7 @@ use crate::classic::ClassicGroup;
 use crate::config::{GroupSettings, MAX_STRING};
 use crate::consumer::ConsumerGroup;
 use crate::effects::{Effects, Response, Waiters};
+use crate::share::ShareGroup;
 use crate::streams::group::StreamsGroup;
 use crate::types::{JoinResponse, SyncResponse, sanitize};
 use offsets::Offsets;
@@ -44,6 +46,8 @@ enum TimerKey {
     Join { group: Arc<str> },
     /// The wait for the members' SyncGroup requests.
     Sync { group: Arc<str> },
+    /// The session of a member of a share group.
+    Share { group: Arc<str>, member: Arc<str> },
     /// The session or the rebalance timeout of a member of a consumer group.
     Consumer { group: Arc<str>, member: Arc<str> },
     /// The same, of a member of a streams group.
@@ -51,6 +55,7 @@ enum TimerKey {
 }
 
 enum Group<W: Waiters> {
+    Share(ShareGroup),
     Classic(ClassicGroup<W>),
     Consumer(ConsumerGroup),
     Streams(StreamsGroup),
@@ -60,6 +65,7 @@ impl<W: Waiters> Group<W> {
     /// Kafka's name of the state.
     fn state(&self) -> &'static str {
         match self {
+            Group::Share(group) => group.state(),
             Group::Classic(group) => group.state.name(),
             Group::Consumer(group) => group.state(),
             Group::Streams(group) => group.state(),
@@ -68,6 +74,7 @@ impl<W: Waiters> Group<W> {
 
     fn member_count(&self) -> usize {
         match self {
+            Group::Share(group) => group.members.len(),
             Group::Classic(group) => group.members.len(),
             Group::Consumer(group) => group.members.len(),
             Group::Streams(group) => group.members.len(),
@@ -77,6 +84,7 @@ impl<W: Waiters> Group<W> {
     /// Also false while a member id waits for its first use.
     fn has_no_members(&self) -> bool {
         match self {
+            Group::Share(group) => group.members.is_empty(),
             Group::Classic(group) => group.has_no_members(),
             Group::Consumer(group) => group.members.is_empty(),
             Group::Streams(group) => group.members.is_empty(),
@@ -85,6 +93,7 @@ impl<W: Waiters> Group<W> {
 
     fn is_subscribed(&self, topic: &str) -> bool {
         match self {
+            Group::Share(_) => false,
             Group::Classic(group) => group.is_subscribed(topic),
             Group::Consumer(group) => group.is_subscribed(topic),
             Group::Streams(group) => group.is_subscribed(topic),

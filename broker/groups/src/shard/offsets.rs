@@ -116,6 +116,7 @@ impl<W: Waiters> Shard<W> {
     }
 
     fn check_commit(&mut self, commit: &OffsetCommit, now: Now, out: &mut Effects<W>) -> Result<(), ErrorCode> {
+        self.refuse_share_group(&commit.group_id)?;
         if commit.group_id.len() > MAX_STRING {
             return Err(ErrorCode::InvalidGroupId);
         }
@@ -204,6 +205,7 @@ impl<W: Waiters> Shard<W> {
         if group_id.is_empty() {
             return Err(ErrorCode::InvalidGroupId);
         }
+        self.refuse_share_group(group_id)?;
         let group = &self.groups.get(group_id).ok_or(ErrorCode::GroupIdNotFound)?.group;
         if matches!(group, Group::Classic(group) if group.state != State::Empty && !group.uses_consumer_protocol()) {
             return Err(ErrorCode::NonEmptyGroup);
@@ -243,7 +245,8 @@ impl<W: Waiters> Shard<W> {
         self.producers.expire(now.wall_ms.saturating_sub(retention_ms));
         let ids: Vec<Arc<str>> = self.groups.keys().cloned().collect();
         for id in ids {
-            let Some(entry) = self.groups.get(&id) else {
+            // A share group has its offsets in the share coordinator, and stays until it is deleted.
+            let Some(entry) = self.groups.get(&id).filter(|entry| !matches!(entry.group, Group::Share(_))) else {
                 continue;
             };
             if entry.group.has_no_members() && entry.offsets.is_empty() && entry.pending.is_empty() {
@@ -300,6 +303,7 @@ fn is_expired<W: Waiters>(group: &Group<W>, topic: &str, value: &OffsetValue, no
             State::Stable if group.uses_consumer_protocol() && group.subscribed.is_some() => value.commit_time_ms,
             State::Stable | State::PreparingRebalance | State::CompletingRebalance => return false,
         },
+        Group::Share(_) => return false,
     };
     let is_old = match value.expire_time_ms {
         Some(at_ms) => now_ms >= at_ms,

@@ -24,6 +24,7 @@ impl<W: Waiters> Shard<W> {
     pub fn replay(&mut self, key: Option<Bytes>, value: Option<Bytes>, wall_ms: i64) -> Result<(), ReplayError> {
         match (Key::decode(key.ok_or(ReplayError::NoKey)?)?, value) {
             (Key::Unknown { .. }, _) => {}
+            (Key::Share { group, key }, value) => self.replay_share(&group, key, value, wall_ms)?,
             (Key::Offset { group, topic, partition }, Some(value)) => {
                 let value = OffsetValue::decode(value)?;
                 if !self.groups.contains_key(&*group) {
@@ -67,6 +68,9 @@ impl<W: Waiters> Shard<W> {
         self.producers.loaded(now);
         let ids: Vec<Arc<str>> = self.groups.keys().cloned().collect();
         for id in ids {
+            if self.is_share_group(&id) {
+                self.share_change(&id, now, &mut out.records).iter_mut().for_each(|change| change.loaded());
+            }
             if let Some(mut change) = self.change(&id, now, &mut out.records) {
                 change.loaded();
             }

@@ -14,12 +14,16 @@ impl<W: Waiters> Shard<W> {
     pub fn tick(&mut self, now: Now, out: &mut Effects<W>) {
         while let Some((timer, key)) = self.timers.pop(now.monotonic_ms) {
             let (TimerKey::Session { group, .. }
+            | TimerKey::Share { group, .. }
             | TimerKey::Join { group }
             | TimerKey::Sync { group }
             | TimerKey::Consumer { group, .. }
             | TimerKey::Streams { group, .. }) = &key;
             let group = group.clone();
             match (key, self.transition(&group, now, out)) {
+                (TimerKey::Share { member, .. }, _) => {
+                    self.on_share_timeout((&group, &member), timer, now, &mut out.records)
+                }
                 (TimerKey::Session { member, .. }, Some(mut classic)) => classic.on_session_timeout(timer, &member),
                 (TimerKey::Join { .. }, Some(mut classic)) => classic.on_join_timeout(timer),
                 (TimerKey::Sync { .. }, Some(mut classic)) => classic.on_sync_timeout(timer),

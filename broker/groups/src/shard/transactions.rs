@@ -96,6 +96,7 @@ impl<W: Waiters> Shard<W> {
 
     /// Unlike OffsetCommit, this may omit the member and may arrive during a rebalance.
     fn check_member(&self, commit: &OffsetCommit) -> Result<(), ErrorCode> {
+        self.refuse_share_group(&commit.group_id)?;
         if !storable(&commit.group_id) {
             return Err(ErrorCode::InvalidGroupId);
         }

@@ -20,6 +20,7 @@ use tokio::runtime::Handle;
 use super::exposition::Page;
 use super::jmx_names::EXPORTER;
 use super::series::Series;
+use super::share_groups::ShareReport;
 
 /// Timestamp lookups per scrape.
 const MAX_LOOKUPS: usize = 200;
@@ -92,20 +93,31 @@ struct Row<'a> {
     group: &'a Arc<str>,
     topic: &'a str,
     positions: Vec<Position>,
+    /// See [`ShareReport::finished`].
+    finished: Option<&'a BTreeMap<i32, i64>>,
 }
 
 impl Lags {
     /// Adds the lag of each group in each topic.
-    pub fn collect(&mut self, page: &mut Page<'_>, broker: &Broker, groups: &[GroupReport]) {
+    pub fn collect(&mut self, page: &mut Page<'_>, broker: &Broker, groups: &[GroupReport], shared: &[ShareReport]) {
         let image = broker.image();
         let mut rows = Vec::new();
         for group in groups {
             for report in group.topics.iter().filter(|report| page.shows_topic(&report.topic)) {
                 let positions = positions(broker, &image, report);
-                rows.push(Row { group: &group.group_id, topic: &report.topic, positions });
+                rows.push(Row { group: &group.group_id, topic: &report.topic, positions, finished: None });
             }
         }
+        for ShareReport { group, topic, finished } in shared.iter().filter(|r| page.shows_topic(&r.topic.topic)) {
+            let positions = positions(broker, &image, topic);
+            rows.push(Row { group, topic: &topic.topic, positions, finished: Some(finished) });
+        }
         self.query_remote_leaders(broker, &mut rows);
+        for Row { positions, finished, .. } in &mut rows {
+            for position in positions {
+                position.lag = (position.lag - finished.and_then(|all| all.get(&position.key.1)).unwrap_or(&0)).max(0);
+            }
+        }
         rows.retain(|row| !row.positions.is_empty());
         self.resolve_timestamps(&mut rows);
         write_series(page, &rows, broker.clock.now_ms());

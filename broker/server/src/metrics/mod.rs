@@ -20,6 +20,7 @@ mod scrape_queue;
 mod scraper;
 mod security;
 mod series;
+mod share_groups;
 mod storage;
 mod topics;
 mod transactions;

@@ -22,8 +22,8 @@ use super::partition_counts::{BrokerCounts, ClusterCounts, PerImage};
 use super::process::Process;
 use super::series::Series;
 use super::{
-    cleaner, clients, controller, groups, network, partitions, replication, requests, security, storage, topics,
-    transactions,
+    cleaner, clients, controller, groups, network, partitions, replication, requests, security, share_groups, storage,
+    topics, transactions,
 };
 
 const SECONDS: Series = Series::gauge("millrace_scrape_seconds", "Duration of the previous scrape.");
@@ -123,7 +123,8 @@ impl Scraper {
             transactions::collect(&mut page, broker);
             let reports = broker.groups.reports();
             groups::collect(&mut page, &reports);
-            state.lags.collect(&mut page, broker, &reports);
+            let shared = share_groups::collect(&mut page, broker);
+            state.lags.collect(&mut page, broker, &reports, &shared);
             // The most numerous series come last, so that the series limit cuts them first.
             topics::collect(&mut page, broker);
             partitions::collect(&mut page, broker);

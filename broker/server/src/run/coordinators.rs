@@ -1,7 +1,7 @@
-//! Starts the group and transaction coordinators, and keeps them in line with the metadata.
+//! Starts the group, transaction and share coordinators, and keeps them in line with the metadata.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use millrace_config::{BrokerConfig, LiveConfig};
 use millrace_coordinator::Now;
@@ -9,9 +9,10 @@ use millrace_core::clock::Clock;
 use millrace_core::coordinator::InternalLog;
 use millrace_groups::{Dependencies, GroupCoordinator};
 use millrace_metadata::config::TopicConfig;
-use millrace_metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
+use millrace_metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use millrace_metadata::{Image, diff};
 use millrace_replica::ReplicaManager;
+use millrace_share::{CoordinatorSettings, ShareCoordinator};
 use millrace_transactions::{MarkerTask, TransactionCoordinator, TransactionSettings};
 use tokio::sync::mpsc::UnboundedReceiver;
 
@@ -21,6 +22,7 @@ use super::options::group_settings;
 pub struct Coordinators {
     pub groups: GroupCoordinator,
     pub transactions: TransactionCoordinator,
+    pub share: ShareCoordinator,
 }
 
 impl Coordinators {
@@ -39,9 +41,10 @@ impl Coordinators {
             clock: clock.clone(),
             uuids: Box::new(|| Box::new(rand::random)),
         });
+        let share = ShareCoordinator::new(log(SHARE_GROUP_STATE), clock.clone());
         let settings = transaction_settings(config, &config.topic_defaults.0);
         let (transactions, marker_tasks) = TransactionCoordinator::start(settings, log(TRANSACTION_STATE), clock);
-        (Coordinators { groups, transactions }, marker_tasks)
+        (Coordinators { groups, transactions, share }, marker_tasks)
     }
 
     /// Loads and unloads shards to match the leadership of the internal topics. Leadership comes from the replicas,
@@ -62,8 +65,14 @@ impl Coordinators {
         }
         self.groups.follow_leadership(count(CONSUMER_OFFSETS), |index| led_since(CONSUMER_OFFSETS, index));
         self.transactions.follow_leadership(count(TRANSACTION_STATE), |index| led_since(TRANSACTION_STATE, index));
+        let settings = || share_settings(&config, &live.topic_config(image, SHARE_GROUP_STATE));
+        self.share.follow(image, settings, |index| led_since(SHARE_GROUP_STATE, index));
+        let removed = diff::topics(before, image).removed;
+        if !removed.is_empty() {
+            self.share.drop_deleted_topics();
+        }
         let gone = |id| before.topic_name(id).filter(|name| image.topic(name).is_none()).map(str::to_owned);
-        let deleted: Vec<String> = diff::topics(before, image).removed.iter().filter_map(gone).collect();
+        let deleted: Vec<String> = removed.iter().filter_map(gone).collect();
         if !deleted.is_empty() {
             self.groups.topics_deleted(deleted);
         }
@@ -77,6 +86,14 @@ fn transaction_settings(config: &BrokerConfig, topic: &TopicConfig) -> Transacti
         timeout_check_interval_ms: config.timeout_check_interval_ms,
         expiration_ms: config.expiration_ms,
         expiration_interval_ms: config.expiration_interval_ms,
+        max_batch_bytes: usize::try_from(topic.max_message_bytes.min(topic.segment_bytes)).unwrap_or_default(),
+    }
+}
+
+fn share_settings(config: &BrokerConfig, topic: &TopicConfig) -> CoordinatorSettings {
+    CoordinatorSettings {
+        updates_per_snapshot: config.share.updates_per_snapshot,
+        write_timeout: Duration::from_millis(config.share.write_timeout_ms),
         max_batch_bytes: usize::try_from(topic.max_message_bytes.min(topic.segment_bytes)).unwrap_or_default(),
     }
 }

@@ -12,6 +12,7 @@ use millrace_core::clock::Clock;
 use millrace_core::log_cleaner::Cleaner;
 use millrace_core::security::jwks::TokenKeys;
 use millrace_core::storage::layout::{METADATA, RESTORED_METADATA};
+use millrace_groups::share_types::ShareSettings;
 use millrace_groups::{ConsumerSettings, GroupSettings, StreamsSettings};
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::record::BrokerRegistration;
@@ -208,6 +209,12 @@ pub fn group_settings(config: &BrokerConfig, topic: &TopicConfig) -> GroupSettin
         commit_timeout_ms: u64::try_from(offsets_commit_timeout_ms).unwrap_or_default(),
         max_batch_bytes: usize::try_from(i64::from(topic.max_message_bytes).min(i64::from(topic.segment_bytes)))
             .unwrap_or_default(),
+        share: ShareSettings {
+            session_timeout_ms: config.share.session_timeout_ms,
+            heartbeat_interval_ms: config.share.heartbeat_interval_ms,
+            assignment_interval_ms: config.share.assignment_interval_ms,
+            max_size: config.share.max_size,
+        },
         consumer: ConsumerSettings {
             session_timeout_ms: consumer.session_timeout_ms,
             heartbeat_interval_ms: consumer.heartbeat_interval_ms,

@@ -374,7 +374,7 @@ fn assemble(
     base: &Components,
     metadata: Metadata,
     epoch: watch::Receiver<i64>,
-    Coordinators { groups, transactions }: Coordinators,
+    Coordinators { groups, transactions, share }: Coordinators,
     loggers: Arc<Loggers>,
 ) -> Broker {
     let config = &base.config;
@@ -392,6 +392,8 @@ fn assemble(
         replicas: base.replicas.clone(),
         groups,
         transactions,
+        share_coordinator: share,
+        share_partitions: Default::default(),
         peers: Default::default(),
         sessions: FetchSessions::new(config.fetch_session_slots, rand::random()),
         clock: Clock,
@@ -495,6 +497,8 @@ impl Running {
         self.http.close().await;
         self.groups.shutdown();
         self.broker.transactions.shutdown();
+        self.broker.share_partitions.shutdown();
+        self.broker.share_coordinator.shutdown();
         for task in std::mem::take(&mut self.tasks.0) {
             task.abort();
             // The cancellation error is expected.

@@ -48,7 +48,7 @@ impl Case {
     }
 }
 
-const TOPIC: &str = "orders";
+pub const TOPIC: &str = "orders";
 /// A topic that the authorized request deletes.
 const DOOMED: &str = "doomed";
 /// A topic that does not exist.
@@ -60,7 +60,7 @@ const CONSUMERS: &str = "consumers";
 const APPLICATION: &str = "application";
 const TRANSACTION: &str = "checkout";
 
-fn case<R: Request<Response: Debug> + Clone + Send + Sync + 'static>(
+pub fn case<R: Request<Response: Debug> + Clone + Send + Sync + 'static>(
     version: i16,
     request: R,
     needs: &[Grant],
@@ -93,7 +93,7 @@ fn group() -> GroupId {
     GroupId(text(GROUP))
 }
 
-fn topic(operation: Operation) -> Grant {
+pub fn topic(operation: Operation) -> Grant {
     Grant(operation, ResourceKind::Topic, TOPIC)
 }
 
@@ -101,13 +101,13 @@ fn on_group(operation: Operation) -> Grant {
     Grant(operation, ResourceKind::Group, GROUP)
 }
 
-fn cluster(operation: Operation) -> Grant {
+pub fn cluster(operation: Operation) -> Grant {
     Grant(operation, ResourceKind::Cluster, CLUSTER_NAME)
 }
 
 const TOPIC_DENIED: Denial = Denial::Code(ErrorCode::TopicAuthorizationFailed);
-const GROUP_DENIED: Denial = Denial::Code(ErrorCode::GroupAuthorizationFailed);
-const CLUSTER_DENIED: Denial = Denial::Code(ErrorCode::ClusterAuthorizationFailed);
+pub const GROUP_DENIED: Denial = Denial::Code(ErrorCode::GroupAuthorizationFailed);
+pub const CLUSTER_DENIED: Denial = Denial::Code(ErrorCode::ClusterAuthorizationFailed);
 
 /// Creates the topics, group and token that the cases use. Returns false until the group coordinator is available.
 pub async fn prepare(root: &Client) -> bool {

@@ -2,6 +2,7 @@
 //! exactly the required ones. The test fails if the API table lists a permission that has no case in `cases.rs`.
 
 mod cases;
+mod share_cases;
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -196,7 +197,13 @@ async fn every_api_requires_exactly_its_permissions() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 
-    let cases = cases();
+    while !share_cases::prepare(&Client::connect(&broker, Some("root"))).await {
+        assert!(started.elapsed() < TIMEOUT, "the share group got no assignment");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    // Before the cases that delete groups and topics.
+    let mut cases = share_cases::cases(broker.image().topic_id(cases::TOPIC).unwrap().0);
+    cases.extend(self::cases());
     let (served, tested): (BTreeSet<i16>, BTreeSet<i16>) =
         (ROWS.iter().map(|row| row.key).collect(), cases.iter().map(|case| case.key).collect());
     let missing: Vec<_> = served.difference(&tested).filter_map(|key| row(*key)).map(|row| row.name).collect();

@@ -1,10 +1,10 @@
-//! Group settings (`GroupConfig.java`). Those of share groups are stored, but have no effect.
+//! Group settings (`GroupConfig.java`).
 
 use super::def::Kind::{Bool, Int, String};
 use super::def::{Check, ConfigDef, Kind};
 
 const fn def(name: &'static str, kind: Kind, default: &'static str, check: Check, doc: &'static str) -> ConfigDef {
-    ConfigDef::new(name, kind, default, check, doc).cluster_wide().unused()
+    ConfigDef::new(name, kind, default, check, doc).cluster_wide()
 }
 
 const fn int(name: &'static str, default: &'static str, check: Check, doc: &'static str) -> ConfigDef {
@@ -19,6 +19,10 @@ pub static TABLE: &[ConfigDef] = &[
         "Heartbeat interval of the group's members."),
     int("consumer.session.timeout.ms", "45000", Check::AtLeast(1),
         "Session timeout of the group's members."),
+    def("errors.deadletterqueue.copy.record.enable", Bool, "false", Check::Any,
+        "Copies a record's key and value to its dead letter (KIP-1191).").hidden(),
+    def("errors.deadletterqueue.topic.name", String, "", Check::Any,
+        "Topic for the share group's records that are rejected or reach the delivery count limit (KIP-1191).").hidden(),
     def("share.assignment.interval.ms", Int, "1000", Check::AtLeast(0),
         "Minimum time between assignments of the share group."),
     def("share.auto.offset.reset", String, "latest", Check::ShareOffsetReset,

@@ -177,7 +177,7 @@ mod tests {
         ok("delete.retention.ms", "900");
         ok("local.retention.ms", "60000");
         bad("remote.storage.enable", "true");
-        bad("errors.deadletterqueue.group.enable", "true");
+        bad("errors.deadletterqueue.group.enable", "yes");
         ok("retention.ms", " -1 ");
         bad("retention.ms", "-2");
         bad("retention.ms", "1h");

@@ -7,7 +7,6 @@
 use super::def::{Check, ConfigDef, Kind};
 
 const NO_TIERS: &str = "tiered storage is not available in this version; leave it off";
-const NO_DEAD_LETTERS: &str = "share groups are not available in this version; leave it off";
 const LONG_MAX: &str = "9223372036854775807";
 
 /// Valid values of `compression.type`.
@@ -30,7 +29,7 @@ pub static TABLE: &[ConfigDef] = &[
     def("delete.retention.ms", Kind::Long, "86400000", Check::AtLeast(0),
         "How long a compacted topic retains tombstones."),
     def("errors.deadletterqueue.group.enable", Kind::Bool, "false", Check::Any,
-        "Lets share groups use this topic as a dead-letter queue.").only(&["false"], NO_DEAD_LETTERS),
+        "Lets share groups use this topic as a dead-letter queue."),
     def("file.delete.delay.ms", Kind::Long, "60000", Check::AtLeast(0),
         "Delay before the files of deleted data are removed. Storage reclaims space on its own schedule.").unused(),
     def("flush.messages", Kind::Long, LONG_MAX, Check::AtLeast(1),

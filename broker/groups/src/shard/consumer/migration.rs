@@ -21,7 +21,7 @@ impl<W: Waiters> Shard<W> {
         let (mut epoch, mut members) = (1, Vec::new());
         match self.groups.get(id).map(|entry| &entry.group) {
             // The caller refuses a group of another protocol.
-            Some(Group::Consumer(_) | Group::Streams(_)) => return Ok(()),
+            Some(Group::Consumer(_) | Group::Share(_) | Group::Streams(_)) => return Ok(()),
             Some(Group::Classic(group)) if !group.members.is_empty() => {
                 let refuse = |why| {
                     ApiError::new(

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::classic::subscription::read_assignment;
 
-const TOPIC: TopicId = TopicId([7; 16]);
+pub const TOPIC: TopicId = TopicId([7; 16]);
 
 pub fn with_topic(partitions: i32) -> Harness {
     let h = Harness::new();
@@ -17,7 +17,7 @@ pub fn with_topic(partitions: i32) -> Harness {
     h
 }
 
-fn add_partition(h: &Harness) {
+pub fn add_partition(h: &Harness) {
     h.images.send_modify(|image| {
         let image = Arc::make_mut(image);
         image.index += 1;

@@ -5,6 +5,7 @@ mod consumer;
 mod offsets;
 mod random;
 mod reload;
+mod share;
 mod static_members;
 mod streams;
 

@@ -1,0 +1,66 @@
+//! AlterShareGroupOffsets (KIP-932; `GroupCoordinatorService.alterShareGroupOffsets`).
+
+use std::collections::BTreeMap;
+
+use millrace_core::share::group_state;
+use millrace_metadata::{ApiError, ErrorCode, TopicId};
+use millrace_security::Operation;
+use millrace_wire::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequestPartition as Asked;
+use millrace_wire::messages::alter_share_group_offsets_response::{
+    AlterShareGroupOffsetsResponsePartition as Partition, AlterShareGroupOffsetsResponseTopic as Topic,
+};
+use millrace_wire::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
+
+use crate::share_requests::status;
+use crate::{Cx, Response};
+
+pub async fn handle(cx: Cx, request: AlterShareGroupOffsetsRequest) -> Response<AlterShareGroupOffsetsResponse> {
+    Response::Send(response(alter(&cx, &request).await))
+}
+
+pub fn refuse(_: &AlterShareGroupOffsetsRequest, _version: i16, error: ErrorCode) -> AlterShareGroupOffsetsResponse {
+    response(Err(error.into()))
+}
+
+fn response(topics: Result<Vec<Topic>, ApiError>) -> AlterShareGroupOffsetsResponse {
+    let (error_code, error_message) = status(&topics);
+    AlterShareGroupOffsetsResponse {
+        throttle_time_ms: 0,
+        error_code,
+        error_message,
+        responses: topics.unwrap_or_default(),
+    }
+}
+
+async fn alter(cx: &Cx, request: &AlterShareGroupOffsetsRequest) -> Result<Vec<Topic>, ApiError> {
+    let (groups, image) = (cx.authorize_share_group(Operation::Read, &request.group_id)?, cx.broker.image());
+    let lookup = |name: &str| {
+        cx.authorize_topic(Operation::Read, name)?;
+        image.topic_id(name).ok_or(ErrorCode::UnknownTopicOrPartition)
+    };
+    let check = |topic: Result<TopicId, ErrorCode>, asked: &Asked| {
+        let partition = (topic?, asked.partition_index);
+        image.partition_by_id(partition).map(|_| partition).ok_or(ErrorCode::UnknownTopicOrPartition)
+    };
+    let topics = Vec::from_iter(request.topics.iter().map(|topic| (topic, lookup(&topic.topic_name))));
+    let mut offsets = BTreeMap::new();
+    for (topic, id) in &topics {
+        offsets.extend(topic.partitions.iter().filter_map(|asked| Some((check(*id, asked).ok()?, asked.start_offset))));
+    }
+    let change = groups.reset_share_offsets(&request.group_id, offsets).await?;
+    let failures = group_state::apply(&cx.broker, change).await?;
+    let altered = topics.into_iter().map(|(topic, id)| {
+        let partitions = topic.partitions.iter().map(|asked| {
+            let result =
+                check(id, asked).map_err(ApiError::from).and_then(|p| failures.get(&p).cloned().map_or(Ok(()), Err));
+            let (error_code, error_message) = status(&result);
+            Partition { partition_index: asked.partition_index, error_code, error_message }
+        });
+        Topic {
+            topic_name: topic.topic_name.clone(),
+            topic_id: id.unwrap_or_default().0,
+            partitions: partitions.collect(),
+        }
+    });
+    Ok(altered.collect())
+}

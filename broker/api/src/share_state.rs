@@ -1,0 +1,42 @@
+//! What the five APIs of the share coordinator have in common: each runs one request per partition.
+
+use futures::future::join_all;
+use millrace_metadata::{ApiError, ErrorCode, features};
+use millrace_share::{ShareKey, ShareState, StateRequest};
+
+use crate::Cx;
+
+/// The partitions of one topic id, each with its index.
+pub type Topics<T> = Vec<([u8; 16], Vec<(i32, T)>)>;
+
+/// The result for one partition.
+pub type Outcome = Result<ShareState, ApiError>;
+
+/// Converts the topics of a request. `$convert` makes the value of one partition.
+macro_rules! topics {
+    ($request:expr, $convert:expr) => {
+        Vec::from_iter(
+            $request.topics.iter().map(|topic| {
+                (topic.topic_id, Vec::from_iter(topic.partitions.iter().map(|p| (p.partition, $convert(p)))))
+            }),
+        )
+    };
+}
+pub(crate) use topics;
+
+/// Runs all requests together. Dispatch has checked the ACL.
+pub async fn execute(cx: &Cx, group: &str, topics: Topics<Result<StateRequest, ErrorCode>>) -> Topics<Outcome> {
+    let (group, enabled) = (&group.into(), &features::require_share_groups(&cx.broker.image()));
+    let run = |topic: [u8; 16], (partition, request): (i32, Result<StateRequest, ErrorCode>)| async move {
+        let key = ShareKey { group: std::sync::Arc::clone(group), topic: topic.into(), partition };
+        let outcome = async {
+            enabled.clone()?;
+            cx.broker.share_coordinator.execute(&key, &request?).await
+        };
+        (partition, outcome.await)
+    };
+    let topics = topics.into_iter().map(|(topic, partitions)| async move {
+        (topic, join_all(partitions.into_iter().map(|partition| run(topic, partition))).await)
+    });
+    join_all(topics).await
+}

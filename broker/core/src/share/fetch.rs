@@ -1,0 +1,176 @@
+//! Reads and acquires the records of one ShareFetch, and waits until there are some (`DelayedShareFetch.java`).
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use millrace_metadata::ErrorCode;
+use millrace_replica::{DelayedFetch, FetchData, FetchSpec, Isolation, Partition, ReadError, Reader};
+use millrace_share::{AbortedTxn, Acquired, Demand, LogBatch, Rules, log_batches};
+use tokio::time::Instant;
+
+use crate::Broker;
+use crate::share_partitions::Hosted;
+
+/// A consumer allows 50 MB but takes 500 records, so a read is sized by the records of the previous one. These are the
+/// size of the first read, and the margin of the others.
+const FIRST_READ_BYTES: usize = 1 << 20;
+const READ_MARGIN_BYTES: usize = 32 << 10;
+
+#[derive(Debug, Clone, Copy)]
+pub struct Limits {
+    /// Its `max_records` applies to all partitions together.
+    pub demand: Demand,
+    pub min_bytes: usize,
+    /// The first batch is returned even if it is larger.
+    pub max_bytes: usize,
+    pub deadline: Instant,
+}
+
+/// The records of one partition.
+#[derive(Debug, Default)]
+pub struct Delivered {
+    pub acquired: Vec<Acquired>,
+    /// The batches that have acquired records, as the log returned them.
+    pub batches: Vec<Bytes>,
+    pub bytes: usize,
+}
+
+/// Returns one result per partition. Earlier partitions are served first.
+pub async fn fetch(
+    broker: &Broker,
+    partitions: &[Arc<Hosted>],
+    rules: &Rules,
+    limits: Limits,
+) -> Vec<Result<Delivered, ErrorCode>> {
+    loop {
+        let (waiter, is_due) = (DelayedFetch::new(1), Instant::now() >= limits.deadline);
+        let fetch = Fetch { broker, rules, waiter: &waiter };
+        if is_due || limits.min_bytes <= 1 || fetch.available_bytes(partitions).await >= limits.min_bytes {
+            let results = fetch.acquire_all(partitions, limits).await;
+            if is_due || results.iter().any(|result| !result.as_ref().is_ok_and(|found| found.acquired.is_empty())) {
+                return results;
+            }
+        }
+        if waiter.has_fired() {
+            tokio::task::yield_now().await;
+        }
+        let _ = tokio::time::timeout_at(limits.deadline, waiter.woken()).await;
+    }
+}
+
+/// One attempt. `waiter` is woken when another attempt could find more.
+struct Fetch<'a> {
+    broker: &'a Broker,
+    rules: &'a Rules,
+    waiter: &'a Arc<DelayedFetch>,
+}
+
+impl Fetch<'_> {
+    /// An estimate. An error counts as enough, so that it is reported at once.
+    async fn available_bytes(&self, partitions: &[Arc<Hosted>]) -> usize {
+        let mut bytes = 0;
+        for hosted in partitions {
+            let Ok(next) = hosted.next_offset(self.rules, self.waiter) else { return usize::MAX };
+            let Some(next) = next else { continue };
+            let Ok(data) = read(&hosted.replica, i64::MAX, (0, false), false).await else { return usize::MAX };
+            hosted.replica.watch(self.waiter, data.seen);
+            bytes += hosted.replica.readable_bytes_from(next) as usize;
+        }
+        bytes
+    }
+
+    async fn acquire_all(&self, partitions: &[Arc<Hosted>], limits: Limits) -> Vec<Result<Delivered, ErrorCode>> {
+        let (mut results, mut demand, mut bytes) = (Vec::with_capacity(partitions.len()), limits.demand, 0);
+        for hosted in partitions {
+            let is_full = demand.max_records <= 0 || (bytes > 0 && bytes >= limits.max_bytes);
+            let result = match is_full {
+                true => Ok(Delivered::default()),
+                false => self.acquire(hosted, demand, (limits.max_bytes - bytes, bytes == 0)).await,
+            };
+            if let Ok(found) = &result {
+                demand.max_records -= found.acquired.iter().map(Acquired::count).sum::<i64>();
+                bytes += found.bytes;
+            }
+            results.push(result);
+        }
+        results
+    }
+
+    async fn acquire(
+        &self,
+        hosted: &Hosted,
+        demand: Demand,
+        (max_bytes, at_least_one): (usize, bool),
+    ) -> Result<Delivered, ErrorCode> {
+        let Fetch { broker, rules, waiter } = *self;
+        let mut record_bytes = hosted.reader.lock().await;
+        let Some(from) = hosted.next_offset(rules, waiter)? else { return Ok(Delivered::default()) };
+        let records = demand.max_records.min(rules.max_in_flight.into()) as usize;
+        let wanted = record_bytes.map_or(FIRST_READ_BYTES, |bytes| bytes.saturating_mul(records + records / 4));
+        let memory = broker.response_memory.hold(wanted.saturating_add(READ_MARGIN_BYTES).min(max_bytes));
+        let data = match read(&hosted.replica, from, (memory.bytes(), at_least_one), rules.read_committed).await {
+            Ok(data) => data,
+            // Retention overtook the read. The next attempt follows the log start offset.
+            Err(ReadError::OutOfRange { offset, log_start, .. }) if offset < log_start => {
+                waiter.fire();
+                return Ok(Delivered::default());
+            }
+            Err(ReadError::Storage(_)) => return Err(ErrorCode::KafkaStorageError),
+            Err(_) => return Err(ErrorCode::NotLeaderOrFollower),
+        };
+        let aborted = data.aborted.iter().map(|txn| AbortedTxn {
+            producer_id: txn.producer_id,
+            first_offset: txn.first_offset,
+            marker_offset: txn.marker_offset,
+        });
+        let ranges = log_batches(&data.batches, aborted.collect()).ok_or(ErrorCode::CorruptMessage)?;
+        let Some((first, last)) = ranges.first().zip(ranges.last()) else {
+            hosted.replica.watch(waiter, data.seen);
+            return Ok(Delivered::default());
+        };
+        *record_bytes = Some(data.bytes.div_ceil((last.last - first.first + 1).max(1) as usize));
+        if !hosted.is_led() {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        let now_ms = broker.clock.monotonic_ms();
+        let acquired =
+            hosted.change(rules, |state| state.acquire((from, &ranges), demand, rules, now_ms)).unwrap_or_default();
+        if acquired.is_empty() {
+            // The read had only aborted or finished records, and the next one starts after them.
+            waiter.fire();
+        }
+        let delivered = keep_acquired(data.batches, &ranges, acquired);
+        hosted.replica.count_fetch(delivered.bytes);
+        Ok(delivered)
+    }
+}
+
+/// Reads from `offset`, or from the high watermark if that is lower.
+pub(super) async fn read(
+    replica: &Partition,
+    offset: i64,
+    (max_bytes, at_least_one): (usize, bool),
+    read_committed: bool,
+) -> Result<FetchData, ReadError> {
+    let spec = FetchSpec {
+        reader: Reader::Consumer,
+        offset: offset.min(replica.high_watermark()),
+        max_bytes,
+        at_least_one,
+        isolation: if read_committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted },
+        current_leader_epoch: -1,
+        last_fetched_epoch: -1,
+    };
+    replica.read(spec).await
+}
+
+fn keep_acquired(mut batches: Vec<Bytes>, ranges: &[LogBatch], acquired: Vec<Acquired>) -> Delivered {
+    let is_acquired = |batch: &LogBatch| {
+        acquired
+            .get(acquired.partition_point(|span| span.last < batch.first))
+            .is_some_and(|span| span.first <= batch.last)
+    };
+    let mut ranges = ranges.iter();
+    batches.retain(|_| ranges.next().is_some_and(is_acquired));
+    Delivered { bytes: batches.iter().map(Bytes::len).sum(), batches, acquired }
+}

@@ -1,0 +1,8 @@
+//! The share sessions and share partitions of this broker. Their I/O is in `share`.
+
+mod hosted;
+mod registry;
+
+pub use hosted::{Hosted, rules};
+pub use registry::Registry;
+pub(crate) use registry::State;

@@ -1,0 +1,155 @@
+//! Creates, resets and deletes a group's state in the share coordinator. The intent is committed before the share
+//! coordinator is asked, so no state exists that the group does not know of.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use millrace_coordinator::{Now, Records};
+use millrace_metadata::{ApiError, ErrorCode, TopicId};
+
+use super::ShareChange;
+use crate::effects::Waiters;
+use crate::shard::{Shard, storable};
+use crate::share::records::ShareKey;
+use crate::share::types::{ChangeKind, StateChange};
+use crate::types::{Assignment, Partition};
+
+/// A change that was not reported within this time no longer blocks the next.
+const CHANGE_TIMEOUT_MS: i64 = 60_000;
+
+/// Upper bounds on the bytes that a partition and a topic take in the record, apart from the topic's name.
+const PARTITION_BYTES: usize = 4;
+const TOPIC_BYTES: usize = 24;
+
+impl<W: Waiters> Shard<W> {
+    /// AlterShareGroupOffsets. Creates the group if needed.
+    pub fn reset_share_offsets(
+        &mut self,
+        id: &str,
+        offsets: BTreeMap<Partition, i64>,
+        now: Now,
+        records: &mut Records,
+    ) -> Result<StateChange, ApiError> {
+        if !storable(id) {
+            return Err(ErrorCode::InvalidGroupId.into());
+        }
+        self.ensure_share_group(id, now.wall_ms);
+        let mut change = self.share_change(id, now, records)?;
+        change.check_idle()?;
+        // The new state epoch fences partition leaders that still have the old state.
+        change.bump("the offsets were reset");
+        change.initialize(offsets)
+    }
+
+    /// DeleteShareGroupOffsets or, without `topics`, DeleteGroups. The change leaves out topics that have no state.
+    pub fn delete_share_offsets(
+        &mut self,
+        id: &str,
+        topics: Option<BTreeSet<TopicId>>,
+        now: Now,
+        records: &mut Records,
+    ) -> Result<StateChange, ApiError> {
+        let mut change = self.share_change(id, now, records)?;
+        change.check_idle()?;
+        let group = &mut *change.group;
+        let mut partitions = group.stateful_partitions(&change.image);
+        partitions.retain(|(topic, _)| topics.as_ref().is_none_or(|topics| topics.contains(topic)));
+        let deleted = BTreeSet::from_iter(partitions.iter().map(|(topic, _)| *topic));
+        group.initialized.retain(|partition| !partitions.contains(partition));
+        group.initializing.retain(|partition| !partitions.contains(partition));
+        group.deleting.extend(&deleted);
+        let kind = topics.map_or(ChangeKind::DeleteGroup, |_| ChangeKind::DeleteTopics(deleted));
+        Ok(change.begin(kind, partitions.into_iter().map(|partition| (partition, -1)).collect()))
+    }
+
+    /// Ends a change. `failed` are its partitions that the share coordinator did not confirm.
+    pub fn finish_share_change(
+        &mut self,
+        done: &StateChange,
+        failed: &Assignment,
+        now: Now,
+        records: &mut Records,
+    ) -> Result<(), ApiError> {
+        let mut change = self.share_change(&done.group_id, now, records)?;
+        let group = &mut *change.group;
+        // After a reload, or after the timeout, another change may have superseded this one.
+        if group.changing_since_ms.take().is_none() {
+            return Err(ErrorCode::NotCoordinator.into());
+        }
+        group.checked_index = None;
+        let confirmed = done.partitions.keys().filter(|partition| !failed.contains(partition));
+        if done.kind == ChangeKind::Initialize {
+            group.initialized.extend(confirmed.filter(|partition| group.initializing.remove(partition)));
+        } else {
+            let unfinished = BTreeSet::from_iter(failed.iter().map(|(topic, _)| topic));
+            let finished = BTreeSet::from_iter(confirmed.map(|(topic, _)| topic).filter(|t| !unfinished.contains(t)));
+            group.deleting.retain(|topic| !finished.contains(topic));
+        }
+        if done.kind != ChangeKind::DeleteGroup || !failed.is_empty() {
+            change.put(ShareKey::Partitions);
+            return Ok(());
+        }
+        if !group.members.is_empty() {
+            change.put(ShareKey::Partitions);
+            return Err(ErrorCode::NonEmptyGroup.into());
+        }
+        for key in [ShareKey::Partitions, ShareKey::AssignmentEpoch, ShareKey::Epoch] {
+            key.delete(records, &done.group_id);
+        }
+        self.groups.remove(&*done.group_id);
+        Ok(())
+    }
+}
+
+impl ShareChange<'_> {
+    fn is_changing(&self) -> bool {
+        self.group.changing_since_ms.is_some_and(|since| self.now.monotonic_ms - since < CHANGE_TIMEOUT_MS)
+    }
+
+    fn check_idle(&self) -> Result<(), ApiError> {
+        if !self.group.members.is_empty() {
+            return Err(ErrorCode::NonEmptyGroup.into());
+        }
+        // Clients retry this error.
+        let busy = || ApiError::new(ErrorCode::CoordinatorLoadInProgress, "The group's offsets are being changed.");
+        if self.is_changing() { Err(busy()) } else { Ok(()) }
+    }
+
+    /// Starts to initialize the subscribed partitions that have no state.
+    pub(super) fn initialize_subscribed(&mut self) -> Result<Option<StateChange>, ApiError> {
+        if self.is_changing() {
+            return Ok(None);
+        }
+        let subscribed = self.group.subscribed_partitions(&self.image);
+        let missing = BTreeMap::from_iter(subscribed.filter(|p| !self.group.initialized.contains(p)).map(|p| (p, -1)));
+        if missing.is_empty() {
+            self.group.checked_index = Some(self.image.index);
+            return Ok(None);
+        }
+        self.initialize(missing).map(Some)
+    }
+
+    fn initialize(&mut self, offsets: BTreeMap<Partition, i64>) -> Result<StateChange, ApiError> {
+        let mut all = self.group.stateful_partitions(&self.image);
+        all.extend(offsets.keys());
+        let topics = BTreeSet::from_iter(all.iter().filter_map(|(topic, _)| self.image.topic_name(topic)));
+        let bytes = all.len() * PARTITION_BYTES + topics.iter().map(|name| name.len() + TOPIC_BYTES).sum::<usize>();
+        // A topic can be in two of the record's lists.
+        if 2 * bytes > self.settings.max_value_bytes() {
+            let why = "The group's partitions exceed max.message.bytes of __consumer_offsets; use fewer or raise it.";
+            return Err(ApiError::new(ErrorCode::InvalidRequest, why));
+        }
+        self.group.initializing.extend(offsets.keys().filter(|partition| !self.group.initialized.contains(partition)));
+        Ok(self.begin(ChangeKind::Initialize, offsets))
+    }
+
+    fn begin(&mut self, kind: ChangeKind, partitions: BTreeMap<Partition, i64>) -> StateChange {
+        // The share coordinator deletes the state of deleted topics by itself.
+        let exists = |topic: &TopicId| self.image.topic_by_id(topic).is_some();
+        self.group.initialized.retain(|(topic, _)| exists(topic));
+        self.group.initializing.retain(|(topic, _)| exists(topic));
+        self.group.deleting.retain(exists);
+        self.group.changing_since_ms = Some(self.now.monotonic_ms);
+        self.put(ShareKey::Partitions);
+        StateChange { group_id: self.id.to_string(), state_epoch: self.group.epoch, kind, partitions }
+    }
+}

@@ -1,0 +1,56 @@
+//! The coordinator's copy of one share partition's state.
+
+use crate::range_map::{RangeMap, Span};
+use crate::state::{ShareState, StateBatch, Stored};
+
+#[derive(Debug, Clone)]
+pub struct Entry {
+    /// Has no batches.
+    pub summary: ShareState,
+    pub batches: RangeMap<Stored>,
+    pub snapshot_epoch: i32,
+    /// What has changed since the snapshot, and in how many updates.
+    pub changes: RangeMap<Stored>,
+    pub updates: usize,
+}
+
+impl Entry {
+    pub fn new(snapshot_epoch: i32, mut state: ShareState) -> Entry {
+        let mut batches = RangeMap::default();
+        merge(&mut batches, &std::mem::take(&mut state.batches));
+        Entry { summary: state, batches, snapshot_epoch, changes: RangeMap::default(), updates: 0 }
+    }
+
+    pub fn state(&self) -> ShareState {
+        ShareState { batches: self.batches.spans().to_vec(), ..self.summary }
+    }
+
+    /// Only moves forward, so a write that is repeated or arrives late undoes nothing.
+    pub fn update(&mut self, change: &ShareState) {
+        let summary = &mut self.summary;
+        summary.leader_epoch = summary.leader_epoch.max(change.leader_epoch);
+        if change.start_offset >= summary.start_offset || change.start_offset < 0 {
+            summary.start_offset = summary.start_offset.max(change.start_offset);
+            summary.delivery_complete_count = change.delivery_complete_count;
+        }
+        for map in [&mut self.batches, &mut self.changes] {
+            merge(map, &change.batches);
+            map.trim(summary.start_offset);
+        }
+        self.updates += 1;
+    }
+}
+
+/// Gives each offset the later of its two states.
+fn merge(map: &mut RangeMap<Stored>, batches: &[StateBatch]) {
+    // A leader sends its batches sorted, which makes them one chunk.
+    for sorted in batches.chunk_by(|a, b| a.last < b.first) {
+        let edits = sorted.iter().flat_map(|batch| {
+            let is_earlier =
+                |piece: &Span<Option<Stored>>| piece.value.is_none_or(|old| old.progress() < batch.value.progress());
+            map.pieces(batch.first, batch.last).filter(is_earlier).map(|piece| piece.with(batch.value))
+        });
+        let edits = Vec::from_iter(edits);
+        map.overlay(&edits);
+    }
+}

@@ -1,0 +1,150 @@
+//! Tests of the shard, and its harness.
+
+mod simulation;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use millrace_coordinator::{Now, Records, ReplayRecord, StateMachine};
+use millrace_metadata::record::Record;
+use millrace_metadata::{ErrorCode, Image, TopicId};
+use tokio::sync::watch;
+
+use super::shard::{CoordinatorSettings, Shard};
+use crate::state::{ShareKey, ShareState, StateBatch, StateRequest};
+
+const TOPIC: TopicId = TopicId([7; 16]);
+
+struct Harness {
+    shard: Shard,
+    settings: Arc<CoordinatorSettings>,
+    images: watch::Sender<Arc<Image>>,
+    log: Vec<(Bytes, Option<Bytes>)>,
+}
+
+impl Harness {
+    /// Has one share partition at state epoch 3.
+    fn new(updates_per_snapshot: usize, start_offset: i64) -> Harness {
+        let mut image = Image::default();
+        image.apply(&Record::Topic { name: "t".into(), id: TOPIC });
+        image.apply(&Record::Partition { topic: TOPIC, index: 0, partition: Box::default() });
+        let settings =
+            CoordinatorSettings { updates_per_snapshot, write_timeout: Duration::ZERO, max_batch_bytes: 20_000 };
+        let (settings, images) = (Arc::new(settings), watch::Sender::new(Arc::new(image)));
+        let mut harness =
+            Harness { shard: Shard::new(settings.clone(), images.subscribe()), settings, images, log: Vec::new() };
+        harness.execute(StateRequest::Initialize { state_epoch: 3, start_offset }).unwrap();
+        harness
+    }
+
+    fn collect<T>(&mut self, transition: impl FnOnce(&mut Shard, &mut Records) -> T) -> T {
+        let mut records = Records::default();
+        let result = transition(&mut self.shard, &mut records);
+        self.log.extend(records.iter().map(|(key, value)| (key.to_vec().into(), value.map(Bytes::copy_from_slice))));
+        result
+    }
+
+    fn execute(&mut self, request: StateRequest) -> Result<ShareState, ErrorCode> {
+        let key = ShareKey { group: "g".into(), topic: TOPIC, partition: 0 };
+        self.collect(|shard, out| shard.execute(&key, &request, 9, out)).map_err(|error| error.code)
+    }
+
+    fn state(&mut self) -> Result<ShareState, ErrorCode> {
+        self.execute(StateRequest::Read { leader_epoch: -1 })
+    }
+
+    /// Compacts the first `compacted` records, and checks that a new shard loads the same state.
+    fn fail_over(&mut self, compacted: usize) {
+        let (before, tail) = (self.state(), self.log.split_off(compacted));
+        let latest = BTreeMap::from_iter(self.log.iter().enumerate().map(|(at, (key, _))| (key.clone(), at)));
+        let kept = self.log.iter().enumerate().filter(|(at, (key, _))| latest[key] == *at);
+        self.log = kept.map(|(_, record)| record.clone()).chain(tail).collect();
+        self.shard = Shard::new(self.settings.clone(), self.images.subscribe());
+        for (key, value) in self.log.clone() {
+            let record = ReplayRecord { offset: 0, key: Some(key), value, transactional_producer: None };
+            self.shard.replay(record, Now { wall_ms: 0, monotonic_ms: 0 }).unwrap();
+        }
+        assert_eq!(self.state(), before);
+    }
+}
+
+fn write(state_epoch: i32, leader_epoch: i32, accepted: impl IntoIterator<Item = i64>) -> StateRequest {
+    let batches = accepted.into_iter().map(|offset| StateBatch::parse(offset, offset, 2, 1).unwrap()).collect();
+    StateRequest::Write(ShareState { state_epoch, leader_epoch, start_offset: 5, delivery_complete_count: 1, batches })
+}
+
+#[test]
+fn earlier_leaders_and_state_epochs_are_fenced() {
+    let mut h = Harness::new(500, -1);
+    h.execute(StateRequest::Read { leader_epoch: 4 }).unwrap();
+    h.fail_over(2);
+    assert_eq!(h.execute(write(3, 3, [6])), Err(ErrorCode::FencedLeaderEpoch));
+    assert_eq!(h.execute(StateRequest::Read { leader_epoch: 3 }), Err(ErrorCode::FencedLeaderEpoch));
+    h.execute(write(3, 4, [6])).unwrap();
+    h.execute(StateRequest::Initialize { state_epoch: 3, start_offset: -1 }).unwrap();
+    assert_eq!(h.state().unwrap().batches.len(), 1);
+    h.execute(StateRequest::Initialize { state_epoch: 4, start_offset: 2 }).unwrap();
+    assert_eq!(h.execute(write(3, 4, [7])), Err(ErrorCode::FencedStateEpoch));
+    assert_eq!(
+        h.execute(StateRequest::Initialize { state_epoch: 3, start_offset: 9 }),
+        Err(ErrorCode::FencedStateEpoch)
+    );
+    h.fail_over(h.log.len());
+    assert_eq!(h.state().map(|state| (state.start_offset, state.batches)), Ok((2, Vec::new())));
+}
+
+#[test]
+fn deleted_state_leaves_only_tombstones() {
+    for by_topic_deletion in [false, true] {
+        let mut h = Harness::new(500, 0);
+        h.execute(write(3, 0, [6])).unwrap();
+        if by_topic_deletion {
+            h.images.send_replace(Arc::default());
+            h.collect(Shard::drop_deleted_topics);
+        } else {
+            h.execute(StateRequest::Delete).unwrap();
+        }
+        h.fail_over(h.log.len());
+        assert!(h.shard.entries.is_empty() && h.log.len() == 2 && h.log.iter().all(|(_, value)| value.is_none()));
+    }
+}
+
+#[test]
+fn a_state_that_no_record_could_hold_is_refused() {
+    let mut h = Harness::new(500, 0);
+    assert_eq!(h.execute(write(3, 0, (3..2_000).map(|n| 2 * n))), Err(ErrorCode::MessageTooLarge));
+    assert_eq!((h.log.len(), h.state().unwrap().start_offset), (1, 0));
+}
+
+#[test]
+fn the_stored_format_is_stable() {
+    let mut h = Harness::new(500, 0);
+    h.execute(write(3, 2, [6])).unwrap();
+    let key = format!("000167{}00000000", "07".repeat(16));
+    let snapshot = concat!(
+        "0000",
+        "00000000",
+        "00000003",
+        "00000000",
+        "0000000000000000",
+        "0000000000000009",
+        "0000000000000009",
+        "01",
+        "01000400000000"
+    );
+    let update = concat!(
+        "0000",
+        "00000000",
+        "00000002",
+        "0000000000000005",
+        "02",
+        "0000000000000006",
+        "0000000000000006",
+        "02000100",
+        "01000400000001"
+    );
+    let stored = Vec::from_iter(h.log.iter().map(|(key, value)| format!("{key:x} {:x}", value.as_ref().unwrap())));
+    assert_eq!(stored, [format!("0000{key} {snapshot}"), format!("0001{key} {update}")]);
+}

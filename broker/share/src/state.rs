@@ -1,0 +1,158 @@
+//! The durable state of a share partition, as its leader and the share coordinator exchange it.
+
+use std::fmt;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use millrace_metadata::{ErrorCode, TopicId};
+
+use crate::range_map::{MAX_OFFSET, Span};
+
+/// The start offset of a share partition that `share.auto.offset.reset` has not been applied to.
+pub const UNKNOWN_OFFSET: i64 = -1;
+
+/// Identifies a share partition. Its text form, `group:topic id:partition`, is the key in FindCoordinator.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ShareKey {
+    pub group: Arc<str>,
+    pub topic: TopicId,
+    pub partition: i32,
+}
+
+impl fmt::Display for ShareKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}:{}", self.group, self.topic, self.partition)
+    }
+}
+
+impl FromStr for ShareKey {
+    type Err = ErrorCode;
+
+    fn from_str(text: &str) -> Result<ShareKey, ErrorCode> {
+        let parse = || {
+            // A group id may contain colons.
+            let mut parts = text.rsplitn(3, ':');
+            let (partition, topic) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+            let group = parts.next().filter(|group| !group.trim().is_empty())?;
+            Some(ShareKey { group: group.into(), topic, partition })
+        };
+        parse().ok_or(ErrorCode::InvalidRequest)
+    }
+}
+
+/// Kafka's ids of the record states that are stored. A lock is not stored: it ends with its leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DeliveryState {
+    Available = 0,
+    Acknowledged = 2,
+    /// Waits for its copy in the dead-letter topic (KIP-1191).
+    Archiving = 3,
+    Archived = 4,
+}
+
+/// The stored state of one record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Stored {
+    pub state: DeliveryState,
+    pub delivery_count: i16,
+}
+
+impl Stored {
+    /// Grows with each transition of a record, so the later of two states is known without their order of arrival.
+    pub(crate) fn progress(self) -> (u8, i16) {
+        let stage = match self.state {
+            DeliveryState::Available => 0,
+            DeliveryState::Archiving => 1,
+            DeliveryState::Archived => 2,
+            DeliveryState::Acknowledged => 3,
+        };
+        (stage, self.delivery_count)
+    }
+}
+
+pub type StateBatch = Span<Stored>;
+
+impl StateBatch {
+    /// Checks the fields of a request or record.
+    ///
+    /// # Errors
+    /// `INVALID_REQUEST`
+    pub fn parse(first: i64, last: i64, state: i8, delivery_count: i16) -> Result<StateBatch, ErrorCode> {
+        let state = match state {
+            0 | 1 => DeliveryState::Available,
+            2 => DeliveryState::Acknowledged,
+            3 => DeliveryState::Archiving,
+            4 => DeliveryState::Archived,
+            _ => return Err(ErrorCode::InvalidRequest),
+        };
+        let is_valid = (0..=last).contains(&first) && last <= MAX_OFFSET && delivery_count >= 0;
+        let batch = Span { first, last, value: Stored { state, delivery_count } };
+        is_valid.then_some(batch).ok_or(ErrorCode::InvalidRequest)
+    }
+}
+
+/// The state of a share partition or, in a write, its change. A number that is −1 is unknown or unchanged.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ShareState {
+    /// Increases when the group's offsets are reset.
+    pub state_epoch: i32,
+    pub leader_epoch: i32,
+    /// All earlier records are finished.
+    pub start_offset: i64,
+    /// The number of finished records after the start offset (KIP-1226).
+    pub delivery_complete_count: i32,
+    pub batches: Vec<StateBatch>,
+}
+
+impl Default for ShareState {
+    /// What Kafka reports for a share partition that does not exist.
+    fn default() -> Self {
+        ShareState {
+            state_epoch: 0,
+            leader_epoch: 0,
+            start_offset: UNKNOWN_OFFSET,
+            delivery_complete_count: -1,
+            batches: Vec::new(),
+        }
+    }
+}
+
+impl ShareState {
+    /// The number of unfinished records below `end_offset`; `None` without a start offset.
+    pub fn lag(&self, end_offset: i64) -> Option<i64> {
+        let finished = self.start_offset.saturating_add(self.delivery_complete_count.max(0).into());
+        (self.start_offset >= 0).then(|| end_offset.saturating_sub(finished).max(0))
+    }
+}
+
+/// An operation of the share coordinator on one share partition. Each can be repeated safely.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StateRequest {
+    Initialize {
+        state_epoch: i32,
+        start_offset: i64,
+    },
+    /// Also fences the leaders of earlier epochs.
+    Read {
+        leader_epoch: i32,
+    },
+    Write(ShareState),
+    Delete,
+    /// Reads the state without its batches.
+    Summary,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_parse_their_text_form() {
+        let key = ShareKey { group: "a:b".into(), topic: TopicId([7; 16]), partition: 3 };
+        assert_eq!(key.to_string(), "a:b:BwcHBwcHBwcHBwcHBwcHBw:3");
+        assert_eq!(key.to_string().parse(), Ok(key));
+        for text in ["", "g", "g:topic:0", ":BwcHBwcHBwcHBwcHBwcHBw:3", "g:BwcHBwcHBwcHBwcHBwcHBw:x"] {
+            assert_eq!(text.parse::<ShareKey>(), Err(ErrorCode::InvalidRequest), "{text}");
+        }
+    }
+}

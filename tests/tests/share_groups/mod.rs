@@ -1,0 +1,119 @@
+//! Share groups (KIP-932) through Kafka's consumer, its tools and raw requests.
+
+mod dead_letters;
+mod tools;
+
+use std::time::Duration;
+
+use anyhow::{Result, anyhow, ensure};
+use kafka_protocol::messages::DescribeShareGroupOffsetsRequest;
+use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use millrace_tests::cluster::{Cluster, Plan};
+use millrace_tests::harness::{Peer, kafka_tool, repo_root};
+use millrace_tests::raw::Batch;
+use millrace_tests::raw::share::{ACCEPT, Range, ShareConsumer};
+
+const TIMEOUT: Duration = Duration::from_secs(120);
+const STATE: &str = "__share_group_state";
+
+/// A cluster with topic `t`, which group `g` reads from the beginning.
+fn start(nodes: i32, partitions: i32, settings: &[(&str, &str)]) -> Result<Cluster> {
+    let common = [
+        ("offsets.topic.num.partitions", "1"),
+        ("share.coordinator.state.topic.num.partitions", "1"),
+        ("group.share.assignment.interval.ms", "0"),
+        ("group.share.min.record.lock.duration.ms", "1000"),
+    ];
+    let plan = common.iter().chain(settings).fold(Plan::combined(Peer::Millrace, nodes), |plan, (k, v)| plan.set(k, v));
+    let mut cluster = Cluster::start(&plan)?;
+    cluster.create_topic("t", partitions, nodes as i16, &[])?;
+    configure(&cluster, &[("share.auto.offset.reset", "earliest")])?;
+    Ok(cluster)
+}
+
+/// A broker responds once it has applied the change.
+fn configure(cluster: &Cluster, configs: &[(&'static str, &'static str)]) -> Result<()> {
+    cluster.brokers().into_iter().try_for_each(|id| cluster.connect(id)?.set_group_configs("g", configs))
+}
+
+/// Writes one batch with the given numbers as values.
+fn produce(cluster: &mut Cluster, partition: i32, values: std::ops::Range<i64>) -> Result<()> {
+    let values = Vec::from_iter(values.map(|value| format!("v{value}")));
+    let now_ms = std::time::UNIX_EPOCH.elapsed()?.as_millis() as i64;
+    let batch = Batch::of_values(values.iter().map(String::as_bytes), now_ms).encode();
+    cluster.wait_in_sync("t", TIMEOUT)?;
+    let results = cluster.connect(cluster.leader("t", partition)?)?.produce_all("t", &[(partition, &batch)], -1)?;
+    ensure!(results[0].1.error == 0, "Produce: error {}", results[0].1.error);
+    Ok(())
+}
+
+/// Waits until the start offsets of `g` add up to `total` or more.
+fn wait_for_start_offsets(cluster: &mut Cluster, total: i64) -> Result<()> {
+    let group =
+        DescribeShareGroupOffsetsRequestGroup::default().with_group_id(kafka_protocol::messages::GroupId("g".into()));
+    let request = DescribeShareGroupOffsetsRequest::default().with_groups(vec![group.with_topics(None)]);
+    cluster.wait("the group's progress", TIMEOUT, |cluster| {
+        let response = cluster.connect(cluster.on_any_broker(|conn| conn.coordinator("g"))?)?.request(0, &request)?;
+        let partitions = response.groups[0].topics.iter().flat_map(|topic| &topic.partitions);
+        Ok((partitions.map(|partition| partition.start_offset).sum::<i64>() >= total).then_some(()))
+    })
+}
+
+fn consumer(cluster: &Cluster, member: &str) -> Result<ShareConsumer> {
+    ShareConsumer::join(cluster.connect(1)?, ("g", member), "t")
+}
+
+fn range(first: i64, last: i64, delivery_count: i16) -> Range {
+    Range { partition: 0, first, last, delivery_count }
+}
+
+#[test]
+fn kafkas_consumer_loses_no_acknowledgement_when_the_coordinator_and_the_leader_are_killed() -> Result<()> {
+    const ROUND: i64 = 300;
+    let mut cluster = start(3, 3, &[])?;
+    let source = repo_root().join("tests/tests/share_groups/Worker.java").display().to_string();
+    let args = [cluster.bootstrap(), (9 * ROUND).to_string()];
+    let worker = std::thread::spawn(move || kafka_tool(&[], &source, &args));
+    for (round, victim) in (0..).zip([Some(STATE), Some("t"), None]) {
+        (0..3).try_for_each(|partition| produce(&mut cluster, partition, round * ROUND..(round + 1) * ROUND))?;
+        let Some(topic) = victim else { break };
+        wait_for_start_offsets(&mut cluster, 3 * round * ROUND + 30)?;
+        let id = cluster.leader(topic, 0)?;
+        cluster.kill9(id)?;
+        wait_for_start_offsets(&mut cluster, 3 * (round + 1) * ROUND)?;
+        cluster.start_node(id)?;
+        cluster.wait_in_sync(STATE, TIMEOUT)?;
+    }
+    let printed = worker.join().map_err(|_| anyhow!("the worker's thread panicked"))??;
+    ensure!(printed.contains(&format!("seen {}", 9 * ROUND)), "{printed}");
+    Ok(())
+}
+
+#[test]
+fn a_crash_keeps_acknowledgements_and_ends_locks() -> Result<()> {
+    let mut cluster = start(1, 1, &[])?;
+    produce(&mut cluster, 0, 0..10)?;
+    let mut first = consumer(&cluster, "a")?;
+    assert_eq!(first.fetch(&[], ACCEPT)?, [range(0, 9, 1)]);
+    first.acknowledge(&[range(0, 1, 1), range(4, 6, 1)], ACCEPT)?;
+    cluster.kill9(1)?;
+    cluster.start_node(1)?;
+    assert_eq!(consumer(&cluster, "b")?.fetch(&[], ACCEPT)?, [range(2, 3, 1), range(7, 9, 1)]);
+    Ok(())
+}
+
+#[test]
+fn a_waiting_fetch_gets_the_records_of_an_expired_lock_and_of_a_closed_connection() -> Result<()> {
+    let mut cluster = start(1, 1, &[])?;
+    configure(&cluster, &[("share.record.lock.duration.ms", "1000")])?;
+    produce(&mut cluster, 0, 0..10)?;
+    let [mut first, mut second] = [consumer(&cluster, "a")?, consumer(&cluster, "b")?];
+    assert_eq!(first.fetch(&[], ACCEPT)?, [range(0, 9, 1)]);
+    configure(&cluster, &[("share.record.lock.duration.ms", "60000")])?;
+    assert_eq!(second.fetch(&[], ACCEPT)?, [range(0, 9, 2)]);
+    let refused = first.acknowledge(&[range(0, 9, 1)], ACCEPT).unwrap_err();
+    assert_eq!(refused.to_string(), "ShareFetch: errors (0, 121)");
+    drop(second);
+    assert_eq!(first.fetch(&[], ACCEPT)?, [range(0, 9, 3)]);
+    Ok(())
+}
