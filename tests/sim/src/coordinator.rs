@@ -21,7 +21,8 @@ use millrace_replica::{
 use millrace_transactions::{MarkerTask, ProducerEpoch, TransactionCoordinator, TransactionSettings};
 use tokio::sync::mpsc::UnboundedReceiver;
 
-use crate::rpc::{CallId, ClientError, Target};
+use crate::ownership::SESSION_TIMEOUT_MS;
+use crate::rpc::{CallId, ClientError, Response, Target};
 
 /// Disables real timeouts; the simulation applies its own.
 const FOREVER: Duration = Duration::from_secs(86_400);
@@ -44,19 +45,22 @@ pub struct Groups {
     pub now_ms: Arc<AtomicI64>,
     /// Pending calls, with their partition of the offsets topic.
     pub waits: Vec<(CallId, i32, PendingOffset)>,
+    pub heartbeats: Vec<(CallId, BoxFuture<'static, Response>)>,
 }
 
 impl Groups {
-    pub fn start(manager: Arc<ReplicaManager>) -> Groups {
-        let now_ms = Arc::new(AtomicI64::new(0));
+    pub fn start(manager: Arc<ReplicaManager>, now_ms: i64) -> Groups {
+        let now_ms = Arc::new(AtomicI64::new(now_ms));
+        let mut settings = GroupSettings::default();
+        (settings.consumer.session_timeout_ms, settings.consumer.assignment_interval_ms) = (SESSION_TIMEOUT_MS, 100);
         let coordinator = GroupCoordinator::start(Dependencies {
-            settings: Arc::new(GroupSettings::default()),
+            settings: Arc::new(settings),
             partitions: 1,
             log: Arc::new(InternalLog { topic: OFFSETS_TOPIC, manager, now_ms: now_ms.clone() }),
             clock: clock(now_ms.clone()),
             uuids: Box::new(|| Box::new(|| [7; 16])),
         });
-        Groups { coordinator, now_ms, waits: Vec::new() }
+        Groups { coordinator, now_ms, waits: Vec::new(), heartbeats: Vec::new() }
     }
 
     /// Loads and unloads partitions to match replica leadership, as the broker does after each image.

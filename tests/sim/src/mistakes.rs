@@ -1,7 +1,7 @@
 //! Mutation test of the checker: it must detect every injected bug within a bounded number of seeds.
 
-use crate::mutation::{ALL, TRANSACTIONAL};
-use crate::plan::TRANSACTIONAL_SEEDS;
+use crate::mutation::{ALL, CONSUMER_GROUPS, Mutation, TRANSACTIONAL};
+use crate::plan::{CONSUMER_GROUP_SEEDS, TRANSACTIONAL_SEEDS};
 use crate::run::run;
 
 /// A mutation that survives this many seeds counts as undetected.
@@ -22,8 +22,17 @@ fn every_mutation_is_detected() {
 
 #[test]
 fn every_transactional_mutation_breaks_its_rule() {
-    for (mutation, rule) in TRANSACTIONAL {
-        let mut failures = (1..=SEEDS).filter_map(|seed| run(TRANSACTIONAL_SEEDS + seed, Some(mutation), false).err());
+    assert_rules_break(TRANSACTIONAL_SEEDS, &TRANSACTIONAL);
+}
+
+#[test]
+fn every_mutation_of_consumer_groups_breaks_its_rule() {
+    assert_rules_break(CONSUMER_GROUP_SEEDS, &CONSUMER_GROUPS);
+}
+
+fn assert_rules_break(first_seed: u64, mutations: &[(Mutation, &str)]) {
+    for &(mutation, rule) in mutations {
+        let mut failures = (1..=SEEDS).filter_map(|seed| run(first_seed + seed, Some(mutation), false).err());
         let failure = failures.find(|failure| failure.rule == rule);
         println!(
             "{mutation:?}: seed {}: {rule}",

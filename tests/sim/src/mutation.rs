@@ -5,7 +5,7 @@ use millrace_metadata::{Command, Image, Record};
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use crate::isolation;
+use crate::{isolation, ownership};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mutation {
@@ -50,7 +50,23 @@ pub enum Mutation {
     /// A late EndTxn or marker of transaction version 1 reaches the producer's next transaction, as it can in Kafka
     /// (KAFKA-17754).
     LateVersion1,
+    /// A coordinator adds one partition to every member's assignment.
+    SharesPartition,
+    /// A member reports a revocation before it has stopped consuming.
+    ReportsEarlyRevocation,
+    /// A new coordinator does not know the members.
+    ForgetsMembers,
+    /// A coordinator does not repeat the assignment after a lost response.
+    OmitsAssignment,
 }
+
+/// Each mutation of consumer groups, and a rule that it must break.
+pub const CONSUMER_GROUPS: [(Mutation, &str); 4] = [
+    (Mutation::SharesPartition, ownership::ONE_OWNER),
+    (Mutation::ReportsEarlyRevocation, ownership::EXCLUSIVE),
+    (Mutation::ForgetsMembers, ownership::STAYS),
+    (Mutation::OmitsAssignment, ownership::CONVERGES),
+];
 
 /// Each mutation of transactions, and a rule that it must break.
 pub const TRANSACTIONAL: [(Mutation, &str); 10] = [

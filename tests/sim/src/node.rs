@@ -123,7 +123,7 @@ impl Node {
         manager.set_replication(settings);
         self.process = Some(Process {
             store,
-            groups: Groups::start(manager.clone()),
+            groups: Groups::start(manager.clone(), now_ms),
             transactions: Transactions::start(manager.clone(), now_ms),
             manager,
             image: Arc::new(Image::default()),
@@ -166,6 +166,7 @@ impl Process {
         };
         self.manager.apply(&image, &config);
         let count = |topic| image.topic(topic).map_or(0, |topic| topic.partitions.len() as i32);
+        self.groups.coordinator.follow_metadata(image.clone());
         self.groups.follow(&self.manager, count(OFFSETS_TOPIC));
         let led_since = |index| self.manager.partition(TRANSACTION_STATE, index).ok()?.led_since();
         self.transactions.coordinator.follow_leadership(count(TRANSACTION_STATE), led_since);

@@ -11,6 +11,8 @@ pub const RECOVERY_MS: u64 = 20_000;
 
 /// Seeds from this one on run transactions.
 pub const TRANSACTIONAL_SEEDS: u64 = 1_000_000_000;
+/// Seeds from this one on run consumer groups instead.
+pub const CONSUMER_GROUP_SEEDS: u64 = 2_000_000_000;
 /// The topics that transactions write to. The first also has other producers.
 pub const SHARED: &str = "shared";
 pub const COMPACTED: &str = "compacted";
@@ -148,6 +150,8 @@ pub struct Plan {
     pub consumers: usize,
     /// Groups that commit offsets. If there are any, the last topic is the offsets topic.
     pub groups: usize,
+    /// Members of consumer groups. They need the offsets topic, so `groups` must not be 0.
+    pub members: usize,
     pub transactional_ids: usize,
     /// Followers use incremental fetch sessions.
     pub sessions: bool,
@@ -176,6 +180,7 @@ impl Plan {
             producers: rng.random_range(2..=4),
             consumers: rng.random_range(1..=2),
             groups: *pick(&[0, 1, 2], rng),
+            members: 0,
             transactional_ids: 0,
             sessions: rng.random_bool(0.7),
             fetchers: rng.random_range(1..=2),
@@ -186,7 +191,10 @@ impl Plan {
             faults_ms: *pick(&[6_000, 6_000, 6_000, 15_000], rng),
             faults: Vec::new(),
         };
-        if seed >= TRANSACTIONAL_SEEDS {
+        if seed >= CONSUMER_GROUP_SEEDS {
+            (plan.members, plan.groups, plan.producers, plan.consumers) = (rng.random_range(2..=7), 1, 1, 1);
+            plan.topics.iter_mut().for_each(|topic| topic.partitions = rng.random_range(1..=4));
+        } else if seed >= TRANSACTIONAL_SEEDS {
             (plan.transactional_ids, plan.producers, plan.groups) = (rng.random_range(2..=4), 1, 0);
             plan.topics = [SHARED, COMPACTED, TRANSACTION_STATE].map(|name| durable_topic(name, rng)).into();
         }

@@ -1,6 +1,7 @@
 //! Requests and responses between the simulated nodes and clients.
 
 use bytes::BytesMut;
+use millrace_groups::types::{ConsumerHeartbeat, ConsumerHeartbeatResponse};
 use millrace_metadata::command::IsrChange;
 use millrace_metadata::{Command, ErrorCode, NodeId, Reply, TopicId};
 use millrace_records::Marker;
@@ -49,6 +50,11 @@ pub enum Request {
         offset: i64,
     },
     Group(OffsetRequest),
+    ConsumerHeartbeat {
+        /// Counts the member's heartbeats. Only the checker uses it.
+        number: u64,
+        heartbeat: Box<ConsumerHeartbeat>,
+    },
     /// A request to the transaction coordinator.
     Txn(Writer, TxnRequest),
     TxnProduce(TxnWrite),
@@ -113,6 +119,11 @@ pub enum Response {
         /// Committed offsets may be lost, because every disk that held them was.
         lost: bool,
         result: Result<i64, ClientError>,
+    },
+    ConsumerHeartbeat {
+        /// The broker that responded, unless it was no longer the coordinator. Only the checker knows this.
+        coordinator: Option<NodeId>,
+        result: Result<ConsumerHeartbeatResponse, ErrorCode>,
     },
     /// The producer's identity from now on.
     Txn(Result<ProducerEpoch, ErrorCode>),

@@ -24,6 +24,9 @@ pub struct Stats {
     pub elections: u64,
     /// Transactions whose commit was acknowledged.
     pub committed: usize,
+    /// Partitions that moved between members of a consumer group, and changes of such a group's coordinator.
+    pub handovers: u64,
+    pub failovers: u64,
     /// Simulated recovery time, in ms.
     pub recovery_ms: u64,
 }
@@ -69,6 +72,8 @@ pub fn run_plan(seed: u64, plan: Plan, mutation: Option<Mutation>, trace: bool) 
                 read,
                 elections: world.check.elections,
                 committed: world.outcomes.committed(),
+                handovers: world.ownership.handovers,
+                failovers: world.ownership.failovers,
                 recovery_ms,
             });
         }
@@ -87,7 +92,12 @@ fn play(world: &mut World) -> Result<(), Violation> {
     world.after(1_000, Event::ControllerTick);
     (1..=world.plan.brokers).for_each(|id| world.start_node(id));
     world.run_until(200_000)?;
+    // With a long metadata lag, no broker is unfenced yet, and creating the topics would fail.
+    while world.controller.image().live_brokers().next().is_none() {
+        world.run_until(world.now + CHECK_INTERVAL_US / 10)?;
+    }
     world.create_topics()?;
+    assert_eq!(world.controller.image().topics().count(), world.plan.topics.len(), "a topic was not created");
     world.add_clients();
     world.plan_faults();
     let faults_ms = world.plan.faults_ms;
@@ -97,7 +107,8 @@ fn play(world: &mut World) -> Result<(), Violation> {
     loop {
         let until = world.now + CHECK_INTERVAL_US;
         world.run_until(until)?;
-        match world.check.recovered(&world.nodes).and_then(|()| world.transactions_ended()) {
+        let recovered = world.check.recovered(&world.nodes).and_then(|()| world.transactions_ended());
+        match recovered.and_then(|()| world.groups_converged()) {
             Ok(()) => return Ok(()),
             Err(violation) if world.now >= end => return Err(violation),
             Err(_) => {}

@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
-use crate::plan::{Plan, TRANSACTIONAL_SEEDS};
+use crate::plan::{CONSUMER_GROUP_SEEDS, Plan, TRANSACTIONAL_SEEDS};
 use crate::run::{Failure, Stats, run, run_plan, shrink};
 
 /// Seeds of `make test`. `make test-full` runs 4,000 with optimization.
@@ -55,6 +55,7 @@ fn seeds() {
     run_many(1, count);
     // A run with transactions takes four times as long.
     run_many(TRANSACTIONAL_SEEDS, count.div_ceil(4));
+    run_many(CONSUMER_GROUP_SEEDS, count.div_ceil(4));
 }
 
 fn run_many(from: u64, count: u64) {
@@ -92,6 +93,9 @@ fn run_many(from: u64, count: u64) {
     if let Some(first) = found.first() {
         panic!("{} of {count} seeds failed\n{}", found.len(), report(first));
     }
+    if from >= CONSUMER_GROUP_SEEDS {
+        return assert!(stats.handovers > runs * 5 && stats.failovers > runs / 2, "{stats:?}");
+    }
     assert!(stats.acknowledged > runs * 20 && stats.read > runs * 10 && stats.elections > runs, "{stats:?}");
     assert!(from < TRANSACTIONAL_SEEDS || stats.committed as u64 > runs * 5, "{stats:?}");
 }
@@ -103,12 +107,14 @@ fn add(sum: &mut (Stats, u64), stats: Stats) {
     sum.0.read += stats.read;
     sum.0.elections += stats.elections;
     sum.0.committed += stats.committed;
+    sum.0.handovers += stats.handovers;
+    sum.0.failovers += stats.failovers;
     sum.0.recovery_ms = sum.0.recovery_ms.max(stats.recovery_ms);
 }
 
 #[test]
 fn runs_are_deterministic() {
-    for seed in (1..6).flat_map(|seed| [seed, TRANSACTIONAL_SEEDS + seed]) {
+    for seed in (1..6).flat_map(|seed| [seed, TRANSACTIONAL_SEEDS + seed, CONSUMER_GROUP_SEEDS + seed]) {
         let once = run(seed, None, false).map(|s| format!("{s:?}")).map_err(|f| f.to_string());
         let again = run(seed, None, true).map(|s| format!("{s:?}")).map_err(|f| f.to_string());
         match (once, again) {

@@ -9,6 +9,7 @@ use millrace_records::BatchHeader;
 use millrace_records::record::{Record, put_record};
 use rand::Rng;
 
+use crate::group_member::GroupMember;
 use crate::invariants::Violation;
 use crate::net::Addr;
 use crate::rpc::{ClientError, IDEMPOTENT, OffsetRequest, Purpose, Request, Response, Tp};
@@ -17,6 +18,7 @@ use crate::world::{Event, World};
 
 const TIMEOUT_US: u64 = 1_500_000;
 const BACKOFF_US: u64 = 60_000;
+const MEMBERS_PER_GROUP: usize = 4;
 
 /// A client of one partition. It knows the topic by name.
 pub struct Client {
@@ -32,6 +34,7 @@ pub enum Work {
     Consume { position: i64, read_committed: bool },
     Transact(TxnProducer),
     Group(Committer),
+    Member(Box<GroupMember>),
 }
 
 /// Commits increasing offsets for a group and fetches them. A commit with an unknown outcome may still arrive at any
@@ -154,6 +157,10 @@ impl World {
         for number in 0..self.plan.transactional_ids {
             self.start_transactional_producer(format!("id-{number}"));
         }
+        for number in 0..self.plan.members {
+            let instance = self.rng.random_bool(0.3).then(|| format!("instance-{number}"));
+            self.start_member(format!("consumers-{}", number / MEMBERS_PER_GROUP), instance);
+        }
     }
 
     /// Looks up the partition's leader on a random broker.
@@ -169,6 +176,9 @@ impl World {
     }
 
     pub fn client_turn(&mut self, client: usize) {
+        if matches!(self.clients[client].work, Work::Member(_)) {
+            return self.member_turn(client);
+        }
         if self.clients[client].busy || !self.working {
             return;
         }
@@ -205,7 +215,7 @@ impl World {
             Work::Consume { position, read_committed } => {
                 Request::Consume { tp, offset: *position, anywhere, read_committed: *read_committed }
             }
-            Work::Transact(_) => return,
+            Work::Transact(_) | Work::Member(_) => return,
             Work::Group(committer) => {
                 if committer.request.commit.is_some() {
                     committer.request.commit = Some(self.offsets.send(&committer.request.group));
@@ -219,6 +229,9 @@ impl World {
     }
 
     pub fn on_client_response(&mut self, at: usize, response: Option<Response>) -> Result<(), Violation> {
+        if matches!(self.clients[at].work, Work::Member(_)) {
+            return self.on_member_response(at, response);
+        }
         self.clients[at].busy = false;
         let Some((_, tp)) = self.clients[at].leader else {
             return Ok(());
@@ -252,7 +265,7 @@ impl World {
         match &mut self.clients[at].work {
             Work::Produce(producer) if !producer.idempotent => producer.sending.clear(),
             Work::Group(committer) if committer.request.commit.is_some() => committer.group += 1,
-            Work::Produce(_) | Work::Consume { .. } | Work::Group(_) | Work::Transact(_) => {}
+            Work::Produce(_) | Work::Consume { .. } | Work::Group(_) | Work::Transact(_) | Work::Member(_) => {}
         }
         self.retry(at)
     }

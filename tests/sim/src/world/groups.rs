@@ -102,7 +102,8 @@ impl World {
         let Some(process) = &mut self.nodes[id as usize - 1].process else {
             return;
         };
-        if process.groups.coordinator.leader_epochs().is_empty() && process.groups.waits.is_empty() {
+        let is_idle = process.groups.waits.is_empty() && process.groups.heartbeats.is_empty();
+        if process.groups.coordinator.leader_epochs().is_empty() && is_idle {
             return;
         }
         process.groups.now_ms.store(now_ms, Ordering::Relaxed);
@@ -117,9 +118,14 @@ impl World {
         waits.retain_mut(|(call, partition, wait)| {
             wait.now_or_never().map(|result| done.push((*call, *partition, result))).is_none()
         });
+        let mut responses = Vec::new();
         if let Some(process) = &mut self.node(id).process {
             process.groups.waits = waits;
+            let heartbeats = &mut process.groups.heartbeats;
+            heartbeats
+                .retain_mut(|(call, wait)| wait.now_or_never().map(|done| responses.push((*call, done))).is_none());
         }
+        responses.into_iter().for_each(|(call, response)| self.respond(call, response));
         for (call, partition, result) in done {
             let topic = self.controller.image().topic_id(OFFSETS_TOPIC);
             let lost = topic.is_some_and(|topic| self.check.is_loss_allowed(&(topic, partition)));

@@ -1,6 +1,7 @@
 //! The simulated cluster: one event queue in simulated time. The submodules handle the events.
 
 mod clients;
+mod consumer_groups;
 mod faults;
 mod fetches;
 mod groups;
@@ -30,6 +31,7 @@ use crate::isolation::Outcomes;
 use crate::mutation::Mutation;
 use crate::net::{Addr, Net, Route};
 use crate::node::Node;
+use crate::ownership::Ownership;
 use crate::plan::Plan;
 use crate::rpc::{Call, CallId, Purpose, Request, Response};
 use crate::trace::Trace;
@@ -107,10 +109,11 @@ pub struct World {
     pub check: Checker,
     pub offsets: OffsetBounds,
     pub outcomes: Outcomes,
+    pub ownership: Ownership,
     /// When a coordinator last completed a transaction in µs, by producer id and coordinator epoch.
     pub completed: BTreeMap<(i64, i32), u64>,
     pub mutation: Option<Mutation>,
-    /// Whether clients still send requests.
+    /// Whether clients still send requests. Group members go on, so that their groups converge.
     pub working: bool,
     pub calls: BTreeMap<CallId, Call>,
     pub events: u64,
@@ -139,6 +142,7 @@ impl World {
             check: Checker::default(),
             offsets: OffsetBounds::default(),
             outcomes: Outcomes::default(),
+            ownership: Ownership::default(),
             completed: BTreeMap::new(),
             mutation,
             working: true,

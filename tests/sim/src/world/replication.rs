@@ -45,6 +45,7 @@ impl World {
                 self.touch(id);
             }
             Request::DeleteRecords { tp, offset } => self.serve_delete_records(id, call, (tp, offset)),
+            Request::ConsumerHeartbeat { number, heartbeat } => self.serve_heartbeat(id, call, (number, *heartbeat)),
             Request::Group(offset_request) => self.serve_groups(id, call, offset_request),
             Request::Command(_) => {}
         }
