@@ -18,6 +18,8 @@ const MAX_MEMBER_ID_CHARS: usize = 36;
 /// The acknowledgements of a request, by partition.
 pub type Acknowledgements = BTreeMap<TopicPartition, Vec<AcknowledgementBatch>>;
 
+pub type Outcomes = Vec<(TopicPartition, Result<(), ApiError>)>;
+
 /// Collects the [`Acknowledgements`] of either request's topics.
 macro_rules! acknowledgements {
     ($topics:expr) => {{
@@ -87,26 +89,25 @@ impl<'a> Sender<'a> {
             .ok_or(ErrorCode::NotLeaderOrFollower)
     }
 
-    /// Returns each partition's result once all are durable or have failed.
-    pub async fn acknowledge(
+    /// Applies acknowledgements. The future has each partition's result once all are durable or have failed. Also
+    /// returns whether other fetches wait for one of the partitions.
+    pub fn acknowledge(
         &self,
         session: &SessionView,
         all: &Acknowledgements,
         may_renew: bool,
-    ) -> Vec<(TopicPartition, Result<(), ApiError>)> {
-        let start = |(topic, partition): TopicPartition, batches: &[AcknowledgementBatch]| {
+    ) -> (impl Future<Output = Outcomes> + use<>, bool) {
+        let mut is_contended = false;
+        let mut start = |(topic, partition): TopicPartition, batches: &[AcknowledgementBatch]| {
             if batches.is_empty() {
                 return Ok(None);
             }
             AcknowledgementBatch::validate(batches, may_renew)?;
             self.replica((topic, partition))?;
-            let hosted =
-                self.cx.broker.share_partitions.get(&ShareKey { group: session.group.clone(), topic, partition });
-            Ok::<_, ErrorCode>(Some(hosted.ok_or(ErrorCode::InvalidRecordState)?.acknowledge(
-                session.owner,
-                batches,
-                &self.rules,
-            )))
+            let key = ShareKey { group: session.group.clone(), topic, partition };
+            let hosted = self.cx.broker.share_partitions.get(&key).ok_or(ErrorCode::InvalidRecordState)?;
+            is_contended |= hosted.has_waiting_fetches();
+            Ok::<_, ErrorCode>(Some(hosted.acknowledge(session.owner, batches, &self.rules)))
         };
         let started = Vec::from_iter(all.iter().map(|(partition, batches)| (*partition, start(*partition, batches))));
         let finished = started.into_iter().map(|(partition, started)| async move {
@@ -116,7 +117,7 @@ impl<'a> Sender<'a> {
                 Err(error) => (partition, Err(error.into())),
             }
         });
-        join_all(finished).await
+        (join_all(finished), is_contended)
     }
 
     /// The leader's id and epoch if `error` tells the client to look for it (KIP-951). Adds its address to `nodes`.

@@ -46,10 +46,7 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
     check_ranges(read)?;
     let topic_defaults = BrokerDefaults::from_broker(set);
     check_consistency(&topic_defaults.0).map_err(|reason| format!("broker defaults for topics: {reason}"))?;
-    let flush_policy = if read.text("flush.policy") == "os" { FlushPolicy::Os } else { FlushPolicy::Sync };
-    for key in flush::BROKER_KEYS {
-        set(key).map_or(Ok(()), |value| flush::check(flush_policy, key, &value))?;
-    }
+    let flush_policy = flush_policy(read, set)?;
     let log_dirs = log_dirs(read);
     let protocols = listeners.iter().chain(&controller_listeners).map(|listener| listener.protocol);
     let protocols: Vec<Protocol> = if roles.broker { protocols.collect() } else { Vec::new() };
@@ -119,6 +116,14 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         quota_windows: broker_config::quota_windows(read),
         topic_defaults,
     })
+}
+
+fn flush_policy(read: &Reader<'_>, set: Lookup<'_>) -> Result<FlushPolicy, String> {
+    let flush_policy = if read.text("flush.policy") == "os" { FlushPolicy::Os } else { FlushPolicy::Sync };
+    for key in flush::BROKER_KEYS {
+        set(key).map_or(Ok(()), |value| flush::check(flush_policy, key, &value))?;
+    }
+    Ok(flush_policy)
 }
 
 fn balance_leaders_ms(read: &Reader<'_>) -> Option<i64> {

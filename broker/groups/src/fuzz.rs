@@ -28,6 +28,7 @@ pub fn load(records: impl Iterator<Item = (Bytes, Option<Bytes>)>) {
     for group in shard.list(&ListFilter::default()) {
         let id = &group.group_id;
         drop((shard.describe(id), shard.describe_consumer_group(id), shard.describe_streams_group(id)));
+        drop(shard.describe_share_group(id));
         let _ = shard.delete(id, now, &mut out);
     }
 }

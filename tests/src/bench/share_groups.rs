@@ -9,8 +9,8 @@ use super::scenarios::{Bench, Row, TOPIC};
 use super::transactions::now_ms;
 use super::{Meter, Variant};
 use crate::cluster::Cluster;
+use crate::cluster::share_consumer::{ACCEPT, ShareConsumer};
 use crate::raw::Batch;
-use crate::raw::share::{ACCEPT, ShareConsumer};
 
 /// Row names for the command line.
 pub const ROWS: [Row; 1] = [("share", Bench::share)];

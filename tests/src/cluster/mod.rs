@@ -10,6 +10,7 @@ pub mod features;
 pub mod java_producer;
 mod net;
 mod plan;
+pub mod share_consumer;
 
 pub use admin::{NewTopic, PartitionView, Quorum};
 pub use clock::Clock;

@@ -8,7 +8,6 @@ mod codec;
 mod groups;
 mod records;
 mod sasl;
-pub mod share;
 mod transport;
 mod typed;
 

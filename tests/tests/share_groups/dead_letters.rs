@@ -3,8 +3,8 @@
 use anyhow::{Result, ensure};
 use kafka_protocol::records::RecordBatchDecoder;
 use millrace_tests::cluster::Cluster;
+use millrace_tests::cluster::share_consumer::{ACCEPT, REJECT, RELEASE, ShareConsumer};
 use millrace_tests::raw::FetchPart;
-use millrace_tests::raw::share::{ACCEPT, REJECT, RELEASE, ShareConsumer};
 
 use super::tools::millrace;
 use super::{TIMEOUT, configure, consumer, produce, range, start, wait_for_start_offsets};

@@ -6,12 +6,13 @@ mod tools;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
-use kafka_protocol::messages::DescribeShareGroupOffsetsRequest;
+use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeShareGroupOffsetsRequest};
+use millrace_tests::cluster::share_consumer::{ACCEPT, Range, ShareConsumer};
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Peer, kafka_tool, repo_root};
 use millrace_tests::raw::Batch;
-use millrace_tests::raw::share::{ACCEPT, Range, ShareConsumer};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 const STATE: &str = "__share_group_state";
@@ -53,7 +54,8 @@ fn wait_for_start_offsets(cluster: &mut Cluster, total: i64) -> Result<()> {
         DescribeShareGroupOffsetsRequestGroup::default().with_group_id(kafka_protocol::messages::GroupId("g".into()));
     let request = DescribeShareGroupOffsetsRequest::default().with_groups(vec![group.with_topics(None)]);
     cluster.wait("the group's progress", TIMEOUT, |cluster| {
-        let response = cluster.connect(cluster.on_any_broker(|conn| conn.coordinator("g"))?)?.request(0, &request)?;
+        // A killed broker is named as the coordinator until the controller has fenced it.
+        let response = cluster.on_any_broker(|conn| cluster.connect(conn.coordinator("g")?)?.request(0, &request))?;
         let partitions = response.groups[0].topics.iter().flat_map(|topic| &topic.partitions);
         Ok((partitions.map(|partition| partition.start_offset).sum::<i64>() >= total).then_some(()))
     })
@@ -115,5 +117,37 @@ fn a_waiting_fetch_gets_the_records_of_an_expired_lock_and_of_a_closed_connectio
     assert_eq!(refused.to_string(), "ShareFetch: errors (0, 121)");
     drop(second);
     assert_eq!(first.fetch(&[], ACCEPT)?, [range(0, 9, 3)]);
+    Ok(())
+}
+
+#[test]
+fn a_fetch_waits_for_room_in_the_window() -> Result<()> {
+    let mut cluster = start(1, 1, &[])?;
+    configure(&cluster, &[("share.partition.max.record.locks", "100")])?;
+    (0..2).try_for_each(|batch| produce(&mut cluster, 0, batch * 100..(batch + 1) * 100))?;
+    let [mut first, mut second] = [consumer(&cluster, "a")?, consumer(&cluster, "b")?];
+    assert_eq!(first.fetch(&[], ACCEPT)?, [range(0, 99, 1)]);
+    second.request.max_wait_ms = 0;
+    assert_eq!(second.fetch(&[], ACCEPT)?, []);
+    second.request.max_wait_ms = 30_000;
+    let waiting = std::thread::spawn(move || second.fetch(&[], ACCEPT));
+    first.acknowledge(&[range(0, 99, 1)], ACCEPT)?;
+    assert_eq!(waiting.join().map_err(|_| anyhow!("the fetch panicked"))??, [range(100, 199, 1)]);
+    Ok(())
+}
+
+#[test]
+fn the_fetch_quota_throttles_a_share_consumer() -> Result<()> {
+    let mut cluster = start(1, 1, &[])?;
+    (0..2).try_for_each(|batch| produce(&mut cluster, 0, batch * 5_000..(batch + 1) * 5_000))?;
+    let entity = vec![EntityData::default().with_entity_type("client-id".into()).with_entity_name(None)];
+    let ops = vec![OpData::default().with_key("consumer_byte_rate".into()).with_value(1_000.0)];
+    let entries = vec![EntryData::default().with_entity(entity).with_ops(ops)];
+    let set = cluster.connect(1)?.request(1, &AlterClientQuotasRequest::default().with_entries(entries))?;
+    ensure!(set.entries[0].error_code == 0, "{set:?}");
+    let mut member = consumer(&cluster, "a")?;
+    assert_eq!(member.fetch(&[], ACCEPT)?, [range(0, 4_999, 1)]);
+    assert_eq!(member.fetch(&[range(0, 4_999, 1)], ACCEPT)?, []);
+    ensure!(member.throttle_time_ms > 0);
     Ok(())
 }

@@ -1,9 +1,9 @@
 //! Kafka's tools, `millrace` and the metrics on a share group.
 
 use anyhow::{Result, ensure};
+use millrace_tests::cluster::share_consumer::ACCEPT;
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{self, Peer, free_port, kafka_tool};
-use millrace_tests::raw::share::ACCEPT;
 
 use super::{STATE, configure, consumer, produce, range, start};
 

@@ -25,7 +25,8 @@ fn convert(data: &PartitionData) -> Result<StateRequest, ErrorCode> {
 fn response(topics: Topics<Outcome>) -> ReadShareGroupStateResponse {
     let result = |(partition, outcome): (i32, Outcome)| {
         let (error_code, error_message) = status(&outcome);
-        let ShareState { state_epoch, start_offset, batches, .. } = outcome.unwrap_or_default();
+        let ShareState { state_epoch, start_offset, batches, .. } =
+            outcome.unwrap_or(ShareState { start_offset: 0, ..ShareState::default() });
         let batches = batches.iter().map(|batch| StateBatch {
             first_offset: batch.first,
             last_offset: batch.last,

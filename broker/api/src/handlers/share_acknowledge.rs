@@ -31,7 +31,7 @@ async fn serve(cx: &Cx, request: ShareAcknowledgeRequest) -> Result<ShareAcknowl
         return Err(ErrorCode::InvalidShareSessionEpoch.into());
     }
     let [_, session] = sender.advance(request.share_session_epoch, &[], &[])?;
-    let results = sender.acknowledge(&session, &acknowledgements!(request.topics), request.is_renew_ack).await;
+    let results = sender.acknowledge(&session, &acknowledgements!(request.topics), request.is_renew_ack).0.await;
     if request.share_session_epoch == FINAL_EPOCH {
         sender.close_session();
     }

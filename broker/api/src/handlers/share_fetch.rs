@@ -1,6 +1,7 @@
 //! ShareFetch (KIP-932; `KafkaApis.handleShareFetchRequest`).
 //!
-//! Acknowledgements are durable before the fetch begins. Meanwhile, waiting consumers get the room that they made.
+//! The fetch runs while the acknowledgements are written, unless other consumers wait for the same partitions. It then
+//! starts after the write, so that they get the room that the acknowledgements made.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -42,12 +43,8 @@ async fn serve(cx: &Cx, mut request: ShareFetchRequest) -> Result<ShareFetchResp
     let sender = Sender::authorize(cx, request.group_id.as_deref(), request.member_id.as_deref())?;
     let (epoch, has_acknowledgements) = (request.share_session_epoch, named.values().any(|all| !all.is_empty()));
     check(&request, has_acknowledgements)?;
-    if epoch == INITIAL_EPOCH
-        && let Err(error) = open_session(&cx.broker, sender.key, &cx.conn)
-    {
-        // Clients retry without a backoff.
-        tokio::time::sleep_until(deadline).await;
-        return Err(error.into());
+    if epoch == INITIAL_EPOCH {
+        open_session(&cx.broker, sender.key, &cx.conn, deadline).await?;
     }
     let forgotten = request.forgotten_topics_data.iter();
     let forgotten =
@@ -58,7 +55,16 @@ async fn serve(cx: &Cx, mut request: ShareFetchRequest) -> Result<ShareFetchResp
     let is_reported =
         |partition: &&TopicPartition| has_acknowledgements || before.partitions.binary_search(partition).is_err();
     let mut entries = BTreeMap::from_iter(named.keys().filter(is_reported).map(|p| (*p, PartitionData::default())));
-    for (partition, result) in sender.acknowledge(&session, &named, request.is_renew_ack).await {
+    let (acknowledged, is_contended) = sender.acknowledge(&session, &named, request.is_renew_ack);
+    let fetched = async {
+        let may_fetch = epoch != FINAL_EPOCH && !request.is_renew_ack && !cx.is_fetch_throttled();
+        if may_fetch { acquire(cx, (&sender, &session), &request, deadline).await } else { Vec::new() }
+    };
+    let (acknowledged, fetched) = match is_contended {
+        true => (acknowledged.await, fetched.await),
+        false => futures::future::join(acknowledged, fetched).await,
+    };
+    for (partition, result) in acknowledged {
         if let Some(entry) = entries.get_mut(&partition) {
             (entry.acknowledge_error_code, entry.acknowledge_error_message) = brief_status(&result);
         }
@@ -66,11 +72,10 @@ async fn serve(cx: &Cx, mut request: ShareFetchRequest) -> Result<ShareFetchResp
     let mut nodes = BTreeMap::new();
     if epoch == FINAL_EPOCH {
         sender.close_session();
-    } else if !request.is_renew_ack && !cx.is_fetch_throttled() {
-        for (partition, result) in acquire(cx, (&sender, &session), &request, deadline).await {
-            let hint = result.as_ref().err().and_then(|error| sender.leader_hint(partition, *error, &mut nodes));
-            fill(entries.entry(partition).or_default(), result, hint);
-        }
+    }
+    for (partition, result) in fetched {
+        let hint = result.as_ref().err().and_then(|error| sender.leader_hint(partition, *error, &mut nodes));
+        fill(entries.entry(partition).or_default(), result, hint);
     }
     let entries = entries.into_iter().map(|(p, entry)| (p, PartitionData { partition_index: p.1, ..entry }));
     let topics = by_topic(entries)

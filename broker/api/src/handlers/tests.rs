@@ -167,3 +167,17 @@ fn transaction_api_errors_encode() {
     check(&request, consumer_group_describe::refuse);
     check(&ListTransactionsRequest::default(), list_transactions::refuse);
 }
+
+#[test]
+fn share_api_errors_encode() {
+    check(&ShareGroupHeartbeatRequest::default(), share_group_heartbeat::refuse);
+    check(
+        &ShareGroupDescribeRequest { group_ids: vec!["g".into()], ..Default::default() },
+        share_group_describe::refuse,
+    );
+    check(&ShareFetchRequest::default(), share_fetch::refuse);
+    check(&ShareAcknowledgeRequest::default(), share_acknowledge::refuse);
+    check(&DescribeShareGroupOffsetsRequest { groups: vec![Default::default()] }, describe_share_group_offsets::refuse);
+    check(&AlterShareGroupOffsetsRequest::default(), alter_share_group_offsets::refuse);
+    check(&DeleteShareGroupOffsetsRequest::default(), delete_share_group_offsets::refuse);
+}

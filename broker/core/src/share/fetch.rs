@@ -14,7 +14,7 @@ use crate::share_partitions::Hosted;
 /// A consumer allows 50 MB but takes 500 records, so a read is sized by the records of the previous one. These are the
 /// size of the first read, and the margin of the others.
 const FIRST_READ_BYTES: usize = 1 << 20;
-const READ_MARGIN_BYTES: usize = 32 << 10;
+const READ_MARGIN_BYTES: usize = 16 << 10;
 
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
@@ -106,7 +106,7 @@ impl Fetch<'_> {
         let mut record_bytes = hosted.reader.lock().await;
         let Some(from) = hosted.next_offset(rules, waiter)? else { return Ok(Delivered::default()) };
         let records = demand.max_records.min(rules.max_in_flight.into()) as usize;
-        let wanted = record_bytes.map_or(FIRST_READ_BYTES, |bytes| bytes.saturating_mul(records + records / 4));
+        let wanted = record_bytes.map_or(FIRST_READ_BYTES, |bytes| bytes.saturating_mul(records + records / 8));
         let memory = broker.response_memory.hold(wanted.saturating_add(READ_MARGIN_BYTES).min(max_bytes));
         let data = match read(&hosted.replica, from, (memory.bytes(), at_least_one), rules.read_committed).await {
             Ok(data) => data,

@@ -7,6 +7,7 @@ use millrace_metadata::ErrorCode;
 use millrace_net::Conn;
 use millrace_replica::Partition;
 use millrace_share::{SessionKey, ShareKey};
+use tokio::time::Instant;
 
 use super::task;
 use crate::Broker;
@@ -19,11 +20,24 @@ const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 /// Opens a share session, which lasts no longer than `conn`.
 ///
 /// # Errors
-/// `SHARE_SESSION_LIMIT_REACHED`
-pub fn open_session(broker: &Arc<Broker>, key: SessionKey<'_>, conn: &Arc<Conn>) -> Result<(), ErrorCode> {
-    let mut state = broker.share_partitions.0.lock();
-    start_sweeper(broker, &mut state);
-    state.open(key, conn, broker.config.current().share.max_sessions, &|group| broker.share_rules(group))
+/// `SHARE_SESSION_LIMIT_REACHED` if no session ends before `deadline`. Clients retry without a backoff.
+pub async fn open_session(
+    broker: &Arc<Broker>,
+    key: SessionKey<'_>,
+    conn: &Arc<Conn>,
+    deadline: Instant,
+) -> Result<(), ErrorCode> {
+    loop {
+        let opened = {
+            let mut state = broker.share_partitions.0.lock();
+            start_sweeper(broker, &mut state);
+            state.open(key, conn, broker.config.current().share.max_sessions, &|group| broker.share_rules(group))
+        };
+        if opened.is_ok() || Instant::now() >= deadline {
+            return opened;
+        }
+        tokio::time::sleep_until(deadline.min(Instant::now() + SWEEP_INTERVAL)).await;
+    }
 }
 
 /// The share partition of `key`, whose log is `replica`. Starts to load it if necessary.

@@ -145,6 +145,10 @@ impl Hosted {
         Ok(inner.state.as_ref().filter(|_| !inner.is_retiring).and_then(|state| state.next_offset(rules)))
     }
 
+    pub fn has_waiting_fetches(&self) -> bool {
+        self.inner.lock().waiters.iter().any(|waiter| waiter.strong_count() > 0)
+    }
+
     pub(crate) fn is_led(&self) -> bool {
         self.replica.led_since() == Some(self.led_since)
     }

@@ -56,6 +56,8 @@ pub struct ShareHeartbeatResponse {
 pub struct StateChange {
     pub group_id: String,
     pub state_epoch: i32,
+    /// Tells the change from a later one.
+    pub began_ms: i64,
     pub kind: ChangeKind,
     /// Each with its new start offset, or −1 to leave that to `share.auto.offset.reset`.
     pub partitions: BTreeMap<Partition, i64>,

@@ -14,7 +14,7 @@ use crate::share::types::{ChangeKind, StateChange};
 use crate::types::{Assignment, Partition};
 
 /// A change that was not reported within this time no longer blocks the next.
-const CHANGE_TIMEOUT_MS: i64 = 60_000;
+const CHANGE_TIMEOUT_MS: i64 = 30_000;
 
 /// Upper bounds on the bytes that a partition and a topic take in the record, apart from the topic's name.
 const PARTITION_BYTES: usize = 4;
@@ -72,7 +72,7 @@ impl<W: Waiters> Shard<W> {
         let mut change = self.share_change(&done.group_id, now, records)?;
         let group = &mut *change.group;
         // After a reload, or after the timeout, another change may have superseded this one.
-        if group.changing_since_ms.take().is_none() {
+        if group.changing_since_ms.take_if(|since_ms| *since_ms == done.began_ms).is_none() {
             return Err(ErrorCode::NotCoordinator.into());
         }
         group.checked_index = None;
@@ -150,6 +150,7 @@ impl ShareChange<'_> {
         self.group.deleting.retain(exists);
         self.group.changing_since_ms = Some(self.now.monotonic_ms);
         self.put(ShareKey::Partitions);
-        StateChange { group_id: self.id.to_string(), state_epoch: self.group.epoch, kind, partitions }
+        let began_ms = self.now.monotonic_ms;
+        StateChange { began_ms, group_id: self.id.to_string(), state_epoch: self.group.epoch, kind, partitions }
     }
 }

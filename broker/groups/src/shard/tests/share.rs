@@ -113,3 +113,16 @@ fn a_group_id_has_one_type() {
     h.commit(commit("", -1, 5));
     assert_eq!(beat(&mut h, "a", 0), Err(ErrorCode::GroupIdNotFound));
 }
+
+#[test]
+fn a_superseded_deletion_does_not_end_the_next_change() {
+    let mut h = stable();
+    beat(&mut h, "a", -1).unwrap();
+    let stale = delete(&mut h).unwrap();
+    h.advance(30_000);
+    let offsets = BTreeMap::from([((TOPIC, 0), 7)]);
+    let reset = h.collect(|shard, now, out| shard.reset_share_offsets("g", offsets, now, &mut out.records)).unwrap();
+    assert_eq!(finish(&mut h, &stale, &[]), Err(ErrorCode::NotCoordinator));
+    finish(&mut h, &reset, &[]).unwrap();
+    assert_eq!(h.shard.share_partitions("g"), partitions(&[0]));
+}

@@ -9,8 +9,8 @@ use kafka_protocol::messages::{
     GroupId, IncrementalAlterConfigsRequest, ShareFetchRequest, ShareGroupHeartbeatRequest, TopicName,
 };
 
-use super::Conn;
 use crate::harness::proc;
+use crate::raw::Conn;
 
 pub const ACCEPT: i8 = 1;
 pub const RELEASE: i8 = 2;
@@ -33,6 +33,8 @@ pub struct ShareConsumer {
     /// The next request.
     pub request: ShareFetchRequest,
     topic: FetchTopic,
+    /// Of the last response.
+    pub throttle_time_ms: i32,
 }
 
 impl Conn {
@@ -57,7 +59,10 @@ impl ShareConsumer {
         let join = ShareGroupHeartbeatRequest::default().with_group_id(group_id).with_member_id(member_id);
         let join = join.with_subscribed_topic_names(Some(vec![TopicName(topic.to_owned().into())]));
         let assigned = proc::wait_for("an assignment", JOIN_TIMEOUT, || {
-            conn.coordinator(group)?;
+            // Kafka creates the offsets topic in the background.
+            if conn.coordinator(group).is_err() {
+                return Ok(None);
+            }
             Ok(conn.request(1, &join)?.assignment.and_then(|mut assignment| assignment.topic_partitions.pop()))
         })?;
         let partitions = assigned.partitions.iter().map(|index| FetchPartition::default().with_partition_index(*index));
@@ -65,7 +70,7 @@ impl ShareConsumer {
         let request =
             ShareFetchRequest::default().with_group_id(Some(join.group_id)).with_member_id(Some(join.member_id));
         let request = request.with_max_wait_ms(30_000).with_min_bytes(1).with_max_bytes(50 << 20).with_max_records(500);
-        Ok(ShareConsumer { conn, request: request.with_batch_size(500), topic })
+        Ok(ShareConsumer { conn, request: request.with_batch_size(500), topic, throttle_time_ms: 0 })
     }
 
     /// Fetches from these partitions, whatever was assigned.
@@ -85,6 +90,7 @@ impl ShareConsumer {
         let response = self.conn.request(1, &self.request)?;
         ensure!(response.error_code == 0, "ShareFetch: error {}", response.error_code);
         self.request.share_session_epoch += 1;
+        self.throttle_time_ms = response.throttle_time_ms;
         let mut acquired = Vec::new();
         for data in response.responses.iter().flat_map(|topic| &topic.partitions) {
             let errors = (data.error_code, data.acknowledge_error_code);
