@@ -9,10 +9,12 @@ use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use kafka_protocol::messages::{
-    DescribeDelegationTokenRequest, DescribeProducersRequest, FetchRequest, OffsetForLeaderEpochRequest, TopicName,
+    DescribeDelegationTokenRequest, DescribeProducersRequest, FetchRequest, FindCoordinatorRequest,
+    OffsetForLeaderEpochRequest, ShareFetchRequest, ShareGroupHeartbeatRequest, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
-use millrace_tests::harness::Broker;
+use millrace_tests::cluster::share_consumer::{ACCEPT, ShareConsumer};
+use millrace_tests::harness::{Broker, repo_root};
 use millrace_tests::raw::{Conn, Reader, records};
 use serde_json::{Deserializer, Value, json};
 
@@ -44,6 +46,33 @@ fn a_killed_directory_opens_whole() -> Result<()> {
     check("killed", Broker::kill9)
 }
 
+#[test]
+fn share_groups_wait_for_their_feature_after_an_upgrade() -> Result<()> {
+    const UNSUPPORTED_VERSION: i16 = 35;
+    let mut node = unpack(&repo_root().join("tests/compat/4b90ad7/stopped.tsv"))?;
+    node.spec = node.spec.expect_log("upgrade --feature share.version=1");
+    let broker = node.start()?;
+    let mut conn = node.connect()?;
+    assert_eq!(conn.request(1, &ShareGroupHeartbeatRequest::default())?.error_code, UNSUPPORTED_VERSION);
+    assert_eq!(conn.request(1, &ShareFetchRequest::default())?.error_code, UNSUPPORTED_VERSION);
+    let find = FindCoordinatorRequest::default().with_key_type(2);
+    let found = conn.request(6, &find.with_coordinator_keys(vec!["g:BwcHBwcHBwcHBwcHBwcHBw:0".into()]))?;
+    assert_eq!(found.coordinators[0].error_code, UNSUPPORTED_VERSION);
+    assert_eq!(conn.update_feature("share.version", 1)?.0, 0);
+    conn.set_group_configs("workers", &[("share.auto.offset.reset", "earliest")])?;
+    let acquired = ShareConsumer::join(conn, ("workers", "a"), LEDGER)?.fetch(&[], ACCEPT)?;
+    assert_eq!(acquired.first().map(|range| range.delivery_count), Some(1));
+    broker.stop().map(drop)
+}
+
+/// A node with the directory that belongs to a recording.
+fn unpack(recording: &Path) -> Result<Node> {
+    let node = Node::new(SETTINGS)?;
+    fs::write(node.dir().join("data.tar"), zstd::decode_all(fs::File::open(recording.with_extension("tar.zst"))?)?)?;
+    tar(&node, "-xf data.tar --no-same-owner")?;
+    Ok(node)
+}
+
 fn check(name: &str, end: fn(Broker) -> Result<()>) -> Result<()> {
     let name = format!("{name}.tsv");
     if let Some(file) = recording(&name)? {
@@ -51,9 +80,7 @@ fn check(name: &str, end: fn(Broker) -> Result<()>) -> Result<()> {
     }
     for file in fixtures(&name)? {
         eprintln!("opening {}", file.display());
-        let node = Node::new(SETTINGS)?;
-        fs::write(node.dir().join("data.tar"), zstd::decode_all(fs::File::open(file.with_extension("tar.zst"))?)?)?;
-        tar(&node, "-xf data.tar --no-same-owner")?;
+        let node = unpack(&file)?;
         let (expected, stored) = (fs::read_to_string(&file)?, SEGMENT_RECORDS + 1);
 
         let broker = node.start()?;
