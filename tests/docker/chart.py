@@ -59,10 +59,13 @@ def main(path, out):
     else:
         raise AssertionError("two controllers were accepted")
 
-    pod = objects(chart, {"config": {"super.users": "User:ops"}})["StatefulSet/events-brokers"]["spec"]["template"]
+    config = {"super.users": "User:ops", "log.retention.ms": 604800000, "metrics.names": ["jmx", "msk"], "otlp.traces.ratio": 0.5}
+    pod = objects(chart, {"config": config})["StatefulSet/events-brokers"]["spec"]["template"]
     variables = {each["name"]: each.get("value") for each in pod["spec"]["containers"][0]["env"]}
     assert variables["KAFKA_SUPER_USERS"] == "User:admin;User:millrace-node@events;User:ops", variables
     assert variables["KAFKA_SSL_PRINCIPAL_MAPPING_RULES"].startswith("RULE:^CN=events(,.*)?$/millrace-node@events/,")
+    values = [variables[name] for name in ("KAFKA_LOG_RETENTION_MS", "KAFKA_METRICS_NAMES", "KAFKA_OTLP_TRACES_RATIO")]
+    assert values == ["604800000", "jmx,msk", "0.5"], values
     assert variables["MILLRACE_BOOTSTRAP_SERVER"] == "events.streams.svc:9092", variables
 
     found = objects(chart, {})

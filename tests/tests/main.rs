@@ -16,6 +16,7 @@ mod controller_clients;
 mod crash;
 mod damage;
 mod decisions;
+mod files;
 mod full_disk;
 mod hostile;
 mod metadata;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use millrace_client::Client;
 use millrace_metadata::config::{properties, revision as settings};
+use millrace_metadata::text::decode;
 use millrace_wire::extensions::{AlterConfigurationsRequest, configuration_action};
 use serde::Serialize;
 
@@ -55,7 +56,7 @@ fn read(path: &PathBuf) -> Result<String, Error> {
         _ => std::fs::read(path).map(|read| bytes = read),
     };
     done.map_err(|error| Error::failed(format!("{}: {error}", path.display()), ""))?;
-    Ok(properties::decode(&bytes))
+    Ok(decode(&bytes))
 }
 
 /// The created revision.

@@ -49,8 +49,8 @@ impl Contexts {
 
     fn read_from(path: &Path) -> Result<Contexts, Error> {
         let failed = |why: String, remedy: &str| Error::failed(format!("{}: {why}", path.display()), remedy);
-        let text = match fs::read_to_string(path) {
-            Ok(text) => text,
+        let text = match fs::read(path) {
+            Ok(bytes) => millrace_metadata::text::decode(&bytes),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Contexts::default()),
             Err(error) => return Err(failed(error.to_string(), "")),
         };

@@ -1,6 +1,8 @@
 //! Selects the cluster and its client settings.
 
+mod aws;
 mod contexts;
+mod librdkafka;
 mod server_properties;
 mod settings;
 
@@ -37,10 +39,14 @@ pub struct ConnectionOptions {
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     bootstrap_server: Option<String>,
 
-    /// Kafka client.properties file (security.protocol, ssl.*, sasl.*), or a broker's server.properties
+    /// Kafka client.properties or kcat file (security.protocol, ssl.*, sasl.*), or a broker's server.properties
     #[arg(long, global = true, help_heading = HEADING, value_name = "FILE")]
     #[arg(env = "MILLRACE_COMMAND_CONFIG", hide_env_values = true)]
     command_config: Option<PathBuf>,
+
+    /// One client setting, under its Java or librdkafka name; repeatable. Overrides the file and the context
+    #[arg(short = 'X', global = true, help_heading = HEADING, value_name = "KEY=VALUE", value_parser = setting)]
+    client_settings: Vec<(String, String)>,
 
     /// A context saved with `millrace context add`
     #[arg(long, global = true, help_heading = HEADING, value_name = "NAME")]
@@ -72,7 +78,8 @@ impl ConnectionOptions {
     /// If the file cannot be read.
     pub fn given(&self) -> Result<Properties, Error> {
         let file = self.command_config.as_deref().map(settings::read).transpose()?;
-        let mut properties = file.map(server_properties::as_client).unwrap_or_default();
+        let mut properties = librdkafka::rename(file.map(server_properties::as_client).unwrap_or_default());
+        properties.extend(librdkafka::rename(self.client_settings.iter().cloned().collect()));
         if let Some(servers) = &self.bootstrap_server {
             properties.insert(SERVERS.to_owned(), servers.clone());
         }
@@ -89,7 +96,7 @@ impl ConnectionOptions {
     /// If a file cannot be read, or the context does not exist.
     pub fn properties(&self) -> Result<(Properties, String), Error> {
         let given = self.given()?;
-        let elsewhere = self.bootstrap_server.is_some() || self.command_config.is_some();
+        let elsewhere = given.contains_key(SERVERS) || self.command_config.is_some();
         let (mut properties, mut source) = match &self.context {
             None if elsewhere => (Properties::new(), String::new()),
             context => Contexts::read()?.properties(context.as_deref())?,
@@ -98,6 +105,9 @@ impl ConnectionOptions {
             // The file supplies everything except perhaps the address.
             properties.retain(|key, _| key == SERVERS);
             source = file.display().to_string();
+        }
+        if source.is_empty() && !self.client_settings.is_empty() {
+            source = "-X".to_owned();
         }
         properties.extend(given);
         Ok((properties, source))
@@ -123,6 +133,10 @@ impl ConnectionOptions {
             ..defaults
         })
     }
+}
+
+fn setting(text: &str) -> Result<(String, String), &'static str> {
+    text.split_once('=').map(|(key, value)| (key.trim().to_owned(), value.to_owned())).ok_or("write it as KEY=VALUE")
 }
 
 fn print_event(event: Event) {

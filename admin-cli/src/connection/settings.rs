@@ -7,16 +7,21 @@ use std::time::Duration;
 
 use millrace_client::Security;
 use millrace_metadata::config::{broker, properties};
+use millrace_metadata::text::decode;
 use millrace_security::sasl::{Credentials, Mechanism, Secret, jaas};
 use millrace_security::tls::{TlsSettings, client_config};
 use tokio_rustls::rustls::ClientConfig;
 
+use super::{aws, librdkafka};
 use crate::error::Error;
 
 pub(super) const PROTOCOL: &str = "security.protocol";
 pub(super) const MECHANISM: &str = "sasl.mechanism";
 pub(super) const JAAS: &str = "sasl.jaas.config";
 pub(super) const TOKEN: &str = "sasl.oauthbearer.token.endpoint.url";
+/// librdkafka's alternative to [`JAAS`].
+const USERNAME: &str = "sasl.username";
+const PASSWORD: &str = "sasl.password";
 const CHECK_NAMES: &str = "ssl.endpoint.identification.algorithm";
 /// Kafka's default token handler, whose behaviour is built in here.
 const TOKEN_HANDLER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler";
@@ -83,7 +88,7 @@ pub type Properties = BTreeMap<String, String>;
 pub fn read(path: &Path) -> Result<Properties, Error> {
     let refused = |why: String| Error::usage(format!("{}: {why}", path.display()), "");
     let bytes = std::fs::read(path).map_err(|error| refused(error.to_string()))?;
-    let entries = properties::parse(&properties::decode(&bytes)).map_err(refused)?;
+    let entries = properties::parse(&decode(&bytes)).map_err(refused)?;
     Ok(entries.into_iter().map(|entry| (entry.key, entry.value.trim().to_owned())).collect())
 }
 
@@ -105,8 +110,10 @@ impl Settings {
     ///
     /// # Errors
     /// Errors name the `source`, setting and remedy, and never quote a secret.
-    pub fn of(properties: Properties, source: &str) -> Result<Settings, Error> {
-        RawSettings(properties).settings().map_err(|why| Error::usage(format!("{source}: {why}"), ""))
+    pub fn of(mut properties: Properties, source: &str) -> Result<Settings, Error> {
+        librdkafka::read_files(&mut properties)
+            .and_then(|()| RawSettings(properties).settings())
+            .map_err(|why| Error::usage(format!("{source}: {why}"), ""))
     }
 }
 
@@ -149,11 +156,23 @@ impl RawSettings {
             _ => return Err(format!("{PROTOCOL}={protocol}: must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")),
         };
         for (_, class) in CLASSES.iter().filter(|(of, _)| if *of == "SSL" { tls } else { login }) {
-            if let Some(value) = self.text(class).filter(|value| *value != TOKEN_HANDLER) {
+            if let Some(value) =
+                self.text(class).filter(|value| *value != TOKEN_HANDLER && !value.starts_with(aws::PACKAGE))
+            {
                 return Err(format!("{class}={value}: classes cannot be loaded; remove the setting"));
             }
         }
-        Ok(Security { tls: tls.then(|| self.tls()).transpose()?, sasl: login.then(|| self.login()).transpose()? })
+        let (tls, sasl) = (tls.then(|| self.tls()).transpose()?, login.then(|| self.login()).transpose()?);
+        let aws = sasl.as_ref().filter(|(mechanism, _)| self.uses_iam(*mechanism));
+        let text = |key| self.text(key).unwrap_or_default();
+        let aws = aws.map(|_| aws::credentials(text(JAAS), text("bootstrap.servers"))).transpose()?;
+        Ok(Security { tls, sasl, aws })
+    }
+
+    fn uses_iam(&self, mechanism: Mechanism) -> bool {
+        let names_amazon =
+            || CLASSES.iter().filter_map(|(_, key)| self.text(key)).any(|class| class.starts_with(aws::PACKAGE));
+        mechanism == Mechanism::AwsMskIam || (mechanism == Mechanism::OauthBearer && names_amazon())
     }
 
     fn tls(&self) -> Result<Arc<ClientConfig>, String> {
@@ -163,24 +182,25 @@ impl RawSettings {
     }
 
     fn login(&self) -> Result<(Mechanism, Credentials), String> {
-        let name = self.text(MECHANISM).unwrap_or("GSSAPI");
-        let mechanism = Mechanism::from_name(name).ok_or_else(|| {
-            let known = Mechanism::ALL.into_iter().filter(|known| *known != Mechanism::AwsMskIam);
-            let known = known.map(Mechanism::name).collect::<Vec<_>>().join(", ");
-            format!("{MECHANISM}={name} is not available; set it to one of {known}")
+        let name = self.text(MECHANISM);
+        let mechanism = name.and_then(Mechanism::from_name).ok_or_else(|| {
+            let problem = name.map_or(" is not set".to_owned(), |name| format!("={name} is not available"));
+            format!("{MECHANISM}{problem}; set it to one of {}", Mechanism::ALL.map(Mechanism::name).join(", "))
         })?;
+        if self.uses_iam(mechanism) {
+            return Ok((mechanism, Credentials { user: String::new(), password: Secret::new("") }));
+        }
+        let own = self.text(USERNAME).zip(self.text(PASSWORD));
+        let own = own.map(|(user, password)| Credentials { user: user.to_owned(), password: Secret::new(password) });
         let module = self.text(JAAS).map(jaas::Entry::read).transpose().map_err(|why| format!("{JAAS}: {why}"))?;
         if module.as_ref().is_some_and(|module| !module.module.serves(mechanism)) {
             return Err(format!("{JAAS}: the login module does not match {mechanism}"));
         }
         let credentials = match mechanism {
             Mechanism::OauthBearer => self.token()?,
-            Mechanism::AwsMskIam => {
-                return Err(format!("{MECHANISM}={name} is not supported by this command; use another mechanism"));
-            }
-            Mechanism::Plain | Mechanism::Scram(_) => module.and_then(|module| module.own()).ok_or_else(|| {
+            Mechanism::Plain | Mechanism::Scram(_) | Mechanism::AwsMskIam => own.or_else(|| module?.own()).ok_or_else(|| {
                 format!(
-                    "{JAAS} has no username; use {} required username=\"…\" password=\"…\";",
+                    "{JAAS} has no username; use {} required username=\"…\" password=\"…\"; or set {USERNAME} and {PASSWORD}",
                     jaas::module(mechanism)
                 )
             })?,
@@ -194,7 +214,8 @@ impl RawSettings {
         let path = path.map(|path| path.strip_prefix("//").unwrap_or(path));
         let path =
             path.ok_or_else(|| format!("{TOKEN}: only token files are supported; save a token and use file:///path"))?;
-        let token = std::fs::read_to_string(path).map_err(|error| format!("{TOKEN}: {path}: {error}"))?;
+        let token =
+            std::fs::read(path).map(|bytes| decode(&bytes)).map_err(|error| format!("{TOKEN}: {path}: {error}"))?;
         Ok(Credentials { user: String::new(), password: Secret::new(token.trim()) })
     }
 }
@@ -202,7 +223,9 @@ impl RawSettings {
 /// The broker definitions include all client TLS and SASL settings.
 fn is_known(key: &str) -> bool {
     let of_security = key.starts_with("ssl.") || key.starts_with("sasl.");
-    GENERAL.contains(&key) || key == DELIVERY || (of_security && broker::find(key).is_some())
+    GENERAL.contains(&key)
+        || [DELIVERY, USERNAME, PASSWORD].contains(&key)
+        || (of_security && broker::find(key).is_some())
 }
 
 #[cfg(test)]
@@ -245,7 +268,7 @@ mod tests {
         let sasl = "security.protocol=SASL_PLAINTEXT\n";
         let cases = [
             ("security.protocol=TLS".to_owned(), "must be PLAINTEXT, SSL"),
-            (sasl.to_owned(), "sasl.mechanism=GSSAPI is not available; set it to one of PLAIN"),
+            (sasl.to_owned(), "sasl.mechanism is not set; set it to one of PLAIN"),
             (format!("{sasl}sasl.mechanism=SCRAM-SHA-512"), "ScramLoginModule required username="),
             (
                 format!("{sasl}sasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config={PLAIN} password=\"hush\";"),

@@ -151,6 +151,7 @@ impl LineOptions {
             sink.push((None, self.record(self.key.clone(), all.into())), length);
             return Ok(());
         }
+        let (mut first_blank, mut mentioned_cr) = (None, false);
         for number in 1u64.. {
             let mut line = Vec::new();
             let length = input.read_until(b'\n', &mut line).map_err(|error| error.to_string())?;
@@ -160,7 +161,18 @@ impl LineOptions {
             let line = Bytes::from(line);
             let text = if number == 1 { strip_bom(&line)? } else { &line };
             let text = strip_line_ending(text);
-            if self.format == Format::Text || !text.trim_ascii().is_empty() {
+            let is_blank = text.trim_ascii().is_empty();
+            if self.format == Format::Text && text.contains(&b'\r') && !std::mem::replace(&mut mentioned_cr, true) {
+                eprintln!(
+                    "millrace: line {number} has a CR, which stays in the record; to split there, pipe through tr '\\r' '\\n'"
+                );
+            }
+            if is_blank && self.separator.is_some() && self.draft(line.slice_ref(text)).is_err() {
+                // Blank lines are an error only before another record.
+                first_blank = first_blank.or((self.format == Format::Text).then_some(number));
+            } else if let Some(blank) = first_blank {
+                return self.draft(Bytes::new()).map(drop).map_err(|why| format!("line {blank}: {why}"));
+            } else if self.format == Format::Text || !is_blank {
                 let draft = self.draft(line.slice_ref(text)).map_err(|why| format!("line {number}: {why}"))?;
                 sink.push(draft, length);
             }

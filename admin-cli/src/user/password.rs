@@ -157,10 +157,11 @@ fn password(file: Option<&Path>, user: &str) -> Result<Secret, Error> {
 
 /// The first line without its terminator.
 fn line(from: impl Read) -> io::Result<String> {
-    const BYTE_ORDER_MARK: &str = "\u{feff}";
-    let mut text = String::new();
-    from.take(BYTE_ORDER_MARK.len() as u64 + MAX_PASSWORD + 1).read_to_string(&mut text)?;
-    let line = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&text).lines().next().unwrap_or_default();
+    let mut bytes = Vec::new();
+    // UTF-16 takes two bytes for the byte order mark and for each character.
+    from.take(2 * (MAX_PASSWORD + 2)).read_to_end(&mut bytes)?;
+    let text = millrace_metadata::text::decode(&bytes);
+    let line = text.lines().next().unwrap_or_default();
     if line.len() as u64 > MAX_PASSWORD {
         return Err(io::Error::other(format!("the first line is longer than {MAX_PASSWORD} bytes")));
     }

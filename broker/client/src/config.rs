@@ -1,9 +1,9 @@
 //! Client settings.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
-use millrace_security::sasl::{Credentials, Mechanism};
+use millrace_security::sasl::{AwsCredentials, Credentials, Mechanism};
 use tokio_rustls::rustls;
 
 use crate::error::{Error, HandshakeError};
@@ -15,9 +15,20 @@ use crate::transport::{Connector, TcpConnector};
 pub struct Security {
     pub tls: Option<Arc<rustls::ClientConfig>>,
     pub sasl: Option<(Mechanism, Credentials)>,
+    /// Signs a new token for each authentication, in place of the password in `sasl`.
+    pub aws: Option<AwsCredentials>,
 }
 
 impl Security {
+    /// What to authenticate with at `address` now.
+    pub(crate) fn credentials(&self, address: &str) -> Result<Option<(Mechanism, Credentials)>, Error> {
+        let (Some(aws), Some((mechanism, _))) = (&self.aws, &self.sasl) else { return Ok(self.sasl.clone()) };
+        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+        let token = aws.token(*mechanism, host, UNIX_EPOCH.elapsed().unwrap_or_default());
+        let password = token.map_err(|why| self.mismatch(address, HandshakeError::Protocol(why.to_owned())))?;
+        Ok(Some((*mechanism, Credentials { user: String::new(), password })))
+    }
+
     pub(crate) fn mismatch(&self, server: &str, cause: HandshakeError) -> Error {
         let mechanism = self.sasl.as_ref().map(|(mechanism, _)| *mechanism);
         Error::Handshake { server: server.to_owned(), cause, tls: self.tls.is_some(), mechanism }

@@ -43,6 +43,7 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         controller_sasl,
     } = endpoints(settings, read, &controllers, roles)?;
     quorum::check_reachable(&quorum, roles, &controller_listeners)?;
+    unenforced::check_zookeeper(settings, read)?;
     check_ranges(read)?;
     let topic_defaults = BrokerDefaults::from_broker(set);
     check_consistency(&topic_defaults.0).map_err(|reason| format!("broker defaults for topics: {reason}"))?;

@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use millrace_metadata::config::properties;
 use millrace_metadata::limits::SCRAM_TEXT_MAX;
 use millrace_metadata::scram::{MAX_ITERATIONS, MIN_ITERATIONS, ScramMechanism, ScramUser};
+use millrace_metadata::text::decode;
 use millrace_security::sasl::{credential, random_text, salted_password};
 
 /// Parses one argument, or the file that it names. `random` generates the salt if none is given. Errors never quote a
@@ -19,7 +19,7 @@ use millrace_security::sasl::{credential, random_text, salted_password};
 pub fn read(argument: &str, random: [u8; 32]) -> Result<ScramUser, String> {
     let Some(path) = argument.strip_prefix('@') else { return parse(argument, random) };
     let bytes = std::fs::read(path).map_err(|reason| format!("{path} cannot be read: {reason}"))?;
-    parse(&properties::decode(&bytes), random).map_err(|reason| format!("{path}: {reason}"))
+    parse(&decode(&bytes), random).map_err(|reason| format!("{path}: {reason}"))
 }
 
 fn parse(argument: &str, random: [u8; 32]) -> Result<ScramUser, String> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use millrace_metadata::config::properties;
+use millrace_metadata::text::decode;
 use millrace_security::sasl::jaas::JaasFile;
 
 const PROPERTY: &str = "java.security.auth.login.config";
@@ -16,7 +16,6 @@ pub fn read(kafka_opts: &str) -> Option<Result<JaasFile, String>> {
     // A second `=` makes the JVM ignore its own default files.
     let path = system.get(PROPERTY)?.trim_start_matches('=');
     let path = path.strip_prefix("file:").unwrap_or(path);
-    let text =
-        std::fs::read(path).map(|bytes| properties::decode(&bytes).to_string()).map_err(|error| error.to_string());
+    let text = std::fs::read(path).map(|bytes| decode(&bytes)).map_err(|error| error.to_string());
     Some(text.and_then(|text| JaasFile::read(&text, &system)).map_err(|why| format!("{path} (from KAFKA_OPTS): {why}")))
 }

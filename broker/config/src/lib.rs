@@ -5,6 +5,7 @@ pub mod alter;
 mod bitnami;
 mod broker_config;
 mod build;
+mod check_report;
 mod defaults;
 pub mod describe;
 mod dynamic;
@@ -13,11 +14,13 @@ mod error;
 pub mod flush;
 mod initial_users;
 mod jaas_file;
+mod legacy;
 pub mod listeners;
 mod login_module;
 mod metrics;
 mod oauth;
 mod print;
+mod providers;
 mod quorum;
 mod reader;
 mod replication;
@@ -25,6 +28,7 @@ mod revision_overlay;
 mod sasl;
 mod settings;
 mod share;
+mod source;
 mod tls;
 pub mod topic_configs;
 mod transactions;
@@ -34,6 +38,7 @@ pub use broker_config::{
     BrokerConfig, CleanerConfig, DelegationConfig, FlushPolicy, GroupsConfig, ListenerLimits, MetricsConfig,
     NetworkConfig, TelemetryConfig, TopicsConfig,
 };
+pub use check_report::check_report;
 pub use dynamic::LiveConfig;
 pub use environment::utf8_variables;
 pub use error::ConfigError;

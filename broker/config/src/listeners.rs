@@ -125,7 +125,7 @@ pub fn split_address(address: &str) -> Option<(&str, &str)> {
 
 /// Whether the text is `host:port`.
 pub fn is_address(text: &str) -> bool {
-    host_port(text).is_some()
+    host_port(text).is_some_and(|(host, _)| !host.contains(['/', ' ', '@']))
 }
 
 /// Parses `host:port`.

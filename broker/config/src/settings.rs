@@ -1,53 +1,19 @@
 //! Raw settings and their sources. `--override` takes precedence over the environment, and that over the file.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use millrace_metadata::config::{self, ConfigDef, Support, broker, nearest, properties};
 use millrace_metadata::scram::ScramUser;
+use millrace_metadata::text::decode;
 use millrace_security::sasl::jaas::JaasFile;
 use millrace_security::tls::TLS_SETTINGS;
 
 use crate::environment::{self, EnvSetting};
 use crate::error::ConfigError;
 use crate::listeners::LISTENER_KEYS;
-use crate::{bitnami, initial_users, jaas_file, oauth, sasl};
-
-/// Where a value comes from.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Source {
-    Default,
-    File {
-        path: PathBuf,
-        line: usize,
-    },
-    Environment(String),
-    Override,
-    /// A default of the container image.
-    Image,
-    /// A revision of a cluster configuration, as `name:number`.
-    Revision(String),
-}
-
-impl std::fmt::Display for Source {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Source::Default => f.write_str("default"),
-            Source::File { path, line } => write!(f, "{} line {line}", path.display()),
-            Source::Environment(name) => write!(f, "environment variable {name}"),
-            Source::Override => f.write_str("--override"),
-            Source::Image => f.write_str("default of the image"),
-            Source::Revision(id) => write!(f, "configuration {id}"),
-        }
-    }
-}
-
-/// An explicitly set value.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Setting {
-    pub value: String,
-    pub source: Source,
-}
+pub use crate::source::{Setting, Source};
+use crate::{bitnami, initial_users, jaas_file, legacy, oauth, providers, sasl};
 
 /// The static settings, each validated individually.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -58,6 +24,10 @@ pub struct Settings {
     /// From a JAAS file or from Bitnami's variables.
     jaas: Option<Result<JaasFile, String>>,
     cluster_id: Option<String>,
+    /// Keys that were translated or dropped, each with what became of it.
+    pub translated: Vec<(String, String)>,
+    /// Keys whose placeholders were resolved.
+    pub resolved: Vec<String>,
 }
 
 impl Settings {
@@ -67,6 +37,16 @@ impl Settings {
         variables: impl Iterator<Item = (String, String)>,
         overrides: &[String],
     ) -> Result<Settings, ConfigError> {
+        let (settings, refused) = Settings::load_valid(file, variables, overrides)?;
+        refused.into_iter().next().map_or(Ok(settings), Err)
+    }
+
+    /// Like [`Settings::load`], but leaves out each unknown or invalid setting and returns its error.
+    pub fn load_valid(
+        file: Option<&Path>,
+        variables: impl Iterator<Item = (String, String)>,
+        overrides: &[String],
+    ) -> Result<(Settings, Vec<ConfigError>), ConfigError> {
         let mut settings = Settings::default();
         if let Some(path) = file {
             settings.read_file(path)?;
@@ -82,12 +62,15 @@ impl Settings {
             };
             settings.set(key.trim().to_owned(), value.trim().to_owned(), Source::Override);
         }
-        settings.check()?;
+        settings.resolved = providers::resolve(&mut settings.values, &variables)?;
+        settings.translated = legacy::translate(&mut settings.values);
+        let mut refused = Vec::new();
+        settings.values.retain(|key, setting| check(key, setting).map_err(|error| refused.push(error)).is_ok());
         settings.populate_node_id_synonyms();
         settings.read_users(&variables).map_err(ConfigError::Invalid)?;
         settings.cluster_id =
             bitnami::CLUSTER_ID.iter().find_map(|name| variables.get(*name).filter(|id| !id.is_empty())).cloned();
-        Ok(settings)
+        Ok((settings, refused))
     }
 
     fn read_users(&mut self, variables: &BTreeMap<String, String>) -> Result<(), String> {
@@ -167,7 +150,7 @@ impl Settings {
         for (key, value) in values {
             self.set(key, value, Source::Revision(revision.to_owned()));
         }
-        self.check()?;
+        self.iter().try_for_each(|(key, setting)| check(key, setting))?;
         Ok(self)
     }
 
@@ -179,7 +162,7 @@ impl Settings {
     fn read_file(&mut self, path: &Path) -> Result<(), ConfigError> {
         let bytes =
             std::fs::read(path).map_err(|error| ConfigError::File { path: path.to_owned(), why: error.to_string() })?;
-        let text = properties::decode(&bytes);
+        let text = decode(&bytes);
         let entries = properties::parse(&text).map_err(|why| ConfigError::Syntax { path: path.to_owned(), why })?;
         for entry in entries {
             let source = Source::File { path: path.to_owned(), line: entry.line };
@@ -254,32 +237,27 @@ impl Settings {
         config::list_items(value("listeners")).into_iter().any(named)
             || config::list_items(value("controller.listener.names")).into_iter().any(is_controller_listener)
     }
+}
 
-    fn check(&self) -> Result<(), ConfigError> {
-        for (key, setting) in self.iter() {
-            let from = setting.source.to_string();
-            let Some(def) = definition(key) else {
-                // Other programs use `KAFKA_*` variables too. Kafka ignores them, and Millrace logs a warning.
-                if broker::is_ignored(key)
-                    || (is_unknown_variable(key, setting) && !environment::is_safety_critical(key))
-                {
-                    continue;
-                }
-                return Err(ConfigError::Unknown { key: key.to_owned(), from, hint: hint(key) });
-            };
-            if broker::dynamic_only(key) {
-                let hint = "; it can only be set dynamically, with kafka-configs.sh".to_owned();
-                return Err(ConfigError::Unknown { key: key.to_owned(), from, hint });
-            }
-            config::check(def, &setting.value, true).map_err(|why| ConfigError::Value {
-                key: key.to_owned(),
-                value: if def.sensitive() { "[hidden]".to_owned() } else { setting.value.clone() },
-                from,
-                why: why.0,
-            })?;
+fn check(key: &str, setting: &Setting) -> Result<(), ConfigError> {
+    let from = setting.source.to_string();
+    let Some(def) = definition(key) else {
+        // Other programs use `KAFKA_*` variables too. Kafka ignores them, and Millrace logs a warning.
+        if broker::is_ignored(key) || (is_unknown_variable(key, setting) && !environment::is_safety_critical(key)) {
+            return Ok(());
         }
-        Ok(())
+        return Err(ConfigError::Unknown { key: key.to_owned(), from, hint: hint(key) });
+    };
+    if broker::dynamic_only(key) {
+        let hint = "; it can only be set dynamically, with kafka-configs.sh".to_owned();
+        return Err(ConfigError::Unknown { key: key.to_owned(), from, hint });
     }
+    config::check(def, &setting.value, true).map_err(|why| ConfigError::Value {
+        key: key.to_owned(),
+        value: if def.sensitive() { "[hidden]".to_owned() } else { setting.value.clone() },
+        from,
+        why: why.0,
+    })
 }
 
 fn is_unknown_variable(key: &str, set: &Setting) -> bool {

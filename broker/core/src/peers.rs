@@ -90,7 +90,7 @@ async fn connect(host: &str, port: u16, config: &BrokerConfig, tls: &TlsListener
     };
     let client = ClientConfig {
         client_id: format!("broker-{}-transactions", config.node_id),
-        security: Security { tls, sasl: config.sasl.inter_broker.clone() },
+        security: Security { tls, sasl: config.sasl.inter_broker.clone(), aws: None },
         request_timeout: REQUEST_TIMEOUT,
         ..ClientConfig::new(&address)
     };

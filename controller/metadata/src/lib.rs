@@ -23,6 +23,7 @@ pub mod partition;
 pub mod quota;
 pub mod record;
 pub mod scram;
+pub mod text;
 
 pub use command::{Command, Reply};
 pub use error::{ApiError, ErrorCode};

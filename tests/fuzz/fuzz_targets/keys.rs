@@ -64,6 +64,10 @@ fn seed_corpus() {
         let begin = [0x30, 0x80, 2, 1, 3, 0x30, 0x80, 6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7, 1, 0xa0, 0x80];
         input_of(kind, &begin)
     }));
+    // A JKS store with one trusted certificate.
+    let entry = [&[0, 0, 0, 2, 0, 0][..], &[0; 10], &(FIXTURE.certificate.len() as u32).to_be_bytes(), &FIXTURE.certificate];
+    let store = [&[0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2, 0, 0, 0, 1][..], &entry.concat(), &[0; 20]].concat();
+    all.extend([TRUSTED_FILE, KEY_FILE].map(|kind| input_of(kind, &store)));
     seeds::write(all);
 }
 

@@ -269,3 +269,31 @@ fn a_connection_closes_when_its_key_or_connect_permission_is_revoked() -> anyhow
     }
     cluster.broker.stop().map(drop)
 }
+
+#[test]
+fn the_cli_and_java_connect_with_each_of_amazons_set_ups() -> anyhow::Result<()> {
+    const BEARER: &str = "security.protocol=SASL_PLAINTEXT
+sasl.mechanism=OAUTHBEARER
+sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;
+sasl.login.callback.handler.class=software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandler
+sasl.client.callback.handler.class=software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandler
+";
+    let cluster = start(&[("sasl.enabled.mechanisms", "AWS_MSK_IAM,OAUTHBEARER")])?;
+    for (topic, settings) in [("first", CLIENT), ("second", BEARER)] {
+        std::fs::write(&cluster.client, settings)?;
+        let create = |secret: &str| {
+            let mut command = Command::new(millrace_tests::harness::program("millrace"));
+            command
+                .env("AWS_ACCESS_KEY_ID", ALICE.0)
+                .env("AWS_SECRET_ACCESS_KEY", secret)
+                .env("AWS_SESSION_TOKEN", "a/b+c= d");
+            let address = format!("127.0.0.1:{}", cluster.port);
+            command.args(["-b", &address, "--command-config", &cluster.client, "topic", "create", topic]).output()
+        };
+        assert!(!create("wrong")?.status.success());
+        let created = create(ALICE.1)?;
+        assert!(created.status.success(), "{created:?}");
+        assert!(cluster.java(ALICE, TOPICS, &["--list"])?.contains(topic));
+    }
+    Ok(())
+}

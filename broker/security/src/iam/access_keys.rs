@@ -71,7 +71,7 @@ impl Default for Signer {
 }
 
 impl Signer {
-    fn new(secret: &str) -> Self {
+    pub fn new(secret: &str) -> Self {
         Self(hmac::Key::new(hmac::HMAC_SHA256, format!("{SECRET_PREFIX}{secret}").as_bytes()))
     }
 

@@ -19,5 +19,6 @@ pub use self::AccessKeysError as KeysError;
 mod tests;
 mod wildcard;
 
+pub(crate) use access_keys::Signer;
 pub use access_keys::{AccessKeys, AccessKeysError};
 pub(crate) use access_keys::{AuthenticatedKey, IamDecision};

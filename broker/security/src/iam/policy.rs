@@ -48,7 +48,7 @@ impl Policy {
     /// Adds the statements of a policy document.
     ///
     /// # Errors
-    /// The document is malformed or uses an unsupported feature.
+    /// The document is malformed, or a Deny for Kafka uses an unsupported feature.
     pub fn add(&mut self, document: &Value, at: String, resources: &ArnPrefixes) -> Result<(), String> {
         let document = Object::read(document, at, &["Version", "Id", "Statement"])?;
         let path = document.path("Statement");
@@ -58,7 +58,15 @@ impl Policy {
             None => return Err(format!("{path} is missing")),
         };
         for (at, statement) in statements {
-            self.0.push(Statement::read(statement, at, resources)?);
+            if is_for_other_services(statement) {
+                continue;
+            }
+            match Statement::read(statement, at, resources) {
+                Ok(statement) => self.0.push(statement),
+                // Leaving out an Allow cannot widen access.
+                Err(why) if statement["Effect"] == "Allow" => tracing::warn!("{why}; the statement grants nothing"),
+                Err(why) => return Err(why),
+            }
         }
         Ok(())
     }
@@ -102,8 +110,12 @@ impl Statement {
             {
                 return Err(format!("{}: {action:?} is not of the form service:Action", statement.path("Action")));
             }
-            let known = actions::permits(action);
-            permits.extend(known.ok_or_else(|| format!("{}: unknown action {action}", statement.path("Action")))?);
+            let unknown = || format!("{}: unknown action {action}", statement.path("Action"));
+            match actions::permits(action) {
+                Some(known) => permits.extend(known),
+                None if allows => tracing::warn!("{}; it grants nothing", unknown()),
+                None => return Err(unknown()),
+            }
         }
         let mut names = Vec::new();
         for resource in statement.strings("Resource")? {
@@ -128,6 +140,18 @@ impl Statement {
         self.permits.contains(&permit)
             && self.names.iter().any(|(kind, pattern)| *kind == permit.0 && pattern.matches(name))
     }
+}
+
+/// Whether the statement has actions, and all of them belong to AWS services other than Kafka.
+fn is_for_other_services(statement: &Value) -> bool {
+    let is_other = |action: &Value| {
+        let has_service =
+            |action: &&str| action.split_once(':').is_some_and(|(service, name)| is_word(service) && is_word(name));
+        action.as_str().filter(has_service).and_then(actions::permits).is_some_and(|permits| permits.is_empty())
+    };
+    let actions = &statement["Action"];
+    statement.get("NotAction").is_none()
+        && actions.as_array().map_or(is_other(actions), |all| !all.is_empty() && all.iter().all(is_other))
 }
 
 fn is_word(text: &str) -> bool {

@@ -151,6 +151,21 @@ fn a_policy_under_users_outlives_each_key() {
 }
 
 #[test]
+fn what_cannot_widen_access_does_not_reject_the_file() {
+    let conditional = |mut statement: Value| {
+        statement["Condition"] = json!({"Bool": {"aws:SecureTransport": "true"}});
+        statement
+    };
+    let keys = keys(&json!({"Statement": [
+        statement("Allow", &["kafka-cluster:Connect", "kafka-cluster:ListNodes"], &["*"]),
+        conditional(statement("Allow", &["kafka-cluster:ReadData"], &["*"])),
+        conditional(statement("Deny", &["s3:*"], &["arn:aws:s3:::${aws:username}"])),
+    ]}));
+    assert!(keys.allows_connect("alice"));
+    assert_eq!(keys.decide("alice", Operation::Read, ResourceKind::Topic, "t"), IamDecision::Policy(false));
+}
+
+#[test]
 fn invalid_files_are_rejected_without_leaking_secrets() {
     let one = |field: &str, value: Value| {
         let mut file = file(&amazons_example());
@@ -158,7 +173,7 @@ fn invalid_files_are_rejected_without_leaking_secrets() {
         file.to_string()
     };
     let policy = |field: &str, value: Value| {
-        let mut policy = json!({"Statement": [statement("Allow", &["kafka-cluster:*"], &["*"])]});
+        let mut policy = json!({"Statement": [statement("Deny", &["kafka-cluster:*"], &["*"])]});
         policy["Statement"][0][field] = value;
         file(&policy).to_string()
     };

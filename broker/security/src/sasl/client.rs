@@ -22,7 +22,7 @@ pub enum LoginError {
     /// The server did not prove that it has the user's SCRAM credential.
     #[error("the server's SCRAM signature is invalid: it does not have this user's credential")]
     InvalidServerSignature,
-    /// Only the server side of the mechanism is implemented.
+    /// The mechanism cannot use a user name and password.
     #[error("client authentication with {0} is not supported; choose another mechanism")]
     Unsupported(Mechanism),
 }
@@ -48,6 +48,7 @@ enum State {
     Start,
     PlainSent,
     TokenSent,
+    SignatureSent,
     FirstSent(ScramMechanism),
     /// Holds the expected server signature.
     FinalSent(Vec<u8>),
@@ -61,7 +62,7 @@ impl fmt::Debug for Login {
 }
 
 impl Login {
-    /// `nonce` is as for [`super::ScramServer::new`]. With OAUTHBEARER, the password is the bearer token.
+    /// `nonce` is as for [`super::ScramServer::new`]. With OAUTHBEARER and AWS_MSK_IAM, the password is the token.
     pub fn new(mechanism: Mechanism, credentials: Credentials, nonce: String) -> Self {
         Self { mechanism, credentials, nonce, state: State::Start }
     }
@@ -75,6 +76,7 @@ impl Login {
         match std::mem::replace(&mut self.state, State::Finished) {
             State::Start => self.begin().map(LoginStep::Send),
             State::PlainSent | State::TokenSent if response.is_empty() => Ok(LoginStep::Done),
+            State::SignatureSent => Ok(LoginStep::Done),
             // Acknowledges the error challenge. The next response carries the error.
             State::TokenSent => Ok(LoginStep::Send(vec![1])),
             State::FirstSent(scram) => self.prove(scram, response),
@@ -105,6 +107,10 @@ impl Login {
             Mechanism::OauthBearer => {
                 self.state = State::TokenSent;
                 format!("n,,\u{1}auth=Bearer {}\u{1}\u{1}", password.expose()).into_bytes()
+            }
+            Mechanism::AwsMskIam if password.expose().starts_with('{') => {
+                self.state = State::SignatureSent;
+                password.expose().as_bytes().to_vec()
             }
             Mechanism::AwsMskIam => return Err(LoginError::Unsupported(self.mechanism)),
         })

@@ -23,6 +23,7 @@ pub use crate::secret::{Credentials, Secret};
 pub use client::{Login, LoginError, LoginStep};
 pub use exchange::Exchange;
 pub use mechanism::Mechanism;
+pub use msk_iam::AwsCredentials;
 pub use msk_iam::IamServer;
 pub use oauth::{Issuers, JwksError, JwtValidator, KeySet, OauthServer};
 pub use plain::PlainUsers;

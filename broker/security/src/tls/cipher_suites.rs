@@ -53,8 +53,11 @@ pub fn versions(wanted: &[String]) -> Result<Vec<&'static SupportedProtocolVersi
         "TLSv1.2" => Ok(&version::TLS12),
         other => Err(TlsError::value(PROTOCOLS, other, "is not available; choose from TLSv1.3 and TLSv1.2")),
     };
+    // Java disables these too, so a list may name them beside a newer version.
+    let is_current = |name: &&String| !["TLSv1", "TLSv1.1"].contains(&name.as_str());
     match wanted {
         [] => Ok(vec![&version::TLS13, &version::TLS12]),
+        wanted if wanted.iter().any(|name| is_current(&name)) => wanted.iter().filter(is_current).map(find).collect(),
         wanted => wanted.iter().map(find).collect(),
     }
 }

@@ -78,11 +78,3 @@ fn resumed_session_with_an_expired_certificate_is_rejected() {
     let refused = context.principal(Some(&[late.der().clone()])).unwrap_err();
     assert!(refused.to_string().contains("CN=late is not valid now"), "{refused}");
 }
-
-#[test]
-fn world_readable_key_without_a_password_is_rejected() {
-    let fixture = fixture();
-    let [open, closed] = [0o644, 0o600].map(|mode| fixture.file(&format!("{mode}.p12"), mode, fixture.p12("")));
-    assert!(load(&[("ssl.keystore.location", &open)]).unwrap_err().contains("chmod 600"));
-    assert!(load(&[("ssl.keystore.location", &closed)]).is_ok());
-}

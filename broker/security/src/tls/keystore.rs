@@ -14,18 +14,15 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer;
 
 use super::error::TlsError;
+use super::jks;
 use super::pem::{self, Section};
 use super::settings::{StoreFile, TlsSettings};
 use crate::secret::Secret;
 
 /// Larger than a bundle of all public CAs.
 const MAX_FILE_BYTES: u64 = 8 << 20;
-/// The magic numbers of JKS and JCEKS, which only Java reads.
-const JAVA_ONLY: [[u8; 4]; 2] = [[0xfe, 0xed, 0xfe, 0xed], [0xce, 0xce, 0xce, 0xce]];
 /// The file mode bit `o+r`.
 const READ_BY_OTHERS: u32 = 0o004;
-
-const WORLD_READABLE_KEY: &str = "holds a private key that every user of this machine can read; run chmod 600 on it";
 
 pub const KEYSTORE: &str = "ssl.keystore.location";
 pub const TRUSTSTORE: &str = "ssl.truststore.location";
@@ -62,8 +59,7 @@ pub fn identity(settings: &TlsSettings) -> Result<Identity, TlsError> {
         }
         (None, None, Some(path)) => from_file(path, settings),
         (None, None, None) => {
-            let reason =
-                "is not set; set it to a PEM or PKCS#12 file with the certificate and the private key of this broker";
+            let reason = "is not set; set it to a PEM, PKCS#12 or JKS file with the certificate and the private key of this broker";
             Err(TlsError::new(KEYSTORE, reason))
         }
     }
@@ -103,7 +99,14 @@ pub fn trusted(settings: &TlsSettings) -> Result<Vec<CertificateDer<'static>>, T
             let invalid = |reason: String| TlsError::file(TRUSTSTORE, path, reason);
             let content = read(TRUSTSTORE, path)?;
             let found = match text(&content.bytes) {
-                Some(text) => certificates(&pem::sections(text).map_err(invalid)?),
+                Some(text) => certificates(&pem::sections(&text).map_err(invalid)?),
+                None if jks::is_java_store(&content.bytes) => {
+                    let password = settings.truststore.password.as_ref().map(Secret::expose);
+                    let store = jks::read(&content.bytes, password, "ssl.truststore.password").map_err(invalid)?;
+                    // Java also trusts the first certificate of each key.
+                    let own = store.keys.iter().filter_map(|(_, chain)| chain.first());
+                    store.trusted.iter().chain(own).map(|der| owned_certificate(der)).collect()
+                }
                 None => {
                     let read = |password: &str| Pkcs12Archive::from_pkcs12(&content.bytes, password);
                     let archive = open(&settings.truststore, "ssl.truststore.password", read).map_err(invalid)?;
@@ -133,19 +136,12 @@ fn read(setting: &'static str, path: &Path) -> Result<StoreContent, TlsError> {
     if bytes.len() as u64 > MAX_FILE_BYTES {
         return Err(TlsError::file(setting, path, format!("is longer than {MAX_FILE_BYTES} bytes; use another file")));
     }
-    if JAVA_ONLY.iter().any(|magic| bytes.starts_with(magic)) {
-        let shown = path.display();
-        let reason = format!(
-            "is a JKS store, which only Java reads; convert it with: keytool -importkeystore -srckeystore {shown} -destkeystore {shown}.p12 -deststoretype PKCS12, and set {setting}={shown}.p12"
-        );
-        return Err(TlsError::file(setting, path, reason));
-    }
     Ok(StoreContent { bytes, world_readable })
 }
 
 /// `None` unless the file is PEM.
-fn text(bytes: &[u8]) -> Option<&str> {
-    std::str::from_utf8(bytes).ok().filter(|text| text.contains("-----BEGIN "))
+fn text(bytes: &[u8]) -> Option<String> {
+    Some(millrace_metadata::text::decode(bytes)).filter(|text| text.contains("-----BEGIN "))
 }
 
 /// Opens a PKCS#12 file with the store's password.
@@ -162,20 +158,40 @@ fn open<T>(store: &StoreFile, setting: &str, read: impl FnOnce(&str) -> p12_keys
 fn from_file(path: &Path, settings: &TlsSettings) -> Result<Identity, TlsError> {
     let invalid = |reason: String| TlsError::file(KEYSTORE, path, reason);
     let content = read(KEYSTORE, path)?;
+    // A read-only mount may not allow another mode, so this is no error.
+    let warn_if = |is_unencrypted: bool| {
+        if content.world_readable && is_unencrypted {
+            tracing::warn!(
+                "{} holds a private key that every user of this machine can read; run chmod 600 on it",
+                path.display()
+            );
+        }
+    };
+    if jks::is_java_store(&content.bytes) {
+        return from_java_store(&content.bytes, settings).map_err(invalid);
+    }
     let Some(text) = text(&content.bytes) else {
         let read = |password: &str| KeyStore::from_pkcs12(&content.bytes, password, Pkcs12ImportPolicy::Strict);
         let store = open(&settings.keystore, "ssl.keystore.password", read).map_err(invalid)?;
-        if content.world_readable && settings.keystore.password.is_none() {
-            return Err(invalid(WORLD_READABLE_KEY.to_owned()));
-        }
+        warn_if(settings.keystore.password.is_none());
         return from_archive(&store).map_err(invalid);
     };
-    let found = pem::sections(text).map_err(invalid)?;
+    let found = pem::sections(&text).map_err(invalid)?;
     let is_unencrypted = |section: &Section| is_key(section) && section.label != ENCRYPTED;
-    if content.world_readable && found.iter().any(is_unencrypted) {
-        return Err(invalid(WORLD_READABLE_KEY.to_owned()));
-    }
+    warn_if(found.iter().any(is_unencrypted));
     from_sections(&found, &found, settings.key_password.as_ref()).map_err(invalid)
+}
+
+fn from_java_store(bytes: &[u8], settings: &TlsSettings) -> Result<Identity, String> {
+    let password = settings.keystore.password.as_ref().map(Secret::expose);
+    let store = jks::read(bytes, password, "ssl.keystore.password")?;
+    let (key, chain) = store.keys.first().ok_or("holds no private key; import one with its certificate")?;
+    let key_password = settings.key_password.as_ref().map(Secret::expose).or(password);
+    let key = store.decrypt(key, key_password.ok_or("needs its password in ssl.keystore.password")?)?;
+    Ok(Identity {
+        chain: chain.iter().map(|der| owned_certificate(der)).collect(),
+        key: PrivateKeyDer::Pkcs8(key.into()),
+    })
 }
 
 fn from_archive(store: &KeyStore) -> Result<Identity, String> {

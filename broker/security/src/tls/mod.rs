@@ -8,6 +8,7 @@ mod distinguished_name;
 mod error;
 #[cfg(test)]
 mod impersonation_tests;
+mod jks;
 mod keystore;
 mod node_identity;
 mod pem;

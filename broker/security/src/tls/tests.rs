@@ -68,7 +68,7 @@ impl Fixture {
 #[test]
 fn keys_come_from_files_and_settings() {
     let fixture = fixture();
-    let pem = fixture.file("broker.pem", 0o600, fixture.pem());
+    let pem = fixture.file("broker.pem", 0o644, format!("\u{feff}{}", fixture.pem().replace('\n', "\r")));
     let encrypted = fixture.file("encrypted.pem", 0o644, fixture.cert.pem() + &fixture.encrypted_key());
     let p12 = fixture.file("broker.jks", 0o644, fixture.p12("open"));
     let ca = fixture.file("ca.pem", 0o644, &fixture.ca);
@@ -78,6 +78,7 @@ fn keys_come_from_files_and_settings() {
         &[("ssl.keystore.location", pem.as_str())][..],
         &[("ssl.keystore.location", &encrypted), ("ssl.key.password", "open")],
         &[("ssl.keystore.location", &p12), ("ssl.keystore.password", "open")],
+        &[("ssl.keystore.location", &pem), ("ssl.enabled.protocols", "TLSv1.2,TLSv1.1,TLSv1")],
         &[("ssl.keystore.key", &key), ("ssl.keystore.certificate.chain", &chain)],
         &[("ssl.keystore.key", &one_line), ("ssl.keystore.certificate.chain", &chain), ("ssl.key.password", "open")],
         &[("ssl.keystore.location", &pem), ("ssl.truststore.location", &ca), ("ssl.client.auth", "required")],
@@ -108,7 +109,6 @@ fn clients_need_no_certificate() {
 fn errors_name_setting_file_and_remedy() {
     let fixture = fixture();
     let pem = fixture.file("broker.pem", 0o600, fixture.pem());
-    let open = fixture.file("open.pem", 0o644, fixture.pem());
     let jks = fixture.file("old.jks", 0o600, [0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2]);
     let p12 = fixture.file("broker.p12", 0o600, fixture.p12("open"));
     let encrypted = fixture.file("encrypted.pem", 0o600, fixture.cert.pem() + &fixture.encrypted_key());
@@ -120,8 +120,7 @@ fn errors_name_setting_file_and_remedy() {
     for (settings, parts) in [
         (&[][..], &["ssl.keystore.location", "not set"][..]),
         (&[location(missing.as_str())], &["ssl.keystore.location=", "missing", "cannot be read"]),
-        (&[location(&open)], &["open.pem", "chmod 600"]),
-        (&[location(&jks)], &["old.jks", "keytool -importkeystore", "old.jks.p12"]),
+        (&[location(&jks)], &["old.jks", "keytool -importkeystore"]),
         (&[location(&p12)], &["ssl.keystore.password"]),
         (&[location(&p12), ("ssl.keystore.password", "wrong")], &["correct the password"]),
         (&[location(&encrypted)], &["set ssl.key.password"]),
@@ -131,7 +130,7 @@ fn errors_name_setting_file_and_remedy() {
         (&[location(&pem), ("ssl.keystore.key", "x")], &["keep one of them"]),
         (&[("ssl.keystore.key", "x")], &["ssl.keystore.certificate.chain"]),
         (&[location(&pem), ("ssl.client.auth", "requested")], &["ssl.truststore.location", "ssl.client.auth=none"]),
-        (&[location(&pem), ("ssl.enabled.protocols", "TLSv1.1,TLSv1.2")], &["TLSv1.1", "TLSv1.3 and TLSv1.2"]),
+        (&[location(&pem), ("ssl.enabled.protocols", "TLSv1.1")], &["TLSv1.1", "TLSv1.3 and TLSv1.2"]),
         (&[location(&pem), ("ssl.cipher.suites", "TLS_RSA_WITH_AES_128_CBC_SHA")], &["TLS_AES_256_GCM_SHA384"]),
     ] {
         let message = load(settings).unwrap_err();

@@ -76,10 +76,10 @@ fn read(path: &Path) -> Result<String, String> {
     if file.metadata().map_err(failed)?.mode() & READ_BY_OTHERS != 0 {
         return Err("the file holds secrets and is world-readable; run chmod o-r on it".to_owned());
     }
-    let mut text = String::new();
-    file.take(MAX_BYTES + 1).read_to_string(&mut text).map_err(failed)?;
-    if text.len() as u64 > MAX_BYTES {
+    let mut bytes = Vec::new();
+    file.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
+    if bytes.len() as u64 > MAX_BYTES {
         return Err(format!("exceeds {MAX_BYTES} bytes"));
     }
-    Ok(text)
+    Ok(millrace_metadata::text::decode(&bytes))
 }

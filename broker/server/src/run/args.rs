@@ -39,6 +39,10 @@ pub struct Args {
     #[arg(long)]
     pub print_config: bool,
 
+    /// Print which settings are applied, translated, ignored or refused, then exit; with status 1 if one is refused
+    #[arg(long, conflicts_with = "print_config")]
+    pub check_config: bool,
+
     /// Apply the container image's defaults to unset settings
     #[arg(long, hide = true)]
     pub container: bool,

@@ -44,6 +44,9 @@ fn warn_about_ignored_settings(live: &LiveConfig) {
     if !unused.is_empty() {
         tracing::warn!("these settings are recognized but have no effect: {}", unused.join(", "));
     }
+    for (key, notice) in &live.settings().translated {
+        tracing::warn!("{key} is from an earlier Kafka version: {notice}");
+    }
     for setting in &live.current().unenforced {
         tracing::warn!("{}. {}", setting.what(), setting.remedy());
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{CommandFactory, FromArgMatches};
-use millrace_config::{ConfigError, LiveConfig, Settings, print, utf8_variables};
+use millrace_config::{ConfigError, LiveConfig, Settings, check_report, print, utf8_variables};
 use millrace_core::logging::{Loggers, ROOT, format_line};
 use millrace_store::{allocator_options, end_process};
 use tokio::signal::unix::{SignalKind, signal};
@@ -114,7 +114,20 @@ fn run(program: Program, args: Args) -> Result<Exit, StartError> {
         return storage_tool::run(request).map(|()| Exit::Stopped);
     }
     let variables = utf8_variables(std::env::vars_os())?;
-    let settings = settings(program, args.file.as_deref(), &variables, &args.overrides)?;
+    let loaded = settings(program, args.file.as_deref(), &variables, &args.overrides);
+    if args.check_config {
+        let lenient = || Settings::load_valid(args.file.as_deref(), variables.iter().cloned(), &args.overrides);
+        let (settings, refused) = match loaded {
+            Err(ConfigError::Unknown { .. } | ConfigError::Value { .. }) => lenient()?,
+            loaded => (loaded?, Vec::new()),
+        };
+        let (report, is_accepted) =
+            check_report(if args.container { settings.with_container_defaults() } else { settings }, refused);
+        print!("{report}");
+        let refusal = ConfigError::Invalid("correct the refused settings".to_owned());
+        return if is_accepted { Ok(Exit::Stopped) } else { Err(refusal.into()) };
+    }
+    let settings = loaded?;
     let settings = if args.container { settings.with_container_defaults() } else { settings };
     let cluster_id = args.cluster_id.or_else(|| settings.cluster_id().map(str::to_owned));
     let settings = settings.with_initial_users(&args.add_scram)?;

@@ -9,22 +9,9 @@ pub struct Entry {
     pub value: String,
 }
 
-/// Decodes a file as UTF-8, or as its byte order mark indicates. Invalid UTF-8 bytes are read as ISO 8859-1, as in
-/// Java.
-pub fn decode(bytes: &[u8]) -> String {
-    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = rest.as_chunks().0.iter().copied().map(unit).collect();
-        String::from_utf16_lossy(&units)
-    };
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => rest
-            .utf8_chunks()
-            .flat_map(|chunk| chunk.valid().chars().chain(chunk.invalid().iter().copied().map(char::from)))
-            .collect(),
-    }
-}
+// Former path.
+#[doc(hidden)]
+pub use crate::text::decode;
 
 /// Returns all assignments in file order. For a repeated key, the last one wins. Errors include the line number.
 pub fn parse(text: &str) -> Result<Vec<Entry>, String> {

@@ -146,7 +146,7 @@ spec:
             {{- $_ := set $all "super.users" ($superUsers | compact | join ";") }}
             {{- range $key, $value := $all }}
             - name: {{ include "millrace.variable" $key }}
-              value: {{ $value | toString | quote }}
+              value: {{ include "millrace.value" $value | quote }}
             {{- end }}
             {{- if eq $role "brokers" }}
             # Kubernetes labels pods with their zone from version 1.35 on; before that brokers have no rack.
@@ -195,3 +195,14 @@ spec:
           requests:
             storage: {{ $values.storage.size }}
 {{- end }}
+
+{{/* A value as Kafka reads it. Helm reads numbers as floats, which it would print with an exponent. */}}
+{{- define "millrace.value" -}}
+{{- if kindIs "slice" . -}}
+{{- range $at, $item := . }}{{ if $at }},{{ end }}{{ include "millrace.value" $item }}{{ end -}}
+{{- else if and (kindIs "float64" .) (eq (floor .) .) -}}
+{{- printf "%.0f" . -}}
+{{- else -}}
+{{- toString . -}}
+{{- end -}}
+{{- end -}}

@@ -112,7 +112,10 @@ async fn read<T>(
     let mut backoff = source.backoff;
     loop {
         let text = match &source.location {
-            JwksLocation::File(path) => tokio::fs::read_to_string(path).await.map_err(|error| error.to_string()),
+            JwksLocation::File(path) => tokio::fs::read(path)
+                .await
+                .map(|bytes| millrace_metadata::text::decode(&bytes))
+                .map_err(|error| error.to_string()),
             JwksLocation::Server(server) => fetch::fetch(server).await,
         };
         let why = match text.and_then(|text| parse(&text).map_err(|error| error.to_string())) {

@@ -12,6 +12,7 @@
 //! An intercepted request can therefore be replayed until it expires. For that reason its validity is capped, and the
 //! mechanism belongs on TLS listeners, as in MSK.
 
+mod client;
 mod request;
 #[cfg(test)]
 mod tests;
@@ -24,6 +25,7 @@ use ring::hmac;
 use serde_json::json;
 use subtle::ConstantTimeEq;
 
+pub use self::client::AwsCredentials;
 use self::request::Request;
 use super::step::{Failure, Step};
 use crate::iam::{AccessKeys, AuthenticatedKey};

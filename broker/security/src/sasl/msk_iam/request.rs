@@ -7,15 +7,16 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use ring::digest::{SHA256, digest};
 use serde_json::{Map, Value};
-use time::PrimitiveDateTime;
 use time::format_description::BorrowedFormatItem;
 use time::macros::format_description;
+use time::{OffsetDateTime, PrimitiveDateTime};
 
 use super::{VERSION, hex};
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const ACTION: &str = "kafka-cluster:Connect";
 const SERVICE: &str = "kafka-cluster";
+const USER_AGENT: &str = "millrace";
 const TERMINATOR: &str = "aws4_request";
 /// The only header that is signed.
 const HEADER: &str = "host";
@@ -78,7 +79,9 @@ impl Request {
         const NOT_A_REQUEST: &str = "the token is not a signed request";
         let url = URL_SAFE_NO_PAD.decode(token.trim_end_matches('=')).map_err(|_| NOT_A_REQUEST)?;
         let url = std::str::from_utf8(&url).map_err(|_| NOT_A_REQUEST)?;
-        let (host, query) = url.strip_prefix("https://").and_then(|rest| rest.split_once("/?")).ok_or(NOT_A_REQUEST)?;
+        let (host, query) = url.strip_prefix("https://").and_then(|rest| rest.split_once('?')).ok_or(NOT_A_REQUEST)?;
+        // Amazon's Java library writes no path.
+        let host = host.strip_suffix('/').unwrap_or(host);
         let mut fields = Map::from_iter([("host".to_owned(), Value::from(host))]);
         for part in query.split('&') {
             let (name, value) = part.split_once('=').ok_or(NOT_A_REQUEST)?;
@@ -128,6 +131,50 @@ impl Request {
         query.push(("X-Amz-SignedHeaders", headers));
         let validity = Duration::from_secs(seconds.into()).min(MAX_VALIDITY);
         Ok(Self { host, key_id, signature, date, region, signed_at, validity, query })
+    }
+
+    /// A request that is valid from `now`, with an empty signature.
+    pub fn unsigned(
+        host: &str,
+        (key_id, region): (&str, &str),
+        session: Option<&str>,
+        now: Duration,
+    ) -> Result<Self, &'static str> {
+        let date = (OffsetDateTime::UNIX_EPOCH + now).format(DATE).map_err(|_| "the clock is invalid")?;
+        let credential = format!("{key_id}/{}/{region}/{SERVICE}/{TERMINATOR}", &date[..DAY_LEN]);
+        let expires = MAX_VALIDITY.as_secs().to_string();
+        let fields = [
+            ("user-agent", USER_AGENT),
+            ("host", host),
+            ("action", ACTION),
+            ("x-amz-algorithm", ALGORITHM),
+            ("x-amz-credential", &credential),
+            ("x-amz-date", &date),
+            ("x-amz-expires", &expires),
+            ("x-amz-signedheaders", HEADER),
+            ("x-amz-signature", ""),
+        ];
+        let fields = fields.into_iter().chain(session.map(|token| ("x-amz-security-token", token)));
+        Self::from_fields(Fields(fields.map(|(name, value)| (name.to_owned(), value.into())).collect()))
+    }
+
+    fn fields(&self) -> impl Iterator<Item = (&str, &str)> {
+        let signed = self.query.iter().map(|(name, value)| (*name, &**value));
+        signed.chain([("X-Amz-Signature", &*self.signature), ("User-Agent", USER_AGENT)])
+    }
+
+    /// The form that [`Request::read`] parses.
+    pub fn to_json(&self) -> String {
+        let fields = self.fields().chain([("version", VERSION), ("host", &self.host)]);
+        Value::Object(fields.map(|(name, value)| (name.to_ascii_lowercase(), value.into())).collect()).to_string()
+    }
+
+    /// The form that [`Request::read_url`] parses.
+    pub fn to_url(&self) -> String {
+        let query = Vec::from_iter(
+            self.fields().map(|(name, value)| format!("{name}={}", utf8_percent_encode(value, ENCODED))),
+        );
+        URL_SAFE_NO_PAD.encode(format!("https://{}/?{}", self.host, query.join("&")))
     }
 
     /// `now` is the time since the Unix epoch.

@@ -190,3 +190,20 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn own_signature_equals_that_of_amazons_library_and_urls_need_no_path() {
+    use base64::Engine;
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+
+    use crate::sasl::{Mechanism, Secret};
+
+    let (secret, region) = (Secret::new("wonder/land+"), "eu-west-1".to_owned());
+    let (alice, now) =
+        (AwsCredentials { key_id: "AKIAALICE".into(), secret, session_token: None, region }, after(JAVA, 0));
+    let signature = |token: &str| Request::read(token.as_bytes()).unwrap().signature;
+    assert_eq!(signature(alice.token(Mechanism::AwsMskIam, "localhost", now).unwrap().expose()), signature(JAVA));
+    let url = BASE64.decode(alice.token(Mechanism::OauthBearer, "", now).unwrap().expose()).unwrap();
+    let without_path = String::from_utf8(url).unwrap().replace("/?", "?");
+    assert!(verify_bearer(&keys(KEYS), &BASE64.encode(without_path), now).is_ok());
+}

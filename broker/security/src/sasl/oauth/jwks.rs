@@ -61,6 +61,7 @@ enum PublicKey {
     /// Uncompressed points.
     P256(Vec<u8>),
     P384(Vec<u8>),
+    Ed25519(Vec<u8>),
 }
 
 impl KeySet {
@@ -142,6 +143,9 @@ impl PublicKey {
             (PublicKey::P384(point), "ES384") => {
                 UnparsedPublicKey::new(&signature::ECDSA_P384_SHA384_FIXED, point).verify(message, signature).is_ok()
             }
+            (PublicKey::Ed25519(point), "EdDSA") => {
+                UnparsedPublicKey::new(&signature::ED25519, point).verify(message, signature).is_ok()
+            }
             _ => false,
         }
     }
@@ -164,13 +168,16 @@ fn read(key: &Map<String, Value>) -> Option<Key> {
     if text(key, "use").is_some_and(|purpose| purpose != "sig") || !key.get("key_ops").is_none_or(verifies) {
         return None;
     }
-    let bytes = |name: &str| URL_SAFE_NO_PAD.decode(text(key, name)?).ok();
+    let bytes = |name: &str| URL_SAFE_NO_PAD.decode(text(key, name)?.trim_end_matches('=')).ok();
+    // RFC 7518, 6.3.1.1: some providers send a leading zero.
+    let number = |name: &str| bytes(name).map(|bytes| bytes.into_iter().skip_while(|byte| *byte == 0).collect());
     let point = |len: usize| {
         let (x, y) = (bytes("x")?, bytes("y")?);
         (x.len() == len && y.len() == len).then(|| [&[4][..], &x, &y].concat())
     };
     let public = match (text(key, "kty")?, text(key, "crv")) {
-        ("RSA", _) => PublicKey::Rsa { n: bytes("n")?, e: bytes("e")? },
+        ("RSA", _) => PublicKey::Rsa { n: number("n")?, e: number("e")? },
+        ("OKP", Some("Ed25519")) => PublicKey::Ed25519(bytes("x")?),
         ("EC", Some("P-256")) => PublicKey::P256(point(32)?),
         ("EC", Some("P-384")) => PublicKey::P384(point(48)?),
         _ => return None,
@@ -180,4 +187,24 @@ fn read(key: &Map<String, Value>) -> Option<Key> {
 
 pub(super) fn text<'a>(map: &'a Map<String, Value>, key: &str) -> Option<&'a str> {
     map.get(key)?.as_str()
+}
+
+#[cfg(test)]
+mod tests {
+    use ring::signature::{Ed25519KeyPair, KeyPair};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn padded_numbers_and_ed25519_keys_are_read() {
+        let pair = Ed25519KeyPair::from_seed_unchecked(&[7; 32]).unwrap();
+        let ed25519 = json!({"kty": "OKP", "crv": "Ed25519", "x": URL_SAFE_NO_PAD.encode(pair.public_key())});
+        let found = keys(&json!({"keys": [{"kty": "RSA", "n": "AIE=", "e": "AQAB"}, ed25519]}).to_string()).unwrap();
+        assert!(matches!(&found[0].public, PublicKey::Rsa { n, .. } if n == &[0x81]));
+        assert_eq!(
+            [b"m", b"x"].map(|message| found[1].public.verify("EdDSA", message, pair.sign(b"m").as_ref())),
+            [true, false]
+        );
+    }
 }

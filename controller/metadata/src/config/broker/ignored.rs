@@ -14,21 +14,26 @@ const PLUGIN_PREFIXES: &[&str] = &[
     "strimzi.",
 ];
 
-/// Settings that Kafka 4 removed and ignores.
+/// Settings that Kafka has removed and ignores.
 const REMOVED: &[&str] = &[
     "auto.include.jmx.reporter",
     "broker.id.generation.enable",
     "control.plane.listener.name",
     "controlled.shutdown.max.retries",
     "controlled.shutdown.retry.backoff.ms",
+    "controller.message.queue.size",
     "eligible.leader.replicas.enable",
     "group.coordinator.new.enable",
     "inter.broker.protocol.version",
     "leader.imbalance.per.broker.percentage",
+    "log.cleanup.interval.mins",
     "log.message.downconversion.enable",
     "log.message.format.version",
     "log.message.timestamp.difference.max.ms",
     "offsets.commit.required.acks",
+    "quota.consumer.default",
+    "quota.producer.default",
+    "replica.lag.max.messages",
     "reserved.broker.max.id",
 ];
 const REMOVED_PREFIXES: &[&str] = &["password.encoder.", "zookeeper."];

@@ -1,0 +1,136 @@
+//! Configuration files, stores and input as users bring them from Kafka.
+
+use std::io::Write;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use anyhow::{Result, ensure};
+use millrace_tests::certs::Authority;
+use millrace_tests::harness::{Broker, Dir, Peer, Spec, free_port, program, require};
+
+/// Returns whether the command succeeded, and all its output.
+fn run(command: &mut Command, input: &[u8]) -> Result<(bool, String)> {
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    child.stdin.take().unwrap().write_all(input)?;
+    let output = child.wait_with_output()?;
+    Ok((output.status.success(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()))
+}
+
+/// Runs the broker with `flag` on a file, in a directory that has `secrets/rack` and `values`.
+fn inspect(flag: &str, file: &str) -> Result<(bool, String)> {
+    let dir = Dir::temp()?;
+    std::fs::create_dir(dir.path().join("secrets"))?;
+    for (name, text) in [("server.properties", file), ("secrets/rack", "r1\n"), ("values", "\u{feff}n=7\r")] {
+        std::fs::write(dir.path().join(name), text)?;
+    }
+    run(
+        Command::new(program("millrace-broker"))
+            .current_dir(dir.path())
+            .env("ZONE", "z")
+            .args([flag, "server.properties"]),
+        b"",
+    )
+}
+
+const PROVIDERS: &str = "config.providers=env,file,dir
+config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider
+config.providers.env.param.allowlist.pattern=Z.*
+config.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider
+config.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider
+config.providers.dir.param.allowed.paths=secrets
+";
+
+#[test]
+fn old_settings_and_placeholders_take_effect() -> Result<()> {
+    let cases = [
+        ("# shop\rnum.partitions=5\r", "num.partitions=5 "),
+        (
+            "authorizer.class.name=kafka.security.auth.SimpleAclAuthorizer",
+            "name=org.apache.kafka.metadata.authorizer.Standard",
+        ),
+        ("advertised.host.name=kafka\nport=9192", "advertised.listeners=PLAINTEXT://kafka:9192 "),
+        ("listeners=PLAINTEXT://localhost:7\nport=9192", "\nlisteners=PLAINTEXT://localhost:7 "),
+        ("log.message.timestamp.difference.max.ms=9", "log.message.timestamp.before.max.ms=9 "),
+        (
+            &format!("{PROVIDERS}broker.rack=${{env:ZONE}}-${{other:x}}-${{dir:secrets:rack}}"),
+            "broker.rack=z-${other:x}-r1 ",
+        ),
+        (&format!("{PROVIDERS}num.partitions=${{file:values:n}}"), "num.partitions=7 "),
+    ];
+    for (file, expected) in cases {
+        let (ok, printed) = inspect("--print-config", file)?;
+        ensure!(ok && printed.contains(expected), "{file}: {printed}");
+    }
+    Ok(())
+}
+
+#[test]
+fn the_check_gives_each_setting_a_verdict() -> Result<()> {
+    let (ok, report) = inspect("--check-config", "num.partitions=3\nport=9192\nzookeeper.connect=zk:2181")?;
+    let parts = ["applied     num.partitions", "translated  port", "ignored     zookeeper.connect", "runs alone"];
+    ensure!(ok && parts.iter().all(|part| report.contains(part)), "{report}");
+    let refusals = [
+        ("num.partition=3\nnum.partitions=0", "did you mean num.partitions?\nrefused     num.partitions=0"),
+        ("zookeeper.connect=zk:2181\ndefault.replication.factor=3", "set controller.quorum.voters"),
+        ("http.listeners=http://127.0.0.1:9644", "is not host:port"),
+        (&format!("{PROVIDERS}broker.rack=${{env:ZERO}}"), "is not set"),
+        (&format!("{PROVIDERS}broker.rack=${{env:PATH}}"), "allowlist.pattern"),
+        (&format!("{PROVIDERS}broker.rack=${{dir:secrets/..:values}}"), "outside allowed.paths"),
+    ];
+    for (file, expected) in refusals {
+        let (ok, report) = inspect("--check-config", file)?;
+        ensure!(!ok && report.contains(expected), "{file}: {report}");
+    }
+    Ok(())
+}
+
+fn tool(dir: &Path, line: &str) -> Result<()> {
+    let words = Vec::from_iter(line.split(' '));
+    let (ok, output) = run(require::command(words[0]).current_dir(dir).args(&words[1..]), b"")?;
+    ensure!(ok, "{line}: {output}");
+    Ok(())
+}
+
+#[test]
+fn java_stores_and_librdkafka_settings_connect() -> Result<()> {
+    let (spec, port) = (Spec::new(Peer::Millrace)?, free_port()?);
+    let dir = spec.dir.path().join("certs");
+    let authority = Authority::new(&dir, "authority");
+    let (own, client) = (authority.issue("broker"), authority.issue("ann"));
+    tool(&dir, &format!("openssl pkcs12 -export -in {own} -name broker -out key.p12 -passout pass:first-1"))?;
+    let convert =
+        "keytool -importkeystore -srckeystore key.p12 -srcstorepass first-1 -srcalias broker -deststoretype JKS";
+    tool(&dir, &format!("{convert} -destkeystore key.jks -deststorepass store-1 -destkeypass second-2"))?;
+    let trust = "keytool -importcert -noprompt -storetype JKS -keystore trust.jks -storepass trust-1 -file";
+    tool(&dir, &format!("{trust} {}", authority.file))?;
+    let (path, listeners) =
+        (|name| dir.join(name).display().to_string(), format!("PLAINTEXT://{},SSL://localhost:{port}", spec.addr()));
+    let spec = (spec.set("listeners", &listeners).set("ssl.client.auth", "required"))
+        .set("ssl.keystore.location", &path("key.jks"))
+        .set("ssl.keystore.password", "store-1")
+        .set("ssl.key.password", "second-2")
+        .set("ssl.truststore.location", &path("trust.jks"))
+        .set("ssl.truststore.password", "trust-1");
+    let _broker = Broker::start(&spec)?;
+    let kcat = format!(
+        "metadata.broker.list=localhost:{port}\nsecurity.protocol=ssl\nssl.certificate.location={client}\nssl.key.location={client}\n"
+    );
+    std::fs::write(dir.join("kcat.conf"), kcat)?;
+    let millrace = |line: &str, input: &[u8]| {
+        run(
+            Command::new(program("millrace"))
+                .current_dir(&dir)
+                .args(["--command-config", "kcat.conf"])
+                .args(line.split(' ')),
+            input,
+        )
+    };
+    let (ok, output) = millrace(&format!("topic create t -X ssl.ca.location={}", authority.file), b"")?;
+    ensure!(ok && !output.contains("ignored"), "{output}");
+    let produce = "produce t -K : -X ssl.truststore.location=trust.jks";
+    ensure!(millrace(produce, b"a:1\r\n\r\n\n")?.0 && !millrace(produce, b"a:1\n\nb:2\n")?.0);
+    ensure!(millrace(produce, b"a:1\rb:2\r")?.1.contains("has a CR"));
+    let (ok, output) = millrace(&format!("{produce} -X ssl.truststore.password=wrong"), b"")?;
+    ensure!(!ok && output.contains("correct the password"), "{output}");
+    Ok(())
+}
