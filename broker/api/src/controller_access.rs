@@ -5,6 +5,7 @@
 
 use millrace_config::listeners::Protocol;
 use millrace_core::Node;
+use millrace_metadata::config::revision;
 use millrace_metadata::{ApiError, ErrorCode};
 use millrace_security::{CLUSTER_NAME, Decision, Operation, Principal, ResourceKind};
 
@@ -15,6 +16,7 @@ use crate::NodeCx;
 /// # Errors
 /// `CLUSTER_AUTHORIZATION_FAILED` for an anonymous client of a secured cluster, unless a rule names that principal.
 pub fn check(cx: &NodeCx) -> Result<(), ApiError> {
+    check_without_authorizer(cx)?;
     let anonymous = Principal::anonymous();
     if *cx.conn.principal() != anonymous || !is_secured(cx.node()) {
         return Ok(());
@@ -37,6 +39,28 @@ pub fn check(cx: &NodeCx) -> Result<(), ApiError> {
         cx.conn.listener
     );
     Err(ApiError::new(ErrorCode::ClusterAuthorizationFailed, why))
+}
+
+/// Without an authorizer, an admitted client may do everything. It must then meet the brokers' rules.
+fn check_without_authorizer(cx: &NodeCx) -> Result<(), ApiError> {
+    let (node, image) = (cx.node(), cx.node().image());
+    if node.authorizer().has_acls() {
+        return Ok(());
+    }
+    // A cluster configuration applies to brokers only.
+    let configurations = image.configurations();
+    let applied = configurations.applied().current.as_ref().and_then(|id| configurations.revision(id));
+    let at_start = applied.map(|applied| revision::parts(&applied.properties).at_start).unwrap_or_default();
+    let brokers_use_acls = at_start.get("authorizer.class.name").is_some_and(|class| !class.is_empty());
+    let sasl = [Protocol::SaslPlaintext.code(), Protocol::SaslSsl.code()];
+    let brokers_use_sasl = node.config().current().listeners.iter().any(|listener| listener.protocol.has_sasl())
+        || image.brokers().flat_map(|broker| &broker.endpoints).any(|it| sasl.contains(&it.security_protocol));
+    let has_only_certificate = cx.conn.sasl_session().is_none() && *cx.conn.principal() != Principal::anonymous();
+    if brokers_use_acls || (brokers_use_sasl && has_only_certificate) {
+        let why = "The brokers use SASL or ACLs, and this controller has no authorizer. Use --bootstrap-server, or set authorizer.class.name on the controllers.";
+        return Err(ApiError::new(ErrorCode::ClusterAuthorizationFailed, why));
+    }
+    Ok(())
 }
 
 /// Whether any broker listener may authenticate its clients. A registration does not say whether a TLS listener asks

@@ -144,3 +144,32 @@ fn a_client_certificate_determines_the_principal() -> Result<()> {
     assert!(discover(&mut connect(&cluster, 101)?).is_err(), "served without TLS");
     Ok(())
 }
+
+#[test]
+fn a_certificate_is_no_way_around_sasl_without_an_authorizer() -> Result<()> {
+    kafka_jars()?;
+    let mut cluster = Plan::combined(Peer::Millrace, 1).prepare()?;
+    let dir = cluster.spec(1).dir.path().parent().unwrap().join("certs");
+    let authority = Authority::new(&dir, "authority");
+    let listeners = format!("{},CLIENTS://127.0.0.1:{}", cluster.spec(1).setting("listeners").unwrap(), free_port()?);
+    for (key, value) in [
+        ("listeners", &*listeners),
+        ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:SSL,CLIENTS:SASL_SSL"),
+        ("sasl.enabled.mechanisms", "SCRAM-SHA-512"),
+        ("ssl.client.auth", "required"),
+        ("ssl.keystore.location", &authority.issue_for("node", &["127.0.0.1"])),
+        ("ssl.truststore.location", &authority.file),
+    ] {
+        set(&mut cluster, 1, key, value)?;
+    }
+    cluster.spawn(1)?;
+    cluster.wait_up(1)?;
+    let (file, trust) =
+        (dir.join("app.properties"), format!("ssl.truststore.type=PEM\nssl.truststore.location={}", authority.file));
+    let keys = format!("ssl.keystore.type=PEM\nssl.keystore.location={}", authority.issue("app"));
+    std::fs::write(&file, format!("security.protocol=SSL\n{trust}\n{keys}\n"))?;
+    let refused =
+        tool(address(&cluster, 1), &format!("kafka-features.sh {{}} --command-config {} describe", file.display()));
+    assert_contains(&refused.unwrap_err().to_string(), "has no authorizer");
+    Ok(())
+}
