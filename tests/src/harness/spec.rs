@@ -110,7 +110,6 @@ impl Spec {
             ("node.id", "0"),
             ("offsets.topic.replication.factor", "1"),
             ("group.initial.rebalance.delay.ms", "0"),
-            ("group.streams.initial.rebalance.delay.ms", "0"),
         ];
         match peer {
             Peer::Kafka => settings.extend(KAFKA_ONLY),

@@ -58,12 +58,15 @@ pub const SUITES: [Suite; 11] = [
     // Its records are dated 1970, so the first retention check would delete them.
     Suite { settings: &[("auto.create.topics.enable", "false"), ("log.retention.ms", "-1")], ..plain("rskafka") },
     Suite { settings: &[("num.partitions", "3")], ..plain("kgo") },
-    Suite { reference: true, single: true, ..plain("conformance") },
+    Suite { reference: true, single: true, settings: &[NO_STREAMS_DELAY], ..plain("conformance") },
 ];
+
+/// Responses would otherwise depend on the time since a group's first heartbeat.
+const NO_STREAMS_DELAY: (&str, &str) = ("group.streams.initial.rebalance.delay.ms", "0");
 
 /// Apache Kafka without the optimizing JIT compiler, which would take a core for most of a short run.
 fn start_reference() -> anyhow::Result<Broker> {
-    let mut spec = Spec::new(Peer::Kafka)?;
+    let mut spec = Spec::new(Peer::Kafka)?.set(NO_STREAMS_DELAY.0, NO_STREAMS_DELAY.1);
     spec.env.push(("JAVA_TOOL_OPTIONS".to_owned(), "-XX:TieredStopAtLevel=1".to_owned()));
     Broker::start(&spec)
 }

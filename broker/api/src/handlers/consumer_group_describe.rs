@@ -1,5 +1,7 @@
 //! ConsumerGroupDescribe (KIP-848; `KafkaApis.handleConsumerGroupDescribe`).
 
+use std::collections::BTreeSet;
+
 use millrace_groups::types::{self, ConsumerDescription};
 use millrace_metadata::{ApiError, ErrorCode, Image};
 use millrace_security::Operation;
@@ -14,7 +16,9 @@ use crate::group_rebalance::group_rebalance;
 use crate::{Cx, Response};
 
 pub async fn handle(cx: Cx, request: ConsumerGroupDescribeRequest) -> Response<ConsumerGroupDescribeResponse> {
-    let groups = request.group_ids.iter().map(|id| match describe(&cx, id) {
+    // A repeated id would multiply the response.
+    let mut seen = BTreeSet::new();
+    let groups = request.group_ids.iter().filter(|id| seen.insert(*id)).map(|id| match describe(&cx, id) {
         Ok(group) if request.include_authorized_operations => group.with_authorized_operations(cx.group_operations(id)),
         Ok(group) => group,
         Err(error) => failed(id, error.code).with_error_message(specific_message(&error)),

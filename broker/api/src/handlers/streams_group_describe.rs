@@ -1,5 +1,7 @@
 //! StreamsGroupDescribe (KIP-1071; `KafkaApis.handleStreamsGroupDescribe`).
 
+use std::collections::BTreeSet;
+
 use millrace_groups::streams::{self, Role, StreamsMemberDescription, Tasks, by_subtopology};
 use millrace_metadata::{ApiError, ErrorCode};
 use millrace_security::Operation;
@@ -11,7 +13,9 @@ use crate::group_rebalance::group_rebalance;
 use crate::{Cx, Response};
 
 pub async fn handle(cx: Cx, request: StreamsGroupDescribeRequest) -> Response<StreamsGroupDescribeResponse> {
-    let groups = request.group_ids.iter().map(|id| match describe(&cx, id) {
+    // A repeated id would multiply the response.
+    let mut seen = BTreeSet::new();
+    let groups = request.group_ids.iter().filter(|id| seen.insert(*id)).map(|id| match describe(&cx, id) {
         Ok(group) if request.include_authorized_operations => {
             DescribedGroup { authorized_operations: cx.group_operations(id), ..group }
         }

@@ -14,6 +14,8 @@ use crate::{Cx, Response};
 
 /// How long a heartbeat waits for the internal topics. The next one tries again.
 const CREATE_TIMEOUT_MS: i32 = 2_000;
+/// Sorting tasks compares their ids. Kafka Streams uses numbers.
+const MAX_SUBTOPOLOGY_ID_BYTES: usize = 255;
 
 pub async fn handle(cx: Cx, request: StreamsGroupHeartbeatRequest) -> Response<StreamsGroupHeartbeatResponse> {
     let member_id = request.member_id.clone();
@@ -68,7 +70,10 @@ async fn create(cx: &Cx, topics: Vec<NewTopic>) -> Result<(), String> {
 fn translate(cx: &Cx, request: StreamsGroupHeartbeatRequest) -> Result<StreamsHeartbeat, ApiError> {
     let mut subtopologies = request.topology.iter().flat_map(|topology| &topology.subtopologies);
     let lists = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
+    let owned_ids = lists.iter().copied().flatten().flatten().map(|ids| &ids.subtopology_id);
+    let mut ids = subtopologies.clone().map(|sub| &sub.subtopology_id).chain(owned_ids);
     let why = match () {
+        () if ids.any(|id| id.len() > MAX_SUBTOPOLOGY_ID_BYTES) => Some("A subtopology id exceeds 255 bytes."),
         () if request.instance_id.is_some() => Some("Streams groups have no static members. Unset group.instance.id."),
         () if request.task_offsets.is_some() || request.task_end_offsets.is_some() => {
             Some("Task offsets are not supported.")

@@ -118,7 +118,9 @@ impl Samples {
         let bytes = ENTRY_BYTES + series.0.len() + labels;
         if self.bytes + bytes > max_bytes {
             (self.dropped, self.is_full) = (self.dropped + 1, true);
-        } else if self.values.insert(series, value).is_none() {
+        } else {
+            // A duplicate counts too, which bounds the work.
+            self.values.insert(series, value);
             self.bytes += bytes;
         }
     }

@@ -19,6 +19,9 @@ const ALL: &str = "*";
 /// The value of each of [`SELECTORS`] for one client.
 pub type Selectors = [String; SELECTORS.len()];
 
+/// An index of [`SELECTORS`], and what its value must match.
+type Condition = (usize, Regex);
+
 /// The union of the subscriptions that match a client.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Subscription {
@@ -48,14 +51,14 @@ impl Subscription {
 #[derive(Debug, Default)]
 pub(super) struct Subscriptions {
     index: Option<u64>,
-    all: Vec<(Arc<ConfigMap>, Vec<(usize, Regex)>)>,
+    all: Vec<(Arc<ConfigMap>, Vec<Condition>)>,
 }
 
 impl Subscriptions {
     pub fn of(&mut self, image: &Image, client: &Selectors) -> Subscription {
         self.follow(image);
         let mut union = Subscription { metrics: BTreeSet::new(), interval_ms: DEFAULT_INTERVAL_MS };
-        let matches = |conditions: &[(usize, Regex)]| conditions.iter().all(|(at, regex)| regex.is_match(&client[*at]));
+        let matches = |conditions: &[Condition]| conditions.iter().all(|(at, regex)| regex.is_match(&client[*at]));
         for (config, _) in self.all.iter().filter(|(_, conditions)| matches(conditions)) {
             let prefixes = config.get(METRICS).into_iter().flat_map(|list| list_items(list));
             union.metrics.extend(prefixes.filter(|prefix| !prefix.is_empty()).map(str::to_owned));

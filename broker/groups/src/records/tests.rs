@@ -23,7 +23,7 @@ fn keys_match_kafka() {
     assert_eq!(Key::decode(hex("00010002673100066f726465727300000007")).unwrap(), offset);
     assert_eq!(Key::decode(hex("00000002673100066f726465727300000007")).unwrap(), offset);
     assert_eq!(Key::decode(hex("000200026731")).unwrap(), Key::Group { group: "g1".into() });
-    assert_eq!(Key::decode(hex("000b0002673100")).unwrap(), Key::Unknown { version: 11 });
+    assert_eq!(Key::decode(hex("00630002673100")).unwrap(), Key::Unknown { version: 99 });
     assert_eq!(Key::decode(hex("0002000467")), Err(DecodeError::Truncated));
 }
 

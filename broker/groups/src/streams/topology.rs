@@ -64,6 +64,8 @@ pub fn validate(topology: &Topology) -> Result<(), ApiError> {
             return Err(invalid("Two subtopologies have the same id."));
         } else if sources + repartitions == 0 {
             return Err(invalid("A subtopology has no source topic."));
+        } else if BTreeSet::from_iter(inputs(sub)).len() < sources + repartitions {
+            return Err(invalid("A subtopology names a source topic twice."));
         } else if sub.repartition_source_topics.iter().any(|topic| topic.partitions < 0) {
             return Err(invalid("A repartition topic has a negative partition count."));
         } else if !groups.all(|g| exist(&g.source_topics, sources) && exist(&g.repartition_source_topics, repartitions))

@@ -82,7 +82,7 @@ fn oversized_group_rebalances_after_loading() {
 fn unknown_records_are_skipped() {
     let mut shard = reload(&[], 0);
     assert_eq!(shard.replay(None, None, 0), Err(ReplayError::NoKey));
-    shard.replay(Some(Bytes::from_static(&[0, 11, 0, 1, b'g'])), Some(Bytes::new()), 0).unwrap();
+    shard.replay(Some(Bytes::from_static(&[0, 99, 0, 1, b'g'])), Some(Bytes::new()), 0).unwrap();
     assert!(shard.replay(Some(Bytes::from_static(&[0])), None, 0).is_err());
     assert_eq!(shard.group_count(), 0);
 }

@@ -114,7 +114,8 @@ fn a_group_waits_for_its_topics_and_names_those_to_create() {
 
 #[test]
 fn an_invalid_topology_creates_no_group() {
-    let changes: [fn(&mut Subtopology); 4] = [
+    let changes: [fn(&mut Subtopology); 5] = [
+        |sub| sub.source_topics.push("u".into()),
         |sub| sub.copartition_groups[0].source_topics = vec![1],
         |sub| sub.state_changelog_topics = internal("c", 2),
         |sub| sub.repartition_source_topics = internal("never-written", 0),
