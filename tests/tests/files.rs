@@ -73,6 +73,7 @@ fn the_check_gives_each_setting_a_verdict() -> Result<()> {
         ("num.partition=3\nnum.partitions=0", "did you mean num.partitions?\nrefused     num.partitions=0"),
         ("zookeeper.connect=zk:2181\ndefault.replication.factor=3", "set controller.quorum.voters"),
         ("http.listeners=http://127.0.0.1:9644", "is not host:port"),
+        (&format!("{PROVIDERS}num.partitions=${{env:ZONE}}"), "num.partitions=[hidden]"),
         (&format!("{PROVIDERS}broker.rack=${{env:ZERO}}"), "is not set"),
         (&format!("{PROVIDERS}broker.rack=${{env:PATH}}"), "allowlist.pattern"),
         (&format!("{PROVIDERS}broker.rack=${{dir:secrets/..:values}}"), "outside allowed.paths"),

@@ -111,7 +111,7 @@ fn handshake(cause: HandshakeError, tls: bool, mechanism: Option<Mechanism>) -> 
                     "Get another token for sasl.oauthbearer.token.endpoint.url".into()
                 }
                 Some(ErrorCode::SaslAuthenticationFailed) => {
-                    "Correct the user and the password in sasl.jaas.config".into()
+                    "Correct the user and the password in sasl.jaas.config or sasl.password".into()
                 }
                 Some(ErrorCode::UnsupportedSaslMechanism) => {
                     "Set sasl.mechanism to one that the listener enables".into()

@@ -160,6 +160,10 @@ fn line(from: impl Read) -> io::Result<String> {
     let mut bytes = Vec::new();
     // UTF-16 takes two bytes for the byte order mark and for each character.
     from.take(2 * (MAX_PASSWORD + 2)).read_to_end(&mut bytes)?;
+    // Clients send passwords as UTF-8, so a guess at another encoding would lock the user out.
+    if !matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) && std::str::from_utf8(&bytes).is_err() {
+        return Err(io::Error::other("it is not valid UTF-8"));
+    }
     let text = millrace_metadata::text::decode(&bytes);
     let line = text.lines().next().unwrap_or_default();
     if line.len() as u64 > MAX_PASSWORD {

@@ -65,7 +65,16 @@ impl Settings {
         settings.resolved = providers::resolve(&mut settings.values, &variables)?;
         settings.translated = legacy::translate(&mut settings.values);
         let mut refused = Vec::new();
-        settings.values.retain(|key, setting| check(key, setting).map_err(|error| refused.push(error)).is_ok());
+        settings.values.retain(|key, setting| {
+            let Err(mut error) = check(key, setting) else { return true };
+            if let ConfigError::Value { value, .. } = &mut error
+                && settings.resolved.contains(key)
+            {
+                *value = "[hidden]".to_owned();
+            }
+            refused.push(error);
+            false
+        });
         settings.populate_node_id_synonyms();
         settings.read_users(&variables).map_err(ConfigError::Invalid)?;
         settings.cluster_id =

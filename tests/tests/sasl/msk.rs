@@ -278,7 +278,11 @@ sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginMo
 sasl.login.callback.handler.class=software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandler
 sasl.client.callback.handler.class=software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandler
 ";
-    let cluster = start(&[("sasl.enabled.mechanisms", "AWS_MSK_IAM,OAUTHBEARER")])?;
+    let cluster = start(&[
+        ("sasl.enabled.mechanisms", "AWS_MSK_IAM,OAUTHBEARER"),
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("super.users", "IAM:alice;User:ANONYMOUS"),
+    ])?;
     for (topic, settings) in [("first", CLIENT), ("second", BEARER)] {
         std::fs::write(&cluster.client, settings)?;
         let create = |secret: &str| {

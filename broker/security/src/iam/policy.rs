@@ -61,11 +61,10 @@ impl Policy {
             if is_for_other_services(statement) {
                 continue;
             }
-            match Statement::read(statement, at, resources) {
-                Ok(statement) => self.0.push(statement),
-                // Leaving out an Allow cannot widen access.
-                Err(why) if statement["Effect"] == "Allow" => tracing::warn!("{why}; the statement grants nothing"),
-                Err(why) => return Err(why),
+            // Leaving out an Allow cannot widen access.
+            match unsupported_feature(statement).filter(|_| statement["Effect"] == "Allow") {
+                Some(feature) => tracing::warn!("{at}: {feature} is not supported, so the statement grants nothing"),
+                None => self.0.push(Statement::read(statement, at, resources)?),
             }
         }
         Ok(())
@@ -140,6 +139,11 @@ impl Statement {
         self.permits.contains(&permit)
             && self.names.iter().any(|(kind, pattern)| *kind == permit.0 && pattern.matches(name))
     }
+}
+
+fn unsupported_feature(statement: &Value) -> Option<&'static str> {
+    let element = ["Condition", "NotAction", "NotResource"].into_iter().find(|name| statement.get(name).is_some());
+    element.or(statement["Resource"].to_string().contains("${").then_some("a policy variable"))
 }
 
 /// Whether the statement has actions, and all of them belong to AWS services other than Kafka.
