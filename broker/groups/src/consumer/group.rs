@@ -110,11 +110,13 @@ impl ConsumerGroup {
 
     /// Covers the ids and partition counts of `topics`. Another hash function would cost one needless assignment.
     pub fn hash_topics(&self, image: &Image) -> i64 {
-        let mut hasher = DefaultHasher::new();
-        self.topics
-            .iter()
-            .filter_map(|name| image.topic(name))
-            .for_each(|t| (t.id, t.partitions.len()).hash(&mut hasher));
+        let (mut hasher, mut topics) =
+            (DefaultHasher::new(), self.topics.iter().filter_map(|name| image.topic(name)).peekable());
+        // The hash of a new group.
+        if topics.peek().is_none() {
+            return 0;
+        }
+        topics.for_each(|topic| (topic.id, topic.partitions.len()).hash(&mut hasher));
         hasher.finish() as i64
     }
 
