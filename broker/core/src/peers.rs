@@ -22,6 +22,7 @@ pub enum Lane {
     Markers,
     Verification,
     Share,
+    DeadLetters,
 }
 
 #[derive(Default)]

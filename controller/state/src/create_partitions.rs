@@ -2,7 +2,7 @@
 
 use millrace_metadata::command::{NewPartitions, TopicResult};
 use millrace_metadata::limits::PARTITIONS_PER_REQUEST_MAX;
-use millrace_metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
+use millrace_metadata::names::is_internal;
 use millrace_metadata::{ApiError, ErrorCode, PartitionImage, Record};
 
 use crate::create_topics::{place, validate_assignment};
@@ -36,7 +36,7 @@ fn expand_topic(
     if requested.count < current {
         return invalid(format!("Topic has {current} partition(s); {} would not be an increase.", requested.count));
     }
-    if [CONSUMER_OFFSETS, TRANSACTION_STATE].contains(&requested.name.as_str()) {
+    if is_internal(&requested.name) {
         let why = "A key's partition depends on the partition count, so more partitions would hide the stored state.";
         return invalid(format!("{} keeps its {current} partition(s). {why}", requested.name));
     }

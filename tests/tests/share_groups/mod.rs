@@ -151,3 +151,36 @@ fn the_fetch_quota_throttles_a_share_consumer() -> Result<()> {
     ensure!(member.throttle_time_ms > 0);
     Ok(())
 }
+
+#[test]
+fn a_recreated_group_does_not_inherit_state_through_an_open_session() -> Result<()> {
+    let mut cluster = start(1, 1, &[])?;
+    produce(&mut cluster, 0, 0..5)?;
+    let mut member = consumer(&cluster, "m")?;
+    let acquired = member.fetch(&[], ACCEPT)?;
+    member.acknowledge(&acquired, ACCEPT)?;
+    // Like Java's `unsubscribe`, leaves the group and keeps the session.
+    let group = kafka_protocol::messages::GroupId("g".into());
+    let leave = kafka_protocol::messages::ShareGroupHeartbeatRequest::default().with_group_id(group.clone());
+    ensure!(member.conn.request(1, &leave.with_member_id("m".into()).with_member_epoch(-1))?.error_code == 0);
+    let delete = kafka_protocol::messages::DeleteGroupsRequest::default().with_groups_names(vec![group]);
+    ensure!(member.conn.request(2, &delete)?.results[0].error_code == 0);
+    // Waits on the same session until the leader has dropped the old state.
+    let dropped = member.fetch(&[], ACCEPT).unwrap_err();
+    ensure!(dropped.to_string().contains("errors (3, 0)"), "{dropped}");
+    assert_eq!(consumer(&cluster, "m")?.fetch(&[], ACCEPT)?, [range(0, 4, 1)]);
+    Ok(())
+}
+
+#[test]
+fn the_latest_offset_is_kept_when_the_first_consumer_leaves_at_once() -> Result<()> {
+    let mut cluster = start(1, 1, &[])?;
+    configure(&cluster, &[("share.auto.offset.reset", "latest")])?;
+    let mut first = consumer(&cluster, "first")?;
+    first.request.max_wait_ms = 1_000;
+    assert_eq!(first.fetch(&[], ACCEPT)?, []);
+    first.leave()?;
+    produce(&mut cluster, 0, 0..3)?;
+    assert_eq!(consumer(&cluster, "second")?.fetch(&[], ACCEPT)?, [range(0, 2, 1)]);
+    Ok(())
+}

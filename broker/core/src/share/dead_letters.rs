@@ -107,7 +107,7 @@ async fn append(broker: &Broker, topic: &TopicImage, index: i32, batch: BytesMut
     let leader = topic.partition(index).map_or(-1, |partition| partition.leader);
     if leader != broker.node_id {
         let send = |peer: std::sync::Arc<_>| async move { produce(&peer, (&topic.name, index), batch.freeze()).await };
-        return broker.call_peer((leader, Lane::Share), send).await;
+        return broker.call_peer((leader, Lane::DeadLetters), send).await;
     }
     let partition = broker.replicas.partition_by_id(&topic.id, index).map_err(|error| error.to_string())?;
     let now_ms = broker.clock.now_ms();

@@ -13,8 +13,11 @@ use crate::share_partitions::Hosted;
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// A start offset from `share.auto.offset.reset` is stored with the first acknowledgement, as in Kafka, or else after
-/// this time. Otherwise the next leader would apply `latest` again and skip records.
+/// this time or when the last session ends. Otherwise the next leader would apply `latest` again and skip records.
 const START_OFFSET_DELAY: Duration = Duration::from_secs(5);
+
+/// How often a share partition checks whether its offsets were reset or deleted.
+const RESET_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Returns the error for requests that still use the partition.
 pub async fn serve(broker: &Broker, hosted: &Hosted) -> ErrorCode {
@@ -32,8 +35,15 @@ pub async fn serve(broker: &Broker, hosted: &Hosted) -> ErrorCode {
             hosted.change(&broker.share_rules(&hosted.key.group), SharePartition::touch);
         }
     };
-    let background =
-        async { tokio::join!(store_start_offset, expire_locks(broker, hosted), dead_letters::run(broker, hosted)).1 };
+    let background = async {
+        tokio::join!(
+            store_start_offset,
+            expire_locks(broker, hosted),
+            dead_letters::run(broker, hosted),
+            detect_reset(broker, hosted)
+        )
+        .1
+    };
     tokio::select! {
         error = write_changes(broker, hosted) => error,
         never = background => match never {},
@@ -119,6 +129,20 @@ async fn call(broker: &Broker, hosted: &Hosted, request: &StateRequest) -> Resul
                 return Err(ErrorCode::UnknownServerError);
             }
         }
+    }
+}
+
+/// A session can outlive its membership and keep the partition loaded. An idle partition writes nothing, so a reset
+/// would never fence it.
+async fn detect_reset(broker: &Broker, hosted: &Hosted) -> std::convert::Infallible {
+    loop {
+        tokio::time::sleep(RESET_CHECK_INTERVAL).await;
+        let Ok(stored) = persister::call(broker, &hosted.key, &StateRequest::Summary).await else { continue };
+        hosted.change(&broker.share_rules(&hosted.key.group), |state| {
+            if state.state_epoch() != stored.state_epoch {
+                state.touch();
+            }
+        });
     }
 }
 

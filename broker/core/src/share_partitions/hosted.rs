@@ -160,7 +160,11 @@ impl Hosted {
     }
 
     pub(crate) fn retire(&self) {
-        self.inner.lock().is_retiring = true;
+        let inner = &mut *self.inner.lock();
+        if !std::mem::replace(&mut inner.is_retiring, true) {
+            // Stores a start offset that came from `share.auto.offset.reset`.
+            inner.state.iter_mut().for_each(SharePartition::touch);
+        }
         self.wake_writer.notify_one();
     }
 

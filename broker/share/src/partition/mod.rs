@@ -54,6 +54,10 @@ impl SharePartition {
         self.start_offset
     }
 
+    pub fn state_epoch(&self) -> i32 {
+        self.state_epoch
+    }
+
     /// Increases with each change that must be stored.
     pub fn version(&self) -> u64 {
         self.version

@@ -13,6 +13,8 @@ use crate::share::records::ShareKey;
 use crate::share::types::{ChangeKind, StateChange};
 use crate::types::{Assignment, Partition};
 
+/// In seconds since 1970. State epochs fit 31 bits for 68 years from then.
+const STATE_EPOCH_ORIGIN_S: i64 = 1_700_000_000;
 /// A change that was not reported within this time no longer blocks the next.
 const CHANGE_TIMEOUT_MS: i64 = 30_000;
 
@@ -151,6 +153,9 @@ impl ShareChange<'_> {
         self.group.changing_since_ms = Some(self.now.monotonic_ms);
         self.put(ShareKey::Partitions);
         let began_ms = self.now.monotonic_ms;
-        StateChange { began_ms, group_id: self.id.to_string(), state_epoch: self.group.epoch, kind, partitions }
+        // With the time, a recreated group has higher epochs than its predecessor, whose share partitions are then fenced.
+        let seconds = i32::try_from(self.now.wall_ms / 1000 - STATE_EPOCH_ORIGIN_S).unwrap_or(0).max(0);
+        let state_epoch = self.group.epoch.saturating_add(seconds);
+        StateChange { began_ms, group_id: self.id.to_string(), state_epoch, kind, partitions }
     }
 }
