@@ -5,6 +5,7 @@ pub mod authentication;
 pub mod certificate;
 pub mod cluster;
 pub mod compaction;
+pub mod consumer_groups;
 pub mod drain;
 pub mod endpoint;
 pub mod latency;
