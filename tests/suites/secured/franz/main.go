@@ -181,10 +181,17 @@ func main() {
 		fmt.Printf("franz-go.cases\tfail\t%v\n", err)
 	}
 	for _, l := range all {
-		line := "pass\t"
-		if err := l.try(); err != nil {
-			line = "fail\t" + strings.Join(strings.Fields(err.Error()), " ")
+		report(l.name, l.try())
+		if l.name == "ssl_certificate" {
+			report("version_guess", l.checkVersionGuess())
 		}
-		fmt.Printf("franz-go.%s\t%s\n", l.name, line)
 	}
+}
+
+func report(name string, err error) {
+	line := "pass\t"
+	if err != nil {
+		line = "fail\t" + strings.Join(strings.Fields(err.Error()), " ")
+	}
+	fmt.Printf("franz-go.%s\t%s\n", name, line)
 }
