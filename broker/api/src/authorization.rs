@@ -101,11 +101,7 @@ impl Cx {
         group: &str,
     ) -> Result<Granted<&GroupCoordinator>, ApiError> {
         let groups = self.authorize_group(operation, group)?;
-        features::require_share_groups(&self.broker.image()).map(|()| groups).inspect_err(|error| {
-            if !self.broker.metrics.warned_of_disabled_share_groups.swap(true, Ordering::Relaxed) {
-                tracing::warn!(%error, "refused a share group request");
-            }
-        })
+        features::require_share_groups(&self.broker.image()).map(|()| groups)
     }
 
     /// Authorizes `operation` on the transactional id and returns the coordinator.

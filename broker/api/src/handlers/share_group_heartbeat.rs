@@ -3,6 +3,7 @@
 //! Unlike in Kafka, a join waits for its partitions to be initialized, so a new group does not idle until its second
 //! heartbeat.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use millrace_core::share::group_state;
@@ -23,7 +24,11 @@ pub async fn handle(cx: Cx, request: ShareGroupHeartbeatRequest) -> Response<Sha
         Ok(result) => response(request.member_id, result),
         Err(error) => {
             // Kafka's response has no message while the protocol is disabled; the log has the reason.
-            let error_message = Some(error.message).filter(|_| error.code != ErrorCode::UnsupportedVersion);
+            let disabled = error.code == ErrorCode::UnsupportedVersion;
+            if disabled && !cx.broker.metrics.warned_of_disabled_share_groups.swap(true, Ordering::Relaxed) {
+                tracing::warn!(%error, "refused a share group member");
+            }
+            let error_message = Some(error.message).filter(|_| !disabled);
             ShareGroupHeartbeatResponse { error_message, ..refuse(&request, cx.version(), error.code) }
         }
     })

@@ -41,10 +41,9 @@ fn data_api_errors_encode() {
     let topic = with!(fetch_request::FetchTopic::default(), topic = topic_name("t"), partitions = vec![partition]);
     check(&with!(FetchRequest::default(), topics = vec![topic]), fetch::refuse);
 
-    let partition = with!(list_offsets_request::ListOffsetsPartition::default(), partition_index = 3);
-    let topic =
-        with!(list_offsets_request::ListOffsetsTopic::default(), name = "t".to_owned(), partitions = vec![partition],);
-    check(&with!(ListOffsetsRequest::default(), topics = vec![topic]), list_offsets::refuse);
+    let partition = list_offsets_request::ListOffsetsPartition { partition_index: 3, ..Default::default() };
+    let topic = list_offsets_request::ListOffsetsTopic { name: "t".to_owned(), partitions: vec![partition] };
+    check(&ListOffsetsRequest { topics: vec![topic], ..Default::default() }, list_offsets::refuse);
 
     let topic = with!(
         delete_records_request::DeleteRecordsTopic::default(),
@@ -158,7 +157,7 @@ fn transaction_api_errors_encode() {
     );
     check(&AddOffsetsToTxnRequest::default(), add_offsets_to_txn::refuse);
     check(&EndTxnRequest::default(), end_txn::refuse);
-    check(&with!(WriteTxnMarkersRequest::default(), markers = vec![Default::default()]), write_txn_markers::refuse);
+    check(&WriteTxnMarkersRequest { markers: vec![Default::default()] }, write_txn_markers::refuse);
     check(&with!(TxnOffsetCommitRequest::default(), topics = vec![Default::default()]), txn_offset_commit::refuse);
     let request = with!(DescribeTransactionsRequest::default(), transactional_ids = vec![Default::default()]);
     check(&request, describe_transactions::refuse);
