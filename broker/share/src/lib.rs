@@ -10,6 +10,8 @@ mod rules;
 mod sessions;
 mod state;
 
+#[cfg(fuzzing)]
+pub use coordinator::fuzz;
 pub use coordinator::{CoordinatorSettings, ShareCoordinator};
 pub use log_batches::{AbortedTxn, LogBatch, log_batches};
 pub use partition::{AcknowledgementBatch, Acquired, DeadLetters, Demand, Owner, SharePartition};

@@ -65,7 +65,8 @@ fn seed_corpus() {
         input_of(kind, &begin)
     }));
     // A JKS store with one trusted certificate.
-    let entry = [&[0, 0, 0, 2, 0, 0][..], &[0; 10], &(FIXTURE.certificate.len() as u32).to_be_bytes(), &FIXTURE.certificate];
+    let entry =
+        [&[0, 0, 0, 2, 0, 0][..], &[0; 10], &(FIXTURE.certificate.len() as u32).to_be_bytes(), &FIXTURE.certificate];
     let store = [&[0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2, 0, 0, 0, 1][..], &entry.concat(), &[0; 20]].concat();
     all.extend([TRUSTED_FILE, KEY_FILE].map(|kind| input_of(kind, &store)));
     seeds::write(all);

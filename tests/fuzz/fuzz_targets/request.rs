@@ -10,8 +10,8 @@ mod seeds;
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use millrace_wire::extensions::*;
-use millrace_wire::messages::*;
 use millrace_wire::kp::protocol::{Message, Request};
+use millrace_wire::messages::*;
 use millrace_wire::{RequestHeader, decode_request, sample, validate};
 
 fn decode<R: Request>(version: u8, body: &[u8]) {

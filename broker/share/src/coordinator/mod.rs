@@ -2,6 +2,8 @@
 //! coordinator runtime.
 
 mod entry;
+#[cfg(fuzzing)]
+pub mod fuzz;
 mod records;
 mod shard;
 
