@@ -35,6 +35,8 @@ mod text;
 mod timestamp;
 mod topic;
 mod txn;
+mod units;
+mod usage_hints;
 mod user;
 
 use std::ffi::OsString;
@@ -64,7 +66,8 @@ fn main() -> ExitCode {
 
 /// Runs one command line.
 fn run(typed: Vec<OsString>) -> Exit {
-    let typed = Cli::command().get_matches_from(typed);
+    let matches = Cli::command().try_get_matches_from(&typed);
+    let typed = matches.unwrap_or_else(|error| usage_hints::with_hint(error, &typed).exit());
     let cli = Cli::from_arg_matches(&typed).unwrap_or_else(|error| error.exit());
     let mut cx = cli.cx(&typed);
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {

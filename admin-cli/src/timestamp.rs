@@ -5,13 +5,15 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
+use crate::units::duration_ms;
+
 /// Milliseconds since 1970.
 pub fn now_ms() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(now.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// Parses `2026-01-31T12:00:00Z`, `@` with epoch milliseconds, or an age such as `90s`, `30m`, `2h` or `7d`. Returns
+/// Parses `2026-01-31T12:00:00Z`, a date (midnight UTC), `@` with epoch milliseconds, or an age such as `2h`. Returns
 /// epoch milliseconds.
 pub fn moment(text: &str) -> Result<i64, String> {
     read(text, now_ms())
@@ -32,14 +34,12 @@ fn read(text: &str, now: i64) -> Result<i64, String> {
     if let Some(ms) = text.strip_prefix('@').and_then(|ms| ms.parse().ok()) {
         return Ok(ms);
     }
-    const UNITS: [(char, i64); 4] = [('s', 1000), ('m', 60_000), ('h', 3_600_000), ('d', 86_400_000)];
-    for (unit, ms) in UNITS {
-        if let Some(number) = text.strip_suffix(unit).and_then(|number| number.parse::<u32>().ok()) {
-            return Ok(now.saturating_sub(i64::from(number).saturating_mul(ms)).max(0));
-        }
+    if let Some(age) = duration_ms(text) {
+        return Ok(now.saturating_sub(age).max(0));
     }
-    let at = OffsetDateTime::parse(text, &Rfc3339).map_err(|_| {
-        "expected a time such as 2026-01-31T12:00:00Z or @1769860800000, or an age such as 30m, 2h or 7d".to_owned()
+    let text = if text.len() == "2026-01-31".len() { format!("{text}T00:00:00Z") } else { text.to_owned() };
+    let at = OffsetDateTime::parse(&text, &Rfc3339).map_err(|_| {
+        "expected a time such as 2026-01-31, 2026-01-31T12:00:00Z or @1769860800000, or an age such as 30m, 2h or 7d".to_owned()
     })?;
     i64::try_from(at.unix_timestamp_nanos() / 1_000_000).map_err(|error| error.to_string())
 }
@@ -52,10 +52,11 @@ mod tests {
     fn parses_every_time_format() {
         assert_eq!(read("1970-01-02T00:00:00.5Z", 0), Ok(86_400_500));
         assert_eq!(read("1970-01-02T01:00:00+01:00", 0), Ok(86_400_000));
+        assert_eq!(read("1970-01-02", 0), Ok(86_400_000));
         assert_eq!(read("@1234567890123", 0), Ok(1_234_567_890_123));
         assert_eq!(read("2h", 10_000_000), Ok(2_800_000));
         assert_eq!(read("7d", 10_000_000), Ok(0));
-        for wrong in ["", "yesterday", "5", "h", "1.5h", "2026-01-31", "@x"] {
+        for wrong in ["", "yesterday", "5", "h", "1.5h", "2026-02-31", "@x"] {
             assert!(read(wrong, 0).is_err(), "{wrong}");
         }
     }

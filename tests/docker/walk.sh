@@ -45,7 +45,7 @@ walks() {
   # The doctor found something, and named it.
   [ "$(grep -c '^= ' "$work/desk/said")" = "$(typed | wc -l)" ]
   [ "$(grep '^= ' "$work/desk/said" | grep -vc '^= 0$')" = 1 ]
-  grep -A 1 'WARNING broker 4 does not work' "$work/desk/said"
+  grep -A 1 'WARNING broker 4 is down' "$work/desk/said"
   grep 'production:1 is in force' "$work/desk/said"
 }
 

@@ -34,11 +34,20 @@ pub fn with_hint(error: Error, kind: ResourceKind, settings: &[(String, String)]
     };
     let mut named = settings.iter().filter(|(key, _)| message.contains(key));
     let remedy = named.find_map(|(key, value)| match definition(kind, key) {
-        Some(def) => check_value(def, value).is_err().then(|| format!("{key}: {}", def.doc)),
+        Some(def) if check_value(def, value).is_err() => Some(format!("{key}: {}", def.doc)),
+        Some(_) => dynamic_synonym(key).filter(|_| kind == ResourceKind::Broker).map(|dynamic| {
+            format!("Set {dynamic} instead, or roll out {key} with `millrace configuration`, which restarts brokers.")
+        }),
         None => suggestion(kind, key),
     });
     match remedy {
         Some(remedy) => Error::failed(error.what(), remedy),
         None => error,
     }
+}
+
+/// The dynamic broker setting that overrides a static one: `log.retention.ms` for `log.retention.hours`.
+fn dynamic_synonym(key: &str) -> Option<&'static str> {
+    let mut chains = topic::TABLE.iter().filter_map(|def| topic::synonyms(def.name).split_first());
+    chains.find(|(_, others)| others.iter().any(|(name, _)| *name == key)).map(|((name, _), _)| *name)
 }

@@ -12,6 +12,7 @@ use millrace_wire::kp::messages::{DescribeConfigsRequest, IncrementalAlterConfig
 use super::config_hints::with_hint;
 use super::config_sources::{home, may_have};
 use crate::error::{Error, check};
+use crate::units::plain_value;
 
 /// The source code of a topic override (`DescribeConfigsResponse.java`).
 const SOURCE_TOPIC: i8 = 1;
@@ -117,6 +118,12 @@ pub fn setting(text: &str) -> Result<(String, String), String> {
         .filter(|(key, _)| !key.is_empty())
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
         .ok_or_else(|| "expected key=value".to_owned())
+}
+
+/// Like [`setting`], and converts a unit such as `7d` or `10MB`.
+pub fn setting_with_unit(text: &str) -> Result<(String, String), String> {
+    let (key, value) = setting(text)?;
+    plain_value(&key, &value).map(|value| (key, value))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Replica sizes, used to measure reassignment progress.
+//! Replica sizes, for topic listings and reassignment progress.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,6 +13,7 @@ use crate::error::Error;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Replica sizes in bytes, by partition and broker.
+#[derive(Default)]
 pub struct Sizes(BTreeMap<(TopicPartition, i32), u64>);
 
 impl Sizes {

@@ -13,6 +13,8 @@ use crate::error::Error;
 use crate::output::{Cell, Page, Render, list};
 
 /// Summarize cluster health.
+///
+/// The exit code is 6 if partitions are offline or there is no active controller.
 #[derive(Debug, Args)]
 pub struct Status {}
 
@@ -127,7 +129,7 @@ impl Subcommand for Status {
             (0, _) => State::Degraded,
             _ => State::Unavailable,
         };
-        if state == State::NoController {
+        if matches!(state, State::Unavailable | State::NoController) {
             cx.mark_unhealthy();
         }
         Ok(Report {

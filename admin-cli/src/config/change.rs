@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::target::Kind;
 use crate::admin::config_sources::{Source, loss, may_have, settings, subject};
-use crate::admin::configs::{Changes, alter, setting};
+use crate::admin::configs::{Changes, alter, setting_with_unit};
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Page, Render, Row};
@@ -96,7 +96,7 @@ impl Subcommand for Set {
 
     async fn run(self, cx: &mut Cx) -> Result<Changed, Error> {
         let (of, words) = self.kind.split(self.words)?;
-        let read = |word: &String| setting(word).map_err(|why| Error::usage(format!("{word}: {why}"), ""));
+        let read = |word: &String| setting_with_unit(word).map_err(|why| Error::usage(format!("{word}: {why}"), ""));
         let set = words.iter().map(read).collect::<Result<Vec<_>, _>>()?;
         change(cx, &of, Changes { set, unset: Vec::new() }, self.guard).await
     }

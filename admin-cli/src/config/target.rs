@@ -2,6 +2,7 @@
 
 use clap::ValueEnum;
 use millrace_client::Client;
+use millrace_metadata::config::topic::{self, Scale};
 use millrace_metadata::{ConfigResource, ResourceKind};
 
 use crate::admin::config_hints::suggestion;
@@ -63,13 +64,14 @@ pub async fn chosen(client: &Client, of: &ConfigResource, keys: &[String]) -> Re
     let mut found = settings(client, of, keys).await?;
     let mut chosen = Vec::with_capacity(keys.len());
     for key in keys {
+        let is_cluster = of.kind == ResourceKind::Broker && of.name.is_empty();
+        if is_cluster && !found.iter().any(|setting| setting.key == *key) {
+            found.extend(shared_by_brokers(client, key).await?);
+        }
         let Some(at) = found.iter().position(|setting| setting.key == *key) else {
             let what = format!("{} has no setting {key}", subject(of));
-            // The cluster resource reports only its overrides.
             let remedy = match of.kind {
-                ResourceKind::Broker if of.name.is_empty() => {
-                    "Run `millrace config list cluster` to see the current settings."
-                }
+                ResourceKind::Broker => "Run `millrace config list broker ID --all` to see all settings.",
                 ResourceKind::Topic => "Run `millrace config list topic NAME --all` to see all settings.",
                 _ => "Run `millrace config list --all` on the same resource to see all settings.",
             };
@@ -78,4 +80,33 @@ pub async fn chosen(client: &Client, of: &ConfigResource, keys: &[String]) -> Re
         chosen.push(found.swap_remove(at));
     }
     Ok(chosen)
+}
+
+/// The value that applies on all brokers. The cluster resource itself reports only its overrides.
+///
+/// # Errors
+/// If brokers have different values.
+async fn shared_by_brokers(client: &Client, key: &str) -> Result<Option<Setting>, Error> {
+    // An unset `log.retention.ms` falls back to the minutes, and then to the hours.
+    let mut synonyms = topic::TABLE.iter().map(|def| topic::synonyms(def.name));
+    let alone = [(key, Scale::Same)];
+    let chain = synonyms.find(|chain| chain.first().is_some_and(|(name, _)| *name == key)).unwrap_or(&alone);
+    let names = Vec::from_iter(chain.iter().map(|(name, _)| (*name).to_owned()));
+    let mut shared: Option<(i32, Setting)> = None;
+    for broker in client.brokers().await? {
+        let found = settings(client, &Kind::Broker.resource(&broker.id.to_string()), &names).await?;
+        let named = |name: &str| found.iter().find(|setting| setting.key == name);
+        let Some(mut setting) = named(key).cloned() else { return Ok(None) };
+        let set = chain.iter().find_map(|(name, scale)| Some((named(name).filter(|one| one.value.is_some())?, *scale)));
+        if let Some((set, scale)) = set {
+            setting.value = set.value.as_deref().map(|value| topic::scale(value, scale));
+            (setting.source, setting.synonyms) = (set.source, set.synonyms.clone());
+        }
+        let (first, expected) = shared.get_or_insert_with(|| (broker.id, setting.clone()));
+        if expected.value != setting.value {
+            let what = format!("brokers {first} and {} have different values for {key}", broker.id);
+            return Err(Error::failed(what, format!("Run `millrace config get broker ID {key}` for each broker.")));
+        }
+    }
+    Ok(shared.map(|(_, setting)| setting))
 }

@@ -11,7 +11,7 @@ use millrace_wire::extensions::{AlterConfigurationsRequest, configuration_action
 use serde::Serialize;
 
 use super::{RevisionRef, difference, revision};
-use crate::admin::configs::setting;
+use crate::admin::configs::setting_with_unit;
 use crate::admin::operations::unknown;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
@@ -25,7 +25,7 @@ struct RevisionInput {
     #[arg(long, short = 'f', value_name = "FILE")]
     file: Option<PathBuf>,
     /// A setting that overrides the file (repeatable)
-    #[arg(long, short = 'c', value_name = "KEY=VALUE", value_parser = setting)]
+    #[arg(long, short = 'c', value_name = "KEY=VALUE", value_parser = setting_with_unit)]
     config: Vec<(String, String)>,
     /// Description of the revision
     #[arg(long, short = 'd', default_value = "", hide_default_value = true)]

@@ -34,7 +34,7 @@ const HEADING: &str = "Cluster";
 pub struct ConnectionOptions {
     /// Comma-separated bootstrap brokers, host:port [default: localhost:9092]
     #[arg(long, short = 'b', global = true, help_heading = HEADING, value_name = "SERVERS")]
-    #[arg(env = "MILLRACE_BOOTSTRAP_SERVER", hide_env_values = true)]
+    #[arg(alias = "brokers", env = "MILLRACE_BOOTSTRAP_SERVER", hide_env_values = true)]
     // An empty value usually comes from an unset shell variable, and must not fall back to localhost.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     bootstrap_server: Option<String>,

@@ -229,8 +229,10 @@ fn unreachable(id: i32, address: &str, error: &Error) -> Finding {
         format!("clients cannot connect to broker {id}: it advertises {address}, which fails from here: {reason}");
     let remedy = if reason.contains("lookup") {
         "Make the host name resolvable on this machine, or set advertised.listeners"
+    } else if reason.contains("refused") {
+        "Start the broker if it is not running. Otherwise, set advertised.listeners"
     } else {
-        "Open the port in the firewall, or set advertised.listeners"
+        "Check that the machine is up. If so, open the port in the firewall, or set advertised.listeners"
     };
     let remedy = format!("{remedy} of broker {id} to an address that clients can reach, and restart it.");
     Finding::new(Severity::Problem, what, remedy)

@@ -3,6 +3,7 @@
 use millrace_client::admin::offsets::MAX_TIMESTAMP;
 use millrace_client::{Broker, Client};
 
+use super::connectivity::BrokerProbe;
 use super::finding::{Finding, Severity};
 use crate::admin::brokers::Cluster;
 use crate::admin::quorum::{Controller, MAJORITY, NO_LEADER, Role, controllers};
@@ -39,6 +40,18 @@ pub async fn check(client: &Client, cluster: &Cluster, working: &[Broker]) -> Re
         ));
     }
     Ok(findings)
+}
+
+/// Puts a lost quorum first, because it causes the other findings, and removes their commands, which need a controller.
+pub fn prioritize_lost_quorum(findings: &mut Vec<Finding>, probes: &[BrokerProbe]) {
+    let Some(index) = findings.iter().position(|finding| finding.what == NO_LEADER) else { return };
+    findings.remove(index);
+    findings.iter_mut().for_each(Finding::defer_command);
+    let down = probes.iter().filter(|probe| probe.outcome.is_err());
+    let down = Vec::from_iter(down.map(|probe| format!("{} ({})", probe.broker.id, probe.broker.address())));
+    let nodes = if down.is_empty() { String::new() } else { format!(" Unreachable brokers: {}.", down.join(", ")) };
+    let remedy = format!("{MAJORITY}{nodes} The log of a running broker lists the controllers.");
+    findings.insert(0, Finding::new(Severity::Problem, NO_LEADER, remedy));
 }
 
 /// Compares a node's time with the local times before and after the request.

@@ -36,6 +36,13 @@ impl Finding {
         Finding { command: Some(line.into()), ..self }
     }
 
+    /// Removes a command that cannot run without an active controller.
+    pub fn defer_command(&mut self) {
+        if self.command.take().is_some() {
+            "Restore the controller quorum, and run `millrace doctor` again.".clone_into(&mut self.remedy);
+        }
+    }
+
     /// Renders the finding as text.
     pub fn page(&self, page: &mut Page) {
         page.gap();

@@ -109,6 +109,7 @@ impl Subcommand for Doctor {
             report.add("share groups", share_groups::check(client, &groups).await);
         }
         report.findings.sort_by_key(|finding| finding.severity);
+        controllers::prioritize_lost_quorum(&mut report.findings, &reached);
         report.well = report.findings.iter().all(|finding| finding.severity == Severity::Note);
         if !report.well {
             cx.mark_unhealthy();

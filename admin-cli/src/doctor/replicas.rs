@@ -96,17 +96,22 @@ fn offline(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
         by_missing.entry(missing).or_default().push(partition);
     }
     let finding = |(missing, partitions): (Vec<i32>, Vec<&Partition>)| {
-        let (names, topics) = (named(partitions.iter().copied()), topics(partitions).join(" "));
-        let remedy = match missing.is_empty() {
-            true => "All their brokers are running. Check the broker logs for a failed data directory.".to_owned(),
-            false => format!(
-                "Start broker {}. Only if none can be recovered, run an unclean election, which may \
-                     lose records:",
-                list(&missing)
-            ),
-        };
-        Finding::new(Severity::Problem, format!("offline, unavailable for reads and writes: partition {names}"), remedy)
-            .command(format!("millrace leader elect {topics} --unclean"))
+        let what =
+            format!("offline, unavailable for reads and writes: partition {}", named(partitions.iter().copied()));
+        if missing.is_empty() {
+            let remedy = "All their brokers are running. Check the broker logs for a failed data directory.";
+            return Finding::new(Severity::Problem, what, remedy);
+        }
+        let electable = topics(partitions.into_iter().filter(|partition| partition.replicas.len() > missing.len()));
+        let missing = list(&missing);
+        if electable.is_empty() {
+            return Finding::new(Severity::Problem, what, format!("Start broker {missing}. No other replica exists."));
+        }
+        let remedy = format!(
+            "Start broker {missing}. Only if none can be recovered, run an unclean election, which may lose records:"
+        );
+        Finding::new(Severity::Problem, what, remedy)
+            .command(format!("millrace leader elect {} --unclean", electable.join(" ")))
     };
     by_missing.into_iter().map(finding).collect()
 }
@@ -120,7 +125,7 @@ fn behind(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
         }
     }
     let finding = |(id, partitions): (i32, Vec<&Partition>)| {
-        let (count, names) = (partitions.len(), named(partitions));
+        let (count, names) = (partitions.len(), named(partitions.iter().copied()));
         if brokers.working.contains(&id) {
             let what = format!("broker {id} is running but has {count} out-of-sync replica(s): {names}");
             let remedy = format!(
@@ -128,8 +133,14 @@ fn behind(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
             );
             return Finding::new(Severity::Warning, what, remedy).command(format!("millrace broker log-dirs {id}"));
         }
-        let what = format!("broker {id} does not work, and {count} partition(s) lack its replica: {names}");
-        let remedy = "Start it. If it does not come back, give its replicas to the others:";
+        let what = format!("broker {id} is down, and {count} partition(s) lack its replica: {names}");
+        if partitions.iter().any(|partition| partition.replicas.len() > brokers.working.len()) {
+            let remedy = format!(
+                "Start it. If it cannot be recovered, add a broker first, and then run `millrace broker drain {id}`."
+            );
+            return Finding::new(Severity::Warning, what, remedy);
+        }
+        let remedy = "Start it. If it cannot be recovered, move its replicas to the other brokers:";
         Finding::new(Severity::Warning, what, remedy).command(format!("millrace broker drain {id}"))
     };
     by_broker.into_iter().map(finding).collect()
@@ -164,6 +175,9 @@ fn alone(partitions: &[Partition], brokers: &Brokers) -> Option<Finding> {
     let command = format!("millrace rebalance apply {} --replication-factor {factor}", names.join(" "));
     let what =
         format!("replication factor 1, so a single broker failure makes the data unavailable: topic {}", some(names));
+    if brokers.working.len() < factor || partitions.iter().any(|p| p.replicas.len() == 1 && p.leader < 0) {
+        return Some(Finding::new(Severity::Warning, what, "Start the missing brokers, and then add replicas."));
+    }
     Some(Finding::new(Severity::Warning, what, "Add replicas; existing records are copied to them:").command(command))
 }
 
@@ -206,11 +220,11 @@ mod tests {
         let cases = [
             (partition(1, &[1, 2, 3], &[1, 2, 3], 2), vec![]),
             (partition(-1, &[3], &[3], 1), vec!["offline", "replication factor 1"]),
-            (partition(1, &[1, 2, 3], &[1, 2], 2), vec!["broker 3 does not work"]),
+            (partition(1, &[1, 2, 3], &[1, 2], 2), vec!["broker 3 is down"]),
             (partition(1, &[1, 2], &[1], 1), vec!["broker 2 is running but has"]),
             (
                 partition(1, &[1, 2, 3], &[1], 2),
-                vec!["broker 2 is running", "broker 3 does not", "acks=all writes are rejected"],
+                vec!["broker 2 is running", "broker 3 is down", "acks=all writes are rejected"],
             ),
             (partition(1, &[1, 3], &[1, 3], 2), vec!["as high as the replication factor"]),
         ];

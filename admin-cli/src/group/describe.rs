@@ -1,13 +1,14 @@
 //! `millrace group describe`.
 
 use clap::Args;
-use millrace_client::Client;
 use millrace_client::admin::groups;
 use millrace_client::admin::offsets::LATEST;
 use millrace_client::admin::share_groups::Positions;
+use millrace_client::{Broker, Client};
 use serde::Serialize;
 
 use super::READ;
+use super::uncommitted::Uncommitted;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Each, Page, Render, Row};
@@ -31,6 +32,16 @@ pub struct Described {
     coordinator_address: String,
     members: Vec<Member>,
     offsets: Vec<Offset>,
+    /// The sum over `offsets`; null if there are none, or if any lag is unknown.
+    pub lag: Option<i64>,
+    /// The other partitions of the same topics.
+    uncommitted: Uncommitted,
+}
+
+impl Described {
+    pub fn member_count(&self) -> usize {
+        self.members.len()
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -83,9 +94,13 @@ impl Render for Described {
             ("state", self.state.as_str().into()),
             ("assignor", self.assignor.as_str().into()),
             ("coordinator", format!("{} ({})", self.coordinator, self.coordinator_address).into()),
+            ("total lag", self.lag.into()),
         ]);
         page.section(&self.members);
         page.section(&self.offsets);
+        if let Some(names) = self.uncommitted.names() {
+            page.line(format_args!("No committed offset, and so no lag, in: {names}"));
+        }
     }
 
     fn names(&self) -> Vec<String> {
@@ -102,16 +117,15 @@ impl Subcommand for Describe {
         let client = cx.cluster().await?;
         let mut described = Vec::new();
         for group in self.groups {
-            described.push(describe(client, group).await?);
+            described.push(describe(client, &client.coordinator(&group).await?, group).await?);
         }
         Ok(Each(described))
     }
 }
 
-async fn describe(client: &Client, name: String) -> Result<Described, Error> {
-    let coordinator = client.coordinator(&name).await?;
-    let group = client.describe_group(&coordinator, &name).await?;
-    let Positions { offsets: committed, lags } = client.positions(&coordinator, &name, group.is_share).await?;
+pub async fn describe(client: &Client, coordinator: &Broker, name: String) -> Result<Described, Error> {
+    let group = client.describe_group(coordinator, &name).await?;
+    let Positions { offsets: committed, lags } = client.positions(coordinator, &name, group.is_share).await?;
     let mut topics: Vec<String> = committed.keys().map(|(topic, _)| topic.clone()).collect();
     topics.dedup();
     let metadata = client.metadata(Some(&topics)).await?;
@@ -138,13 +152,15 @@ async fn describe(client: &Client, name: String) -> Result<Described, Error> {
         client_id: member.client_id,
         host: member.host,
     };
-    let offsets = committed.iter().map(offset).collect();
+    let offsets = Vec::from_iter(committed.iter().map(offset));
     Ok(Described {
         state: group.state,
         assignor: group.assignor,
         coordinator: coordinator.id,
         coordinator_address: format!("{}:{}", coordinator.host, coordinator.port),
         members: group.members.into_iter().map(member).collect(),
+        lag: offsets.iter().map(|offset| offset.lag).sum::<Option<i64>>().filter(|_| !offsets.is_empty()),
+        uncommitted: Uncommitted::find(&metadata, &committed),
         offsets,
         name,
     })

@@ -11,6 +11,7 @@ use millrace_client::{Client, Offsets};
 use serde::Serialize;
 
 use super::READ;
+use super::uncommitted::Uncommitted;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Cell, Columns, Page, Render, Row, list};
@@ -92,8 +93,7 @@ impl Row for PartitionOffsets {
         columns.number("COMMITTED", |position| position.committed);
         columns.number("END", |position| position.end);
         columns.number("LAG", |position| position.lag);
-        columns.number("SECONDS", |position| position.lag_ms.map(seconds));
-        columns.text("WAITS FOR", |position| position.waits_since.map(|at| HumanDuration(since(at)).to_string()));
+        columns.text("BEHIND BY", |position| position.waits_since.map(|at| HumanDuration(since(at)).to_string()));
     }
 
     fn name(&self) -> String {
@@ -134,8 +134,12 @@ impl Subcommand for Explain {
         let coordinator = client.coordinator(&self.group).await?;
         let group = client.describe_group(&coordinator, &self.group).await?;
         let committed = client.positions(&coordinator, &self.group, group.is_share).await?.offsets;
-        let partitions = positions(client, &group, &committed).await?;
-        let findings = findings(&group, &partitions, coordinator.id);
+        let (partitions, uncommitted) = positions(client, &group, &committed).await?;
+        let mut findings = findings(&group, &partitions, coordinator.id);
+        findings.extend(uncommitted.names().map(|names| Finding {
+            warning: false,
+            text: format!("no offset is committed, so consumers start at their auto.offset.reset: {names}"),
+        }));
         let members = group.members.iter().map(|member| Member {
             id: member.id.clone(),
             client_id: member.client_id.clone(),
@@ -154,8 +158,12 @@ impl Subcommand for Explain {
     }
 }
 
-/// The partitions with a committed offset or an assigned member.
-async fn positions(client: &Client, group: &Group, committed: &Offsets) -> Result<Vec<PartitionOffsets>, Error> {
+/// The partitions with a committed offset or an assigned member, and those without a committed offset.
+async fn positions(
+    client: &Client,
+    group: &Group,
+    committed: &Offsets,
+) -> Result<(Vec<PartitionOffsets>, Uncommitted), Error> {
     let mut readers: BTreeMap<(String, i32), &str> = BTreeMap::new();
     for member in &group.members {
         let theirs = member.partitions.iter().flat_map(|(topic, all)| all.iter().map(|one| (topic.clone(), *one)));
@@ -193,7 +201,7 @@ async fn positions(client: &Client, group: &Group, committed: &Offsets) -> Resul
             partition: key.1,
         }
     };
-    Ok(keys.into_iter().map(position).collect())
+    Ok((keys.into_iter().map(position).collect(), Uncommitted::find(&metadata, committed)))
 }
 
 /// Derives findings from the group's state, members and offsets.
@@ -234,10 +242,12 @@ fn findings(group: &Group, positions: &[PartitionOffsets], coordinator: i32) -> 
     match positions.iter().filter(|position| position.lag > Some(0)).max_by_key(|position| position.lag) {
         Some(worst) => {
             let lag = worst.lag.unwrap_or_default();
-            let time = worst.lag_ms.map(|ms| format!(" and {} seconds", seconds(ms))).unwrap_or_default();
+            let time = worst.waits_since.map(|at| format!(" and {}", HumanDuration(since(at)))).unwrap_or_default();
             add(false, format!("farthest behind is {}, by {lag} record(s){time}", worst.name()));
         }
-        None if positions.iter().any(|position| position.lag.is_some()) => add(false, "everything was read".to_owned()),
+        None if positions.iter().any(|position| position.lag.is_some()) => {
+            add(false, "there is no lag at the committed offsets".to_owned())
+        }
         None => {}
     }
     add(
@@ -251,11 +261,6 @@ fn findings(group: &Group, positions: &[PartitionOffsets], coordinator: i32) -> 
         },
     );
     found
-}
-
-/// Formats seconds with one decimal.
-fn seconds(ms: i64) -> String {
-    format!("{}.{}", ms / 1000, ms % 1000 / 100)
 }
 
 fn since(ms: i64) -> Duration {
@@ -287,7 +292,7 @@ mod tests {
             end: Some(20),
             lag: Some((20 - committed).max(0)),
             lag_ms: Some(1250),
-            waits_since: None,
+            waits_since: Some(now_ms() - 2 * 3_600_000),
         }
     }
 
@@ -300,10 +305,10 @@ mod tests {
     #[test]
     fn findings_describe_the_problems() {
         let healthy = reported("Stable", vec![member(&[0])], &[position(0, 20)]);
-        assert!(healthy.starts_with("1 member(s) read 1 partition(s)\neverything was read\n"), "{healthy}");
+        assert!(healthy.starts_with("1 member(s) read 1 partition(s)\nthere is no lag"), "{healthy}");
         let idle = reported("Stable", vec![member(&[0]), member(&[])], &[position(0, 15)]);
         assert!(idle.contains("1 member(s) are idle"), "{idle}");
-        assert!(idle.contains("farthest behind is t-0, by 5 record(s) and 1.2 seconds"), "{idle}");
+        assert!(idle.contains("farthest behind is t-0, by 5 record(s) and 2 hours"), "{idle}");
         let lost = reported("Empty", Vec::new(), &[position(0, 5), position(1, 21)]);
         assert!(
             lost.contains("deleted before they were read: t-0\n") && lost.contains("beyond the end: t-1\n"),

@@ -1,15 +1,20 @@
 //! `millrace group list`.
 
 use clap::Args;
+use futures::StreamExt;
 use millrace_client::retry_while_loading;
 use millrace_wire::kp::messages::ListGroupsRequest;
 use serde::Serialize;
 
+use super::describe::{Described, describe};
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Columns, Row};
+use crate::output::{Columns, Format, Row};
 
-/// List groups.
+/// Groups that are described at the same time.
+const CONCURRENT_GROUPS: usize = 16;
+
+/// List groups with their member counts and lag.
 #[derive(Debug, Args)]
 pub struct List {}
 
@@ -23,6 +28,10 @@ pub struct Listed {
     state: String,
     /// The coordinator's broker ID.
     coordinator: i32,
+    /// Null if the group cannot be described.
+    members: Option<usize>,
+    /// The total lag; null if the group has no offsets, or if any lag is unknown.
+    lag: Option<i64>,
 }
 
 impl Row for Listed {
@@ -31,6 +40,8 @@ impl Row for Listed {
         columns.text("TYPE", |group| group.kind.clone());
         columns.text("PROTOCOL", |group| group.protocol.clone());
         columns.text("STATE", |group| group.state.clone());
+        columns.number("MEMBERS", |group| group.members);
+        columns.number("LAG", |group| group.lag);
         columns.number("COORDINATOR", |group| group.coordinator).wide();
     }
 
@@ -46,6 +57,7 @@ impl Subcommand for List {
 
     /// Asks every broker, since each lists only the groups it coordinates.
     async fn run(self, cx: &mut Cx) -> Result<Vec<Listed>, Error> {
+        let names_only = cx.format() == Format::Name;
         let client = cx.cluster().await?;
         let mut groups = Vec::new();
         for broker in client.brokers().await? {
@@ -55,13 +67,21 @@ impl Subcommand for List {
                 Ok(response)
             };
             let response = retry_while_loading(list).await?;
-            groups.extend(response.groups.iter().map(|group| Listed {
-                name: group.group_id.to_string(),
-                kind: group.group_type.to_string(),
-                protocol: group.protocol_type.to_string(),
-                state: group.group_state.to_string(),
-                coordinator: broker.id,
-            }));
+            let broker = &broker;
+            let listed = futures::stream::iter(response.groups).map(|group| async move {
+                let name = group.group_id.to_string();
+                let described = if names_only { None } else { describe(client, broker, name.clone()).await.ok() };
+                Listed {
+                    name,
+                    kind: group.group_type.to_string(),
+                    protocol: group.protocol_type.to_string(),
+                    state: group.group_state.to_string(),
+                    coordinator: broker.id,
+                    members: described.as_ref().map(Described::member_count),
+                    lag: described.and_then(|group| group.lag),
+                }
+            });
+            groups.extend(listed.buffer_unordered(CONCURRENT_GROUPS).collect::<Vec<_>>().await);
         }
         groups.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(groups)

@@ -1,10 +1,13 @@
 //! `millrace group`.
 
 mod delete;
+mod delete_offsets;
 mod describe;
 mod explain;
 mod list;
+mod offsets_file;
 mod reset_offsets;
+mod uncommitted;
 
 use crate::command::command_group;
 
@@ -15,6 +18,7 @@ command_group! {
         Describe(describe::Describe),
         Explain(explain::Explain),
         ResetOffsets(reset_offsets::ResetOffsets),
+        DeleteOffsets(delete_offsets::DeleteOffsets),
         Delete(delete::Delete),
     }
 }

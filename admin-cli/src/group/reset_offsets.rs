@@ -1,6 +1,7 @@
 //! `millrace group reset-offsets`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use clap::Args;
 use millrace_client::admin::offsets::{EARLIEST, LATEST};
@@ -12,6 +13,8 @@ use millrace_wire::kp::protocol::StrBytes;
 use serde::Serialize;
 
 use super::READ;
+use super::offsets_file;
+use super::uncommitted::Uncommitted;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
 use crate::output::{Columns, Page, Render, Row};
@@ -38,7 +41,7 @@ pub struct ResetOffsets {
 
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
-#[command(next_help_heading = "Where to")]
+#[command(next_help_heading = "Target")]
 struct ResetTarget {
     /// Reset to the earliest offset
     #[arg(long)]
@@ -55,6 +58,9 @@ struct ResetTarget {
     /// Shift by this many offsets; negative values move back
     #[arg(long, value_name = "RECORDS", allow_negative_numbers = true)]
     shift_by: Option<i64>,
+    /// Reset to the offsets in a file with lines of topic,partition,offset, as kafka-consumer-groups.sh exports them
+    #[arg(long, value_name = "FILE", conflicts_with = "topic")]
+    from_file: Option<PathBuf>,
 }
 
 /// A topic, or some of its partitions.
@@ -86,6 +92,8 @@ pub struct Reset {
     name: String,
     dry_run: bool,
     partitions: Vec<Moved>,
+    /// Partitions that were not reset because they have no committed offset and were not named.
+    skipped: Uncommitted,
 }
 
 #[derive(Debug, Serialize)]
@@ -113,13 +121,12 @@ impl Row for Moved {
 
 impl Render for Reset {
     fn page(&self, page: &mut Page) {
-        let would = if self.dry_run { "would go on" } else { "goes on" };
-        page.line(format_args!(
-            "group {} {would} at other offsets in {} partition(s)",
-            self.name,
-            self.partitions.len()
-        ));
+        let verb = if self.dry_run { "would have" } else { "has" };
+        page.line(format_args!("group {} {verb} new offsets in {} partition(s)", self.name, self.partitions.len()));
         page.rows(&self.partitions);
+        if let Some(names) = self.skipped.names() {
+            page.line(format_args!("Not reset, because no offset is committed: {names}. Use --topic to include them."));
+        }
     }
 
     fn names(&self) -> Vec<String> {
@@ -137,16 +144,28 @@ impl Subcommand for ResetOffsets {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Reset, Error> {
+        let listed = self.to.from_file.as_deref().map(offsets_file::read).transpose()?.unwrap_or_default();
+        let mut chosen = self.topic;
+        for same_topic in Vec::from_iter(listed.keys()).chunk_by(|a, b| a.0 == b.0) {
+            let partitions = Some(same_topic.iter().map(|(_, partition)| *partition).collect());
+            chosen.push(TopicSelection { topic: same_topic[0].0.clone(), partitions });
+        }
         let client = cx.cluster().await?;
         let coordinator = client.coordinator(&self.group).await?;
         let is_share = idle(client, &coordinator, &self.group).await?;
         let before = client.positions(&coordinator, &self.group, is_share).await?.offsets;
-        let (metadata, keys) = partitions(client, &before, &self.topic).await?;
+        let (metadata, keys) = partitions(client, &before, &chosen).await?;
+        let mut named =
+            chosen.iter().flat_map(|one| one.partitions.iter().flatten().map(|at| (one.topic.clone(), *at)));
+        if let Some((topic, partition)) = named.find(|key| !keys.contains(key)) {
+            let remedy = format!("Run `millrace topic describe {topic}` to see its partitions.");
+            return Err(Error::failed(format!("topic {topic} has no partition {partition}"), remedy));
+        }
         if keys.is_empty() {
             let what = format!("group {} has no matching committed offsets", self.group);
             return Err(Error::failed(what, "Use --topic to set an offset for every partition of a topic."));
         }
-        let targets = self.to.targets(client, &metadata, &keys, &before).await?;
+        let targets = self.to.targets(client, &metadata, &keys, &before, &listed).await?;
         let moved = targets.into_iter().map(|((topic, partition), offset)| {
             let before = before.get(&(topic.clone(), partition)).copied();
             Moved { topic, partition, before, offset }
@@ -171,7 +190,8 @@ impl Subcommand for ResetOffsets {
                 commit(client, &coordinator, &self.group, &moved).await?;
             }
         }
-        Ok(Reset { name: self.group, dry_run: self.guard.dry_run(), partitions: moved })
+        let skipped = if chosen.is_empty() { Uncommitted::find(&metadata, &before) } else { Uncommitted::default() };
+        Ok(Reset { name: self.group, dry_run: self.guard.dry_run(), partitions: moved, skipped })
     }
 }
 
@@ -225,6 +245,7 @@ impl ResetTarget {
         metadata: &MetadataResponse,
         keys: &BTreeSet<(String, i32)>,
         before: &Offsets,
+        listed: &Offsets,
     ) -> Result<BTreeMap<(String, i32), i64>, Error> {
         let wanted = |topic: &str, partition| keys.contains(&(topic.to_owned(), partition));
         let begins = client.list_offsets(metadata, wanted, EARLIEST).await?;
@@ -250,7 +271,7 @@ impl ResetTarget {
             } else if self.to_time.is_some() {
                 // The broker returns -1 if no record matches.
                 at_time.get(key).copied().filter(|offset| *offset >= 0).unwrap_or(*end)
-            } else if let Some(offset) = self.to_offset.or_else(shifted) {
+            } else if let Some(offset) = self.to_offset.or(listed.get(key).copied()).or_else(shifted) {
                 offset.clamp(*begin, *end)
             } else {
                 let what = format!("{}-{} has no committed offset to shift", key.0, key.1);

@@ -9,6 +9,7 @@ use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Page, Render, Row};
 use crate::terminal::DryRun;
+use crate::units::plain_value;
 
 /// Set quotas for a user, client ID or IP address.
 ///
@@ -38,7 +39,7 @@ pub struct Unset {
 
 fn limit(text: &str) -> Result<(String, f64), String> {
     let (key, value) = text.split_once('=').ok_or("expected name=number, such as producer_byte_rate=1048576")?;
-    let value = value.parse().map_err(|_| format!("{value} is not a number"))?;
+    let value = plain_value(key, value)?.parse().map_err(|_| format!("{value} is not a number"))?;
     Ok((key.to_owned(), value))
 }
 

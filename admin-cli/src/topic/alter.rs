@@ -8,7 +8,7 @@ use millrace_wire::kp::messages::create_partitions_request::CreatePartitionsTopi
 use serde::Serialize;
 
 use crate::admin::config_sources::{Setting, Source, loss, settings};
-use crate::admin::configs::{self, Changes, setting};
+use crate::admin::configs::{self, Changes, setting_with_unit};
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
 use crate::output::{Page, Render};
@@ -26,7 +26,7 @@ pub struct Alter {
     #[arg(long, short, group = "change", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
     /// A setting to change (repeatable)
-    #[arg(long, short, group = "change", value_name = "KEY=VALUE", value_parser = setting)]
+    #[arg(long, short, group = "change", value_name = "KEY=VALUE", value_parser = setting_with_unit)]
     config: Vec<(String, String)>,
     /// A setting to reset to the cluster default (repeatable)
     #[arg(long, group = "change", value_name = "KEY")]

@@ -1,22 +1,24 @@
 //! `millrace topic create`.
 
 use clap::Args;
+use millrace_client::Client;
 use millrace_client::admin::topics::NewTopic;
 use millrace_metadata::{ErrorCode, ResourceKind, TopicId};
 use serde::Serialize;
 
 use crate::admin::config_hints::with_hint;
-use crate::admin::configs::setting;
+use crate::admin::configs::setting_with_unit;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
-use crate::output::{Page, Render};
+use crate::output::{Each, Page, Render};
 use crate::terminal::DryRun;
 
-/// Create a topic.
+/// Create topics.
 #[derive(Debug, Args)]
 pub struct Create {
-    /// Topic name
-    topic: String,
+    /// Topic names
+    #[arg(required = true)]
+    topics: Vec<String>,
     /// Number of partitions [default: the broker's num.partitions]
     #[arg(long, short, value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
@@ -24,7 +26,7 @@ pub struct Create {
     #[arg(long, short, value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
     /// A topic setting (repeatable)
-    #[arg(long, short, value_name = "KEY=VALUE", value_parser = setting)]
+    #[arg(long, short, value_name = "KEY=VALUE", value_parser = setting_with_unit)]
     config: Vec<(String, String)>,
     /// Do nothing if the topic exists
     #[arg(long)]
@@ -71,32 +73,74 @@ impl Render for Created {
     }
 }
 
+/// In JSON, one name gives an object and several give an array.
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+pub enum Report {
+    One(Created),
+    Several(Each<Created>),
+}
+
+impl Render for Report {
+    fn page(&self, page: &mut Page) {
+        match self {
+            Report::One(created) => created.page(page),
+            Report::Several(created) => created.page(page),
+        }
+    }
+
+    fn names(&self) -> Vec<String> {
+        match self {
+            Report::One(created) => created.names(),
+            Report::Several(created) => created.names(),
+        }
+    }
+}
+
 impl Subcommand for Create {
-    type Output = Created;
+    type Output = Report;
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace topic create orders"),
-        example("millrace topic create payments --partitions 6 --config retention.ms=86400000 --if-not-exists"),
+        example("millrace topic create payments --partitions 6 --config retention.ms=1d --if-not-exists"),
     ];
 
-    async fn run(self, cx: &mut Cx) -> Result<Created, Error> {
+    async fn run(self, cx: &mut Cx) -> Result<Report, Error> {
+        if let [name] = &self.topics[..] {
+            return self.create(cx.cluster().await?, name).await.map(Report::One);
+        }
+        let (mut created, mut errors) = (Vec::new(), Vec::new());
+        for name in &self.topics {
+            match self.create(cx.cluster().await?, name).await {
+                Ok(topic) => created.push(topic),
+                Err(error) => errors.push(error),
+            }
+        }
+        let failure = if created.is_empty() { errors.pop() } else { None };
+        errors.iter().for_each(|error| cx.report_error(error));
+        failure.map_or(Ok(Report::Several(Each(created))), Err)
+    }
+}
+
+impl Create {
+    async fn create(&self, client: &Client, name: &str) -> Result<Created, Error> {
         let wanted = NewTopic {
-            name: self.topic.clone(),
+            name: name.to_owned(),
             partitions: self.partitions,
             replication_factor: self.replication_factor,
-            configs: self.config,
+            configs: self.config.clone(),
         };
-        let reported = cx.cluster().await?.create_topic(&wanted, self.only.dry_run).await?;
+        let reported = client.create_topic(&wanted, self.only.dry_run).await?;
         let result = match (reported.error_code, self.only.dry_run) {
             (code, _) if code == ErrorCode::TopicAlreadyExists.code() && self.if_not_exists => Outcome::Exists,
             (code, dry_run) => {
-                check(&format!("topic {}", self.topic), code, reported.error_message.as_deref())
+                check(&format!("topic {name}"), code, reported.error_message.as_deref())
                     .map_err(|error| with_hint(error, ResourceKind::Topic, &wanted.configs))?;
                 if dry_run { Outcome::Possible } else { Outcome::Created }
             }
         };
         Ok(Created {
-            name: self.topic,
+            name: wanted.name,
             result,
             id: (result == Outcome::Created).then(|| TopicId(*reported.topic_id.as_bytes()).to_string()),
             partitions: Some(reported.num_partitions).filter(|number| *number > 0),

@@ -10,6 +10,7 @@ use millrace_wire::kp::messages::describe_topic_partitions_request::{Cursor, Top
 use millrace_wire::kp::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 use serde::Serialize;
 
+use super::sizes::{Extent, Extents};
 use crate::admin::configs;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
@@ -20,7 +21,7 @@ const TOPICS_PER_CALL: usize = 200;
 /// Partitions per DescribeTopicPartitions page.
 const PARTITIONS_PER_PAGE: i32 = 2000;
 
-/// Show partitions and settings of topics.
+/// Show partitions, sizes and settings of topics.
 #[derive(Debug, Args)]
 pub struct Describe {
     /// Topic names [default: all topics]
@@ -50,6 +51,8 @@ struct Partition {
     /// Replicas outside the ISR that have all committed records (KIP-966).
     eligible_leaders: Vec<i32>,
     state: State,
+    #[serde(flatten)]
+    extent: Extent,
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -78,6 +81,10 @@ impl Row for Partition {
             State::UnderReplicated => Cell::warning("under-replicated"),
             State::Offline => Cell::bad("offline"),
         });
+        columns.number("BEGIN", |partition| partition.extent.begin).wide();
+        columns.number("END", |partition| partition.extent.end).wide();
+        columns.number("RECORDS", |partition| partition.extent.records);
+        columns.number("SIZE", |partition| partition.extent.bytes.map(Cell::bytes));
         columns.number("EPOCH", |partition| partition.leader_epoch).wide();
     }
 }
@@ -116,13 +123,14 @@ impl Subcommand for Describe {
     async fn run(self, cx: &mut Cx) -> Result<Each<Described>, Error> {
         let client = cx.cluster().await?;
         let metadata = client.topics(&self.topics).await?;
+        let extents = Extents::fetch(client, &metadata).await?;
         let mut described = Vec::with_capacity(metadata.topics.len());
         for chunk in metadata.topics.chunks(TOPICS_PER_CALL) {
             let mut settings = configs::of_topics(client, chunk.iter().map(name_of)).await?;
             let eligible = eligible(client, chunk).await?;
             described.extend(chunk.iter().map(|topic| {
                 let settings = settings.remove(name_of(topic)).unwrap_or_default();
-                described_as(topic, settings, &eligible)
+                described_as(topic, settings, &eligible, &extents)
             }));
         }
         Ok(Each(described))
@@ -158,7 +166,12 @@ async fn eligible(client: &Client, topics: &[MetadataResponseTopic]) -> Result<E
     }
 }
 
-fn described_as(topic: &MetadataResponseTopic, settings: configs::Values, eligible: &Eligible) -> Described {
+fn described_as(
+    topic: &MetadataResponseTopic,
+    settings: configs::Values,
+    eligible: &Eligible,
+    extents: &Extents,
+) -> Described {
     let name = name_of(topic).to_owned();
     let partition = |p: &MetadataResponsePartition| Partition {
         partition: p.partition_index,
@@ -168,6 +181,7 @@ fn described_as(topic: &MetadataResponseTopic, settings: configs::Values, eligib
         in_sync: p.isr_nodes.iter().map(|id| id.0).collect(),
         eligible_leaders: eligible.get(&(name.clone(), p.partition_index)).cloned().unwrap_or_default(),
         state: state(p),
+        extent: extents.of(&name, p),
     };
     let mut partitions: Vec<Partition> = topic.partitions.iter().map(partition).collect();
     partitions.sort_by_key(|partition| partition.partition);

@@ -6,13 +6,16 @@ use millrace_metadata::TopicId;
 use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
 use serde::Serialize;
 
+use super::sizes::Extents;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Cell, Columns, Row};
+use crate::output::{Cell, Columns, Format, Row};
 
 /// List topics.
 #[derive(Debug, Args)]
 pub struct List {
+    /// List only these topics; * matches any text
+    patterns: Vec<String>,
     /// Include internal topics
     #[arg(long)]
     internal: bool,
@@ -32,6 +35,10 @@ pub struct Listed {
     offline: usize,
     /// Partitions with a leader and at least one out-of-sync replica.
     under_replicated: usize,
+    /// The sum of end minus start offsets; null if any is unknown.
+    records: Option<i64>,
+    /// The size of one replica of each partition; null if any is unknown.
+    bytes: Option<u64>,
 }
 
 impl Row for Listed {
@@ -39,6 +46,8 @@ impl Row for Listed {
         columns.text("TOPIC", |topic| topic.name.clone());
         columns.number("PARTITIONS", |topic| topic.partitions);
         columns.number("REPLICAS", |topic| topic.replication_factor);
+        columns.number("RECORDS", |topic| topic.records);
+        columns.number("SIZE", |topic| topic.bytes.map(Cell::bytes));
         columns.text("STATE", |topic| match (topic.offline, topic.under_replicated) {
             (0, 0) => Cell::good("ok"),
             (0, under) => Cell::warning(format!("{under} under-replicated")),
@@ -49,8 +58,9 @@ impl Row for Listed {
     }
 }
 
-impl From<&MetadataResponseTopic> for Listed {
-    fn from(topic: &MetadataResponseTopic) -> Listed {
+impl Listed {
+    fn new(topic: &MetadataResponseTopic, extents: &Extents) -> Listed {
+        let extents = Vec::from_iter(topic.partitions.iter().map(|partition| extents.of(name_of(topic), partition)));
         let (led, offline): (Vec<_>, Vec<_>) = topic.partitions.iter().partition(|p| p.leader_id.0 >= 0);
         Listed {
             name: name_of(topic).to_owned(),
@@ -60,6 +70,8 @@ impl From<&MetadataResponseTopic> for Listed {
             replication_factor: topic.partitions.iter().map(|p| p.replica_nodes.len()).max().unwrap_or(0),
             offline: offline.len(),
             under_replicated: led.iter().filter(|p| p.isr_nodes.len() < p.replica_nodes.len()).count(),
+            records: extents.iter().map(|extent| extent.records).sum(),
+            bytes: extents.iter().map(|extent| extent.bytes).sum(),
         }
     }
 }
@@ -67,15 +79,31 @@ impl From<&MetadataResponseTopic> for Listed {
 impl Subcommand for List {
     type Output = Vec<Listed>;
 
-    const EXAMPLES: &'static [Example] =
-        &[example("millrace topic list"), example("millrace topic list --unhealthy -o name")];
+    const EXAMPLES: &'static [Example] = &[
+        example("millrace topic list"),
+        example("millrace topic list 'orders*'"),
+        example("millrace topic list --unhealthy -o name"),
+    ];
 
     async fn run(self, cx: &mut Cx) -> Result<Vec<Listed>, Error> {
-        let metadata = cx.cluster().await?.metadata(None).await?;
-        let shown = metadata.topics.iter().filter(|topic| self.internal || !topic.is_internal);
-        let mut topics: Vec<Listed> = shown.map(Listed::from).collect();
+        let names_only = cx.format() == Format::Name;
+        let client = cx.cluster().await?;
+        let mut metadata = client.metadata(None).await?;
+        let is_named =
+            |name: &str| self.patterns.is_empty() || self.patterns.iter().any(|pattern| matches(pattern, name));
+        metadata.topics.retain(|topic| is_named(name_of(topic)) && (self.internal || !topic.is_internal));
+        let extents = if names_only { Extents::default() } else { Extents::fetch(client, &metadata).await? };
+        let mut topics = Vec::from_iter(metadata.topics.iter().map(|topic| Listed::new(topic, &extents)));
         topics.retain(|topic| !self.unhealthy || topic.offline + topic.under_replicated > 0);
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(topics)
     }
+}
+
+/// Whether `name` matches `pattern`, in which `*` stands for any text.
+fn matches(pattern: &str, name: &str) -> bool {
+    let Some((prefix, rest)) = pattern.split_once('*') else { return pattern == name };
+    let (inner, suffix) = rest.rsplit_once('*').unwrap_or(("", rest));
+    let middle = name.strip_prefix(prefix).and_then(|name| name.strip_suffix(suffix));
+    middle.and_then(|middle| inner.split('*').try_fold(middle, |left, part| Some(left.split_once(part)?.1))).is_some()
 }

@@ -8,6 +8,7 @@ mod delete;
 mod describe;
 mod list;
 mod offset_map;
+mod sizes;
 mod trim;
 
 use crate::command::command_group;

@@ -61,9 +61,15 @@ fn each_cluster_fault_is_reported() -> anyhow::Result<()> {
         Ok(doctor(home.path(), &address).1.contains("offline, unavailable").then_some(()))
     })?;
     let found = findings(home.path(), &address);
-    assert_finding(&found, "warning", "broker 3 does not work");
+    assert_finding(&found, "warning", "broker 3 is down");
     assert_finding(&found, "problem", "offline, unavailable for reads and writes: partition alone-");
     assert_finding(&found, "problem", "so acks=all writes are rejected: partition strict-0");
+    // There is no broker to drain to, and no other replica to elect.
+    let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", address.clone())] };
+    let text = cli.run("doctor").1;
+    assert!(text.contains("add a broker first") && text.contains("No other replica exists"), "{text}");
+    assert!(!text.contains("command millrace broker drain") && !text.contains("--unclean"), "{text}");
+    assert_eq!(cli.run("cluster status").0, 6);
     // A controller is reported only after it has lagged for a few seconds.
     cluster.wait("a lagging controller", TIMEOUT, |_| {
         Ok(doctor(home.path(), &address).1.contains("controller 3 is ").then_some(()))
@@ -91,6 +97,24 @@ fn loss_of_the_controller_quorum_is_reported() -> anyhow::Result<()> {
     }
     cluster.start_node(lost[0])?;
     assert_eq!(cluster.wait("an active controller", TIMEOUT, |_| is("ok"))?, 0);
+    Ok(())
+}
+
+#[test]
+fn a_lost_quorum_is_reported_before_its_effects() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3))?;
+    cluster.create_topic("alone", 3, 1, &[])?;
+    let (home, address) = (tempfile::tempdir()?, cluster.spec(3).addr());
+    [1, 2].into_iter().try_for_each(|id| cluster.kill9(id))?;
+    let output = cluster.wait("a report of the lost quorum", TIMEOUT, |_| {
+        Ok(Some(doctor(home.path(), &address).1).filter(|output| output.contains("no active controller")))
+    })?;
+    let output: Value = serde_json::from_str(&output)?;
+    let findings = output["findings"].as_array().unwrap();
+    let first = findings[0].to_string();
+    assert!(first.contains("no active controller") && first.contains(&cluster.spec(2).addr()), "{output:#}");
+    assert!(findings.iter().all(|finding| finding["command"].is_null()), "{output:#}");
+    assert!(findings[1]["remedy"].as_str().unwrap().starts_with("Start the broker"), "{output:#}");
     Ok(())
 }
 

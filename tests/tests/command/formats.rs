@@ -93,6 +93,7 @@ const NOUNS: [Noun; 14] = [
             "group describe billing",
             "group explain audit",
             "group reset-offsets billing --to-latest --dry-run",
+            "group delete-offsets billing orders --dry-run",
             "group delete billing audit --dry-run",
         ],
     },

@@ -65,7 +65,7 @@ fn cluster_output_matches_the_golden_files() -> anyhow::Result<()> {
     cluster.kill9(3)?;
     cluster.wait("both findings about node 3", TIMEOUT, |_| {
         let output = cli.run("doctor").1;
-        Ok((output.contains("broker 3 does not work") && output.contains("controller 3 is")).then_some(()))
+        Ok((output.contains("broker 3 is down") && output.contains("controller 3 is")).then_some(()))
     })?;
     expect_file!["formats/faults.txt"].assert_eq(&normalize(&cluster, transcript(&cli, &FAULT_COMMANDS)?));
     Ok(())
@@ -101,7 +101,7 @@ fn record_and_measurement_output_matches_the_golden_files() -> anyhow::Result<()
         .spawn()?;
     let read = proc::wait_for("a member that has read everything", TIMEOUT, || {
         let (_, out, _) = cli.run("group explain billing");
-        Ok((out.contains("everything was read") && out.contains("state Stable")).then_some(()))
+        Ok((out.contains("there is no lag") && out.contains("state Stable")).then_some(()))
     });
     let members = read.and_then(|()| transcript(&cli, &MEMBER_COMMANDS));
     reader.kill()?;

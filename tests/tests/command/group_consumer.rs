@@ -87,3 +87,18 @@ fn partitions_are_shared_and_released_on_ctrl_c() -> anyhow::Result<()> {
     theirs.wait()?;
     broker.stop().map(|_| ())
 }
+
+#[test]
+fn a_member_commits_and_leaves_on_sigterm() -> anyhow::Result<()> {
+    let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
+    let (home, address) = (tempfile::tempdir()?, broker.addr());
+    let run = |line: &str| shell(home.path(), &address, line);
+    run("millrace topic create t; echo one | millrace produce t; touch read");
+    let mut member = command(home.path(), &address, "exec millrace consume t --group g --follow > read").spawn()?;
+    wait_for("the record", TIMEOUT, || Ok((run("cat read") == "one\n").then_some(())))?;
+    signal(member.id(), Signal::TERM)?;
+    assert_eq!(member.wait()?.code(), Some(130));
+    let groups: Value = serde_json::from_str(&run("millrace group describe g -o json"))?;
+    assert!(groups[0]["state"] == "Empty" && groups[0]["lag"] == 0, "{groups}");
+    broker.stop().map(drop)
+}

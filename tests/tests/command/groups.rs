@@ -7,6 +7,7 @@ use millrace_tests::raw::{Batch, Conn, ProducePart};
 use serde_json::{Value, json};
 
 use crate::command::conventions::Cli;
+use crate::command::records::shell;
 
 /// The first record's timestamp in ms. Three more follow, a minute apart.
 const BEGIN: i64 = 1_700_000_000_000;
@@ -57,7 +58,9 @@ fn offsets_are_reset_and_lag_is_explained() -> anyhow::Result<()> {
     }
     assert_eq!(output["state"], "Empty");
     let text = cli.run("group explain billing").1;
-    assert!(text.contains("farthest behind is orders-0, by 2 record(s) and 60.0 seconds"), "{text}");
+    // The finding and the table both give the age of the oldest unread record.
+    let (_, age) = text.lines().find_map(|line| line.split_once("orders-0, by 2 record(s) and ")).unwrap();
+    assert!(age.ends_with(" years") && text.trim_end().ends_with(age), "{text}");
     assert_eq!(cli.run("group delete billing --yes").1, "group billing deleted: offsets of 1 partition(s)\n");
     let (code, _, err) = cli.run("group explain billing");
     assert!(code == 1 && err.contains("GROUP_ID_NOT_FOUND"), "{code} {err}");
@@ -103,4 +106,51 @@ fn active_members_are_shown_and_block_reset_and_delete() -> anyhow::Result<()> {
     };
     assert_eq!(reasons, expected);
     broker.stop().map(|_| ())
+}
+
+#[test]
+fn partitions_without_a_commit_are_named() -> anyhow::Result<()> {
+    let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
+    let run = |line: &str| shell(broker.spec.dir.path(), &broker.addr(), line);
+    run("millrace topic create t -p 2; seq 5 | millrace produce t -p 0; seq 7 | millrace produce t -p 1");
+    run("millrace group reset-offsets g --topic t:0 --to-offset 2 --yes");
+    for line in ["describe g", "explain g", "reset-offsets g --to-latest --dry-run"] {
+        let text = run(&format!("millrace group {line}"));
+        assert!(text.contains(": t-1"), "{line}: {text}");
+    }
+    run("millrace group reset-offsets g --topic t:1 --to-offset 3 --yes");
+    let listed: Value = serde_json::from_str(&run("millrace group list -o json"))?;
+    assert_eq!((&listed[0]["members"], &listed[0]["lag"]), (&json!(0), &json!(7)));
+    broker.stop().map(drop)
+}
+
+#[test]
+fn offsets_are_imported_from_a_file_and_deleted_by_topic() -> anyhow::Result<()> {
+    let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
+    let run = |line: &str| shell(broker.spec.dir.path(), &broker.addr(), line);
+    let import = |text: &str, line: &str| {
+        std::fs::write(broker.spec.dir.path().join("offsets.csv"), text).unwrap();
+        run(&format!("{line} millrace group reset-offsets g --from-file offsets.csv --yes 2>&1"))
+    };
+    let unread = || run("millrace consume a b --group g --dry-run | sort | tr -d '\\n'");
+    run("millrace topic create a b -p 1; seq 3 | millrace produce a; seq 4 6 | millrace produce b");
+    import("a,0,1\nb,0,2\n", "");
+    assert_eq!(unread(), "236");
+    import("\u{feff}Topic;Partition;Offset\r\n\"a\";0;2\r\n;;\r\n\r\n", "");
+    assert_eq!(unread(), "36");
+    for (text, why) in [
+        ("a,0,0\nb,0\n", "line 2 is invalid"),
+        ("a,0,0\nb,0,-1\n", "line 2 is invalid"),
+        ("a,0,0\na,0,1\n", "a second offset"),
+        ("a,0,0\nb,1,0\n", "topic b has no partition 1"),
+        ("\n", "no offsets"),
+    ] {
+        let output = import(text, "!");
+        assert!(output.contains(why), "{text}: {output}");
+    }
+    run("millrace group delete-offsets g b --dry-run");
+    assert_eq!(unread(), "36");
+    run("millrace group delete-offsets g b --yes");
+    assert_eq!(unread(), "3456");
+    broker.stop().map(drop)
 }

@@ -22,6 +22,8 @@ mod scale;
 mod scripts;
 mod settings;
 mod terminal;
+mod topics;
+mod usage;
 mod users_and_acls;
 
 use std::path::Path;
