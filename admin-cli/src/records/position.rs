@@ -138,7 +138,8 @@ mod tests {
         assert_eq!(read("2026-01-31T08:00:00Z"), Ok(Position::Time(1_769_846_400_000)));
         let before = now_ms();
         assert!(matches!(read("10m"), Ok(Position::Time(at)) if (before..=now_ms()).contains(&(at + 600_000))));
-        assert!(["-1", "soon", "5x", "m", "2026-01-31"].iter().all(|text| read(text).is_err()));
+        assert_eq!(read("1970-01-02"), Ok(Position::Time(86_400_000)));
+        assert!(["-1", "soon", "5x", "m", "2026-02-31"].iter().all(|text| read(text).is_err()));
     }
 
     #[test]
