@@ -63,7 +63,7 @@ fn settings_are_changed_explained_and_compared() -> anyhow::Result<()> {
         ("config get topic orders log.retention.hours", "Did you mean retention.ms?"),
         ("config set topic orders retension.ms=1", "Did you mean retention.ms?"),
         ("topic create other --config message.max.bytes=1", "Did you mean max.message.bytes?"),
-        ("topic create other --config retention.ms=7d", "-1 sets no limit"),
+        ("topic create other --config retention.ms=week", "-1 sets no limit"),
         ("config get broker 7 log.dirs", "no broker 7"),
         ("config get topic nothing retention.ms", "UNKNOWN_TOPIC_OR_PARTITION"),
     ] {
