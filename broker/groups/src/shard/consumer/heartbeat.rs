@@ -129,8 +129,13 @@ impl Change<'_> {
             request;
         self.check_capacity(&id, instance_id.as_deref())?;
         if epoch > 0 {
-            if !self.group.member(&id, instance_id.as_deref())?.accepts(epoch, owned.as_ref()) {
-                return Err(ErrorCode::FencedMemberEpoch.into());
+            let member = self.group.member(&id, instance_id.as_deref()).map_err(|code| match code {
+                ErrorCode::FencedInstanceId => ApiError::new(code, "Another member has this group.instance.id."),
+                code => code.into(),
+            })?;
+            if !member.accepts(epoch, owned.as_ref()) {
+                let why = format!("Member epoch {epoch} is not current. Release all partitions and rejoin.");
+                return Err(ApiError::new(ErrorCode::FencedMemberEpoch, why));
             }
         } else if let Some(old_id) = instance_id.as_ref().and_then(|i| self.group.static_members.get(i)).cloned() {
             // The same id is a member that repeats its join, or rejoins after it was fenced.
@@ -138,7 +143,8 @@ impl Change<'_> {
             if old_id != id
                 && ((old.current.epoch != LEFT_STATIC && !old.is_classic()) || self.group.members.contains_key(&id))
             {
-                return Err(ErrorCode::UnreleasedInstanceId.into());
+                let why = "Another member has this group.instance.id. Stop it, or wait for its session to expire.";
+                return Err(ApiError::new(ErrorCode::UnreleasedInstanceId, why));
             }
             self.replace(&old_id, &id);
         }

@@ -52,7 +52,9 @@ impl<W: Waiters> Shard<W> {
                 Ok(StreamsHeartbeatResponse { member_epoch: request.member_epoch, ..Default::default() })
             }
             Some(member) if !member.accepts(request.member_epoch, request.owned.as_ref()) => {
-                Err(ErrorCode::FencedMemberEpoch.into())
+                let why =
+                    format!("Member epoch {} is not current. Release all tasks and rejoin.", request.member_epoch);
+                Err(ApiError::new(ErrorCode::FencedMemberEpoch, why))
             }
             _ => change.heartbeat(id, request, metadata),
         }
