@@ -43,12 +43,16 @@ const CRATES: &[(&str, &str)] = &[
         "broker/api",
         "metadata state controller records wire log replica groups transactions share security config net core",
     ),
+    ("broker/aws/protocol", "metadata records wire security client"),
+    ("broker/aws/kinesis", "metadata records wire security client aws"),
+    ("broker/aws/firehose", "metadata records wire security client aws kinesis"),
     (
         "broker/server",
         "metadata state kv controller records wire store log replica coordinator groups transactions share security \
-         config net core api",
+         client config net core api aws kinesis firehose",
     ),
-    ("admin-cli", "metadata records wire security client"),
+    ("admin-cli/agent", "metadata records wire security client"),
+    ("admin-cli", "metadata records wire security client agent"),
 ];
 
 /// Deterministic crates: they take time and randomness as arguments, and never iterate over a hash map.

@@ -1,0 +1,1 @@
+//! Tails files into streams, delivery streams and topics. See `README.md`.

@@ -1,0 +1,1 @@
+//! Amazon Data Firehose: delivery streams and their destinations. See `README.md`.

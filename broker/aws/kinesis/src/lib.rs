@@ -1,0 +1,1 @@
+//! Kinesis Data Streams on Kafka topics. See `README.md`.
