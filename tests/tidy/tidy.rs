@@ -52,7 +52,8 @@ const CRATES: &[(&str, &str)] = &[
          client config net core api aws kinesis firehose",
     ),
     ("admin-cli/agent", "metadata records wire security client"),
-    ("admin-cli", "metadata records wire security client agent"),
+    ("admin-cli/manager", "metadata records wire security client aws"),
+    ("admin-cli", "metadata records wire security client agent manager"),
 ];
 
 /// Deterministic crates: they take time and randomness as arguments, and never iterate over a hash map.

@@ -1,0 +1,205 @@
+//! The data directory's own files: which manager runs on it, and which commands use that manager.
+//!
+//! ```text
+//! manager.lock        locked exclusively by the running manager
+//! clients.lock        locked shared by each command; a manager that exits when idle waits for the exclusive lock
+//! endpoint.json       the running manager's address, process and key file
+//! access-keys.json    the default key file
+//! manager.log         the output of a manager that a command started
+//! ```
+
+use std::fs::{File, OpenOptions, TryLockError};
+use std::net::SocketAddr;
+use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use base64::Engine;
+use etcetera::base_strategy::{BaseStrategy, Xdg};
+use rustix::process::Signal;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::error::{Context, Error, Result};
+use crate::files;
+use crate::process::{Identity, log};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How to reach a running manager.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Endpoint {
+    pub address: SocketAddr,
+    pub keys: PathBuf,
+    pub process: Identity,
+    /// It exits when it is idle, and yields to a manager that a user starts.
+    pub on_demand: bool,
+}
+
+/// A file lock, which is released on drop.
+#[derive(Debug)]
+pub struct Lock {
+    _file: File,
+}
+
+#[derive(Debug, Clone)]
+pub struct DataDir(PathBuf);
+
+impl DataDir {
+    /// The default is `millrace/manager` under `$XDG_DATA_HOME` or `~/.local/share`. Creates nothing.
+    pub fn new(path: Option<&Path>) -> Result<DataDir> {
+        let path = match path {
+            Some(path) => std::path::absolute(path).at(path)?,
+            None => Xdg::new().context("set HOME or pass --data-dir")?.data_dir().join("millrace/manager"),
+        };
+        // Paths below it are written into properties files and comma-separated lists.
+        match path.to_str() {
+            Some(text) if !text.contains(',') => Ok(DataDir(path)),
+            _ => Err(Error::Invalid(format!("{}: the data directory must be UTF-8 without a comma", path.display()))),
+        }
+    }
+
+    /// An absolute path.
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// `None` unless a manager is running.
+    pub fn endpoint(&self) -> Option<Endpoint> {
+        let endpoint: Endpoint = files::read_json(&self.0.join("endpoint.json")).ok()??;
+        endpoint.process.is_running().then_some(endpoint)
+    }
+
+    /// Tells commands where this process listens.
+    pub fn publish(&self, address: SocketAddr, keys: &Path, on_demand: bool) -> Result<()> {
+        let process = Identity::of(std::process::id())?;
+        files::write_json(&self.0.join("endpoint.json"), &Endpoint { address, keys: keys.into(), process, on_demand })
+    }
+
+    /// Makes this process the directory's manager. Unless it is `on_demand` itself, it replaces a manager that is.
+    pub async fn lock_manager(&self, on_demand: bool) -> Result<Lock> {
+        let start = Instant::now();
+        loop {
+            if let Some(lock) = self.try_lock("manager.lock", File::try_lock)? {
+                return Ok(lock);
+            }
+            let in_use = |by: &str| Error::Conflict(format!("{} is in use by {by}", self.0.display()));
+            match self.endpoint() {
+                Some(other) if other.on_demand && !on_demand => other.process.signal(Signal::TERM),
+                Some(Endpoint { address, process, .. }) => {
+                    return Err(in_use(&format!("the manager at {address}, process {}", process.pid)));
+                }
+                // The other manager is starting or exiting.
+                None => {}
+            }
+            if start.elapsed() > START_TIMEOUT {
+                return Err(in_use("another manager"));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Succeeds if no command uses the manager. The manager must then exit: new commands wait for the lock, and start
+    /// another one.
+    pub fn lock_out_clients(&self) -> Result<Option<Lock>> {
+        let lock = self.try_lock("clients.lock", File::try_lock)?;
+        if lock.is_some() {
+            std::fs::remove_file(self.0.join("endpoint.json")).at(&self.0)?;
+        }
+        Ok(lock)
+    }
+
+    /// Returns the running manager, or starts one as `millrace manager --exit-when-idle`. It runs at least until the lock
+    /// is dropped.
+    pub async fn find_or_start_manager(&self) -> Result<(Endpoint, Lock)> {
+        let (start, log_file) = (Instant::now(), self.0.join("manager.log"));
+        let (mut lock, mut started) = (None, None::<Child>);
+        while start.elapsed() < START_TIMEOUT {
+            if lock.is_none() {
+                lock = self.try_lock("clients.lock", File::try_lock_shared)?;
+            }
+            // Read before the endpoint, because a manager also exits if another command's manager started first.
+            let exit = started.as_mut().map(Child::try_wait).transpose().at(&self.0)?.flatten();
+            if let Some(found) = self.endpoint().and_then(|endpoint| Some((endpoint, lock.take()?))) {
+                return Ok(found);
+            }
+            if let Some(status) = exit {
+                let cause = log::tail(&log_file, 0, 1)?.pop().unwrap_or_else(|| status.to_string());
+                return Err(Error::Failed(format!("the manager did not start: {cause}")));
+            }
+            if lock.is_some() && started.is_none() {
+                started = Some(self.start_manager(&log_file)?);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Err(Error::Failed(format!("the manager did not start in {START_TIMEOUT:?}; see {}", log_file.display())))
+    }
+
+    /// Returns the key file: `given`, or else the directory's own. Creates it with one key if it does not exist.
+    pub fn key_file(&self, given: Option<&Path>) -> Result<PathBuf> {
+        let path = given.map_or_else(|| Ok(self.0.join("access-keys.json")), std::path::absolute).at(&self.0)?;
+        if !path.try_exists().at(&path)? {
+            let id: String = rand::random::<[u8; 8]>().iter().map(|byte| format!("{byte:02X}")).collect();
+            let secret = base64::engine::general_purpose::STANDARD.encode(rand::random::<[u8; 30]>());
+            let key = json!({"UserName": "admin", "AccessKeyId": format!("MILL{id}"), "SecretAccessKey": secret});
+            files::write_json(&path, &json!({"AccessKeys": [key]}))?;
+            tracing::info!("wrote an access key to {}", path.display());
+        }
+        Ok(path)
+    }
+
+    fn start_manager(&self, log_file: &Path) -> Result<Child> {
+        log::rotate(log_file)?;
+        let log = log::open(log_file)?;
+        let mut command = Command::new(std::env::current_exe().context("failed to locate this program")?);
+        command.args(["manager", "--exit-when-idle", "--listen", "127.0.0.1:0", "--data-dir"]).arg(&self.0);
+        command.current_dir(&self.0).process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
+        command.spawn().context("failed to start the manager")
+    }
+
+    fn try_lock(&self, name: &str, lock: fn(&File) -> Result<(), TryLockError>) -> Result<Option<Lock>> {
+        files::create_dir(&self.0)?;
+        let path = self.0.join(name);
+        let file = OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(&path).at(&path)?;
+        match lock(&file) {
+            Err(TryLockError::WouldBlock) => Ok(None),
+            locked => locked.map(|()| Some(Lock { _file: file })).at(&path),
+        }
+    }
+}
+
+/// The id and secret of the first active key in a key file.
+pub fn first_key(path: &Path) -> Result<(String, String)> {
+    let text = millrace_metadata::text::decode(&std::fs::read(path).at(path)?);
+    let file: Value = serde_json::from_str(&text).at(path)?;
+    let mut keys = file["AccessKeys"].as_array().into_iter().flatten().filter(|key| key["Status"] != "Inactive");
+    let key = keys.find_map(|key| Some((key["AccessKeyId"].as_str()?.into(), key["SecretAccessKey"].as_str()?.into())));
+    key.ok_or_else(|| Error::Failed(format!("{} has no active access key", path.display())))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_manager_is_found_and_cannot_exit_while_a_command_uses_it() {
+        let temporary = tempfile::tempdir().unwrap();
+        let dir = DataDir::new(Some(&temporary.path().join("new"))).unwrap();
+        let _manager = dir.lock_manager(false).await.unwrap();
+        let keys = dir.key_file(None).unwrap();
+        dir.publish(([127, 0, 0, 1], 7).into(), &keys, false).unwrap();
+        assert!(dir.lock_manager(false).await.unwrap_err().to_string().contains("manager at 127.0.0.1:7"));
+
+        let (endpoint, command) = dir.find_or_start_manager().await.unwrap();
+        assert_eq!(first_key(&endpoint.keys).unwrap(), first_key(&dir.key_file(None).unwrap()).unwrap());
+        assert_eq!(keys.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+        assert!(dir.lock_out_clients().unwrap().is_none());
+        drop(command);
+        assert!(dir.lock_out_clients().unwrap().is_some() && dir.endpoint().is_none());
+    }
+}

@@ -1,0 +1,70 @@
+//! Settings in the format of Java's properties files.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use millrace_metadata::config::properties;
+use millrace_metadata::text::decode;
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Error, Result};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Settings(pub BTreeMap<String, String>);
+
+impl Settings {
+    /// Reads a properties file in any encoding that [`decode`] accepts.
+    pub fn parse(file: &[u8]) -> Result<Settings> {
+        let entries = properties::parse(&decode(file)).map_err(Error::Invalid)?;
+        Ok(Settings(entries.into_iter().map(|entry| (entry.key, entry.value)).collect()))
+    }
+
+    pub fn set(&mut self, key: impl Into<String>, value: impl ToString) {
+        self.0.insert(key.into(), value.to_string());
+    }
+
+    pub fn get(&self, key: &str) -> Option<&str> {
+        self.0.get(key).map(String::as_str)
+    }
+
+    /// A properties file. It is ASCII, because Kafka reads ISO 8859-1.
+    pub fn to_file(&self) -> String {
+        let mut text = String::new();
+        for (key, value) in &self.0 {
+            escape(&mut text, key, |_, c| " =:#!".contains(c));
+            text.push('=');
+            escape(&mut text, value, |position, c| position == 0 && c == ' ');
+            text.push('\n');
+        }
+        text
+    }
+}
+
+fn escape(out: &mut String, text: &str, is_special: impl Fn(usize, char) -> bool) {
+    for (position, c) in text.char_indices() {
+        if c == '\\' || is_special(position, c) {
+            out.extend(['\\', c]);
+        } else if c == ' ' || c.is_ascii_graphic() {
+            out.push(c);
+        } else {
+            // Writing to a string cannot fail.
+            c.encode_utf16(&mut [0; 2]).iter().for_each(|unit| write!(out, "\\u{unit:04x}").unwrap_or_default());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_text_stays_one_setting() {
+        let mut settings = Settings::default();
+        for text in ["a", " b", "c\nlisteners=x", "d\\", "# e=f:g", "é😀\r\t"] {
+            settings.set(text, text);
+        }
+        let file = settings.to_file();
+        assert!(file.is_ascii() && file.lines().count() == 6, "{file}");
+        assert_eq!(Settings::parse(file.as_bytes()).unwrap(), settings);
+    }
+}
