@@ -5,6 +5,7 @@ mod absent_configs;
 mod access;
 mod anomalies;
 mod applications;
+mod aws;
 mod chaos;
 mod clients;
 mod cluster;

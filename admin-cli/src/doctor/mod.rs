@@ -6,6 +6,7 @@ mod controllers;
 mod disks;
 mod finding;
 mod replicas;
+mod shards;
 mod share_groups;
 mod transactions;
 
@@ -21,7 +22,7 @@ use finding::{Finding, Severity};
 /// Diagnose current and imminent cluster problems, and suggest fixes.
 ///
 /// Connects to every broker at its advertised address, and checks certificates, clocks, partitions, disks, controllers,
-/// ACLs and open transactions. Changes nothing. The exit code is 6 if something needs fixing.
+/// ACLs, open transactions and hot shards. Changes nothing. The exit code is 6 if something needs fixing.
 #[derive(Debug, Args)]
 pub struct Doctor {}
 
@@ -107,6 +108,10 @@ impl Subcommand for Doctor {
         let groups = share_groups::list(client, &working).await;
         if !groups.is_empty() {
             report.add("share groups", share_groups::check(client, &groups).await);
+        }
+        let streams = shards::list(client).await;
+        if !streams.is_empty() {
+            report.add("Kinesis shards", shards::check(client, &streams).await);
         }
         report.findings.sort_by_key(|finding| finding.severity);
         controllers::prioritize_lost_quorum(&mut report.findings, &reached);

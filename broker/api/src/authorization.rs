@@ -7,6 +7,7 @@ use millrace_core::Node;
 use millrace_groups::GroupCoordinator;
 use millrace_groups::types::{GroupListing, ListFilter};
 use millrace_metadata::image::TopicImage;
+use millrace_metadata::names::FRONT_END_CLIENT_ID;
 use millrace_metadata::{ApiError, ErrorCode, features};
 use millrace_replica::Partition;
 use millrace_security::{CLUSTER_NAME, Granted, Operation, OperationSet, ResourceKind};
@@ -20,8 +21,20 @@ impl<N: Node + ?Sized> Cx<N> {
     /// # Errors
     /// `TOPIC_AUTHORIZATION_FAILED`
     pub fn authorize_topic<'a>(&self, operation: Operation, topic: &'a str) -> Result<Granted<&'a str>, ErrorCode> {
+        if self.is_front_end()
+            && let Some(cluster) = self.cluster_wide_grant(Operation::ClusterAction)
+        {
+            return Ok(cluster.map(|_| topic));
+        }
         let granted = self.node().authorizer().grant_topic(self.subject(), operation, topic, &self.conn.allowed);
         granted.map_err(|_| ErrorCode::TopicAuthorizationFailed)
+    }
+
+    /// Whether the request is from the AWS front end of a broker, which has authorized its own caller.
+    #[inline]
+    pub fn is_front_end(&self) -> bool {
+        self.header.client_id.as_deref() == Some(FRONT_END_CLIENT_ID)
+            && self.allows_cluster_wide(Operation::ClusterAction)
     }
 
     /// Authorizes `operation` on the cluster.

@@ -33,6 +33,14 @@ impl ProduceError {
     }
 }
 
+/// Rejects a write to a partition of a stream that no shard uses.
+pub fn closed_partition(topic: &str, index: i32) -> ProduceError {
+    let message = format!(
+        "Partition {index} of stream {topic} has had no open shard since a merge; write to another partition, or split a shard to reopen it."
+    );
+    ProduceError { message: Some(message), ..ProduceError::new(ErrorCode::InvalidRecord) }
+}
+
 /// Maps a failed partition lookup.
 pub fn lookup(error: &PartitionError) -> ErrorCode {
     match error {

@@ -1,6 +1,7 @@
 //! An async Kafka client: routing, pipelined connections, admin calls, a producer and a consumer. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod aborted;
 pub mod admin;
 mod batch;
 mod bootstrap;
@@ -12,6 +13,7 @@ pub mod consumer;
 mod coordinator;
 mod error;
 pub mod inter_broker;
+pub mod leader;
 mod metadata;
 #[cfg(test)]
 mod mock;
@@ -35,5 +37,5 @@ pub use error::{ConnectError, Error, HandshakeError, UnreachableCause, check};
 pub use metadata::Broker;
 pub use millrace_records::Compression;
 pub use protocol::{
-    IsolationLevel, Offsets, SERVER_TIMEOUT_MS, TopicPartition, group_id, name_of, str_bytes, topic_name,
+    IsolationLevel, Offsets, SERVER_TIMEOUT_MS, TopicPartition, group_id, is_retriable, name_of, str_bytes, topic_name,
 };

@@ -49,7 +49,7 @@ pub fn name_of(topic: &MetadataResponseTopic) -> &str {
 }
 
 /// Whether a partition error clears by itself, at the latest after a leader election.
-pub(crate) fn is_retriable(code: ErrorCode) -> bool {
+pub fn is_retriable(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::NotLeaderOrFollower

@@ -12,6 +12,7 @@ use millrace_security::quota::{QuotaWindows, Windows};
 use millrace_security::sasl::Secret;
 use millrace_security::tls::TlsSettings;
 
+use crate::aws::AwsConfig;
 use crate::listeners::{self, LISTENER_KEYS, Listener};
 use crate::metrics::{Level, Names};
 use crate::quorum::Roles;
@@ -61,6 +62,7 @@ pub struct BrokerConfig {
     pub http_listeners: Vec<String>,
     /// Whether `http.listeners` was set explicitly. If not, the node starts even if it cannot bind them.
     pub http_explicit: bool,
+    pub aws: AwsConfig,
     pub metrics: MetricsConfig,
     pub telemetry: TelemetryConfig,
     pub flush_policy: FlushPolicy,

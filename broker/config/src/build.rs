@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use millrace_metadata::config::{BrokerDefaults, check_consistency};
+use millrace_metadata::scram::ScramUser;
 
 use crate::broker_config::{self, BrokerConfig, FlushPolicy};
 use crate::defaults::{Lookup, fallback};
@@ -15,7 +16,7 @@ use crate::sasl::sasl;
 use crate::settings::Settings;
 use crate::share::share;
 use crate::transactions::transactions;
-use crate::{flush, tls, unenforced};
+use crate::{aws, flush, tls, unenforced};
 
 const PROTOCOL: &str = "security.inter.broker.protocol";
 
@@ -53,9 +54,6 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
     let protocols: Vec<Protocol> = if roles.broker { protocols.collect() } else { Vec::new() };
     let inter_broker_listener = inter_broker(settings, read, &listeners)?;
     let single_node = roles.controller && quorum.voters.len() <= 1 && quorum.bootstrap.is_empty();
-    if !settings.first_users().is_empty() && !roles.controller {
-        return Err("--add-scram: this node is not a controller; pass it to the initial controllers".to_owned());
-    }
     Ok(BrokerConfig {
         node_id,
         roles,
@@ -81,13 +79,14 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         accepted_lost_dirs: read.list("accept.lost.log.dirs"),
         scrub_rate: read.number("log.scrub.bytes.per.second"),
         delegation: broker_config::delegation(read),
-        initial_users: settings.first_users().to_vec(),
+        initial_users: initial_users(settings, roles)?,
         inter_broker_listener,
         network: broker_config::network(read, &listeners)?,
         listeners,
         advertised,
         http_listeners: http(read)?,
         http_explicit: set("http.listeners").is_some(),
+        aws: aws::aws(read)?,
         metrics: broker_config::metrics(read),
         telemetry: broker_config::telemetry(read)?,
         flush_policy,
@@ -117,6 +116,13 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         quota_windows: broker_config::quota_windows(read),
         topic_defaults,
     })
+}
+
+fn initial_users(settings: &Settings, roles: Roles) -> Result<Vec<ScramUser>, String> {
+    if !settings.first_users().is_empty() && !roles.controller {
+        return Err("--add-scram: this node is not a controller; pass it to the initial controllers".to_owned());
+    }
+    Ok(settings.first_users().to_vec())
 }
 
 fn flush_policy(read: &Reader<'_>, set: Lookup<'_>) -> Result<FlushPolicy, String> {
@@ -199,7 +205,9 @@ fn endpoints(
     let controller_sasl = controller_protocol.clone().filter(|(_, protocol)| protocol.has_sasl()).map(|(name, _)| name);
     let tls_listeners =
         clients.iter().map(|listener| (listener.name.clone(), listener.protocol)).chain(controller_protocol);
-    let tls_listeners = tls_listeners.filter(|(_, protocol)| protocol.has_tls()).collect();
+    // As on a SASL_SSL listener, clients authenticate by other means, so the broker-wide `ssl.client.auth` does not apply.
+    let aws = (roles.broker && aws::has_tls(read)).then(|| (aws::AWS_LISTENER.to_owned(), Protocol::SaslSsl));
+    let tls_listeners = aws.into_iter().chain(tls_listeners).filter(|(_, protocol)| protocol.has_tls()).collect();
     let (controllers_advertised, advertised) = advertised.into_iter().partition(is_controller);
     Ok(Endpoints {
         clients,

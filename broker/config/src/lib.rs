@@ -2,6 +2,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod alter;
+mod aws;
 mod bitnami;
 mod broker_config;
 mod build;
@@ -34,6 +35,7 @@ pub mod topic_configs;
 mod transactions;
 mod unenforced;
 
+pub use aws::{AWS_LISTENER, AwsConfig};
 pub use broker_config::{
     BrokerConfig, CleanerConfig, DelegationConfig, FlushPolicy, GroupsConfig, ListenerLimits, MetricsConfig,
     NetworkConfig, TelemetryConfig, TopicsConfig,

@@ -244,6 +244,7 @@ impl Settings {
         // A broker-only node has no controller listener, but uses its settings to connect to the controllers.
         let is_controller_listener = |own: &str| own.eq_ignore_ascii_case(name);
         config::list_items(value("listeners")).into_iter().any(named)
+            || (name.eq_ignore_ascii_case("aws") && !value("aws.listeners").is_empty())
             || config::list_items(value("controller.listener.names")).into_iter().any(is_controller_listener)
     }
 }

@@ -46,7 +46,7 @@ pub(super) fn find(settings: &Settings, read: &Reader<'_>, protocols: &[Protocol
         ("super.users", AUTHORIZER, no_authorizer),
         ("ssl.client.auth", "an SSL listener", no_tls && read.text("ssl.client.auth") == "required"),
         ("sasl.enabled.mechanisms", sasl, no_sasl && read.text("sasl.enabled.mechanisms") != "GSSAPI"),
-        ("sasl.aws.msk.iam.keys.location", sasl, no_sasl),
+        ("sasl.aws.msk.iam.keys.location", sasl, no_sasl && read.list("aws.listeners").is_empty()),
     ];
     let found = rules.into_iter().filter(|(key, _, applies)| *applies && is_set(key));
     let is_local = |key: &str| settings.explicit(key).is_some_and(|set| !matches!(set.source, Source::Revision(_)));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use millrace_client::{ClientConfig, Connection, Error, Security};
 use millrace_config::BrokerConfig;
-use millrace_metadata::{Image, NodeId};
+use millrace_metadata::{BrokerImage, Endpoint, Image, NodeId};
 use millrace_net::tls::TlsListeners;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
@@ -48,15 +48,14 @@ impl Peers {
     ) -> Result<T, String> {
         let image = images.borrow().clone();
         let broker = image.broker(node).ok_or("the broker is not registered")?;
-        let endpoint =
-            broker.endpoint(&config.inter_broker_listener).ok_or("the broker has no inter-broker listener")?;
+        let client_id = || format!("broker-{}-transactions", config.node_id);
         let pool = self.pool((node, lane), broker.epoch);
         let exchange = async {
             let _permit = pool.permits.acquire().await;
             let reusable = std::iter::from_fn(|| pool.idle.lock().pop()).find(|idle| idle.is_usable());
             let connection = match reusable {
                 Some(connection) => connection,
-                None => Arc::new(connect(&endpoint.host, endpoint.port, config, tls).await?),
+                None => Arc::new(connect(broker, client_id(), config, tls).await?),
             };
             let response = request(connection.clone()).await.map_err(|error| error.to_string())?;
             pool.idle.lock().push(connection);
@@ -80,7 +79,15 @@ impl Peers {
     }
 }
 
-async fn connect(host: &str, port: u16, config: &BrokerConfig, tls: &TlsListeners) -> Result<Connection, String> {
+/// Opens a connection to the inter-broker listener of `broker`, with this broker's credentials.
+pub async fn connect(
+    broker: &BrokerImage,
+    client_id: String,
+    config: &BrokerConfig,
+    tls: &TlsListeners,
+) -> Result<Connection, String> {
+    let Endpoint { host, port, .. } =
+        broker.endpoint(&config.inter_broker_listener).ok_or("the broker has no inter-broker listener")?;
     let no_ca = "no CA to verify the broker's certificate; set ssl.truststore.location on this broker";
     let tls =
         tls.get(&config.inter_broker_listener).map(|tls| tls.context().client().cloned().ok_or(no_ca)).transpose()?;
@@ -90,7 +97,7 @@ async fn connect(host: &str, port: u16, config: &BrokerConfig, tls: &TlsListener
         format!("{host}:{port}")
     };
     let client = ClientConfig {
-        client_id: format!("broker-{}-transactions", config.node_id),
+        client_id,
         security: Security { tls, sasl: config.sasl.inter_broker.clone(), aws: None },
         request_timeout: REQUEST_TIMEOUT,
         ..ClientConfig::new(&address)

@@ -10,7 +10,7 @@ use millrace_security::sasl::Session;
 use millrace_security::{LogRateLimit, Principal};
 use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 use thiserror::Error;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_util::sync::CancellationToken;
@@ -157,6 +157,11 @@ pub struct Adopted {
     pub certificate: Option<CertificateDer<'static>>,
 }
 
+/// No configured listener can have this name.
+const IN_PROCESS_LISTENER: &str = "in-process";
+/// The most that an in-process connection buffers in each direction.
+const IN_PROCESS_BUFFER_BYTES: usize = 128 << 10;
+
 /// The running network layer.
 pub struct Server<S> {
     inner: Arc<Inner<S>>,
@@ -204,6 +209,16 @@ impl<S: Service> Server<S> {
             }
         }
         Self { inner, tasks }
+    }
+
+    /// Opens a connection for a client in this process. It has the broker's own rights, and no limit counts it.
+    pub fn connect_in_process(&self) -> DuplexStream {
+        let (client, server) = tokio::io::duplex(IN_PROCESS_BUFFER_BYTES);
+        let inner = self.inner.clone();
+        let (id, address) = (inner.next_id.fetch_add(1, Ordering::Relaxed), SocketAddr::from(([127, 0, 0, 1], 0)));
+        let conn = inner.conn(id, IN_PROCESS_LISTENER.into(), (address, address), Principal::in_process());
+        self.tasks.spawn(async move { inner.run(&mut inner.connection(server, conn)).await });
+        client
     }
 
     /// Waits for a connection slot, and serves the connection like one of this server's listeners.

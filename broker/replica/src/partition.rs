@@ -32,6 +32,8 @@ pub struct AppendCx {
     pub now_ms: i64,
     /// An earlier batch of this producer was rejected and has not been retried yet.
     pub after_gap: bool,
+    /// Rejects the batch unless the partition has this leader epoch.
+    pub leader_epoch: Option<i32>,
 }
 
 /// A replica of one partition on this broker.
@@ -312,6 +314,9 @@ impl Partition {
         // The lock keeps leadership fixed from the check until the wait is registered.
         let state = self.state.read();
         if !self.is_leader() || since.is_some_and(|since| since != self.led_since.load(Ordering::Acquire)) {
+            return Err(AppendError::NotLeader);
+        }
+        if cx.leader_epoch.is_some_and(|epoch| epoch != state.leader_epoch) {
             return Err(AppendError::NotLeader);
         }
         if let Some(error) = self.progress.failure() {

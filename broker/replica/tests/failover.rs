@@ -9,7 +9,14 @@ async fn a_new_leader_has_timestamps_and_producer_state() {
     const PRODUCER: i64 = 7;
     let mut c = Cluster::new(2, 1);
     let send = |c: &Cluster, leader, sequence, time| {
-        let cx = AppendCx { acks: -1, origin: Origin::Client, api_version: 9, now_ms: 4000, after_gap: false };
+        let cx = AppendCx {
+            acks: -1,
+            origin: Origin::Client,
+            api_version: 9,
+            now_ms: 4000,
+            after_gap: false,
+            leader_epoch: None,
+        };
         c.p(leader).append_as_leader(produced(2, time, (PRODUCER, 0, sequence)), cx).map(|accepted| accepted.appended)
     };
     for (sequence, time) in [(0, 1000), (2, 3000), (4, 2000)] {

@@ -314,6 +314,7 @@ async fn a_new_replica_starts_where_the_leader_does_even_within_a_batch() {
         api_version: 9,
         now_ms: 1,
         after_gap: false,
+        leader_epoch: None,
     };
     c.p(1).append_as_leader(batch(10, 1000), cx).unwrap();
     c.p(1).append_as_leader(batch(10, 1001), cx).unwrap();

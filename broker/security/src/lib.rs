@@ -11,6 +11,7 @@ mod principal;
 pub mod quota;
 pub mod sasl;
 mod secret;
+pub mod sigv4;
 pub mod tls;
 
 pub use acl::{AclCache, Authorizer, AuthorizerConfig, Decision, Denials, Denied, Granted, OperationSet, Subject};

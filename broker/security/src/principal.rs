@@ -7,6 +7,9 @@ const USER: &str = "User";
 /// The principal type of access key users, as in MSK.
 const IAM: &str = "IAM";
 
+/// The principal type of the broker itself. [`Principal::read`] never returns a type with a colon.
+const IN_PROCESS: &str = "Broker:local";
+
 /// Principal type and name, written `User:alice` as in Kafka's tools.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Principal {
@@ -23,6 +26,15 @@ impl Principal {
     /// `IAM:<name>`, the user of an access key.
     pub fn iam(name: impl Into<String>) -> Self {
         Self { kind: IAM.to_owned(), name: name.into() }
+    }
+
+    /// A client inside the broker's process, which bypasses ACLs.
+    pub fn in_process() -> Self {
+        Self { kind: IN_PROCESS.to_owned(), name: "aws".to_owned() }
+    }
+
+    pub(crate) fn is_in_process(&self) -> bool {
+        self.kind == IN_PROCESS
     }
 
     /// The user name, if this is an IAM principal.

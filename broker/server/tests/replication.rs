@@ -124,7 +124,14 @@ impl Pair {
         let value = vec![7; bytes];
         put_record(&mut payload, Record { timestamp_delta: 0, offset_delta: 0, key: None, value: Some(&value) }, &[]);
         let batch = BatchHeader::new(1, 1_000).encode(&payload);
-        let cx = AppendCx { acks: -1, origin: Origin::Client, api_version: 9, now_ms: 1_000, after_gap: false };
+        let cx = AppendCx {
+            acks: -1,
+            origin: Origin::Client,
+            api_version: 9,
+            now_ms: 1_000,
+            after_gap: false,
+            leader_epoch: None,
+        };
         self.leader(index).append_as_leader(batch, cx).unwrap().appended.last_offset + 1
     }
 

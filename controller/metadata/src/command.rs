@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::acl::{Acl, AclFilter};
 use crate::delegation_token::{DelegationToken, TokenCommand};
+use crate::document::OpenShard;
 use crate::error::ApiError;
 use crate::ids::{DirId, NodeId, TopicId};
 use crate::named_config::ConfigurationCommand;
@@ -151,6 +152,32 @@ pub struct ScramUpsertion {
     pub credential: ScramCredential,
 }
 
+/// Creates, replaces or deletes a document.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DocumentChange {
+    pub key: String,
+    /// The current version, or [`crate::document::ABSENT`].
+    pub expected: u64,
+    /// The new version. A change whose version is already current succeeds, so that it can be retried.
+    pub version: u64,
+    /// `None` deletes the document and its topic.
+    pub value: Option<String>,
+    /// A topic for a new document to own.
+    pub create_topic: Option<NewTopic>,
+    pub layout: Option<Layout>,
+}
+
+/// Changes the partitions of a document's topic.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Layout {
+    /// Partitions are added until the topic has this many.
+    pub partitions: i32,
+    /// Replaces [`crate::document::Document::shards`].
+    pub shards: Vec<OpenShard>,
+    /// Partitions that get a new leader epoch. Their leaders then reject writes that were routed by an older image.
+    pub fenced: Vec<i32>,
+}
+
 /// A request to the active controller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
@@ -236,6 +263,10 @@ pub enum Command {
         command: OperationCommand,
         validate_only: bool,
     },
+    /// Applies all changes or none.
+    AlterDocuments {
+        changes: Vec<DocumentChange>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -316,6 +347,8 @@ pub enum Reply {
     Configuration(Result<i32, ApiError>),
     /// The operation id, or 0 if no operation was needed.
     Operation(Result<i64, ApiError>),
+    /// `INVALID_UPDATE_VERSION` if a document does not have the expected version.
+    AlterDocuments(Result<(), ApiError>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

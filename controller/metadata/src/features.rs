@@ -40,6 +40,8 @@ pub const CONFIGURATIONS: i16 = 5;
 pub const TRANSACTIONS: i16 = 6;
 /// The [`MILLRACE_VERSION`] level that stores when batches without timestamps were appended.
 pub const APPEND_TIMES: i16 = TRANSACTIONS;
+/// The [`MILLRACE_VERSION`] level that adds documents, which hold Kinesis streams and delivery streams.
+pub const DOCUMENTS: i16 = 7;
 
 /// Kafka's feature for consumer groups (KIP-848). Earlier versions would ignore their records.
 pub const GROUP_VERSION: &str = "group.version";
@@ -56,7 +58,7 @@ pub const TABLE: &[Feature] = &[
     Feature { name: ELIGIBLE_LEADER_REPLICAS, min: 0, max: 1, default: 1 },
     Feature { name: GROUP_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: METADATA_VERSION, min: 7, max: 30, default: 30 },
-    Feature { name: MILLRACE_VERSION, min: 0, max: TRANSACTIONS, default: TRANSACTIONS },
+    Feature { name: MILLRACE_VERSION, min: 0, max: DOCUMENTS, default: DOCUMENTS },
     Feature { name: SHARE_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: STREAMS_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: TRANSACTION_VERSION, min: 0, max: 2, default: 2 },
@@ -147,6 +149,7 @@ pub fn required_level(record: &Record) -> Option<(&'static str, i16)> {
         | Record::Operation(_)
         | Record::RemoveOperation { .. }
         | Record::Drained { .. } => Some((MILLRACE_VERSION, CONFIGURATIONS)),
+        Record::Document(_) | Record::RemoveDocument { .. } => Some((MILLRACE_VERSION, DOCUMENTS)),
         Record::Partition { partition, .. } if !partition.elr.is_empty() => Some((ELIGIBLE_LEADER_REPLICAS, 1)),
         Record::PartitionChange { delta, .. } if non_empty(&delta.elr) || non_empty(&delta.last_known_elr) => {
             Some((ELIGIBLE_LEADER_REPLICAS, 1))
@@ -232,6 +235,11 @@ pub fn require_transactions(image: &Image) -> Result<(), ApiError> {
         );
         ApiError::new(ErrorCode::UnsupportedVersion, why)
     })
+}
+
+/// [`require`] for documents.
+pub fn require_documents(image: &Image) -> Result<(), ApiError> {
+    require(image, DOCUMENTS, "The AWS APIs")
 }
 
 /// [`require`] for delegation tokens.

@@ -10,6 +10,7 @@ use rpds::{QueueSync, RedBlackTreeMapSync};
 use crate::acl::Acl;
 pub use crate::config::ConfigMap;
 use crate::delegation_token::DelegationTokens;
+use crate::document::{Document, Documents, TopicOwner};
 use crate::ids::{DirId, IncarnationId, NodeId, TopicId};
 use crate::limits::DELETED_TOPICS_KEPT;
 use crate::named_config::{Configurations, RevisionId};
@@ -59,6 +60,8 @@ pub struct TopicImage {
     pub name: Arc<str>,
     pub id: TopicId,
     pub partitions: Vec<PartitionImage>,
+    /// Set if the topic stores a Kinesis stream or a delivery stream.
+    pub owner: Option<Arc<TopicOwner>>,
 }
 
 impl TopicImage {
@@ -97,6 +100,7 @@ pub struct Image {
     configurations: Arc<Configurations>,
     operations: Arc<Operations>,
     drained: Arc<BTreeSet<ReplicaLocation>>,
+    documents: Documents,
     deleted_topics: QueueSync<TopicId>,
 }
 
@@ -247,6 +251,10 @@ impl Image {
         &self.drained
     }
 
+    pub fn documents(&self) -> &Documents {
+        &self.documents
+    }
+
     /// Applies one record. This cannot fail: a record that refers to an unknown entity changes nothing.
     pub fn apply(&mut self, record: &Record) {
         match record {
@@ -334,6 +342,20 @@ impl Image {
             Record::RemoveOperation { id } => Arc::make_mut(&mut self.operations).remove(*id),
             Record::Drained { location, drained: true } => _ = Arc::make_mut(&mut self.drained).insert(*location),
             Record::Drained { location, drained: false } => _ = Arc::make_mut(&mut self.drained).remove(location),
+            Record::Document(document) => self.set_document(document),
+            Record::RemoveDocument { key } => self.documents.remove(key),
+        }
+    }
+
+    fn set_document(&mut self, document: &Document) {
+        self.documents.set(document);
+        let Some(id) = document.topic else { return };
+        let owner = TopicOwner { key: document.key.clone(), shards: document.shards.clone() };
+        // An unchanged topic keeps its pointer, so that brokers skip it.
+        if self.topics.get(&id).is_some_and(|topic| topic.owner.as_deref() != Some(&owner))
+            && let Some(topic) = self.topics.get_mut(&id)
+        {
+            Arc::make_mut(topic).owner = Some(Arc::new(owner));
         }
     }
 
@@ -343,7 +365,7 @@ impl Image {
         }
         let name: Arc<str> = Arc::from(name);
         self.names.insert_mut(name.clone(), id);
-        self.topics.insert_mut(id, Arc::new(TopicImage { name, id, partitions: Vec::new() }));
+        self.topics.insert_mut(id, Arc::new(TopicImage { name, id, partitions: Vec::new(), owner: None }));
     }
 
     fn add_partition(&mut self, topic: &TopicId, index: i32, partition: &PartitionImage) {
@@ -370,6 +392,9 @@ impl Image {
             self.topics.remove_mut(id);
             self.names.remove_mut(&*topic.name);
             self.configs.remove_mut(&ConfigResource::topic(&*topic.name));
+            if let Some(owner) = &topic.owner {
+                self.documents.remove(&owner.key);
+            }
         }
     }
 

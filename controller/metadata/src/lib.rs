@@ -6,6 +6,7 @@ pub mod command;
 pub mod config;
 pub mod delegation_token;
 pub mod diff;
+pub mod document;
 mod enums;
 pub mod error;
 pub mod features;

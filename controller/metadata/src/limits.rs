@@ -59,3 +59,7 @@ pub const DIRS_PER_BROKER_MAX: usize = 1024;
 pub const ELECTIONS_PER_SWEEP_MAX: usize = 1000;
 /// Deleted topics whose ids the metadata keeps, so that a broker that was offline deletes their logs.
 pub const DELETED_TOPICS_KEPT: usize = 20_000;
+/// Bytes of one document. A stream with 10,000 shards needs about 2 MiB.
+pub const DOCUMENT_BYTES_MAX: usize = 8 << 20;
+/// Total bytes of all documents. Every broker keeps all of them in memory.
+pub const DOCUMENTS_BYTES_MAX: usize = 64 << 20;

@@ -3,6 +3,9 @@
 use crate::error::{ApiError, ErrorCode};
 use crate::limits::TOPIC_NAME_MAX;
 
+/// The client id with which a broker reads and writes partitions for the callers of its AWS APIs.
+pub const FRONT_END_CLIENT_ID: &str = "__aws";
+
 /// Holds the committed offsets and the members of consumer groups.
 pub const CONSUMER_OFFSETS: &str = "__consumer_offsets";
 /// Holds the state of transactions.

@@ -5,6 +5,7 @@ use std::fmt;
 
 use crate::acl::Acl;
 use crate::delegation_token::DelegationToken;
+use crate::document::Document;
 use crate::enums::numbered;
 use crate::ids::{DirId, IncarnationId, NodeId, TokenId, TopicId};
 use crate::named_config::{Applied, NewRevision, RevisionReport};
@@ -146,7 +147,7 @@ pub enum Record {
         index: i32,
         delta: Box<PartitionDelta>,
     },
-    /// Deletes the topic with its partitions and configs.
+    /// Deletes the topic with its partitions, its configs and the document that owns it.
     RemoveTopic {
         id: TopicId,
     },
@@ -203,6 +204,12 @@ pub enum Record {
     Drained {
         location: ReplicaLocation,
         drained: bool,
+    },
+    /// Creates or replaces a document.
+    Document(Box<Document>),
+    /// Deletes a document that owns no topic.
+    RemoveDocument {
+        key: String,
     },
 }
 

@@ -51,6 +51,7 @@ oneof! {
     DelegationToken(command) <=> DelegationToken(command),
     Configuration { command, validate_only }
         <=> Configuration(pb::ConfigurationCommand { action: command, validate_only }),
+    AlterDocuments { changes } <=> AlterDocuments(pb::AlterDocuments { changes }),
     ;
     to_pb {
         Command::Operation { command, validate_only } => Kind::Operation(pb::OperationCommand {

@@ -5,6 +5,7 @@ mod acl;
 mod command;
 mod convert;
 mod delegation;
+mod document;
 mod error;
 mod ids;
 mod operation;

@@ -78,6 +78,8 @@ oneof! {
     Operation(operation) <=> Operation(operation),
     RemoveOperation { id } <=> RemoveOperation(id),
     Drained { location, drained } <=> Drained(pb::Drained { holder: location, drained }),
+    Document(document) <=> Document(document),
+    RemoveDocument { key } <=> RemoveDocument(key),
     ;
     to_pb {
         Record::PartitionChange { topic, index, delta } => {

@@ -52,6 +52,7 @@ oneof! {
     DelegationToken(result) <=> DelegationToken(result),
     Configuration(result) <=> Configuration(result),
     Operation(result) <=> Operation(result),
+    AlterDocuments(result) <=> AlterDocuments(result),
 }
 
 message!(ApiError { code, message } <=> Error);

@@ -1,5 +1,7 @@
 //! Samples of every configuration and operation message, for the round-trip tests.
 
+use millrace_metadata::command::{DocumentChange, Layout, NewTopic};
+use millrace_metadata::document::{Document, OpenShard};
 use millrace_metadata::named_config::{
     Applied, ConfigurationCommand, NewRevision, Revision, RevisionId, RevisionReport,
 };
@@ -73,6 +75,14 @@ pub fn records() -> Vec<Record> {
         Record::RemoveOperation { id: 7 },
         Record::Drained { location: HOLDERS[0], drained: true },
         Record::Drained { location: HOLDERS[1], drained: false },
+        Record::Document(Box::new(Document {
+            key: "k".into(),
+            version: u64::MAX,
+            value: "{}".into(),
+            topic: Some(millrace_metadata::TopicId([7; 16])),
+            shards: [Some(4), None].map(|id| OpenShard { id, first_offset: 9 }).into(),
+        })),
+        Record::RemoveDocument { key: "k".into() },
     ];
     operations.chain(others).collect()
 }
@@ -110,5 +120,13 @@ pub fn commands() -> impl Iterator<Item = Command> {
         Command::Operation { command, validate_only: true }
     });
     let configurations = configurations().map(|command| Command::Configuration { command, validate_only: true });
-    configurations.into_iter().chain(operations)
+    let change = DocumentChange {
+        key: "k".into(),
+        expected: 1,
+        version: 2,
+        value: Some(String::new()),
+        create_topic: Some(NewTopic::new("t", 2, 3)),
+        layout: Some(Layout { partitions: 3, shards: Vec::new(), fenced: vec![0, 1] }),
+    };
+    configurations.into_iter().chain(operations).chain([Command::AlterDocuments { changes: vec![change] }])
 }

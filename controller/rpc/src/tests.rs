@@ -364,6 +364,7 @@ fn replies() -> Vec<Reply> {
         Reply::DelegationToken(Err(error())),
         Reply::Configuration(Ok(3)),
         Reply::Configuration(Err(error())),
+        Reply::AlterDocuments(Err(error())),
         Reply::Operation(Ok(4)),
         Reply::Operation(Err(error())),
         Reply::DeleteAcls(vec![Ok(vec![]), Ok(vec![sample_acl(Pattern::Literal, "t")]), Err(error())]),

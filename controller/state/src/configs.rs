@@ -53,6 +53,7 @@ fn alter_one(
     check_min_isr_scope(resource, &before, &after)?;
     validate(resource, &after, touched.iter(), defaults)?;
     exists(draft.image(), resource)?;
+    check_stream_settings(draft.image(), resource, &before, &after)?;
     if resource.kind == ResourceKind::Group && before.is_empty() && !after.is_empty() {
         // Group configs may precede their group, so nothing else bounds their number.
         let count_groups = || draft.image().configs().filter(|(known, _)| known.kind == ResourceKind::Group).count();
@@ -237,6 +238,26 @@ fn validate_name(resource: &ConfigResource) -> Result<(), ApiError> {
         ResourceKind::BrokerLogger => {
             bad(format!("The controller keeps no configuration of {} resources.", resource.kind))
         }
+    }
+}
+
+/// A stream's readers expect every record, with its arrival time.
+fn check_stream_settings(
+    image: &Image,
+    resource: &ConfigResource,
+    before: &Values,
+    after: &Values,
+) -> Result<(), ApiError> {
+    let topic = image.topic(&resource.name).filter(|_| resource.kind == ResourceKind::Topic);
+    let is_owned = topic.is_some_and(|topic| topic.owner.is_some());
+    let fixed = ["cleanup.policy", "message.timestamp.type"];
+    match fixed.into_iter().find(|key| is_owned && before.get(*key) != after.get(*key)) {
+        Some(key) => {
+            let value = before.get(key).map_or("its default", String::as_str);
+            let why = format!("{} stores a stream, so {key} must stay {value}.", resource.name);
+            Err(ApiError::new(ErrorCode::InvalidConfig, why))
+        }
+        None => Ok(()),
     }
 }
 

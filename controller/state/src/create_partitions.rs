@@ -14,10 +14,25 @@ pub(crate) fn topics(draft: &mut Draft, requested: &[NewPartitions], cx: &mut Cx
     let mut loads = Loads::of(draft.image());
     let mut remaining = PARTITIONS_PER_REQUEST_MAX;
     let results = distinct(requested, "topic", |topic| &topic.name).into_iter().map(|(topic, unique)| {
-        let result = unique.and_then(|()| expand_topic(draft, topic, (&mut loads, &mut remaining), cx));
+        let result = unique.and_then(|()| check_unowned(draft, &topic.name));
+        let result = result.and_then(|()| expand_topic(draft, topic, (&mut loads, &mut remaining), cx));
         result.map(|()| topic.name.clone()).map_err(|error| (topic.name.clone(), error))
     });
     results.collect()
+}
+
+/// Adds partitions to the topic of a document.
+pub(crate) fn for_owner(draft: &mut Draft, requested: &NewPartitions, cx: &mut Cx<'_>) -> Result<(), ApiError> {
+    expand_topic(draft, requested, (&mut Loads::of(draft.image()), &mut { PARTITIONS_PER_REQUEST_MAX }), cx)
+}
+
+fn check_unowned(draft: &Draft, name: &str) -> Result<(), ApiError> {
+    if draft.image().topic(name).is_none_or(|topic| topic.owner.is_none()) {
+        return Ok(());
+    }
+    let why =
+        format!("{name} stores a stream, whose shards determine the partitions; use UpdateShardCount or SplitShard.");
+    Err(ApiError::new(ErrorCode::InvalidPartitions, why))
 }
 
 /// `remaining` is the number of partitions that the request may still create.

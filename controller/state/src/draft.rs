@@ -69,6 +69,15 @@ impl Draft {
         decide(&mut Draft { full: self.full.clone(), ..Draft::new(self.image.clone()) })
     }
 
+    /// Runs a decision, and discards its records if it fails.
+    pub(crate) fn atomically<E>(&mut self, decide: impl FnOnce(&mut Draft) -> Result<(), E>) -> Result<(), E> {
+        let (image, len) = (self.image.clone(), self.records.len());
+        decide(self).inspect_err(|_| {
+            self.image = image;
+            self.records.truncate(len);
+        })
+    }
+
     /// Returns the broker if `epoch` is its current epoch.
     pub(crate) fn broker_at(&self, id: NodeId, epoch: i64) -> Result<&BrokerImage, ApiError> {
         match self.image.broker(id) {

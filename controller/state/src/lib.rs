@@ -9,6 +9,7 @@ mod create_partitions;
 mod create_topics;
 mod delegation_tokens;
 mod delete_topics;
+mod documents;
 mod draft;
 mod election;
 mod features;
@@ -156,6 +157,7 @@ pub fn decide_into(draft: &mut Draft, command: &Command, cx: &mut Cx<'_>) -> Rep
         Command::Operation { command, validate_only } => {
             Reply::Operation(draft.decide_or_validate(*validate_only, |draft| operations::decide(draft, command, cx)))
         }
+        Command::AlterDocuments { changes } => Reply::AlterDocuments(documents::alter(draft, changes, cx)),
     }
 }
 

@@ -33,6 +33,7 @@ pub fn records(image: &Image) -> impl Iterator<Item = Record> + '_ {
         .chain(configurations(image))
         .chain(image.operations().iter().map(|operation| Record::Operation(Box::new((**operation).clone()))))
         .chain(image.drained().iter().map(|holder| Record::Drained { location: *holder, drained: true }))
+        .chain(image.documents().under("").map(|document| Record::Document(Box::new((**document).clone()))))
 }
 
 fn configurations(image: &Image) -> impl Iterator<Item = Record> + '_ {

@@ -126,7 +126,7 @@ impl CoordinatorLog for InternalLog {
     fn append(&self, partition: i32, epoch: i32, batch: BytesMut) -> BoxFuture<'static, Result<i64, LogError>> {
         let now_ms = self.now_ms.load(Ordering::Relaxed);
         let (origin, api_version) = (Origin::Coordinator, i16::MAX);
-        let cx = AppendCx { acks: -1, origin, api_version, now_ms, after_gap: false };
+        let cx = AppendCx { acks: -1, origin, api_version, now_ms, after_gap: false, leader_epoch: None };
         let append_error = |error| match error {
             AppendError::NotLeader => LogError::NotLeader,
             AppendError::NotEnoughReplicas { .. } => LogError::NotEnoughReplicas,

@@ -7,12 +7,14 @@ pub use kafka::{connect_jars, flink_jars, jars as kafka_jars, msk_jars, msk_tool
 mod logs;
 mod ports;
 pub mod proc;
+mod python;
 pub mod require;
 mod spec;
 
 pub use broker::{Broker, Launch, millrace_binary, program};
 pub use logs::{LogScan, Problem};
 pub use ports::free_port;
+pub use python::virtual_environment;
 pub use spec::{Dir, Peer, Spec};
 
 use std::io::{Read, Write};

@@ -5,6 +5,7 @@ use std::future::ready;
 use millrace_config::alter::check_broker_id;
 use millrace_config::describe;
 use millrace_config::describe::{ConfigSource, Entry, Synonym};
+use millrace_metadata::document::OPEN_SHARDS_CONFIG;
 use millrace_metadata::names::validate_topic_name;
 use millrace_metadata::{ApiError, ConfigResource, ErrorCode, ResourceKind};
 use millrace_security::Operation;
@@ -77,10 +78,13 @@ fn entries(cx: &NodeCx, resource: &DescribeConfigsResource) -> Result<Vec<Entry>
     match kind {
         ResourceKind::Topic => {
             validate_topic_name(name)?;
-            match image.topic(name) {
-                Some(_) => Ok(describe::topic(config, &overrides)),
-                None => Err(ErrorCode::UnknownTopicOrPartition.into()),
-            }
+            let owner = image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)?.owner.as_ref();
+            let is_requested = resource.configuration_keys.iter().flatten().any(|key| &**key == OPEN_SHARDS_CONFIG);
+            let shards = owner.filter(|_| is_requested).map(|owner| Entry {
+                read_only: true,
+                ..plain(OPEN_SHARDS_CONFIG, &owner.open_shards(), ConfigSource::Default)
+            });
+            Ok(describe::topic(config, &overrides).into_iter().chain(shards).collect())
         }
         ResourceKind::Broker if name.is_empty() => Ok(describe::cluster(config)),
         ResourceKind::Broker => {

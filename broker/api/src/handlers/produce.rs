@@ -174,9 +174,10 @@ impl Appender<'_> {
     }
 
     fn partition(&self, topic: &Granted<&str>, part: ProducePartition, place: Option<BatchSequence>) -> State {
-        if self.image.partition(topic, part.index).is_none() {
+        let known = self.image.topic(topic).and_then(|known| Some((&known.owner, known.partition(part.index)?)));
+        let Some((owner, state)) = known else {
             return ErrorCode::UnknownTopicOrPartition.into();
-        }
+        };
         let Some(records) = part.records else {
             return ErrorCode::InvalidRecord.into();
         };
@@ -189,13 +190,22 @@ impl Appender<'_> {
         if is_internal(topic) && self.cx.header.client_id.as_deref() != Some(ADMIN_CLIENT) {
             return ErrorCode::InvalidTopicException.into();
         }
+        // Resharding bumps the leader epoch, which fences the batches that were routed or admitted before it.
+        let leader_epoch = match owner {
+            None => None,
+            Some(_) if self.cx.is_front_end() => BatchView::new(&records).map(|batch| batch.leader_epoch()),
+            Some(owner) if owner.is_closed(part.index) => {
+                return State::Done(Outcome::failed(error_codes::closed_partition(topic, part.index)));
+            }
+            Some(_) => Some(state.leader_epoch),
+        };
         let after_gap = place.is_some_and(|place| self.cx.conn.gaps.has_gap_before(place));
         let partition = match self.cx.partition(topic, part.index) {
             Ok(partition) => partition,
             Err(error) => return error.into(),
         };
         let (acks, api_version, now_ms) = (self.acks, self.cx.version(), self.now_ms);
-        let append_cx = AppendCx { acks, origin: Origin::Client, api_version, now_ms, after_gap };
+        let append_cx = AppendCx { acks, origin: Origin::Client, api_version, now_ms, after_gap, leader_epoch };
         if let Some(batch) = BatchView::new(&records).filter(BatchView::is_transactional) {
             if !batch.has_producer_id() {
                 return ErrorCode::InvalidProducerIdMapping.into();

@@ -1,1 +1,19 @@
 //! Kinesis Data Streams on Kafka topics. See `README.md`.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod api;
+mod maintenance;
+mod operations;
+mod plan;
+mod reader;
+mod reshard;
+pub mod sequence;
+mod service;
+mod stream;
+mod subscriptions;
+mod traffic;
+
+pub use api::API;
+pub use service::Kinesis;
+pub use stream::{MAX_RECORD_BYTES, document_key};
+pub use traffic::Counters;

@@ -1,1 +1,25 @@
 //! What the AWS APIs share: transports, encodings, authentication, errors and paging. See `README.md`.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod access;
+mod api;
+mod call;
+pub mod cluster;
+mod encoding;
+mod endpoint;
+mod error;
+mod event_stream;
+pub mod paging;
+mod server;
+pub mod tags;
+pub mod validate;
+mod values;
+
+pub use access::{Access, Authentication, Location};
+pub use api::{Api, Handler, Operation, Service};
+pub use call::{Call, Empty, Response};
+pub use encoding::Encoding;
+pub use endpoint::Endpoint;
+pub use error::Error;
+pub use server::{TlsSource, serve};
+pub use values::{Blob, IsoTimestamp, List, Timestamp};

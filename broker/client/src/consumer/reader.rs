@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use millrace_metadata::ErrorCode;
-use millrace_records::BatchView;
 use millrace_wire::kp::messages::fetch_request::{FetchPartition, FetchTopic};
-use millrace_wire::kp::messages::fetch_response::{AbortedTransaction, PartitionData};
+use millrace_wire::kp::messages::fetch_response::PartitionData;
 use millrace_wire::kp::messages::{BrokerId, FetchRequest, FetchResponse};
 use tokio::task::JoinSet;
 
+use crate::aborted::AbortedFilter;
 use crate::admin::offsets::EARLIEST;
 use crate::batch::{Record, decode_filtered};
 use crate::broker::BrokerClient;
@@ -286,33 +286,6 @@ impl Position {
             records.retain(|record| record.offset < to);
         }
         Ok((next_offset > from).then_some(PartitionRecords { partition, records, next_offset }))
-    }
-}
-
-/// Recognizes the batches of the aborted transactions that a Fetch response lists (KIP-98).
-struct AbortedFilter {
-    /// Sorted by first offset, descending.
-    upcoming: Vec<AbortedTransaction>,
-    /// Producers that are inside an aborted transaction at the current batch.
-    producers: BTreeSet<i64>,
-}
-
-impl AbortedFilter {
-    fn new(mut upcoming: Vec<AbortedTransaction>) -> AbortedFilter {
-        upcoming.sort_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
-        AbortedFilter { upcoming, producers: BTreeSet::new() }
-    }
-
-    /// Must see every batch, in order.
-    fn is_aborted(&mut self, batch: BatchView<'_>) -> bool {
-        while let Some(next) = self.upcoming.pop_if(|next| next.first_offset <= batch.last_offset()) {
-            self.producers.insert(next.producer_id.0);
-        }
-        if batch.is_control() {
-            // A commit or abort marker ends the transaction.
-            self.producers.remove(&batch.producer_id());
-        }
-        batch.is_transactional() && self.producers.contains(&batch.producer_id())
     }
 }
 

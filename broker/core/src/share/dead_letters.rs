@@ -111,7 +111,14 @@ async fn append(broker: &Broker, topic: &TopicImage, index: i32, batch: BytesMut
     }
     let partition = broker.replicas.partition_by_id(&topic.id, index).map_err(|error| error.to_string())?;
     let now_ms = broker.clock.now_ms();
-    let cx = AppendCx { acks: -1, origin: Origin::Client, api_version: i16::MAX, now_ms, after_gap: false };
+    let cx = AppendCx {
+        acks: -1,
+        origin: Origin::Client,
+        api_version: i16::MAX,
+        now_ms,
+        after_gap: false,
+        leader_epoch: None,
+    };
     let accepted = partition.check(batch, cx).and_then(|batch| partition.append_as_leader(batch, cx));
     let accepted = accepted.map_err(|error| error.to_string())?;
     accepted.ack.within(COMMIT_TIMEOUT).await.map_err(|error| error.to_string())

@@ -47,7 +47,14 @@ async fn write_one(
         });
     }
     let now_ms = broker.clock.now_ms();
-    let cx = AppendCx { acks: -1, origin: Origin::Coordinator, api_version: i16::MAX, now_ms, after_gap: false };
+    let cx = AppendCx {
+        acks: -1,
+        origin: Origin::Coordinator,
+        api_version: i16::MAX,
+        now_ms,
+        after_gap: false,
+        leader_epoch: None,
+    };
     let guard = if epoch_per_txn { TxnGuard::EpochPerTxn } else { TxnGuard::None };
     let checked = partition.check(marker.encode(now_ms), cx);
     let accepted =

@@ -192,7 +192,14 @@ impl Cluster {
     }
 
     pub fn produce(&self, id: i32, value: i64, acks: i16) -> Option<Accepted> {
-        let cx = AppendCx { acks, origin: Origin::Client, api_version: 9, now_ms: value, after_gap: false };
+        let cx = AppendCx {
+            acks,
+            origin: Origin::Client,
+            api_version: 9,
+            now_ms: value,
+            after_gap: false,
+            leader_epoch: None,
+        };
         self.p(id).append_as_leader(batch(1, value), cx).ok()
     }
 

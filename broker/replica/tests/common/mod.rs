@@ -106,7 +106,7 @@ pub fn sized_batch(count: i32, timestamp: i64, producer: (i64, i16, i32), value_
 }
 
 pub fn cx(acks: i16) -> AppendCx {
-    AppendCx { acks, origin: Origin::Client, api_version: 9, now_ms: 1_000_000, after_gap: false }
+    AppendCx { acks, origin: Origin::Client, api_version: 9, now_ms: 1_000_000, after_gap: false, leader_epoch: None }
 }
 
 pub fn append(partition: &Partition, count: i32) -> i64 {

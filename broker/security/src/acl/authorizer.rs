@@ -170,22 +170,56 @@ impl Authorizer {
     pub fn allows(&self, subject: Subject<'_>, operation: Operation, kind: ResourceKind, name: &str) -> bool {
         self.decide(subject, operation, kind, name, |decision| {
             let allowed = decision.allow();
-            if !allowed && let Some(count) = self.denials.count(subject.principal) {
-                tracing::info!(
-                    target: "millrace::audit",
-                    principal = %subject.principal,
-                    host = %subject.host,
-                    api = subject.api,
-                    ?operation,
-                    ?kind,
-                    name,
-                    reason = %decision,
-                    count,
-                    "denied"
-                );
+            if !allowed {
+                self.audit(subject, (operation, kind, name), &decision);
             }
             allowed
         })
+    }
+
+    /// Whether `subject` may call an AWS API. A user's policy decides on `action` and the resource's `arn`. Without a
+    /// policy, ACLs decide on the equivalent Kafka operation. Audits a denial.
+    pub fn allows_action(
+        &self,
+        subject: Subject<'_>,
+        (action, arn): (&str, &str),
+        (operation, kind, name): (Operation, ResourceKind, &str),
+    ) -> bool {
+        match self.iam_decision(subject, |keys, user| keys.decide_action(user, action, arn)) {
+            Some(decision) if decision.allow() => true,
+            Some(decision) => {
+                self.audit(subject, (operation, kind, arn), &decision);
+                false
+            }
+            None => self.allows(subject, operation, kind, name),
+        }
+    }
+
+    /// Whether ACLs, and not a policy, decide for `subject`.
+    pub fn uses_acls(&self, subject: Subject<'_>) -> bool {
+        self.iam_decision(subject, |keys, user| keys.decide_action(user, "", "")).is_none()
+    }
+
+    fn audit(
+        &self,
+        subject: Subject<'_>,
+        (operation, kind, name): (Operation, ResourceKind, &str),
+        why: &Decision<'_>,
+    ) {
+        if let Some(count) = self.denials.count(subject.principal) {
+            tracing::info!(
+                target: "millrace::audit",
+                principal = %subject.principal,
+                host = %subject.host,
+                api = subject.api,
+                ?operation,
+                ?kind,
+                name,
+                reason = %why,
+                count,
+                "denied"
+            );
+        }
     }
 
     /// Denial counts by principal.
@@ -216,7 +250,7 @@ impl Authorizer {
             Mode::DenyAll => return consume(Decision::Nobody),
             Mode::Acls { config, index } => (config, index),
         };
-        if config.super_users.contains(subject.principal) {
+        if config.super_users.contains(subject.principal) || subject.principal.is_in_process() {
             return consume(Decision::SuperUser);
         }
         consume(match index.load().decide(subject, operation, kind, name) {

@@ -8,7 +8,7 @@
 //! }
 //! ```
 //! Only `AccessKeys` is required. A user can have several keys, for rotation. A `PolicyDocument` beside a key also belongs
-//! to the user, but disappears with that key. `ClusterArn` turns policies on: a user without one then needs an ACL.
+//! to the user, but disappears with that key. `ClusterArn` or any policy turns policies on: a user without one then needs an ACL.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,8 +51,10 @@ struct Table {
     users: BTreeMap<Arc<str>, Option<Policy>>,
     /// Hosts that requests may be signed for. Empty allows any host.
     hosts: Vec<Pattern>,
-    /// The file has `ClusterArn`.
+    /// The file has `ClusterArn` or a policy.
     uses_policies: bool,
+    /// The region and account of `ClusterArn`.
+    location: Option<(String, String)>,
 }
 
 struct Key {
@@ -208,6 +210,20 @@ impl AccessKeys {
         self.evaluate(user, |policy| policy.allows_any(operation, kind, placeholder))
     }
 
+    pub(crate) fn decide_action(&self, user: &str, action: &str, arn: &str) -> IamDecision {
+        self.evaluate(user, |policy| policy.allows_action(action, arn))
+    }
+
+    /// The region and account of `ClusterArn`.
+    pub fn location(&self) -> Option<(String, String)> {
+        self.table.load().location.clone()
+    }
+
+    /// Whether users need a policy or an ACL.
+    pub fn uses_policies(&self) -> bool {
+        self.table.load().uses_policies
+    }
+
     fn evaluate(&self, user: &str, check: impl FnOnce(&Policy) -> bool) -> IamDecision {
         let table = self.table.load();
         match table.users.get(user) {
@@ -236,6 +252,8 @@ fn read(value: &Value) -> Result<Table, String> {
         None => None,
     };
     let mut table = Table { uses_policies: resources.is_some(), ..Table::default() };
+    let mut fields = file.optional("ClusterArn")?.unwrap_or_default().split(':').skip(3).map(str::to_owned);
+    table.location = fields.next().zip(fields.next());
     if file.get("Hosts").is_some() {
         table.hosts = file.strings("Hosts")?.into_iter().map(|host| Pattern::new(&host.to_ascii_lowercase())).collect();
     }
@@ -286,9 +304,7 @@ impl Table {
         let policy = self.users.entry(entry.text("UserName")?.into()).or_default();
         if let Some(document) = entry.get("PolicyDocument") {
             let path = entry.path("PolicyDocument");
-            let resources = resources.ok_or_else(|| {
-                format!("{path} needs a top-level ClusterArn, which identifies this cluster in policies")
-            })?;
+            self.uses_policies = true;
             policy.get_or_insert_default().add(document, path, resources)?;
         }
         Ok(())

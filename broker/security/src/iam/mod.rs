@@ -4,11 +4,13 @@
 //! AccessKeys   the file: keys, users and their policies
 //!  └ Policy      Allow and Deny statements
 //!     ├ actions     `kafka-cluster:…` actions mapped to Kafka operations
+//!     ├ AwsStatement  actions of the other AWS APIs, such as `kinesis:PutRecord`
 //!     └ Pattern     wildcards `*` and `?`
 //! ```
 
 mod access_keys;
 mod actions;
+mod aws_statement;
 mod json;
 mod policy;
 // Former names.

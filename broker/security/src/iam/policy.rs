@@ -6,6 +6,7 @@ use millrace_metadata::acl::{Operation, ResourceKind};
 use serde_json::Value;
 
 use super::actions::{self, CONNECT, Permit};
+use super::aws_statement::AwsStatement;
 use super::json::Object;
 use super::wildcard::Pattern;
 
@@ -34,7 +35,10 @@ impl ArnPrefixes {
 
 /// All statements of one user. A Deny overrides every Allow.
 #[derive(Debug, Default)]
-pub struct Policy(Vec<Statement>);
+pub struct Policy {
+    kafka: Vec<Statement>,
+    aws: Vec<AwsStatement>,
+}
 
 #[derive(Debug)]
 struct Statement {
@@ -49,7 +53,7 @@ impl Policy {
     ///
     /// # Errors
     /// The document is malformed, or a Deny for Kafka uses an unsupported feature.
-    pub fn add(&mut self, document: &Value, at: String, resources: &ArnPrefixes) -> Result<(), String> {
+    pub fn add(&mut self, document: &Value, at: String, resources: Option<&ArnPrefixes>) -> Result<(), String> {
         let document = Object::read(document, at, &["Version", "Id", "Statement"])?;
         let path = document.path("Statement");
         let statements = match document.get("Statement") {
@@ -58,13 +62,17 @@ impl Policy {
             None => return Err(format!("{path} is missing")),
         };
         for (at, statement) in statements {
+            self.aws.push(AwsStatement::read(statement));
             if is_for_other_services(statement) {
                 continue;
             }
+            let resources = resources.ok_or_else(|| {
+                format!("{at} needs a top-level ClusterArn, which identifies this cluster in policies")
+            })?;
             // Leaving out an Allow cannot widen access.
             match unsupported_feature(statement).filter(|_| statement["Effect"] == "Allow") {
                 Some(feature) => tracing::warn!("{at}: {feature} is not supported, so the statement grants nothing"),
-                None => self.0.push(Statement::read(statement, at, resources)?),
+                None => self.kafka.push(Statement::read(statement, at, resources)?),
             }
         }
         Ok(())
@@ -80,8 +88,15 @@ impl Policy {
         self.allows((kind, Some(operation)), if kind == ResourceKind::Cluster { "" } else { name })
     }
 
+    /// Whether the policy allows an action of another AWS API, such as `kinesis:PutRecord`.
+    pub fn allows_action(&self, action: &str, arn: &str) -> bool {
+        let action = action.to_ascii_lowercase();
+        let mut matching = self.aws.iter().filter(|statement| statement.matches(&action, arn)).peekable();
+        matching.peek().is_some() && matching.all(|statement| statement.allows)
+    }
+
     fn allows(&self, permit: Permit, name: &str) -> bool {
-        let mut matching = self.0.iter().filter(|statement| statement.matches(permit, name)).peekable();
+        let mut matching = self.kafka.iter().filter(|statement| statement.matches(permit, name)).peekable();
         matching.peek().is_some() && matching.all(|statement| statement.allows)
     }
 
@@ -89,7 +104,7 @@ impl Policy {
     /// with `placeholder` for each `*`.
     pub fn allows_any(&self, operation: Operation, kind: ResourceKind, placeholder: &str) -> bool {
         let permit = (kind, Some(operation));
-        let allowing = self.0.iter().filter(|statement| statement.allows && statement.permits.contains(&permit));
+        let allowing = self.kafka.iter().filter(|statement| statement.allows && statement.permits.contains(&permit));
         let names = allowing.flat_map(|statement| &statement.names).filter(|(of, _)| *of == kind);
         { names }.any(|(_, pattern)| self.decide(operation, kind, &pattern.example(placeholder)))
     }

@@ -56,21 +56,24 @@ impl Drop for Slot {
     }
 }
 
+/// Binds `host:port`. An empty host means all interfaces.
+pub async fn bind(address: &str) -> io::Result<TcpListener> {
+    match address.strip_prefix(':').and_then(|port| port.parse::<u16>().ok()) {
+        // A machine may lack IPv6.
+        Some(port) => match TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).await {
+            Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
+                TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await
+            }
+            bound => bound,
+        },
+        None => TcpListener::bind(address).await,
+    }
+}
+
 impl LimitedListener {
-    /// Binds `host:port`. An empty host means all interfaces.
     pub async fn open(address: &str) -> io::Result<LimitedListener> {
-        let listener = match address.strip_prefix(':').and_then(|port| port.parse::<u16>().ok()) {
-            // A machine may lack IPv6.
-            Some(port) => match TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).await {
-                Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
-                    TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await
-                }
-                bound => bound,
-            },
-            None => TcpListener::bind(address).await,
-        };
         Ok(LimitedListener {
-            listener: listener?,
+            listener: bind(address).await?,
             permits: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
             per_ip: Arc::default(),
         })

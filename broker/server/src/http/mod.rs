@@ -27,6 +27,7 @@ use millrace_core::logging::Loggers;
 use tokio::task::JoinSet;
 
 use crate::metrics::{Scraper, Scrapes};
+pub(crate) use listener::bind;
 use listener::{LimitedListener, PeerAddr};
 pub use readiness::{Check, Readiness};
 

@@ -10,6 +10,7 @@ mod exposition;
 mod groups;
 mod history;
 mod jmx_names;
+mod kinesis;
 mod network;
 mod partition_counts;
 mod partitions;
@@ -28,7 +29,7 @@ mod transactions;
 pub use exposition::Page;
 pub use requests::name_of;
 pub use scrape_queue::{ScrapeError, Scrapes};
-pub use scraper::{BrokerSources, NodeSources, Scraper};
+pub use scraper::{AwsSources, BrokerSources, NodeSources, Scraper};
 pub use series::{Bean, Kind, Series};
 
 // Paths of the 0.1 API.

@@ -9,6 +9,7 @@ use millrace_api::dispatch::Dispatcher;
 use millrace_config::LiveConfig;
 use millrace_controller::ControllerLink;
 use millrace_core::Broker;
+use millrace_kinesis::Kinesis;
 use millrace_net::Server;
 use millrace_net::tls::TlsListeners;
 use parking_lot::Mutex;
@@ -22,8 +23,8 @@ use super::partition_counts::{BrokerCounts, ClusterCounts, PerImage};
 use super::process::Process;
 use super::series::Series;
 use super::{
-    cleaner, clients, controller, groups, network, partitions, replication, requests, security, share_groups, storage,
-    topics, transactions,
+    cleaner, clients, controller, groups, kinesis, network, partitions, replication, requests, security, share_groups,
+    storage, topics, transactions,
 };
 
 const SECONDS: Series = Series::gauge("millrace_scrape_seconds", "Duration of the previous scrape.");
@@ -41,6 +42,13 @@ const PENDING_CONTROLLED_SHUTDOWN: u64 = 6;
 pub struct BrokerSources {
     pub broker: Arc<Broker>,
     pub server: Arc<Server<Dispatcher>>,
+    pub aws: Option<AwsSources>,
+}
+
+/// The sources that exist only with `aws.listeners`.
+#[derive(Clone)]
+pub struct AwsSources {
+    pub kinesis: Arc<Kinesis>,
 }
 
 /// The sources that exist in every role.
@@ -108,7 +116,7 @@ impl Scraper {
         security::certificates(&mut page, &self.sources.tls);
         let broker = self.serving.as_ref().map(|serving| &*serving.broker);
         storage::space(&mut page, broker, self.sources.metadata_dir.as_deref());
-        if let Some(BrokerSources { broker, server }) = &self.serving {
+        if let Some(BrokerSources { broker, server, aws }) = &self.serving {
             let image = broker.image();
             let shutting_down = image.broker(broker.node_id).is_some_and(|broker| broker.in_controlled_shutdown);
             page.one(&STATE, if shutting_down { PENDING_CONTROLLED_SHUTDOWN } else { RUNNING });
@@ -125,6 +133,9 @@ impl Scraper {
             groups::collect(&mut page, &reports);
             let shared = share_groups::collect(&mut page, broker);
             state.lags.collect(&mut page, broker, &reports, &shared);
+            if let Some(aws) = aws {
+                kinesis::collect(&mut page, &aws.kinesis);
+            }
             // The most numerous series come last, so that the series limit cuts them first.
             topics::collect(&mut page, broker);
             partitions::collect(&mut page, broker);

@@ -63,7 +63,8 @@ pub fn sasl_configs(
             scram: scram.clone(),
             lifetimes: lifetimes.collect(),
             tokens: keys.rules(name),
-            access_keys: access_keys.cloned(),
+            // Keys that only `aws.listeners` needs must not open an OAUTHBEARER listener.
+            access_keys: access_keys.filter(|_| config.sasl.access_keys.is_some()).cloned(),
             clock: unix_time,
         };
         (name.clone(), Arc::new(sasl))

@@ -57,6 +57,7 @@ use super::readiness::BrokerReadiness;
 use super::stale_store::Recorder;
 use super::stores::{self, Opened};
 use super::{StartError, ballast, options};
+use crate::aws::{AwsListeners, AwsServer};
 use crate::http::HttpServer;
 use crate::metrics::{BrokerSources, NodeSources, Scraper};
 use crate::revisions;
@@ -77,6 +78,7 @@ pub struct Running {
     /// Kafka clients of the controller listener.
     controller_clients: Option<ControllerClients>,
     http: HttpServer,
+    aws: Option<AwsServer>,
     groups: GroupCoordinator,
     tasks: Tasks,
     handle: LifecycleHandle,
@@ -153,6 +155,7 @@ pub async fn start(
     let bound = endpoints::bind(&config, &net, &tls).await?;
     endpoints::check_sasl_plaintext(&config, &bound)?;
     let http = HttpServer::open(&config, PROGRAM, loggers.clone()).await?;
+    let aws = AwsListeners::bind(&config).await?;
     let keys = config.sasl.listeners.iter().filter_map(|(name, sasl)| Some((name, sasl.tokens.as_ref()?)));
     let keys = TokenKeys::load(keys).await.map_err(|why| StartError::part("OAUTHBEARER keys", why))?;
     let (transport, clients) = ControllerTransport::open(&config, &tls)?;
@@ -163,7 +166,7 @@ pub async fn start(
     let (mut base, data, recorder) = within(deadline, open_components(live, claimed, transport)).await?;
     (base.deadline, base.tls, base.keys) = (deadline, tls, keys);
     let clients = clients.serve((base.live.clone(), net.clone()), base.controller.clone(), loggers.clone());
-    let mut running = serve(base, (data, recorder), (bound, http), net, loggers).await?;
+    let mut running = serve(base, (data, recorder), (bound, http, aws), net, loggers).await?;
     running.controller_clients = Some(clients);
     running.tasks.0.append(&mut certificates.0);
     Ok(running)
@@ -197,7 +200,7 @@ async fn open_components(
     transport: ControllerTransport,
 ) -> Result<(Components, DataDirs, Recorder), StartError> {
     let config = live.current();
-    let access_keys = KeyFile::open(config.sasl.access_keys.as_deref())?;
+    let access_keys = KeyFile::open(config.sasl.access_keys.as_deref().or(config.aws.access_keys.as_deref()))?;
     let open = || tokio::task::block_in_place(|| stores::open(&claimed.dirs, &config));
     let (controller, attempts) = if claimed.cluster_id.is_some() || config.is_only_controller() {
         // The order matters: opening blocks this task.
@@ -242,7 +245,7 @@ async fn open_components(
 async fn serve(
     mut base: Components,
     (data, recorder): (DataDirs, Recorder),
-    (bound, http): (Vec<BoundListener>, HttpServer),
+    (bound, http, aws): (Vec<BoundListener>, HttpServer, AwsListeners),
     mut net: NetOptions,
     loggers: Arc<Loggers>,
 ) -> Result<Running, StartError> {
@@ -250,7 +253,8 @@ async fn serve(
     let scram = Arc::new(ScramCredentialCache::new(rand::random()).with_tokens(base.tokens.clone()));
     let keys = std::mem::take(&mut base.keys);
     let access_keys = base.access_keys.take();
-    net.sasl_listeners = options::sasl_configs(&config, &scram, &keys, access_keys.as_ref().map(|file| &file.keys));
+    let aws_keys = access_keys.as_ref().map(|file| file.keys.clone());
+    net.sasl_listeners = options::sasl_configs(&config, &scram, &keys, aws_keys.as_ref());
     let (coordinators, marker_tasks) = Coordinators::start(&config, &base.replicas);
     let groups = coordinators.groups.clone();
     replication::configure(&base.replicas, &config);
@@ -291,7 +295,9 @@ async fn serve(
     tasks.0.extend(storage_tasks(&broker, &data));
     tasks.0.extend(access_keys.map(|file| tokio::spawn(file.follow())));
     let sources = NodeSources { tls: base.tls.clone(), metadata_dir: data.metadata_path() };
-    let serving = BrokerSources { broker: broker.clone(), server: server.clone() };
+    let aws = aws.serve(&broker, &server, aws_keys)?;
+    let services = aws.as_ref().map(|aws| aws.services.clone());
+    let serving = BrokerSources { broker: broker.clone(), server: server.clone(), aws: services };
     http.serve_metrics(Scraper::new(base.live.clone(), base.controller.clone(), sources, Some(serving)));
     let export = Export {
         identity: Identity::of(config.node_id, base.controller.cluster_id()),
@@ -310,6 +316,7 @@ async fn serve(
         server,
         controller_clients: None,
         http,
+        aws,
         groups,
         tasks,
         handle,
@@ -488,6 +495,7 @@ impl Running {
     /// Completes in-flight requests, flushes, and writes the clean shutdown markers.
     pub async fn stop(mut self) -> Result<(), StartError> {
         self.http.readiness().stopping();
+        OptionFuture::from(self.aws.take().map(AwsServer::stop)).await;
         if self.broker.config.current().controlled_shutdown {
             self.handle.shut_down(&self.broker.controller).await;
         }

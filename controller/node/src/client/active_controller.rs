@@ -228,6 +228,7 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::RegisterController(_)
         | Command::CreateAcls { .. }
         | Command::AlterClientQuotas { .. }
+        | Command::AlterDocuments { .. }
         | Command::AssignReplicasToDirs { .. } => true,
         Command::DeleteTopics { .. }
         | Command::ElectLeaders { .. }

@@ -84,6 +84,7 @@ impl PeerIdentity {
             | Command::AlterScram { .. }
             | Command::AlterClientQuotas { .. }
             | Command::DelegationToken(_)
+            | Command::AlterDocuments { .. }
             | Command::Configuration { .. }
             | Command::Operation { .. } => return Ok(()),
         };

@@ -62,7 +62,8 @@ impl World {
             Ok(partition) => partition,
             Err(_) => return self.respond(call, Response::Produced(Err(ClientError::Retry))),
         };
-        let cx = AppendCx { acks, origin: Origin::Client, api_version: 9, now_ms, after_gap: false };
+        let cx =
+            AppendCx { acks, origin: Origin::Client, api_version: 9, now_ms, after_gap: false, leader_epoch: None };
         self.on_append(id, call, tp, partition.append_as_leader(batch, cx));
     }
 

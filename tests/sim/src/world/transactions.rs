@@ -150,7 +150,14 @@ impl World {
         let Some(partition) = self.local_partition(id, target) else {
             return self.respond(call, Response::Produced(Err(ClientError::Retry)));
         };
-        let cx = AppendCx { acks: -1, origin, api_version: i16::MAX, now_ms: self.now_ms(), after_gap: false };
+        let cx = AppendCx {
+            acks: -1,
+            origin,
+            api_version: i16::MAX,
+            now_ms: self.now_ms(),
+            after_gap: false,
+            leader_epoch: None,
+        };
         let result = partition.append_as_leader(partition.check(batch, cx).unwrap().guarded(guard), cx);
         self.on_append(id, call, (partition.topic_id(), partition.index()), result);
     }

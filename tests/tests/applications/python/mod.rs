@@ -1,31 +1,18 @@
 //! Python stream frameworks. Each start has an empty state directory, so it restores its state from the changelog.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Result;
-use millrace_tests::harness::{cache_dir, repo_root, require};
+use millrace_tests::harness::virtual_environment;
 
 use super::pipeline::{Pipeline, counted};
-use super::process::{LOG, Process, run, source};
+use super::process::{LOG, Process, source};
 
-/// The interpreter of a cached virtual environment. It is separate from that of the client suites, because Quix
-/// Streams needs an older confluent-kafka.
+/// The environment is separate from that of the client suites, because Quix Streams needs an older confluent-kafka.
 fn python() -> Result<PathBuf> {
-    fs::create_dir_all(cache_dir())?;
-    let lock = File::create(cache_dir().join("py-applications.lock"))?;
-    lock.lock()?;
-    let (venv, wanted) = (cache_dir().join("py-applications"), source("python/requirements.txt"));
-    let installed = venv.join("requirements.txt");
-    if fs::read(&installed).ok() != Some(fs::read(&wanted)?) {
-        run(require::command("python3").args(["-m", "venv", "--clear"]).arg(&venv))?;
-        let mut pip = Command::new("bash");
-        pip.arg(repo_root().join("tests/retry.sh")).arg(venv.join("bin/pip"));
-        run(pip.args(["-q", "install", "-r"]).arg(&wanted))?;
-        fs::copy(wanted, installed)?;
-    }
-    Ok(venv.join("bin/python"))
+    virtual_environment("py-applications", &source("python/requirements.txt"))
 }
 
 /// Starts a script with a new state directory.

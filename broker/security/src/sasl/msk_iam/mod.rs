@@ -21,15 +21,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ring::hmac;
 use serde_json::json;
 use subtle::ConstantTimeEq;
 
-pub use self::client::AwsCredentials;
 use self::request::Request;
 use super::step::{Failure, Step};
 use crate::iam::{AccessKeys, AuthenticatedKey};
 use crate::principal::Principal;
+pub use crate::sigv4::AwsCredentials;
+use crate::sigv4::signature;
 
 /// The only message version.
 const VERSION: &str = "2020_10_22";
@@ -83,7 +83,7 @@ fn verify(keys: &Arc<AccessKeys>, request: &Request, now: Duration) -> Result<Au
         return failed(Failure::disclosed("The request is signed for a host that does not belong to this cluster"));
     }
     let (user, key) = keys.find(&request.key_id);
-    let expected = hex(hmac::sign(&key.derive(&request.scope()), request.string_to_sign().as_bytes()).as_ref());
+    let expected = signature(&key, &request.scope(), &request.string_to_sign());
     let valid = bool::from(expected.as_bytes().ct_eq(request.signature.as_bytes()));
     let Some(user) = user.filter(|_| valid) else {
         return failed(Failure::hidden("unknown access key id or wrong signature"));
@@ -104,8 +104,4 @@ pub(super) fn verify_bearer(
     now: Duration,
 ) -> Result<AuthenticatedKey, &'static str> {
     verify(keys, &Request::read_url(token)?, now).map_err(|failure| failure.reason)
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -4,20 +4,15 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use ring::digest::{SHA256, digest};
+use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value};
-use time::format_description::BorrowedFormatItem;
-use time::macros::format_description;
-use time::{OffsetDateTime, PrimitiveDateTime};
 
-use super::{VERSION, hex};
+use super::VERSION;
+use crate::sigv4::{self, ALGORITHM, DAY_LEN, TERMINATOR, encode, format_timestamp, hash, parse_timestamp};
 
-const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const ACTION: &str = "kafka-cluster:Connect";
 const SERVICE: &str = "kafka-cluster";
 const USER_AGENT: &str = "millrace";
-const TERMINATOR: &str = "aws4_request";
 /// The only header that is signed.
 const HEADER: &str = "host";
 
@@ -25,13 +20,6 @@ const HEADER: &str = "host";
 const MAX_CLOCK_SKEW: Duration = Duration::from_secs(5 * 60);
 /// Caps the validity that the client requests. Amazon's library uses this value.
 const MAX_VALIDITY: Duration = Duration::from_secs(15 * 60);
-
-const DATE: &[BorrowedFormatItem<'_>] = format_description!("[year][month][day]T[hour][minute][second]Z");
-/// Length of the `YYYYMMDD` part of a timestamp.
-const DAY_LEN: usize = 8;
-
-/// Everything but RFC 3986's "unreserved" characters.
-const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// A parsed token.
 pub struct Request {
@@ -140,8 +128,9 @@ impl Request {
         session: Option<&str>,
         now: Duration,
     ) -> Result<Self, &'static str> {
-        let date = (OffsetDateTime::UNIX_EPOCH + now).format(DATE).map_err(|_| "the clock is invalid")?;
-        let credential = format!("{key_id}/{}/{region}/{SERVICE}/{TERMINATOR}", &date[..DAY_LEN]);
+        let date = format_timestamp(now);
+        let credential =
+            format!("{key_id}/{}/{region}/{SERVICE}/{TERMINATOR}", date.get(..DAY_LEN).unwrap_or_default());
         let expires = MAX_VALIDITY.as_secs().to_string();
         let fields = [
             ("user-agent", USER_AGENT),
@@ -171,9 +160,7 @@ impl Request {
 
     /// The form that [`Request::read_url`] parses.
     pub fn to_url(&self) -> String {
-        let query = Vec::from_iter(
-            self.fields().map(|(name, value)| format!("{name}={}", utf8_percent_encode(value, ENCODED))),
-        );
+        let query = Vec::from_iter(self.fields().map(|(name, value)| format!("{name}={}", encode(value))));
         URL_SAFE_NO_PAD.encode(format!("https://{}/?{}", self.host, query.join("&")))
     }
 
@@ -189,18 +176,8 @@ impl Request {
 
     /// SigV4's "string to sign".
     pub fn string_to_sign(&self) -> String {
-        let encoded = |text: &str| utf8_percent_encode(text, ENCODED).to_string();
-        let query: Vec<String> = self.query.iter().map(|(name, value)| format!("{name}={}", encoded(value))).collect();
-        let request = format!("GET\n/\n{}\n{HEADER}:{}\n\n{HEADER}\n{}", query.join("&"), self.host, hash(""));
-        format!("{ALGORITHM}\n{}\n{}\n{}", self.date, self.scope().join("/"), hash(&request))
+        let query: Vec<String> = self.query.iter().map(|(name, value)| format!("{name}={}", encode(value))).collect();
+        let request = format!("GET\n/\n{}\n{HEADER}:{}\n\n{HEADER}\n{}", query.join("&"), self.host, hash(b""));
+        sigv4::string_to_sign(&self.date, &self.scope(), &request)
     }
-}
-
-fn hash(text: &str) -> String {
-    hex(digest(&SHA256, text.as_bytes()).as_ref())
-}
-
-fn parse_timestamp(date: &str) -> Option<Duration> {
-    let at = PrimitiveDateTime::parse(date, DATE).ok()?.assume_utc();
-    Some(Duration::from_secs(u64::try_from(at.unix_timestamp()).ok()?))
 }

@@ -43,7 +43,7 @@ pub static TABLE: &[ConfigDef] = &[
     def("replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807", Check::AtLeast(0),
         "Maximum bytes per second moved between log directories.").cluster_wide(),
     def("sasl.aws.msk.iam.keys.location", String, "", Check::Any,
-        "JSON file with the access keys and permissions of clients that authenticate with AWS_MSK_IAM.").null(),
+        "JSON file with the access keys and permissions of clients that authenticate with AWS_MSK_IAM or call aws.listeners.").null(),
     def("super.users", String, "", Check::Any,
         "Principals that bypass ACLs, as User:admin;User:broker. Applies only if an authorizer is set.").hidden(),
 ];

@@ -1,5 +1,6 @@
 //! Broker settings, one table per area.
 
+pub mod aws;
 pub mod controller;
 pub mod groups;
 mod ignored;
@@ -30,6 +31,7 @@ const DYNAMIC_ONLY: &[&str] = &[
 
 static ALL: LazyLock<Vec<&'static ConfigDef>> = LazyLock::new(|| {
     let tables = [
+        aws::TABLE,
         controller::TABLE,
         groups::TABLE,
         log::TABLE,

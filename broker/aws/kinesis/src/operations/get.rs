@@ -1,0 +1,119 @@
+//! GetShardIterator and GetRecords. An iterator is an encoded [`Cursor`], so any broker can continue it.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use millrace_aws::paging::{self, TokenError};
+use millrace_aws::{Call, Error, Response, Timestamp, validate};
+use millrace_security::Operation;
+use serde::{Deserialize, Serialize};
+
+use super::names::{self, StreamRef, stop_dry_run};
+use super::shapes::{self, ChildShard};
+use crate::reader::{Cursor, MAX_RECORDS, Page, Position, PositionType, Record};
+use crate::service::Kinesis;
+use crate::stream::MAX_RECORD_BYTES;
+
+/// The first fetch of a call reserves no memory, and is small enough for a reader at the tip.
+const FIRST_FETCH_BYTES: usize = 256 << 10;
+/// Bounds a call that finds only aborted transactions.
+const MAX_FETCHES: usize = 8;
+/// What a record takes in a response besides its key and data.
+const RECORD_OVERHEAD: usize = 200;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct IteratorInput {
+    #[serde(flatten)]
+    stream: StreamRef,
+    shard_id: String,
+    shard_iterator_type: PositionType,
+    starting_sequence_number: Option<String>,
+    timestamp: Option<Timestamp>,
+    dry_run: Option<bool>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct IteratorOutput {
+    shard_iterator: String,
+}
+
+pub async fn get_shard_iterator(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
+    let input: IteratorInput = call.input()?;
+    let name = input.stream.authorize(&call, Operation::Read)?;
+    let shard = names::shard_id("shardId", &input.shard_id)?;
+    let view = kinesis.local(name, |view| view.retained(shard).map(drop)).await?;
+    let (kind, sequence_number) = (input.shard_iterator_type, input.starting_sequence_number);
+    let cursor =
+        Cursor::at(&kinesis, &view, shard, &Position { kind, sequence_number, timestamp: input.timestamp }).await?;
+    stop_dry_run(input.dry_run)?;
+    call.reply(&IteratorOutput { shard_iterator: paging::token(&cursor) })
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct RecordsInput {
+    shard_iterator: String,
+    limit: Option<i64>,
+    #[serde(rename = "StreamARN")]
+    stream_arn: Option<String>,
+    dry_run: Option<bool>,
+}
+
+/// Has either the next iterator or the child shards.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct RecordsOutput {
+    records: Vec<Record>,
+    millis_behind_latest: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_shard_iterator: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    child_shards: Option<Vec<ChildShard>>,
+}
+
+fn parse_iterator(iterator: &str) -> Result<Cursor, Error> {
+    validate::length("shardIterator", iterator.len(), 1..=512)?;
+    paging::parse_token(iterator).map_err(|error| match error {
+        TokenError::Invalid => Error::invalid_argument("Invalid ShardIterator; get one from GetShardIterator."),
+        TokenError::Expired => Error::new(
+            "ExpiredIteratorException",
+            "The iterator is older than 300 seconds; get a new one after the last sequence number that you read.",
+        ),
+    })
+}
+
+pub async fn get_records(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
+    let input: RecordsInput = call.input()?;
+    let limit = validate::number("limit", input.limit.unwrap_or(MAX_RECORDS as i64), 1..=MAX_RECORDS as i64)? as usize;
+    let mut cursor = parse_iterator(&input.shard_iterator)?;
+    StreamRef { name: Some(cursor.stream.clone()), arn: input.stream_arn }.authorize(&call, Operation::Read)?;
+    let (mut view, is_rate_limited) = (cursor.view(&kinesis).await?, (kinesis.is_rate_limited)());
+    stop_dry_run(input.dry_run)?;
+    if is_rate_limited && !view.traffic(cursor.shard, |traffic| traffic.admit_read(Instant::now())) {
+        return Err(view.throughput_exceeded(cursor.shard));
+    }
+    let (mut page, mut max_bytes) = (Page::default(), FIRST_FETCH_BYTES.min(limit << 12));
+    for _ in 0..MAX_FETCHES {
+        let was_empty = page.records.is_empty();
+        view = cursor.read(&kinesis, &mut page, limit, (max_bytes, Duration::ZERO)).await?;
+        if !page.has_more || page.records.len() >= limit || !was_empty {
+            break;
+        }
+        // One more fetch, of the size that the records so far suggest.
+        let record_bytes = page.bytes / page.records.len().max(1) + RECORD_OVERHEAD;
+        max_bytes = (record_bytes * (limit - page.records.len())).min(MAX_RECORD_BYTES.saturating_sub(page.bytes));
+        call.reserve((page.bytes + max_bytes) * 2).await;
+    }
+    page.count(&view, cursor.shard);
+    if is_rate_limited {
+        view.traffic(cursor.shard, |traffic| traffic.read_bytes.take(page.bytes, Instant::now()));
+    }
+    call.reply(&RecordsOutput {
+        millis_behind_latest: page.millis_behind(),
+        next_shard_iterator: (!page.is_last).then(|| paging::token(&cursor)),
+        child_shards: page.is_last.then(|| shapes::children(&view, cursor.shard)),
+        records: page.records,
+    })
+}

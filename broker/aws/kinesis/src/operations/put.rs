@@ -1,0 +1,213 @@
+//! PutRecord and PutRecords.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Instant;
+
+use futures::future::join_all;
+use millrace_aws::cluster::ClusterError;
+use millrace_aws::{Blob, Call, Error, List, Response, Timestamp, validate};
+use millrace_records::{BatchBuilder, HEADER_LEN};
+use millrace_security::Operation;
+use serde::{Deserialize, Serialize};
+
+use super::names::{self, StreamRef, stop_dry_run};
+use crate::reader::{MAX_KEY_CHARS, hash_key};
+use crate::sequence::SequenceNumber;
+use crate::service::{Kinesis, View};
+use crate::stream::{MAX_RECORD_BYTES, ShardId, State};
+
+/// 10 MiB in base64, with room for escapes and keys.
+pub const MAX_BODY_BYTES: usize = 16 << 20;
+const MAX_ENTRIES: usize = 500;
+/// The most that a record's lengths and deltas take in a batch.
+const RECORD_OVERHEAD: usize = 16;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct RecordInput {
+    stream_name: Option<String>,
+    #[serde(rename = "StreamARN")]
+    stream_arn: Option<String>,
+    data: Blob,
+    partition_key: String,
+    explicit_hash_key: Option<String>,
+    dry_run: Option<bool>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct RecordsInput {
+    stream_name: Option<String>,
+    #[serde(rename = "StreamARN")]
+    stream_arn: Option<String>,
+    records: List<Entry, MAX_ENTRIES>,
+    dry_run: Option<bool>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Entry {
+    data: Blob,
+    partition_key: String,
+    explicit_hash_key: Option<String>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged, rename_all_fields = "PascalCase")]
+enum EntryResult {
+    Stored { sequence_number: SequenceNumber, shard_id: ShardId },
+    Failed { error_code: &'static str, error_message: String },
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct RecordOutput {
+    sequence_number: SequenceNumber,
+    shard_id: ShardId,
+    encryption_type: &'static str,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct RecordsOutput {
+    failed_record_count: usize,
+    records: Vec<EntryResult>,
+    encryption_type: &'static str,
+}
+
+type Outcome = Result<(SequenceNumber, ShardId), Error>;
+
+impl Entry {
+    fn size(&self) -> usize {
+        self.partition_key.len() + self.data.0.len()
+    }
+
+    /// Returns the hash key.
+    fn validate(&self, view: &View) -> Result<u128, Error> {
+        validate::length("partitionKey", self.partition_key.chars().count(), 1..=MAX_KEY_CHARS)?;
+        let (size, limit) = (self.size(), view.max_record_kib << 10);
+        if size > limit {
+            return Err(Error::validation(format!(
+                "A record has {size} bytes with its partition key, and stream {} allows {limit}; UpdateMaxRecordSize raises the limit to at most 10 MiB.",
+                view.name()
+            )));
+        }
+        match &self.explicit_hash_key {
+            Some(text) => names::hash_key("explicitHashKey", text),
+            None => Ok(hash_key(self.partition_key.as_bytes())),
+        }
+    }
+}
+
+pub async fn put_record(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
+    let RecordInput { stream_name, stream_arn, data, partition_key, explicit_hash_key, dry_run } = call.input()?;
+    let stream = StreamRef { name: stream_name, arn: stream_arn };
+    let name = stream.authorize(&call, Operation::Write)?;
+    let mut outcomes = put(&kinesis, name, &[Entry { data, partition_key, explicit_hash_key }], dry_run).await?;
+    let (sequence_number, shard_id) = outcomes.remove(0)?;
+    call.reply(&RecordOutput { sequence_number, shard_id, encryption_type: "NONE" })
+}
+
+pub async fn put_records(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
+    let RecordsInput { stream_name, stream_arn, records: List(entries), dry_run } = call.input()?;
+    let stream = StreamRef { name: stream_name, arn: stream_arn };
+    let name = stream.authorize(&call, Operation::Write)?;
+    validate::length("records", entries.len(), 1..=MAX_ENTRIES)?;
+    let outcomes = put(&kinesis, name, &entries, dry_run).await?;
+    let failed_record_count = outcomes.iter().filter(|outcome| outcome.is_err()).count();
+    let result = |outcome: Outcome| match outcome {
+        Ok((sequence_number, shard_id)) => EntryResult::Stored { sequence_number, shard_id },
+        Err(Error { status: 500, message, .. }) => {
+            EntryResult::Failed { error_code: "InternalFailure", error_message: message }
+        }
+        Err(Error { code, message, .. }) => EntryResult::Failed { error_code: code, error_message: message },
+    };
+    let records = outcomes.into_iter().map(result).collect();
+    call.reply(&RecordsOutput { failed_record_count, records, encryption_type: "NONE" })
+}
+
+/// Invalid input refuses the whole call. A batch is retried only if it was certainly not appended, so no record is stored
+/// twice for one call.
+async fn put(kinesis: &Kinesis, name: &str, entries: &[Entry], dry_run: Option<bool>) -> Result<Vec<Outcome>, Error> {
+    let validate = |view: &View| entries.iter().map(|entry| entry.validate(view)).collect::<Result<Vec<u128>, Error>>();
+    let mut view = kinesis.local(name, |_| Ok(())).await?;
+    let hashes = match validate(&view) {
+        // Another broker may just have raised the size limit.
+        Err(_) => validate(&kinesis.current(name).await?)?,
+        Ok(hashes) => hashes,
+    };
+    if entries.iter().map(Entry::size).sum::<usize>() > MAX_RECORD_BYTES {
+        return Err(Error::invalid_argument("The records of one call must not exceed 10 MiB; send fewer."));
+    }
+    stop_dry_run(dry_run)?;
+    let mut outcomes: Vec<Option<Outcome>> = match (kinesis.is_rate_limited)() {
+        true => {
+            entries.iter().zip(&hashes).map(|(entry, hash)| throttle(&view, *hash, entry.size()).map(Err)).collect()
+        }
+        false => vec![None; entries.len()],
+    };
+    let mut retries = kinesis.cluster.retries();
+    let failure = loop {
+        let Some(why) = append_remaining(&view, entries, &hashes, &mut outcomes).await else { break String::new() };
+        if !retries.wait().await {
+            break why;
+        }
+        match kinesis.view(&kinesis.cluster.image(), name) {
+            Ok(next) if next.created_ms == view.created_ms => view = next,
+            _ => return Err(Error::not_found(format!("Stream {name} was deleted."))),
+        }
+    };
+    let unavailable = || Err(Error::internal(format!("The record was not stored: {failure}")));
+    Ok(outcomes.into_iter().map(|outcome| outcome.unwrap_or_else(unavailable)).collect())
+}
+
+fn throttle(view: &View, hash: u128, bytes: usize) -> Option<Error> {
+    let id = view.shard_of(hash)?.id;
+    let admitted = view.traffic(id, |traffic| traffic.admit_write(hash, bytes, Instant::now()));
+    (!admitted).then(|| view.throughput_exceeded(id))
+}
+
+/// Appends one batch to each shard, of the entries without an outcome. Returns a cause if some must be retried.
+async fn append_remaining(
+    view: &View,
+    entries: &[Entry],
+    hashes: &[u128],
+    outcomes: &mut [Option<Outcome>],
+) -> Option<String> {
+    let mut cause = None;
+    let mut batches: BTreeMap<(u32, i32), Vec<usize>> = BTreeMap::new();
+    for index in (0..entries.len()).filter(|index| outcomes[*index].is_none()) {
+        let open = view.shard_of(hashes[index]).filter(|shard| shard.state == State::Open);
+        match open.and_then(|shard| Some((shard.id, shard.partition?))) {
+            Some(shard) => batches.entry(shard).or_default().push(index),
+            None => _ = cause.get_or_insert_with(|| "its shard is being split or merged".to_owned()),
+        }
+    }
+    let now = Timestamp::now().0;
+    let appends = batches.into_iter().map(|((shard, partition), indexes)| async move {
+        let bytes: usize = indexes.iter().map(|index| entries[*index].size()).sum();
+        let mut batch = BatchBuilder::with_capacity(HEADER_LEN + bytes + indexes.len() * RECORD_OVERHEAD);
+        for entry in indexes.iter().map(|index| &entries[*index]) {
+            batch.append(now, Some(entry.partition_key.as_bytes()), Some(&entry.data.0));
+        }
+        (view.route(partition).append(batch.finish()).await, shard, indexes, bytes)
+    });
+    for (result, shard, indexes, bytes) in join_all(appends).await {
+        match result {
+            Ok(base_offset) => {
+                view.traffic(shard, |traffic| {
+                    traffic.counters.incoming_bytes += bytes as u64;
+                    traffic.counters.incoming_records += indexes.len() as u64;
+                });
+                for (index, offset) in indexes.into_iter().zip(base_offset..) {
+                    outcomes[index] =
+                        Some(Ok((SequenceNumber::of_record(view.created_ms, shard, offset), ShardId(shard))));
+                }
+            }
+            Err(ClusterError::Retriable(why)) => cause = Some(why),
+            Err(error) => indexes.into_iter().for_each(|index| outcomes[index] = Some(Err(error.clone().into()))),
+        }
+    }
+    cause
+}

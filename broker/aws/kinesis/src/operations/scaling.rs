@@ -1,0 +1,123 @@
+//! SplitShard, MergeShards and UpdateShardCount.
+
+use std::sync::Arc;
+
+use millrace_aws::{Call, Empty, Error, Response, validate};
+use millrace_security::Operation;
+use serde::{Deserialize, Serialize};
+
+use super::names::{StreamRef, hash_key, shard_id, stream_arn};
+use crate::plan;
+use crate::reshard::reshard;
+use crate::service::{Kinesis, View};
+use crate::stream::{Shard, ShardId, State};
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct SplitInput {
+    #[serde(flatten)]
+    stream: StreamRef,
+    shard_to_split: String,
+    new_starting_hash_key: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct MergeInput {
+    #[serde(flatten)]
+    stream: StreamRef,
+    shard_to_merge: String,
+    adjacent_shard_to_merge: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct UpdateInput {
+    #[serde(flatten)]
+    stream: StreamRef,
+    target_shard_count: i64,
+    scaling_type: String,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct UpdateOutput<'a> {
+    stream_name: &'a str,
+    #[serde(rename = "StreamARN")]
+    stream_arn: String,
+    current_shard_count: usize,
+    target_shard_count: usize,
+}
+
+fn check_provisioned(view: &View) -> Result<(), Error> {
+    match view.on_demand {
+        true => Err(Error::validation(format!(
+            "Stream {} is ON_DEMAND; change it with UpdateStreamMode first.",
+            view.name()
+        ))),
+        false => Ok(()),
+    }
+}
+
+fn open_shard(view: &View, id: ShardId) -> Result<&Shard, Error> {
+    check_provisioned(view)?;
+    let closed =
+        || Error::invalid_argument(format!("{id} of stream {} has already been split or merged.", view.name()));
+    Some(view.retained(id)?).filter(|shard| shard.state == State::Open).ok_or_else(closed)
+}
+
+pub async fn split(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
+    let input: SplitInput = call.input()?;
+    let name = input.stream.authorize(&call, Operation::Alter)?;
+    let id = shard_id("shardToSplit", &input.shard_to_split)?;
+    let key = hash_key("newStartingHashKey", &input.new_starting_hash_key)?;
+    let target = |view: &View| {
+        let Shard { low, high, .. } = *open_shard(view, id)?;
+        if key <= low || key > high {
+            return Err(Error::invalid_argument(format!("NewStartingHashKey must be above {low} and at most {high}.")));
+        }
+        Ok(plan::boundaries(view).into_iter().chain([key]).collect())
+    };
+    reshard(&kinesis, name, target).await?;
+    call.reply(&Empty {})
+}
+
+pub async fn merge(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
+    let input: MergeInput = call.input()?;
+    let name = input.stream.authorize(&call, Operation::Alter)?;
+    let first = shard_id("shardToMerge", &input.shard_to_merge)?;
+    let second = shard_id("adjacentShardToMerge", &input.adjacent_shard_to_merge)?;
+    let target = |view: &View| {
+        let (a, b) = (open_shard(view, first)?, open_shard(view, second)?);
+        let boundary = a.low.max(b.low);
+        if a.high.min(b.high).checked_add(1) != Some(boundary) {
+            return Err(Error::invalid_argument(format!("{first} and {second} of stream {name} are not adjacent.")));
+        }
+        Ok(plan::boundaries(view).into_iter().filter(|key| *key != boundary).collect())
+    };
+    reshard(&kinesis, name, target).await?;
+    call.reply(&Empty {})
+}
+
+pub async fn update_count(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
+    let input: UpdateInput = call.input()?;
+    let stream_name = input.stream.authorize(&call, Operation::Alter)?;
+    let target_shard_count = validate::number("targetShardCount", input.target_shard_count, 1..=i64::MAX)? as usize;
+    validate::pattern("scalingType", input.scaling_type == "UNIFORM_SCALING", "UNIFORM_SCALING")?;
+    let current_shard_count = kinesis.current(stream_name).await?.open_shards().len();
+    let target = |view: &View| {
+        check_provisioned(view)?;
+        let current = view.open_shards().len();
+        let (least, most) = (current.div_ceil(2), current * 2);
+        if !(least..=most).contains(&target_shard_count) {
+            let why = format!(
+                "One call can halve or double the {current} open shards; choose a count from {least} to {most}."
+            );
+            return Err(Error::limit_exceeded(why));
+        }
+        Ok(plan::uniform_boundaries(view, target_shard_count))
+    };
+    reshard(&kinesis, stream_name, target).await?;
+    let stream_arn = stream_arn(&call, stream_name);
+    call.reply(&UpdateOutput { stream_name, stream_arn, current_shard_count, target_shard_count })
+}

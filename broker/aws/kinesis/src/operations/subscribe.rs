@@ -1,0 +1,132 @@
+//! SubscribeToShard. Each event is the result of one long-polling fetch.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::stream;
+use millrace_aws::{Call, Error, Response};
+use millrace_security::Operation;
+use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
+
+use super::names::{self, ConsumerRef, stop_dry_run};
+use super::shapes::{self, ChildShard};
+use crate::reader::{Cursor, MAX_RECORDS, Page, Position, Record};
+use crate::sequence::SequenceNumber;
+use crate::service::{Kinesis, View};
+use crate::stream::document_key;
+use crate::subscriptions::Lease;
+use crate::traffic::TokenBucket;
+
+const LIFETIME: Duration = Duration::from_secs(5 * 60);
+/// An idle shard sends an empty event this often.
+const HEARTBEAT: Duration = Duration::from_secs(5);
+const EVENT_BYTES: usize = 512 << 10;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Input {
+    #[serde(rename = "ConsumerARN")]
+    consumer_arn: String,
+    shard_id: String,
+    starting_position: Position,
+    dry_run: Option<bool>,
+}
+
+/// Has either the continuation or the child shards.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Event {
+    records: Vec<Record>,
+    millis_behind_latest: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    continuation_sequence_number: Option<SequenceNumber>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    child_shards: Option<Vec<ChildShard>>,
+}
+
+struct Subscription {
+    kinesis: Arc<Kinesis>,
+    consumer: ConsumerRef,
+    cursor: Cursor,
+    lease: Lease,
+    ends: Instant,
+    /// Zero for the first event.
+    wait: Duration,
+    /// Each consumer has its own rate.
+    rate: TokenBucket,
+}
+
+pub async fn subscribe(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
+    let input: Input = call.input()?;
+    let consumer = ConsumerRef::parse(&input.consumer_arn)?;
+    consumer.authorize(&call, Operation::Read)?;
+    let shard = names::shard_id("shardId", &input.shard_id)?;
+    let view = kinesis.local(&consumer.stream, |view| consumer.find(view).and(view.retained(shard)).map(drop)).await?;
+    let cursor = Cursor::at(&kinesis, &view, shard, &input.starting_position).await?;
+    stop_dry_run(input.dry_run)?;
+    let lease = view.parsed.local.subscriptions.acquire(&consumer.name, shard.0).ok_or_else(|| {
+        Error::in_use(format!("Consumer {} subscribed to {shard} less than 5 seconds ago.", consumer.name))
+    })?;
+    let (ends, rate) = (Instant::now() + LIFETIME, TokenBucket::for_reads());
+    let subscription = Subscription { kinesis, consumer, cursor, lease, ends, wait: Duration::ZERO, rate };
+    let events = stream::unfold(Some(subscription), |subscription| async {
+        let mut subscription = subscription?;
+        let event = subscription.next().await?;
+        let continues = event.as_ref().is_ok_and(|event| event.child_shards.is_none());
+        Some((event, continues.then_some(subscription)))
+    });
+    call.reply_with_events("SubscribeToShardEvent", events)
+}
+
+impl Subscription {
+    /// `None` ends the subscription without an error, after which clients subscribe again.
+    async fn next(&mut self) -> Option<Result<Event, Error>> {
+        let left = self.ends.checked_duration_since(Instant::now())?;
+        let (stop, replaced) = (self.kinesis.stop.clone(), self.lease.replaced.clone());
+        tokio::select! {
+            biased;
+            () = stop.cancelled() => None,
+            () = replaced.cancelled() => Some(Err(Error::in_use("A later subscription of this consumer took over."))),
+            event = self.event(left) => Some(event),
+        }
+    }
+
+    async fn event(&mut self, left: Duration) -> Result<Event, Error> {
+        let is_rate_limited = (self.kinesis.is_rate_limited)();
+        if is_rate_limited {
+            sleep(self.rate.take(0, Instant::now())).await;
+        }
+        let (mut page, wait) = (Page::default(), std::mem::replace(&mut self.wait, HEARTBEAT).min(left));
+        let view = self.read(&mut page, wait).await?;
+        let Cursor { created_ms, shard, offset, .. } = self.cursor;
+        page.count(&view, shard);
+        self.rate.take(if is_rate_limited { page.bytes } else { 0 }, Instant::now());
+        Ok(Event {
+            millis_behind_latest: page.millis_behind(),
+            continuation_sequence_number: (!page.is_last).then(|| SequenceNumber::before(created_ms, shard, offset)),
+            child_shards: page.is_last.then(|| shapes::children(&view, shard)),
+            records: page.records,
+        })
+    }
+
+    /// Starts again when the stream changes, because its shard may have closed, or the consumer may be gone.
+    async fn read(&mut self, page: &mut Page, wait: Duration) -> Result<View, Error> {
+        let (mut images, key) = (self.kinesis.cluster.images(), document_key(&self.cursor.stream));
+        loop {
+            let view = self.cursor.view(&self.kinesis).await?;
+            self.consumer.find(&view)?;
+            let version = Some(view.parsed.version);
+            let changed = async {
+                images
+                    .wait_for(|image| image.documents().get(&key).map(|document| document.version) != version)
+                    .await
+                    .is_ok()
+            };
+            tokio::select! {
+                read = self.cursor.read(&self.kinesis, page, MAX_RECORDS, (EVENT_BYTES, wait)) => return read,
+                true = changed => {}
+            }
+        }
+    }
+}

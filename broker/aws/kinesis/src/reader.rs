@@ -1,0 +1,261 @@
+//! Positions in a shard, and reading from them. GetRecords and SubscribeToShard share it.
+
+use std::time::Duration;
+
+use md5::{Digest, Md5};
+use millrace_aws::cluster::{ClusterError, Route};
+use millrace_aws::{Blob, Error, Timestamp, validate};
+use millrace_client::leader::{Fetched, Read};
+use serde::{Deserialize, Serialize};
+
+use crate::sequence::SequenceNumber;
+use crate::service::{Kinesis, View};
+use crate::stream::{MAX_RECORD_BYTES, Shard, ShardId, State};
+
+pub const MAX_KEY_CHARS: usize = 256;
+/// Records per response.
+pub const MAX_RECORDS: usize = 10_000;
+/// How far ahead of this broker's clock a starting timestamp may be.
+const CLOCK_SKEW_MS: i64 = 1000;
+
+/// Where a reader continues.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Cursor {
+    pub stream: String,
+    /// Distinguishes a stream from an earlier one of the same name.
+    pub created_ms: i64,
+    pub shard: u32,
+    pub offset: i64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum PositionType {
+    AtSequenceNumber,
+    AfterSequenceNumber,
+    TrimHorizon,
+    Latest,
+    AtTimestamp,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Position {
+    #[serde(rename = "Type")]
+    pub kind: PositionType,
+    pub sequence_number: Option<String>,
+    pub timestamp: Option<Timestamp>,
+}
+
+#[derive(Clone, Copy)]
+enum Start {
+    Offset(i64),
+    Time(i64),
+    Latest,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Record {
+    sequence_number: SequenceNumber,
+    approximate_arrival_timestamp: Timestamp,
+    data: Blob,
+    partition_key: String,
+    encryption_type: &'static str,
+}
+
+#[derive(Default)]
+pub struct Page {
+    pub records: Vec<Record>,
+    /// Of the keys and the data.
+    pub bytes: usize,
+    /// Whether the shard has more records now.
+    pub has_more: bool,
+    /// Whether the shard is closed and read to its end.
+    pub is_last: bool,
+}
+
+impl Page {
+    pub fn millis_behind(&self) -> u64 {
+        let last = self.records.last().filter(|_| self.has_more);
+        last.map_or(0, |last| (Timestamp::now().0 - last.approximate_arrival_timestamp.0).max(1).unsigned_abs())
+    }
+
+    /// Adds the page to the shard's metrics.
+    pub fn count(&self, view: &View, shard: u32) {
+        view.traffic(shard, |traffic| {
+            traffic.counters.outgoing_bytes += self.bytes as u64;
+            traffic.counters.outgoing_records += self.records.len() as u64;
+            traffic.counters.iterator_age_ms = self.millis_behind();
+        });
+    }
+}
+
+impl Position {
+    fn start(&self, view: &View, shard: &Shard) -> Result<Start, Error> {
+        use PositionType::{AfterSequenceNumber, AtSequenceNumber, AtTimestamp, Latest, TrimHorizon};
+        match (self.kind, &self.sequence_number, self.timestamp) {
+            (TrimHorizon, None, _) => Ok(Start::Time(0)),
+            (Latest, None, _) => Ok(Start::Latest),
+            (AtTimestamp, None, Some(at)) if at.0 <= Timestamp::now().0 + CLOCK_SKEW_MS => Ok(Start::Time(at.0)),
+            (AtTimestamp, None, Some(_)) => {
+                Err(Error::invalid_argument("The timestamp is in the future; its unit is seconds."))
+            }
+            (AtSequenceNumber | AfterSequenceNumber, Some(text), _) => {
+                validate::pattern("sequenceNumber", is_decimal(text, 129), "0|([1-9]\\d{0,128})")?;
+                let number = SequenceNumber::parse(text).filter(|number| number.belongs_to(view.created_ms, shard.id));
+                let offset = number.map(|number| number.offset(self.kind == AfterSequenceNumber));
+                let range = shard.first_offset..=shard.end_offset().unwrap_or(i64::MAX);
+                offset.filter(|offset| range.contains(offset)).map(Start::Offset).ok_or_else(|| {
+                    let (id, name) = (ShardId(shard.id), view.name());
+                    Error::invalid_argument(format!(
+                        "The sequence number {text} does not come from {id} of stream {name}."
+                    ))
+                })
+            }
+            _ => Err(Error::invalid_argument(
+                "AT_SEQUENCE_NUMBER and AFTER_SEQUENCE_NUMBER need a sequence number, and the other types take none. AT_TIMESTAMP needs a timestamp.",
+            )),
+        }
+    }
+}
+
+pub fn is_decimal(text: &str, max_digits: usize) -> bool {
+    let has_leading_zero = text.len() > 1 && text.starts_with('0');
+    (1..=max_digits).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit()) && !has_leading_zero
+}
+
+impl Cursor {
+    pub async fn at(kinesis: &Kinesis, view: &View, shard: ShardId, position: &Position) -> Result<Cursor, Error> {
+        let start = position.start(view, view.retained(shard)?)?;
+        let mut cursor =
+            Cursor { stream: view.name().to_owned(), created_ms: view.created_ms, shard: shard.0, offset: 0 };
+        let mut retries = kinesis.cluster.retries();
+        loop {
+            let view = cursor.view(kinesis).await?;
+            match resolve(&view, view.retained(shard)?, start).await {
+                Err(ClusterError::Retriable(_)) if retries.wait().await => {}
+                Err(ClusterError::OutOfRange) => {
+                    return Err(Error::invalid_argument(format!(
+                        "The sequence number is beyond the last record of {shard}."
+                    )));
+                }
+                offset => {
+                    cursor.offset = offset?;
+                    return Ok(cursor);
+                }
+            }
+        }
+    }
+
+    /// A view that has the cursor's shard.
+    pub async fn view(&self, kinesis: &Kinesis) -> Result<View, Error> {
+        let check = |view: &View| match view.created_ms == self.created_ms {
+            true => view.retained(ShardId(self.shard)).map(drop),
+            false => Err(Error::not_found(format!("Stream {} was deleted and created again.", self.stream))),
+        };
+        kinesis.local(&self.stream, check).await
+    }
+
+    /// Adds the next records to `page`, up to `limit` in all, and advances. Returns the view that it used. Cancel safe.
+    pub async fn read(
+        &mut self,
+        kinesis: &Kinesis,
+        page: &mut Page,
+        limit: usize,
+        (max_bytes, wait): (usize, Duration),
+    ) -> Result<View, Error> {
+        let mut retries = kinesis.cluster.retries();
+        loop {
+            let view = self.view(kinesis).await?;
+            let shard = view.retained(ShardId(self.shard))?;
+            match fetch(&view, shard, Read { from: self.offset.max(shard.first_offset), max_bytes, wait }).await {
+                Err(ClusterError::Retriable(_)) if retries.wait().await => {}
+                fetched => {
+                    self.advance(shard, fetched?, page, limit);
+                    return Ok(view);
+                }
+            }
+        }
+    }
+
+    fn advance(&mut self, shard: &Shard, fetched: Fetched, page: &mut Page, limit: usize) {
+        let end = shard.end_offset().unwrap_or(i64::MAX);
+        self.offset = fetched.next_offset.min(end);
+        for record in fetched.records.into_iter().take_while(|record| record.offset < end) {
+            let (key, data) = (partition_key(record.key.as_deref(), record.offset), record.value.unwrap_or_default());
+            let bytes = page.bytes + key.len() + data.len();
+            if page.records.len() >= limit || (bytes > MAX_RECORD_BYTES && !page.records.is_empty()) {
+                self.offset = record.offset;
+                break;
+            }
+            page.bytes = bytes;
+            page.records.push(Record {
+                sequence_number: SequenceNumber::of_record(self.created_ms, shard.id, record.offset),
+                approximate_arrival_timestamp: Timestamp(record.timestamp),
+                data: Blob(data),
+                partition_key: key,
+                encryption_type: "NONE",
+            });
+        }
+        (page.has_more, page.is_last) = (self.offset < fetched.end_offset.min(end), self.offset >= end);
+    }
+}
+
+/// Replaces a Kafka key that is not a valid partition key. Equal keys stay equal.
+fn partition_key(key: Option<&[u8]>, offset: i64) -> String {
+    let Some(key) = key.filter(|key| !key.is_empty()) else { return offset.to_string() };
+    match str::from_utf8(key) {
+        Ok(text) if text.len() <= MAX_KEY_CHARS || text.chars().nth(MAX_KEY_CHARS).is_none() => text.to_owned(),
+        _ => format!("{:032x}", hash_key(key)),
+    }
+}
+
+pub fn hash_key(partition_key: &[u8]) -> u128 {
+    u128::from_be_bytes(Md5::digest(partition_key).into())
+}
+
+/// `None` for a shard without records.
+fn route(view: &View, shard: &Shard) -> Result<Option<Route>, ClusterError> {
+    match shard.state {
+        State::Closing => Err(ClusterError::Retriable(format!("{} is being split or merged", ShardId(shard.id)))),
+        State::Open | State::Closed { .. } => Ok(shard.partition.map(|partition| view.route(partition))),
+    }
+}
+
+async fn resolve(view: &View, shard: &Shard, start: Start) -> Result<i64, ClusterError> {
+    let Some(route) = route(view, shard)? else { return Ok(shard.first_offset) };
+    let end = async || if let Some(end) = shard.end_offset() { Ok(end) } else { route.end().await };
+    let offset = match start {
+        Start::Offset(offset) if offset > end().await? => return Err(ClusterError::OutOfRange),
+        Start::Offset(offset) => offset,
+        Start::Latest => end().await?,
+        Start::Time(ms) if ms.max(view.horizon_ms()) < view.created_ms => shard.first_offset,
+        Start::Time(ms) => {
+            // In this order, a record that arrives in between is not skipped.
+            let end = end().await?;
+            route.offset_at(ms.max(view.horizon_ms())).await?.map_or(end, |offset| offset.min(end))
+        }
+    };
+    Ok(offset.max(shard.first_offset))
+}
+
+async fn fetch(view: &View, shard: &Shard, mut read: Read) -> Result<Fetched, ClusterError> {
+    let end = shard.end_offset().unwrap_or(i64::MAX);
+    let Some(route) = route(view, shard)?.filter(|_| read.from < end) else {
+        return Ok(Fetched { records: Vec::new(), next_offset: end, end_offset: end });
+    };
+    match route.read(read).await {
+        // Retention has deleted the offset, or an unclean election has truncated it.
+        Err(ClusterError::OutOfRange) => {
+            let start = route.start().await?;
+            if start <= read.from {
+                let next_offset = shard.end_offset().unwrap_or(route.end().await?);
+                return Ok(Fetched { records: Vec::new(), next_offset, end_offset: next_offset });
+            }
+            read.from = start;
+            route.read(read).await
+        }
+        fetched => fetched,
+    }
+}

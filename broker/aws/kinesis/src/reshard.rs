@@ -1,0 +1,78 @@
+//! Carries out splits and merges, in two changes of the stream's document. `README.md` explains why this keeps the order.
+
+use std::collections::BTreeSet;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use millrace_aws::cluster::ClusterError;
+use millrace_aws::{Error, Timestamp};
+use millrace_metadata::command::Layout;
+
+use crate::plan;
+use crate::service::{Kinesis, View};
+use crate::stream::{MAX_SHARDS, Stream};
+
+/// Partitions whose ends are queried at once.
+const CONCURRENCY: usize = 32;
+
+/// `target` returns the lowest hash key of each shard that is open afterwards.
+pub async fn reshard(
+    kinesis: &Kinesis,
+    name: &str,
+    target: impl Fn(&View) -> Result<BTreeSet<u128>, Error>,
+) -> Result<(), Error> {
+    let begin = |view: &View, stream: &mut Stream| {
+        if !view.pending.is_empty() {
+            return Err(Error::in_use(format!("Stream {name} is UPDATING; wait until it is ACTIVE.")));
+        }
+        let target = target(view)?;
+        if target.len() > MAX_SHARDS {
+            return Err(Error::limit_exceeded(format!("A stream cannot have more than {MAX_SHARDS} open shards.")));
+        }
+        let fenced = plan::begin(stream, &target);
+        Ok(Some(Layout { fenced, ..stream.layout() }))
+    };
+    kinesis.update(name, begin).await?;
+    // After a failure the stream stays UPDATING, and any broker's maintenance finishes it.
+    if let Ok(view) = kinesis.view(&kinesis.cluster.image(), name) {
+        let _ = finish(kinesis, &view).await;
+    }
+    Ok(())
+}
+
+/// Closes the closing shards and opens the pending ones. Brokers may race: the first to store its result wins.
+pub async fn finish(kinesis: &Kinesis, view: &View) -> Result<(), ClusterError> {
+    if view.pending.is_empty() {
+        return Ok(());
+    }
+    let ends = stream::iter(plan::closing_partitions(view)).map(|partition| committed_end(kinesis, view, partition));
+    let ends: Vec<(i32, i64)> = ends.buffer_unordered(CONCURRENCY).try_collect().await?;
+    let mut stream = Stream::clone(view);
+    plan::finish(&mut stream, &ends, Timestamp::now().0, view.horizon_ms());
+    view.store(&stream, Some(stream.layout())).await
+}
+
+/// The log end offset in an epoch after the fence, once it is committed. No record of the closing shard can follow it.
+async fn committed_end(kinesis: &Kinesis, view: &View, partition: i32) -> Result<(i32, i64), ClusterError> {
+    let mut retries = kinesis.cluster.retries();
+    let mut known = None;
+    loop {
+        let topic = kinesis.cluster.image().topic_by_id(&view.topic.id).cloned().ok_or(ClusterError::Conflict)?;
+        let epoch = topic.partition(partition).map(|state| state.leader_epoch);
+        let route = kinesis.cluster.route(&topic, partition);
+        let attempt = async {
+            // Kafka producers may keep appending, so the first end of each epoch counts.
+            let end = match known {
+                Some((of, end)) if of == epoch => end,
+                _ => known.insert((epoch, route.log_end().await?)).1,
+            };
+            match route.end().await? >= end {
+                true => Ok((partition, end)),
+                false => Err(ClusterError::Retriable(format!("partition {partition} has uncommitted records"))),
+            }
+        };
+        match attempt.await {
+            Err(ClusterError::Retriable(_)) if retries.wait().await => {}
+            result => return result,
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Sequence numbers: 186 bits, written as 56 decimal digits. The KCL's validator decodes the version and the low shard.
+//!
+//! ```text
+//!  185 184 │ 183      148 │ 147 116 │ 115   36 │ 35    4 │ 3 0
+//!  version │ created, s   │ shard   │ position │ shard   │ version
+//! ```
+//! A child has a higher shard id than its parents, and therefore higher numbers. The record at offset `o` has position
+//! `2o + 1`. The even positions lie between records, so that AT and AFTER agree on a shard's ends and on a continuation.
+
+use std::fmt;
+
+use serde::{Serialize, Serializer};
+
+const VERSION: u64 = 2;
+const CREATED_MASK: u64 = (1 << 36) - 1;
+/// The largest power of ten in 64 bits.
+const CHUNK: u128 = 10_000_000_000_000_000_000;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SequenceNumber {
+    /// When the stream was created, in seconds.
+    created: u64,
+    shard: u32,
+    position: u64,
+}
+
+impl SequenceNumber {
+    /// Lies just before the record at `offset`.
+    pub fn before(created_ms: i64, shard: u32, offset: i64) -> SequenceNumber {
+        let created = (created_ms.unsigned_abs() / 1000) & CREATED_MASK;
+        SequenceNumber { created, shard, position: 2 * offset.max(0).unsigned_abs() }
+    }
+
+    pub fn of_record(created_ms: i64, shard: u32, offset: i64) -> SequenceNumber {
+        let before = SequenceNumber::before(created_ms, shard, offset);
+        SequenceNumber { position: before.position + 1, ..before }
+    }
+
+    pub fn belongs_to(self, created_ms: i64, shard: u32) -> bool {
+        SequenceNumber { position: 0, ..self } == SequenceNumber::before(created_ms, shard, 0)
+    }
+
+    /// The first offset at this number, or after it.
+    pub fn offset(self, after: bool) -> i64 {
+        i64::try_from(if after { self.position.div_ceil(2) } else { self.position / 2 }).unwrap_or(i64::MAX)
+    }
+
+    /// The upper 64 bits and the lower 128.
+    fn bits(self) -> (u64, u128) {
+        let shard = u128::from(self.shard);
+        let low = shard << 116 | u128::from(self.position) << 36 | shard << 4 | u128::from(VERSION);
+        (VERSION << 56 | self.created << 20 | u64::from(self.shard) >> 12, low)
+    }
+
+    /// `None` unless the text is a number in this layout.
+    pub fn parse(text: &str) -> Option<SequenceNumber> {
+        let mut limbs = [0_u64; 3];
+        for digit in text.chars() {
+            let mut carry = u128::from(digit.to_digit(10)?);
+            for limb in limbs.iter_mut().rev() {
+                let product = u128::from(*limb) * 10 + carry;
+                (*limb, carry) = (product as u64, product >> 64);
+            }
+            if carry > 0 {
+                return None;
+            }
+        }
+        let (high, low) = (limbs[0], u128::from(limbs[1]) << 64 | u128::from(limbs[2]));
+        let number = SequenceNumber {
+            created: high >> 20 & CREATED_MASK,
+            shard: (low >> 4) as u32,
+            position: (low >> 36) as u64,
+        };
+        (number.bits() == (high, low)).then_some(number)
+    }
+}
+
+impl fmt::Display for SequenceNumber {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (high, low) = self.bits();
+        let mut limbs = [high, (low >> 64) as u64, low as u64];
+        let mut next_chunk = || {
+            limbs.iter_mut().fold(0, |remainder, limb| {
+                let dividend = remainder << 64 | u128::from(*limb);
+                *limb = (dividend / CHUNK) as u64;
+                dividend % CHUNK
+            }) as u64
+        };
+        let (last, middle, first) = (next_chunk(), next_chunk(), next_chunk());
+        write!(f, "{first}{middle:019}{last:019}")
+    }
+}
+
+impl Serialize for SequenceNumber {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn text_round_trips_and_sorts_by_shard_then_offset(a: (u32, u32), b: (u32, u32), created in 0..1_i64 << 45) {
+            let text = |(shard, offset): (u32, u32)| SequenceNumber::of_record(created, shard, i64::from(offset) << 30).to_string();
+            prop_assert_eq!(text(a).len(), 56);
+            prop_assert_eq!(text(a).cmp(&text(b)), a.cmp(&b));
+            let parsed = SequenceNumber::parse(&text(a)).unwrap();
+            prop_assert!(parsed.belongs_to(created, a.0));
+            prop_assert_eq!((parsed.offset(false), parsed.offset(true)), (i64::from(a.1) << 30, (i64::from(a.1) << 30) + 1));
+        }
+    }
+
+    #[test]
+    fn other_numbers_are_rejected() {
+        for text in ["", "0", "12x", &"9".repeat(56), &"9".repeat(129)] {
+            assert_eq!(SequenceNumber::parse(text), None, "{text}");
+        }
+    }
+}

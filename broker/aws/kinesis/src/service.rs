@@ -1,0 +1,205 @@
+//! The service's state on one broker, and its access to the stored streams.
+
+use std::collections::BTreeMap;
+use std::ops::Deref;
+use std::sync::Arc;
+
+use millrace_aws::cluster::{self, Cluster, ClusterError, Route};
+use millrace_aws::{Error, Timestamp};
+use millrace_metadata::command::Layout;
+use millrace_metadata::{Image, TopicImage};
+use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
+
+use crate::stream::{KEY_PREFIX, Shard, ShardId, Stream, document_key};
+use crate::subscriptions::Subscriptions;
+use crate::traffic::{Counters, Traffic};
+
+pub const RETENTION_CONFIG: &str = "retention.ms";
+pub const HOUR_MS: i64 = 3_600_000;
+pub const MAX_RETENTION_HOURS: i64 = 365 * 24;
+
+pub struct Kinesis {
+    pub(crate) cluster: Cluster,
+    pub(crate) is_rate_limited: Box<dyn Fn() -> bool + Send + Sync>,
+    /// Cancelled when the broker shuts down.
+    pub(crate) stop: CancellationToken,
+    /// The latest version of each stream that was used, by name.
+    parsed: Mutex<BTreeMap<String, Arc<Parsed>>>,
+}
+
+/// A stream's name, its number of open shards, and the counters of the shards that this broker has served.
+pub type StreamCounters = (String, usize, Vec<(String, Counters)>);
+
+/// One version of a stream's document.
+pub struct Parsed {
+    pub version: u64,
+    pub stream: Stream,
+    /// The lowest hash key and the id of each open shard, sorted.
+    by_hash: Vec<(u128, u32)>,
+    pub local: Arc<Local>,
+}
+
+/// What this broker knows of a stream beyond its document.
+#[derive(Default)]
+pub struct Local {
+    /// By shard.
+    pub traffic: Mutex<BTreeMap<u32, Traffic>>,
+    pub subscriptions: Subscriptions,
+}
+
+/// A stream and its topic, as of one image. Routing by it is safe, because resharding changes the leader epochs.
+pub struct View {
+    pub parsed: Arc<Parsed>,
+    pub topic: Arc<TopicImage>,
+    /// `None` if a Kafka client has removed the limit.
+    pub retention_ms: Option<i64>,
+    cluster: Cluster,
+}
+
+impl Deref for View {
+    type Target = Stream;
+
+    fn deref(&self) -> &Stream {
+        &self.parsed.stream
+    }
+}
+
+impl View {
+    pub fn name(&self) -> &str {
+        &self.topic.name
+    }
+
+    /// Rounded up. Unlimited retention is reported as the longest that AWS has.
+    pub fn retention_hours(&self) -> i64 {
+        self.retention_ms.map_or(MAX_RETENTION_HOURS, |ms| ms.saturating_add(HOUR_MS - 1) / HOUR_MS)
+    }
+
+    /// Older records have expired.
+    pub fn horizon_ms(&self) -> i64 {
+        self.retention_ms.map_or(0, |retention| Timestamp::now().0.saturating_sub(retention))
+    }
+
+    pub fn shard_of(&self, hash: u128) -> Option<&Shard> {
+        let by_hash = &self.parsed.by_hash;
+        self.shard(by_hash.get(by_hash.partition_point(|(low, _)| *low <= hash).checked_sub(1)?)?.1)
+    }
+
+    /// A shard that has not expired.
+    pub fn retained(&self, id: ShardId) -> Result<&Shard, Error> {
+        let shard = self.shard(id.0).filter(|shard| shard.closed_ms() > self.horizon_ms());
+        shard.ok_or_else(|| Error::not_found(format!("Shard {id} in stream {} does not exist.", self.name())))
+    }
+
+    pub fn route(&self, partition: i32) -> Route {
+        self.cluster.route(&self.topic, partition)
+    }
+
+    pub fn traffic<T>(&self, shard: u32, access: impl FnOnce(&mut Traffic) -> T) -> T {
+        access(self.parsed.local.traffic.lock().entry(shard).or_default())
+    }
+
+    pub fn throughput_exceeded(&self, shard: u32) -> Error {
+        let message = format!("Rate exceeded for shard {} in stream {}.", ShardId(shard), self.name());
+        Error::new("ProvisionedThroughputExceededException", message)
+    }
+
+    /// Replaces the document, unless it has changed since this view.
+    pub async fn store(&self, stream: &Stream, layout: Option<Layout>) -> Result<(), ClusterError> {
+        let mut change = cluster::put(&document_key(self.name()), self.parsed.version, stream)?;
+        change.layout = layout;
+        self.cluster.alter(vec![change]).await
+    }
+}
+
+impl Kinesis {
+    /// `is_rate_limited` returns the current `aws.kinesis.rate.limits.enable`.
+    pub fn new(
+        cluster: Cluster,
+        is_rate_limited: impl Fn() -> bool + Send + Sync + 'static,
+        stop: CancellationToken,
+    ) -> Arc<Kinesis> {
+        Arc::new(Kinesis { cluster, is_rate_limited: Box::new(is_rate_limited), stop, parsed: Mutex::default() })
+    }
+
+    pub(crate) fn view(&self, image: &Image, name: &str) -> Result<View, Error> {
+        let (Some(document), Some(topic)) = (image.documents().get(&document_key(name)), image.topic(name)) else {
+            let hint =
+                image.topic(name).map_or("", |_| " A Kafka topic has this name, but only CreateStream makes a stream.");
+            return Err(Error::not_found(format!("Stream {name} not found.{hint}")));
+        };
+        let cached = self.parsed.lock().get(name).cloned();
+        let parsed = match cached {
+            Some(cached) if cached.version == document.version => cached,
+            _ => self.cache(name, document.version, cluster::parse(document)?),
+        };
+        let retention = image.topic_config(name).and_then(|config| config.get(RETENTION_CONFIG)?.trim().parse().ok());
+        Ok(View {
+            parsed,
+            topic: topic.clone(),
+            retention_ms: retention.filter(|ms| *ms >= 0),
+            cluster: self.cluster.clone(),
+        })
+    }
+
+    fn cache(&self, name: &str, version: u64, stream: Stream) -> Arc<Parsed> {
+        let by_hash = stream.open_shards().iter().map(|shard| (shard.low, shard.id)).collect();
+        let mut all = self.parsed.lock();
+        let previous = all.get(name).filter(|previous| previous.stream.created_ms == stream.created_ms);
+        let local = previous.map(|previous| previous.local.clone()).unwrap_or_default();
+        let parsed = Arc::new(Parsed { version, stream, by_hash, local });
+        all.insert(name.to_owned(), parsed.clone());
+        parsed
+    }
+
+    /// Includes the changes that other brokers have acknowledged.
+    pub(crate) async fn current(&self, name: &str) -> Result<View, Error> {
+        self.view(&*self.cluster.current_image().await, name)
+    }
+
+    /// As [`Kinesis::current`], but asks the controller only if the local view fails `check`.
+    pub(crate) async fn local(&self, name: &str, check: impl Fn(&View) -> Result<(), Error>) -> Result<View, Error> {
+        let checked = |view: Result<View, Error>| view.and_then(|view| check(&view).map(|()| view));
+        match checked(self.view(&self.cluster.image(), name)) {
+            Err(_) => checked(self.current(name).await),
+            view => view,
+        }
+    }
+
+    /// All streams, sorted by name.
+    pub(crate) fn all<'a>(&'a self, image: &'a Image) -> impl Iterator<Item = View> + 'a {
+        let names = image.documents().under(KEY_PREFIX).filter_map(|document| document.key.strip_prefix(KEY_PREFIX));
+        names.filter_map(|name| self.view(image, name).ok())
+    }
+
+    /// Applies `edit` to the current document, again after a concurrent change. `edit` may return a new layout.
+    pub(crate) async fn update(
+        &self,
+        name: &str,
+        edit: impl Fn(&View, &mut Stream) -> Result<Option<Layout>, Error>,
+    ) -> Result<(), Error> {
+        let mut retries = self.cluster.retries();
+        loop {
+            let view = self.current(name).await?;
+            let mut stream = Stream::clone(&view);
+            let layout = edit(&view, &mut stream)?;
+            match view.store(&stream, layout).await {
+                Err(ClusterError::Conflict) if retries.wait().await => {}
+                result => return Ok(result?),
+            }
+        }
+    }
+
+    pub(crate) fn forget_deleted(&self, image: &Image) {
+        self.parsed.lock().retain(|name, _| image.documents().get(&document_key(name)).is_some());
+    }
+
+    pub fn counters(&self) -> Vec<StreamCounters> {
+        let report = |view: View| {
+            let traffic = view.parsed.local.traffic.lock();
+            let shards = traffic.iter().map(|(id, traffic)| (ShardId(*id).to_string(), traffic.counters)).collect();
+            (view.name().to_owned(), view.parsed.by_hash.len(), shards)
+        };
+        self.all(&self.cluster.image()).map(report).collect()
+    }
+}

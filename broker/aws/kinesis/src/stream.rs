@@ -1,0 +1,147 @@
+//! The stored description of a stream. Field names are a stored format.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use millrace_aws::tags::Tags;
+use millrace_aws::{Error, validate};
+use millrace_metadata::command::Layout;
+use millrace_metadata::document::OpenShard;
+use serde::{Deserialize, Serialize, Serializer};
+
+use crate::sequence::SequenceNumber;
+
+pub const KEY_PREFIX: &str = "kinesis/";
+/// The most that UpdateMaxRecordSize allows, and the most that one call carries.
+pub const MAX_RECORD_BYTES: usize = 10 << 20;
+/// Open shards per stream.
+pub const MAX_SHARDS: usize = 10_000;
+
+pub const DEFAULT_MAX_RECORD_KIB: usize = 1024;
+
+/// Validates a record size limit.
+pub fn max_record_kib(kib: usize) -> Result<usize, Error> {
+    validate::number("maxRecordSizeInKiB", kib, DEFAULT_MAX_RECORD_KIB..=MAX_RECORD_BYTES >> 10)
+}
+
+/// The key of a stream's document.
+pub fn document_key(name: &str) -> String {
+    format!("{KEY_PREFIX}{name}")
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Stream {
+    pub created_ms: i64,
+    pub on_demand: bool,
+    pub max_record_kib: usize,
+    pub tags: Tags,
+    pub shard_metrics: BTreeSet<String>,
+    /// By name.
+    pub consumers: BTreeMap<String, Consumer>,
+    /// Sorted by id.
+    pub shards: Vec<Shard>,
+    /// The shards that open once the ends of their ancestors are known.
+    pub pending: Vec<Shard>,
+    /// By partition: the end offset of its last closed shard, or 0.
+    pub partition_ends: Vec<i64>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Consumer {
+    pub created_ms: i64,
+    pub tags: Tags,
+}
+
+/// A run of offsets in one partition.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Shard {
+    pub id: u32,
+    pub parents: Vec<u32>,
+    /// The hash key range, inclusive.
+    pub low: u128,
+    pub high: u128,
+    /// `None` for an intermediate shard of UpdateShardCount, which is closed from the start.
+    pub partition: Option<i32>,
+    pub first_offset: i64,
+    pub opened_ms: i64,
+    pub state: State,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum State {
+    #[default]
+    Open,
+    /// Takes no more records. Its end is not known yet, so reads wait too.
+    Closing,
+    Closed {
+        end_offset: i64,
+        at_ms: i64,
+    },
+}
+
+impl Shard {
+    pub fn end_offset(&self) -> Option<i64> {
+        if let State::Closed { end_offset, .. } = self.state { Some(end_offset) } else { None }
+    }
+
+    /// `i64::MAX` unless the shard is closed.
+    pub fn closed_ms(&self) -> i64 {
+        if let State::Closed { at_ms, .. } = self.state { at_ms } else { i64::MAX }
+    }
+}
+
+impl Stream {
+    pub fn shard(&self, id: u32) -> Option<&Shard> {
+        self.shards.get(self.shards.binary_search_by_key(&id, |shard| shard.id).ok()?)
+    }
+
+    /// The open and closing shards, sorted by hash key. They cover all keys.
+    pub fn open_shards(&self) -> Vec<&Shard> {
+        let mut open = Vec::from_iter(self.shards.iter().filter(|shard| shard.end_offset().is_none()));
+        open.sort_by_key(|shard| shard.low);
+        open
+    }
+
+    pub fn status(&self) -> &'static str {
+        if self.pending.is_empty() { "ACTIVE" } else { "UPDATING" }
+    }
+
+    pub fn sequence_before(&self, shard: &Shard, offset: i64) -> SequenceNumber {
+        SequenceNumber::before(self.created_ms, shard.id, offset)
+    }
+
+    /// The topic's partitions. A pending shard's partition is already open for Kafka producers.
+    pub fn layout(&self) -> Layout {
+        let mut shards = vec![OpenShard { id: None, first_offset: 0 }; self.partition_ends.len()];
+        for shard in self.shards.iter().chain(&self.pending).filter(|shard| shard.state == State::Open) {
+            if let Some(slot) = shard.partition.and_then(|partition| shards.get_mut(partition as usize)) {
+                *slot = OpenShard { id: i32::try_from(shard.id).ok(), first_offset: shard.first_offset };
+            }
+        }
+        Layout { partitions: i32::try_from(shards.len()).unwrap_or(i32::MAX), shards, fenced: Vec::new() }
+    }
+}
+
+/// Is written as `shardId-` and 12 digits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ShardId(pub u32);
+
+impl ShardId {
+    /// Also accepts `shardId-0`, as AWS does.
+    pub fn parse(text: &str) -> Option<ShardId> {
+        text.strip_prefix("shardId-")?.parse().ok().map(ShardId)
+    }
+}
+
+impl fmt::Display for ShardId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "shardId-{:012}", self.0)
+    }
+}
+
+impl Serialize for ShardId {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}

@@ -1,0 +1,116 @@
+//! Who may call: authentication of a request, and the region and account of its ARNs.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::UNIX_EPOCH;
+
+use http::header::HOST;
+use http::request::Parts;
+use millrace_security::iam::AccessKeys;
+use millrace_security::sigv4::{self, Authorization};
+use millrace_security::{Authorizer, Principal};
+
+use crate::error::Error;
+
+const DEFAULT_REGION: &str = "us-east-1";
+const DEFAULT_ACCOUNT: &str = "000000000000";
+const MAX_REGION_LEN: usize = 32;
+const KEY_FILE: &str = "sasl.aws.msk.iam.keys.location";
+
+pub enum Authentication {
+    /// Requests are signed with one of these keys.
+    Keys(Arc<AccessKeys>),
+    /// Any credentials pass, from programs on this machine.
+    Loopback,
+    /// The broker is secured, but has no keys to check a signature against.
+    Nobody,
+}
+
+pub struct Access {
+    pub authentication: Authentication,
+    pub authorizer: Arc<Authorizer>,
+    pub region: Option<String>,
+    pub account: Option<String>,
+}
+
+/// The region and account in the ARNs of a response, and in those that policies are evaluated against.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Location {
+    pub region: String,
+    pub account: String,
+}
+
+impl Location {
+    pub fn arn(&self, service: &str, resource: impl std::fmt::Display) -> String {
+        format!("arn:aws:{service}:{}:{}:{resource}", self.region, self.account)
+    }
+
+    /// The resource part of an ARN of `service`. All regions and accounts name this cluster.
+    pub fn resource<'a>(service: &str, arn: &'a str) -> Option<&'a str> {
+        match Vec::from_iter(arn.splitn(6, ':'))[..] {
+            ["arn", _, found, _, _, resource] if found == service => Some(resource),
+            _ => None,
+        }
+    }
+}
+
+impl Access {
+    /// The checks that need no body.
+    pub(crate) fn precheck(&self, request: &Parts, peer: IpAddr) -> Result<(), Error> {
+        let denied =
+            |why: &str| Err(Error::access_denied(format!("{why}; set {KEY_FILE} on the broker.")).with_status(403));
+        match &self.authentication {
+            Authentication::Keys(keys) => {
+                let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+                Ok(Authorization::parse(&request.headers)?.precheck(keys, &request.headers, now)?)
+            }
+            Authentication::Nobody => denied("The broker requires authentication, and has no access keys"),
+            Authentication::Loopback if !peer.to_canonical().is_loopback() || is_forwarded(request) => {
+                denied("Without access keys, only clients on the broker's machine are served")
+            }
+            Authentication::Loopback if is_from_browser(request) => {
+                denied("Without access keys, browsers are not served")
+            }
+            Authentication::Loopback => Ok(()),
+        }
+    }
+
+    /// Must follow [`Access::precheck`].
+    pub(crate) fn authenticate(&self, request: &Parts, body: &[u8]) -> Result<Principal, Error> {
+        let Authentication::Keys(keys) = &self.authentication else { return Ok(Principal::anonymous()) };
+        let Parts { method, uri, headers, .. } = request;
+        let signed = sigv4::Request { method, uri, headers, payload_hash: &sigv4::hash(body) };
+        Ok(Authorization::parse(headers)?.verify(keys, signed, UNIX_EPOCH.elapsed().unwrap_or_default())?)
+    }
+
+    /// `signed_region` counts only without policies, because a caller could otherwise choose an ARN that no Deny matches.
+    pub fn location(&self, signed_region: Option<&str>) -> Location {
+        let (of_file, uses_policies) = match &self.authentication {
+            Authentication::Keys(keys) => (keys.location(), keys.uses_policies()),
+            Authentication::Loopback | Authentication::Nobody => (None, false),
+        };
+        let (region, account) = of_file.unzip();
+        let is_name = |region: &&str| {
+            (1..=MAX_REGION_LEN).contains(&region.len())
+                && region.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-')
+        };
+        let signed = signed_region.filter(is_name).filter(|_| !uses_policies);
+        Location {
+            region: self.region.clone().or(region).unwrap_or_else(|| signed.unwrap_or(DEFAULT_REGION).to_owned()),
+            account: self.account.clone().or(account).unwrap_or_else(|| DEFAULT_ACCOUNT.to_owned()),
+        }
+    }
+}
+
+fn is_forwarded(request: &Parts) -> bool {
+    ["forwarded", "x-forwarded-for", "x-real-ip"].iter().any(|name| request.headers.contains_key(*name))
+}
+
+/// Browsers send `Origin` with every request but a GET. A GET after DNS rebinding has a foreign `Host`.
+fn is_from_browser(request: &Parts) -> bool {
+    let host = request.headers.get(HOST).and_then(|host| host.to_str().ok()?.parse::<http::uri::Authority>().ok());
+    let host = host.as_ref().map(http::uri::Authority::host).or(request.uri.host()).unwrap_or_default();
+    let is_local = host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    ["origin", "sec-fetch-site"].iter().any(|name| request.headers.contains_key(*name))
+        || (request.method.is_safe() && !is_local)
+}

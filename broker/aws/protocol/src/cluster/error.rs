@@ -1,0 +1,67 @@
+//! Failures of requests to the controller and to partition leaders.
+
+use millrace_metadata::{ApiError, ErrorCode};
+
+use crate::error::Error;
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ClusterError {
+    /// Nothing happened, and an attempt with newer metadata may succeed.
+    #[error("{0}")]
+    Retriable(String),
+    /// A write may or may not have happened.
+    #[error("{0}; the request may have been applied")]
+    Indeterminate(String),
+    /// The offset is below the log start offset or beyond the log end offset.
+    #[error("the offset is out of range")]
+    OutOfRange,
+    /// A document does not have the expected version. Nothing happened.
+    #[error("the resource was changed concurrently")]
+    Conflict,
+    /// Nothing happened.
+    #[error("{}", .0.message)]
+    Rejected(ApiError),
+}
+
+impl From<ApiError> for ClusterError {
+    fn from(error: ApiError) -> ClusterError {
+        match error.code {
+            ErrorCode::InvalidUpdateVersion => ClusterError::Conflict,
+            ErrorCode::RequestTimedOut | ErrorCode::NotController | ErrorCode::UnknownServerError => {
+                ClusterError::Indeterminate(format!("the controller did not respond: {}", error.message))
+            }
+            _ => ClusterError::Rejected(error),
+        }
+    }
+}
+
+/// For requests that change nothing.
+impl From<millrace_client::Error> for ClusterError {
+    fn from(error: millrace_client::Error) -> ClusterError {
+        let is_transient = |code| millrace_client::is_retriable(code) || code == ErrorCode::NotEnoughReplicas;
+        match error.code() {
+            Some(ErrorCode::OffsetOutOfRange) => ClusterError::OutOfRange,
+            Some(code) if !is_transient(code) => ClusterError::Rejected(ApiError::new(code, error.to_string())),
+            _ => ClusterError::Retriable(error.to_string()),
+        }
+    }
+}
+
+impl From<ClusterError> for Error {
+    fn from(error: ClusterError) -> Error {
+        let message = error.to_string();
+        match error {
+            ClusterError::Conflict => Error::in_use(message),
+            ClusterError::Rejected(error) => match error.code {
+                ErrorCode::TopicAlreadyExists => Error::in_use(message),
+                ErrorCode::PolicyViolation => Error::limit_exceeded(message),
+                ErrorCode::InvalidTopicException | ErrorCode::InvalidConfig => Error::invalid_argument(message),
+                ErrorCode::UnsupportedVersion => Error::new("UnsupportedOperationException", message),
+                _ => Error::internal(message),
+            },
+            ClusterError::Retriable(_) | ClusterError::Indeterminate(_) | ClusterError::OutOfRange => {
+                Error::internal(message)
+            }
+        }
+    }
+}

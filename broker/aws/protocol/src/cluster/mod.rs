@@ -1,0 +1,125 @@
+//! The cluster as a front end sees it: the metadata, documents, and every partition through its leader.
+//!
+//! Requests run with the broker's rights, so a handler must authorize its caller first.
+
+mod documents;
+mod error;
+mod pool;
+mod route;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use millrace_metadata::command::{DocumentChange, NewTopic};
+use millrace_metadata::operation::ReplicaLocation;
+use millrace_metadata::{Command, Image, NodeId, Reply, TopicImage};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+pub use self::documents::{delete, parse, put};
+pub use self::error::ClusterError;
+pub use self::pool::Node;
+use self::pool::Pool;
+pub use self::route::Route;
+
+/// How long a request waits for a leader election or for resharding. SDKs time out after 30 s or more.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
+const RETRY_BACKOFF: Duration = Duration::from_millis(25);
+/// Without a controller, requests are served from the local metadata after this long.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Clone)]
+pub struct Cluster {
+    node: Arc<dyn Node>,
+    images: watch::Receiver<Arc<Image>>,
+    pool: Arc<Pool>,
+    replication_factor: usize,
+}
+
+impl Cluster {
+    pub fn new(node: Arc<dyn Node>, replication_factor: usize) -> Cluster {
+        Cluster { images: node.images(), pool: Arc::new(Pool::new(node.clone())), node, replication_factor }
+    }
+
+    /// This broker.
+    pub fn node_id(&self) -> NodeId {
+        self.node.id()
+    }
+
+    pub fn image(&self) -> Arc<Image> {
+        self.images.borrow().clone()
+    }
+
+    pub fn images(&self) -> watch::Receiver<Arc<Image>> {
+        self.images.clone()
+    }
+
+    /// An image that includes what other brokers have acknowledged, unless no controller responds.
+    pub async fn current_image(&self) -> Arc<Image> {
+        let _ = timeout(SYNC_TIMEOUT, self.node.submit(Command::BARRIER)).await;
+        self.image()
+    }
+
+    /// Returns once [`Cluster::image`] shows the result.
+    pub async fn submit(&self, command: Command) -> Result<Reply, ClusterError> {
+        Ok(self.node.submit(command).await?)
+    }
+
+    /// Applies all changes, from [`put`] and [`delete`], or none.
+    pub async fn alter(&self, changes: Vec<DocumentChange>) -> Result<(), ClusterError> {
+        millrace_metadata::features::require_documents(&self.image())?;
+        match self.submit(Command::AlterDocuments { changes }).await? {
+            Reply::AlterDocuments(result) => Ok(result?),
+            _ => Err(ClusterError::Indeterminate("the controller's reply is for another command".to_owned())),
+        }
+    }
+
+    /// A topic with `aws.replication.factor` replicas, or one on each broker if there are fewer.
+    pub fn new_topic(&self, name: &str, partitions: i32, configs: &[(&str, &str)]) -> NewTopic {
+        let image = self.image();
+        let is_drained = |broker| image.drained().contains(&ReplicaLocation { broker, dir: None });
+        let brokers = image.brokers().filter(|broker| !is_drained(broker.id)).count();
+        let factor = i16::try_from(self.replication_factor.min(brokers).max(1)).unwrap_or(i16::MAX);
+        let configs = configs.iter().map(|(key, value)| ((*key).to_owned(), Some((*value).to_owned()))).collect();
+        NewTopic { configs, ..NewTopic::new(name, partitions, factor) }
+    }
+
+    /// The partition's leader according to `topic`.
+    pub fn route(&self, topic: &Arc<TopicImage>, partition: i32) -> Route {
+        Route { pool: self.pool.clone(), topic: topic.clone(), partition }
+    }
+
+    /// Starts the retries of one request.
+    pub fn retries(&self) -> Retries {
+        let mut images = self.images();
+        images.mark_unchanged();
+        Retries { images, deadline: Instant::now() + RETRY_TIMEOUT }
+    }
+
+    /// Runs `attempt` on the latest image until it does not fail with [`ClusterError::Retriable`], for at most 15 s.
+    pub async fn retry<T, F: Future<Output = Result<T, ClusterError>>>(
+        &self,
+        mut attempt: impl FnMut(Arc<Image>) -> F,
+    ) -> Result<T, ClusterError> {
+        let mut retries = self.retries();
+        loop {
+            match attempt(self.image()).await {
+                Err(ClusterError::Retriable(_)) if retries.wait().await => {}
+                result => return result,
+            }
+        }
+    }
+}
+
+pub struct Retries {
+    images: watch::Receiver<Arc<Image>>,
+    deadline: Instant,
+}
+
+impl Retries {
+    /// Waits for new metadata or for a short backoff. False once the request must give up.
+    pub async fn wait(&mut self) -> bool {
+        let is_running = !matches!(timeout(RETRY_BACKOFF, self.images.changed()).await, Ok(Err(_)));
+        is_running && Instant::now() < self.deadline
+    }
+}

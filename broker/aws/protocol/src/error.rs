@@ -1,0 +1,67 @@
+//! Errors in AWS's form.
+
+use millrace_security::sigv4::SignatureError;
+
+/// An error response. SDKs retry a status of 500 and above.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{code}: {message}")]
+pub struct Error {
+    pub status: u16,
+    /// The exception's name in the service model.
+    pub code: &'static str,
+    pub message: String,
+}
+
+impl Error {
+    /// An error with status 400.
+    pub fn new(code: &'static str, message: impl Into<String>) -> Error {
+        Error { status: 400, code, message: message.into() }
+    }
+
+    #[must_use]
+    pub fn with_status(self, status: u16) -> Error {
+        Error { status, ..self }
+    }
+
+    /// The input violates a bound of the service model.
+    pub fn validation(message: impl Into<String>) -> Error {
+        Error::new("ValidationException", message)
+    }
+
+    pub fn invalid_argument(message: impl Into<String>) -> Error {
+        Error::new("InvalidArgumentException", message)
+    }
+
+    pub fn not_found(message: impl Into<String>) -> Error {
+        Error::new("ResourceNotFoundException", message)
+    }
+
+    pub fn in_use(message: impl Into<String>) -> Error {
+        Error::new("ResourceInUseException", message)
+    }
+
+    pub fn limit_exceeded(message: impl Into<String>) -> Error {
+        Error::new("LimitExceededException", message)
+    }
+
+    pub fn access_denied(message: impl Into<String>) -> Error {
+        Error::new("AccessDeniedException", message)
+    }
+
+    /// The request may or may not have taken effect.
+    pub fn internal(message: impl Into<String>) -> Error {
+        Error::new("InternalFailureException", message).with_status(500)
+    }
+}
+
+impl From<SignatureError> for Error {
+    fn from(error: SignatureError) -> Error {
+        let code = match error {
+            SignatureError::Missing => "MissingAuthenticationTokenException",
+            SignatureError::Malformed(_) => "IncompleteSignatureException",
+            SignatureError::Expired(_) | SignatureError::Mismatch => "InvalidSignatureException",
+            SignatureError::UnknownKey => "UnrecognizedClientException",
+        };
+        Error::new(code, error.to_string()).with_status(403)
+    }
+}

@@ -1,0 +1,171 @@
+//! Requests for one partition, on a connection to its leader. The caller routes and retries.
+
+use std::time::Duration;
+
+use bytes::BytesMut;
+use millrace_metadata::ErrorCode;
+use millrace_records::Batches;
+use millrace_records::batch::set_offset_and_epoch;
+use millrace_wire::kp::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use millrace_wire::kp::messages::fetch_request::{FetchPartition, FetchTopic};
+use millrace_wire::kp::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use millrace_wire::kp::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
+use millrace_wire::kp::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use millrace_wire::kp::messages::{
+    BrokerId, DeleteRecordsRequest, FetchRequest, ListOffsetsRequest, OffsetForLeaderEpochRequest, ProduceRequest,
+};
+
+use crate::aborted::AbortedFilter;
+use crate::batch::{MAX_DECOMPRESSED_BYTES, Record, estimated_size};
+use crate::connection::Connection;
+use crate::error::{Error, check};
+use crate::protocol::{IsolationLevel, LAST_VERSION_WITH_TOPIC_NAMES, topic_name};
+
+/// How long the leader may wait for its followers.
+const REPLICATION_TIMEOUT_MS: i32 = 15_000;
+
+/// A partition's leader. Every request but [`Leader::delete_before`] fails unless the leader has `epoch`.
+#[derive(Clone, Copy)]
+pub struct Leader<'a> {
+    pub connection: &'a Connection,
+    pub topic: &'a str,
+    pub partition: i32,
+    pub epoch: i32,
+}
+
+/// The outcome of a Produce request that got a response.
+#[derive(Debug)]
+pub enum Produced {
+    /// The offset of the first record.
+    Committed(i64),
+    /// Nothing was appended.
+    Rejected(Error),
+    /// The batch was appended, and may or may not be committed.
+    Unknown(Error),
+}
+
+/// What to read.
+#[derive(Debug, Clone, Copy)]
+pub struct Read {
+    pub from: i64,
+    /// Applies before and after decompression. The first batch is read whatever its size.
+    pub max_bytes: usize,
+    /// How long the leader waits for a record.
+    pub wait: Duration,
+}
+
+/// Committed records, without those of aborted transactions.
+#[derive(Debug, Default)]
+pub struct Fetched {
+    pub records: Vec<Record>,
+    /// Transaction markers and aborted records can put it beyond the last record's successor.
+    pub next_offset: i64,
+    /// The last stable offset.
+    pub end_offset: i64,
+}
+
+impl Leader<'_> {
+    fn check(&self, code: i16, message: Option<&str>) -> Result<(), Error> {
+        if code == 0 { Ok(()) } else { check(&format!("partition {}-{}", self.topic, self.partition), code, message) }
+    }
+
+    /// Appends one batch with `acks=all`. The leader checks the epoch only for the topic of a stream.
+    pub async fn produce(self, mut batch: BytesMut) -> Result<Produced, Error> {
+        set_offset_and_epoch(&mut batch, 0, self.epoch);
+        let data = PartitionProduceData::default().with_index(self.partition).with_records(Some(batch.freeze()));
+        let topic = TopicProduceData::default().with_name(topic_name(self.topic)).with_partition_data(vec![data]);
+        let request = ProduceRequest::default()
+            .with_acks(-1)
+            .with_timeout_ms(REPLICATION_TIMEOUT_MS)
+            .with_topic_data(vec![topic]);
+        let response = self.connection.send_version(LAST_VERSION_WITH_TOPIC_NAMES, &request).await?;
+        let result = only(response.responses.into_iter().flat_map(|topic| topic.partition_responses))?;
+        // Millrace reports the log start offset once it has validated the batch.
+        let is_rejected = result.log_start_offset < 0 || result.error_code == ErrorCode::NotEnoughReplicas.code();
+        Ok(match self.check(result.error_code, result.error_message.as_deref()) {
+            Ok(()) => Produced::Committed(result.base_offset),
+            Err(error) if is_rejected => Produced::Rejected(error),
+            Err(error) => Produced::Unknown(error),
+        })
+    }
+
+    pub async fn fetch(self, Read { from, max_bytes, wait }: Read) -> Result<Fetched, Error> {
+        let limit = i32::try_from(max_bytes).unwrap_or(i32::MAX);
+        let partition = FetchPartition::default()
+            .with_partition(self.partition)
+            .with_current_leader_epoch(self.epoch)
+            .with_fetch_offset(from)
+            .with_partition_max_bytes(limit);
+        let request = FetchRequest::default()
+            .with_replica_id(BrokerId(-1))
+            .with_max_wait_ms(i32::try_from(wait.as_millis()).unwrap_or(i32::MAX))
+            .with_min_bytes(1)
+            .with_max_bytes(limit)
+            .with_isolation_level(IsolationLevel::ReadCommitted as i8)
+            .with_session_epoch(-1)
+            .with_topics(vec![
+                FetchTopic::default().with_topic(topic_name(self.topic)).with_partitions(vec![partition]),
+            ]);
+        let response = self.connection.send_version(LAST_VERSION_WITH_TOPIC_NAMES, &request).await?;
+        self.check(response.error_code, None)?;
+        let data = only(response.responses.into_iter().flat_map(|topic| topic.partitions))?;
+        self.check(data.error_code, None)?;
+        let mut aborted = AbortedFilter::new(data.aborted_transactions.unwrap_or_default());
+        let mut fetched = Fetched { records: Vec::new(), next_offset: from, end_offset: data.last_stable_offset };
+        let mut bytes = 0;
+        for batch in Batches::new(data.records.unwrap_or_default()) {
+            let batch = batch.map_err(|error| Error::CorruptBatch(error.to_string()))?;
+            fetched.next_offset = fetched.next_offset.max(batch.view().last_offset() + 1);
+            if !aborted.is_aborted(batch.view()) && !batch.view().is_control() {
+                let records = batch.records(MAX_DECOMPRESSED_BYTES);
+                let records = records.map_err(|error| Error::CorruptBatch(error.to_string()))?;
+                bytes += records.iter().map(estimated_size).sum::<usize>();
+                fetched.records.extend(records.into_iter().filter(|record| record.offset >= from));
+            }
+            if bytes >= max_bytes {
+                break;
+            }
+        }
+        Ok(fetched)
+    }
+
+    /// The first offset at or after a timestamp in ms, or at one of the constants of [`crate::admin::offsets`]. `None`
+    /// if every record is older.
+    pub async fn offset_at(self, timestamp: i64) -> Result<Option<i64>, Error> {
+        let partition = ListOffsetsPartition::default()
+            .with_partition_index(self.partition)
+            .with_current_leader_epoch(self.epoch)
+            .with_timestamp(timestamp);
+        let topic = ListOffsetsTopic::default().with_name(topic_name(self.topic)).with_partitions(vec![partition]);
+        let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic]);
+        let result = only(self.connection.send(&request).await?.topics.into_iter().flat_map(|topic| topic.partitions))?;
+        self.check(result.error_code, None).map(|()| Some(result.offset).filter(|offset| *offset >= 0))
+    }
+
+    /// The log end offset, which includes records that are not committed yet.
+    pub async fn log_end(self) -> Result<i64, Error> {
+        let partition = OffsetForLeaderPartition::default()
+            .with_partition(self.partition)
+            .with_current_leader_epoch(self.epoch)
+            .with_leader_epoch(self.epoch);
+        let topic = OffsetForLeaderTopic::default().with_topic(topic_name(self.topic)).with_partitions(vec![partition]);
+        let request = OffsetForLeaderEpochRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic]);
+        let result = only(self.connection.send(&request).await?.topics.into_iter().flat_map(|topic| topic.partitions))?;
+        self.check(result.error_code, None)?;
+        let is_defined = result.end_offset >= 0;
+        self.check(if is_defined { 0 } else { ErrorCode::OffsetNotAvailable.code() }, None).map(|()| result.end_offset)
+    }
+
+    /// Advances the log start offset.
+    pub async fn delete_before(self, offset: i64) -> Result<(), Error> {
+        let partition = DeleteRecordsPartition::default().with_partition_index(self.partition).with_offset(offset);
+        let topic = DeleteRecordsTopic::default().with_name(topic_name(self.topic)).with_partitions(vec![partition]);
+        let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(REPLICATION_TIMEOUT_MS);
+        let result = only(self.connection.send(&request).await?.topics.into_iter().flat_map(|topic| topic.partitions))?;
+        self.check(result.error_code, None)
+    }
+}
+
+fn only<T>(mut partitions: impl Iterator<Item = T>) -> Result<T, Error> {
+    partitions.next().ok_or(Error::MissingEntry("partition"))
+}

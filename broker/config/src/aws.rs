@@ -1,0 +1,67 @@
+//! `aws.*` settings.
+
+use std::path::PathBuf;
+
+use crate::listeners::is_address;
+use crate::reader::Reader;
+
+/// The name under which `listener.name.aws.ssl.*` configures TLS on `aws.listeners`.
+pub const AWS_LISTENER: &str = "AWS";
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AwsConfig {
+    /// Empty if the AWS APIs are off.
+    pub listeners: Vec<String>,
+    /// The access key file.
+    pub access_keys: Option<PathBuf>,
+    pub region: Option<String>,
+    pub account: Option<String>,
+    pub replication_factor: usize,
+    pub kinesis_rate_limits: bool,
+    pub s3_endpoint: Option<String>,
+    pub s3_directory: Option<PathBuf>,
+    pub s3_instance_credentials: bool,
+    pub lambda_endpoint: Option<String>,
+    pub opensearch_endpoint: Option<String>,
+    pub glue_endpoint: Option<String>,
+    pub firehose_destinations: Vec<String>,
+    pub firehose_memory_bytes: usize,
+}
+
+pub(super) fn aws(read: &Reader<'_>) -> Result<AwsConfig, String> {
+    let listeners = read.list("aws.listeners");
+    if let Some(bad) = listeners.iter().find(|listener| !is_address(listener)) {
+        return Err(format!("aws.listeners: {bad} is not host:port"));
+    }
+    let checked = |key: &str, is_valid: fn(&str) -> bool, form: &str| match read.optional(key) {
+        Some(value) if !is_valid(&value) => Err(format!("{key}={value}: must be {form}")),
+        value => Ok(value),
+    };
+    let is_url = |url: &str| url.starts_with("http://") || url.starts_with("https://");
+    let url = |key: &str| checked(key, is_url, "a URL that starts with http:// or https://");
+    let is_region = |region: &str| region.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+    let is_account = |id: &str| id.len() == 12 && id.bytes().all(|byte| byte.is_ascii_digit());
+    Ok(AwsConfig {
+        access_keys: read.optional("sasl.aws.msk.iam.keys.location").filter(|_| !listeners.is_empty()).map(Into::into),
+        listeners,
+        region: checked("aws.region", is_region, "a name such as eu-west-1")?,
+        account: checked("aws.account.id", is_account, "12 digits")?,
+        replication_factor: read.number("aws.replication.factor"),
+        kinesis_rate_limits: read.flag("aws.kinesis.rate.limits.enable"),
+        s3_endpoint: url("aws.s3.endpoint")?,
+        s3_directory: read.optional("aws.s3.directory").map(Into::into),
+        s3_instance_credentials: read.flag("aws.s3.instance.credentials"),
+        lambda_endpoint: url("aws.lambda.endpoint")?,
+        opensearch_endpoint: url("aws.opensearch.endpoint")?,
+        glue_endpoint: url("aws.glue.endpoint")?,
+        firehose_destinations: read.list("aws.firehose.allowed.destinations"),
+        firehose_memory_bytes: read.number("aws.firehose.memory.bytes"),
+    })
+}
+
+/// Whether `aws.listeners` is set, and there is a certificate for it.
+pub(super) fn has_tls(read: &Reader<'_>) -> bool {
+    let is_set =
+        |key: &&str| read.optional(key).or_else(|| read.optional(&format!("listener.name.aws.{key}"))).is_some();
+    !read.list("aws.listeners").is_empty() && ["ssl.keystore.location", "ssl.keystore.key"].iter().any(is_set)
+}

@@ -1,0 +1,114 @@
+//! Starts and stops the AWS APIs on `aws.listeners`. Without that setting, nothing here runs.
+
+mod node;
+
+use std::sync::Arc;
+
+use millrace_api::dispatch::Dispatcher;
+use millrace_aws::cluster::Cluster;
+use millrace_aws::{Access, Authentication, Endpoint, TlsSource};
+use millrace_config::{AWS_LISTENER, BrokerConfig};
+use millrace_core::Broker;
+use millrace_kinesis::Kinesis;
+use millrace_net::Server;
+use millrace_security::iam::AccessKeys;
+use millrace_security::tls::NodeAuth;
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+use self::node::LocalNode;
+use crate::error::StartError;
+use crate::metrics::AwsSources;
+
+/// Large requests and responses may use `memory.limit` divided by this.
+const MEMORY_DIVISOR: usize = 4;
+
+/// Bound sockets that accept no connections yet.
+pub struct AwsListeners(Vec<TcpListener>);
+
+impl AwsListeners {
+    pub async fn bind(config: &BrokerConfig) -> Result<AwsListeners, StartError> {
+        let mut listeners = Vec::new();
+        for address in &config.aws.listeners {
+            let failed = |error| format!("cannot listen on {address}: {error}; set another address in aws.listeners");
+            listeners
+                .push(crate::http::bind(address).await.map_err(|error| StartError::part("AWS APIs", failed(error)))?);
+        }
+        Ok(AwsListeners(listeners))
+    }
+
+    pub fn serve(
+        self,
+        broker: &Arc<Broker>,
+        server: &Arc<Server<Dispatcher>>,
+        keys: Option<Arc<AccessKeys>>,
+    ) -> Result<Option<AwsServer>, StartError> {
+        if self.0.is_empty() {
+            return Ok(None);
+        }
+        let config = broker.config.current();
+        let cluster =
+            Cluster::new(Arc::new(LocalNode::new(broker.clone(), server.clone())), config.aws.replication_factor);
+        let access = Access {
+            authentication: self.authentication(broker, &config, keys),
+            authorizer: broker.authorizer.clone(),
+            region: config.aws.region.clone(),
+            account: config.aws.account.clone(),
+        };
+        let mut tasks = JoinSet::new();
+        let stop = CancellationToken::new();
+        let live = broker.config.clone();
+        let kinesis = Kinesis::new(cluster.clone(), move || live.current().aws.kinesis_rate_limits, stop.clone());
+        tasks.spawn(kinesis.clone().maintain());
+        let services = vec![millrace_kinesis::API.serve(&kinesis)];
+        let memory = usize::try_from(config.memory_limit).unwrap_or(usize::MAX) / MEMORY_DIVISOR;
+        let endpoint = Arc::new(Endpoint::new(services, access, memory));
+        let tls = broker.tls.get(AWS_LISTENER).cloned();
+        let tls = tls.map(|tls| Arc::new(move || tls.context().server().clone()) as TlsSource);
+        let mut listeners = JoinSet::new();
+        for listener in self.0 {
+            let address = listener.local_addr().map(|address| address.to_string()).unwrap_or_default();
+            tracing::info!(address, tls = tls.is_some(), "serving the AWS APIs");
+            listeners.spawn(millrace_aws::serve(listener, endpoint.clone(), tls.clone(), stop.clone()));
+        }
+        Ok(Some(AwsServer { services: AwsSources { kinesis }, listeners, tasks, stop }))
+    }
+
+    fn authentication(&self, broker: &Broker, config: &BrokerConfig, keys: Option<Arc<AccessKeys>>) -> Authentication {
+        const REMEDY: &str = "name an access key file in sasl.aws.msk.iam.keys.location";
+        if let Some(keys) = keys {
+            return Authentication::Keys(keys);
+        }
+        let clients = config.listeners.iter().filter_map(|listener| broker.tls.get(&listener.name));
+        let has_mutual_tls = { clients }.any(|tls| tls.context().node_auth() != NodeAuth::NotRequested);
+        if has_mutual_tls || !config.sasl.listeners.is_empty() || config.authorizer.is_some() {
+            tracing::warn!(
+                "aws.listeners refuses every request, because the broker is secured and has no keys; {REMEDY}"
+            );
+            return Authentication::Nobody;
+        }
+        if self.0.iter().filter_map(|listener| listener.local_addr().ok()).any(|address| !address.ip().is_loopback()) {
+            tracing::warn!("aws.listeners serves only clients on this machine; to serve others, {REMEDY}");
+        }
+        Authentication::Loopback
+    }
+}
+
+/// The running AWS APIs. Dropping it aborts them.
+pub struct AwsServer {
+    pub services: AwsSources,
+    listeners: JoinSet<()>,
+    /// The services' background work.
+    tasks: JoinSet<()>,
+    stop: CancellationToken,
+}
+
+impl AwsServer {
+    /// Completes the requests in flight.
+    pub async fn stop(mut self) {
+        self.stop.cancel();
+        while self.listeners.join_next().await.is_some() {}
+        self.tasks.shutdown().await;
+    }
+}

@@ -1,0 +1,60 @@
+//! The broker as its AWS front ends see it.
+
+use std::io;
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use millrace_api::dispatch::Dispatcher;
+use millrace_aws::cluster::Node;
+use millrace_client::transport::{Connector, Stream};
+use millrace_client::{ClientConfig, Connection};
+use millrace_core::{Broker, peers};
+use millrace_metadata::names::FRONT_END_CLIENT_ID;
+use millrace_metadata::{ApiError, Command, Image, NodeId, Reply};
+use millrace_net::Server;
+use tokio::sync::watch;
+
+pub struct LocalNode {
+    broker: Arc<Broker>,
+    in_process: Arc<ClientConfig>,
+}
+
+struct InProcess(Arc<Server<Dispatcher>>);
+
+impl Connector for InProcess {
+    fn connect<'a>(&'a self, _: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
+        Box::pin(async { Ok(Box::new(self.0.connect_in_process()) as Box<dyn Stream>) })
+    }
+}
+
+impl LocalNode {
+    pub fn new(broker: Arc<Broker>, server: Arc<Server<Dispatcher>>) -> LocalNode {
+        let (client_id, connector) = (FRONT_END_CLIENT_ID.to_owned(), Arc::new(InProcess(server)));
+        LocalNode { broker, in_process: Arc::new(ClientConfig { client_id, connector, ..ClientConfig::new("") }) }
+    }
+}
+
+impl Node for LocalNode {
+    fn id(&self) -> NodeId {
+        self.broker.node_id
+    }
+
+    fn images(&self) -> watch::Receiver<Arc<Image>> {
+        self.broker.images.clone()
+    }
+
+    fn submit(&self, command: Command) -> BoxFuture<'_, Result<Reply, ApiError>> {
+        Box::pin(self.broker.submit_and_apply(command))
+    }
+
+    fn connect(&self, id: NodeId) -> BoxFuture<'_, Result<Connection, String>> {
+        Box::pin(async move {
+            if id == self.id() {
+                return Connection::open("this broker", &self.in_process).await.map_err(|error| error.to_string());
+            }
+            let (image, config) = (self.broker.image(), self.broker.config.current());
+            let peer = image.broker(id).ok_or_else(|| format!("broker {id} is not registered"))?;
+            peers::connect(peer, FRONT_END_CLIENT_ID.to_owned(), &config, &self.broker.tls).await
+        })
+    }
+}

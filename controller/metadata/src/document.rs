@@ -1,0 +1,93 @@
+//! Documents: the state of the AWS front ends, as opaque text under a key, changed by compare-and-swap.
+//!
+//! A document may own a topic. Each is then deleted with the other, and only the document changes the topic's partitions.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use rpds::RedBlackTreeMapSync;
+
+use crate::ids::TopicId;
+
+/// The version that a change expects of a document that does not exist.
+pub const ABSENT: u64 = 0;
+/// A read-only config of a stream's topic. DescribeConfigs returns it only when asked for it by name.
+pub const OPEN_SHARDS_CONFIG: &str = "kinesis.open.shards";
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Document {
+    pub key: String,
+    /// Chosen at random by each writer, so that it also differs between a deleted document and its successor.
+    pub version: u64,
+    pub value: String,
+    /// The topic that the document owns.
+    pub topic: Option<TopicId>,
+    /// By partition of that topic; empty unless it stores a Kinesis stream.
+    pub shards: Vec<OpenShard>,
+}
+
+/// The Kinesis shard that a partition currently stores.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OpenShard {
+    /// `None` closes the partition for writes.
+    pub id: Option<i32>,
+    pub first_offset: i64,
+}
+
+/// What a topic knows of the document that owns it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TopicOwner {
+    pub key: String,
+    /// See [`Document::shards`].
+    pub shards: Vec<OpenShard>,
+}
+
+impl TopicOwner {
+    pub fn is_closed(&self, partition: i32) -> bool {
+        usize::try_from(partition).ok().and_then(|index| self.shards.get(index)).is_some_and(|shard| shard.id.is_none())
+    }
+
+    /// The value of [`OPEN_SHARDS_CONFIG`]: `partition:shard:first offset` for each open shard.
+    pub fn open_shards(&self) -> String {
+        let entry =
+            |(partition, shard): (usize, &OpenShard)| Some(format!("{partition}:{}:{}", shard.id?, shard.first_offset));
+        Vec::from_iter(self.shards.iter().enumerate().filter_map(entry)).join(",")
+    }
+}
+
+/// All documents, sorted by key.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Documents {
+    by_key: RedBlackTreeMapSync<String, Arc<Document>>,
+    bytes: usize,
+}
+
+impl Documents {
+    pub fn get(&self, key: &str) -> Option<&Arc<Document>> {
+        self.by_key.get(key)
+    }
+
+    /// The documents whose keys start with `prefix`.
+    pub fn under<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Arc<Document>> {
+        let from = self.by_key.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+        from.map(|(_, document)| document).take_while(move |document| document.key.starts_with(prefix))
+    }
+
+    /// Total length of the keys and values.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn set(&mut self, document: &Document) {
+        self.remove(&document.key);
+        self.bytes += document.key.len() + document.value.len();
+        self.by_key.insert_mut(document.key.clone(), Arc::new(document.clone()));
+    }
+
+    pub(crate) fn remove(&mut self, key: &str) {
+        if let Some(old) = self.by_key.get(key) {
+            self.bytes -= old.key.len() + old.value.len();
+            self.by_key.remove_mut(key);
+        }
+    }
+}

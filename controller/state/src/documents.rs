@@ -1,0 +1,66 @@
+//! AlterDocuments: compare-and-swap of documents, and of the topics that they own.
+
+use millrace_metadata::command::{DocumentChange, Layout, NewPartitions};
+use millrace_metadata::document::{ABSENT, Document};
+use millrace_metadata::limits::{DOCUMENT_BYTES_MAX, DOCUMENTS_BYTES_MAX};
+use millrace_metadata::record::PartitionDelta;
+use millrace_metadata::{ApiError, ErrorCode, Record, TopicId, features};
+
+use crate::validation::{invalid_request, limit_reached};
+use crate::{Cx, Draft, create_partitions, create_topics};
+
+pub(crate) fn alter(draft: &mut Draft, changes: &[DocumentChange], cx: &mut Cx<'_>) -> Result<(), ApiError> {
+    features::require_documents(draft.image())?;
+    draft.atomically(|draft| changes.iter().try_for_each(|change| alter_one(draft, change, cx)))
+}
+
+fn alter_one(draft: &mut Draft, change: &DocumentChange, cx: &mut Cx<'_>) -> Result<(), ApiError> {
+    let DocumentChange { key, version, .. } = change;
+    let current = draft.image().documents().get(key).cloned();
+    let found = current.as_ref().map_or(ABSENT, |document| document.version);
+    if found == change.value.as_ref().map_or(ABSENT, |_| *version) {
+        return Ok(());
+    }
+    if found != change.expected {
+        return Err(ApiError::new(ErrorCode::InvalidUpdateVersion, format!("{key} was changed concurrently.")));
+    }
+    let (mut topic, mut shards) = current.map_or((None, Vec::new()), |old| (old.topic, old.shards.clone()));
+    let Some(value) = &change.value else {
+        draft.push(topic.map_or_else(|| Record::RemoveDocument { key: key.clone() }, |id| Record::RemoveTopic { id }));
+        return Ok(());
+    };
+    if value.len() > DOCUMENT_BYTES_MAX {
+        return Err(limit_reached(format!("The description of {key} would exceed {DOCUMENT_BYTES_MAX} bytes.")));
+    }
+    if let Some(new) = change.create_topic.as_ref().filter(|_| topic.is_none()) {
+        for created in create_topics::topics(draft, std::slice::from_ref(new), cx) {
+            topic = Some(created.map_err(|(_, error)| error)?.id);
+        }
+    }
+    if let Some((layout, topic)) = change.layout.as_ref().zip(topic) {
+        apply_layout(draft, topic, layout, cx)?;
+        shards = layout.shards.clone();
+    }
+    let before = draft.image().documents().bytes();
+    let document = Document { key: key.clone(), version: *version, value: value.clone(), topic, shards };
+    draft.push(Record::Document(Box::new(document)));
+    if draft.image().documents().bytes() > before.max(DOCUMENTS_BYTES_MAX) {
+        let why = format!("The descriptions of all streams would exceed {DOCUMENTS_BYTES_MAX} bytes; delete some.");
+        return Err(limit_reached(why));
+    }
+    Ok(())
+}
+
+fn apply_layout(draft: &mut Draft, id: TopicId, layout: &Layout, cx: &mut Cx<'_>) -> Result<(), ApiError> {
+    let topic = draft.image().topic_by_id(&id).ok_or(ErrorCode::UnknownTopicId)?.clone();
+    if layout.partitions > 0 && topic.partition(layout.partitions - 1).is_none() {
+        let more = NewPartitions { name: topic.name.to_string(), count: layout.partitions, assignments: None };
+        create_partitions::for_owner(draft, &more, cx)?;
+    }
+    for &index in &layout.fenced {
+        let partition = topic.partition(index).ok_or_else(|| invalid_request(format!("No partition {index}.")))?;
+        let delta = PartitionDelta { leader: Some(partition.leader), ..PartitionDelta::default() };
+        draft.push(Record::PartitionChange { topic: id, index, delta: Box::new(delta) });
+    }
+    Ok(())
+}

@@ -1,0 +1,4 @@
+//! The AWS APIs, with AWS's clients.
+
+pub mod fixture;
+mod kinesis;
