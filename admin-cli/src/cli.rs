@@ -8,7 +8,7 @@ use crate::error::Exit;
 use crate::output::{Format, Output};
 use crate::{
     acl, api_versions, backup, bench, broker, cluster, completion, config, configuration, consume, context, doctor,
-    group, leader, operation, produce, quota, reassign, rebalance, reference, storage, topic, txn, user,
+    group, leader, operation, produce, quota, reassign, rebalance, reference, sql, storage, topic, txn, user,
 };
 
 const HEADING: &str = "Output";
@@ -42,6 +42,7 @@ command_group! {
     Command {
         Produce(produce::Produce),
         Consume(consume::Consume),
+        Sql(sql::Sql),
         Bench(bench::Bench),
         Doctor(doctor::Doctor),
         ApiVersions(api_versions::ApiVersions),

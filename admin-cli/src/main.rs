@@ -29,6 +29,7 @@ mod rebalance;
 mod records;
 mod reference;
 mod scripts;
+mod sql;
 mod storage;
 mod terminal;
 mod text;

@@ -2,6 +2,7 @@
 
 mod aws;
 mod contexts;
+mod java;
 mod librdkafka;
 mod server_properties;
 mod settings;
@@ -132,6 +133,16 @@ impl ConnectionOptions {
             on_event: Arc::new(print_event),
             ..defaults
         })
+    }
+
+    /// The address and security settings for Kafka's Java client.
+    ///
+    /// # Errors
+    /// If the settings are invalid, or that client cannot use them.
+    pub fn java_settings(&self) -> Result<Properties, Error> {
+        let (properties, source) = self.properties()?;
+        let settings = Settings::of(properties.clone(), &source)?;
+        java::settings(properties, &settings.security, settings.bootstrap_servers.as_deref().unwrap_or(BOOTSTRAP))
     }
 }
 

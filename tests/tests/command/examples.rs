@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Peer, program, require};
+use millrace_tests::harness::{Peer, cache_dir, program, require};
 use serde_json::Value;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -91,6 +91,7 @@ fn run(cluster: &mut Cluster, home: &Path, line: &str) -> anyhow::Result<()> {
         .current_dir(home)
         .env("PATH", path)
         .env("HOME", home)
+        .env("MILLRACE_CACHE", cache_dir())
         .env_remove("XDG_CONFIG_HOME")
         .env_remove("LD_LIBRARY_PATH")
         .env("MILLRACE_BOOTSTRAP_SERVER", cluster.bootstrap())

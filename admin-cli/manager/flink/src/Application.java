@@ -1,0 +1,193 @@
+package millrace.flink;
+
+import java.io.File;
+import java.net.URL;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeUnit;
+import java.util.stream.Stream;
+import millrace.flink.RunDirectory.Kind;
+import millrace.flink.RunDirectory.Request;
+import org.apache.flink.api.common.JobID;
+import org.apache.flink.api.common.JobStatus;
+import org.apache.flink.client.ClientUtils;
+import org.apache.flink.client.program.PackagedProgram;
+import org.apache.flink.configuration.Configuration;
+import org.apache.flink.configuration.PipelineOptions;
+import org.apache.flink.configuration.PipelineOptionsInternal;
+import org.apache.flink.configuration.StateRecoveryOptions;
+import org.apache.flink.core.execution.JobClient;
+import org.apache.flink.core.execution.SavepointFormatType;
+import org.apache.flink.runtime.checkpoint.CheckpointFailureReason;
+import org.apache.flink.runtime.jobgraph.SavepointRestoreSettings;
+import org.apache.flink.table.api.ValidationException;
+import org.apache.flink.util.ExceptionUtils;
+
+/** Runs one job from its newest checkpoint, and serves the manager's requests. A failure ends the process. */
+final class Application {
+    private static final int POLL_MS = 200;
+    private static final int CANCEL_TIMEOUT_SECONDS = 15;
+
+    private final Job job;
+    private final RunDirectory run;
+    private final Configuration settings;
+    private final Cluster cluster;
+    private volatile JobClient running;
+
+    Application(Job job) {
+        this.job = job;
+        run = new RunDirectory(Path.of(job.directory()));
+        settings = Cluster.settings(job);
+        settings.setString(
+                "execution.checkpointing.dir", run.checkpoints().toUri().toString());
+        settings.setString("execution.checkpointing.externalized-checkpoint-retention", "RETAIN_ON_CANCELLATION");
+        cluster = new Cluster(job, settings);
+    }
+
+    void run() throws Exception {
+        try {
+            running = findSubmitted().orElse(null);
+            // A forced stop must also interrupt planning and savepoints, so those have their own thread.
+            FutureTask<Void> work = new FutureTask<>(this::work);
+            if (!isCancelled()) {
+                new Thread(work, "application").start();
+            }
+            while (!work.isDone() && !isCancelled()) {
+                Thread.sleep(POLL_MS);
+            }
+            if (isCancelled()) {
+                cancel();
+            } else {
+                work.get();
+            }
+            run.markEnded();
+        } catch (Exception | LinkageError error) {
+            run.reportFailure(Failure.of(error));
+            throw error;
+        }
+    }
+
+    private Optional<JobClient> findSubmitted() throws Exception {
+        Optional<JobID> id = run.submittedJob();
+        return id.isPresent() ? cluster.find(id.get()) : Optional.empty();
+    }
+
+    private boolean isCancelled() throws Exception {
+        return run.request().filter(request -> request.kind() == Kind.CANCEL).isPresent();
+    }
+
+    /** Waits for the tasks to close, because a sink then aborts its open transaction. */
+    private void cancel() throws Exception {
+        JobClient client = running == null ? findSubmitted().orElse(null) : running;
+        if (client != null) {
+            client.cancel()
+                    .thenCompose(sent -> client.getJobExecutionResult())
+                    .exceptionally(cancelled -> null)
+                    .get(CANCEL_TIMEOUT_SECONDS, TimeUnit.SECONDS);
+        }
+    }
+
+    private Void work() throws Exception {
+        try {
+            follow();
+        } catch (Exception error) {
+            // A failing job takes no savepoint, but it must be possible to update it without losing its state.
+            Optional<Request> stop = run.request().filter(request -> request.kind() == Kind.STOP);
+            if (stop.isEmpty() || findSubmitted().isPresent()) {
+                throw error;
+            }
+            error.printStackTrace();
+            run.completeWithCopy(stop.get(), restorePoint());
+        }
+        return null;
+    }
+
+    /** Returns when the job has finished or stopped. */
+    private void follow() throws Exception {
+        if (running == null) {
+            running = submit();
+        }
+        run.markStarted();
+        JobStatus status;
+        while (!(status = running.getJobStatus().get()).isGloballyTerminalState()) {
+            Optional<Request> request = run.request().filter(asked -> asked.kind() != Kind.CANCEL);
+            if (request.isPresent() && status == JobStatus.RUNNING && serve(request.get())) {
+                return;
+            }
+            Thread.sleep(POLL_MS);
+        }
+        running.getJobExecutionResult().get();
+        // On an existing cluster, the savepoint of a stop can complete while no runner waits for it.
+        Optional<Request> stop = run.request().filter(request -> request.kind() == Kind.STOP);
+        if (stop.isPresent()) {
+            run.completeWithCopy(stop.get(), run.newestCheckpoint().orElse(null));
+        }
+    }
+
+    /** Returns whether the job has stopped. */
+    private boolean serve(Request request) throws Exception {
+        String target = Path.of(request.directory()).toUri().toString();
+        boolean stops = request.kind() == Kind.STOP;
+        try {
+            String location = stops
+                    ? running.stopWithSavepoint(false, target, SavepointFormatType.NATIVE)
+                            .get()
+                    : running.triggerSavepoint(target, SavepointFormatType.NATIVE)
+                            .get();
+            run.complete(request, Path.of(location));
+            return stops;
+        } catch (ExecutionException error) {
+            boolean tooEarly = ExceptionUtils.stringifyException(error)
+                    .contains(CheckpointFailureReason.NOT_ALL_REQUIRED_TASKS_RUNNING.message());
+            if (!tooEarly && running.getJobStatus().get() == JobStatus.RUNNING) {
+                run.fail(request, error);
+            }
+            return false;
+        }
+    }
+
+    /** Null if the application starts without state. */
+    private Path restorePoint() throws Exception {
+        return run.newestCheckpoint().orElse(job.snapshot() == null ? null : Path.of(job.snapshot()));
+    }
+
+    private JobClient submit() throws Exception {
+        Path restored = restorePoint();
+        run.deleteOtherJobs(restored);
+        if (restored != null) {
+            settings.set(StateRecoveryOptions.SAVEPOINT_PATH, restored.toString());
+        }
+        if (job.snapshot() != null) {
+            run.adoptTables(Path.of(job.snapshot()));
+        }
+        settings.set(PipelineOptionsInternal.PIPELINE_FIXED_JOB_ID, run.newJob().toHexString());
+        if (job.sql() == null) {
+            runJar();
+        } else {
+            new Script(job, cluster, null).run();
+        }
+        if (cluster.jobs.isEmpty()) {
+            throw new ValidationException(
+                    job.sql() == null ? "the jar's main method started no job" : "the SQL has no INSERT INTO");
+        }
+        return cluster.jobs.get(0);
+    }
+
+    private void runJar() throws Exception {
+        PackagedProgram program = PackagedProgram.newBuilder()
+                .setJarFile(new File(job.jar()))
+                .setArguments(job.arguments().toArray(String[]::new))
+                .setConfiguration(settings)
+                .setSavepointRestoreSettings(SavepointRestoreSettings.fromConfiguration(settings))
+                .build();
+        Stream<String> own = program.getJobJarAndDependencies().stream().map(URL::toString);
+        settings.set(
+                PipelineOptions.JARS,
+                Stream.concat(own, settings.getOptional(PipelineOptions.JARS).orElse(List.of()).stream())
+                        .toList());
+        ClientUtils.executeProgram(cluster, settings, program, true, false);
+    }
+}

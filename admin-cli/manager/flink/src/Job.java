@@ -1,0 +1,44 @@
+package millrace.flink;
+
+import java.util.List;
+import java.util.Map;
+
+/**
+ * What to run. `analytics/runner.rs` writes it as JSON.
+ *
+ * @param sql the statements, or null if `jar` is set
+ * @param kafka Kafka client settings
+ * @param flink Flink settings; `rest.address` selects an existing cluster
+ * @param shippedJars what an existing cluster lacks to run SQL
+ * @param references the file of JSON lines for each reference table
+ * @param directory where an application keeps its state
+ * @param snapshot the savepoint that an application without a checkpoint starts from, or null
+ * @param transactionalId the prefix of an application's transactional IDs
+ */
+record Job(
+        Mode mode,
+        String sql,
+        String jar,
+        List<String> arguments,
+        boolean bounded,
+        Map<String, String> kafka,
+        Map<String, String> flink,
+        List<String> shippedJars,
+        Map<String, String> references,
+        String directory,
+        String snapshot,
+        String transactionalId) {
+
+    enum Mode {
+        /** Checks only the syntax. */
+        PARSE,
+        /** Plans each statement, and runs no job. */
+        DRY_RUN,
+        /** Prints rows as arrays of text. */
+        TABLE,
+        /** Prints rows as JSON objects. */
+        JSON,
+        /** Runs one job with checkpoints. */
+        APPLICATION
+    }
+}

@@ -1,0 +1,169 @@
+package millrace.flink;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Locale;
+import org.apache.calcite.config.Lex;
+import org.apache.calcite.sql.SqlNode;
+import org.apache.calcite.sql.parser.SqlParser;
+import org.apache.flink.api.common.RuntimeExecutionMode;
+import org.apache.flink.configuration.Configuration;
+import org.apache.flink.configuration.ExecutionOptions;
+import org.apache.flink.core.execution.JobClient;
+import org.apache.flink.sql.parser.impl.FlinkSqlParserImpl;
+import org.apache.flink.sql.parser.validate.FlinkSqlConformance;
+import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
+import org.apache.flink.table.api.EnvironmentSettings;
+import org.apache.flink.table.api.ResultKind;
+import org.apache.flink.table.api.ValidationException;
+import org.apache.flink.table.api.bridge.java.StreamTableEnvironment;
+import org.apache.flink.table.api.internal.TableEnvironmentImpl;
+import org.apache.flink.table.api.internal.TableResultInternal;
+import org.apache.flink.table.operations.CreateTableASOperation;
+import org.apache.flink.table.operations.ExplainOperation;
+import org.apache.flink.table.operations.ModifyOperation;
+import org.apache.flink.table.operations.Operation;
+import org.apache.flink.table.operations.QueryOperation;
+import org.apache.flink.table.operations.StatementSetOperation;
+import org.apache.flink.table.operations.command.SetOperation;
+import org.apache.flink.table.planner.delegation.PlannerBase;
+import org.apache.flink.table.planner.operations.SqlNodeToOperationConversion;
+
+/** Runs SQL statements in order. Unbounded INSERTs never end, so consecutive ones start together as one job. */
+final class Script {
+    private static final int MAX_IDENTIFIER_CHARS = 256;
+
+    private final Job job;
+    private final Cluster cluster;
+    /** Null for an application. */
+    private final Results results;
+
+    private final List<SqlNode> statements;
+    private final TableEnvironmentImpl tables;
+    private final TopicTableFactory factory;
+    private final List<ModifyOperation> inserts = new ArrayList<>();
+
+    Script(Job job, Cluster cluster, Results results) throws Exception {
+        this.job = job;
+        this.cluster = cluster;
+        this.results = results;
+        statements = parse(job.sql());
+        // Flink has no batch implementation of process table functions.
+        boolean batch = job.bounded() && !job.sql().toUpperCase(Locale.ROOT).contains(RandomCutForestFunction.NAME);
+        Configuration settings = new Configuration(cluster.settings);
+        settings.set(
+                ExecutionOptions.RUNTIME_MODE, batch ? RuntimeExecutionMode.BATCH : RuntimeExecutionMode.STREAMING);
+        tables = (TableEnvironmentImpl) StreamTableEnvironment.create(
+                new StreamExecutionEnvironment(cluster, settings, Script.class.getClassLoader()),
+                EnvironmentSettings.newInstance().withConfiguration(settings).build());
+        Topics topics = new Topics(job.kafka());
+        factory = new TopicTableFactory(job, topics);
+        tables.registerCatalog(TopicCatalog.NAME, new TopicCatalog(job, topics, factory));
+        tables.useCatalog(TopicCatalog.NAME);
+        tables.createTemporarySystemFunction(RandomCutForestFunction.NAME, RandomCutForestFunction.class);
+    }
+
+    /** Parses the script as a whole, so that positions refer to it and a syntax error prevents all statements. */
+    static List<SqlNode> parse(String sql) throws Exception {
+        SqlParser.Config dialect = SqlParser.config()
+                .withParserFactory(FlinkSqlParserImpl.FACTORY)
+                .withConformance(FlinkSqlConformance.DEFAULT)
+                .withLex(Lex.JAVA)
+                .withIdentifierMaxLength(MAX_IDENTIFIER_CHARS);
+        return SqlParser.create(sql, dialect).parseStmtList().getList();
+    }
+
+    /** An application's job continues after this returns. */
+    void run() throws Exception {
+        SqlNode lastInsert = null;
+        for (SqlNode statement : statements) {
+            int before = inserts.size();
+            try {
+                run(SqlNodeToOperationConversion.convert(
+                                ((PlannerBase) tables.getPlanner()).createFlinkPlanner(),
+                                tables.getCatalogManager(),
+                                statement)
+                        .orElseThrow(() -> new ValidationException("this statement is not supported")));
+            } catch (RuntimeException error) {
+                throw new Failure.InStatement(statement, error);
+            }
+            lastInsert = inserts.size() > before ? statement : lastInsert;
+        }
+        startInserts(inserts.size() == 1 ? lastInsert : null);
+        if (results != null) {
+            awaitJobs();
+        }
+    }
+
+    private void run(Operation operation) throws Exception {
+        if (operation instanceof SetOperation set && set.getKey().isPresent()) {
+            tables.getConfig().set(set.getKey().get(), set.getValue().orElseThrow());
+        } else if (operation instanceof CreateTableASOperation create) {
+            tables.executeInternal(create.getCreateTableOperation());
+            insert(List.of(create.toSinkModifyOperation(tables.getCatalogManager())));
+        } else if (operation instanceof StatementSetOperation set) {
+            insert(set.getOperations());
+        } else if (operation instanceof ModifyOperation insert) {
+            insert(List.of(insert));
+        } else if (operation instanceof QueryOperation query) {
+            select(query);
+        } else if (operation instanceof ExplainOperation && results != null) {
+            results.printPlan(tables.executeInternal(operation).collect().next().getFieldAs(0));
+        } else {
+            TableResultInternal result = tables.executeInternal(operation);
+            if (results != null && result.getResultKind() == ResultKind.SUCCESS_WITH_CONTENT) {
+                results.print(result);
+            }
+        }
+    }
+
+    private void select(QueryOperation query) throws Exception {
+        if (results == null) {
+            throw new ValidationException("an application cannot print a query; write it to a table with INSERT INTO");
+        }
+        startInserts(null);
+        int started = cluster.jobs.size();
+        if (job.mode() == Job.Mode.DRY_RUN) {
+            results.printPlan(tables.explainInternal(List.of(query)));
+        } else if (job.bounded()
+                && tables.getConfig().get(ExecutionOptions.RUNTIME_MODE) == RuntimeExecutionMode.STREAMING) {
+            results.printFinal(new FinalRows(query), tables);
+        } else {
+            results.print(tables.executeInternal(query));
+        }
+        // Reading a result cancels its job when the last row has arrived.
+        cluster.jobs.subList(started, cluster.jobs.size()).clear();
+    }
+
+    private void insert(List<ModifyOperation> operations) throws Exception {
+        inserts.addAll(operations);
+        if (job.bounded()) {
+            startInserts(null);
+            awaitJobs();
+        }
+    }
+
+    /** Errors in planning get the position of `statement`, if there is one. */
+    private void startInserts(SqlNode statement) throws Exception {
+        if (inserts.isEmpty()) {
+            return;
+        }
+        try {
+            if (job.mode() == Job.Mode.DRY_RUN) {
+                results.printPlan(tables.explainInternal(List.copyOf(inserts)));
+            } else {
+                factory.prepareSinks(inserts);
+                tables.executeInternal(inserts);
+            }
+        } catch (RuntimeException error) {
+            throw statement == null ? error : new Failure.InStatement(statement, error);
+        }
+        inserts.clear();
+    }
+
+    private void awaitJobs() throws Exception {
+        for (JobClient running : cluster.jobs) {
+            running.getJobExecutionResult().get();
+        }
+    }
+}

@@ -1,0 +1,177 @@
+package millrace.flink;
+
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import org.apache.flink.configuration.ConfigOption;
+import org.apache.flink.table.api.ValidationException;
+import org.apache.flink.table.catalog.ObjectIdentifier;
+import org.apache.flink.table.catalog.ResolvedCatalogTable;
+import org.apache.flink.table.connector.sink.DynamicTableSink;
+import org.apache.flink.table.connector.source.DynamicTableSource;
+import org.apache.flink.table.factories.DynamicTableSinkFactory;
+import org.apache.flink.table.factories.DynamicTableSourceFactory;
+import org.apache.flink.table.factories.FactoryUtil;
+import org.apache.flink.table.operations.ModifyOperation;
+import org.apache.flink.table.operations.SinkModifyOperation;
+
+/**
+ * Completes a table's options, and passes it to Flink's connector. This happens during planning, so the catalog never
+ * holds the credentials and SHOW CREATE TABLE cannot print them.
+ */
+final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTableSinkFactory {
+    private static final String SERVERS = "properties.bootstrap.servers";
+    private static final String KAFKA = "kafka";
+    private static final String UPSERT = "upsert-kafka";
+
+    private final Job job;
+    private final Topics topics;
+
+    TopicTableFactory(Job job, Topics topics) {
+        this.job = job;
+        this.topics = topics;
+    }
+
+    @Override
+    public DynamicTableSource createDynamicTableSource(Context context) {
+        ObjectIdentifier name = context.getObjectIdentifier();
+        ResolvedCatalogTable table = context.getCatalogTable();
+        String reference = job.references().get(name.getObjectName());
+        if (reference != null && table.getOptions().isEmpty()) {
+            return new ReferenceTable(reference, context.getPhysicalRowDataType());
+        }
+        Map<String, String> options = options(name, table);
+        if (isKafka(options)) {
+            options.putIfAbsent("properties.isolation.level", "read_committed");
+            options.putIfAbsent("properties.allow.auto.create.topics", "false");
+            if (options.get("connector").equals(KAFKA)) {
+                options.putIfAbsent("scan.startup.mode", "earliest-offset");
+            }
+            if (job.bounded()) {
+                options.putIfAbsent("scan.bounded.mode", "latest-offset");
+            }
+            String topic = ownTopic(table, options);
+            if (topic != null
+                    && job.mode() != Job.Mode.DRY_RUN
+                    && !topics.names().contains(topic)) {
+                throw new ValidationException("the topic " + topic + " does not exist");
+            }
+        }
+        return FactoryUtil.createDynamicTableSource(
+                null,
+                name,
+                table.copy(options),
+                Map.of(),
+                context.getConfiguration(),
+                context.getClassLoader(),
+                context.isTemporary());
+    }
+
+    @Override
+    public DynamicTableSink createDynamicTableSink(Context context) {
+        ObjectIdentifier name = context.getObjectIdentifier();
+        Map<String, String> options = options(name, context.getCatalogTable());
+        if (isKafka(options) && job.transactionalId() != null) {
+            options.putIfAbsent("sink.delivery-guarantee", "exactly-once");
+            options.putIfAbsent("sink.transactional-id-prefix", job.transactionalId() + "-" + name.getObjectName());
+            // Flink's default takes a new ID for each checkpoint, and the broker keeps each for a week.
+            options.putIfAbsent("sink.transaction-naming-strategy", "POOLING");
+            // Flink's default of one hour exceeds the broker's default `transaction.max.timeout.ms`.
+            options.putIfAbsent("properties.transaction.timeout.ms", "900000");
+        }
+        return FactoryUtil.createDynamicTableSink(
+                null,
+                name,
+                context.getCatalogTable().copy(options),
+                Map.of(),
+                context.getConfiguration(),
+                context.getClassLoader(),
+                context.isTemporary());
+    }
+
+    /** Creates the topics that `inserts` write to. */
+    void prepareSinks(List<ModifyOperation> inserts) {
+        Set<ObjectIdentifier> seen = new HashSet<>();
+        for (ModifyOperation insert : inserts) {
+            if (insert instanceof SinkModifyOperation sink
+                    && sink.getContextResolvedTable().getResolvedTable() instanceof ResolvedCatalogTable) {
+                ObjectIdentifier name = sink.getContextResolvedTable().getIdentifier();
+                if (job.references().containsKey(name.getObjectName())) {
+                    throw new ValidationException("the reference table " + name.getObjectName() + " is read-only");
+                }
+                // Their producers would have the same transactional IDs, and fence each other.
+                if (!seen.add(name) && job.transactionalId() != null) {
+                    throw new ValidationException(
+                            "two INSERTs write to " + name.getObjectName() + "; combine them with UNION ALL");
+                }
+                ResolvedCatalogTable table = sink.getContextResolvedTable().getResolvedTable();
+                Map<String, String> options = options(name, table);
+                String topic = ownTopic(table, options);
+                if (topic != null) {
+                    topics.createIfMissing(topic, options.get("connector").equals(UPSERT));
+                }
+            }
+        }
+    }
+
+    private Map<String, String> options(ObjectIdentifier name, ResolvedCatalogTable table) {
+        Map<String, String> options = new HashMap<>(table.getOptions());
+        String format = options.getOrDefault("format", options.getOrDefault("value.format", "json"));
+        // Formats such as debezium-json carry their changes in the value.
+        boolean upserts = table.getResolvedSchema().getPrimaryKey().isPresent() && !format.endsWith("-json");
+        options.putIfAbsent("connector", upserts ? UPSERT : KAFKA);
+        if (!isKafka(options)) {
+            return options;
+        }
+        if (!options.containsKey("topic-pattern")) {
+            options.putIfAbsent("topic", name.getObjectName());
+        }
+        String prefix = "";
+        if (options.get("connector").equals(UPSERT)) {
+            options.putIfAbsent("key.format", "json");
+            options.remove("format");
+            prefix = "value.";
+        } else if (options.containsKey("value.format")) {
+            prefix = "value.";
+        }
+        options.putIfAbsent(prefix + "format", format);
+        if (format.equals("json")) {
+            options.putIfAbsent(prefix + "json.timestamp-format.standard", "ISO-8601");
+            options.putIfAbsent(prefix + "json.encode.decimal-as-plain-number", "true");
+        }
+        // The credentials must not reach another cluster.
+        if (!options.containsKey(SERVERS)) {
+            job.kafka().forEach((key, value) -> options.putIfAbsent("properties." + key, value));
+        }
+        return options;
+    }
+
+    private static boolean isKafka(Map<String, String> options) {
+        return Set.of(KAFKA, UPSERT).contains(options.get("connector"));
+    }
+
+    /** The table's topic, or null unless it is a single one on the job's cluster. */
+    private static String ownTopic(ResolvedCatalogTable table, Map<String, String> options) {
+        String topic = options.get("topic");
+        return isKafka(options) && !table.getOptions().containsKey(SERVERS) && topic != null && !topic.contains(";")
+                ? topic
+                : null;
+    }
+
+    @Override
+    public String factoryIdentifier() {
+        return "millrace";
+    }
+
+    @Override
+    public Set<ConfigOption<?>> requiredOptions() {
+        return Set.of();
+    }
+
+    @Override
+    public Set<ConfigOption<?>> optionalOptions() {
+        return Set.of();
+    }
+}

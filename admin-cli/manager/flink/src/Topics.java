@@ -1,0 +1,131 @@
+package millrace.flink;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Future;
+import org.apache.flink.table.catalog.exceptions.CatalogException;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
+import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.common.KafkaException;
+import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.errors.TopicExistsException;
+import org.apache.kafka.common.serialization.ByteArrayDeserializer;
+
+/** Lists, samples and creates the cluster's topics. */
+final class Topics {
+    private static final int SAMPLE_RECORDS = 1000;
+    private static final int MIN_SAMPLE_RECORDS_PER_PARTITION = 10;
+    private static final int MAX_SAMPLE_BYTES = 16 << 20;
+    private static final Duration MAX_SAMPLE_TIME = Duration.ofSeconds(15);
+    private static final Duration POLL_TIME = Duration.ofMillis(100);
+
+    private final Map<String, Object> settings = new HashMap<>();
+    private Admin admin;
+    private Set<String> names;
+
+    Topics(Map<String, String> kafka) {
+        settings.put("default.api.timeout.ms", kafka.getOrDefault("request.timeout.ms", "30000"));
+        settings.putAll(kafka);
+    }
+
+    Set<String> names() {
+        if (names == null) {
+            names = await("list the topics", admin().listTopics().names());
+        }
+        return names;
+    }
+
+    /** Uses the broker's defaults, and compaction for a table with a primary key. */
+    void createIfMissing(String name, boolean compacted) {
+        if (!names().contains(name)) {
+            NewTopic topic = new NewTopic(name, Optional.empty(), Optional.empty());
+            topic.configs(compacted ? Map.of("cleanup.policy", "compact") : Map.of());
+            await(
+                    "create the topic " + name,
+                    admin().createTopics(List.of(topic)).all());
+            names = null;
+        }
+    }
+
+    /** The newest committed values of each partition, or the oldest if the ends hold only tombstones or aborted data. */
+    List<byte[]> sample(String topic) {
+        Map<String, Object> own = new HashMap<>(settings);
+        own.putAll(Map.of(
+                "isolation.level",
+                "read_committed",
+                "enable.auto.commit",
+                "false",
+                "fetch.max.wait.ms",
+                "50",
+                "allow.auto.create.topics",
+                "false",
+                "auto.offset.reset",
+                "earliest"));
+        own.remove("group.id");
+        try (var consumer = new KafkaConsumer<>(own, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+            List<TopicPartition> partitions = consumer.partitionsFor(topic).stream()
+                    .map(info -> new TopicPartition(topic, info.partition()))
+                    .toList();
+            consumer.assign(partitions);
+            Map<TopicPartition, Long> starts = consumer.beginningOffsets(partitions);
+            Map<TopicPartition, Long> ends = consumer.endOffsets(partitions);
+            int share = Math.max(MIN_SAMPLE_RECORDS_PER_PARTITION, SAMPLE_RECORDS / Math.max(1, partitions.size()));
+            ends.forEach((partition, end) -> consumer.seek(partition, Math.max(starts.get(partition), end - share)));
+            List<byte[]> values = read(consumer, ends);
+            if (values.isEmpty()) {
+                starts.forEach(consumer::seek);
+                values = read(consumer, ends);
+            }
+            return values;
+        } catch (KafkaException error) {
+            throw new CatalogException("failed to read the topic " + topic + ": " + error.getMessage(), error);
+        }
+    }
+
+    private static List<byte[]> read(KafkaConsumer<byte[], byte[]> consumer, Map<TopicPartition, Long> ends) {
+        List<byte[]> values = new ArrayList<>();
+        long bytes = 0;
+        long deadline = System.nanoTime() + MAX_SAMPLE_TIME.toNanos();
+        while (values.size() < SAMPLE_RECORDS
+                && bytes < MAX_SAMPLE_BYTES
+                && System.nanoTime() - deadline < 0
+                && ends.entrySet().stream().anyMatch(end -> consumer.position(end.getKey()) < end.getValue())) {
+            for (ConsumerRecord<byte[], byte[]> record : consumer.poll(POLL_TIME)) {
+                if (record.value() != null) {
+                    values.add(record.value());
+                    bytes += record.value().length;
+                }
+            }
+        }
+        return values;
+    }
+
+    private Admin admin() {
+        if (admin == null) {
+            admin = Admin.create(settings);
+        }
+        return admin;
+    }
+
+    private <T> T await(String action, Future<T> result) {
+        try {
+            return result.get();
+        } catch (ExecutionException | InterruptedException error) {
+            Throwable cause = error.getCause() == null ? error : error.getCause();
+            if (cause instanceof TopicExistsException) {
+                return null;
+            }
+            throw new CatalogException(
+                    "failed to " + action + " at " + settings.get("bootstrap.servers") + ": " + cause.getMessage(),
+                    error);
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Loads reference tables: converts CSV and JSON files from S3 or a local path to the JSON lines that the runner reads.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use millrace_metadata::text::decode;
+use serde::de::IgnoredAny;
+
+use crate::error::{Context, Error, Result};
+use crate::source::Source;
+use crate::{files, name};
+
+/// Each task holds the table in memory. The limit applies to the file and to its JSON form.
+const MAX_REFERENCE_BYTES: usize = 64 << 20;
+
+/// Checks a table's name, and reads its location: `s3://BUCKET/KEY` or a path.
+pub fn source(table: &str, location: &str) -> Result<Source> {
+    name::check("reference table", table)?;
+    Source::from_argument(location)
+}
+
+/// Writes each table into `dir`, and returns its file.
+pub async fn load(tables: &BTreeMap<String, String>, dir: &Path) -> Result<BTreeMap<String, PathBuf>> {
+    let mut loaded = BTreeMap::new();
+    for (table, location) in tables {
+        let (source, file) = (source(table, location)?, dir.join(format!("reference-{table}.jsonl")));
+        let copied = source.copy_to(&file).await?;
+        loaded.insert(table.clone(), file.clone());
+        files::blocking(move || {
+            let invalid = |why| Error::Invalid(format!("{source}: {why}"));
+            check_size(usize::try_from(copied.bytes).unwrap_or(usize::MAX)).map_err(invalid)?;
+            files::write(&file, json_lines(&decode(&std::fs::read(&file).at(&file)?)).map_err(invalid)?)
+        })
+        .await?;
+    }
+    Ok(loaded)
+}
+
+fn check_size(bytes: usize) -> Result<(), String> {
+    match bytes <= MAX_REFERENCE_BYTES {
+        true => Ok(()),
+        false => {
+            Err(format!("a reference table holds at most {MAX_REFERENCE_BYTES} bytes; put larger ones in a topic"))
+        }
+    }
+}
+
+fn json_lines(text: &str) -> Result<String, String> {
+    let text = text.trim_start_matches(['\r', '\n']);
+    let lines = if text.trim_start().starts_with(['{', '[']) { from_json(text.trim())? } else { from_csv(text)? };
+    if lines.is_empty() { Err("the file has no rows".to_owned()) } else { Ok(lines) }
+}
+
+/// Reads a sequence or an array of objects. Their text is kept, and with it the order of fields and all digits.
+fn from_json(text: &str) -> Result<String, String> {
+    type Object = BTreeMap<String, IgnoredAny>;
+    let mut rest = text;
+    if let Some(items) = text.strip_prefix('[') {
+        serde_json::from_str::<Vec<Object>>(text).map_err(|error| error.to_string())?;
+        rest = items.strip_suffix(']').unwrap_or(items).trim_start();
+    } else if let Some(error) = serde_json::Deserializer::from_str(text).into_iter::<Object>().find_map(Result::err) {
+        return Err(error.to_string());
+    }
+    let mut lines = String::new();
+    loop {
+        let mut objects = serde_json::Deserializer::from_str(rest).into_iter::<IgnoredAny>();
+        let Some(Ok(_)) = objects.next() else { return Ok(lines) };
+        let (object, after) = rest.split_at(objects.byte_offset());
+        // Valid JSON has line breaks only between tokens.
+        lines.extend(object.chars().filter(|c| !matches!(c, '\r' | '\n')).chain(['\n']));
+        rest = after.trim_start().trim_start_matches(',');
+    }
+}
+
+/// Reads CSV with a header. A column is numeric or Boolean if JSON would read all its values so, which keeps `007` text.
+fn from_csv(text: &str) -> Result<String, String> {
+    let header = text.lines().next().unwrap_or_default();
+    let outside_quotes = |delimiter: &u8| {
+        header.split('"').step_by(2).map(|part| part.matches(char::from(*delimiter)).count()).sum::<usize>()
+    };
+    let delimiter = [b'\t', b';', b','].into_iter().max_by_key(outside_quotes).unwrap_or(b',');
+    let reader =
+        || csv::ReaderBuilder::new().delimiter(delimiter).trim(csv::Trim::Headers).from_reader(text.as_bytes());
+    let names = reader().headers().map_err(|error| error.to_string())?.clone();
+    if names.iter().any(str::is_empty) || BTreeSet::from_iter(&names).len() < names.len() {
+        return Err("the first line must give each column its own name".to_owned());
+    }
+    let (mut numbers, mut booleans) = (vec![true; names.len()], vec![true; names.len()]);
+    for row in reader().records() {
+        for (column, value) in row.map_err(|error| error.to_string())?.iter().enumerate() {
+            numbers[column] &= value.is_empty() || value.parse::<serde_json::Number>().is_ok();
+            booleans[column] &= ["", "true", "false"].contains(&value);
+        }
+    }
+    let quoted = |text: &str| serde_json::Value::from(text).to_string();
+    let mut lines = String::new();
+    for row in reader().records().flatten() {
+        let fields = names.iter().zip(&row).enumerate().map(|(column, (name, value))| match value {
+            "" => format!("{}:null", quoted(name)),
+            _ if numbers[column] || booleans[column] => format!("{}:{value}", quoted(name)),
+            _ => format!("{}:{}", quoted(name), quoted(value)),
+        });
+        lines.extend(["{", &Vec::from_iter(fields).join(","), "}\n"]);
+        check_size(lines.len())?;
+    }
+    Ok(lines)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn csv_and_json_give_the_same_rows() {
+        let expected =
+            "{\"zip\":\"007\",\"name\":\"a,\\\"b\\\"\",\"n\":1.50}\n{\"zip\":\"12\",\"name\":\"é\",\"n\":null}\n";
+        let array = format!("[\r\n{}\n]\n", expected.replacen('\n', ",\r\n", 1).replace(",\"n\"", ",\n\"n\""));
+        for text in [
+            "zip,name,n\n007,\"a,\"\"b\"\"\",1.50\n12,é,",
+            "\r\nzip; name;n\r\n007;\"a,\"\"b\"\"\";1.50\r\n\r\n12;é;\r\n",
+            "zip\tname\tn\n007\t\"a,\"\"b\"\"\"\t1.50\n12\té\t\n",
+            expected,
+            &array,
+        ] {
+            assert_eq!(json_lines(text).unwrap(), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn errors_say_what_is_wrong() {
+        for (text, why) in [
+            ("", "no rows"),
+            ("[ ]", "no rows"),
+            ("a,a\n1,2", "its own name"),
+            ("a,b\n1,2\n3", "line: 3"),
+            ("{\"a\":1}\n{\"a\":", "line 2"),
+            ("[1]", "expected a map"),
+        ] {
+            let error = json_lines(text).unwrap_err();
+            assert!(error.contains(why), "{text}: {error}");
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! The Java program that runs SQL on Flink: its sources, its input and its errors. See `flink/README.md`.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use crate::java::{self, Java, Repository, Source, class_path};
+use crate::process::Launch;
+
+const LOCK: &str = include_str!("../../flink/jars.lock");
+
+macro_rules! sources {
+    ($($name:literal)*) => { &[$(($name, include_str!(concat!("../../flink/src/", $name)))),*] };
+}
+
+const SOURCES: &[Source] = sources![
+    "Application.java" "Cluster.java" "EmbeddedCluster.java" "Events.java" "Failure.java" "FinalRows.java"
+    "ForestSerializer.java" "InferredType.java" "Job.java" "Json.java" "Main.java" "RandomCutForestFunction.java"
+    "ReferenceTable.java" "Results.java" "RunDirectory.java" "Script.java" "TopicCatalog.java" "TopicTableFactory.java"
+    "Topics.java" "log4j2.properties"
+];
+const JAR: &str = "millrace-flink.jar";
+/// Prefixes of the jars that a job needs and that Flink's distribution lacks.
+const SHIPPED: [&str; 8] = [
+    JAR,
+    "flink-connector-kafka-",
+    "kafka-clients-",
+    "jackson-",
+    "lz4-java-",
+    "snappy-java-",
+    "zstd-jni-",
+    "randomcutforest-",
+];
+/// The packages that Flink reads by reflection.
+const OPENED: [&str; 8] = ["lang", "io", "net", "nio", "text", "time", "util", "util.concurrent"];
+
+/// What the runner does with a [`Job`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum Mode {
+    /// Checks only the syntax.
+    #[default]
+    Parse,
+    /// Plans each statement, and runs no job.
+    DryRun,
+    /// Sends rows as arrays of text.
+    Table,
+    /// Sends rows as JSON objects.
+    Json,
+    Application,
+}
+
+/// The runner's input. `Job.java` describes the fields. It holds secrets.
+#[derive(Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Job {
+    pub mode: Mode,
+    pub sql: Option<String>,
+    pub jar: Option<PathBuf>,
+    pub arguments: Vec<String>,
+    pub bounded: bool,
+    pub kafka: BTreeMap<String, String>,
+    pub flink: BTreeMap<String, String>,
+    pub shipped_jars: Vec<PathBuf>,
+    pub references: BTreeMap<String, PathBuf>,
+    pub directory: Option<PathBuf>,
+    pub snapshot: Option<PathBuf>,
+    pub transactional_id: Option<String>,
+}
+
+/// Why a statement or a job failed. `line` and `column` count from 1, and are 0 without a position.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+pub struct Failure {
+    pub message: String,
+    pub remedy: String,
+    pub line: usize,
+    /// In UTF-16 code units.
+    pub column: usize,
+}
+
+impl Failure {
+    pub fn with_remedy(&self) -> String {
+        if self.remedy.is_empty() { self.to_string() } else { format!("{self}. {}", self.remedy) }
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.line > 0 {
+            write!(f, "line {}, column {}: ", self.line, self.column)?;
+        }
+        f.write_str(&self.message)
+    }
+}
+
+/// Java, Flink's jars and the compiled runner.
+#[derive(Debug, Clone)]
+pub struct Runner {
+    java: Java,
+    jars: Vec<PathBuf>,
+}
+
+impl Runner {
+    /// Fetches and compiles what the cache lacks. `progress` gets the bytes fetched and the bytes to fetch.
+    ///
+    /// # Errors
+    /// If Java or a jar is not available.
+    pub async fn prepare(repository: &Repository, progress: impl Fn(u64, u64) + Sync) -> Result<Runner, java::Error> {
+        let java = Java::find().await?;
+        let mut jars = repository.fetch(LOCK, progress).await?;
+        jars.insert(0, java.compile(JAR, SOURCES, &jars, repository.cache()).await?);
+        Ok(Runner { java, jars })
+    }
+
+    /// The value for [`Job::shipped_jars`].
+    pub fn shipped_jars(&self) -> Vec<PathBuf> {
+        let is_shipped = |jar: &&PathBuf| {
+            let name = jar.file_name().unwrap_or_default().to_string_lossy();
+            SHIPPED.iter().any(|prefix| name.starts_with(prefix))
+        };
+        self.jars.iter().filter(is_shipped).cloned().collect()
+    }
+
+    /// The runner never deletes its files in `temporary`.
+    pub(super) fn launch(&self, temporary: &Path, options: &[&str]) -> Launch {
+        let mut tmpdir = OsString::from("-Djava.io.tmpdir=");
+        tmpdir.push(temporary);
+        // Standard output carries events, so the JVM must not write to it.
+        let quiet = ["-Xlog:disable", "-Xlog:all=warning:stderr", "-XX:+DisplayVMOutputToStderr"];
+        let mut launch = Launch::new(self.java.program())
+            .args(quiet)
+            .args(["-XX:+ExitOnOutOfMemoryError", "-XX:+UseSerialGC", "-Dfile.encoding=UTF-8"])
+            .args(OPENED.map(|package| format!("--add-opens=java.base/java.{package}=ALL-UNNAMED")))
+            .args(options)
+            .args([tmpdir, "millrace.flink.Main".into()]);
+        // AWS's libraries in a user's jar would otherwise use the role of the machine.
+        launch.env =
+            vec![("CLASSPATH".into(), class_path(&self.jars)), ("AWS_EC2_METADATA_DISABLED".into(), "true".into())];
+        launch
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_source_is_embedded() {
+        let dir = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/flink/src")).unwrap();
+        let mut files: Vec<String> = dir.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+        files.sort();
+        assert_eq!(files, Vec::from_iter(SOURCES.iter().map(|(name, _)| *name)));
+    }
+
+    #[test]
+    fn every_shipped_jar_is_locked() {
+        assert!(SHIPPED[1..].iter().all(|prefix| LOCK.contains(&format!("/{prefix}"))));
+    }
+}

@@ -1,0 +1,47 @@
+//! Translates client settings for Kafka's Java client, which detects no file formats and knows no librdkafka names.
+
+use millrace_client::Security;
+use millrace_security::sasl::{Mechanism, jaas};
+
+use super::librdkafka;
+use super::settings::{JAAS, MECHANISM, PROTOCOL, Properties};
+use crate::error::Error;
+
+/// Each store's settings prefix, and the setting that holds it as PEM text.
+const STORES: [(&str, &str); 2] =
+    [("ssl.truststore", "ssl.truststore.certificates"), ("ssl.keystore", "ssl.keystore.key")];
+
+/// `security` is the result of parsing `properties`.
+pub fn settings(mut properties: Properties, security: &Security, servers: &str) -> Result<Properties, Error> {
+    librdkafka::read_files(&mut properties).map_err(|why| Error::usage(why, ""))?;
+    super::absolute(&mut properties)?;
+    properties.retain(|key, value| key.starts_with("ssl.") && (!value.is_empty() || key.ends_with(".algorithm")));
+    let protocol = match (&security.sasl, &security.tls) {
+        (None, None) => "PLAINTEXT",
+        (None, Some(_)) => "SSL",
+        (Some(_), None) => "SASL_PLAINTEXT",
+        (Some(_), Some(_)) => "SASL_SSL",
+    };
+    properties.extend([(PROTOCOL.into(), protocol.into()), (super::SERVERS.into(), servers.into())]);
+    for (store, inline) in STORES {
+        let file = properties.get(&format!("{store}.location")).and_then(|path| std::fs::read(path).ok());
+        let is_pem = properties.contains_key(inline)
+            || file.is_some_and(|bytes| String::from_utf8_lossy(&bytes).contains("-----BEGIN "));
+        // Java reads both JKS and PKCS #12 as its default type.
+        properties.insert(format!("{store}.type"), if is_pem { "PEM" } else { "JKS" }.to_owned());
+        if is_pem {
+            properties.remove(&format!("{store}.password"));
+        }
+    }
+    if let Some((mechanism, credentials)) = &security.sasl {
+        if matches!(mechanism, Mechanism::OauthBearer | Mechanism::AwsMskIam) {
+            let remedy = "Connect to a listener with PLAIN, SCRAM or client certificates.";
+            return Err(Error::usage(format!("Flink cannot authenticate with {mechanism}"), remedy));
+        }
+        let escaped = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+        let (user, password) = (escaped(&credentials.user), escaped(credentials.password.expose()));
+        let login = format!("{} required username=\"{user}\" password=\"{password}\";", jaas::module(*mechanism));
+        properties.extend([(MECHANISM.into(), mechanism.name().into()), (JAAS.into(), login)]);
+    }
+    Ok(properties)
+}
