@@ -8,6 +8,7 @@ pub mod compaction;
 pub mod consumer_groups;
 pub mod drain;
 pub mod endpoint;
+pub mod firehose;
 pub mod latency;
 pub mod load;
 pub mod operations;

@@ -2,6 +2,7 @@
 //! [`Spec`] starts Millrace or Apache Kafka.
 
 mod broker;
+mod conda;
 mod kafka;
 pub use kafka::{connect_jars, flink_jars, jars as kafka_jars, msk_jars, msk_tool, tool as kafka_tool};
 mod logs;
@@ -9,12 +10,15 @@ mod ports;
 pub mod proc;
 mod python;
 pub mod require;
+mod seaweedfs;
 mod spec;
 
 pub use broker::{Broker, Launch, millrace_binary, program};
+pub use conda::conda_package;
 pub use logs::{LogScan, Problem};
 pub use ports::free_port;
 pub use python::virtual_environment;
+pub use seaweedfs::SeaweedFs;
 pub use spec::{Dir, Peer, Spec};
 
 use std::io::{Read, Write};

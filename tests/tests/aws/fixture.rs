@@ -1,7 +1,7 @@
 //! A cluster with `aws.listeners`, in a network namespace that has only loopback, and the programs that call it.
 //!
 //! A program finds the brokers in its environment, as lists in node order: `AWS_ENDPOINTS`, `KAFKA_BROKERS` and
-//! `METRICS_URLS`. It prints `@kill N`, `@stop N` or `@start N` to control a node, and reads a line once that is done.
+//! `METRICS_URLS`. It prints `@kill N`, `@stop N`, `@start N`, `@pause N` or `@resume N` to control a node, and reads a line once that is done.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -81,6 +81,8 @@ impl Aws {
                 Some(("@kill", id)) => self.cluster.kill9(id.parse()?)?,
                 Some(("@stop", id)) => _ = self.cluster.stop(id.parse()?)?,
                 Some(("@start", id)) => self.cluster.start_node(id.parse()?)?,
+                Some(("@pause", id)) => self.cluster.pause(id.parse()?)?,
+                Some(("@resume", id)) => self.cluster.resume(id.parse()?)?,
                 _ => continue,
             }
             writeln!(input, "done")?;

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::fixture::Aws;
 
-const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+pub const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 #[test]
 fn operations_behave_as_in_aws() -> Result<()> {
@@ -44,7 +44,7 @@ fn bad_requests_get_errors_in_aws_format() -> Result<()> {
 }
 
 /// Each user's key id and secret are its name.
-fn with_keys(plan: Plan, dir: &Path, policies: Value) -> Result<Plan> {
+pub fn with_keys(plan: Plan, dir: &Path, policies: Value) -> Result<Plan> {
     let key = |user| json!({"UserName": user, "AccessKeyId": user, "SecretAccessKey": user});
     let path = dir.join("keys.json");
     fs::write(&path, json!({"AccessKeys": (["admin", "writer", "nobody"].map(key)), "Users": policies}).to_string())?;

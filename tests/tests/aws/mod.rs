@@ -1,4 +1,5 @@
 //! The AWS APIs, with AWS's clients.
 
+mod firehose;
 pub mod fixture;
 mod kinesis;

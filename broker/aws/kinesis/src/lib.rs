@@ -9,11 +9,13 @@ mod reader;
 mod reshard;
 pub mod sequence;
 mod service;
+mod shards;
 mod stream;
 mod subscriptions;
 mod traffic;
 
 pub use api::API;
 pub use service::Kinesis;
+pub use shards::Shards;
 pub use stream::{MAX_RECORD_BYTES, document_key};
 pub use traffic::Counters;

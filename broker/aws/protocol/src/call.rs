@@ -121,6 +121,15 @@ impl Call {
         )))
     }
 
+    /// Authorizes `operation` on a topic as for a Kafka client, by the user's policy or by ACLs.
+    pub fn authorize_topic(&self, operation: Operation, topic: &str) -> Result<(), Error> {
+        if self.authorizer.allows(self.subject(), operation, ResourceKind::Topic, topic) {
+            return Ok(());
+        }
+        let user = &self.principal;
+        Err(Error::access_denied(format!("User: {user} is not authorized to {operation:?} the topic {topic}.")))
+    }
+
     /// Authorizes a listing. Returns which topics it may show: all under a policy, as in AWS, and else those that ACLs
     /// let the user describe.
     pub fn authorize_listing(&self) -> Result<impl Fn(&str) -> bool, Error> {

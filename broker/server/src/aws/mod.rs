@@ -1,5 +1,6 @@
 //! Starts and stops the AWS APIs on `aws.listeners`. Without that setting, nothing here runs.
 
+mod firehose;
 mod node;
 
 use std::sync::Arc;
@@ -9,6 +10,7 @@ use millrace_aws::cluster::Cluster;
 use millrace_aws::{Access, Authentication, Endpoint, TlsSource};
 use millrace_config::{AWS_LISTENER, BrokerConfig};
 use millrace_core::Broker;
+use millrace_firehose::Firehose;
 use millrace_kinesis::Kinesis;
 use millrace_net::Server;
 use millrace_security::iam::AccessKeys;
@@ -61,7 +63,11 @@ impl AwsListeners {
         let live = broker.config.clone();
         let kinesis = Kinesis::new(cluster.clone(), move || live.current().aws.kinesis_rate_limits, stop.clone());
         tasks.spawn(kinesis.clone().maintain());
-        let services = vec![millrace_kinesis::API.serve(&kinesis)];
+        let settings = firehose::settings(&config, access.location(None).region);
+        let firehose = settings.and_then(|settings| Firehose::new(cluster, settings));
+        let firehose = firehose.map_err(|why| StartError::part("Firehose", why))?;
+        tasks.spawn(millrace_firehose::supervise(firehose.clone()));
+        let services = vec![millrace_kinesis::API.serve(&kinesis), millrace_firehose::API.serve(&firehose)];
         let memory = usize::try_from(config.memory_limit).unwrap_or(usize::MAX) / MEMORY_DIVISOR;
         let endpoint = Arc::new(Endpoint::new(services, access, memory));
         let tls = broker.tls.get(AWS_LISTENER).cloned();
@@ -72,7 +78,7 @@ impl AwsListeners {
             tracing::info!(address, tls = tls.is_some(), "serving the AWS APIs");
             listeners.spawn(millrace_aws::serve(listener, endpoint.clone(), tls.clone(), stop.clone()));
         }
-        Ok(Some(AwsServer { services: AwsSources { kinesis }, listeners, tasks, stop }))
+        Ok(Some(AwsServer { services: AwsSources { kinesis, firehose }, listeners, tasks, stop }))
     }
 
     fn authentication(&self, broker: &Broker, config: &BrokerConfig, keys: Option<Arc<AccessKeys>>) -> Authentication {

@@ -7,6 +7,7 @@ mod clients;
 mod consumer_lag;
 mod controller;
 mod exposition;
+mod firehose;
 mod groups;
 mod history;
 mod jmx_names;

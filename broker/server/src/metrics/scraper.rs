@@ -9,6 +9,7 @@ use millrace_api::dispatch::Dispatcher;
 use millrace_config::LiveConfig;
 use millrace_controller::ControllerLink;
 use millrace_core::Broker;
+use millrace_firehose::Firehose;
 use millrace_kinesis::Kinesis;
 use millrace_net::Server;
 use millrace_net::tls::TlsListeners;
@@ -23,8 +24,8 @@ use super::partition_counts::{BrokerCounts, ClusterCounts, PerImage};
 use super::process::Process;
 use super::series::Series;
 use super::{
-    cleaner, clients, controller, groups, kinesis, network, partitions, replication, requests, security, share_groups,
-    storage, topics, transactions,
+    cleaner, clients, controller, firehose, groups, kinesis, network, partitions, replication, requests, security,
+    share_groups, storage, topics, transactions,
 };
 
 const SECONDS: Series = Series::gauge("millrace_scrape_seconds", "Duration of the previous scrape.");
@@ -49,6 +50,7 @@ pub struct BrokerSources {
 #[derive(Clone)]
 pub struct AwsSources {
     pub kinesis: Arc<Kinesis>,
+    pub firehose: Arc<Firehose>,
 }
 
 /// The sources that exist in every role.
@@ -135,6 +137,7 @@ impl Scraper {
             state.lags.collect(&mut page, broker, &reports, &shared);
             if let Some(aws) = aws {
                 kinesis::collect(&mut page, &aws.kinesis);
+                firehose::collect(&mut page, &aws.firehose);
             }
             // The most numerous series come last, so that the series limit cuts them first.
             topics::collect(&mut page, broker);

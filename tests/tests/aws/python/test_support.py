@@ -24,7 +24,7 @@ def client(service, node=1, **options):
 
 
 def control(action, node):
-    """`action` is kill, stop or start."""
+    """`action` is kill, stop, start, pause or resume."""
     print(f"@{action} {node}", flush=True)
     assert sys.stdin.readline() == "done\n"
 

@@ -1,0 +1,104 @@
+//! What the handlers share: authorization, and reading and changing a delivery stream's document.
+
+use millrace_aws::cluster::{ClusterError, put};
+use millrace_aws::{Call, Error, Location, validate};
+use millrace_metadata::command::DocumentChange;
+use millrace_security::{Operation, ResourceKind};
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::config::pipeline::Pipeline;
+use crate::documents::{DeliveryStream, STREAMS, SourceKind, acl_name, load};
+use crate::service::Firehose;
+use crate::shape::{Invalid, Members};
+
+pub const MAX_NAME_CHARS: usize = 64;
+/// How often a change is tried when others change the same document.
+const MAX_CONFLICTS: usize = 20;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Named {
+    pub delivery_stream_name: String,
+}
+
+impl From<Invalid> for Error {
+    fn from(invalid: Invalid) -> Error {
+        match invalid {
+            Invalid::Constraint(message) => Error::validation(message),
+            Invalid::Argument(message) => Error::invalid_argument(message),
+        }
+    }
+}
+
+pub fn arn(call: &Call, name: &str) -> String {
+    call.location.arn("firehose", format_args!("deliverystream/{name}"))
+}
+
+/// Validates the name and authorizes the call. `operation` is what an ACL must allow.
+pub fn authorize(call: &Call, name: &str, operation: Operation) -> Result<(), Error> {
+    validate::name("deliveryStreamName", name, MAX_NAME_CHARS)?;
+    call.authorize(&arn(call, name), (operation, ResourceKind::Topic, &acl_name(name)))
+}
+
+/// The topic of a stream or Kafka source, if the caller may read it. Deliveries run with the broker's rights.
+pub fn authorize_source<'a>(call: &Call, kind: SourceKind, members: &'a Value) -> Result<Option<&'a str>, Error> {
+    match kind {
+        SourceKind::DirectPut => Ok(None),
+        SourceKind::Stream => {
+            let resource = Location::resource("kinesis", members.text("KinesisStreamARN"));
+            let name = resource.and_then(|resource| resource.strip_prefix("stream/"));
+            let name = name.ok_or_else(|| Error::invalid_argument("KinesisStreamARN is not the ARN of a stream."))?;
+            let arn = call.location.arn("kinesis", format_args!("stream/{name}"));
+            call.authorize_action("kinesis:GetRecords", &arn, (Operation::Read, ResourceKind::Topic, name))?;
+            Ok(Some(name))
+        }
+        SourceKind::Kafka => {
+            let name = members.text("TopicName");
+            call.authorize_topic(Operation::Read, name).map(|()| Some(name))
+        }
+    }
+}
+
+/// Checks the rules that span several members, and that this broker's settings permit the destination.
+pub fn check(firehose: &Firehose, stream: &DeliveryStream) -> Result<(), Error> {
+    let pipeline = Pipeline::new(&stream.destination, &stream.name, stream.version).map_err(Error::invalid_argument)?;
+    pipeline.check_settings(&firehose.outbound.settings).map_err(Error::invalid_argument)
+}
+
+pub fn not_found(call: &Call, name: &str) -> Error {
+    Error::not_found(format!("Firehose {name} not found under account {}.", call.location.account))
+}
+
+/// The delivery stream and its document's version, including changes that other brokers have acknowledged.
+pub async fn find(firehose: &Firehose, call: &Call, name: &str) -> Result<(DeliveryStream, u64), Error> {
+    load(&*firehose.cluster.current_image().await, STREAMS, name)?.ok_or_else(|| not_found(call, name))
+}
+
+/// Applies the changes that `attempt` returns, and starts again after a conflict.
+pub async fn alter<F: Future<Output = Result<Vec<DocumentChange>, Error>>>(
+    firehose: &Firehose,
+    attempt: impl Fn() -> F,
+) -> Result<(), Error> {
+    for _ in 0..MAX_CONFLICTS {
+        match firehose.cluster.alter(attempt().await?).await {
+            Err(ClusterError::Conflict) => {}
+            result => return Ok(result?),
+        }
+    }
+    Err(ClusterError::Conflict.into())
+}
+
+pub async fn modify(
+    firehose: &Firehose,
+    call: &Call,
+    name: &str,
+    change: impl Fn(&mut DeliveryStream) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let attempt = || async {
+        let (mut stream, version) = find(firehose, call, name).await?;
+        change(&mut stream)?;
+        Ok(vec![put(&stream.key(), version, &stream)?])
+    };
+    alter(firehose, attempt).await
+}

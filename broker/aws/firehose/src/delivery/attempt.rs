@@ -1,0 +1,252 @@
+//! One attempt to deliver what is left of a plan. It holds records only while it runs.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Instant;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use serde_json::json;
+
+use super::buffering::{COPIES, pool};
+use super::objects::{self, Output, volume};
+use super::source::{RangeReader, Topic, unpack};
+use super::staging;
+use crate::config::pipeline::{Pipeline, Target};
+use crate::destination::redshift::Redshift;
+use crate::destination::{Endpoint, MAX_REQUEST_RECORDS};
+use crate::documents::{Buffer, DeliveryStream, Plan};
+use crate::failure::{Failure, blocking};
+use crate::format::layout::{Layout, Naming, Object};
+use crate::record::{Processed, Record, runs};
+use crate::service::{Firehose, Pool};
+use crate::stats::{Stats, add};
+
+const MAX_CONCURRENT_BUFFERS: usize = 4;
+const MAX_CONCURRENT_UPLOADS: usize = 8;
+
+/// What earlier attempts of this broker achieved for one buffer.
+#[derive(Default)]
+pub struct Task {
+    done: bool,
+    /// Whether its objects are stored and counted.
+    stored: bool,
+    /// The indexes of the records that the endpoint has not accepted, sorted. `None` before the first request.
+    unsent: Option<Vec<usize>>,
+    attempts: u32,
+    first_failure: Option<Instant>,
+    /// Why records went to the error prefix instead of the destination.
+    pub gave_up: Option<Failure>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Role {
+    Backup,
+    Output,
+}
+
+/// By role and index of the buffer.
+pub type Tasks = BTreeMap<(Role, usize), Task>;
+
+pub struct Attempt<'a> {
+    pub firehose: &'a Firehose,
+    pub stream: &'a DeliveryStream,
+    pub stats: &'a Stats,
+    pub plan: &'a Plan,
+    /// Determines the keys and contents of objects.
+    pub planned: &'a Arc<Pipeline>,
+    /// Determines buckets, endpoints and credentials, so that UpdateDestination can repair a delivery that fails.
+    pub current: &'a Pipeline,
+    /// Whether some objects may exist already.
+    pub is_retry: bool,
+}
+
+impl Attempt<'_> {
+    pub async fn run(&self, tasks: &mut Tasks) -> Result<(), Failure> {
+        let backups = if self.planned.backup.is_some() { self.plan.source.len() } else { 0 };
+        for (role, count) in [(Role::Backup, backups), (Role::Output, self.output().len())] {
+            (0..count).for_each(|index| _ = tasks.entry((role, index)).or_default());
+        }
+        // Other destinations get their records in order, and one that is down gets one request at a time.
+        let is_parallel = matches!(self.planned.target, Target::S3(_)) && !self.is_retry;
+        let pending = tasks.iter_mut().filter(|(_, task)| !task.done);
+        let work: Vec<_> = pending.map(|(&(role, index), task)| self.run_task(role, index, task)).collect();
+        stream::iter(work).buffer_unordered(if is_parallel { MAX_CONCURRENT_BUFFERS } else { 1 }).try_collect().await
+    }
+
+    fn output(&self) -> &[Buffer] {
+        self.plan.staged.as_ref().map_or(&self.plan.source, |staged| &staged.buffers)
+    }
+
+    async fn run_task(&self, role: Role, index: usize, task: &mut Task) -> Result<(), Failure> {
+        let buffer = if role == Role::Backup { &self.plan.source[index] } else { &self.output()[index] };
+        let seed = format!("{}/{}/{index}", self.plan.id, if role == Role::Backup { "backup" } else { "output" });
+        let naming = Naming { seed, time: buffer.oldest.unwrap_or_default() };
+        match (role, &self.planned.backup) {
+            (Role::Backup, Some(layout)) => self.back_up(layout, buffer, naming).await?,
+            _ => self.deliver(buffer, naming, task).await?,
+        }
+        task.done = true;
+        Ok(())
+    }
+
+    async fn back_up(&self, layout: &Layout, buffer: &Buffer, naming: Naming) -> Result<(), Failure> {
+        let _memory = self.firehose.memory.reserve(Pool::All, buffer.weight * COPIES).await;
+        let (records, encoder) = (self.load_source(buffer).await?, layout.clone());
+        if records.is_empty() {
+            return Ok(());
+        }
+        let object = blocking(move || encoder.data(&naming, &[], records)).await??;
+        self.store(layout, self.current.backup.as_ref().unwrap_or(layout), object).await.map(drop)
+    }
+
+    async fn deliver(&self, buffer: &Buffer, naming: Naming, task: &mut Task) -> Result<(), Failure> {
+        let memory = self.firehose.memory.reserve(pool(self.planned), buffer.weight * COPIES).await;
+        let input = self.load(buffer).await?;
+        let (pipeline, schema, names) = (self.planned.clone(), self.plan.schema.clone(), naming.clone());
+        let Output { data, errors, records, delivered, failed } =
+            blocking(move || objects::build(&pipeline, &names, schema.as_deref(), input)).await??;
+        let data_objects = data.len();
+        let uploads: Vec<_> =
+            data.into_iter().chain(errors).map(|it| self.store(&self.planned.s3, &self.current.s3, it)).collect();
+        let urls: Vec<String> = stream::iter(uploads).buffered(MAX_CONCURRENT_UPLOADS).try_collect().await?;
+        if !std::mem::replace(&mut task.stored, true) {
+            add(&self.stats.failed_records, failed);
+        }
+        match (&self.planned.target, &self.current.target) {
+            (Target::S3(_), _) => self.count(delivered),
+            (Target::Endpoint(_), Target::Endpoint(endpoint)) | (Target::Endpoint(endpoint), _) => {
+                self.send(endpoint, records, naming, task).await?;
+            }
+            (Target::Redshift(_), Target::Redshift(redshift)) | (Target::Redshift(redshift), _) => {
+                drop(memory);
+                for url in &urls[..data_objects] {
+                    self.copy(redshift, (url, delivered), &naming, task).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn load_source(&self, buffer: &Buffer) -> Result<Vec<Record>, Failure> {
+        let (topic, mut records) = (Topic::source_of(&self.firehose.cluster, self.stream)?, Vec::new());
+        let mut reader = RangeReader::new(&topic, std::slice::from_ref(buffer));
+        while let Some((partition, stored)) = reader.next().await? {
+            stored.into_iter().for_each(|stored| unpack(self.stream, partition, stored, &mut records));
+        }
+        Ok(records)
+    }
+
+    async fn load(&self, buffer: &Buffer) -> Result<Vec<Processed>, Failure> {
+        let Some(staged) = &self.plan.staged else {
+            let finish = |record| self.planned.processors.finish(record, &BTreeMap::new(), &self.planned.s3.prefix);
+            return Ok(self.load_source(buffer).await?.into_iter().map(finish).collect());
+        };
+        let topic =
+            Topic { cluster: self.firehose.cluster.clone(), id: staged.topic.parse().map_err(Failure::internal)? };
+        let (mut reader, mut records) = (RangeReader::new(&topic, std::slice::from_ref(buffer)), Vec::new());
+        while let Some((_, stored)) = reader.next().await? {
+            for stored in stored {
+                records.push(staging::decode(stored)?);
+            }
+        }
+        Ok(records)
+    }
+
+    /// Stores an object in the current bucket, unless an earlier attempt stored it in the planned one. Returns its URL.
+    async fn store(&self, planned: &Layout, current: &Layout, object: Object) -> Result<String, Failure> {
+        let url = |layout: &Layout| format!("s3://{}/{}", layout.bucket, object.key);
+        if self.is_retry && self.firehose.buckets.contains(&planned.bucket, &object.key).await? {
+            return Ok(url(planned));
+        }
+        let url = url(current);
+        self.firehose.buckets.put(&current.bucket, object).await.map(|()| url)
+    }
+
+    fn count(&self, (records, bytes): (usize, usize)) {
+        add(&self.stats.delivered_records, records);
+        add(&self.stats.delivered_bytes, bytes);
+    }
+
+    /// Call it after a failure.
+    fn is_out_of_time(&self, task: &mut Task) -> bool {
+        task.first_failure.get_or_insert_with(Instant::now).elapsed() >= self.current.retry_duration
+    }
+
+    async fn send(
+        &self,
+        endpoint: &Endpoint,
+        records: Vec<Record>,
+        naming: Naming,
+        task: &mut Task,
+    ) -> Result<(), Failure> {
+        let is_unsent =
+            |(index, _): &(usize, Record)| task.unsent.as_ref().is_none_or(|it| it.binary_search(index).is_ok());
+        let (indexes, records): (Vec<_>, Vec<_>) = records.into_iter().enumerate().filter(is_unsent).unzip();
+        let failures = self.send_runs(endpoint, &records).await;
+        task.attempts += 1;
+        task.unsent = Some(failures.keys().map(|position| indexes[*position]).collect());
+        let is_final = !failures.is_empty() && self.is_out_of_time(task);
+        let (retried, rejected): (Vec<_>, Vec<_>) = failures.into_iter().partition(|(_, it)| it.retriable && !is_final);
+        if let Some((_, last)) = rejected.last() {
+            let error = |(position, failure): &(usize, Arc<Failure>)| {
+                let record = &records[*position];
+                record.clone().into_error(failure, task.attempts, endpoint.error_details(&self.stream.id, record))
+            };
+            let (errors, layout, error_type) =
+                (rejected.iter().map(error).collect(), self.current.s3.clone(), endpoint.error_type());
+            // Another attempt may reject other records, so it must not replace this object.
+            let naming = Naming { seed: uuid::Uuid::new_v4().to_string(), ..naming };
+            let object = blocking(move || layout.errors(&naming, error_type, errors)).await??;
+            self.firehose.buckets.put(&self.current.s3.bucket, object).await?;
+            add(&self.stats.failed_records, rejected.len());
+            task.gave_up = Some(Failure::clone(last));
+            task.unsent = Some(retried.iter().map(|(position, _)| indexes[*position]).collect());
+        }
+        retried.first().map_or(Ok(()), |(_, failure)| Err(Failure::clone(failure)))
+    }
+
+    /// Returns the failures by position. After a request that can be retried fails, no further one is sent.
+    async fn send_runs(&self, endpoint: &Endpoint, records: &[Record]) -> BTreeMap<usize, Arc<Failure>> {
+        let (mut failures, mut first) = (BTreeMap::new(), 0);
+        for run in runs(records, MAX_REQUEST_RECORDS, self.current.buffer_bytes) {
+            match endpoint.send(&self.firehose.outbound, (&self.stream.arn, &self.stream.id), run).await {
+                Ok(failed) => {
+                    let failed_bytes: usize = failed.iter().map(|(index, _)| run[*index].data.len()).sum();
+                    self.count((run.len() - failed.len(), volume(run).1 - failed_bytes));
+                    failures.extend(failed.into_iter().map(|(index, failure)| (first + index, Arc::new(failure))));
+                }
+                Err(failure) => {
+                    let (end, failure) =
+                        (if failure.retriable { records.len() } else { first + run.len() }, Arc::new(failure));
+                    failures.extend((first..end).map(|position| (position, failure.clone())));
+                    if failure.retriable {
+                        break;
+                    }
+                }
+            }
+            first += run.len();
+        }
+        failures
+    }
+
+    async fn copy(
+        &self,
+        redshift: &Redshift,
+        (url, volume): (&str, (usize, usize)),
+        naming: &Naming,
+        task: &mut Task,
+    ) -> Result<(), Failure> {
+        match redshift.copy(&self.firehose.outbound, url).await {
+            Ok(()) => self.count(volume),
+            Err(failure) if self.is_out_of_time(task) => {
+                let body = json!({ "entries": [{ "url": url, "mandatory": true }] }).to_string().into();
+                let manifest = Object { key: self.planned.s3.error_manifest_key(naming), body, content_encoding: None };
+                self.firehose.buckets.put(&self.current.s3.bucket, manifest).await?;
+                add(&self.stats.failed_records, volume.0);
+                task.gave_up = Some(failure);
+            }
+            Err(failure) => return Err(failure),
+        }
+        Ok(())
+    }
+}

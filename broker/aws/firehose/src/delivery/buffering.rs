@@ -1,0 +1,97 @@
+//! Cuts a sequence of records into buffers. Only offsets are kept, because the log holds the records.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::ops;
+
+use crate::config::pipeline::{Pipeline, Target};
+use crate::documents::{Buffer, Range};
+use crate::record::Record;
+use crate::service::{Memory, Pool};
+
+/// A delivery holds a buffer's records, their encoding and its compressed form.
+pub const COPIES: usize = 3;
+
+/// A buffer is full once it reaches either.
+#[derive(Debug, Clone, Copy)]
+pub struct Limits {
+    pub data_bytes: usize,
+    pub weight: usize,
+}
+
+impl Limits {
+    pub fn of(pipeline: &Pipeline, memory: &Memory) -> Limits {
+        Limits { data_bytes: pipeline.buffer_bytes, weight: memory.limit(pool(pipeline)) / COPIES }
+    }
+}
+
+pub fn pool(pipeline: &Pipeline) -> Pool {
+    if matches!(pipeline.target, Target::Endpoint(_)) { Pool::External } else { Pool::All }
+}
+
+#[derive(Default)]
+pub struct Cutter {
+    pub full: Vec<Buffer>,
+    pub open: Buffer,
+    data_bytes: usize,
+    /// The index of each partition's last range in `open`.
+    last: HashMap<i32, usize>,
+}
+
+impl Cutter {
+    /// Adds offsets that hold `records`, which stay in one buffer.
+    pub fn add<'a>(
+        &mut self,
+        partition: i32,
+        offsets: ops::Range<i64>,
+        records: impl IntoIterator<Item = &'a Record>,
+        limits: Limits,
+    ) {
+        if offsets.is_empty() {
+            return;
+        }
+        let open = &mut self.open;
+        match self.last.entry(partition) {
+            Entry::Occupied(last) if open.ranges[*last.get()].to == offsets.start => {
+                open.ranges[*last.get()].to = offsets.end
+            }
+            entry => {
+                entry.insert_entry(open.ranges.len());
+                open.ranges.push(Range { partition, from: offsets.start, to: offsets.end });
+            }
+        }
+        for record in records {
+            self.data_bytes += record.data.len();
+            open.weight += record.weight();
+            open.oldest = Some(record.origin.arrival.min(open.oldest.unwrap_or(i64::MAX)));
+        }
+        if self.data_bytes >= limits.data_bytes || open.weight >= limits.weight {
+            self.close();
+        }
+    }
+
+    /// Makes the open buffer a full one, unless it is empty.
+    pub fn close(&mut self) {
+        if !self.open.ranges.is_empty() {
+            self.full.push(std::mem::take(&mut self.open));
+            self.data_bytes = 0;
+            self.last.clear();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn adjacent_offsets_merge_and_a_full_buffer_closes() {
+        let (mut cutter, record) = (Cutter::default(), Record { data: vec![0; 10].into(), ..Record::default() });
+        for (partition, offset) in [(0, 0), (1, 7), (0, 1), (0, 5), (0, 6)] {
+            cutter.add(partition, offset..offset + 1, [&record], Limits { data_bytes: 40, weight: usize::MAX });
+        }
+        let ranges = |buffer: &Buffer| buffer.ranges.iter().map(|r| (r.partition, r.from, r.to)).collect::<Vec<_>>();
+        assert_eq!(cutter.full.iter().map(ranges).collect::<Vec<_>>(), [[(0, 0, 2), (1, 7, 8), (0, 5, 6)]]);
+        assert_eq!(ranges(&cutter.open), [(0, 6, 7)]);
+    }
+}

@@ -1,0 +1,11 @@
+//! Moves records from sources to destinations. `README.md` describes the steps and why S3 gets each record once.
+
+mod attempt;
+mod buffering;
+mod event_source;
+mod objects;
+mod scanner;
+pub mod source;
+mod staging;
+pub mod supervisor;
+mod worker;

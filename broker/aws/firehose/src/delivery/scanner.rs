@@ -1,0 +1,133 @@
+//! Follows the source and decides when buffers are due. It measures records and drops them.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
+
+use millrace_aws::cluster::{ClusterError, Route};
+
+use super::buffering::{Cutter, Limits};
+use super::source::{Topic, expired, unpack};
+use crate::config::pipeline::Pipeline;
+use crate::documents::{Buffer, DeliveryStream, SourceKind};
+use crate::failure::Failure;
+use crate::record::now_ms;
+use crate::service::Firehose;
+
+/// A backlog is delivered in plans of several buffers, because each plan costs two writes to the metadata log.
+const MAX_PLAN_BUFFERS: usize = 16;
+/// Further buffers wait for the next plan. This bounds the work that a failover repeats.
+const MAX_PLAN_WEIGHT: usize = 128 * 1024 * 1024;
+/// Bounds the metadata writes of a delivery stream whose interval is 0.
+const MIN_INTERVAL: Duration = Duration::from_millis(500);
+const MIN_POLL: Duration = Duration::from_millis(100);
+const MAX_POLL: Duration = Duration::from_secs(1);
+/// Shorter read failures are leader elections, and are not reported.
+const GRACE: Duration = Duration::from_secs(15);
+/// The code of the failure to read a partition for longer than that.
+pub const UNAVAILABLE: &str = "Source.Unavailable";
+
+pub struct Scanner {
+    /// The first offset of each partition that is in no buffer.
+    positions: BTreeMap<i32, i64>,
+    pub ends: BTreeMap<i32, i64>,
+    cutter: Cutter,
+    /// When the open buffer got its first offset.
+    opened: Option<Instant>,
+    /// The partitions that may have more records, so that each gets its turn during a backlog.
+    queue: VecDeque<i32>,
+    failing_since: BTreeMap<i32, Instant>,
+}
+
+impl Scanner {
+    pub fn new(positions: BTreeMap<i32, i64>) -> Scanner {
+        let (ends, queue, failing_since) = Default::default();
+        Scanner { positions, ends, cutter: Cutter::default(), opened: None, queue, failing_since }
+    }
+
+    /// Reads until there is enough for a plan or nothing more. A partition that fails does not stop the others.
+    pub async fn scan(&mut self, firehose: &Firehose, stream: &DeliveryStream, limits: Limits) -> Result<(), Failure> {
+        let topic = Topic::source_of(&firehose.cluster, stream)?;
+        let queued: BTreeSet<i32> = self.queue.iter().copied().collect();
+        self.queue.extend(topic.partitions().filter(|partition| !queued.contains(partition)));
+        let mut result = Ok(());
+        while self.plan_length() == self.cutter.full.len()
+            && let Some(partition) = self.queue.pop_front()
+        {
+            let _permit = firehose.scans.acquire().await;
+            match self.read(&topic, stream, partition, limits).await {
+                Ok(()) => _ = self.failing_since.remove(&partition),
+                Err(ClusterError::OutOfRange) => result = self.reset(&topic, partition).await,
+                Err(_) if self.failing_since.entry(partition).or_insert_with(Instant::now).elapsed() < GRACE => {}
+                Err(error) => result = Err(Failure::new(UNAVAILABLE, error)),
+            }
+        }
+        result
+    }
+
+    async fn read(
+        &mut self,
+        topic: &Topic,
+        stream: &DeliveryStream,
+        partition: i32,
+        limits: Limits,
+    ) -> Result<(), ClusterError> {
+        let from = self.positions.get(&partition).copied().unwrap_or_default();
+        let fetched = topic.read(partition, from).await?;
+        let (mut position, mut records, full) = (from, Vec::new(), self.cutter.full.len());
+        for stored in fetched.records {
+            let next = stored.offset + 1;
+            records.clear();
+            unpack(stream, partition, stored, &mut records);
+            self.cutter.add(partition, std::mem::replace(&mut position, next)..next, &records, limits);
+        }
+        self.cutter.add(partition, position..fetched.next_offset, [], limits);
+        let opened = self.opened.filter(|_| self.cutter.full.len() == full).unwrap_or_else(Instant::now);
+        self.opened = Some(opened).filter(|_| !self.cutter.open.ranges.is_empty());
+        self.positions.insert(partition, fetched.next_offset);
+        self.ends.insert(partition, fetched.end_offset);
+        if from < fetched.next_offset && fetched.next_offset < fetched.end_offset {
+            self.queue.push_back(partition);
+        }
+        Ok(())
+    }
+
+    /// Continues at the nearest offset that exists, after retention or an unclean election removed the position.
+    async fn reset(&mut self, topic: &Topic, partition: i32) -> Result<(), Failure> {
+        let bounds = |route: Route| async move { Ok((route.start().await?, route.end().await?)) };
+        let (start, end) = topic.request(partition, bounds).await?;
+        let position = self.positions.entry(partition).or_default();
+        Err(expired(partition, std::mem::replace(position, (*position).min(end).max(start))))
+    }
+
+    /// How many of the full buffers fit in a plan.
+    fn plan_length(&self) -> usize {
+        let mut weight = 0;
+        let fits = |buffer: &&Buffer| {
+            weight += buffer.weight;
+            weight - buffer.weight < MAX_PLAN_WEIGHT
+        };
+        self.cutter.full.iter().take(MAX_PLAN_BUFFERS).take_while(fits).count()
+    }
+
+    /// The buffers that are due, or else how long to wait before the next scan.
+    pub fn take(&mut self, stream: &DeliveryStream, pipeline: &Pipeline) -> Result<Vec<Buffer>, Duration> {
+        let interval = pipeline.buffer_interval.max(MIN_INTERVAL);
+        // Arrival times survive a failover, but Kafka producers choose their own.
+        let arrival = self.cutter.open.oldest.filter(|_| stream.source.kind != SourceKind::Kafka);
+        let since_arrival = arrival.and_then(|arrival| u64::try_from(now_ms().saturating_sub(arrival)).ok());
+        let age = self.opened.map(|opened| opened.elapsed()).max(since_arrival.map(Duration::from_millis));
+        if self.queue.is_empty() && age.is_some_and(|age| age >= interval) {
+            self.cutter.close();
+            self.opened = None;
+        }
+        match self.plan_length() {
+            0 => Err((interval / 4).clamp(MIN_POLL, MAX_POLL).min(interval.saturating_sub(age.unwrap_or_default()))),
+            length => Ok(self.cutter.full.drain(..length).collect()),
+        }
+    }
+
+    /// The arrival time of the oldest record in a buffer.
+    pub fn oldest(&self) -> Option<i64> {
+        self.cutter.full.iter().chain([&self.cutter.open]).filter_map(|buffer| buffer.oldest).min()
+    }
+}

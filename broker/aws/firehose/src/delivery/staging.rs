@@ -1,0 +1,184 @@
+//! Runs the processors once, and stores their output in a topic.
+//!
+//! A staged record has the data as its value, and a protobuf [`Header`] as its key. A plan names exact offsets, so
+//! whatever a failed attempt or a former owner appended is never read.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use futures::{StreamExt, stream};
+use millrace_aws::cluster::{ClusterError, Route, put};
+use millrace_metadata::command::DocumentChange;
+use millrace_metadata::document::ABSENT;
+use millrace_records::BatchBuilder;
+use prost::Message;
+use serde_json::{Value, json};
+
+use super::buffering::{Cutter, Limits};
+use super::event_source::StreamEvents;
+use super::source::{RangeReader, Topic, unpack};
+use crate::config::pipeline::Pipeline;
+use crate::documents::{Buffer, DeliveryStream, Staged, TOPIC_CONFIGS, owned_topic};
+use crate::failure::{Failure, blocking};
+use crate::process::lambda::{self, Transformed};
+use crate::record::{Origin, Processed, Record, now_ms, runs};
+use crate::service::{Firehose, Pool};
+
+/// Records pass the processors in steps of this weight.
+const STEP_BYTES: usize = 4 * 1024 * 1024;
+/// A step's records, Lambda's requests and responses, and the output.
+const STEP_MEMORY_BYTES: usize = 6 * STEP_BYTES;
+/// Little input reserves this multiple of its weight instead.
+const EXPANSION: usize = 32;
+const BATCH_BYTES: usize = 1024 * 1024;
+const MAX_CONCURRENT_INVOCATIONS: usize = 4;
+
+#[derive(Message)]
+struct Header {
+    #[prost(message, required, tag = "1")]
+    origin: Origin,
+    #[prost(string, repeated, tag = "2")]
+    partition_keys: Vec<String>,
+    /// Whether the value is an error record.
+    #[prost(bool, tag = "3")]
+    failed: bool,
+}
+
+pub fn decode(stored: millrace_client::Record) -> Result<Processed, Failure> {
+    let header = Header::decode(stored.key.unwrap_or_default()).map_err(Failure::internal)?;
+    let record = Record { origin: header.origin, data: stored.value.unwrap_or_default(), ..Record::default() };
+    Ok(if header.failed { Processed::Failed(record) } else { Processed::Ok(record, header.partition_keys) })
+}
+
+/// The staged record's key and data, as a record.
+fn encode(processed: Processed) -> Record {
+    let (record, partition_keys, failed) = match processed {
+        Processed::Ok(record, keys) => (record, keys, false),
+        Processed::Failed(record) => (record, Vec::new(), true),
+    };
+    Record { key: Header { origin: record.origin, partition_keys, failed }.encode_to_vec().into(), ..record }
+}
+
+struct Stager<'a> {
+    firehose: &'a Firehose,
+    events: StreamEvents<'a>,
+    pipeline: &'a Arc<Pipeline>,
+    topic: Topic,
+    cutter: Cutter,
+    /// Unpacked records for the next step, and their weight.
+    input: (Vec<Record>, usize),
+    lambda_failure: Option<Failure>,
+}
+
+/// Also returns the last failure of a Lambda invocation whose records became error records.
+pub async fn stage(
+    firehose: &Firehose,
+    stream: &DeliveryStream,
+    pipeline: &Arc<Pipeline>,
+    buffers: &[Buffer],
+) -> Result<(Staged, Option<Failure>), Failure> {
+    let (source, topic) = (Topic::source_of(&firehose.cluster, stream)?, staging_topic(firehose, stream).await?);
+    let weight: usize = buffers.iter().map(|buffer| buffer.weight).sum();
+    let _memory = firehose.memory.reserve(Pool::External, STEP_MEMORY_BYTES.min(weight * EXPANSION)).await;
+    let (cutter, input, lambda_failure) = Default::default();
+    let events = StreamEvents::new(&firehose.cluster.image(), stream);
+    let mut stager = Stager { firehose, events, pipeline, topic, cutter, input, lambda_failure };
+    let mut reader = RangeReader::new(&source, buffers);
+    while let Some((partition, stored)) = reader.next().await? {
+        let mut records = Vec::new();
+        stored.into_iter().for_each(|stored| unpack(stream, partition, stored, &mut records));
+        stager.unpack(records.into()).await?;
+    }
+    stager.step().await?;
+    stager.cutter.close();
+    Ok((Staged { topic: stager.topic.id.to_string(), buffers: stager.cutter.full }, stager.lambda_failure))
+}
+
+/// Creates the topic when it is first needed.
+async fn staging_topic(firehose: &Firehose, stream: &DeliveryStream) -> Result<Topic, Failure> {
+    let (cluster, key) = (&firehose.cluster, stream.staging_key());
+    if owned_topic(&cluster.image(), &key).is_none() {
+        let create_topic = Some(cluster.new_topic(&stream.topic_name("staging"), 1, &TOPIC_CONFIGS));
+        cluster.alter(vec![DocumentChange { create_topic, ..put(&key, ABSENT, &json!({}))? }]).await?;
+    }
+    Ok(Topic { cluster: cluster.clone(), id: owned_topic(&cluster.image(), &key).ok_or(ClusterError::Conflict)?.id })
+}
+
+impl Stager<'_> {
+    /// Unpacks only as many records at a time as fill a step, because each can expand a thousandfold.
+    async fn unpack(&mut self, mut queue: VecDeque<Record>) -> Result<(), Failure> {
+        while !queue.is_empty() {
+            let (pipeline, (mut input, mut weight)) = (self.pipeline.clone(), std::mem::take(&mut self.input));
+            let work = move || {
+                let mut failed = Vec::new();
+                while weight < STEP_BYTES
+                    && let Some(record) = queue.pop_front()
+                {
+                    match pipeline.processors.unpacking.apply(&record) {
+                        Ok(records) => {
+                            weight += records.iter().map(Record::weight).sum::<usize>();
+                            input.extend(records);
+                        }
+                        Err(failure) => {
+                            weight += record.weight();
+                            failed.push(Processed::Failed(record.into_error(&failure, 1, Value::Null)));
+                        }
+                    }
+                }
+                (queue, (input, weight), failed)
+            };
+            let failed;
+            (queue, self.input, failed) = blocking(work).await?;
+            self.append(failed).await?;
+            if self.input.1 >= STEP_BYTES {
+                self.step().await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn step(&mut self) -> Result<(), Failure> {
+        let (records, _) = std::mem::take(&mut self.input);
+        let Some(function) = &self.pipeline.processors.lambda else {
+            return self.finish(records.into_iter().map(|it| Transformed::Ok(it, BTreeMap::new())).collect()).await;
+        };
+        let invoke = |run| function.transform(&self.firehose.outbound, &self.events, run);
+        let invocations: Vec<_> = runs(&records, lambda::MAX_RECORDS, function.buffer_bytes).map(invoke).collect();
+        let results: Vec<_> = stream::iter(invocations).buffered(MAX_CONCURRENT_INVOCATIONS).collect().await;
+        for (transformed, failure) in results {
+            self.lambda_failure = failure.or(self.lambda_failure.take());
+            self.finish(transformed).await?;
+        }
+        Ok(())
+    }
+
+    async fn finish(&mut self, transformed: Vec<Transformed>) -> Result<(), Failure> {
+        let pipeline = self.pipeline.clone();
+        let finish = move |transformed| match transformed {
+            Transformed::Ok(record, keys) => Some(pipeline.processors.finish(record, &keys, &pipeline.s3.prefix)),
+            Transformed::Dropped => None,
+            Transformed::Failed(record) => Some(Processed::Failed(record)),
+        };
+        self.append(blocking(move || transformed.into_iter().filter_map(finish).collect()).await?).await
+    }
+
+    async fn append(&mut self, processed: Vec<Processed>) -> Result<(), Failure> {
+        let records: Vec<_> = processed.into_iter().map(encode).collect();
+        // With some room, the output of one source buffer usually stays one buffer.
+        let limits = Limits::of(self.pipeline, &self.firehose.memory);
+        let limits = Limits { data_bytes: limits.data_bytes + limits.data_bytes / 4, ..limits };
+        for run in runs(&records, usize::MAX, BATCH_BYTES) {
+            let (mut batch, now) = (BatchBuilder::new(), now_ms());
+            run.iter().for_each(|record| batch.append(now, Some(&record.key), Some(&record.data)));
+            let batch = &batch.finish();
+            let append = |route: Route| async move {
+                route.append(batch.clone()).await.map_err(|error| ClusterError::Retriable(error.to_string()))
+            };
+            let first = self.topic.request(0, append).await?;
+            for (record, offset) in run.iter().zip(first..) {
+                self.cutter.add(0, offset..offset + 1, [record], limits);
+            }
+        }
+        Ok(())
+    }
+}

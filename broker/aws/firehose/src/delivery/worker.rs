@@ -1,0 +1,304 @@
+//! Runs one delivery stream on its owner: scan, plan, deliver, commit.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use millrace_aws::cluster::{ClusterError, Route, put};
+use tokio::time::sleep;
+
+use super::attempt::{Attempt, Tasks};
+use super::buffering::Limits;
+use super::scanner::{Scanner, UNAVAILABLE};
+use super::source::{EXPIRED, Topic};
+use super::staging::stage;
+use crate::config::pipeline::{Pipeline, Target};
+use crate::documents::{
+    Buffer, DeliveryStream, LastError, PROGRESS, Plan, Progress, STREAMS, SourceKind, Staged, load,
+};
+use crate::failure::Failure;
+use crate::record::now_ms;
+use crate::service::Firehose;
+use crate::stats::{Stats, add};
+
+const FIRST_BACKOFF: Duration = Duration::from_millis(250);
+const MAX_BACKOFF: Duration = Duration::from_secs(10);
+/// While the error code stays the same, its message is stored and logged this often.
+const ERROR_REFRESH: Duration = Duration::from_secs(60);
+
+enum Stop {
+    /// Another broker has taken over, or the delivery stream is deleted.
+    Deposed,
+    Failed(Failure),
+}
+
+impl<T: Into<Failure>> From<T> for Stop {
+    fn from(failure: T) -> Stop {
+        Stop::Failed(failure.into())
+    }
+}
+
+/// The delivery stream's document, as of its version.
+struct Configuration {
+    version: u64,
+    stream: DeliveryStream,
+    pipeline: Arc<Pipeline>,
+}
+
+pub struct Worker {
+    firehose: Arc<Firehose>,
+    name: String,
+    stats: Arc<Stats>,
+    progress: Progress,
+    /// The version of the progress document.
+    version: u64,
+    configuration: Option<Arc<Configuration>>,
+    scanner: Scanner,
+    /// Buffers that are due and have no plan yet.
+    due: Vec<Buffer>,
+    tasks: Tasks,
+    /// Whether some objects of the stored plan may exist.
+    is_retry: bool,
+    /// Why records of the current plan do not reach the destination, although the plan can be completed.
+    setback: Option<Failure>,
+    error_stored: Option<Instant>,
+}
+
+impl Worker {
+    pub fn new(firehose: Arc<Firehose>, name: String, (progress, version): (Progress, u64)) -> Worker {
+        let mut positions = progress.offsets.clone();
+        positions.extend(progress.plan.iter().flat_map(ends));
+        Worker {
+            stats: firehose.stats_of(&name),
+            is_retry: progress.plan.is_some(),
+            scanner: Scanner::new(positions),
+            firehose,
+            name,
+            progress,
+            version,
+            configuration: None,
+            due: Vec::new(),
+            tasks: Tasks::new(),
+            setback: None,
+            error_stored: None,
+        }
+    }
+
+    /// Returns once this broker no longer owns the delivery.
+    pub async fn run(mut self) {
+        let mut backoff = FIRST_BACKOFF;
+        loop {
+            match self.step().await {
+                Ok(()) => backoff = FIRST_BACKOFF,
+                Err(Stop::Deposed) => return,
+                Err(Stop::Failed(failure)) => {
+                    if matches!(self.recover(&failure).await, Err(Stop::Deposed)) {
+                        return;
+                    }
+                    sleep(backoff).await;
+                    backoff = MAX_BACKOFF.min(backoff * 2);
+                }
+            }
+        }
+    }
+
+    async fn step(&mut self) -> Result<(), Stop> {
+        let configuration = self.configuration()?;
+        if self.progress.plan.is_some() {
+            self.deliver(&configuration).await
+        } else if !self.due.is_empty() {
+            self.plan(&configuration).await
+        } else {
+            self.scan(&configuration).await
+        }
+    }
+
+    fn configuration(&mut self) -> Result<Arc<Configuration>, Stop> {
+        let image = self.firehose.cluster.image();
+        let version = image.documents().get(&format!("{STREAMS}{}", self.name)).ok_or(Stop::Deposed)?.version;
+        if let Some(known) = self.configuration.as_ref().filter(|known| known.version == version) {
+            return Ok(known.clone());
+        }
+        let loaded = load::<DeliveryStream>(&image, STREAMS, &self.name)?;
+        let (stream, _) = loaded.filter(|(stream, _)| stream.id == self.progress.stream_id).ok_or(Stop::Deposed)?;
+        let pipeline = Pipeline::new(&stream.destination, &stream.name, stream.version).map_err(invalid)?;
+        Ok(self.configuration.insert(Arc::new(Configuration { version, stream, pipeline: Arc::new(pipeline) })).clone())
+    }
+
+    async fn scan(&mut self, Configuration { stream, pipeline, .. }: &Configuration) -> Result<(), Stop> {
+        match self.scanner.scan(&self.firehose, stream, Limits::of(pipeline, &self.firehose.memory)).await {
+            Ok(()) if self.progress.error.as_ref().is_some_and(|error| error.code == UNAVAILABLE) => {
+                self.progress.error = None;
+                self.save().await?;
+            }
+            Ok(()) => {}
+            Err(failure) => {
+                self.report(&failure).await?;
+                if failure.code == EXPIRED {
+                    self.setback = Some(failure);
+                }
+            }
+        }
+        let due = self.scanner.take(stream, pipeline).map(|buffers| self.due = buffers);
+        self.publish();
+        if let Err(pause) = due {
+            sleep(pause).await;
+        }
+        Ok(())
+    }
+
+    /// Does all that could differ on a retry, and stores the result.
+    async fn plan(&mut self, Configuration { stream, pipeline, .. }: &Configuration) -> Result<(), Stop> {
+        let schema = match &pipeline.target {
+            Target::S3(Some(conversion)) => conversion.fetch_schema(&self.firehose.outbound).await?,
+            _ => None,
+        };
+        let mut staged = None;
+        if pipeline.processors.need_staging() {
+            let (output, failure) = stage(&self.firehose, stream, pipeline, &self.due).await?;
+            (staged, self.setback) = (Some(output), failure.or(self.setback.take()));
+        }
+        self.progress.plan = Some(Plan {
+            id: uuid::Uuid::new_v4().simple().to_string(),
+            version: stream.version,
+            destination: stream.destination.clone(),
+            source: std::mem::take(&mut self.due),
+            staged,
+            schema,
+        });
+        (self.tasks, self.is_retry) = (Tasks::new(), false);
+        self.save().await
+    }
+
+    async fn deliver(&mut self, Configuration { stream, pipeline, .. }: &Configuration) -> Result<(), Stop> {
+        let Some(plan) = &self.progress.plan else { return Ok(()) };
+        if plan.staged.as_ref().is_some_and(|staged| self.staging_topic(staged).is_none()) {
+            // An operator deleted the staging topic. The source still has the records.
+            self.due = self.progress.plan.take().map(|plan| plan.source).unwrap_or_default();
+            return Ok(());
+        }
+        let planned = match plan.version == stream.version {
+            true => pipeline.clone(),
+            false => Arc::new(Pipeline::new(&plan.destination, &stream.name, plan.version).map_err(invalid)?),
+        };
+        let is_retry = std::mem::replace(&mut self.is_retry, true);
+        let (firehose, stats) = (&*self.firehose, &*self.stats);
+        let attempt = Attempt { firehose, stream, stats, plan, planned: &planned, current: pipeline, is_retry };
+        attempt.run(&mut self.tasks).await?;
+        self.commit(stream).await
+    }
+
+    async fn commit(&mut self, stream: &DeliveryStream) -> Result<(), Stop> {
+        let Some(plan) = self.progress.plan.take() else { return Ok(()) };
+        self.progress.offsets.extend(ends(&plan));
+        match self.tasks.values_mut().find_map(|task| task.gave_up.take()).or(self.setback.take()) {
+            Some(failure) => _ = self.note(&failure),
+            None if self.progress.error.take().is_some() => tracing::info!(stream = self.name, "delivery resumed"),
+            None => {}
+        }
+        self.save().await?;
+        self.publish();
+        if stream.source.kind == SourceKind::DirectPut {
+            release(Topic::source_of(&self.firehose.cluster, stream).ok(), &plan.source).await;
+        }
+        if let Some(staged) = &plan.staged {
+            release(self.staging_topic(staged), &staged.buffers).await;
+        }
+        Ok(())
+    }
+
+    fn staging_topic(&self, staged: &Staged) -> Option<Topic> {
+        let topic = Topic { cluster: self.firehose.cluster.clone(), id: staged.topic.parse().ok()? };
+        topic.image().is_ok().then_some(topic)
+    }
+
+    /// Reports a failed step, and gives up on records that no longer exist.
+    async fn recover(&mut self, failure: &Failure) -> Result<(), Stop> {
+        self.report(failure).await?;
+        let configuration = self.configuration()?;
+        let source = Topic::source_of(&self.firehose.cluster, &configuration.stream)?;
+        self.scanner.ends.extend(source.ends().await);
+        self.publish();
+        if failure.code != EXPIRED {
+            return Ok(());
+        }
+        self.setback = Some(failure.clone());
+        source.trim(&mut self.due).await?;
+        let Some(mut plan) = self.progress.plan.clone() else { return Ok(()) };
+        source.trim(&mut plan.source).await?;
+        if let Some(staged) = &mut plan.staged
+            && let Some(topic) = self.staging_topic(staged)
+        {
+            topic.trim(&mut staged.buffers).await?;
+        }
+        // A former owner also finds its records deleted. It fails to store the shorter plan.
+        self.progress.plan = Some(plan);
+        self.tasks.clear();
+        self.save().await
+    }
+
+    async fn report(&mut self, failure: &Failure) -> Result<(), Stop> {
+        if self.note(failure) { self.save().await } else { Ok(()) }
+    }
+
+    /// Counts a failure. Returns whether the progress document needs to be stored.
+    fn note(&mut self, failure: &Failure) -> bool {
+        add(&self.stats.errors, 1);
+        let previous = self.progress.error.as_ref();
+        let is_recent = self.error_stored.is_some_and(|stored| stored.elapsed() < ERROR_REFRESH);
+        if is_recent && previous.is_some_and(|error| error.code == failure.code) {
+            return false;
+        }
+        tracing::warn!(stream = self.name, "delivery failed: {failure}");
+        let since = previous.map_or_else(now_ms, |error| error.since);
+        self.progress.error = Some(LastError { code: failure.code.clone(), message: failure.message.clone(), since });
+        self.error_stored = Some(Instant::now());
+        true
+    }
+
+    /// Stores the progress. Nothing else may happen until the outcome is known, so it retries without limit.
+    async fn save(&mut self) -> Result<(), Stop> {
+        let change =
+            put(&format!("{PROGRESS}{}", self.name), self.version, &self.progress).map_err(|_| Stop::Deposed)?;
+        loop {
+            match self.firehose.cluster.alter(vec![change.clone()]).await {
+                Ok(()) => break,
+                Err(ClusterError::Conflict) => return Err(Stop::Deposed),
+                Err(ClusterError::Rejected(error)) => {
+                    tracing::warn!(stream = self.name, "failed to store the delivery's progress: {}", error.message);
+                    sleep(MAX_BACKOFF).await;
+                }
+                Err(_) => sleep(FIRST_BACKOFF).await,
+            }
+        }
+        self.version = change.version;
+        Ok(())
+    }
+
+    fn publish(&self) {
+        let buffers = self.progress.plan.iter().flat_map(|plan| &plan.source).chain(&self.due);
+        let oldest = buffers.filter_map(|buffer| buffer.oldest).chain(self.scanner.oldest()).min();
+        self.stats.oldest_arrival.store(oldest.unwrap_or_default(), Ordering::Relaxed);
+        self.stats.lag.store(self.progress.lag(&self.scanner.ends), Ordering::Relaxed);
+        self.stats.is_failing.store(self.progress.error.is_some(), Ordering::Relaxed);
+    }
+}
+
+fn invalid(why: String) -> Failure {
+    Failure::new("InvalidConfiguration", why)
+}
+
+/// The offsets that follow the plan's ranges, in the order of the scan.
+fn ends(plan: &Plan) -> impl Iterator<Item = (i32, i64)> {
+    plan.source.iter().flat_map(|buffer| &buffer.ranges).map(|range| (range.partition, range.to))
+}
+
+/// Deletes the delivered records of a topic of our own. After a failure, the next commit deletes them.
+async fn release(topic: Option<Topic>, buffers: &[Buffer]) {
+    if let Some((topic, range)) = topic.zip(buffers.last().and_then(|buffer| buffer.ranges.last()).copied())
+        && let Err(error) =
+            topic.request(range.partition, |route: Route| async move { route.delete_before(range.to).await }).await
+    {
+        tracing::debug!(%error, "failed to delete delivered records");
+    }
+}

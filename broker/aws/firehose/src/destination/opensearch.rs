@@ -1,0 +1,180 @@
+//! OpenSearch and Elasticsearch, through the bulk API.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use jiff::tz::TimeZone;
+use reqwest::{StatusCode, Url};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::failure::Failure;
+use crate::json;
+use crate::outbound::{Outbound, Post, Trust, headers};
+use crate::record::Record;
+use crate::settings::{Settings, join, parse_url};
+use crate::shape::Members;
+use crate::time_pattern::{TimePattern, zoned};
+
+const TIMEOUT: Duration = Duration::from_secs(180);
+const MAX_RESPONSE_BYTES: usize = 16 * 1024 * 1024;
+/// `create` also works for data streams, and makes a repeated document a conflict instead of a new version.
+const ACTION: &str = "create";
+
+#[derive(Deserialize)]
+struct BulkResponse {
+    /// Each has one member, named after the action.
+    items: Vec<BTreeMap<String, Item>>,
+}
+
+#[derive(Deserialize)]
+struct Item {
+    status: u16,
+    #[serde(default)]
+    error: Value,
+}
+
+pub struct OpenSearch {
+    /// Whether it was configured as an Elasticsearch destination.
+    pub elasticsearch: bool,
+    /// `None` for a `DomainARN`.
+    cluster: Option<Url>,
+    index: String,
+    rotation: TimePattern,
+    type_name: String,
+    document_ids: bool,
+}
+
+impl OpenSearch {
+    pub fn new(members: &Value, elasticsearch: bool) -> Result<OpenSearch, String> {
+        let cluster = members["ClusterEndpoint"].as_str().map(|url| parse_url("ClusterEndpoint", url)).transpose()?;
+        if cluster.is_some() != members["DomainARN"].is_null() {
+            return Err("specify either DomainARN or ClusterEndpoint".to_owned());
+        }
+        let index = members.text("IndexName");
+        let forbidden = |c: char| c.is_uppercase() || c.is_control() || " \\/*?\"<>|,#:".contains(c);
+        if index.contains(forbidden) || index.starts_with(['_', '-', '+']) {
+            return Err(
+                "IndexName must be lower case, without spaces or \\/*?\"<>|,#: and not start with _, - or +".into()
+            );
+        }
+        let rotation = TimePattern::parse(match members.text("IndexRotationPeriod") {
+            "OneHour" => "-yyyy-MM-dd-HH",
+            "OneDay" => "-yyyy-MM-dd",
+            "OneWeek" => "-YYYY-'w'ww",
+            "OneMonth" => "-yyyy-MM",
+            _ => "",
+        })?;
+        Ok(OpenSearch {
+            elasticsearch,
+            cluster,
+            index: index.to_owned(),
+            rotation,
+            type_name: members.text("TypeName").to_owned(),
+            document_ids: members["DocumentIdOptions"]["DefaultDocumentIdFormat"] != "NO_DOCUMENT_ID",
+        })
+    }
+
+    fn url<'a>(&'a self, settings: &'a Settings) -> Result<(&'a Url, Trust), String> {
+        match (&self.cluster, &settings.opensearch_endpoint) {
+            (Some(url), _) => Ok((url, Trust::User)),
+            (None, Some(url)) => Ok((url, Trust::Operator("es"))),
+            (None, None) => {
+                Err("DomainARN requires the broker setting aws.opensearch.endpoint; or use ClusterEndpoint".into())
+            }
+        }
+    }
+
+    pub fn check_settings(&self, settings: &Settings) -> Result<(), String> {
+        match self.url(settings)? {
+            (url, Trust::User) => settings.allowed_destinations.check(url),
+            (_, Trust::Operator(_)) => Ok(()),
+        }
+    }
+
+    /// The metadata of a record's bulk action.
+    fn target(&self, stream_id: &str, record: &Record) -> Value {
+        let mut index = self.index.clone();
+        self.rotation.format(&zoned(record.origin.arrival, &TimeZone::UTC), &mut index);
+        let mut target = json!({ "_index": index });
+        if self.document_ids {
+            target["_id"] = format!("{stream_id}.{}", record.origin.id()).into();
+        }
+        if !self.type_name.is_empty() {
+            target["_type"] = self.type_name.as_str().into();
+        }
+        target
+    }
+
+    pub fn error_details(&self, stream_id: &str, record: &Record) -> Value {
+        let target = self.target(stream_id, record);
+        json!({ "esDocumentId": target["_id"], "esIndexName": target["_index"], "esTypeName": self.type_name })
+    }
+
+    pub async fn send(
+        &self,
+        outbound: &Outbound,
+        stream_id: &str,
+        records: &[Record],
+    ) -> Result<Vec<(usize, Failure)>, Failure> {
+        let (mut body, mut sent, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+        for (index, record) in records.iter().enumerate() {
+            match document(&record.data) {
+                Ok(document) => {
+                    body.extend(json!({ ACTION: self.target(stream_id, record) }).to_string().bytes());
+                    body.push(b'\n');
+                    // In valid JSON a line break is whitespace. In a bulk request it would start another action.
+                    body.extend(document.iter().map(|&byte| if matches!(byte, b'\n' | b'\r') { b' ' } else { byte }));
+                    body.push(b'\n');
+                    sent.push(index);
+                }
+                Err(why) => failed.push((index, Failure::permanent("OS.MalformedData", why))),
+            }
+        }
+        if sent.is_empty() {
+            return Ok(failed);
+        }
+        let items = self.bulk(outbound, body).await?;
+        if items.len() != sent.len() {
+            let message = format!("the response has {} items for {} documents", items.len(), sent.len());
+            return Err(Failure::new("OS.InvalidResponse", message));
+        }
+        for (index, Item { status, error }) in sent.into_iter().zip(items) {
+            match status {
+                // A conflict means that an earlier attempt stored the document.
+                200..300 | 409 => {}
+                400 => failed.push((index, Failure::permanent(status.to_string(), error))),
+                _ => failed.push((index, Failure::new(status.to_string(), error))),
+            }
+        }
+        Ok(failed)
+    }
+
+    async fn bulk(&self, outbound: &Outbound, body: Vec<u8>) -> Result<Vec<Item>, Failure> {
+        let (url, trust) = self.url(&outbound.settings).map_err(|why| Failure::new("OS.NotConfigured", why))?;
+        let post = Post {
+            service: "OS",
+            url: join(url, "/_bulk"),
+            trust,
+            headers: headers(&[("content-type", "application/x-ndjson")]).map_err(Failure::internal)?,
+            body: body.into(),
+            timeout: TIMEOUT,
+            max_response_bytes: MAX_RESPONSE_BYTES,
+        };
+        let response = outbound.post(post).await?;
+        match serde_json::from_slice::<BulkResponse>(&response.body) {
+            Ok(bulk) if response.status == StatusCode::OK => {
+                Ok(bulk.items.into_iter().flat_map(BTreeMap::into_values).collect())
+            }
+            _ => Err(Failure::new("OS.ServiceException", format!("the cluster returned {}", response.summary()))),
+        }
+    }
+}
+
+fn document(data: &[u8]) -> Result<&[u8], String> {
+    let mut documents = json::documents(data);
+    match (documents.next().transpose()?, documents.next()) {
+        (Some(document), None) if document.starts_with(b"{") => Ok(document),
+        _ => Err("a record must be exactly one JSON object".to_owned()),
+    }
+}

@@ -1,0 +1,94 @@
+//! Splunk's HTTP Event Collector, with indexer acknowledgment.
+
+use std::time::Duration;
+
+use reqwest::header::HeaderMap;
+use reqwest::{StatusCode, Url};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use crate::failure::Failure;
+use crate::outbound::{Outbound, Post, Trust, headers};
+use crate::record::{Record, concatenate, derived_uuid};
+use crate::settings::{join, parse_url};
+use crate::shape::Members;
+
+const COLLECTOR: &str = "/services/collector";
+const TIMEOUT: Duration = Duration::from_secs(60);
+const MAX_RESPONSE_BYTES: usize = 64 * 1024;
+const FIRST_ACK_POLL: Duration = Duration::from_millis(100);
+const MAX_ACK_POLL: Duration = Duration::from_secs(5);
+
+pub struct Splunk {
+    /// Without the collector's path.
+    pub url: Url,
+    /// `raw` or `event`.
+    endpoint: String,
+    headers: HeaderMap,
+    ack_timeout: Duration,
+}
+
+impl Splunk {
+    pub fn new(members: &Value) -> Result<Splunk, String> {
+        let mut url = parse_url("HECEndpoint", members.text("HECEndpoint"))?;
+        let base = url.path().split(COLLECTOR).next().unwrap_or_default().to_owned();
+        url.set_path(&base);
+        let token = members["HECToken"].as_str().ok_or("HECToken is required")?;
+        Ok(Splunk {
+            url,
+            endpoint: members.text("HECEndpointType").to_lowercase(),
+            headers: headers(&[("authorization", &format!("Splunk {token}"))])?,
+            ack_timeout: Duration::from_secs(members.number("HECAcknowledgmentTimeoutInSeconds")),
+        })
+    }
+
+    pub async fn send(&self, outbound: &Outbound, stream_id: &str, records: &[Record]) -> Result<(), Failure> {
+        let body = concatenate(records);
+        if body.is_empty() {
+            return Ok(());
+        }
+        let channel = derived_uuid(&[stream_id]).to_string();
+        let accepted = self.post(outbound, &channel, &self.endpoint, body).await?;
+        let Some(ack) = accepted["ackId"].as_u64() else {
+            // The token has acknowledgments turned off.
+            let invalid = || Failure::new("Splunk.InvalidResponse", "the response is not that of a collector");
+            return if accepted["code"] == 0 { Ok(()) } else { Err(invalid()) };
+        };
+        let (deadline, mut pause) = (Instant::now() + self.ack_timeout, FIRST_ACK_POLL);
+        while Instant::now() < deadline {
+            sleep(pause).await;
+            let status = self.post(outbound, &channel, "ack", json!({ "acks": [ack] }).to_string().into()).await?;
+            if status["acks"][ack.to_string()] == true {
+                return Ok(());
+            }
+            pause = MAX_ACK_POLL.min(pause * 2);
+        }
+        let message = format!("Splunk did not acknowledge within {:?}; it may have indexed the data", self.ack_timeout);
+        Err(Failure::new("Splunk.AckTimeout", message))
+    }
+
+    async fn post(&self, outbound: &Outbound, channel: &str, endpoint: &str, body: Vec<u8>) -> Result<Value, Failure> {
+        let mut headers = headers(&[("x-splunk-request-channel", channel)]).map_err(Failure::internal)?;
+        headers.extend(self.headers.clone());
+        let post = Post {
+            service: "Splunk",
+            url: join(&self.url, &format!("{COLLECTOR}/{endpoint}")),
+            trust: Trust::User,
+            headers,
+            body: body.into(),
+            timeout: TIMEOUT,
+            max_response_bytes: MAX_RESPONSE_BYTES,
+        };
+        let response = outbound.post(post).await?;
+        let (json, returned) = (response.json(), format!("the collector returned {}", response.summary()));
+        match (response.status, json["code"].as_u64()) {
+            (StatusCode::OK, _) => Ok(json),
+            (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, _) => Err(Failure::new("Splunk.InvalidToken", returned)),
+            // No data, invalid data format, and a missing or blank event.
+            (StatusCode::BAD_REQUEST, Some(5 | 6 | 12 | 13)) => {
+                Err(Failure::permanent("Splunk.InvalidDataFormat", returned))
+            }
+            _ => Err(Failure::new("Splunk.ServerError", returned)),
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! The documents in the metadata log. Their JSON is a stored format.
+//!
+//! | key | value | owned topic |
+//! |---|---|---|
+//! | `firehose/<name>` | [`DeliveryStream`] | the records of a DirectPut stream |
+//! | `firehose-progress/<name>` | [`Progress`] | |
+//! | `firehose-staging/<name>/<id>` | `{}` | the output of the processors |
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use millrace_aws::cluster::{ClusterError, parse};
+use millrace_aws::tags::Tags;
+use millrace_metadata::{Image, NodeId, TopicImage};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::config::destination::Destination;
+
+pub const STREAMS: &str = "firehose/";
+pub const PROGRESS: &str = "firehose-progress/";
+pub const STAGING: &str = "firehose-staging/";
+
+/// Records are deleted after their delivery, and never by age or size. A batch holds one call, or one large record.
+pub const TOPIC_CONFIGS: [(&str, &str); 6] = [
+    ("cleanup.policy", "delete"),
+    ("compression.type", "producer"),
+    ("max.message.bytes", "67108864"),
+    ("message.timestamp.type", "LogAppendTime"),
+    ("retention.bytes", "-1"),
+    ("retention.ms", "-1"),
+];
+
+/// The topic name in the ACLs of a delivery stream. The names of its topics start with it.
+pub fn acl_name(stream: &str) -> String {
+    format!("__firehose.{stream}")
+}
+
+/// A document's value and version.
+pub fn load<T: DeserializeOwned>(image: &Image, prefix: &str, name: &str) -> Result<Option<(T, u64)>, ClusterError> {
+    let document = image.documents().get(&format!("{prefix}{name}"));
+    document.map(|document| Ok((parse(document)?, document.version))).transpose()
+}
+
+/// The topic that the document with this key owns.
+pub fn owned_topic(image: &Image, key: &str) -> Option<Arc<TopicImage>> {
+    image.topic_by_id(&image.documents().get(key)?.topic?).cloned()
+}
+
+/// The values of `DeliveryStreamType`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SourceKind {
+    DirectPut,
+    #[serde(rename = "KinesisStreamAsSource")]
+    Stream,
+    #[serde(rename = "MSKAsSource")]
+    Kafka,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Source {
+    pub kind: SourceKind,
+    /// The source's normalized configuration, or null.
+    pub members: Value,
+    /// The id of the topic to read. `None` for DirectPut. Another topic of the same name is not the source.
+    pub topic: Option<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct DeliveryStream {
+    pub name: String,
+    /// Differs between a deleted delivery stream and its successor.
+    pub id: String,
+    pub arn: String,
+    /// `VersionId`: 1, plus the number of updates.
+    pub version: u64,
+    /// ms since 1970.
+    pub created: i64,
+    pub updated: Option<i64>,
+    pub source: Source,
+    pub destination: Destination,
+    pub tags: Tags,
+}
+
+impl DeliveryStream {
+    pub fn key(&self) -> String {
+        format!("{STREAMS}{}", self.name)
+    }
+
+    pub fn staging_key(&self) -> String {
+        format!("{STAGING}{}/{}", self.name, self.id)
+    }
+
+    /// The id keeps a late request for a deleted delivery stream from reaching its successor's topic.
+    pub fn topic_name(&self, role: &str) -> String {
+        format!("{}.{}.{role}", acl_name(&self.name), self.id)
+    }
+
+    /// `None` once the source is deleted.
+    pub fn source_topic(&self, image: &Image) -> Option<Arc<TopicImage>> {
+        match &self.source.topic {
+            Some(id) => image.topic_by_id(&id.parse().ok()?).cloned(),
+            None => image.topic(&self.topic_name("records")).cloned(),
+        }
+    }
+}
+
+/// The broker that runs a delivery, in one of its incarnations.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Owner {
+    pub broker: NodeId,
+    pub epoch: i64,
+}
+
+/// The offsets `from..to` of a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Range {
+    pub partition: i32,
+    pub from: i64,
+    pub to: i64,
+}
+
+/// The records of one buffer, by reference.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Buffer {
+    pub ranges: Vec<Range>,
+    /// Bytes of memory that the records take.
+    pub weight: usize,
+    /// The arrival time of the oldest record, in ms since 1970. `None` if the ranges have no records.
+    pub oldest: Option<i64>,
+}
+
+/// The output of the processors.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Staged {
+    /// The id of the staging topic.
+    pub topic: String,
+    pub buffers: Vec<Buffer>,
+}
+
+/// Everything that determines the keys and contents of the next objects. It is stored before the first upload.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Plan {
+    /// Random. The UUIDs in the keys derive from it.
+    pub id: String,
+    /// The delivery stream's version and destination when the plan was made.
+    pub version: u64,
+    pub destination: Destination,
+    pub source: Vec<Buffer>,
+    /// If present, it is delivered instead of `source`.
+    pub staged: Option<Staged>,
+    /// The Glue table's columns, as a Hive type.
+    pub schema: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastError {
+    pub code: String,
+    pub message: String,
+    /// When the failures began, in ms since 1970.
+    pub since: i64,
+}
+
+/// Only the owner changes it, until another broker takes over. The document's version then fences the former owner.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Progress {
+    pub stream_id: String,
+    pub owner: Option<Owner>,
+    /// The first undelivered offset of each source partition. It is 0 for a partition that is not listed.
+    pub offsets: BTreeMap<i32, i64>,
+    pub plan: Option<Plan>,
+    pub error: Option<LastError>,
+}
+
+impl Progress {
+    /// The undelivered offsets, given the end offsets of the partitions.
+    pub fn lag(&self, ends: &BTreeMap<i32, i64>) -> i64 {
+        ends.iter().map(|(partition, end)| (end - self.offsets.get(partition).unwrap_or(&0)).max(0)).sum()
+    }
+}

@@ -1,0 +1,236 @@
+//! Converts JSON to typed values, with the options of `OpenXJsonSerDe` or `HiveJsonSerDe`.
+
+use std::collections::HashMap;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use jaq_json::Val;
+use jiff::Timestamp;
+use jiff::civil::{Date, DateTime};
+use jiff::fmt::strtime::BrokenDownTime;
+use jiff::tz::Offset;
+use serde_json::Value;
+
+use super::schema::{Fields, Type};
+use crate::json;
+use crate::shape::Members;
+use crate::time_pattern::TimePattern;
+
+/// Values in one record, nulls included. A list of empty objects could otherwise expand by the number of columns.
+const MAX_VALUES: usize = 1_000_000;
+/// Larger epoch times are in milliseconds. As seconds they would lie after the year 5000.
+const MAX_EPOCH_SECONDS: i128 = 100_000_000_000;
+const SECONDS_PER_DAY: i64 = 86_400;
+
+/// A value in Parquet's physical types. A map is a list of structs with a key and a value.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Datum {
+    Null,
+    Boolean(bool),
+    Int32(i32),
+    Int64(i64),
+    Float(f32),
+    Double(f64),
+    Bytes(Vec<u8>),
+    List(Vec<Datum>),
+    Struct(Vec<Datum>),
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Deserializer {
+    case_sensitive: bool,
+    dots_to_underscores: bool,
+    /// From JSON key to column.
+    columns: HashMap<String, String>,
+    /// For `strptime`, or `millis`.
+    timestamp_formats: Vec<String>,
+}
+
+impl Deserializer {
+    pub fn new(members: &Value) -> Result<Deserializer, String> {
+        let openx = &members["OpenXJsonSerDe"];
+        let format = |pattern: &Value| match pattern.as_str().unwrap_or_default() {
+            "millis" => Ok("millis".to_owned()),
+            pattern => TimePattern::parse(pattern)?
+                .to_strptime()
+                .ok_or_else(|| format!("the timestamp format {pattern:?} has a field that cannot be parsed")),
+        };
+        let formats = members["HiveJsonSerDe"].list("TimestampFormats");
+        let mut deserializer = Deserializer {
+            case_sensitive: openx["CaseInsensitive"] == false,
+            dots_to_underscores: openx["ConvertDotsInJsonKeysToUnderscores"] == true,
+            columns: HashMap::new(),
+            timestamp_formats: formats.iter().map(format).collect::<Result<_, _>>()?,
+        };
+        for (column, key) in openx["ColumnToJsonKeyMappings"].as_object().into_iter().flatten() {
+            let key = deserializer.fold_case(key.as_str().unwrap_or_default());
+            deserializer.columns.insert(key, deserializer.fold_case(column));
+        }
+        Ok(deserializer)
+    }
+
+    pub fn fold_case(&self, name: &str) -> String {
+        if self.case_sensitive { name.to_owned() } else { name.to_lowercase() }
+    }
+
+    /// The column for a JSON key.
+    pub fn column(&self, key: &Val) -> String {
+        let key = self.fold_case(&json::text(key));
+        match self.columns.get(&key) {
+            Some(column) => column.clone(),
+            None if self.dots_to_underscores => key.replace('.', "_"),
+            None => key,
+        }
+    }
+
+    /// The rows of a record. It has none if any of its documents does not fit the schema.
+    pub fn rows(&self, schema: &Type, data: &[u8]) -> Result<Vec<Datum>, String> {
+        let mut budget = MAX_VALUES;
+        json::objects(data).map(|object| self.convert(schema, &object?, &mut budget)).collect()
+    }
+
+    fn convert(&self, kind: &Type, value: &Val, budget: &mut usize) -> Result<Datum, String> {
+        let empty = matches!(value, Val::Null) || matches!(value, Val::Arr(list) if list.is_empty());
+        let cost = if empty || matches!(kind, Type::Map(_)) { kind.columns() } else { 1 };
+        *budget = budget.checked_sub(cost).ok_or_else(|| format!("the record has more than {MAX_VALUES} values"))?;
+        match (kind, value) {
+            (_, Val::Null) => Ok(Datum::Null),
+            (Type::Struct(fields), Val::Obj(members)) => self.convert_struct(fields, members, budget),
+            (Type::List(element), Val::Arr(elements)) => {
+                elements.iter().map(|it| self.convert(element, it, budget)).collect::<Result<_, _>>().map(Datum::List)
+            }
+            (Type::Map(types), Val::Obj(members)) => {
+                let entry = |(key, value)| {
+                    Ok(Datum::Struct(vec![
+                        self.convert(&types[0], key, budget)?,
+                        self.convert(&types[1], value, budget)?,
+                    ]))
+                };
+                members.iter().map(entry).collect::<Result<_, _>>().map(Datum::List)
+            }
+            (Type::String, _) => Ok(Datum::Bytes(json::text(value).into_bytes())),
+            _ => self.scalar(kind, json::text(value).trim()).ok_or_else(|| match kind {
+                Type::Struct(_) | Type::Map(_) => format!("expected an object, found {value}"),
+                Type::List(_) => format!("expected an array, found {value}"),
+                _ => format!("expected {kind:?}, found {value}"),
+            }),
+        }
+    }
+
+    fn convert_struct(&self, fields: &Fields, members: &jaq_json::Map, budget: &mut usize) -> Result<Datum, String> {
+        let mut values = vec![None; fields.list.len()];
+        for (key, value) in members {
+            if let Some(position) = fields.position(&self.column(key))
+                && values[position].replace(value).is_some()
+            {
+                return Err(format!("several keys map to the column {}", fields.list[position].0));
+            }
+        }
+        let convert = |((name, kind), value): (&(String, Type), Option<&Val>)| {
+            self.convert(kind, value.unwrap_or(&Val::Null), budget).map_err(|error| format!("{name}: {error}"))
+        };
+        fields.list.iter().zip(values).map(convert).collect::<Result<_, _>>().map(Datum::Struct)
+    }
+
+    fn scalar(&self, kind: &Type, text: &str) -> Option<Datum> {
+        Some(match *kind {
+            Type::Boolean => Datum::Boolean(text.to_ascii_lowercase().parse().ok()?),
+            Type::Integer(bits) => {
+                let (number, _) = scaled(text, 0).filter(|(_, exact)| *exact)?;
+                let number = Some(number).filter(|n| (-(1 << (bits - 1))..1 << (bits - 1)).contains(n))?;
+                if bits == 64 { Datum::Int64(number as i64) } else { Datum::Int32(number as i32) }
+            }
+            Type::Float => Datum::Float(text.parse().ok()?),
+            Type::Double => Datum::Double(text.parse().ok()?),
+            Type::Decimal(precision, scale) => {
+                let (unscaled, _) = scaled(text, scale).filter(|(n, _)| n.abs() < 10i128.pow(precision.into()))?;
+                Datum::Bytes(unscaled.to_be_bytes()[16 - decimal_bytes(precision)..].to_vec())
+            }
+            Type::Binary => Datum::Bytes(STANDARD.decode(text).ok()?),
+            Type::Date => {
+                let midnight = Offset::UTC.to_timestamp(text.parse::<Date>().ok()?.into()).ok()?;
+                Datum::Int32((midnight.as_second() / SECONDS_PER_DAY) as i32)
+            }
+            Type::Timestamp => Datum::Int64(self.microseconds(text)?),
+            Type::Unknown | Type::String | Type::List(_) | Type::Map(_) | Type::Struct(_) => return None,
+        })
+    }
+
+    fn microseconds(&self, text: &str) -> Option<i64> {
+        let epoch = |scale| i64::try_from(scaled(text, scale)?.0).ok();
+        let parse = |format: &str| {
+            let time = BrokenDownTime::parse(format, text).ok()?;
+            let instant = time.offset().unwrap_or(Offset::UTC).to_timestamp(time.to_datetime().ok()?);
+            Some(instant.ok()?.as_microsecond())
+        };
+        let configured = |format: &String| if format == "millis" { epoch(3) } else { parse(format) };
+        let iso = || text.parse::<Timestamp>().or_else(|_| Offset::UTC.to_timestamp(text.parse::<DateTime>()?)).ok();
+        (self.timestamp_formats.iter().find_map(configured))
+            .or_else(|| epoch(if scaled(text, 0)?.0.abs() < MAX_EPOCH_SECONDS { 6 } else { 3 }))
+            .or_else(|| Some(iso()?.as_microsecond()))
+            .or_else(|| parse("%Y-%m-%d %H:%M:%S%.f"))
+    }
+}
+
+/// The bytes of a two's complement number with this many decimal digits.
+pub fn decimal_bytes(precision: u8) -> usize {
+    (10u128.pow(precision.into()).ilog2() as usize + 2).div_ceil(8)
+}
+
+/// A decimal number times 10^`scale`, rounded half away from zero, and whether that is exact.
+fn scaled(text: &str, scale: u8) -> Option<(i128, bool)> {
+    let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let (sign, mantissa) = mantissa.strip_prefix('-').map_or((1, mantissa), |rest| (-1, rest));
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    if whole.is_empty() && fraction.is_empty() {
+        return None;
+    }
+    let point = whole.len() as i64 + i64::from(exponent.parse::<i16>().ok()?) + i64::from(scale);
+    let (mut number, mut exact, mut round_up) = (0i128, true, false);
+    for (digit, position) in whole.chars().chain(fraction.chars()).zip(0..) {
+        let digit = digit.to_digit(10)?;
+        if position < point {
+            number = number.checked_mul(10)?.checked_add(digit.into())?;
+        } else {
+            (exact, round_up) = (exact && digit == 0, round_up || position == point && digit >= 5);
+        }
+    }
+    let zeros = (point - (whole.len() + fraction.len()) as i64).max(0) as u32;
+    Some((sign * number.checked_mul(10i128.checked_pow(zeros)?)?.checked_add(round_up.into())?, exact))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn decimals_keep_their_digits() {
+        assert_eq!(scaled("12345678901234567890.125", 2), Some((1_234_567_890_123_456_789_013, false)));
+        assert_eq!(scaled("-1.5e3", 0), Some((-1500, true)));
+        assert_eq!(scaled("5e-3", 0), Some((0, false)));
+        for text in ["", "-", "1e99", "0x1", "1.2.3"] {
+            assert_eq!(scaled(text, 0), None, "{text}");
+        }
+        assert_eq!([2, 3, 9, 10, 18, 38].map(decimal_bytes), [1, 2, 4, 5, 8, 16]);
+    }
+
+    #[test]
+    fn timestamps_parse_in_the_formats_of_both_deserializers() {
+        let formats = json!({"HiveJsonSerDe": {"TimestampFormats": ["dd/MMM/yyyy:HH:mm:ss.SSS Z"]}});
+        let deserializer = Deserializer::new(&formats).unwrap();
+        for text in [
+            "2018-02-07T19:58:48.123Z",
+            "2018-02-07T20:58:48.123+01:00",
+            "2018-02-07 19:58:48.123",
+            "2018-2-7 19:58:48.123",
+            "1518033528.123",
+            "1518033528123",
+            "07/Feb/2018:11:58:48.123 -0800",
+        ] {
+            assert_eq!(deserializer.microseconds(text), Some(1_518_033_528_123_000), "{text}");
+        }
+        assert_eq!(deserializer.microseconds("yesterday"), None);
+    }
+}

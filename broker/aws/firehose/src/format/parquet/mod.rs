@@ -1,0 +1,130 @@
+//! Converts JSON records to Parquet, with the schema of a Glue table or an inferred one.
+
+mod deserializer;
+mod glue;
+mod infer;
+pub mod schema;
+mod writer;
+
+use std::sync::Arc;
+
+use parquet::basic::Compression;
+use parquet::file::properties::{WriterProperties, WriterPropertiesPtr, WriterVersion};
+use serde_json::{Value, json};
+
+use self::deserializer::Deserializer;
+use self::infer::Inference;
+use self::schema::{MAX_COLUMNS, Type};
+use self::writer::Writer;
+use crate::failure::Failure;
+use crate::outbound::Outbound;
+use crate::record::Record;
+use crate::settings::Settings;
+use crate::shape::Members;
+
+const DEFAULT_PAGE_BYTES: u64 = 1024 * 1024;
+
+pub struct Conversion {
+    /// The `SchemaConfiguration`.
+    table: Value,
+    deserializer: Deserializer,
+    properties: WriterPropertiesPtr,
+}
+
+#[derive(Default)]
+pub struct Converted {
+    /// `None` if no record had a row.
+    pub file: Option<Vec<u8>>,
+    /// Error records.
+    pub failed: Vec<Record>,
+}
+
+impl Conversion {
+    /// Reads a `DataFormatConversionConfiguration`. `None` if it is absent or disabled.
+    pub fn new(members: &Value) -> Result<Option<Conversion>, String> {
+        if members["Enabled"] != true {
+            return Ok(None);
+        }
+        let options = &members["OutputFormatConfiguration"]["Serializer"]["ParquetSerDe"];
+        let properties = WriterProperties::builder()
+            .set_compression(match options.text("Compression") {
+                "UNCOMPRESSED" => Compression::UNCOMPRESSED,
+                "GZIP" => Compression::GZIP(Default::default()),
+                _ => Compression::SNAPPY,
+            })
+            .set_writer_version(match options.text("WriterVersion") {
+                "V2" => WriterVersion::PARQUET_2_0,
+                _ => WriterVersion::PARQUET_1_0,
+            })
+            .set_dictionary_enabled(options["EnableDictionaryCompression"] == true)
+            .set_data_page_size_limit(options["PageSizeBytes"].as_u64().unwrap_or(DEFAULT_PAGE_BYTES) as usize);
+        Ok(Some(Conversion {
+            table: members["SchemaConfiguration"].clone(),
+            deserializer: Deserializer::new(&members["InputFormatConfiguration"]["Deserializer"])?,
+            properties: Arc::new(properties.build()),
+        }))
+    }
+
+    pub fn check_settings(&self, settings: &Settings) -> Result<(), String> {
+        if settings.glue_endpoint.is_some() && self.table["TableName"].is_null() != self.table["DatabaseName"].is_null()
+        {
+            return Err("SchemaConfiguration requires both DatabaseName and TableName, or neither".to_owned());
+        }
+        Ok(())
+    }
+
+    /// The table's current schema as a Hive type. `None` if the schema is to be inferred.
+    pub async fn fetch_schema(&self, outbound: &Outbound) -> Result<Option<String>, Failure> {
+        let endpoint = outbound.settings.glue_endpoint.as_ref().filter(|_| !self.table["TableName"].is_null());
+        let Some(endpoint) = endpoint else { return Ok(None) };
+        let schema = glue::schema(outbound, endpoint, &self.table).await?;
+        self.parse_schema(&schema)?;
+        Ok(Some(schema))
+    }
+
+    fn parse_schema(&self, text: &str) -> Result<Type, Failure> {
+        let invalid = |why| Failure::new("DataFormatConversion.InvalidSchema", why);
+        let schema = Type::parse(&self.deserializer.fold_case(text)).map_err(invalid)?;
+        if schema.columns() > MAX_COLUMNS {
+            return Err(invalid(format!("the table has more than {MAX_COLUMNS} columns, nested ones included")));
+        }
+        Ok(schema)
+    }
+
+    /// Removes the records that fail. `schema` is a result of [`Conversion::fetch_schema`].
+    pub fn convert(&self, schema: Option<&str>, records: &mut Vec<Record>) -> Result<Converted, Failure> {
+        let mut failed = Vec::new();
+        let mut fail = |record: &Record, why: String| {
+            let failure = Failure::permanent("DataFormatConversion.MalformedData", why);
+            // AWS names these two members differently in this kind of error record.
+            let details = json!({ "lastErrorCode": failure.code, "lastErrorMessage": failure.message });
+            failed.push(record.clone().into_error(&failure, 1, details));
+        };
+        let schema = match schema {
+            Some(text) => self.parse_schema(text)?,
+            None => {
+                let (mut inference, mut schema) = Inference::new(&self.deserializer);
+                records.retain(|it| inference.add(&mut schema, &it.data).map_err(|why| fail(it, why)).is_ok());
+                infer::complete(&mut schema);
+                schema
+            }
+        };
+        let Type::Struct(fields) = &schema else {
+            records.drain(..).for_each(|record| fail(&record, "the record has no fields".to_owned()));
+            return Ok(Converted { file: None, failed });
+        };
+        let mut writer = Writer::new(fields, self.properties.clone()).map_err(Failure::internal)?;
+        let mut empty = true;
+        for record in std::mem::take(records) {
+            match self.deserializer.rows(&schema, &record.data) {
+                Ok(rows) => {
+                    empty &= rows.is_empty();
+                    rows.into_iter().try_for_each(|row| writer.write(row)).map_err(Failure::internal)?;
+                    records.push(record);
+                }
+                Err(why) => fail(&record, why),
+            }
+        }
+        Ok(Converted { file: Some(writer.finish().map_err(Failure::internal)?).filter(|_| !empty), failed })
+    }
+}

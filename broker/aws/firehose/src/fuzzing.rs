@@ -1,0 +1,50 @@
+//! Entry points for `tests/fuzz`. Each panics if an invariant does not hold.
+
+use jiff::tz::TimeZone;
+use serde_json::json;
+
+use crate::format::parquet::Conversion;
+use crate::kpl;
+use crate::prefix::{Prefix, Values};
+use crate::process::jq::Query;
+use crate::record::Record;
+use crate::time_pattern::zoned;
+
+/// Lines: `Prefix`, `ErrorOutputPrefix`, and the values of the partition keys. What is accepted gives a valid key.
+pub fn prefix(input: &str) {
+    let mut lines = input.split('\n');
+    let (data, errors) = (lines.next().unwrap_or_default(), lines.next().unwrap_or_default());
+    let Ok((prefix, error_prefix)) = Prefix::parse_pair(data, errors, 80) else { return };
+    let keys: Vec<_> = prefix.keys().map(|_| lines.next().unwrap_or("x").to_owned()).collect();
+    let time = zoned(input.len() as i64 * 987_654_321_987, &TimeZone::UTC);
+    for prefix in [prefix, error_prefix].iter().filter(|prefix| prefix.check(&keys).is_ok()) {
+        let key = prefix.evaluate(&Values { time: &time, seed: input, error_type: "failed", keys: &keys }) + "name";
+        assert_eq!(object_store::path::Path::parse(&key).ok().as_ref().map(AsRef::as_ref), Some(key.as_str()));
+    }
+}
+
+/// The input as a record, and as the protobuf of an aggregate with a correct checksum.
+pub fn aggregate(input: &[u8]) {
+    for record in [Record { data: input.to_vec().into(), ..Record::default() }, kpl::frame(input)] {
+        let records = kpl::deaggregate(&record).unwrap_or_default();
+        assert!(records.iter().map(|record| record.data.len() + 1).sum::<usize>() <= input.len());
+    }
+}
+
+/// The first line is a Glue schema and a jq query, and each further line a record. No record can stop a delivery.
+pub fn records(input: &str) {
+    let (first, rest) = input.split_once('\n').unwrap_or((input, ""));
+    let records: Vec<_> =
+        rest.lines().map(|line| Record { data: line.to_owned().into(), ..Record::default() }).collect();
+    if let Ok(query) = Query::compile(first) {
+        records.iter().for_each(|record| drop(query.keys(&record.data)));
+    }
+    let Ok(Some(conversion)) = Conversion::new(&json!({ "Enabled": true })) else { unreachable!() };
+    for schema in [None, Some(first)] {
+        let mut converted = records.clone();
+        match conversion.convert(schema, &mut converted) {
+            Ok(output) => assert_eq!(converted.len() + output.failed.len(), records.len()),
+            Err(failure) => assert_eq!(failure.code, "DataFormatConversion.InvalidSchema"),
+        }
+    }
+}

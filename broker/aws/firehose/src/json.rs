@@ -1,0 +1,84 @@
+//! Reads the JSON in records. Numbers keep all their digits and objects their order.
+
+use jaq_json::Val;
+use serde::de::IgnoredAny;
+
+/// The parser and everything that walks its values recurse.
+const MAX_DEPTH: usize = 64;
+/// Parsing an integer takes time quadratic in its length.
+const MAX_DIGITS: usize = 400;
+const BYTE_ORDER_MARK: &[u8] = b"\xEF\xBB\xBF";
+
+/// Splits consecutive JSON documents, which whitespace may separate.
+pub fn documents(data: &[u8]) -> impl Iterator<Item = Result<&[u8], String>> {
+    let data = data.strip_prefix(BYTE_ORDER_MARK).unwrap_or(data);
+    let mut stream = serde_json::Deserializer::from_slice(data).into_iter::<IgnoredAny>();
+    std::iter::from_fn(move || {
+        let start = stream.byte_offset();
+        let next = stream.next()?.map_err(|error| format!("the record is not valid JSON: {error}"));
+        Some(next.map(|_| data[start..stream.byte_offset()].trim_ascii()))
+    })
+}
+
+/// Parses a record that consists of JSON objects.
+pub fn objects(data: &[u8]) -> impl Iterator<Item = Result<Val, String>> {
+    documents(data).map(|document| {
+        let document = document?;
+        if !document.starts_with(b"{") {
+            return Err("the record is not a JSON object".to_owned());
+        }
+        str::from_utf8(document).map_err(|error| format!("the record is not valid UTF-8: {error}"))?;
+        check_limits(document)?;
+        jaq_json::read::parse_single(document).map_err(|error| format!("the record is not valid JSON: {error}"))
+    })
+}
+
+/// A string's content, or the JSON text of any other value.
+pub fn text(value: &Val) -> String {
+    match value {
+        Val::TStr(bytes) | Val::BStr(bytes) => String::from_utf8_lossy(bytes).into_owned(),
+        other => other.to_string(),
+    }
+}
+
+fn check_limits(document: &[u8]) -> Result<(), String> {
+    let (mut depth, mut digits, mut in_string, mut escaped) = (0usize, 0, false, false);
+    for &byte in document {
+        digits = if !in_string && byte.is_ascii_digit() { digits + 1 } else { 0 };
+        match byte {
+            _ if escaped => escaped = false,
+            b'\\' => escaped = true,
+            b'"' => in_string = !in_string,
+            b'{' | b'[' if !in_string => depth += 1,
+            b'}' | b']' if !in_string => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        if depth > MAX_DEPTH {
+            return Err(format!("the record is nested more than {MAX_DEPTH} levels deep"));
+        }
+        if digits > MAX_DIGITS {
+            return Err(format!("the record has a number with more than {MAX_DIGITS} digits"));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn documents_may_follow_each_other_with_or_without_whitespace() {
+        let found: Result<Vec<_>, _> = documents(b"\xEF\xBB\xBF{\"a\":\"}\"}{\"b\":2}\r\n [3]\n").collect();
+        assert_eq!(found.unwrap(), [&b"{\"a\":\"}\"}"[..], b"{\"b\":2}", b"[3]"]);
+    }
+
+    #[test]
+    fn input_past_a_limit_is_refused() {
+        let error = |text: String| objects(text.as_bytes()).next().unwrap().unwrap_err();
+        assert!(error(format!("{{\"a\":{}{}}}", "[".repeat(200_000), "]".repeat(200_000))).contains("nested"));
+        assert!(error(format!("{{\"a\":{}}}", "9".repeat(500_000))).contains("digits"));
+        let quoted = format!("{{\"a\":\"\\\"{}\"}}", "[9".repeat(1000));
+        assert!(objects(quoted.as_bytes()).next().unwrap().is_ok());
+    }
+}

@@ -1,0 +1,177 @@
+//! The HTTP client, TLS configuration and AWS credentials for all outgoing requests.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsAuthorizer, AwsCredentialProvider};
+use object_store::client::{HttpClient, HttpConnector};
+use reqwest::header::{HeaderMap, HeaderValue};
+use reqwest::redirect::Policy;
+use reqwest::{Client, StatusCode, Url};
+use serde_json::Value;
+use tokio_rustls::rustls;
+
+use crate::failure::{Failure, root_cause};
+use crate::settings::Settings;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// For requests that set no timeout of their own: uploads of up to 128 MiB.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(300);
+const MAX_IDLE_CONNECTIONS_PER_HOST: usize = 16;
+/// How much of a response an error message quotes.
+const QUOTED_BYTES: usize = 400;
+/// A response may repeat these headers of its request.
+const SECRET_HEADERS: [&str; 3] = ["authorization", "x-amz-firehose-access-key", "x-amz-security-token"];
+
+/// Who chose a URL.
+#[derive(Debug, Clone, Copy)]
+pub enum Trust {
+    /// The configuration of a delivery stream. The allow-list applies, and the broker's credentials are not used.
+    User,
+    /// A broker setting. Requests are signed for this AWS service, unless the URL has a user and password.
+    Operator(&'static str),
+}
+
+pub struct Post {
+    /// The first part of error codes, such as `Splunk`.
+    pub service: &'static str,
+    pub url: Url,
+    pub trust: Trust,
+    pub headers: HeaderMap,
+    pub body: Bytes,
+    pub timeout: Duration,
+    pub max_response_bytes: usize,
+}
+
+pub struct Response {
+    pub status: StatusCode,
+    pub headers: HeaderMap,
+    pub body: Vec<u8>,
+    secrets: Vec<String>,
+}
+
+impl Response {
+    /// Null unless the body is JSON.
+    pub fn json(&self) -> Value {
+        serde_json::from_slice(&self.body).unwrap_or_default()
+    }
+
+    /// The status and the start of the body, without the request's secrets. DescribeDeliveryStream returns it.
+    pub fn summary(&self) -> String {
+        let body = String::from_utf8_lossy(&self.body).into_owned();
+        let body = self.secrets.iter().fold(body, |body, secret| body.replace(secret, "*"));
+        format!("{}: {}", self.status, &body[..body.floor_char_boundary(QUOTED_BYTES)])
+    }
+}
+
+/// Makes `object_store` use our client, which follows no redirects.
+#[derive(Debug, Clone)]
+pub struct Connector(Client);
+
+impl HttpConnector for Connector {
+    fn connect(&self, _: &object_store::ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(self.0.clone()))
+    }
+}
+
+pub struct Outbound {
+    pub settings: Settings,
+    pub tls: rustls::ClientConfig,
+    pub connector: Connector,
+    /// `None` sends requests unsigned.
+    pub credentials: Option<AwsCredentialProvider>,
+}
+
+impl Outbound {
+    /// Reads the system's CA certificates and the `AWS_*` variables. It sends nothing.
+    pub fn new(settings: Settings) -> Result<Outbound, String> {
+        let mut roots = rustls::RootCertStore::empty();
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        #[expect(deprecated, reason = "the workspace uses ring")]
+        let tls = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .map_err(|error| error.to_string())?
+            .with_root_certificates(roots)
+            .with_no_client_auth();
+        let client = Client::builder()
+            .tls_backend_preconfigured(tls.clone())
+            .user_agent(concat!("millrace/", env!("CARGO_PKG_VERSION")))
+            .no_proxy()
+            .redirect(Policy::none())
+            .connect_timeout(CONNECT_TIMEOUT)
+            .timeout(DEFAULT_TIMEOUT)
+            .pool_max_idle_per_host(MAX_IDLE_CONNECTIONS_PER_HOST)
+            .build()
+            .map_err(|error| root_cause(&error))?;
+        let connector = Connector(client);
+        let credentials = credentials(&settings, &connector)?;
+        Ok(Outbound { settings, tls, connector, credentials })
+    }
+
+    /// Sends a request and reads the response, whatever its status.
+    pub async fn post(&self, post: Post) -> Result<Response, Failure> {
+        let Post { service, url, trust, mut headers, body, timeout, max_response_bytes } = post;
+        let failure = |kind: &str, message: String| Failure::new(format!("{service}.{kind}"), message);
+        match trust {
+            Trust::User => self.settings.allowed_destinations.check(&url).map_err(|why| failure("NotAllowed", why))?,
+            Trust::Operator(name) if url.username().is_empty() => {
+                headers = self.sign(name, &url, headers, &body).await.map_err(|why| failure("AccessDenied", why))?;
+            }
+            Trust::Operator(_) => {}
+        }
+        // The rest of the URL may hold secrets.
+        let origin = url.origin().ascii_serialization();
+        let failed = |error: reqwest::Error| match error.is_timeout() && !error.is_connect() {
+            true => failure("ResponseTimeout", format!("{origin} did not respond within {timeout:?}")),
+            false => failure("ConnectionFailed", format!("{origin}: {}", root_cause(&error.without_url()))),
+        };
+        let secret = |name: &&str| {
+            let value = String::from_utf8_lossy(headers.get(*name)?.as_bytes());
+            Some(value.trim_start_matches("Splunk ").to_owned()).filter(|secret| !secret.is_empty())
+        };
+        let secrets = SECRET_HEADERS.iter().filter_map(secret).collect();
+        let request = self.connector.0.post(url).headers(headers).body(body).timeout(timeout);
+        let mut response = request.send().await.map_err(&failed)?;
+        let mut body = Vec::new();
+        while let Some(chunk) = response.chunk().await.map_err(&failed)? {
+            if body.len() + chunk.len() > max_response_bytes {
+                return Err(failure("ResponseTooLarge", format!("the response exceeds {max_response_bytes} bytes")));
+            }
+            body.extend_from_slice(&chunk);
+        }
+        Ok(Response { status: response.status(), headers: std::mem::take(response.headers_mut()), body, secrets })
+    }
+
+    async fn sign(&self, service: &str, url: &Url, headers: HeaderMap, body: &Bytes) -> Result<HeaderMap, String> {
+        let Some(provider) = &self.credentials else { return Ok(headers) };
+        let credential = provider.get_credential().await.map_err(|error| format!("no AWS credentials: {error}"))?;
+        let mut request = http::Request::post(url.as_str()).body(body.clone().into()).map_err(|e| e.to_string())?;
+        *request.headers_mut() = headers;
+        let authorizer = AwsAuthorizer::new(&credential, service, &self.settings.region);
+        authorizer.try_authorize(&mut request, None).map_err(|error| error.to_string())?;
+        Ok(request.into_parts().0.headers)
+    }
+}
+
+/// Without keys, `object_store` asks the instance metadata service. Only the setting permits that.
+fn credentials(settings: &Settings, connector: &Connector) -> Result<Option<AwsCredentialProvider>, String> {
+    let environment = AmazonS3Builder::from_env();
+    let has_keys = environment.get_config_value(&AmazonS3ConfigKey::AccessKeyId).is_some();
+    if !has_keys && !settings.instance_credentials {
+        return Ok(None);
+    }
+    let builder = environment.with_region(&settings.region).with_bucket_name("unused");
+    let store = builder.with_http_connector(connector.clone()).build();
+    Ok(Some(store.map_err(|error| format!("invalid AWS_* environment variables: {error}"))?.credentials().clone()))
+}
+
+/// Builds headers. The error names the header and not its value, which may be a secret.
+pub fn headers(pairs: &[(&'static str, &str)]) -> Result<HeaderMap, String> {
+    let mut headers = HeaderMap::new();
+    for (name, value) in pairs {
+        let invalid = |_| format!("the value for the HTTP header {name} contains a control character");
+        headers.insert(*name, HeaderValue::from_bytes(value.as_bytes()).map_err(invalid)?);
+    }
+    Ok(headers)
+}

@@ -1,0 +1,205 @@
+//! Transforms records with Lambda's Invoke API.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use reqwest::{StatusCode, Url};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::parameters::Parameters;
+use crate::failure::Failure;
+use crate::outbound::{Outbound, Post, Trust, headers};
+use crate::record::Record;
+use crate::settings::{Settings, join};
+
+/// Lambda's limit for a request and for a response.
+const MAX_PAYLOAD_BYTES: usize = 6 * 1024 * 1024;
+/// With their metadata, this many records of 3 MiB in total fit in a request.
+pub const MAX_RECORDS: usize = 2000;
+const TIMEOUT: Duration = Duration::from_secs(300);
+const FIRST_BACKOFF: Duration = Duration::from_millis(200);
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
+
+/// What a function learns about the source of its records.
+pub trait EventSource: Sync {
+    /// The event's members other than `invocationId` and `records`.
+    fn envelope(&self) -> Value;
+    /// The record's metadata, as an object, and the member that holds its data.
+    fn describe(&self, record: &Record) -> (Value, &'static str);
+}
+
+/// What the function made of a record.
+pub enum Transformed {
+    /// With the partition keys that the function returned.
+    Ok(Record, BTreeMap<String, String>),
+    Dropped,
+    /// An error record.
+    Failed(Record),
+}
+
+#[derive(Deserialize)]
+struct Output {
+    records: Vec<OutputRecord>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct OutputRecord {
+    record_id: String,
+    result: Option<String>,
+    data: Option<String>,
+    kafka_record_value: Option<String>,
+    #[serde(default)]
+    metadata: Value,
+}
+
+pub struct Lambda {
+    arn: String,
+    name: String,
+    qualifier: Option<String>,
+    retries: u32,
+    /// Record data in one invocation.
+    pub buffer_bytes: usize,
+}
+
+impl Lambda {
+    pub(super) fn new(parameters: &Parameters<'_>) -> Result<Lambda, String> {
+        let arn = parameters.required("LambdaArn")?;
+        let valid = |text: &str| {
+            !text.starts_with('.')
+                && !text.is_empty()
+                && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_$.".contains(c))
+        };
+        let (name, qualifier) = match arn.split(':').collect::<Vec<_>>()[..] {
+            ["arn", _, "lambda", _, _, "function", name] if valid(name) => (name, None),
+            ["arn", _, "lambda", _, _, "function", name, qualifier] if valid(name) && valid(qualifier) => {
+                (name, Some(qualifier.to_owned()))
+            }
+            _ => return Err("LambdaArn must be arn:aws:lambda:<region>:<account>:function:<name>[:<version>]".into()),
+        };
+        Ok(Lambda {
+            arn: arn.to_owned(),
+            name: name.to_owned(),
+            qualifier,
+            retries: parameters.number("NumberOfRetries", 0.0..=300.0, 3.0)? as u32,
+            buffer_bytes: (parameters.number("BufferSizeInMBs", 0.2..=3.0, 1.0)? * 1024.0 * 1024.0) as usize,
+        })
+    }
+
+    pub fn url(&self, settings: &Settings) -> Result<Url, String> {
+        let endpoint = settings.lambda_endpoint.as_ref();
+        let endpoint = endpoint.ok_or("a Lambda processor requires the broker setting aws.lambda.endpoint")?;
+        let mut url = join(endpoint, &format!("/2015-03-31/functions/{}/invocations", self.name));
+        if let Some(qualifier) = &self.qualifier {
+            url.query_pairs_mut().append_pair("Qualifier", qualifier);
+        }
+        Ok(url)
+    }
+
+    /// One result for each record, and the failure of the whole invocation if it failed on every attempt.
+    pub async fn transform(
+        &self,
+        outbound: &Outbound,
+        source: &dyn EventSource,
+        records: &[Record],
+    ) -> (Vec<Transformed>, Option<Failure>) {
+        let (mut attempts, mut backoff) = (1, FIRST_BACKOFF);
+        let output = loop {
+            match self.invoke(outbound, source, records).await {
+                Err(failure) if failure.retriable && attempts <= self.retries => tokio::time::sleep(backoff).await,
+                output => break output,
+            }
+            (attempts, backoff) = (attempts + 1, MAX_BACKOFF.min(backoff * 2));
+        };
+        let mut by_id: HashMap<&str, Vec<&OutputRecord>> = HashMap::new();
+        for returned in output.iter().flat_map(|output| &output.records) {
+            by_id.entry(&returned.record_id).or_default().push(returned);
+        }
+        let result = |record: &Record| {
+            let returned = by_id.get(record.origin.id().as_str()).map_or(&[][..], Vec::as_slice);
+            output.as_ref().map_err(Failure::clone).and_then(|_| interpret(record, returned)).unwrap_or_else(
+                |failure| {
+                    Transformed::Failed(record.clone().into_error(&failure, attempts, json!({ "lambdaArn": self.arn })))
+                },
+            )
+        };
+        (records.iter().map(result).collect(), output.as_ref().err().cloned())
+    }
+
+    async fn invoke(
+        &self,
+        outbound: &Outbound,
+        source: &dyn EventSource,
+        records: &[Record],
+    ) -> Result<Output, Failure> {
+        let body = event(source, records).to_string();
+        if body.len() > MAX_PAYLOAD_BYTES {
+            let message = format!("the request has {} bytes, and Lambda accepts {MAX_PAYLOAD_BYTES}", body.len());
+            return Err(Failure::permanent("Lambda.InvokeLimitExceeded", message));
+        }
+        let headers = headers(&[("content-type", "application/json"), ("x-amz-invocation-type", "RequestResponse")]);
+        let post = Post {
+            service: "Lambda",
+            url: self.url(&outbound.settings).map_err(|why| Failure::permanent("Lambda.NotConfigured", why))?,
+            trust: Trust::Operator("lambda"),
+            headers: headers.map_err(Failure::internal)?,
+            body: body.into(),
+            timeout: TIMEOUT,
+            max_response_bytes: MAX_PAYLOAD_BYTES,
+        };
+        let response = outbound.post(post).await?;
+        if response.status != StatusCode::OK {
+            return Err(Failure::new("Lambda.InvokeFailed", format!("Lambda returned {}", response.summary())));
+        }
+        if response.headers.contains_key("x-amz-function-error") {
+            return Err(Failure::new("Lambda.FunctionError", format!("the function failed: {}", response.summary())));
+        }
+        let invalid = |error| format!("the function must return {{\"records\": [...]}}: {error}");
+        serde_json::from_slice(&response.body).map_err(|e| Failure::new("Lambda.JsonProcessingException", invalid(e)))
+    }
+}
+
+fn event(source: &dyn EventSource, records: &[Record]) -> Value {
+    let entry = |record: &Record| {
+        let (mut entry, data_member) = source.describe(record);
+        entry["recordId"] = record.origin.id().into();
+        entry["approximateArrivalTimestamp"] = record.origin.arrival.into();
+        entry[data_member] = STANDARD.encode(&record.data).into();
+        entry
+    };
+    let mut event = source.envelope();
+    event["invocationId"] = uuid::Uuid::new_v4().to_string().into();
+    event["records"] = records.iter().map(entry).collect();
+    event
+}
+
+/// `returned` has the function's records with the id of `record`.
+fn interpret(record: &Record, returned: &[&OutputRecord]) -> Result<Transformed, Failure> {
+    let fail = |code: &str, message: &str| Failure::permanent(format!("Lambda.{code}"), message);
+    let returned = match returned {
+        [one] => one,
+        [] => return Err(fail("MissingRecordId", "the function did not return this recordId")),
+        _ => return Err(fail("DuplicatedRecordId", "the function returned this recordId more than once")),
+    };
+    match returned.result.as_deref() {
+        Some("Ok") => {}
+        Some("Dropped") => return Ok(Transformed::Dropped),
+        Some("ProcessingFailed") => return Err(fail("ProcessingFailed", "the function returned ProcessingFailed")),
+        _ => return Err(fail("InvalidReturnFormat", "result must be Ok, Dropped or ProcessingFailed")),
+    }
+    let data = returned.data.as_ref().or(returned.kafka_record_value.as_ref());
+    let data = data.and_then(|data| STANDARD.decode(data).ok());
+    let data = data.ok_or_else(|| fail("InvalidReturnFormat", "the record's data is missing or not base64"))?;
+    let keys = returned.metadata["partitionKeys"].as_object().into_iter().flatten().filter_map(|(name, value)| {
+        let text = match value {
+            Value::String(text) => text.clone(),
+            Value::Number(_) | Value::Bool(_) => value.to_string(),
+            _ => return None,
+        };
+        Some((name.clone(), text))
+    });
+    Ok(Transformed::Ok(Record { data: data.into(), ..record.clone() }, keys.collect()))
+}

@@ -1,0 +1,114 @@
+//! The processors. They run in AWS's order, whatever their order in the configuration: `Decompression`,
+//! `CloudWatchLogProcessing`, `RecordDeAggregation`, `Lambda`, `MetadataExtraction`, `AppendDelimiterToRecord`.
+
+pub mod jq;
+pub mod lambda;
+mod parameters;
+pub mod split;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use serde_json::Value;
+
+use self::jq::Query;
+use self::lambda::Lambda;
+use self::parameters::Parameters;
+use self::split::{SubRecords, Unpacking};
+use crate::failure::Failure;
+use crate::prefix::{KeySource, Prefix};
+use crate::record::{Processed, Record};
+use crate::shape::Members;
+
+#[derive(Default)]
+pub struct Processors {
+    pub unpacking: Unpacking,
+    pub lambda: Option<Lambda>,
+    pub query: Option<Query>,
+    /// Appended to each record.
+    pub delimiter: Option<Bytes>,
+}
+
+impl Processors {
+    /// Reads a `ProcessingConfiguration`.
+    pub fn new(configuration: &Value) -> Result<Processors, String> {
+        let (mut processors, mut seen) = (Processors::default(), BTreeSet::new());
+        for processor in configuration.list("Processors").iter().filter(|_| configuration["Enabled"] == true) {
+            let (kind, parameters) = (processor.text("Type"), Parameters::of(processor));
+            if !seen.insert(kind) {
+                return Err(format!("the processor {kind} is listed twice"));
+            }
+            processors.add(kind, &parameters).map_err(|error| format!("processor {kind}: {error}"))?;
+        }
+        Ok(processors)
+    }
+
+    fn add(&mut self, kind: &str, parameters: &Parameters<'_>) -> Result<(), String> {
+        match kind {
+            "Decompression" => self.unpacking.gzip = parameters.choice("CompressionFormat", &["GZIP"])? == "GZIP",
+            "CloudWatchLogProcessing" => {
+                self.unpacking.log_messages = parameters.choice("DataMessageExtraction", &["false", "true"])? == "true";
+            }
+            "RecordDeAggregation" if parameters.choice("SubRecordType", &["JSON", "DELIMITED"])? == "JSON" => {
+                self.unpacking.sub_records = Some(SubRecords::Json);
+            }
+            "RecordDeAggregation" => {
+                let delimiter = STANDARD.decode(parameters.required("Delimiter")?);
+                let delimiter = delimiter.map_err(|_| "Delimiter must be base64, such as Cg== for a line feed")?;
+                self.unpacking.sub_records = Some(SubRecords::Delimited(delimiter));
+            }
+            "Lambda" => self.lambda = Some(Lambda::new(parameters)?),
+            "MetadataExtraction" => {
+                parameters.choice("JsonParsingEngine", &["JQ-1.6"])?;
+                self.query = Some(Query::compile(parameters.required("MetadataExtractionQuery")?)?);
+            }
+            _ => {
+                let delimiter = parameters.get("Delimiter").filter(|text| *text != "Cg==").unwrap_or("\n");
+                self.delimiter = Some(delimiter.replace("\\n", "\n").replace("\\r", "\r").replace("\\t", "\t").into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the output can be much larger than the input, or differ between runs. It is then staged.
+    pub fn need_staging(&self) -> bool {
+        self.unpacking != Unpacking::default() || self.lambda.is_some() || self.query.is_some()
+    }
+
+    /// The steps after Lambda, which returned `lambda_keys`.
+    pub fn finish(&self, mut record: Record, lambda_keys: &BTreeMap<String, String>, prefix: &Prefix) -> Processed {
+        match self.partition_keys(&record, lambda_keys, prefix) {
+            Ok(keys) => {
+                if let Some(delimiter) = &self.delimiter {
+                    record.data = [&record.data[..], delimiter].concat().into();
+                }
+                Processed::Ok(record, keys)
+            }
+            Err(why) => {
+                let failure = Failure::permanent("DynamicPartitioning.MetadataExtractionFailed", why);
+                Processed::Failed(record.into_error(&failure, 1, Value::Null))
+            }
+        }
+    }
+
+    fn partition_keys(
+        &self,
+        record: &Record,
+        lambda_keys: &BTreeMap<String, String>,
+        prefix: &Prefix,
+    ) -> Result<Vec<String>, String> {
+        let query_keys = self.query.as_ref().map(|query| query.keys(&record.data)).transpose()?.unwrap_or_default();
+        let value = |(source, name): (KeySource, &str)| {
+            let keys = if source == KeySource::Query { &query_keys } else { lambda_keys };
+            let missing = || format!("the partition key {name} is missing, or not a string, number or boolean");
+            keys.get(name).cloned().ok_or_else(missing)
+        };
+        let keys = prefix.keys().map(value).collect::<Result<Vec<_>, _>>()?;
+        if !keys.is_empty() {
+            prefix.check(&keys)?;
+        }
+        Ok(keys)
+    }
+}

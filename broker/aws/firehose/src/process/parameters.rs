@@ -1,0 +1,35 @@
+//! The parameters of one processor.
+
+use std::ops::RangeInclusive;
+
+use serde_json::Value;
+
+use crate::shape::Members;
+
+pub struct Parameters<'a>(&'a [Value]);
+
+impl<'a> Parameters<'a> {
+    pub fn of(processor: &'a Value) -> Parameters<'a> {
+        Parameters(processor.list("Parameters"))
+    }
+
+    pub fn get(&self, name: &str) -> Option<&'a str> {
+        Some(self.0.iter().find(|parameter| parameter["ParameterName"] == name)?.text("ParameterValue"))
+    }
+
+    pub fn required(&self, name: &str) -> Result<&'a str, String> {
+        self.get(name).ok_or_else(|| format!("the parameter {name} is required"))
+    }
+
+    /// The first choice is the default.
+    pub fn choice(&self, name: &str, choices: &[&'static str]) -> Result<&'static str, String> {
+        let matches = |choice: &&str| self.get(name).is_none_or(|given| given.eq_ignore_ascii_case(choice));
+        choices.iter().copied().find(matches).ok_or_else(|| format!("{name} must be {}", choices.join(" or ")))
+    }
+
+    pub fn number(&self, name: &str, range: RangeInclusive<f64>, default: f64) -> Result<f64, String> {
+        let value = self.get(name).map_or(Some(default), |text| text.parse().ok());
+        let invalid = || format!("{name} must be a number from {} to {}", range.start(), range.end());
+        value.filter(|value| range.contains(value)).ok_or_else(invalid)
+    }
+}

@@ -1,0 +1,123 @@
+//! A record on its way to a destination, and the error record that replaces it after a failure.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use serde_json::{Value, json};
+
+use crate::failure::Failure;
+
+/// Memory that a record takes beyond its key and data.
+const RECORD_OVERHEAD_BYTES: usize = 160;
+
+/// Where a record comes from. It is part of the staging format.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Origin {
+    #[prost(int32, tag = "1")]
+    pub partition: i32,
+    #[prost(int64, tag = "2")]
+    pub offset: i64,
+    /// The index within a KPL aggregate.
+    #[prost(uint32, tag = "3")]
+    pub subsequence: u32,
+    /// The index among the records that `RecordDeAggregation` made of one.
+    #[prost(uint32, tag = "4")]
+    pub part: u32,
+    /// ms since 1970.
+    #[prost(int64, tag = "5")]
+    pub arrival: i64,
+}
+
+impl Origin {
+    /// Unique within a delivery stream, and the same on every attempt.
+    pub fn id(&self) -> String {
+        format!("{}.{}.{}.{}", self.partition, self.offset, self.subsequence, self.part)
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Record {
+    pub origin: Origin,
+    /// The partition key or Kafka key.
+    pub key: Bytes,
+    pub data: Bytes,
+}
+
+impl Record {
+    /// Bytes of memory.
+    pub fn weight(&self) -> usize {
+        RECORD_OVERHEAD_BYTES + self.key.len() + self.data.len()
+    }
+
+    /// The line of JSON that AWS writes under the error prefix. `details` is an object with further members.
+    pub fn into_error(self, failure: &Failure, attempts: u32, details: Value) -> Record {
+        let mut line = json!({
+            "attemptsMade": attempts,
+            "arrivalTimestamp": self.origin.arrival,
+            "errorCode": failure.code,
+            "errorMessage": failure.message,
+            "attemptEndingTimestamp": now_ms(),
+            "rawData": STANDARD.encode(&self.data),
+        });
+        if let (Some(line), Value::Object(details)) = (line.as_object_mut(), details) {
+            line.extend(details);
+        }
+        Record { origin: self.origin, key: Bytes::new(), data: format!("{line}\n").into() }
+    }
+}
+
+/// A record after the processors.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Processed {
+    /// With the values of the prefix's partition keys, in the order of their expressions.
+    Ok(Record, Vec<String>),
+    /// An error record.
+    Failed(Record),
+}
+
+pub fn now_ms() -> i64 {
+    jiff::Timestamp::now().as_millisecond()
+}
+
+/// The data of all records, without delimiters.
+pub fn concatenate(records: &[Record]) -> Vec<u8> {
+    let mut body = Vec::with_capacity(records.iter().map(|record| record.data.len()).sum());
+    records.iter().for_each(|record| body.extend_from_slice(&record.data));
+    body
+}
+
+/// Splits records into runs within both limits. A record larger than `max_bytes` is a run of its own.
+pub fn runs(mut records: &[Record], max_records: usize, max_bytes: usize) -> impl Iterator<Item = &[Record]> {
+    std::iter::from_fn(move || {
+        let mut bytes = 0;
+        let fits = |record: &&Record| {
+            bytes += record.data.len();
+            bytes <= max_bytes
+        };
+        let count = records.iter().take(max_records).take_while(fits).count();
+        records.split_off(..count.max(1))
+    })
+}
+
+/// A UUID that depends only on `parts`.
+pub fn derived_uuid(parts: &[&str]) -> uuid::Uuid {
+    use md5::Digest;
+    let mut digest = md5::Md5::new();
+    for part in parts {
+        digest.update((part.len() as u64).to_be_bytes());
+        digest.update(part);
+    }
+    uuid::Builder::from_random_bytes(digest.finalize().into()).into_uuid()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn runs_keep_both_limits_and_every_record() {
+        let records = [1, 1, 1, 1, 9, 2, 3].map(|size| Record { data: vec![0; size].into(), ..Record::default() });
+        assert_eq!(runs(&records, 3, 5).map(<[Record]>::len).collect::<Vec<_>>(), [3, 1, 1, 2]);
+        assert_eq!(runs(&[], 3, 5).count(), 0);
+    }
+}

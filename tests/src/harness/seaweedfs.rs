@@ -1,0 +1,57 @@
+//! SeaweedFS as an S3 server on loopback. It checks signatures; the key id and the secret are both `dummy`.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::{Child, Command};
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+
+use super::{Dir, free_port, http_get, proc};
+
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Dropping it kills the server and removes its data.
+pub struct SeaweedFs {
+    pub url: String,
+    child: Child,
+    dir: Dir,
+}
+
+impl SeaweedFs {
+    /// `package` is the conda package `seaweedfs`.
+    pub fn start(package: &Path) -> Result<SeaweedFs> {
+        let (dir, port) = (Dir::temp()?, free_port()?);
+        let credentials = json!([{ "accessKey": "dummy", "secretKey": "dummy" }]);
+        let admin =
+            json!({ "name": "admin", "credentials": credentials, "actions": ["Admin", "Read", "List", "Write"] });
+        fs::write(dir.path().join("s3.json"), json!({ "identities": [admin] }).to_string())?;
+        let mut command = Command::new(package.join("bin/weed"));
+        command.current_dir(dir.path()).env_clear().env("HOME", dir.path()).env("AWS_EC2_METADATA_DISABLED", "true");
+        command.args(["server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false"]);
+        command.args(["-master.volumeSizeLimitMB=1024", "-volume.max=100", "-filer.localSocket=filer.sock"]);
+        command.args(["-s3", "-s3.config=s3.json", "-s3.localSocket=s3.sock", "-s3.port.iceberg=0"]);
+        command.arg(format!("-s3.port={port}"));
+        for flag in "master.port master.port.grpc volume.port volume.port.grpc filer.port filer.port.grpc s3.port.grpc"
+            .split(' ')
+        {
+            command.arg(format!("-{flag}={}", free_port()?));
+        }
+        let log = File::create(dir.path().join("log"))?;
+        let child = command.stdout(log.try_clone()?).stderr(log).spawn()?;
+        let mut server = SeaweedFs { url: format!("http://127.0.0.1:{port}"), child, dir };
+        proc::wait_for("SeaweedFS", START_TIMEOUT, || {
+            ensure!(server.child.try_wait()?.is_none(), "{}", fs::read_to_string(server.dir.path().join("log"))?);
+            Ok(http_get(port, "/healthz", "*/*").ok().filter(|(status, _)| *status == 200))
+        })?;
+        Ok(server)
+    }
+}
+
+impl Drop for SeaweedFs {
+    fn drop(&mut self) {
+        // It may have exited.
+        let _ = (self.child.kill(), self.child.wait());
+    }
+}
