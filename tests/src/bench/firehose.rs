@@ -54,7 +54,7 @@ impl Bench {
         }
         let broker = Broker::start(&spec)?;
         Conn::open(broker.port())?.create_and_wait(TOPIC, PARTITIONS, &[])?;
-        let total = (self.produce(&broker, 128 << 10, case.gigabytes)?.values * case.streams) as f64;
+        let total = (self.produce_on(&broker, 128 << 10, case.gigabytes)?.values * case.streams) as f64;
         let meter = Meter::start(&broker)?;
         (0..case.streams).try_for_each(|index| create(aws, &request(index, case.buffer_mib)))?;
         let mut peak = 0;

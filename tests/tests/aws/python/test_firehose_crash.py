@@ -24,6 +24,7 @@ from test_firehose_support import (
 from test_support import ENDPOINTS, client, control, wait_for
 
 NODES = range(1, len(ENDPOINTS) + 1)
+UNUSABLE = {"moved": 301, "invalid": 400, "forbidden": 403, "absent": 404}
 
 
 class S3:
@@ -36,8 +37,8 @@ class S3:
     def handle(self, request):
         key = request.path.removeprefix("/s3/")
         headers = [("etag", '"1"'), ("last-modified", "Mon, 01 Jan 2024 00:00:00 GMT")]
-        if key.startswith("absent/"):
-            return 404, b"<Error><Code>NoSuchBucket</Code></Error>"
+        if status := UNUSABLE.get(key.split("/")[0]):
+            return status, b"<Error><Message>unusable</Message><Token-0>session token</Token-0></Error>"
         if request.command == "HEAD":
             return 200 if key in self.versions else 404, b"", *headers
         self.versions.setdefault(key, set()).add(request.body)
@@ -120,13 +121,17 @@ def single_kills_and_updates_repeat_no_record():
         assert any(key.endswith(".new") or "errors/" in key for key in s3.objects(f"{name}2/"))
 
 
-def single_an_update_repairs_a_missing_bucket():
-    s3, writer = S3(), Writer("absent")
-    create("absent")
-    writer.send()
-    wait_for("the error", lambda: "NoSuchBucket" in last_error("absent"))
-    update("absent", ExtendedS3DestinationUpdate={"BucketARN": "arn:aws:s3:::present"})
-    writer.verify(lambda: s3.objects("present"))
+def single_an_update_repairs_a_wrong_bucket():
+    s3, writers = S3(), [Writer(name) for name in UNUSABLE]
+    for writer in writers:
+        create(writer.name)
+        writer.send()
+    for writer in writers:
+        error = wait_for("the error", lambda writer=writer: last_error(writer.name))
+        assert f"bucket {writer.name}" in error and "session token" not in error
+        update(writer.name, ExtendedS3DestinationUpdate={"BucketARN": f"arn:aws:s3:::{writer.name}2"})
+    for writer in writers:
+        writer.verify(lambda writer=writer: s3.objects(writer.name))
 
 
 def cluster_a_killed_or_paused_owner_is_replaced():

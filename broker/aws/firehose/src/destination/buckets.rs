@@ -13,6 +13,9 @@ use crate::outbound::Outbound;
 
 /// Local objects are written here and then renamed, so that a crash leaves no partial file in a bucket.
 const UPLOADS: &str = ".uploads";
+/// The errors of a bucket that cannot have accepted an object: one in another region, one with an invalid name, and
+/// local ones. `object_store` has no variants for them.
+const UNUSABLE: [&str; 4] = ["redirect", "400 Bad Request", "Not a directory", "Permission denied"];
 
 pub struct Buckets {
     outbound: Arc<Outbound>,
@@ -61,9 +64,7 @@ impl Buckets {
         match store.head(&path).await {
             Ok(_) => Ok(true),
             Err(NotFound { .. } | PermissionDenied { .. }) => Ok(false),
-            // A bucket in another region answers with a redirect, and never accepted an object from this broker.
-            Err(error) if error.to_string().contains("redirect") => Ok(false),
-            Err(error) if root_cause(&error).contains("Not a directory") => Ok(false),
+            Err(error) if UNUSABLE.iter().any(|text| root_cause(&error).contains(text)) => Ok(false),
             Err(error) => Err(failure(bucket, &error)),
         }
     }
