@@ -20,11 +20,6 @@ const HINTS: &[(&str, &str, &str)] = &[
     ("group", "offset-delete", "use `millrace group delete-offsets GROUP TOPIC`"),
     ("broker", "decommission", "use `millrace broker drain ID`, and then `millrace broker remove ID`"),
     ("broker", "recommission", "use `millrace broker undrain ID`"),
-    (
-        "broker",
-        "describe",
-        "use `millrace broker list`, `millrace broker log-dirs ID` or `millrace config list broker ID`",
-    ),
     ("acl", "create", "use `millrace acl add`"),
     ("acl", "delete", "use `millrace acl remove`"),
     ("", "version", "use `millrace --version`"),

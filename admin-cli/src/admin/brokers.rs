@@ -53,7 +53,7 @@ pub enum State {
 }
 
 impl Registered {
-    fn state(&self) -> Cell {
+    pub fn state(&self) -> Cell {
         match self.state {
             State::Fenced => Cell::bad("fenced"),
             State::Active if self.drained && self.replicas > 0 => Cell::warning("draining"),

@@ -33,6 +33,16 @@ pub enum Role {
     Observer,
 }
 
+impl Role {
+    pub fn cell(self) -> Cell {
+        match self {
+            Role::Leader => Cell::good("leader"),
+            Role::Voter => "voter".into(),
+            Role::Observer => "observer".into(),
+        }
+    }
+}
+
 /// A voter or observer of the quorum.
 #[derive(Debug, Clone, Serialize)]
 pub struct Controller {
@@ -51,11 +61,7 @@ pub struct Controller {
 impl Row for Controller {
     fn columns(columns: &mut Columns<Self>) {
         columns.number("CONTROLLER", |controller| controller.id);
-        columns.text("ROLE", |controller| match controller.role {
-            Role::Leader => Cell::good("leader"),
-            Role::Voter => "voter".into(),
-            Role::Observer => "observer".into(),
-        });
+        columns.text("ROLE", |controller| controller.role.cell());
         columns.number("LAG", |controller| controller.lag);
         columns.text("DIRECTORY", |controller| controller.directory_id.clone());
     }
@@ -87,6 +93,15 @@ pub async fn controllers(client: &Client) -> Result<Option<Vec<Controller>>, Err
     };
     check("controllers", response.error_code, response.error_message.as_deref())?;
     Ok(response.topics.first().and_then(|topic| topic.partitions.first()).map(members))
+}
+
+/// Warns that broker states are stale if [`controllers`] found no active controller. Returns whether it did.
+pub fn warn_without_leader(controllers: Option<&[Controller]>) -> bool {
+    let is_lost = controllers.is_some_and(<[Controller]>::is_empty);
+    if is_lost {
+        eprintln!("millrace: there is no active controller, so a broker shown as active may be down\n  {MAJORITY}");
+    }
+    is_lost
 }
 
 fn members(partition: &PartitionData) -> Vec<Controller> {

@@ -3,6 +3,7 @@
 use clap::Args;
 
 use crate::admin::brokers::{Registered, cluster};
+use crate::admin::quorum::{controllers, warn_without_leader};
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 
@@ -16,6 +17,12 @@ impl Subcommand for List {
     const EXAMPLES: &'static [Example] = &[example("millrace broker list"), example("millrace cluster brokers")];
 
     async fn run(self, cx: &mut Cx) -> Result<Vec<Registered>, Error> {
-        Ok(cluster(cx.cluster().await?).await?.brokers)
+        let client = cx.cluster().await?;
+        let quorum = controllers(client).await?;
+        let brokers = cluster(client).await?.brokers;
+        if warn_without_leader(quorum.as_deref()) {
+            cx.mark_unhealthy();
+        }
+        Ok(brokers)
     }
 }

@@ -33,7 +33,7 @@ pub struct LogDir {
 }
 
 impl LogDir {
-    fn new(dir: millrace_client::admin::log_dirs::LogDir, growth: Option<&Growth>) -> LogDir {
+    pub(super) fn new(dir: millrace_client::admin::log_dirs::LogDir, growth: Option<&Growth>) -> LogDir {
         LogDir {
             hours_left: growth.and_then(|growth| growth.hours_left(&dir)),
             broker: dir.broker,

@@ -1,5 +1,6 @@
 //! `millrace broker`.
 
+mod describe;
 mod drain;
 mod list;
 mod log_dirs;
@@ -11,9 +12,10 @@ pub use list::List;
 use crate::command::command_group;
 
 command_group! {
-    /// List, drain and unregister brokers.
+    /// List, describe, drain and unregister brokers.
     Broker {
         List(List),
+        Describe(describe::Describe),
         LogDirs(log_dirs::LogDirs),
         Drain(drain::Drain),
         Undrain(undrain::Undrain),

@@ -1,16 +1,13 @@
 //! `millrace configuration apply` and `rollback`.
 
-use std::collections::BTreeMap;
-
 use clap::Args;
 use millrace_client::Client;
-use millrace_metadata::config::topic;
 use millrace_wire::extensions::{AlterOperationsRequest, operation_action};
 use serde::Serialize;
 
-use super::difference::{Difference, differences, settings};
+use super::difference::Difference;
+use super::in_force::{InForce, properties};
 use super::{RevisionRef, describe, revision};
-use crate::admin::config_sources::loss;
 use crate::admin::operations::{Operation, unknown};
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
@@ -56,20 +53,21 @@ pub struct Applied {
     /// The data that the rollout deletes.
     #[serde(skip)]
     losses: Vec<String>,
+    #[serde(skip)]
+    restarting: Vec<i32>,
 }
 
 const NONE: &str = "no configuration";
 
 impl Applied {
-    /// Compares the revision with the active one.
+    /// Compares the revision with the settings in force.
     async fn plan(client: &Client, to: Option<RevisionRef>) -> Result<Applied, Error> {
-        let reported = describe(client, None).await?;
-        let old = properties(client, reported.in_force.as_deref()).await?;
+        let in_force = InForce::fetch(client).await?;
         let to = to.map(|wanted| wanted.to_string());
         let new = properties(client, to.as_deref()).await?;
-        let brokers = reported.brokers.iter().map(|broker| broker.broker).collect();
-        let (changes, losses) = (differences(&old, &new), losses(&old, &new));
-        Ok(Applied { from: reported.in_force, to, changes, brokers, operation: None, losses })
+        let ((changes, restarting), losses) = (in_force.changes(&new), in_force.losses(&new));
+        let brokers = in_force.broker_ids();
+        Ok(Applied { from: in_force.revision, to, changes, brokers, operation: None, losses, restarting })
     }
 
     /// Confirms any data loss, then submits the rollout.
@@ -84,26 +82,6 @@ impl Applied {
         }
         Ok(Applied { operation: ask(cx, request, submit).await.map_err(unknown)?, ..self })
     }
-}
-
-/// Describes the data that this change deletes. A missing setting has Kafka's default.
-fn losses(old: &str, new: &str) -> Vec<String> {
-    let (old, new) = (settings(old), settings(new));
-    let lost = |key: &&str| {
-        let of = |settings: &BTreeMap<String, String>| {
-            let mut names = topic::synonyms(key).iter();
-            names.find_map(|(name, unit)| Some(topic::scale(settings.get(*name)?, *unit)))
-        };
-        loss(key, of(&old).as_deref(), of(&new).as_deref())
-    };
-    ["retention.ms", "retention.bytes"].iter().filter_map(lost).collect()
-}
-
-/// Fetches the properties of a revision such as production:3; empty for none.
-async fn properties(client: &Client, id: Option<&str>) -> Result<String, Error> {
-    let Some(id) = id else { return Ok(String::new()) };
-    let wanted = id.parse::<RevisionRef>().map_err(|why| Error::failed(why, ""))?;
-    Ok(revision(client, &wanted).await?.properties.unwrap_or_default())
 }
 
 impl Render for Applied {
@@ -124,10 +102,10 @@ impl Render for Applied {
                     page.gap();
                 }
                 self.losses.iter().for_each(|loss| page.line(loss));
-                page.line(match (self.changes.iter().any(|change| change.restart), &self.brokers[..]) {
-                    (false, _) => "no broker restarts".to_owned(),
-                    (true, [only]) => format!("broker {only} restarts"),
-                    (true, several) => format!("brokers {} restart, one at a time", list(several)),
+                page.line(match &self.restarting[..] {
+                    [] => "no broker restarts".to_owned(),
+                    [only] => format!("broker {only} restarts"),
+                    several => format!("brokers {} restart, one at a time", list(several)),
                 });
             }
         }
@@ -179,22 +157,5 @@ impl Subcommand for Rollback {
         let plan = Applied::plan(client, before).await?;
         let request = AlterOperationsRequest { action: operation_action::ROLL_BACK, ..Default::default() };
         plan.execute(cx, request, (self.submit, self.confirmation)).await
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn shorter_retention_is_reported_for_the_effective_synonym() {
-        let hours = |hours: i32| format!("log.retention.hours={hours}\n");
-        let reported = losses(&hours(48), &hours(24));
-        assert_eq!(reported.len(), 1);
-        assert!(reported[0].contains("retention.ms becomes 86400000, and was 172800000"), "{reported:?}");
-        assert_eq!(losses(&hours(24), &hours(48)), Vec::<String>::new());
-        let both = |hours: i32| format!("log.retention.hours={hours}\nlog.retention.ms=5000\n");
-        assert_eq!(losses(&both(48), &both(24)), Vec::<String>::new());
-        assert_eq!(losses("", "log.retention.bytes=1000").len(), 1);
     }
 }

@@ -14,6 +14,9 @@ pub struct Difference {
     /// Null where the revision does not set it.
     pub from: Option<String>,
     pub to: Option<String>,
+    /// What the brokers use now, as text for a reader. Only `apply` and `rollback` report it.
+    #[serde(skip)]
+    pub current: Option<String>,
     /// Whether the change needs a broker restart.
     pub restart: bool,
 }
@@ -21,7 +24,7 @@ pub struct Difference {
 impl Row for Difference {
     fn columns(columns: &mut Columns<Self>) {
         columns.text("SETTING", |difference| difference.setting.clone());
-        columns.text("FROM", |difference| difference.from.clone());
+        columns.text("FROM", |difference| difference.from.clone().or(difference.current.clone()));
         columns.text("TO", |difference| difference.to.clone());
         columns.text("RESTART", |difference| difference.restart);
     }
@@ -37,6 +40,7 @@ pub fn differences(from: &str, to: &str) -> Vec<Difference> {
         setting: key.clone(),
         from: old.get(key).cloned(),
         to: new.get(key).cloned(),
+        current: None,
         restart: old_start.get(key) != new_start.get(key),
     };
     differ.map(difference).collect()

@@ -10,6 +10,7 @@ use millrace_metadata::text::decode;
 use millrace_wire::extensions::{AlterConfigurationsRequest, configuration_action};
 use serde::Serialize;
 
+use super::in_force::InForce;
 use super::{RevisionRef, difference, revision};
 use crate::admin::configs::setting_with_unit;
 use crate::admin::operations::unknown;
@@ -64,7 +65,7 @@ fn read(path: &PathBuf) -> Result<String, Error> {
 pub struct CreatedRevision {
     configuration: String,
     revision: i32,
-    /// Settings that need a broker restart.
+    /// Settings that brokers would restart for, because they do not have these values yet.
     need_restart: Vec<String>,
     /// Settings that Millrace ignores.
     without_effect: Vec<String>,
@@ -92,13 +93,18 @@ impl Render for CreatedRevision {
 }
 
 async fn make(client: &Client, request: AlterConfigurationsRequest) -> Result<CreatedRevision, Error> {
+    // The user may be allowed to change configurations but not to describe the cluster.
+    let changes = match InForce::fetch(client).await {
+        Ok(in_force) => in_force.changes(&request.properties).0,
+        Err(_) => difference::differences("", &request.properties),
+    };
     let response = client.mutate(&request).await.map_err(unknown)?;
     check(&format!("configuration {}", request.name), response.error_code, response.error_message.as_deref())?;
     let parts = settings::parts(&request.properties);
     Ok(CreatedRevision {
         configuration: request.name,
         revision: response.revision,
-        need_restart: parts.at_start.into_keys().collect(),
+        need_restart: changes.into_iter().filter(|change| change.restart).map(|change| change.setting).collect(),
         without_effect: parts.without_effect,
         dry_run: request.validate_only,
     })

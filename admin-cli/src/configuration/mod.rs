@@ -5,6 +5,7 @@ mod describe;
 mod diff;
 mod difference;
 mod edit;
+mod in_force;
 mod list;
 
 use std::fmt;

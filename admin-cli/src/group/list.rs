@@ -2,7 +2,7 @@
 
 use clap::Args;
 use futures::StreamExt;
-use millrace_client::retry_while_loading;
+use millrace_client::{Broker, Client, retry_while_loading};
 use millrace_wire::kp::messages::ListGroupsRequest;
 use serde::Serialize;
 
@@ -11,6 +11,7 @@ use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Format, Row};
 
+const OFFSETS: &str = "__consumer_offsets";
 /// Groups that are described at the same time.
 const CONCURRENT_GROUPS: usize = 16;
 
@@ -59,31 +60,52 @@ impl Subcommand for List {
     async fn run(self, cx: &mut Cx) -> Result<Vec<Listed>, Error> {
         let names_only = cx.format() == Format::Name;
         let client = cx.cluster().await?;
-        let mut groups = Vec::new();
+        let (mut groups, mut failures) = (Vec::new(), Vec::new());
         for broker in client.brokers().await? {
-            let list = || async {
-                let response = client.broker(&broker).send(&ListGroupsRequest::default()).await?;
-                millrace_client::check("groups", response.error_code, None)?;
-                Ok(response)
-            };
-            let response = retry_while_loading(list).await?;
-            let broker = &broker;
-            let listed = futures::stream::iter(response.groups).map(|group| async move {
-                let name = group.group_id.to_string();
-                let described = if names_only { None } else { describe(client, broker, name.clone()).await.ok() };
-                Listed {
-                    name,
-                    kind: group.group_type.to_string(),
-                    protocol: group.protocol_type.to_string(),
-                    state: group.group_state.to_string(),
-                    coordinator: broker.id,
-                    members: described.as_ref().map(Described::member_count),
-                    lag: described.and_then(|group| group.lag),
-                }
-            });
-            groups.extend(listed.buffer_unordered(CONCURRENT_GROUPS).collect::<Vec<_>>().await);
+            match of_broker(client, &broker, names_only).await {
+                Ok(listed) => groups.extend(listed),
+                Err(error) => failures.push((broker.id, error)),
+            }
+        }
+        let leaderless = leaderless_partitions(client).await?;
+        for (id, error) in failures {
+            cx.report_error(&error);
+            eprintln!("  The groups that broker {id} coordinates are not listed.");
+        }
+        if leaderless > 0 {
+            let what = format!("{leaderless} partition(s) of {OFFSETS} have no leader, so their groups are not listed");
+            cx.report_error(&Error::failed(what, "Run `millrace doctor` to find the cause."));
         }
         groups.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(groups)
     }
+}
+
+/// Zero if the user may not describe the offsets topic.
+async fn leaderless_partitions(client: &Client) -> Result<usize, Error> {
+    let metadata = client.metadata(Some(&[OFFSETS.to_owned()])).await?;
+    Ok(metadata.topics.iter().flat_map(|topic| &topic.partitions).filter(|p| p.leader_id.0 < 0).count())
+}
+
+async fn of_broker(client: &Client, broker: &Broker, names_only: bool) -> Result<Vec<Listed>, Error> {
+    let list = || async {
+        let response = client.broker(broker).send(&ListGroupsRequest::default()).await?;
+        millrace_client::check("groups", response.error_code, None)?;
+        Ok(response)
+    };
+    let response = retry_while_loading(list).await?;
+    let listed = futures::stream::iter(response.groups).map(|group| async move {
+        let name = group.group_id.to_string();
+        let described = if names_only { None } else { describe(client, broker, name.clone()).await.ok() };
+        Listed {
+            name,
+            kind: group.group_type.to_string(),
+            protocol: group.protocol_type.to_string(),
+            state: group.group_state.to_string(),
+            coordinator: broker.id,
+            members: described.as_ref().map(Described::member_count),
+            lag: described.and_then(|group| group.lag),
+        }
+    });
+    Ok(listed.buffer_unordered(CONCURRENT_GROUPS).collect().await)
 }

@@ -13,7 +13,10 @@ groups:
             Topics, leaders and configs cannot change, and the partitions of a failed broker get no new leader. A majority of
             the controllers must be running and able to reach each other.
       - alert: MillraceOfflinePartitions
-        expr: millrace_cluster_offline_partitions > 0
+        # Only the active controller exports this series. Without one, its last value stands.
+        expr: >-
+          millrace_cluster_offline_partitions > 0
+          or (last_over_time(millrace_cluster_offline_partitions[1h]) > 0 and on () absent(millrace_active_controllers))
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -118,6 +118,38 @@ fn a_lost_quorum_is_reported_before_its_effects() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[test]
+fn lists_say_what_they_lack_without_a_quorum() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3).set("offsets.topic.num.partitions", "3"))?;
+    cluster.create_topic("t", 1, 3, &[])?;
+    let mut local = Vec::new();
+    // Their hashes are consecutive, so each broker coordinates one.
+    for group in ["a", "b", "c"] {
+        let id = cluster.on_any_broker(|conn| conn.coordinator(group))?;
+        cluster.wait("a commit", TIMEOUT, |cluster| {
+            Ok((cluster.connect(id)?.commit(group, "t", 0)? == 0).then_some(()))
+        })?;
+        local.extend((id == 3).then_some(group));
+    }
+    let home = tempfile::tempdir()?;
+    let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.spec(3).addr())] };
+    let described = cli.json("broker describe 3");
+    assert!(described["controller"].is_string() && described["log_dirs"][0]["replicas"] == 4, "{described}");
+    let is_set = |set: &Value| set["key"] == "offsets.topic.num.partitions" && set["value"] == "3";
+    assert!(described["settings"].as_array().unwrap().iter().any(is_set), "{described}");
+    assert_eq!(cli.run("broker describe 9").0, 1);
+
+    [1, 2].into_iter().try_for_each(|id| cluster.kill9(id))?;
+    let (code, out, err) = cluster.wait("a report of the lost quorum", TIMEOUT, |_| {
+        Ok(Some(cli.run("broker list")).filter(|(_, _, err)| err.contains("no active controller")))
+    })?;
+    assert!(code == 6 && out.lines().count() == 4, "{code} {out}{err}");
+    let (code, out, err) = cli.run("group list");
+    assert!(code == 5 && err.contains("are not listed"), "{code} {out}{err}");
+    assert!(local.iter().all(|group| out.contains(&format!("\n{group} "))), "{local:?} {out}");
+    Ok(())
+}
+
 /// An advertised address is unreachable or belongs to another process.
 #[test]
 fn wrong_advertised_addresses_are_reported() -> anyhow::Result<()> {

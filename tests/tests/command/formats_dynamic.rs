@@ -27,7 +27,8 @@ const NODE_COMMANDS: [&str; 8] = [
     "doctor",
 ];
 /// Run while broker 3 is down.
-const FAULT_COMMANDS: [&str; 4] = ["doctor", "cluster status", "broker list", "broker remove 3 --dry-run"];
+const FAULT_COMMANDS: [&str; 5] =
+    ["doctor", "cluster status", "broker list", "broker describe 3", "broker remove 3 --dry-run"];
 /// Run while the group has a member.
 const MEMBER_COMMANDS: [&str; 2] = ["group describe billing", "group explain billing"];
 const RECORD_COMMANDS: [&str; 1] = ["produce coffees cups --partition 0"];

@@ -67,6 +67,19 @@ tests:
               summary: 5 partitions led by a are under-replicated
               description: A broker is down or lagging. Check `millrace_replica_max_lag`, and the followers' disks and CPUs.
 
+  - name: partitions stay offline when the last controller fails
+    interval: 1m
+    input_series:
+      - {series: 'millrace_active_controllers{instance="a"}', values: 1x10 stale}
+      - {series: 'millrace_cluster_offline_partitions{instance="a"}', values: 3x10 stale}
+      - {series: 'millrace_active_controllers{instance="b"}', values: _x30 1x10}
+      - {series: 'millrace_cluster_offline_partitions{instance="b"}', values: _x30 0x10}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="MillraceOfflinePartitions", alertstate="firing"})
+        eval_time: 25m
+        exp_samples: [{labels: '{}', value: 1}]
+      - {expr: 'ALERTS{alertname="MillraceOfflinePartitions"}', eval_time: 35m, exp_samples: []}
+
   - name: a broker runs out of everything
     interval: 1m
     input_series:

@@ -63,3 +63,32 @@ fn the_dashboard_is_provisioned_with_its_data_source() {
         ports.for_each(|port| assert!(port.as_str().unwrap().starts_with("127.0.0.1:"), "{port} is open to others"));
     }
 }
+
+#[test]
+fn a_panel_without_data_says_why() {
+    let reference = fs::read_to_string(repo_root().join("broker/server/metrics.md")).unwrap();
+    // The level of the first series in a query, unless it is the default.
+    let level = |target: &Value| {
+        let expression = target["expr"].as_str().unwrap();
+        reference.lines().find_map(|line| match Vec::from_iter(line.split('|').map(str::trim))[..] {
+            [_, _, name, level, ..] if level.starts_with("PER_") && expression.contains(name.trim_matches('`')) => {
+                Some(level)
+            }
+            _ => None,
+        })
+    };
+    let (dashboard, mut detailed) = (read("grafana/millrace.json"), 0);
+    for panel in dashboard["panels"].as_array().unwrap() {
+        let Some(targets) = panel["targets"].as_array() else { continue };
+        let (title, no_value) =
+            (&panel["title"], panel["fieldConfig"]["defaults"]["noValue"].as_str().unwrap_or_default());
+        if panel["type"] == "stat" {
+            // A range query would show the last value from before an outage.
+            assert!(no_value == "unknown" && targets.iter().all(|target| target["instant"] == true), "{title}");
+        } else if let Some(levels) = targets.iter().map(level).collect::<Option<Vec<_>>>() {
+            assert!(no_value.ends_with(&format!("metrics.level={}", levels[0])), "{title}");
+            detailed += 1;
+        }
+    }
+    assert!(detailed >= 5, "{detailed}");
+}

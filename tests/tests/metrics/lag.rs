@@ -43,6 +43,21 @@ fn lag_follows_the_committed_offset() {
     broker.stop().unwrap();
 }
 
+#[test]
+fn partitions_without_a_commit_are_counted() {
+    let (broker, http) = start(&[]);
+    let mut conn = Conn::open(broker.port()).unwrap();
+    conn.create_and_wait("t", 3, &[]).unwrap();
+    conn.coordinator("readers").unwrap();
+    for (partition, left) in [(0, 2.0), (1, 1.0), (2, 0.0)] {
+        let commit = || Ok((conn.commit_at("readers", "t", partition, 0)? == 0).then_some(()));
+        proc::wait_for("a commit", TIMEOUT, commit).unwrap();
+        let series = "millrace_group_uncommitted_partitions{group=\"readers\",topic=\"t\"}";
+        assert_eq!(value(&metrics(http).unwrap(), series), Some(left));
+    }
+    broker.stop().unwrap();
+}
+
 /// The coordinator has no replica of the consumed partition.
 #[test]
 fn lag_covers_partitions_on_other_brokers() {

@@ -40,6 +40,10 @@ const MAX_SECONDS: Series = lag(
     "Age of the oldest record of a topic that a group has not committed.",
     "EstimatedMaxTimeLag",
 );
+const UNCOMMITTED: Series = Series::gauge(
+    "millrace_group_uncommitted_partitions",
+    "Partitions of a topic in which a group has no committed offset, and which its lag therefore omits.",
+);
 const EACH: Series =
     lag("millrace_group_partition_lag", "Consumer lag of a group in a partition, in records.", "OffsetLag")
         .at(Level::PerTopicPerPartition);
@@ -101,10 +105,14 @@ impl Lags {
     /// Adds the lag of each group in each topic.
     pub fn collect(&mut self, page: &mut Page<'_>, broker: &Broker, groups: &[GroupReport], shared: &[ShareReport]) {
         let image = broker.image();
-        let mut rows = Vec::new();
+        let (mut rows, mut uncommitted) = (Vec::new(), Vec::new());
         for group in groups {
             for report in group.topics.iter().filter(|report| page.shows_topic(&report.topic)) {
                 let positions = positions(broker, &image, report);
+                if let Some(topic) = image.topic(&report.topic).filter(|_| !positions.is_empty()) {
+                    let labels = [("group", &*group.group_id), ("topic", &*report.topic)];
+                    uncommitted.push((labels, topic.partitions.len().saturating_sub(positions.len())));
+                }
                 rows.push(Row { group: &group.group_id, topic: &report.topic, positions, finished: None });
             }
         }
@@ -121,6 +129,7 @@ impl Lags {
         rows.retain(|row| !row.positions.is_empty());
         self.resolve_timestamps(&mut rows);
         write_series(page, &rows, broker.clock.now_ms());
+        page.many(&UNCOMMITTED, |out| uncommitted.iter().for_each(|(labels, count)| out.put(labels, *count as f64)));
     }
 
     /// Queries the leaders of partitions without a local replica, and drops the partitions that they do not report.

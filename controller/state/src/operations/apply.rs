@@ -10,7 +10,7 @@ use millrace_metadata::operation::{IgnoredBrokers, Operation, OperationState, St
 use millrace_metadata::{ApiError, ConfigResource, NodeId, Record, ResourceKind};
 
 use super::health::{health_problem, must_wait};
-use crate::{Cx, Draft, configs};
+use crate::{Cx, Draft, configs, election};
 
 pub(super) fn advance(draft: &mut Draft, operation: &mut Operation, to: Option<&RevisionId>, cx: &Cx<'_>) {
     let image = draft.image();
@@ -22,7 +22,11 @@ pub(super) fn advance(draft: &mut Draft, operation: &mut Operation, to: Option<&
         }
         OperationState::Running => roll_forward(draft, operation, to, cx),
         OperationState::Cancelling | OperationState::Failing => roll_back(draft, operation, cx),
-        OperationState::Planned | OperationState::Done | OperationState::Cancelled | OperationState::Failed => {}
+        OperationState::Planned | OperationState::Done | OperationState::Cancelled | OperationState::Failed => return,
+    }
+    // A broker that restarted leads nothing. Automatic leader rebalancing later covers replicas that cannot lead yet.
+    if operation.state.is_finished() {
+        drop(election::leaders(draft, false, None, cx.defaults));
     }
 }
 

@@ -112,7 +112,8 @@ impl ScramServer {
         let Challenge { user, token, lookup, nonce, client_first_bare, server_first } = challenge;
         let failed = |reason| Err(Failure::hidden(reason).with_user(&user));
         let Some(last) = ClientFinal::read(message) else { return failed("malformed client-final message") };
-        // A suffix match, as in Kafka: librdkafka before 2.10 sends its own part twice.
+        // Kafka 4.3 and RFC 5802 require equality, but librdkafka before 2.10 sends its own part twice. A suffix
+        // match still needs the server's random part.
         if !last.nonce.ends_with(&nonce) {
             return failed("nonce mismatch");
         }
