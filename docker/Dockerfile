@@ -29,8 +29,8 @@ FROM ${PROGRAMS} AS programs
 
 # Only what the programs and health checks need, file by file: a fifth of the base.
 FROM ${BASE} AS root
-COPY docker/image/root.sh /
-RUN sh /root.sh /root-of-image
+COPY docker/image/ /image/
+RUN sh /image/root.sh /root-of-image
 
 FROM scratch
 COPY --from=root /root-of-image/ /

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Images, compose files, the Debian package and the chart, with a real Docker engine: run.sh [image] [cluster] [walk]
-# [package] [chart] [smoke] [newcomer]. Starts an engine if none runs, and skips where there can be none.
+# Images, compose files, the Debian package and the chart, with a real Docker engine: run.sh [image] [others]
+# [testcontainers] [cluster] [walk] [package] [chart] [smoke] [newcomer].
+# Starts an engine if none runs, and skips where there can be none.
 # Uses the binaries in MILLRACE_BIN, or the release build.
 set -uo pipefail
 cd "$(dirname "$0")/../.."
@@ -12,6 +13,8 @@ image=$project-broker
 . tests/docker/engine.sh
 . tests/docker/lib.sh
 . tests/docker/image.sh
+. tests/docker/other_images.sh
+. tests/docker/testcontainers.sh
 . tests/docker/cluster.sh
 . tests/docker/walk.sh
 . tests/docker/package.sh
@@ -51,7 +54,7 @@ prepare() {
 }
 
 # Without the package, whose tool may have to be compiled first for minutes.
-parts=${*:-image cluster walk chart}
+parts=${*:-image others testcontainers cluster walk chart}
 [ "$parts" = newcomer ] || check docker.build prepare
 for part in $parts; do "${part}_tests"; done
 passed=$(grep -c "$(printf '\tpass\t')" "$work/results")

@@ -96,7 +96,7 @@ FULL: dict[str, Stage] = {
     "simulation": simulation,
     "suites": lambda: suites.run_suites(suites.FULL),
     "upgrade": upgrade,
-    "docker": docker("image", "cluster", "walk"),
+    "docker": docker("image", "others", "testcontainers", "cluster", "walk"),
     "package": docker("package"),
     "install": lambda: rows("install", ["bash", "tests/install.sh"]),
     "newcomer": docker("newcomer"),

@@ -50,12 +50,14 @@ fn old_settings_and_placeholders_take_effect() -> Result<()> {
         ),
         ("advertised.host.name=kafka\nport=9192", "advertised.listeners=PLAINTEXT://kafka:9192 "),
         ("listeners=PLAINTEXT://localhost:7\nport=9192", "\nlisteners=PLAINTEXT://localhost:7 "),
+        ("listeners=PLAINTEXT://localhost:7,", "\nlisteners=PLAINTEXT://localhost:7 "),
         ("log.message.timestamp.difference.max.ms=9", "log.message.timestamp.before.max.ms=9 "),
         (
             &format!("{PROVIDERS}broker.rack=${{env:ZONE}}-${{other:x}}-${{dir:secrets:rack}}"),
             "broker.rack=z-${other:x}-r1 ",
         ),
         (&format!("{PROVIDERS}num.partitions=${{file:values:n}}"), "num.partitions=7 "),
+        (PROVIDERS, "\nconfig.providers=env,file,dir    # server.properties line 1\n"),
     ];
     for (file, expected) in cases {
         let (ok, printed) = inspect("--print-config", file)?;
@@ -83,6 +85,19 @@ fn the_check_gives_each_setting_a_verdict() -> Result<()> {
         ensure!(!ok && report.contains(expected), "{file}: {report}");
     }
     Ok(())
+}
+
+#[test]
+fn topics_from_a_variable_exist_when_the_broker_is_ready() -> Result<()> {
+    let mut spec = Spec::new(Peer::Millrace)?.expect_log("failed to create topic wide");
+    spec.env.push(("KAFKA_CREATE_TOPICS".into(), "wide:1:3,orders:3:1,state:1:1:compact".into()));
+    let broker = Broker::start(&spec)?;
+    let millrace =
+        |line: &str| run(Command::new(program("millrace")).args(["-b", &broker.addr()]).args(line.split(' ')), b"");
+    assert_eq!(millrace("topic list -o name")?.1, "orders\nstate\n");
+    assert_eq!(millrace("config get topic state cleanup.policy")?.1, "cleanup.policy=compact\n");
+    assert_eq!(millrace("topic describe orders -o json")?.1.matches("\"leader\"").count(), 3);
+    broker.stop().map(drop)
 }
 
 fn tool(dir: &Path, line: &str) -> Result<()> {
@@ -131,6 +146,16 @@ fn java_stores_and_librdkafka_settings_connect() -> Result<()> {
     let produce = "produce t -K : -X ssl.truststore.location=trust.jks";
     ensure!(millrace(produce, b"a:1\r\n\r\n\n")?.0 && !millrace(produce, b"a:1\n\nb:2\n")?.0);
     ensure!(millrace(produce, b"a:1\rb:2\r")?.1.contains("has a CR"));
+    let java = format!(
+        "bootstrap.servers=localhost:{port}\nsecurity.protocol=SSL\nssl.truststore.location=trust.jks\n\
+         ssl.truststore.password=trust-1\nssl.keystore.location=key.jks\nssl.keystore.password=store-1\n"
+    );
+    for (more, expected) in [("ssl.key.password=second-2", "t\n"), ("", "ssl.key.password")] {
+        std::fs::write(dir.join("java.properties"), format!("{java}{more}"))?;
+        let list = ["--command-config", "java.properties", "topic", "list", "-o", "name"];
+        let (ok, output) = run(Command::new(program("millrace")).current_dir(&dir).args(list), b"")?;
+        ensure!(ok != more.is_empty() && output.contains(expected), "{more}: {output}");
+    }
     let (ok, output) = millrace(&format!("{produce} -X ssl.truststore.password=wrong"), b"")?;
     ensure!(!ok && output.contains("correct the password"), "{output}");
     Ok(())

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Progress, Silent, is_redirected_to_file, unread};
-use crate::records::{Bounds, Position, between};
+use crate::records::{AutoCreate, Bounds, Position, between};
 use crate::terminal::Stop;
 pub use printer::PrintOptions;
 use printer::Printer;
@@ -67,6 +67,8 @@ pub struct Consume {
     /// Print the group's next records without joining it or committing offsets
     #[arg(long, requires = "group")]
     dry_run: bool,
+    #[command(flatten)]
+    missing: AutoCreate,
 }
 
 impl Subcommand for Consume {
@@ -82,6 +84,7 @@ impl Subcommand for Consume {
 
     async fn run(self, cx: &mut Cx) -> Result<Silent, Error> {
         let mut printer = self.show.clone().printer(cx.format(), self.count)?;
+        self.missing.request(cx, &self.topics).await?;
         match self.group.clone() {
             Some(group) if !self.dry_run => {
                 let stop = cx.stop()?;

@@ -7,6 +7,7 @@ use clap::Args;
 use millrace_client::admin::offsets::{EARLIEST, LATEST};
 use millrace_client::{Broker, Client, Offsets, group_id, name_of, topic_name};
 use millrace_metadata::ErrorCode;
+use millrace_metadata::text::decode;
 use millrace_wire::kp::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use millrace_wire::kp::messages::{MetadataResponse, OffsetCommitRequest};
 use millrace_wire::kp::protocol::StrBytes;
@@ -134,6 +135,13 @@ impl Render for Reset {
     }
 }
 
+fn read_offsets(path: &std::path::Path) -> Result<Offsets, Error> {
+    let text = std::fs::read(path).map(|bytes| decode(&bytes)).map_err(|error| error.to_string());
+    text.and_then(|text| offsets_file::parse(&text)).map_err(|why| {
+        Error::usage(format!("{}: {why}", path.display()), "Write one line of topic,partition,offset per partition.")
+    })
+}
+
 impl Subcommand for ResetOffsets {
     type Output = Reset;
 
@@ -144,7 +152,7 @@ impl Subcommand for ResetOffsets {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Reset, Error> {
-        let listed = self.to.from_file.as_deref().map(offsets_file::read).transpose()?.unwrap_or_default();
+        let listed = self.to.from_file.as_deref().map(read_offsets).transpose()?.unwrap_or_default();
         let mut chosen = self.topic;
         for same_topic in Vec::from_iter(listed.keys()).chunk_by(|a, b| a.0 == b.0) {
             let partitions = Some(same_topic.iter().map(|(_, partition)| *partition).collect());

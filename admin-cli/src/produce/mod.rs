@@ -15,7 +15,7 @@ use crate::admin::configs::setting;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Page, Progress, Render, Row};
-use crate::records::{Acks, Codec};
+use crate::records::{Acks, AutoCreate, Codec};
 use crate::terminal::DryRun;
 use crate::timestamp::now_ms;
 use input::{Format, Input, InputRecord, LineOptions};
@@ -57,6 +57,8 @@ pub struct Produce {
     tombstones: bool,
     #[command(flatten)]
     only: DryRun,
+    #[command(flatten)]
+    missing: AutoCreate,
 }
 
 #[derive(Debug, Serialize)]
@@ -114,6 +116,7 @@ impl Subcommand for Produce {
         if self.key_separator.is_some() && self.format != Format::Text {
             return Err(Error::usage("only text input can be split into key and value", "Omit --key-separator."));
         }
+        self.missing.request(cx, std::slice::from_ref(&self.topic)).await?;
         let mut stop = cx.stop()?;
         let client = cx.cluster().await?;
         // Empty input needs no producer ID.

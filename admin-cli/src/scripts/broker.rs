@@ -1,8 +1,8 @@
-//! `kafka-broker-api-versions.sh` and `kafka-metadata-quorum.sh`, which health checks call.
+//! `kafka-broker-api-versions.sh`, `kafka-cluster.sh` and `kafka-metadata-quorum.sh`, which health checks call.
 
 use clap::{Parser, Subcommand};
 
-use super::{ConnectionArgs, Line, Script, words};
+use super::{ConnectionArgs, Line, Script, option, words};
 
 /// Show the APIs that the broker supports.
 #[derive(Debug, Parser)]
@@ -14,6 +14,28 @@ pub struct ApiVersions {
 impl Script for ApiVersions {
     fn lines(self) -> Result<Vec<Line>, String> {
         Ok(vec![self.connection.to(words("api-versions"))])
+    }
+}
+
+/// Show the cluster ID.
+#[derive(Debug, Parser)]
+pub enum Cluster {
+    /// Show the cluster ID.
+    ClusterId {
+        /// Comma-separated bootstrap brokers, host:port
+        #[arg(long, short)]
+        bootstrap_server: Option<String>,
+        /// Kafka client properties file
+        #[arg(long, short, value_name = "FILE", alias = "config")]
+        command_config: Option<String>,
+    },
+}
+
+impl Script for Cluster {
+    fn lines(self) -> Result<Vec<Line>, String> {
+        let Cluster::ClusterId { bootstrap_server, command_config } = self;
+        let connection = [option("--bootstrap-server", bootstrap_server), option("--command-config", command_config)];
+        Ok(vec![[words("cluster describe -o name"), connection.concat()].concat()])
     }
 }
 

@@ -45,7 +45,7 @@ impl Script for Consumer {
             None if self.from_beginning => "begin",
             None => "end",
         };
-        let mut line = self.connection.to(words("consume"));
+        let mut line = self.connection.to(words("consume --auto-create"));
         line.extend(flag("--uncommitted", self.isolation_level == "read_uncommitted"));
         line.push("--follow".to_owned());
         line.extend(option("--idle", self.timeout_ms.map(|ms| f64::from(ms) / 1000.0)));

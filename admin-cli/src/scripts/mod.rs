@@ -33,6 +33,9 @@ struct ConnectionArgs {
     /// Comma-separated bootstrap brokers, host:port
     #[arg(long, alias = "broker-list")]
     bootstrap_server: Option<String>,
+    /// In a broker's container, its KAFKA_ZOOKEEPER_CONNECT: stands for localhost:9092
+    #[arg(long, value_name = "ADDRESS", value_parser = local_broker, conflicts_with = "bootstrap_server")]
+    zookeeper: Option<String>,
     /// Kafka client properties file
     #[arg(long, value_name = "FILE", aliases = ["producer.config", "consumer.config"])]
     command_config: Option<String>,
@@ -40,10 +43,17 @@ struct ConnectionArgs {
 
 impl ConnectionArgs {
     fn to(&self, mut line: Line) -> Line {
-        line.extend(option("--bootstrap-server", self.bootstrap_server.as_ref()));
+        line.extend(option("--bootstrap-server", self.bootstrap_server.as_ref().or(self.zookeeper.as_ref())));
         line.extend(option("--command-config", self.command_config.as_ref()));
         line
     }
+}
+
+/// Only in the container of a broker that was given this ZooKeeper address is it certain which cluster is meant.
+fn local_broker(zookeeper: &str) -> Result<String, &'static str> {
+    let variables = ["KAFKA_ZOOKEEPER_CONNECT", "KAFKA_CFG_ZOOKEEPER_CONNECT"];
+    let is_own = variables.iter().any(|name| std::env::var(name).is_ok_and(|own| own == zookeeper));
+    is_own.then(|| "localhost:9092".to_owned()).ok_or("there is no ZooKeeper; name a broker with --bootstrap-server")
 }
 
 /// Splits at spaces.
@@ -71,6 +81,7 @@ pub fn lines(typed: &[OsString]) -> Result<Option<Vec<Line>>, clap::Error> {
     match script.trim_end_matches(".sh") {
         "acls" => read::<acls::Acls>(typed),
         "broker-api-versions" => read::<broker::ApiVersions>(typed),
+        "cluster" => read::<broker::Cluster>(typed),
         "configs" => read::<configs::Configs>(&configs::in_order(typed)),
         "console-consumer" => read::<consumer::Consumer>(typed),
         "console-producer" => read::<producer::Producer>(typed),
@@ -121,7 +132,10 @@ mod tests {
             &["quota set --user=ann --client-defaults producer_byte_rate=1024"],
         ),
         ("kafka-configs.sh --describe --entity-type users", &["quota list", "user list"]),
-        ("kafka-console-producer.sh --topic orders --request-required-acks -1", &["produce --acks=all orders"]),
+        (
+            "kafka-console-producer.sh --topic orders --request-required-acks -1",
+            &["produce --auto-create --acks=all orders"],
+        ),
         (
             "kafka-consumer-groups.sh --reset-offsets --group a --topic t --to-datetime 2026-01-31T12:00:00.000 --execute",
             &["group reset-offsets --topic=t --to-time=2026-01-31T12:00:00.000Z --yes a"],
@@ -136,20 +150,21 @@ mod tests {
         ),
         (
             "kafka-console-producer.sh --topic orders --property parse.key=true --property key.separator=: --compression-codec zstd --producer.config c",
-            &["produce --command-config=c --key-separator=: --compression=zstd orders"],
+            &["produce --auto-create --command-config=c --key-separator=: --compression=zstd orders"],
         ),
         (
             "kafka-console-consumer.sh --topic orders --from-beginning --max-messages 5 --formatter-property print.key=true",
-            &["consume --uncommitted --follow --from=begin --count=5 --keys orders"],
+            &["consume --auto-create --uncommitted --follow --from=begin --count=5 --keys orders"],
         ),
         (
             "kafka-console-consumer.sh --topic orders --partition 0 --offset 7 --timeout-ms 100 --isolation-level read_committed",
-            &["consume --follow --idle=0.1 --from=7 --partitions=0 orders"],
+            &["consume --auto-create --follow --idle=0.1 --from=7 --partitions=0 orders"],
         ),
         (
             "kafka-console-consumer.sh --topic orders --group g",
-            &["consume --uncommitted --follow --from=end --group=g orders"],
+            &["consume --auto-create --uncommitted --follow --from=end --group=g orders"],
         ),
+        ("kafka-cluster cluster-id -b kafka:9092", &["cluster describe -o name --bootstrap-server=kafka:9092"]),
         ("kafka-consumer-groups.sh --list", &["group list -o name"]),
         ("kafka-consumer-groups.sh --describe --group a --group b --members --verbose", &["group describe a b"]),
         (
@@ -238,6 +253,7 @@ mod tests {
             "kafka-console-consumer.sh --topic t --property print.value=false",
             "kafka-topics.sh --describe --unavailable-partitions",
             "kafka-topics.sh --describe --exclude-internal",
+            "kafka-topics.sh --list --zookeeper elsewhere:2181",
             "kafka-topics.sh --list --create --topic t",
         ] {
             let words: Vec<OsString> = typed.split(' ').map(OsString::from).collect();

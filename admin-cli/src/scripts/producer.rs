@@ -34,7 +34,7 @@ impl Script for Producer {
             }
         }
         let acks = self.request_required_acks.map(|acks| if acks == "-1" { "all".to_owned() } else { acks });
-        let mut line = self.connection.to(words("produce"));
+        let mut line = self.connection.to(words("produce --auto-create"));
         line.extend(option("--key-separator", has_key.then_some(separator)));
         line.extend(option("--compression", self.compression_codec));
         line.extend(option("--acks", acks));

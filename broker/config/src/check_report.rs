@@ -18,6 +18,10 @@ pub fn check_report(settings: Settings, mut refused: Vec<ConfigError>) -> (Strin
             lines.push(("applied", format!("{key} ({}{provided})", set.source)));
         }
     }
+    lines.extend(settings.providers.iter().map(|(key, set)| ("applied", format!("{key} ({})", set.source))));
+    lines.extend(
+        settings.initial_topics.iter().map(|new| ("applied", format!("topic {} (KAFKA_CREATE_TOPICS)", new.name))),
+    );
     lines.extend(settings.unknown_variables().into_iter().map(|variable| ("ignored", variable)));
     lines.extend(settings.translated.iter().map(|(key, notice)| ("translated", format!("{key}: {notice}"))));
     match LiveConfig::new(settings) {

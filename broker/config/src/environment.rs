@@ -3,6 +3,9 @@
 
 use std::ffi::OsString;
 
+use millrace_metadata::config::broker;
+use millrace_security::sasl::Mechanism;
+
 use crate::bitnami;
 use crate::error::ConfigError;
 
@@ -13,6 +16,8 @@ const CFG_PREFIX: &str = "KAFKA_CFG_";
 /// Variables of the official image and Kafka's scripts that are not settings.
 const NOT_SETTINGS: &[&str] = &[
     "KAFKA_CLUSTERS",
+    "KAFKA_CREATE_TOPICS",
+    "KAFKA_CREATE_TOPICS_SEPARATOR",
     "KAFKA_DEBUG",
     "KAFKA_ENABLE_KRAFT",
     "KAFKA_GC_LOG_OPTS",
@@ -21,6 +26,7 @@ const NOT_SETTINGS: &[&str] = &[
     "KAFKA_JMX_HOSTNAME",
     "KAFKA_JMX_OPTS",
     "KAFKA_JMX_PORT",
+    "KAFKA_JVM_OPTS",
     "KAFKA_JVM_PERFORMANCE_OPTS",
     "KAFKA_LOG4J_CMD_OPTS",
     "KAFKA_LOG4J_LOGGERS",
@@ -61,7 +67,10 @@ pub fn settings(variables: impl Iterator<Item = (String, String)>) -> Vec<EnvSet
         .filter(|(name, _)| is_setting(name) && !bitnami::is_bitnami_variable(name))
         .filter(|(name, value)| !(name.starts_with(CFG_PREFIX) && value.is_empty()))
         .filter(|(name, value)| !is_service_link(name, value))
-        .map(|(variable, value)| EnvSetting { key: key_of(&variable), variable, value })
+        .map(|(variable, value)| {
+            let key = key_of(&variable);
+            EnvSetting { value: unescaped(&key, value), key, variable }
+        })
         .collect();
     found.sort_by_key(|setting| (!setting.variable.starts_with(CFG_PREFIX), setting.variable.clone()));
     found
@@ -77,6 +86,40 @@ fn key_of(variable: &str) -> String {
         _ => variable.strip_prefix(CFG_PREFIX).or(variable.strip_prefix(PREFIX)).unwrap_or(variable),
     };
     name.to_lowercase().replace('_', ".").replace("...", "-").replace("..", "_")
+}
+
+/// Kafka's images write the variables into a properties file, so long values have its continuation marks and `\n`. Other
+/// values are literal, because a backslash is valid in them.
+fn unescaped(key: &str, value: String) -> String {
+    const PEM: [&str; 3] = ["ssl.keystore.key", "ssl.keystore.certificate.chain", "ssl.truststore.certificates"];
+    if PEM.iter().any(|name| key.ends_with(name)) {
+        return value.replace("\\n", "\n").replace('\\', "");
+    }
+    if !key.ends_with("sasl.jaas.config") {
+        return value;
+    }
+    let (mut in_quotes, mut is_escaped) = (false, false);
+    let is_kept = |c: &char| {
+        in_quotes ^= *c == '"' && !is_escaped;
+        is_escaped = in_quotes && *c == '\\' && !is_escaped;
+        in_quotes || *c != '\\'
+    };
+    value.chars().filter(is_kept).collect()
+}
+
+/// The intended key of a listener's variable that has `_` where the name of the listener or the mechanism needs `__` or
+/// `___`. Kafka ignores such a variable, which leaves the listener without the setting.
+pub fn listener_key(key: &str, listeners: &[String]) -> Option<String> {
+    let dotted = |name: &str| name.replace(['_', '-'], ".");
+    let rest = dotted(key.strip_prefix("listener.name.")?);
+    let mechanisms = Mechanism::ALL.map(|mechanism| format!("{}.", mechanism.name().to_ascii_lowercase()));
+    listeners.iter().find_map(|listener| {
+        let rest = rest.strip_prefix(&dotted(listener))?.strip_prefix('.')?;
+        mechanisms.iter().map(String::as_str).chain([""]).find_map(|mechanism| {
+            let def = broker::find(rest.strip_prefix(&dotted(mechanism))?)?;
+            Some(format!("listener.name.{listener}.{mechanism}{}", def.name))
+        })
+    })
 }
 
 /// Whether ignoring this unknown setting could open the broker or delete data early. Clients' settings, which often
@@ -109,7 +152,10 @@ pub fn is_safety_critical(key: &str) -> bool {
         "tls.skip",
     ];
     let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|prefix| key.starts_with(prefix));
-    has_prefix(&PREFIXES) && !has_prefix(&CLIENT_PREFIXES) && key != "sasl.mechanism"
+    // Many Compose files copy the second from one another. No SASL listener starts without its mechanisms.
+    has_prefix(&PREFIXES)
+        && !has_prefix(&CLIENT_PREFIXES)
+        && !["sasl.mechanism", "ssl.enabled.mechanisms"].contains(&key)
 }
 
 /// Kubernetes injects these variables into every container if a service is named "kafka".
@@ -139,6 +185,17 @@ mod tests {
         ]);
         let expected = [("listener.name.sasl_plaintext.ssl.cipher-x", "y"), ("log.dirs", "/data")];
         assert_eq!(got, expected.map(|(k, v)| (k.to_owned(), v.to_owned())));
+    }
+
+    #[test]
+    fn continuation_marks_are_removed_outside_of_quotes() {
+        let got = read(&[
+            ("KAFKA_SASL_JAAS_CONFIG", "M required \\ a=\"x\\\" \\ y\\\\\" \\\n b=\"z\";"),
+            ("KAFKA_SSL_KEYSTORE_KEY", "A\\nB \\\nC"),
+            ("KAFKA_SSL_KEY_PASSWORD", "a\\n"),
+        ]);
+        let values = Vec::from_iter(got.iter().map(|(_, value)| value.as_str()));
+        assert_eq!(values, ["M required  a=\"x\\\" \\ y\\\\\" \n b=\"z\";", "A\nB \nC", "a\\n"]);
     }
 
     #[test]

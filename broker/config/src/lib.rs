@@ -7,12 +7,14 @@ mod bitnami;
 mod broker_config;
 mod build;
 mod check_report;
+mod container;
 mod defaults;
 pub mod describe;
 mod dynamic;
 mod environment;
 mod error;
 pub mod flush;
+mod initial_topics;
 mod initial_users;
 mod jaas_file;
 mod legacy;
@@ -41,6 +43,7 @@ pub use broker_config::{
     NetworkConfig, TelemetryConfig, TopicsConfig,
 };
 pub use check_report::check_report;
+pub use container::Container;
 pub use dynamic::LiveConfig;
 pub use environment::utf8_variables;
 pub use error::ConfigError;

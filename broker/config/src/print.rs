@@ -13,7 +13,9 @@ const HIDDEN: &str = "[hidden]";
 /// internal settings only if they were set.
 pub fn print(settings: &Settings) -> String {
     let mut out = String::new();
-    let shown = |def: &&ConfigDef| !def.internal || settings.explicit(def.name).is_some();
+    let shown = |def: &&ConfigDef| {
+        (!def.internal || settings.explicit(def.name).is_some()) && !settings.providers.contains_key(def.name)
+    };
     for def in broker::all().iter().copied().filter(shown).filter(|def| !broker::dynamic_only(def.name)) {
         line(&mut out, def.name, def, settings);
     }
@@ -23,6 +25,11 @@ pub fn print(settings: &Settings) -> String {
             // Hides the value, because plugin settings may be secrets.
             None => _ = writeln!(out, "{key}={HIDDEN}    # {}, without effect", set.source),
         }
+    }
+    for (key, set) in &settings.providers {
+        // The parameters of a provider may be secrets.
+        let value = if key.contains(".param.") { HIDDEN } else { &set.value };
+        let _ = writeln!(out, "{key}={value}    # {}", set.source);
     }
     out
 }

@@ -16,12 +16,21 @@ const PACKAGES: [&str; 2] = ["org.apache.kafka.common.config.provider.", "io.str
 
 type Values = BTreeMap<String, Setting>;
 
-/// Resolves the placeholders, removes the providers' own settings, and returns the keys that had a placeholder. Unlike
-/// Kafka, fails on a placeholder that its provider cannot resolve: it would become a password.
-pub fn resolve(values: &mut Values, variables: &BTreeMap<String, String>) -> Result<Vec<String>, ConfigError> {
+/// Removes the providers' own settings and returns them.
+pub fn take_settings(values: &mut Values) -> Values {
     let is_own = |key: &str| key.strip_prefix(PROVIDERS).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
     let own: Values;
     (own, *values) = std::mem::take(values).into_iter().partition(|(key, _)| is_own(key));
+    own
+}
+
+/// Resolves the placeholders, and returns the keys that had one. Unlike Kafka, fails on a placeholder that its provider
+/// cannot resolve: it would become a password.
+pub fn resolve(
+    values: &mut Values,
+    own: &Values,
+    variables: &BTreeMap<String, String>,
+) -> Result<Vec<String>, ConfigError> {
     let names = own.get(PROVIDERS).map(|set| list_items(&set.value)).unwrap_or_default();
     let mut keys = Vec::new();
     for (key, set) in values {
@@ -31,7 +40,7 @@ pub fn resolve(values: &mut Values, variables: &BTreeMap<String, String>) -> Res
         {
             let replacement = match placeholder.split_once(':').filter(|(name, _)| names.contains(name)) {
                 None => Ok(format!("${{{placeholder}}}")),
-                Some((name, reference)) => Provider { name, own: &own, variables }.get(reference),
+                Some((name, reference)) => Provider { name, own, variables }.get(reference),
             };
             let failed =
                 |why| ConfigError::Invalid(format!("{key} ({}): cannot resolve ${{{placeholder}}}: {why}", set.source));

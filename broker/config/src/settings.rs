@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use millrace_metadata::command::NewTopic;
 use millrace_metadata::config::{self, ConfigDef, Support, broker, nearest, properties};
 use millrace_metadata::scram::ScramUser;
 use millrace_metadata::text::decode;
@@ -13,7 +14,7 @@ use crate::environment::{self, EnvSetting};
 use crate::error::ConfigError;
 use crate::listeners::LISTENER_KEYS;
 pub use crate::source::{Setting, Source};
-use crate::{bitnami, initial_users, jaas_file, legacy, oauth, providers, sasl};
+use crate::{bitnami, container, initial_topics, initial_users, jaas_file, legacy, oauth, providers, sasl};
 
 /// The static settings, each validated individually.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -24,6 +25,10 @@ pub struct Settings {
     /// From a JAAS file or from Bitnami's variables.
     jaas: Option<Result<JaasFile, String>>,
     cluster_id: Option<String>,
+    /// From `KAFKA_CREATE_TOPICS`.
+    pub initial_topics: Vec<NewTopic>,
+    /// `config.providers` and the settings under it, which are used up while loading.
+    pub providers: BTreeMap<String, Setting>,
     /// Keys that were translated or dropped, each with what became of it.
     pub translated: Vec<(String, String)>,
     /// Keys whose placeholders were resolved.
@@ -62,7 +67,9 @@ impl Settings {
             };
             settings.set(key.trim().to_owned(), value.trim().to_owned(), Source::Override);
         }
-        settings.resolved = providers::resolve(&mut settings.values, &variables)?;
+        settings.providers = providers::take_settings(&mut settings.values);
+        settings.resolved = providers::resolve(&mut settings.values, &settings.providers, &variables)?;
+        settings.correct_listener_variables();
         settings.translated = legacy::translate(&mut settings.values);
         let mut refused = Vec::new();
         settings.values.retain(|key, setting| {
@@ -79,7 +86,28 @@ impl Settings {
         settings.read_users(&variables).map_err(ConfigError::Invalid)?;
         settings.cluster_id =
             bitnami::CLUSTER_ID.iter().find_map(|name| variables.get(*name).filter(|id| !id.is_empty())).cloned();
+        if let Some(text) = variables.get("KAFKA_CREATE_TOPICS") {
+            let separators = variables.get("KAFKA_CREATE_TOPICS_SEPARATOR").map(String::as_str);
+            settings.initial_topics = initial_topics::parse(text, separators).map_err(ConfigError::Invalid)?;
+        }
         Ok((settings, refused))
+    }
+
+    /// See [`environment::listener_key`]. A setting under the correct key takes precedence.
+    fn correct_listener_variables(&mut self) {
+        let lists = ["listeners", "advertised.listeners", "controller.listener.names"].map(|key| self.value(key));
+        let items = lists.into_iter().flat_map(config::list_items);
+        let names = Vec::from_iter(items.filter_map(|item| item.split("://").next()).map(str::to_ascii_lowercase));
+        let variables = self.iter().filter(|(_, set)| matches!(set.source, Source::Environment(_)));
+        let corrected =
+            variables.filter_map(|(key, _)| Some((key.to_owned(), environment::listener_key(key, &names)?)));
+        for (given, intended) in Vec::from_iter(corrected) {
+            let Some(setting) = self.values.remove(&given) else { continue };
+            if self.resolved.contains(&given) {
+                self.resolved.push(intended.clone());
+            }
+            self.values.entry(intended).or_insert(setting);
+        }
     }
 
     fn read_users(&mut self, variables: &BTreeMap<String, String>) -> Result<(), String> {
@@ -97,7 +125,12 @@ impl Settings {
             self.set_default(&format!("listener.name.{name}.sasl.enabled.mechanisms"), &mechanism, Source::Default);
         }
         let modules = users.login_modules(&config::list_items(self.value("controller.listener.names")));
-        self.jaas.get_or_insert(Ok(modules));
+        // Bitnami's image generates the file from the same variables.
+        let is_generated = variables.get("KAFKA_OPTS").is_some_and(|options| options.contains(bitnami::JAAS_FILE))
+            && !Path::new(bitnami::JAAS_FILE).exists();
+        if is_generated || self.jaas.is_none() {
+            self.jaas = Some(Ok(modules));
+        }
         Ok(())
     }
 
@@ -117,7 +150,7 @@ impl Settings {
         // Network access to a container is controlled outside of it.
         self.set_default("allow.sasl.without.tls", "true", Source::Image);
         if self.explicit("log.dir").is_none() {
-            self.set_default("log.dirs", "/var/lib/kafka/data", Source::Image);
+            self.set_default("log.dirs", container::data_dir(), Source::Image);
         }
         self
     }
@@ -163,6 +196,16 @@ impl Settings {
         Ok(self)
     }
 
+    /// Whether these settings would stay the same under a revision that sets `key` to `value`, or does not set it. A
+    /// default differs from the same value set explicitly, because some defaults depend on other settings.
+    pub fn agrees_with_revision(&self, key: &str, value: Option<&str>) -> bool {
+        let set = self.explicit(key);
+        match value {
+            Some(value) => set.is_some_and(|set| set.value == value),
+            None => set.is_none_or(|set| !matches!(set.source, Source::Revision(_))),
+        }
+    }
+
     /// The initial SCRAM users of a new cluster.
     pub fn first_users(&self) -> &[ScramUser] {
         &self.first_users
@@ -196,6 +239,10 @@ impl Settings {
             Some((listener, setting)) => format!("listener.name.{}.{setting}", listener.to_ascii_lowercase()),
             None => key,
         };
+        // Scripts that join listeners leave a comma at the end, which Kafka 3 accepts.
+        let is_listeners =
+            ["listeners", "advertised.listeners", "listener.security.protocol.map"].contains(&key.as_str());
+        let value = if is_listeners { value.trim_end_matches([',', ' ']).to_owned() } else { value };
         self.values.insert(key, Setting { value, source });
     }
 
@@ -316,6 +363,25 @@ mod tests {
         {
             assert!(with(name).is_ok(), "{name}");
         }
+    }
+
+    #[test]
+    fn a_listeners_variable_needs_no_doubled_underscores() {
+        let variables = [
+            ("KAFKA_ADVERTISED_LISTENERS", "HOST://a:1,HOST_SASL://a:2"),
+            ("KAFKA_LISTENER_NAME_HOST_SASL_ENABLED_MECHANISMS", "PLAIN"),
+            ("KAFKA_LISTENER_NAME_HOST_SASL_SASL_ENABLED_MECHANISMS", "SCRAM-SHA-256"),
+            ("KAFKA_LISTENER_NAME_HOST_SASL_SCRAM_SHA_256_SASL_JAAS_CONFIG", "module"),
+        ];
+        let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let settings = Settings::load(None, variables.into_iter(), &[]).unwrap();
+        let keys = [
+            "host.sasl.enabled.mechanisms",
+            "host_sasl.sasl.enabled.mechanisms",
+            "host_sasl.scram-sha-256.sasl.jaas.config",
+        ];
+        let values = keys.map(|key| settings.value(&format!("listener.name.{key}")));
+        assert_eq!(values, ["PLAIN", "SCRAM-SHA-256", "module"]);
     }
 
     #[test]

@@ -29,6 +29,8 @@ done
 printf 'a:1\nb:2\n' | ./kafka-console-producer.sh $at --topic orders --property parse.key=true --property key.separator=:
 ./kafka-console-consumer.sh $at --topic orders --from-beginning --group billing --max-messages 2 > /dev/null
 ./kafka-consumer-groups.sh $at --group billing --reset-offsets --to-earliest --topic orders --execute > /dev/null
+echo new | ./kafka-console-producer.sh $at --topic produced
+./kafka-console-consumer.sh $at --topic consumed --timeout-ms 100
 echo ---
 ./kafka-topics.sh $at --list --exclude-internal
 ./kafka-console-consumer.sh $at --topic orders --from-beginning --timeout-ms 1000 --property print.key=true | sort
@@ -38,6 +40,7 @@ echo ---
 fn a_set_up_script_for_kafka_works() -> anyhow::Result<()> {
     let spec = Spec::new(Peer::Millrace)?
         .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .set("auto.create.topics.enable", "true")
         .set("super.users", "User:ANONYMOUS");
     let broker = Broker::start(&spec)?;
     let home = tempfile::tempdir()?;
@@ -49,7 +52,11 @@ fn a_set_up_script_for_kafka_works() -> anyhow::Result<()> {
     let done = shell.output()?;
     let (out, err) = (String::from_utf8(done.stdout)?, String::from_utf8(done.stderr)?);
     assert!(done.status.success() && err.is_empty(), "{out}{err}");
-    assert_eq!(out.split_once("---\n").map(|(_, last)| last), Some("orders\npayments\na\t1\nb\t2\n"), "{out}");
+    assert_eq!(
+        out.split_once("---\n").map(|(_, last)| last),
+        Some("consumed\norders\npayments\nproduced\na\t1\nb\t2\n"),
+        "{out}"
+    );
     let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
     let printed = [
         "user list",

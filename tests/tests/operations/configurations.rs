@@ -45,6 +45,10 @@ fn a_revision_is_rolled_out_and_back_under_load() -> anyhow::Result<()> {
     assert!(refused.contains("retention.ms becomes 10800000") && refused.contains("--yes"), "{refused}");
     assert_eq!(millrace(&cluster, &["configuration", "apply", "small", "--yes"])?, "small:1 is in force\n");
     assert_eq!(running(&cluster, "small")?, vec![Some("small:1".to_owned()); 3]);
+    cluster.wait("the preferred leaders", TIMEOUT, |cluster| {
+        let brokers = cli_json(cluster, &["broker", "list"])?;
+        Ok(brokers.as_array().into_iter().flatten().all(|broker| broker["leaders"] == 2).then_some(()))
+    })?;
     assert_eq!(partitions(&mut cluster, "after")?, 5);
     let explained = cli_json(&cluster, &["config", "explain", "broker", "2", "num.partitions"])?;
     assert_eq!(explained[0]["synonyms"][0]["place"], "configuration small:1", "{explained}");
@@ -62,6 +66,31 @@ fn a_revision_is_rolled_out_and_back_under_load() -> anyhow::Result<()> {
     let count = producer.check(&cluster, TOPIC)?;
     eprintln!("{count} acknowledged, all read once");
     assert_eq!(cluster.logged_errors(), Vec::<String>::new());
+    Ok(())
+}
+
+#[test]
+fn a_revision_is_compared_with_the_settings_in_force() -> anyhow::Result<()> {
+    let plan = Plan::combined(Peer::Millrace, 1).set("num.partitions", "4").set("log.retention.hours", "2160");
+    let mut cluster = Cluster::start(&plan)?;
+    let run = |cluster: &Cluster, line: &str| millrace(cluster, &Vec::from_iter(line.split(' ')));
+    let restarts = |cluster: &Cluster| cluster.log_text(1).matches("restarting to apply").count();
+    assert!(
+        !run(&cluster, "configuration create p -c num.partitions=4 -c log.retention.hours=720")?.contains("restart")
+    );
+    let plan = run(&cluster, "configuration apply p --dry-run")?;
+    let has_row = |row: [&str; 3]| plan.lines().any(|line| line.split_whitespace().take(3).eq(row));
+    assert!(has_row(["num.partitions", "4", "4"]) && has_row(["log.retention.hours", "2160", "720"]), "{plan}");
+    assert!(plan.contains("no broker restarts") && plan.contains("and was 7776000000"), "{plan}");
+    run(&cluster, "configuration apply p --yes")?;
+    assert_eq!(restarts(&cluster), 0);
+
+    assert!(run(&cluster, "configuration revise p -c num.partitions=5")?.contains("restart for num.partitions"));
+    run(&cluster, "configuration apply p")?;
+    assert!(!run(&cluster, "configuration revise p -c metrics.level=PER_BROKER")?.contains("restart"));
+    assert!(run(&cluster, "configuration revise p -u num.partitions")?.contains("restart for num.partitions"));
+    run(&cluster, "configuration apply p")?;
+    assert_eq!((restarts(&cluster), partitions(&mut cluster, "t")?), (2, 4));
     Ok(())
 }
 

@@ -43,7 +43,7 @@ pub struct Args {
     #[arg(long, conflicts_with = "print_config")]
     pub check_config: bool,
 
-    /// Apply the container image's defaults to unset settings
+    /// Read the variables and files of Kafka's container images, and apply the image's defaults to unset settings
     #[arg(long, hide = true)]
     pub container: bool,
 

@@ -11,6 +11,7 @@ mod endpoints;
 pub mod file_limit;
 mod full_dirs;
 pub mod identity;
+mod initial_topics;
 mod lifecycle;
 mod metadata_applier;
 pub mod node;

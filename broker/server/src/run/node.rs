@@ -8,7 +8,7 @@ use millrace_core::storage::layout::IDENTITY;
 
 use super::controller::{self, ControllerNode};
 use super::start::{self, Running};
-use super::{StartError, identity};
+use super::{StartError, identity, initial_topics};
 
 /// A running node.
 pub enum Node {
@@ -29,11 +29,15 @@ pub async fn start(settings: Settings, cluster_id: Option<String>, loggers: Arc<
     Ok(Node::Controller(Box::new(controller::start(live, cluster_id, loggers).await?)))
 }
 
+/// Whether no directory of this node is formatted yet.
+pub(super) fn is_new(config: &BrokerConfig) -> bool {
+    !identity::configured_dirs(config).iter().any(|config_dir| config_dir.path.join(IDENTITY).exists())
+}
+
 /// Rejects a security setting that is not enforced and would leave a new node open. A node that has run before only
 /// warns, so that a rolling upgrade can continue.
 fn check_unenforced_security(config: &BrokerConfig) -> Result<(), ConfigError> {
-    let is_new = || !identity::configured_dirs(config).iter().any(|config_dir| config_dir.path.join(IDENTITY).exists());
-    match config.unenforced.iter().find(|setting| setting.leaves_open() && setting.is_local && is_new()) {
+    match config.unenforced.iter().find(|setting| setting.leaves_open() && setting.is_local && is_new(config)) {
         Some(setting) => Err(ConfigError::Invalid(format!("{}. {}", setting.what(), setting.remedy()))),
         None => Ok(()),
     }
@@ -62,6 +66,16 @@ impl Node {
             Node::Broker(broker) => broker.ready().await,
             Node::Controller(controller) => controller.ready_line(),
         }
+    }
+
+    /// Creates the initial topics, waits until the node is ready, and passes the line to `print`. Then retries the
+    /// topics that need more brokers.
+    pub(super) async fn announce(&self, print: impl FnOnce(String)) {
+        let Node::Broker(running) = self else { return print(self.ready().await) };
+        let broker = running.broker();
+        let missing = initial_topics::create(broker, broker.config.settings().initial_topics.clone()).await;
+        print(self.ready().await);
+        initial_topics::retry(broker, missing).await;
     }
 
     /// Resolves when the node fails fatally.

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{CommandFactory, FromArgMatches};
-use millrace_config::{ConfigError, LiveConfig, Settings, check_report, print, utf8_variables};
+use millrace_config::{ConfigError, Container, LiveConfig, Settings, check_report, print, utf8_variables};
 use millrace_core::logging::{Loggers, ROOT, format_line};
 use millrace_store::{allocator_options, end_process};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::args::Args;
-use super::node::start;
+use super::node::{is_new, start};
 use super::{StartError, file_limit, storage_tool};
 use crate::revisions::LocalRevision;
 
@@ -109,11 +109,17 @@ pub fn settings(
     }
 }
 
-fn run(program: Program, args: Args) -> Result<Exit, StartError> {
+fn run(program: Program, mut args: Args) -> Result<Exit, StartError> {
     if let Some(request) = &args.storage_tool {
         return storage_tool::run(request).map(|()| Exit::Stopped);
     }
-    let variables = utf8_variables(std::env::vars_os())?;
+    let (mut variables, mut new_cluster_id) = (utf8_variables(std::env::vars_os())?, None);
+    if args.container {
+        let container = Container::read(Path::new("/"), variables)?;
+        args.file = args.file.or(container.file);
+        args.add_scram.extend(container.add_scram);
+        (variables, new_cluster_id) = (container.variables, container.new_cluster_id);
+    }
     let loaded = settings(program, args.file.as_deref(), &variables, &args.overrides);
     if args.check_config {
         let lenient = || Settings::load_valid(args.file.as_deref(), variables.iter().cloned(), &args.overrides);
@@ -129,9 +135,10 @@ fn run(program: Program, args: Args) -> Result<Exit, StartError> {
     }
     let settings = loaded?;
     let settings = if args.container { settings.with_container_defaults() } else { settings };
-    let cluster_id = args.cluster_id.or_else(|| settings.cluster_id().map(str::to_owned));
+    let cluster_id = args.cluster_id.filter(|id| !id.is_empty()).or_else(|| settings.cluster_id().map(str::to_owned));
     let settings = settings.with_initial_users(&args.add_scram)?;
     let own = LiveConfig::new(settings.clone())?.current();
+    let cluster_id = cluster_id.or(new_cluster_id.filter(|_| is_new(&own)));
     let mut copy = LocalRevision::read(&own)?;
     if args.print_config {
         print!("{}", print(&copy.overlay(settings)?));
@@ -143,7 +150,8 @@ fn run(program: Program, args: Args) -> Result<Exit, StartError> {
     copy.record_start()?;
     let limit = copy.is_trial().then_some(TRIAL_TIMEOUT);
     let result = copy.overlay(settings).map_err(StartError::from);
-    let result = result.and_then(|settings| run_node(settings, cluster_id, loggers, limit));
+    let kafka_line = args.container.then(|| kafka_ready_line(own.node_id));
+    let result = result.and_then(|settings| run_node(serve(settings, cluster_id, loggers, limit, kafka_line)));
     let Err(error) = result else { return result };
     // The file records whether the node joined the cluster with the new revision.
     let mut copy = LocalRevision::read(&own)?;
@@ -155,20 +163,23 @@ fn run(program: Program, args: Args) -> Result<Exit, StartError> {
     Ok(Exit::Restart)
 }
 
+/// The phrases of Kafka's log that Testcontainers and start scripts wait for.
+fn kafka_ready_line(node_id: i32) -> String {
+    format!(
+        "for tools that wait for Kafka's log: Transitioning from RECOVERY to RUNNING; Kafka Server started; \
+         [KafkaServer id={node_id}] started (kafka.server.KafkaServer)"
+    )
+}
+
 /// Runs the node on a new runtime until it stops.
-fn run_node(
-    settings: Settings,
-    cluster_id: Option<String>,
-    loggers: Arc<Loggers>,
-    limit: Option<Duration>,
-) -> Result<Exit, StartError> {
+fn run_node(node: impl Future<Output = Result<Exit, StartError>>) -> Result<Exit, StartError> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("broker")
         .max_blocking_threads(BLOCKING_THREADS)
         .build()
         .map_err(|error| StartError::part("threads", error))?;
-    let result = runtime.block_on(serve(settings, cluster_id, loggers, limit));
+    let result = runtime.block_on(node);
     // All durable state is on disk by now, so blocked threads need not be joined.
     runtime.shutdown_background();
     result
@@ -191,6 +202,7 @@ async fn serve(
     cluster_id: Option<String>,
     loggers: Arc<Loggers>,
     limit: Option<Duration>,
+    kafka_line: Option<String>,
 ) -> Result<Exit, StartError> {
     let part = |error| StartError::part("signals", error);
     let mut terminate = signal(SignalKind::terminate()).map_err(part)?;
@@ -203,7 +215,8 @@ async fn serve(
         why = startup_timeout(limit) => return Err(why),
     };
     let print_ready = async {
-        println!("{}", format_line(running.ready().await, json));
+        let print = |line| println!("{}", format_line(line, json));
+        running.announce(|ready| std::iter::once(ready).chain(kafka_line).for_each(print)).await;
         std::future::pending::<()>().await;
     };
     let end = tokio::select! {
