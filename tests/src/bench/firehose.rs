@@ -1,7 +1,5 @@
 //! Firehose: the rate of delivery to S3, and memory with many delivery streams. Only Millrace has these rows.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -12,6 +10,7 @@ use super::scenarios::{Bench, Row, TOPIC};
 use super::{GB, MIB, Meter, Variant};
 use crate::harness::{Broker, SeaweedFs, conda_package, free_port, metrics, proc};
 use crate::raw::Conn;
+use crate::raw::firehose::create_delivery_stream;
 
 /// Row names for the command line.
 pub const ROWS: [Row; 3] = [
@@ -56,7 +55,7 @@ impl Bench {
         Conn::open(broker.port())?.create_and_wait(TOPIC, PARTITIONS, &[])?;
         let total = (self.produce_on(&broker, 128 << 10, case.gigabytes)?.values * case.streams) as f64;
         let meter = Meter::start(&broker)?;
-        (0..case.streams).try_for_each(|index| create(aws, &request(index, case.buffer_mib)))?;
+        (0..case.streams).try_for_each(|index| create_delivery_stream(aws, &request(index, case.buffer_mib)))?;
         let mut peak = 0;
         while delivered_bytes(http)? < total {
             ensure!(meter.stop()?.wall < TIMEOUT.as_secs_f64(), "the records were not delivered");
@@ -87,17 +86,6 @@ fn request(index: u64, buffer_mib: u32) -> Value {
             "BufferingHints": { "SizeInMBs": buffer_mib, "IntervalInSeconds": 0 },
         },
     })
-}
-
-/// A broker without access keys needs no signature.
-fn create(port: u16, request: &Value) -> Result<()> {
-    let (mut stream, body, mut response) =
-        (TcpStream::connect(("127.0.0.1", port))?, request.to_string(), String::new());
-    let headers = "x-amz-target: Firehose_20150804.CreateDeliveryStream\r\nhost: localhost\r\nconnection: close";
-    write!(stream, "POST / HTTP/1.1\r\n{headers}\r\ncontent-length: {}\r\n\r\n{body}", body.len())?;
-    stream.read_to_string(&mut response)?;
-    ensure!(response.starts_with("HTTP/1.1 200"), "{response}");
-    Ok(())
 }
 
 fn delivered_bytes(port: u16) -> Result<f64> {

@@ -5,6 +5,7 @@ mod acls;
 mod batch;
 pub mod calls;
 mod codec;
+pub mod firehose;
 mod groups;
 mod records;
 mod sasl;

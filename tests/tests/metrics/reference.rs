@@ -56,7 +56,23 @@ fn found() -> Listed {
         }
     }
     broker.stop().unwrap();
+    found.extend(firehose());
     found
+}
+
+/// The series of a broker that runs a delivery.
+fn firehose() -> Listed {
+    let (http, aws) = (free_port().unwrap(), free_port().unwrap());
+    let spec = Spec::new(Peer::Millrace).unwrap().set("http.listeners", &format!("127.0.0.1:{http}"));
+    let broker = Broker::start(&spec.set("aws.listeners", &format!("127.0.0.1:{aws}"))).unwrap();
+    let bucket = serde_json::json!({"RoleARN": "arn:aws:iam::000000000000:role/r", "BucketARN": "arn:aws:s3:::b"});
+    let request = serde_json::json!({"DeliveryStreamName": "d", "S3DestinationConfiguration": bucket});
+    millrace_tests::raw::firehose::create_delivery_stream(aws, &request).unwrap();
+    let running = || Ok(Some(metrics(http)?).filter(|page| page.contains("millrace_firehose_failing")));
+    let page = proc::wait_for("the delivery", TIMEOUT, running).unwrap();
+    broker.stop().unwrap();
+    let own = scraped(&page).into_iter().filter(|(name, _)| name.starts_with("millrace_firehose_"));
+    own.map(|(name, help)| (name, (LEVELS[0].to_owned(), help))).collect()
 }
 
 /// The cells of a table row that describes a series.
