@@ -1,13 +1,11 @@
-//! Checks the API table in `docs/kafka-compatibility.md` against the versions that the broker serves.
-//! With `MILLRACE_UPDATE_README` set, the test rewrites the table instead.
+//! Checks the manual's tables of Kafka APIs and AWS operations against what the broker serves.
+//! With `MILLRACE_UPDATE_README` set, the tests rewrite the tables instead.
 
 use std::fmt::Write;
 use std::path::PathBuf;
 
 use millrace_api::table::ROWS;
 
-const BEGIN: &str = "<!-- apis -->\n";
-const END: &str = "<!-- /apis -->\n";
 /// APIs per table row.
 const COLUMNS: usize = 3;
 
@@ -29,16 +27,31 @@ fn table() -> String {
     out
 }
 
-#[test]
-fn the_manual_lists_the_served_apis() {
-    let path = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/kafka-compatibility.md"));
+/// Compares the text between the page's `<!-- marker -->` and `<!-- /marker -->`.
+fn check(page: &str, marker: &str, new: &str) {
+    let path = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs")).join(page);
+    let (begin, end) = (format!("<!-- {marker} -->\n"), format!("<!-- /{marker} -->\n"));
     let text = std::fs::read_to_string(&path).unwrap();
-    let (before, rest) = text.split_once(BEGIN).expect("the table's start marker");
-    let (old, after) = rest.split_once(END).expect("the table's end marker");
-    let new = table();
+    let (before, rest) = text.split_once(&begin).expect("the table's start marker");
+    let (old, after) = rest.split_once(&end).expect("the table's end marker");
     if std::env::var_os("MILLRACE_UPDATE_README").is_some() {
-        std::fs::write(&path, [before, BEGIN, &new, END, after].concat()).unwrap();
+        std::fs::write(&path, [before, &begin, new, &end, after].concat()).unwrap();
     } else {
         assert_eq!(old, new, "run `make fix` to regenerate the table");
     }
+}
+
+#[test]
+fn the_manual_lists_the_served_apis() {
+    check("kafka-compatibility.md", "apis", &table());
+}
+
+#[test]
+fn the_manual_lists_the_kinesis_operations() {
+    check("kinesis.md", "operations", &millrace_kinesis::API.markdown());
+}
+
+#[test]
+fn the_manual_lists_the_firehose_operations() {
+    check("firehose.md", "operations", &millrace_firehose::API.markdown());
 }

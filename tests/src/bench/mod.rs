@@ -9,6 +9,7 @@ pub mod consumer_groups;
 pub mod drain;
 pub mod endpoint;
 pub mod firehose;
+pub mod kinesis;
 pub mod latency;
 pub mod load;
 pub mod operations;

@@ -8,7 +8,7 @@ use millrace_tests::bench::report::Report;
 use millrace_tests::bench::scenarios::{Bench, MEMORY, Row};
 use millrace_tests::bench::{Options, Variant};
 use millrace_tests::bench::{
-    acls_and_quotas, authentication, cluster, compaction, consumer_groups, firehose, operations, scenarios,
+    acls_and_quotas, authentication, cluster, compaction, consumer_groups, firehose, kinesis, operations, scenarios,
     share_groups, transactions,
 };
 
@@ -49,6 +49,7 @@ fn rows() -> impl Iterator<Item = &'static Row> {
         .chain(&consumer_groups::ROWS)
         .chain(&share_groups::ROWS)
         .chain(&firehose::ROWS)
+        .chain(&kinesis::ROWS)
         .chain(&cluster::ROWS)
 }
 

@@ -7,6 +7,7 @@ pub mod calls;
 mod codec;
 pub mod firehose;
 mod groups;
+pub mod kinesis;
 mod records;
 mod sasl;
 mod transport;

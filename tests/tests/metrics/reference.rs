@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 use millrace_tests::certs::Authority;
 use millrace_tests::harness::{Broker, Peer, Spec, free_port, metrics, proc, repo_root};
+use millrace_tests::raw::kinesis::Kinesis;
 use millrace_tests::raw::{Conn, FetchPart};
+use serde_json::json;
 
 use super::{TIMEOUT, produce, set};
 
@@ -18,11 +20,12 @@ type Listed = BTreeMap<String, (String, String)>;
 fn busy() -> (Broker, u16) {
     let spec = Spec::new(Peer::Millrace).unwrap();
     let authority = Authority::new(&spec.dir.path().join("certs"), "authority");
-    let (secure, http) = (free_port().unwrap(), free_port().unwrap());
+    let (secure, http, aws) = (free_port().unwrap(), free_port().unwrap(), free_port().unwrap());
     let listeners = format!("PLAINTEXT://{},SSL://127.0.0.1:{secure}", spec.addr());
     let spec = spec
         .set("listeners", &listeners)
         .set("http.listeners", &format!("127.0.0.1:{http}"))
+        .set("aws.listeners", &format!("127.0.0.1:{aws}"))
         .set("ssl.keystore.type", "PEM")
         .set("ssl.keystore.location", &authority.issue("broker"));
     std::fs::create_dir_all(spec.data_dir().join("store.damaged-1")).unwrap();
@@ -34,6 +37,9 @@ fn busy() -> (Broker, u16) {
     produce(&mut conn, "t", 0, 10, 0);
     conn.fetch(&FetchPart { topic: "t", partition: 0, offset: 0, max_bytes: 1 << 20 }, 0).unwrap();
     proc::wait_for("a commit", TIMEOUT, || Ok((conn.commit("g", "t", 3)? == 0).then_some(()))).unwrap();
+    let kinesis = Kinesis::new(aws).unwrap();
+    kinesis.call("CreateStream", &json!({"StreamName": "s", "ShardCount": 1})).unwrap();
+    kinesis.call("PutRecord", &json!({"StreamName": "s", "PartitionKey": "k", "Data": ""})).unwrap();
     (broker, http)
 }
 

@@ -3,6 +3,7 @@
 mod acls;
 mod brokers;
 mod configs;
+mod documents;
 mod drain;
 mod features;
 mod model;
