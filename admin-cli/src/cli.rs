@@ -7,8 +7,8 @@ use crate::connection::ConnectionOptions;
 use crate::error::Exit;
 use crate::output::{Format, Output};
 use crate::{
-    acl, api_versions, backup, bench, broker, cluster, completion, config, configuration, consume, context, doctor,
-    group, leader, operation, produce, quota, reassign, rebalance, reference, sql, storage, topic, txn, user,
+    acl, agent, api_versions, backup, bench, broker, cluster, completion, config, configuration, consume, context,
+    doctor, group, leader, operation, produce, quota, reassign, rebalance, reference, sql, storage, topic, txn, user,
 };
 
 const HEADING: &str = "Output";
@@ -43,6 +43,7 @@ command_group! {
         Produce(produce::Produce),
         Consume(consume::Consume),
         Sql(sql::Sql),
+        Agent(agent::Agent),
         Bench(bench::Bench),
         Doctor(doctor::Doctor),
         ApiVersions(api_versions::ApiVersions),

@@ -3,6 +3,7 @@
 
 mod acl;
 mod admin;
+mod agent;
 mod api_versions;
 mod backup;
 mod bench;

@@ -33,6 +33,21 @@ installed() {
   on test -s /usr/share/bash-completion/completions/millrace
 }
 
+has_line() { on timeout 60 millrace consume orders | grep -x "$1"; }
+
+agent() {
+  not on systemctl is-active millrace-agent
+  on systemd-analyze verify --man=no millrace-agent.service
+  on sh -c 'echo logged > /var/log/app.log && chown root:adm /var/log/app.log && chmod 640 /var/log/app.log'
+  on sh -c 'echo "$0" > /etc/millrace/agent.json' \
+    '{"flows": [{"filePattern": "/var/log/app.log", "topic": "orders", "initialPosition": "START_OF_FILE"}]}'
+  on systemctl enable --now millrace-agent
+  wait_for 30 has_line logged
+  on test -s /var/lib/millrace-agent/agent-checkpoints
+  on rm /etc/millrace/agent.json
+  on systemctl stop millrace-agent
+}
+
 upgraded() {
   local before
   before=$(on systemctl show -p MainPID millrace)
@@ -48,6 +63,7 @@ removed() {
   on test -d /var/lib/millrace/data
   on dpkg -P millrace
   not on test -e /var/lib/millrace
+  not on test -e /var/lib/millrace-agent
   not on test -e /etc/millrace
   not on id millrace
 }
@@ -56,6 +72,7 @@ package_tests() {
   check docker.package.built built
   check docker.package.machine machine
   check docker.package.installed installed
+  check docker.package.agent agent
   check docker.package.upgraded upgraded
   check docker.package.removed removed
 }

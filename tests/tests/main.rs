@@ -3,6 +3,7 @@
 
 mod absent_configs;
 mod access;
+mod agent;
 mod anomalies;
 mod applications;
 mod aws;

@@ -1,6 +1,7 @@
 //! `make bench`: measures Millrace and Apache Kafka alternately on the same machine.
 
 pub mod acls_and_quotas;
+pub mod agent;
 pub mod authentication;
 pub mod certificate;
 pub mod cluster;

@@ -1,0 +1,221 @@
+//! Connects each flow's reader to its sink, and stores the positions that were acknowledged.
+
+use std::cell::{Cell, RefCell};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::future::join_all;
+use millrace_client::ClientConfig;
+use prometheus::Registry;
+use serde::Serialize;
+use tokio::net::TcpListener;
+use tokio::sync::{Notify, mpsc};
+
+use crate::batch::{Batch, Batcher, Stopped};
+use crate::checkpoint::{self, CheckpointFile, Checkpoints};
+use crate::config::{Config, Destination, Flow};
+use crate::error::Error;
+use crate::metrics::{self, FlowMetrics, Problem, log};
+use crate::reader::Reader;
+use crate::sink::Sink;
+use crate::tail::{Initial, Tracker};
+
+/// Records that were acknowledged within this time before a crash are sent again.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a stopping agent waits for acknowledgements.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
+const QUEUED_BATCHES: usize = 2;
+/// With the default backoff, these take about 10 seconds.
+const ONCE_ATTEMPTS: u32 = 8;
+const NOTHING_LOST: &str = "The next run sends the remaining lines.";
+
+pub struct Options {
+    pub checkpoint_file: PathBuf,
+    /// Needed for flows to topics.
+    pub kafka: Option<ClientConfig>,
+    /// Stop after the lines that are on disk.
+    pub once: bool,
+}
+
+/// What a flow has done in this run.
+#[derive(Debug, Serialize)]
+pub struct Summary {
+    pub file_pattern: String,
+    pub destination: String,
+    pub files: u64,
+    pub sent_records: u64,
+    pub sent_bytes: u64,
+    pub unread_bytes: u64,
+    pub conversion_errors: u64,
+    pub truncated_records: u64,
+    pub read_errors: u64,
+}
+
+/// A flow after its first scan.
+struct Started {
+    /// In the checkpoints.
+    index: usize,
+    reader: Reader,
+    sink: Sink,
+}
+
+/// Checks the settings and finds the files. Sends and writes nothing.
+///
+/// # Errors
+/// A TLS setting or the checkpoint file is unusable.
+pub fn dry_run(config: &Config, options: &Options) -> Result<Vec<Summary>, Error> {
+    let path = checkpoint_path(options)?;
+    let flows = start(config, options, (&path, &mut checkpoint::load(&path)?.1), &Registry::new(), &Arc::default())?;
+    Ok(flows.iter().map(|flow| summary(&flow.reader.flow, &flow.reader.metrics)).collect())
+}
+
+/// Runs until `stop` returns, or with `once` until the files are sent.
+///
+/// # Errors
+/// The agent cannot start or store its last checkpoint, or with `once` a destination keeps failing.
+pub async fn run(config: &Config, options: &Options, stop: impl Future<Output = ()>) -> Result<Vec<Summary>, Error> {
+    let (path, registry, stopping) = (checkpoint_path(options)?, Registry::new(), Arc::default());
+    let (file, mut checkpoints) = CheckpointFile::open(&path)?;
+    if let Some(address) = &config.metrics_listener {
+        let failed = |error| Error::failed(format!("cannot listen on {address}: {error}"), "Check metrics.listener.");
+        tokio::spawn(metrics::serve(TcpListener::bind(address).await.map_err(failed)?, registry.clone()));
+    }
+    let flows = start(config, options, (&path, &mut checkpoints), &registry, &stopping)?;
+    // Without this, a crash would apply `initialPosition` again and skip the lines written since.
+    file.write(&checkpoints.encode())?;
+    if !options.once {
+        log(&format!("agent ready; checkpoints are in {}", file.path.display()));
+    }
+    let observed = Vec::from_iter(flows.iter().map(|flow| (flow.reader.flow.clone(), flow.reader.metrics.clone())));
+    let store = Store { checkpoints: RefCell::new(checkpoints), changed: Cell::new(false), closed: Notify::new() };
+    let sending = async {
+        let flows = join_all(flows.into_iter().map(|flow| send(flow, config, options.once, &store)));
+        let timeout = async {
+            stop.await;
+            stopping.store(true, Ordering::Relaxed);
+            tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
+            log(&format!("stopping without all acknowledgements. {NOTHING_LOST}"));
+        };
+        let outcomes = tokio::select! { outcomes = flows => outcomes, () = timeout => Vec::new() };
+        store.closed.notify_one();
+        outcomes.into_iter().collect::<Result<(), Error>>()
+    };
+    let (sent, stored) = tokio::join!(sending, store.write_until_closed(Arc::new(file)));
+    sent.and(stored)?;
+    Ok(observed.iter().map(|(flow, metrics)| summary(flow, metrics)).collect())
+}
+
+fn checkpoint_path(options: &Options) -> Result<PathBuf, Error> {
+    let path = &options.checkpoint_file;
+    std::path::absolute(path).map_err(|error| Error::Config(format!("checkpointFile {}: {error}", path.display())))
+}
+
+fn start(
+    config: &Config,
+    options: &Options,
+    (path, checkpoints): (&Path, &mut Checkpoints),
+    registry: &Registry,
+    stop: &Arc<AtomicBool>,
+) -> Result<Vec<Started>, Error> {
+    let ids = Vec::from_iter(config.flows.iter().map(Flow::id));
+    let start = |flow: &Flow| {
+        let sink = Sink::new(flow, options.kafka.as_ref())?;
+        let metrics = FlowMetrics::register(flow, registry).map_err(|error| Error::failed(error.to_string(), ""))?;
+        let (index, has_run) = checkpoints.claim(&flow.id(), &ids);
+        let mut tracker = Tracker::new(flow.pattern.clone(), path, flow.header_lines, checkpoints.positions(index));
+        tracker.scan(match (has_run, flow.from_start) {
+            (true, _) => Initial::Start,
+            (false, true) => Initial::StartOfMatching,
+            (false, false) => Initial::End,
+        });
+        checkpoints.apply(index, std::mem::take(&mut tracker.changes));
+        let mut reader =
+            Reader { flow: Arc::new(flow.clone()), tracker, metrics: Arc::new(metrics), stop: stop.clone() };
+        reader.update_metrics();
+        if reader.metrics.files.get() == 0 {
+            log(&format!("{}: no file matches {} yet", flow.destination, flow.pattern));
+        }
+        Ok(Started { index, reader, sink })
+    };
+    config.flows.iter().map(start).collect()
+}
+
+/// Returns when the reader has stopped and its batches are acknowledged.
+async fn send(
+    Started { index, reader, sink }: Started,
+    config: &Config,
+    once: bool,
+    store: &Store,
+) -> Result<(), Error> {
+    let (flow, metrics, stop) = (reader.flow.clone(), reader.metrics.clone(), reader.stop.clone());
+    let failed = |cause: &dyn std::fmt::Display| Error::failed(format!("{}: {cause}", flow.destination), NOTHING_LOST);
+    let (sender, mut receiver) = mpsc::channel(QUEUED_BATCHES);
+    let read = move || {
+        let (flow, mut send) = (reader.flow.clone(), |batch| sender.blocking_send(batch).map_err(|_| Stopped));
+        reader.run(&mut Batcher::new(&flow, &mut send), once)
+    };
+    let thread = std::thread::Builder::new().name("reader".to_owned()).spawn(read).map_err(|error| failed(&error))?;
+    let deliver = async |Batch { records, changes }| {
+        sink.deliver(records, &flow, &metrics, once.then_some(ONCE_ATTEMPTS)).await.map(|()| changes)
+    };
+    let in_flight = if matches!(flow.destination, Destination::Topic(_)) { 1 } else { config.requests_in_flight };
+    // `buffered` keeps the order, so a position is applied only after every earlier batch.
+    let mut acknowledged =
+        futures::stream::poll_fn(|cx| receiver.poll_recv(cx)).map(|batch| deliver(batch)).buffered(in_flight);
+    while let Some(changes) = acknowledged.next().await {
+        let changes = changes.map_err(|cause| failed(&cause))?;
+        store.changed.set(store.changed.get() || !changes.is_empty());
+        store.checkpoints.borrow_mut().apply(index, changes);
+    }
+    // The other flows stop too, so that the service manager restarts the agent.
+    thread.join().map(drop).map_err(|_| {
+        stop.store(true, Ordering::Relaxed);
+        failed(&"the reader panicked")
+    })
+}
+
+struct Store {
+    checkpoints: RefCell<Checkpoints>,
+    changed: Cell<bool>,
+    closed: Notify,
+}
+
+impl Store {
+    /// A failed write does not stop the flows. It only means more duplicates after a crash.
+    async fn write_until_closed(&self, file: Arc<CheckpointFile>) -> Result<(), Error> {
+        let mut outcome = Ok(());
+        loop {
+            let closed = tokio::time::timeout(CHECKPOINT_INTERVAL, self.closed.notified()).await.is_ok();
+            if self.changed.take() || outcome.is_err() {
+                let (file, bytes) = (file.clone(), self.checkpoints.borrow().encode());
+                let written = tokio::task::spawn_blocking(move || file.write(&bytes)).await;
+                let written = written.unwrap_or_else(|error| Err(Error::failed(error.to_string(), "")));
+                if let (Ok(()), Err(error)) = (&outcome, &written) {
+                    log(&format!("{error}; retrying"));
+                }
+                outcome = written;
+            }
+            if closed {
+                return outcome;
+            }
+        }
+    }
+}
+
+fn summary(flow: &Flow, metrics: &FlowMetrics) -> Summary {
+    let (destination, file_pattern) = flow.id();
+    Summary {
+        file_pattern,
+        destination,
+        files: metrics.files.get() as u64,
+        sent_records: metrics.sent_records.get(),
+        sent_bytes: metrics.sent_bytes.get(),
+        unread_bytes: metrics.unread_bytes.get() as u64,
+        conversion_errors: metrics.count(Problem::Conversion),
+        truncated_records: metrics.count(Problem::Truncation),
+        read_errors: metrics.count(Problem::Read),
+    }
+}

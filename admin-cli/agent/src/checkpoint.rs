@@ -1,0 +1,205 @@
+//! The checkpoint file: the acknowledged position of every file.
+//!
+//! ```text
+//! millrace-agent-checkpoints <version> <CRC-32C of the version and the JSON, in hexadecimal>\n
+//! [{"destination": …, "pattern": …, "files": {"<id>": <position>, …}}, …]
+//! ```
+
+use std::collections::BTreeMap;
+use std::fs::{self, File, TryLockError};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use crc32c::crc32c;
+use serde::{Deserialize, Serialize};
+
+use crate::error::Error;
+use crate::metrics::log;
+use crate::tail::{Change, Position};
+
+const MAGIC: &str = "millrace-agent-checkpoints";
+const VERSION: u32 = 1;
+const SQLITE_MAGIC: &[u8] = b"SQLite format 3\0";
+const CHOOSE_PATH: &str = "Set checkpointFile to a path in a directory that this user can write.";
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+struct FlowEntry {
+    destination: String,
+    pattern: String,
+    files: BTreeMap<u64, Position>,
+}
+
+/// The content. It keeps the entries of flows that are no longer configured.
+#[derive(Debug, Default, PartialEq)]
+pub struct Checkpoints {
+    flows: Vec<FlowEntry>,
+    /// The positions were lost, so every file counts as new.
+    damaged: bool,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum DecodeError {
+    Damaged,
+    Version(u32),
+}
+
+impl Checkpoints {
+    pub fn decode(bytes: &[u8]) -> Result<Checkpoints, DecodeError> {
+        let header = || {
+            let (header, body) = std::str::from_utf8(bytes).ok()?.split_once('\n')?;
+            let (version, checksum) = header.strip_prefix(MAGIC)?.trim_start().split_once(' ')?;
+            let intact = checksum == format!("{:08x}", checksum_of(version, body.as_bytes()));
+            Some((version.parse().ok().filter(|_| intact)?, body))
+        };
+        match header().ok_or(DecodeError::Damaged)? {
+            (VERSION, body) => {
+                Ok(Checkpoints { flows: serde_json::from_str(body).map_err(|_| DecodeError::Damaged)?, damaged: false })
+            }
+            (version, _) => Err(DecodeError::Version(version)),
+        }
+    }
+
+    pub fn encode(&self) -> Vec<u8> {
+        let body = serde_json::to_vec(&self.flows).unwrap_or_default();
+        let header = format!("{MAGIC} {VERSION} {:08x}\n", checksum_of(&VERSION.to_string(), &body));
+        [header.as_bytes(), &body].concat()
+    }
+
+    /// Returns the flow's index, and whether it has run before. A flow whose pattern has changed takes the positions
+    /// of a flow with the same destination that is not among `configured`.
+    pub fn claim(&mut self, id: &(String, String), configured: &[(String, String)]) -> (usize, bool) {
+        let is = |flow: &FlowEntry, id: &(String, String)| flow.destination == id.0 && flow.pattern == id.1;
+        if let Some(index) = self.flows.iter().position(|flow| is(flow, id)) {
+            return (index, true);
+        }
+        let retired = |flow: &&FlowEntry| flow.destination == id.0 && !configured.iter().any(|id| is(flow, id));
+        let files = self.flows.iter().rfind(retired).map(|flow| flow.files.clone()).unwrap_or_default();
+        self.flows.push(FlowEntry { destination: id.0.clone(), pattern: id.1.clone(), files });
+        (self.flows.len() - 1, self.damaged)
+    }
+
+    pub fn positions(&self, flow: usize) -> BTreeMap<u64, Position> {
+        self.flows[flow].files.clone()
+    }
+
+    pub fn apply(&mut self, flow: usize, changes: Vec<Change>) {
+        let files = &mut self.flows[flow].files;
+        for (id, position) in changes {
+            match position {
+                Some(position) => files.insert(id, position),
+                None => files.remove(&id),
+            };
+        }
+    }
+}
+
+/// Covers the version, so that a damaged digit is not mistaken for a later format.
+fn checksum_of(version: &str, body: &[u8]) -> u32 {
+    crc32c::crc32c_append(crc32c(version.as_bytes()), body)
+}
+
+/// The file, locked for this process.
+pub struct CheckpointFile {
+    pub path: PathBuf,
+    _lock: File,
+}
+
+impl CheckpointFile {
+    pub fn open(path: &Path) -> Result<(CheckpointFile, Checkpoints), Error> {
+        let failed = |error: io::Error| Error::failed(format!("cannot use {}: {error}", path.display()), CHOOSE_PATH);
+        fs::create_dir_all(path.parent().unwrap_or(path)).map_err(failed)?;
+        let lock = File::options().create(true).append(true).open(with_suffix(path, ".lock")).map_err(failed)?;
+        match lock.try_lock() {
+            Ok(()) => {}
+            Err(TryLockError::Error(error)) => return Err(failed(error)),
+            Err(TryLockError::WouldBlock) => {
+                let what = format!("another agent is using {}", path.display());
+                return Err(Error::failed(what, "Stop that agent, or give each agent its own checkpointFile."));
+            }
+        }
+        let (path, checkpoints) = load(path)?;
+        if checkpoints.damaged {
+            // A copy, because a crash that left no file would look like the first start.
+            let copy = with_suffix(&path, ".damaged");
+            fs::copy(&path, &copy).map_err(failed)?;
+            let (path, copy) = (path.display(), copy.display());
+            log(&format!("{path} is damaged, so all files are sent again from their start; its content is in {copy}"));
+        }
+        Ok((CheckpointFile { path, _lock: lock }, checkpoints))
+    }
+
+    /// Replaces the content atomically and durably.
+    pub fn write(&self, bytes: &[u8]) -> Result<(), Error> {
+        let write = || {
+            let new = with_suffix(&self.path, ".new");
+            let mut file = File::create(&new)?;
+            file.write_all(bytes)?;
+            file.sync_all()?;
+            fs::rename(&new, &self.path)?;
+            File::open(self.path.parent().unwrap_or(&self.path))?.sync_all()
+        };
+        write().map_err(|error| Error::failed(format!("cannot write {}: {error}", self.path.display()), CHOOSE_PATH))
+    }
+}
+
+/// Reads the checkpoints without locking or changing anything. Returns the path that holds them.
+pub fn load(path: &Path) -> Result<(PathBuf, Checkpoints), Error> {
+    let checkpoints = match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Checkpoints::default(),
+        Err(error) => return Err(Error::failed(format!("cannot read {}: {error}", path.display()), CHOOSE_PATH)),
+        Ok(bytes) if bytes.starts_with(SQLITE_MAGIC) => {
+            let own = with_suffix(path, ".millrace");
+            log(&format!("{} belongs to the Kinesis Agent and is not read; using {}", path.display(), own.display()));
+            return load(&own);
+        }
+        Ok(bytes) => match Checkpoints::decode(&bytes) {
+            Ok(checkpoints) => checkpoints,
+            Err(DecodeError::Damaged) => Checkpoints { flows: Vec::new(), damaged: true },
+            Err(DecodeError::Version(version)) => {
+                let what = format!("{} has format {version}, and this agent reads format {VERSION}", path.display());
+                return Err(Error::failed(what, "Run the version that wrote it, or choose another checkpointFile."));
+            }
+        },
+    };
+    Ok((path.to_owned(), checkpoints))
+}
+
+fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(suffix);
+    name.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const STORED: &str = r#"[{"destination":"topic:t","pattern":"/a*","files":{"3":{"path":"/a","identity":{"device":1,"inode":2,"created_ns":3},"cursor":{"offset":4,"head":5,"tail":6,"header_lines":0,"state":"record"},"finished":{"size":4,"modified_ns":7}}}}]"#;
+
+    fn stored(version: &str) -> Vec<u8> {
+        format!("{MAGIC} {version} {:08x}\n{STORED}", checksum_of(version, STORED.as_bytes())).into_bytes()
+    }
+
+    #[test]
+    fn the_format_round_trips_and_any_damage_is_noticed() {
+        let bytes = stored("1");
+        assert_eq!(crate::fuzzing::checkpoints(&bytes).unwrap(), bytes);
+        for at in 0..bytes.len() {
+            let mut flipped = bytes.clone();
+            flipped[at] ^= 2;
+            assert_eq!(Checkpoints::decode(&flipped), Err(DecodeError::Damaged), "{at}");
+            assert_eq!(Checkpoints::decode(&bytes[..at]), Err(DecodeError::Damaged), "{at}");
+        }
+        assert_eq!(Checkpoints::decode(&stored("2")), Err(DecodeError::Version(2)));
+    }
+
+    #[test]
+    fn a_changed_pattern_keeps_the_positions_but_a_second_flow_does_not_take_them() {
+        let id = |pattern: &str| ("topic:t".to_owned(), pattern.to_owned());
+        for (configured, kept) in [(vec![id("/b*")], 1), (vec![id("/a*"), id("/b*")], 0)] {
+            let mut checkpoints = Checkpoints::decode(&stored("1")).unwrap();
+            assert_eq!(checkpoints.claim(&id("/b*"), &configured), (1, false));
+            assert_eq!(checkpoints.positions(1).len(), kept);
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Translates Java's regular expressions to the `regex` crate's syntax.
+
+const POSIX_CLASSES: [&str; 13] = [
+    "Alnum", "Alpha", "ASCII", "Blank", "Cntrl", "Digit", "Graph", "Lower", "Print", "Punct", "Space", "Upper",
+    "XDigit",
+];
+
+/// Rewrites the escapes whose meaning differs. Java's classes hold only ASCII characters, and `\<` is a literal.
+pub fn translate(java: &str) -> String {
+    let (mut out, mut rest) = (String::new(), java);
+    while let Some((before, after)) = rest.split_once('\\') {
+        out += before;
+        let mut chars = after.chars();
+        let escaped = chars.next();
+        rest = chars.as_str();
+        match escaped {
+            Some('d') => out += "[[:digit:]]",
+            Some('D') => out += "[[:^digit:]]",
+            Some('w') => out += "[[:word:]]",
+            Some('W') => out += "[[:^word:]]",
+            Some('s') => out += "[[:space:]]",
+            Some('S') => out += "[[:^space:]]",
+            Some('h') => out += "[[:blank:]]",
+            Some(literal @ ('<' | '>')) => out.push(literal),
+            Some('Q') => {
+                let (quoted, after) = rest.split_once("\\E").unwrap_or((rest, ""));
+                out += &regex::escape(quoted);
+                rest = after;
+            }
+            Some('p') if let Some((class, after)) = posix_class(rest) => {
+                out += &format!("[[:{}:]]", class.to_ascii_lowercase());
+                rest = after;
+            }
+            other => out.extend(std::iter::once('\\').chain(other)),
+        }
+    }
+    out + rest
+}
+
+fn posix_class(text: &str) -> Option<(&'static str, &str)> {
+    let text = text.strip_prefix('{')?;
+    POSIX_CLASSES.into_iter().find_map(|class| Some((class, text.strip_prefix(class)?.strip_prefix('}')?)))
+}
+
+/// The last line of the parser's message, which omits the translated pattern.
+pub fn explain(error: &regex::Error) -> String {
+    let message = error.to_string();
+    format!("is not a valid pattern: {}", message.lines().last().unwrap_or_default().trim_start_matches("error: "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn escapes_mean_what_they_mean_in_java() {
+        let matches = |java: &str, text: &str| regex::Regex::new(&translate(java)).unwrap().is_match(text);
+        assert!(matches(r"^\<\d+\>[\w:/]+\s[+\-]\Q(a.b)\E\p{Alpha}\\d$", r"<13>a:/ -(a.b)x\d"));
+        assert!(!matches(r"\d", "٣"));
+        assert!(matches(r"^[^\s\d]\S$", "éé"));
+    }
+}

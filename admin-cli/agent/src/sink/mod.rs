@@ -1,0 +1,80 @@
+//! Delivers batches to a flow's destination, and retries until they are acknowledged.
+
+mod aws;
+mod topic;
+
+use bytes::Bytes;
+use md5::{Digest, Md5};
+use millrace_client::ClientConfig;
+
+use crate::config::{Destination, Flow, PartitionKey};
+use crate::error::Error;
+use crate::metrics::{FlowMetrics, Problem};
+use aws::{AwsSink, FIREHOSE, KINESIS};
+use topic::TopicSink;
+
+pub enum Sink {
+    Aws(AwsSink),
+    Topic(TopicSink),
+}
+
+impl Sink {
+    /// Does not connect.
+    pub fn new(flow: &Flow, kafka: Option<&ClientConfig>) -> Result<Sink, Error> {
+        Ok(match &flow.destination {
+            Destination::Stream(name, endpoint) => Sink::Aws(AwsSink::new(&KINESIS, name, endpoint)?),
+            Destination::DeliveryStream(name, endpoint) => Sink::Aws(AwsSink::new(&FIREHOSE, name, endpoint)?),
+            Destination::Topic(name) => {
+                let kafka = kafka.ok_or_else(|| Error::Config(format!("topic {name} needs connection settings")))?;
+                Sink::Topic(TopicSink::new(name, kafka.clone()))
+            }
+        })
+    }
+
+    /// Every failure is retried, because an operator can fix any of them while the lines wait on disk.
+    ///
+    /// # Errors
+    /// The last failure, if `max_attempts` in a row delivered nothing.
+    pub async fn deliver(
+        &self,
+        records: Vec<Vec<u8>>,
+        flow: &Flow,
+        metrics: &FlowMetrics,
+        max_attempts: Option<u32>,
+    ) -> Result<(), String> {
+        let mut records = Vec::from_iter(records.into_iter().map(Bytes::from));
+        if matches!(self, Sink::Topic(_)) {
+            records.iter_mut().for_each(|record| record.truncate(record.len() - usize::from(record.ends_with(b"\n"))));
+        }
+        let (mut backoff, mut attempts) = (flow.initial_backoff, 0);
+        let size =
+            |records: &[Bytes]| (records.len() as u64, records.iter().map(|record| record.len() as u64).sum::<u64>());
+        let key = |record: &[u8]| (flow.partition_key == PartitionKey::Deterministic).then(|| md5_hex(record));
+        while !records.is_empty() {
+            let before = size(&records);
+            let outcome = match self {
+                Sink::Aws(sink) => sink.put(&mut records, key).await,
+                Sink::Topic(sink) => sink.put(&records, key).await.map(|()| records.clear()),
+            };
+            let after = size(&records);
+            metrics.sent_records.inc_by(before.0 - after.0);
+            metrics.sent_bytes.inc_by(before.1 - after.1);
+            let Err(cause) = outcome else { continue };
+            if after.0 < before.0 {
+                (backoff, attempts) = (flow.initial_backoff, 0);
+            }
+            attempts += 1;
+            if max_attempts.is_some_and(|max| attempts >= max) {
+                return Err(cause);
+            }
+            metrics.report(Problem::Send, || format!("retrying {} records: {cause}", after.0));
+            tokio::time::sleep(backoff.min(flow.max_backoff).mul_f64(rand::random_range(0.5..1.0))).await;
+            backoff = backoff.saturating_mul(2).min(flow.max_backoff);
+        }
+        Ok(())
+    }
+}
+
+fn md5_hex(data: &[u8]) -> String {
+    format!("{:032x}", u128::from_be_bytes(Md5::digest(data).into()))
+}

@@ -1,0 +1,166 @@
+//! One tracked file: its position, and the recent cursors that recognize a copy of it.
+
+use std::collections::VecDeque;
+use std::io;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use crc32c::crc32c;
+use memchr::{memchr_iter, memrchr};
+
+use super::content::Content;
+use super::listing::Listed;
+use super::position::{Cursor, Position, Stamp, State, WINDOW};
+use crate::split::Following;
+
+/// copytruncate's copy lacks the lines that were written while it was synced, and those may have been read.
+const MAX_HISTORY: usize = 64;
+/// How far `END_OF_FILE` looks back for the start of the last line.
+const LOOK_BACK_BYTES: u64 = 64 << 10;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Presence {
+    Listed,
+    /// Deleted, or renamed to a name outside the pattern. It is still open.
+    Unlisted,
+    /// The content is gone from this file. A copy may still appear.
+    Lost {
+        since: Instant,
+        truncated: bool,
+    },
+}
+
+pub struct Tail {
+    pub id: u64,
+    pub position: Position,
+    pub path: PathBuf,
+    pub presence: Presence,
+    pub gzip: bool,
+    /// Another file has taken its place, so a last line without a line end will not be completed.
+    pub replaced: bool,
+    /// The latest stamp, and when it was first seen. `None` until the content has been compared with the position.
+    pub seen: Option<(Stamp, Instant)>,
+    /// The last read ended before an incomplete record. Another is useless until one of these changes.
+    pub waiting: Option<(Stamp, Following)>,
+    pub content: Option<Content>,
+    /// Its directory has been searched for it under another name.
+    pub searched: bool,
+    /// Earlier cursors, oldest first.
+    history: VecDeque<Cursor>,
+}
+
+impl Tail {
+    pub fn new(id: u64, position: Position) -> Tail {
+        Tail {
+            id,
+            path: PathBuf::from(&position.path),
+            position,
+            presence: Presence::Lost { since: Instant::now(), truncated: false },
+            gzip: false,
+            replaced: false,
+            seen: None,
+            waiting: None,
+            content: None,
+            searched: false,
+            history: VecDeque::new(),
+        }
+    }
+
+    /// Takes the name and identity of the file that has this content now.
+    pub fn attach(&mut self, file: &Listed) {
+        if self.path != file.path {
+            self.path.clone_from(&file.path);
+            self.position.path = file.path.to_string_lossy().into_owned();
+        }
+        (self.position.identity, self.presence) = (file.identity, Presence::Listed);
+        (self.gzip, self.replaced) = (file.gzip, file.gzip || file.original.is_some());
+        self.observe(file.stamp);
+    }
+
+    pub fn observe(&mut self, stamp: Stamp) {
+        if self.stamp() != Some(stamp) {
+            self.seen = Some((stamp, Instant::now()));
+        }
+    }
+
+    pub fn stamp(&self) -> Option<Stamp> {
+        self.seen.map(|(stamp, _)| stamp)
+    }
+
+    /// How long the file has been unchanged.
+    pub fn idle(&self) -> Duration {
+        self.seen.map_or(Duration::ZERO, |(stamp, since)| stamp.age().max(since.elapsed()))
+    }
+
+    pub fn is_lost(&self) -> bool {
+        matches!(self.presence, Presence::Lost { .. })
+    }
+
+    pub fn is_finished(&self) -> bool {
+        self.position.cursor.state == State::Ended || self.stamp().is_some() && self.position.finished == self.stamp()
+    }
+
+    /// Bytes that have not been read. A gzip file counts with its compressed size until it is finished.
+    pub fn unread_bytes(&self) -> u64 {
+        let size = self.stamp().filter(|_| !self.is_lost() && !self.is_finished()).map_or(0, |stamp| stamp.size);
+        if self.gzip { size } else { size.saturating_sub(self.position.cursor.offset) }
+    }
+
+    pub fn lose(&mut self, truncated: bool) {
+        self.presence = Presence::Lost { since: Instant::now(), truncated };
+        (self.content, self.seen, self.waiting) = (None, None, None);
+    }
+
+    pub fn open(&mut self) -> io::Result<&mut Content> {
+        let content = match self.content.take() {
+            Some(content) => content,
+            None => Content::open(&self.path, self.position.identity, self.gzip)?,
+        };
+        Ok(self.content.insert(content))
+    }
+
+    pub fn close(&mut self) {
+        (self.content, self.history) = (None, VecDeque::new());
+    }
+
+    pub fn move_to(&mut self, cursor: Cursor) {
+        let earlier = std::mem::replace(&mut self.position.cursor, cursor);
+        self.history.retain(|old| old.offset < cursor.offset);
+        if (1..cursor.offset).contains(&earlier.offset) {
+            if self.history.len() == MAX_HISTORY {
+                self.history.pop_front();
+            }
+            self.history.push_back(earlier);
+        }
+    }
+
+    /// Where to continue in `content` if it is a copy of this file.
+    pub fn cursor_in(&self, content: &mut Content, head: &[u8]) -> io::Result<Option<Cursor>> {
+        let mut reached = None;
+        for cursor in self.history.iter().chain([&self.position.cursor]).filter(|cursor| cursor.offset > 0) {
+            match content.reaches(head, cursor)? {
+                Some(true) => reached = Some(*cursor),
+                Some(false) => return Ok(None),
+                None => break,
+            }
+        }
+        Ok(reached)
+    }
+}
+
+/// The cursor after the last complete line of a plain file.
+pub fn cursor_at_end(content: &mut Content, size: u64, header_lines: u32) -> io::Result<Cursor> {
+    let start = size.saturating_sub(LOOK_BACK_BYTES);
+    let last = content.read(start, (size - start) as usize)?;
+    let (end, state) = match memrchr(b'\n', &last) {
+        Some(at) => (at + 1, State::Record),
+        None if start == 0 => (0, State::Record),
+        None => (last.len(), State::InLine),
+    };
+    let lines = if start == 0 { memchr_iter(b'\n', &last).count() as u32 } else { header_lines };
+    let offset = start + end as u64;
+    let window = offset.min(WINDOW);
+    let mut checksum = |from| content.read(from, window as usize).map(|bytes| crc32c(&bytes));
+    let (head, tail) = (checksum(0)?, checksum(offset - window)?);
+    Ok(Cursor { offset, head, tail, header_lines: header_lines.saturating_sub(lines), state })
+}

@@ -1,0 +1,12 @@
+//! Tracks the files of one flow.
+
+mod content;
+mod file;
+mod listing;
+mod position;
+mod tracker;
+
+pub use file::{Presence, Tail};
+pub use listing::FilePattern;
+pub use position::{Change, Cursor, Position, State};
+pub use tracker::{Initial, Tracker};

@@ -1,0 +1,117 @@
+//! How far a file has been read, and what recognizes the file again. The checkpoint file stores these types.
+
+use std::fs::Metadata;
+use std::os::unix::fs::MetadataExt;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use crc32c::crc32c;
+use serde::{Deserialize, Serialize};
+
+/// The bytes that each of a cursor's two checksums covers.
+pub const WINDOW: u64 = 1024;
+
+/// File systems reuse inode numbers, so the creation time is part of the identity where it is known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Identity {
+    /// Can change when the machine restarts.
+    pub device: u64,
+    pub inode: u64,
+    pub created_ns: u64,
+}
+
+impl Identity {
+    pub fn of(metadata: &Metadata) -> Identity {
+        Identity { device: metadata.dev(), inode: metadata.ino(), created_ns: nanos(metadata.created()) }
+    }
+}
+
+/// Changes whenever the content does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stamp {
+    pub size: u64,
+    pub modified_ns: u64,
+}
+
+impl Stamp {
+    pub fn of(metadata: &Metadata) -> Stamp {
+        Stamp { size: metadata.len(), modified_ns: nanos(metadata.modified()) }
+    }
+
+    /// Zero if the modification time is in the future.
+    pub fn age(&self) -> Duration {
+        (UNIX_EPOCH + Duration::from_nanos(self.modified_ns)).elapsed().unwrap_or_default()
+    }
+}
+
+fn nanos(time: std::io::Result<SystemTime>) -> u64 {
+    time.ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok()).map_or(0, |since| since.as_nanos() as u64)
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum State {
+    /// A record or a header line starts here.
+    #[default]
+    Record,
+    /// The rest of this line is skipped.
+    InLine,
+    /// The rest of the file is skipped.
+    Ended,
+}
+
+/// A place in a file's content.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cursor {
+    pub offset: u64,
+    /// CRC-32C of the first `WINDOW` bytes before `offset`.
+    pub head: u32,
+    /// CRC-32C of the last `WINDOW` bytes before `offset`.
+    pub tail: u32,
+    /// Header lines that are still to be skipped.
+    pub header_lines: u32,
+    pub state: State,
+}
+
+impl Cursor {
+    /// The length of each window.
+    pub fn window(&self) -> usize {
+        self.offset.min(WINDOW) as usize
+    }
+
+    /// The offset of the tail window.
+    pub fn window_start(&self) -> u64 {
+        self.offset.saturating_sub(WINDOW)
+    }
+
+    pub fn has_head(&self, file_start: &[u8]) -> bool {
+        file_start.get(..self.window()).is_some_and(|head| crc32c(head) == self.head)
+    }
+
+    /// `chunk` starts at the tail window.
+    pub fn has_tail(&self, chunk: &[u8]) -> bool {
+        chunk.get(..self.window()).is_some_and(|tail| crc32c(tail) == self.tail)
+    }
+
+    /// Moves over `bytes` of `chunk`, which starts at the tail window.
+    pub fn advance(&mut self, chunk: &[u8], bytes: usize) {
+        let (end, head_is_short) = (self.window() + bytes, self.offset < WINDOW);
+        self.offset += bytes as u64;
+        self.tail = crc32c(&chunk[end - self.window()..end]);
+        if head_is_short {
+            self.head = crc32c(&chunk[..self.window()]);
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Position {
+    /// The file's latest name.
+    pub path: String,
+    pub identity: Identity,
+    pub cursor: Cursor,
+    /// The file has nothing more to send while it has this stamp.
+    pub finished: Option<Stamp>,
+}
+
+/// A file's number within its flow, and its new position. `None` forgets the file.
+pub type Change = (u64, Option<Position>);
