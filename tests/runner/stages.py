@@ -47,6 +47,7 @@ def lint() -> list[Result]:
         *check("ruff format", ["ruff", "format", "-q", "--diff", *python]),
         *check("mypy", ["mypy", "--strict", "--cache-dir", "target/mypy", *sources]),
         *javac("streams", "tests/conformance/pom.xml"),
+        *javac("../aws/sdks/java", "tests/tests/aws/sdks/java/pom.xml"),
         *javac("flink", f"{APPLICATIONS}/flink/pom.xml"),
         *nextest("-p", "millrace-tidy"),
         *rows("cargo-deny", ["bash", "tests/dependencies.sh"], "check"),

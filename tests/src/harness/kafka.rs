@@ -14,6 +14,8 @@ const VERSION: &str = "4.3.1";
 const MSK_VERSION: &str = "2.3.6";
 /// Keep `tests/applications/flink/pom.xml` in sync.
 const FLINK_VERSION: &str = "2.2.1";
+/// Keep `tests/aws/sdks/java/pom.xml` in sync.
+const KCL_VERSION: &str = "3.5.1";
 /// Arbitrary, but fixed to keep runs reproducible.
 const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 /// The JVM flags of Kafka's start script.
@@ -53,6 +55,12 @@ pub fn connect_jars() -> anyhow::Result<PathBuf> {
 pub fn flink_jars() -> anyhow::Result<PathBuf> {
     let marker = format!("flink-clients-{FLINK_VERSION}.jar");
     download("tests/tests/applications/flink/pom.xml", &format!("flink-{FLINK_VERSION}"), &marker)
+}
+
+/// The directory with the jars of the AWS SDK for Java, the KPL and the KCL.
+pub fn kinesis_jars() -> anyhow::Result<PathBuf> {
+    let marker = format!("amazon-kinesis-client-{KCL_VERSION}.jar");
+    download("tests/tests/aws/sdks/java/pom.xml", &format!("kcl-{KCL_VERSION}"), &marker)
 }
 
 /// Downloads a POM's dependencies into the cache, unless the jar `marker` is already there.

@@ -3,3 +3,4 @@
 mod firehose;
 pub mod fixture;
 mod kinesis;
+mod sdks;
