@@ -8,7 +8,8 @@ use crate::error::Exit;
 use crate::output::{Format, Output};
 use crate::{
     acl, agent, api_versions, backup, bench, broker, cluster, completion, config, configuration, consume, context,
-    doctor, group, leader, operation, produce, quota, reassign, rebalance, reference, sql, storage, topic, txn, user,
+    doctor, group, leader, managed, operation, produce, quota, reassign, rebalance, reference, sql, storage, topic,
+    txn, user,
 };
 
 const HEADING: &str = "Output";
@@ -46,6 +47,7 @@ command_group! {
         Agent(agent::Agent),
         Bench(bench::Bench),
         Doctor(doctor::Doctor),
+        Manager(managed::Serve),
         ApiVersions(api_versions::ApiVersions),
         Completion(completion::Completion),
         Reference(reference::Reference),
@@ -59,6 +61,7 @@ command_group! {
         User(user::User),
         Quota(quota::Quota),
         Cluster(cluster::Cluster),
+        Connector(managed::connector::Connector),
         Broker(broker::Broker),
         Leader(leader::Leader),
         Reassign(reassign::Reassign),
@@ -109,7 +112,7 @@ mod tests {
 
     /// Read-only subcommands.
     const READ_ONLY: &str = "list describe explain get diff test plan status history brokers controllers features log-dirs \
-                        doctor api-versions completion reference verify dump";
+                        doctor api-versions completion reference verify dump logs export";
 
     #[test]
     fn every_change_has_a_dry_run() {

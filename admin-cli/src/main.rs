@@ -21,6 +21,7 @@ mod doctor;
 mod error;
 mod group;
 mod leader;
+mod managed;
 mod operation;
 mod output;
 mod produce;

@@ -21,6 +21,7 @@ mod decisions;
 mod files;
 mod full_disk;
 mod hostile;
+mod manager;
 mod metadata;
 mod metrics;
 mod old_producers;

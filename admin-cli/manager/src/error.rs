@@ -21,6 +21,17 @@ pub enum Error {
     Failed(String),
 }
 
+/// Returns [`Error::Invalid`] with a formatted message unless a condition holds.
+macro_rules! ensure {
+    ($condition:expr, $($message:tt)+) => {
+        if !$condition {
+            return Err($crate::error::Error::Invalid(format!($($message)+)));
+        }
+    };
+}
+
+pub(crate) use ensure;
+
 /// Converts other errors into [`Error::Failed`].
 pub trait Context<T> {
     /// Prefixes the message with what failed.

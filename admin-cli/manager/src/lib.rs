@@ -3,6 +3,9 @@
 
 pub mod analytics;
 pub mod archive;
+pub mod client;
+pub mod clusters;
+pub mod connectors;
 pub mod data_dir;
 pub mod error;
 pub mod files;
@@ -12,8 +15,13 @@ pub mod name;
 pub mod ports;
 pub mod process;
 pub mod reconciler;
+mod resource;
+mod rest;
+pub mod server;
 pub mod settings;
+mod shape;
 pub mod source;
+pub mod status;
 pub mod store;
 
 pub use error::{Error, Result};

@@ -6,6 +6,7 @@ use std::fmt::Write;
 use millrace_metadata::config::properties;
 use millrace_metadata::text::decode;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 use crate::error::{Error, Result};
 
@@ -17,6 +18,25 @@ impl Settings {
     pub fn parse(file: &[u8]) -> Result<Settings> {
         let entries = properties::parse(&decode(file)).map_err(Error::Invalid)?;
         Ok(Settings(entries.into_iter().map(|entry| (entry.key, entry.value)).collect()))
+    }
+
+    /// Also reads the JSON that Kafka Connect's REST API takes: the settings, alone or under the key `config`.
+    pub fn parse_properties_or_json(file: &[u8]) -> Result<Settings> {
+        let text = decode(file);
+        if !text.trim_start().starts_with('{') {
+            return Settings::parse(file);
+        }
+        let mut json: Map<String, Value> =
+            serde_json::from_str(&text).map_err(|error| Error::Invalid(error.to_string()))?;
+        if let Some(Value::Object(inner)) = json.get_mut("config") {
+            json = std::mem::take(inner);
+        }
+        let setting = |(key, value)| match value {
+            Value::String(text) => Ok((key, text)),
+            Value::Bool(_) | Value::Number(_) => Ok((key, value.to_string())),
+            _ => Err(Error::Invalid(format!("{key} must be a string, a number or a boolean"))),
+        };
+        json.into_iter().map(setting).collect::<Result<_>>().map(Settings)
     }
 
     pub fn set(&mut self, key: impl Into<String>, value: impl ToString) {

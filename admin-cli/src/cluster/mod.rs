@@ -7,9 +7,10 @@ mod status;
 
 use crate::broker;
 use crate::command::command_group;
+use crate::managed::cluster as managed;
 
 command_group! {
-    /// Inspect the cluster and change its controller quorum.
+    /// Inspect the cluster, change its controller quorum, and run clusters on this machine.
     Cluster {
         Status(status::Status),
         Describe(describe::Describe),
@@ -18,5 +19,11 @@ command_group! {
         Features(features::Features),
         AddController(controllers::AddController),
         RemoveController(controllers::RemoveController),
+        Create(managed::Create),
+        List(managed::List),
+        Scale(managed::Scale),
+        Delete(managed::Delete),
+        Logs(managed::Logs),
+        Export(managed::Export),
     }
 }

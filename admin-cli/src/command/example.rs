@@ -22,6 +22,8 @@ pub enum Stage {
     Cluster,
     /// Three nodes and an observer controller, ID 4, at `node4:9093`.
     Observer,
+    /// No cluster, and an empty home directory for the manager.
+    Manager,
 }
 
 /// A single-node example without prerequisites.

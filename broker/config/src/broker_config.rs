@@ -67,6 +67,8 @@ pub struct BrokerConfig {
     pub telemetry: TelemetryConfig,
     pub flush_policy: FlushPolicy,
     pub memory_limit: u64,
+    /// Per data directory. `None` for no limit.
+    pub dir_max_bytes: Option<u64>,
     /// Bytes per second and directory; 0 turns scrubbing off.
     pub scrub_rate: u64,
     /// Directory ids.

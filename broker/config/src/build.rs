@@ -90,6 +90,7 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         metrics: broker_config::metrics(read),
         telemetry: broker_config::telemetry(read)?,
         flush_policy,
+        dir_max_bytes: Some(read.number("log.dir.max.bytes")).filter(|bytes| *bytes != i64::MAX.unsigned_abs()),
         memory_limit: read.number("memory.limit"),
         topics: broker_config::topics(read),
         groups: broker_config::groups(read, set("offsets.topic.replication.factor").is_some()),

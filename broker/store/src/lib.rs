@@ -27,6 +27,7 @@ pub use allocator::allocator_options;
 pub use api::*;
 pub use batch_rules::EXTENT_BATCHES;
 pub use disk::aligned::{ALIGN, AlignedBuf};
+pub use disk::capped::CappedIo;
 pub use disk::faults::{Faults, FaultyIo};
 pub use disk::io::{DiskIo, JournalFile, JournalIo};
 pub use disk::registration::{Registration, RegistrationMark, forget_registration};

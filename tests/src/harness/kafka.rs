@@ -16,6 +16,8 @@ const MSK_VERSION: &str = "2.3.6";
 const FLINK_VERSION: &str = "2.2.1";
 /// Keep `tests/aws/sdks/java/pom.xml` in sync.
 const KCL_VERSION: &str = "3.5.1";
+/// Keep `tests/manager/debezium.xml` in sync.
+const DEBEZIUM_VERSION: &str = "3.3.1.Final";
 /// Arbitrary, but fixed to keep runs reproducible.
 const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 /// The JVM flags of Kafka's start script.
@@ -61,6 +63,19 @@ pub fn flink_jars() -> anyhow::Result<PathBuf> {
 pub fn kinesis_jars() -> anyhow::Result<PathBuf> {
     let marker = format!("amazon-kinesis-client-{KCL_VERSION}.jar");
     download("tests/tests/aws/sdks/java/pom.xml", &format!("kcl-{KCL_VERSION}"), &marker)
+}
+
+/// Puts the jars of the manager's Kafka Connect workers into the user's Maven repository.
+pub fn worker_jars() -> anyhow::Result<()> {
+    let (marker, iam) = (format!("connect-runtime-{VERSION}.jar"), format!("aws-msk-iam-auth-{MSK_VERSION}.jar"));
+    download("admin-cli/manager/connect/pom.xml", &format!("worker-{VERSION}"), &marker)?;
+    download("admin-cli/manager/connect/iam/pom.xml", &format!("worker-iam-{MSK_VERSION}"), &iam).map(drop)
+}
+
+/// The directory with the jars of Debezium's PostgreSQL connector.
+pub fn debezium_jars() -> anyhow::Result<PathBuf> {
+    let marker = format!("debezium-connector-postgres-{DEBEZIUM_VERSION}.jar");
+    download("tests/tests/manager/debezium.xml", &format!("debezium-{DEBEZIUM_VERSION}"), &marker)
 }
 
 /// Downloads a POM's dependencies into the cache, unless the jar `marker` is already there.

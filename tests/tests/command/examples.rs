@@ -39,15 +39,17 @@ fn examples() -> anyhow::Result<Vec<Example>> {
     let verbs: Value = serde_json::from_slice(&output.stdout)?;
     let text = |value: &Value| value.as_str().map(str::to_owned).context("not a text");
     let all = verbs.as_array().context("no verbs")?.iter().filter_map(|verb| verb["examples"].as_array()).flatten();
-    all.map(|example| {
-        let given = example["given"].as_array().context("given")?.iter().map(text);
-        Ok(Example {
-            line: text(&example["line"])?,
-            given: given.collect::<Result<_, _>>()?,
-            on: text(&example["on"])?,
+    // The tests of the manager run its examples.
+    all.filter(|example| example["on"] != "manager")
+        .map(|example| {
+            let given = example["given"].as_array().context("given")?.iter().map(text);
+            Ok(Example {
+                line: text(&example["line"])?,
+                given: given.collect::<Result<_, _>>()?,
+                on: text(&example["on"])?,
+            })
         })
-    })
-    .collect()
+        .collect()
 }
 
 /// Starts the nodes for an example's `Stage`.

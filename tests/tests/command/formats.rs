@@ -202,6 +202,10 @@ fn output_matches_the_golden_files() -> anyhow::Result<()> {
             anyhow::ensure!(code == 0, "{args}: {code}\n{out}{err}");
         }
         for verb in verbs.as_array().into_iter().flatten().filter(|verb| verb["command"][0] == name) {
+            // The tests of the manager check the output of its verbs.
+            if verb["examples"][0]["on"] == "manager" {
+                continue;
+            }
             let typed = format!("{name} {}", verb["command"][1].as_str().unwrap_or_default());
             assert!(uses_verb(&typed, commands) || formats_dynamic::covers(&typed), "no command covers {typed}");
         }

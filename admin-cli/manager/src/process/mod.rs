@@ -72,6 +72,9 @@ pub struct Exit {
 pub struct Status {
     /// Set from the start until the exit is noticed.
     identity: Option<Identity>,
+    /// Set before SIGTERM is sent, so that the next manager does not take the exit for a failure.
+    #[serde(default)]
+    stopping: bool,
     pub started_ms: u64,
     /// The log's length at the last start.
     log_start: u64,
@@ -84,6 +87,11 @@ impl Status {
     /// `None` unless the process is running.
     pub fn pid(&self) -> Option<u32> {
         self.identity.as_ref().filter(|identity| identity.is_running()).map(|identity| identity.pid)
+    }
+
+    /// Whether [`Process::ensure_running`] would start it now. Call it on the result of [`Process::observe`].
+    pub fn is_due(&self) -> bool {
+        self.identity.is_none() && !self.is_backing_off(now_ms())
     }
 
     fn is_backing_off(&self, now_ms: u64) -> bool {
@@ -122,7 +130,8 @@ impl Process {
     /// Records the process's exit if it has exited, and rotates its log.
     pub fn observe(&self) -> Result<Status> {
         let mut status = self.status()?;
-        if let Some(identity) = status.identity.take_if(|identity| !identity.is_running()) {
+        let exited = status.identity.take_if(|identity| !identity.is_running());
+        if let Some(identity) = exited.filter(|_| !status.stopping) {
             let exit = self.exit(&identity, status.log_start)?;
             tracing::warn!(dir = %self.dir.display(), "process {} {}", identity.pid, exit.cause);
             let was_stable = exit.at_ms.saturating_sub(status.started_ms) >= STABLE_MS;
@@ -138,7 +147,7 @@ impl Process {
     /// the directory exists.
     pub fn ensure_running(&self, launch: impl FnOnce() -> Result<Launch>) -> Result<Status> {
         let status = self.observe()?;
-        if status.identity.is_some() || status.is_backing_off(now_ms()) {
+        if !status.is_due() {
             return Ok(status);
         }
         files::create_dir(&self.dir)?;
@@ -149,6 +158,7 @@ impl Process {
     pub async fn stop(&self, grace: Duration) -> Result<()> {
         let status = self.status()?;
         if let Some(identity) = &status.identity {
+            files::write_json(&self.status_file(), &Status { stopping: true, failures: 0, ..status.clone() })?;
             identity.signal(Signal::TERM);
             if !exits_within(identity, grace).await {
                 identity.kill_group();
@@ -173,7 +183,7 @@ impl Process {
         command.process_group(0).stdin(Stdio::piped()).stdout(log.try_clone().at(&self.dir)?).stderr(log);
         let mut child = command.spawn().context(format_args!("failed to start {}", launch.program.display()))?;
         let recorded = Identity::of(child.id()).and_then(|identity| {
-            (status.identity, status.started_ms) = (Some(identity), now_ms());
+            (status.identity, status.stopping, status.started_ms) = (Some(identity), false, now_ms());
             files::write_json(&self.status_file(), &status)
         });
         if let Err(error) = recorded {

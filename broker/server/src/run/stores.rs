@@ -8,7 +8,9 @@ use millrace_core::storage::layout::{self, STORE};
 use millrace_log::LogDerive;
 use millrace_metadata::{DirId, Image};
 use millrace_replica::DirSetup;
-use millrace_store::{Expect, FlushPolicy, LogStore, RocksLogStore, StoreError, StoreOptions, open_log_store};
+use millrace_store::{
+    CappedIo, DiskIo, Expect, FlushPolicy, LogStore, RocksLogStore, StoreError, StoreOptions, open_log_store,
+};
 
 use super::identity::{DataDir, DataDirs};
 use super::stale_store::{self, Older, Recorder};
@@ -38,7 +40,7 @@ pub struct Opened {
 pub fn open(data: &[DataDir], config: &BrokerConfig) -> Vec<Attempt> {
     let open_one = |dir: &DataDir| {
         let expect = if dir.cluster_id.is_none() { Expect::IntactOrNew } else { Expect::Intact };
-        open_store(dir, StoreOptions { expect, ..options(config, data.len()) })
+        open_store(dir, StoreOptions { expect, ..options(config, dir, data.len()) })
     };
     std::thread::scope(|scope| {
         let threads: Vec<_> = data.iter().map(|dir| scope.spawn(|| open_one(dir))).collect();
@@ -78,7 +80,7 @@ pub async fn recover(
     if attempts.iter().any(|attempt| matches!(attempt, Err(StoreError::Corrupt { .. }))) {
         let intact = data.dirs.iter().zip(&attempts).filter(|(_, attempt)| attempt.is_ok()).map(|(dir, _)| dir.id);
         let at_risk = damaged_store::partitions_at_risk(&image, config.node_id, &intact.collect::<Vec<_>>());
-        let options = options(config, attempts.len());
+        let count = attempts.len();
         for (dir, attempt) in data.dirs.iter_mut().zip(&mut attempts) {
             let Err(StoreError::Corrupt { path, what }) = attempt else { continue };
             if !at_risk.is_empty() {
@@ -93,7 +95,7 @@ pub async fn recover(
                 "{path}: {what}. Each partition has another replica in its ISR or ELR, so this broker fetches them again. Check the disk{}",
                 cleanup.unwrap_or_default()
             );
-            *attempt = tokio::task::block_in_place(|| open_store(dir, options.clone()));
+            *attempt = tokio::task::block_in_place(|| open_store(dir, options(config, dir, count)));
             if attempt.is_ok() {
                 layout::mark_replacement(&dir.config_dir.path)
                     .map_err(|e| StartError::path(&dir.config_dir.path, e.to_string()))?;
@@ -153,7 +155,7 @@ fn reject_stale(
     Ok(stale)
 }
 
-fn options(config: &BrokerConfig, dirs: usize) -> StoreOptions {
+fn options(config: &BrokerConfig, dir: &DataDir, dirs: usize) -> StoreOptions {
     let tail = config.memory_limit / TAIL_MEMORY_DIVISOR / (dirs.max(1) as u64);
     StoreOptions {
         flush: match config.flush_policy {
@@ -162,6 +164,10 @@ fn options(config: &BrokerConfig, dirs: usize) -> StoreOptions {
         },
         segment_bytes: (tail / SEGMENTS).clamp(SEGMENT_BYTES.0, SEGMENT_BYTES.1),
         segments: SEGMENTS as usize,
+        io: match config.dir_max_bytes {
+            Some(max_bytes) => Arc::new(CappedIo::new(dir.config_dir.path.clone(), max_bytes)),
+            None => Arc::new(DiskIo),
+        },
         ..StoreOptions::default()
     }
 }

@@ -1,6 +1,7 @@
 //! The data directory and raw file I/O.
 
 pub(crate) mod aligned;
+pub(crate) mod capped;
 pub(crate) mod directory;
 pub(crate) mod faults;
 pub(crate) mod io;

@@ -9,7 +9,7 @@ pub static TABLE: &[ConfigDef] = &[
     def("aws.account.id", String, "", Check::Any,
         "The 12-digit account in ARNs. Defaults to that of the access key file's ClusterArn, or else to zeros.").null(),
     def("aws.firehose.allowed.destinations", List, "", Check::Distinct(true),
-        "Hosts that delivery streams may connect to, as host or host:port; * matches any text. Empty allows none."),
+        "Hosts that delivery streams may connect to, as host, *.domain or *, each with an optional :port. Empty allows none."),
     def("aws.firehose.memory.bytes", Long, "134217728", Check::AtLeast(16_777_216),
         "Memory in bytes for the buffers of all delivery streams on this broker."),
     def("aws.glue.endpoint", String, "", Check::Any,

@@ -21,6 +21,8 @@ pub static TABLE: &[ConfigDef] = &[
         "Addresses, as host:port, of the HTTP health and metrics endpoints; empty disables them.").high(),
     def("leader.replication.throttled.rate", Long, "9223372036854775807", Check::AtLeast(0),
         "Maximum bytes per second of outgoing replication for throttled replicas.").cluster_wide(),
+    def("log.dir.max.bytes", Long, "9223372036854775807", Check::AtLeast(268_435_456),
+        "Maximum size of the files in each data directory. A directory that reaches it is treated like a full disk."),
     def("log.scrub.bytes.per.second", Long, "8388608", Check::AtLeast(0),
         "Rate at which each data directory is read in the background to verify its checksums; 0 turns this off.").cluster_wide(),
     def("logging.format", String, "text", Check::OneOf(&["json", "text"]),

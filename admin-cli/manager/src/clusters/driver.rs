@@ -1,0 +1,87 @@
+//! How a broker runs: as a local process or in a Docker container. Both are supervised as a [`Process`].
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Context, Result, ensure};
+use crate::files;
+use crate::process::{Launch, Process};
+
+const PROGRAM: &str = "millrace-broker";
+pub const SETTINGS_FILE: &str = "server.properties";
+/// A container outlives a killed `docker run`, so the next start removes it first. `$0` is its name.
+const DOCKER_RUN: &str = r#"docker rm --force --volumes "$0" >/dev/null 2>&1; exec docker run --name "$0" "$@""#;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Driver {
+    Process,
+    /// An attached `docker run`, which forwards signals and output.
+    Docker {
+        image: String,
+    },
+}
+
+/// What a driver needs to know about a broker.
+pub struct Broker<'a> {
+    /// Unique on the machine.
+    pub name: &'a str,
+    /// The working directory, which holds [`SETTINGS_FILE`]. Its parent holds the certificates.
+    pub dir: &'a Path,
+    pub keys: &'a Path,
+    pub http_address: &'a str,
+    pub instance_bytes: u64,
+}
+
+impl Driver {
+    pub fn check(&self) -> Result<()> {
+        if let Driver::Docker { image } = self {
+            let is_reference = image.starts_with(|c: char| c.is_ascii_alphanumeric())
+                && image.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-/:@".contains(&byte));
+            ensure!(is_reference, "invalid image {image:?}: use a name such as millrace:0.1.0");
+        }
+        Ok(())
+    }
+
+    pub fn launch(&self, broker: &Broker<'_>) -> Launch {
+        let settings = broker.dir.join(SETTINGS_FILE);
+        let Driver::Docker { image } = self else { return Launch::new(program()).args([settings]) };
+        let mount = |path: &Path, options: &str| {
+            let dir = path.parent().unwrap_or(path).display().to_string().replace('"', "\"\"");
+            format!(r#"--mount=type=bind,"source={dir}","target={dir}"{options}"#)
+        };
+        let user = format!("--user={}:{}", rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
+        let launch = Launch::new("/bin/sh")
+            .args(["-c", DOCKER_RUN, broker.name, "--rm", "--network=host", "--no-healthcheck", "--log-driver=none"])
+            .args(["--pull=never", "--cap-drop=ALL", "--security-opt=no-new-privileges", "--entrypoint", PROGRAM])
+            // The key file's directory is mounted, because a mounted file would not follow a replacement.
+            .args([user, mount(broker.keys, ",readonly"), mount(broker.dir, "")])
+            .args([format!("--memory={}", broker.instance_bytes), format!("--workdir={}", broker.dir.display())])
+            // The image's own value would override the settings file.
+            .args([format!("--env=KAFKA_HTTP_LISTENERS={}", broker.http_address)])
+            .args([OsString::from(image), settings.into()]);
+        let env = std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("DOCKER_")).collect();
+        Launch { env, ..launch }
+    }
+
+    /// Stops the broker called `name`, and kills it after `grace`.
+    pub async fn stop(&self, name: &str, process: &Process, grace: Duration) -> Result<()> {
+        process.stop(grace).await?;
+        if *self == Driver::Process {
+            return Ok(());
+        }
+        let mut remove = Command::new("docker");
+        remove.args(["rm", "--force", "--volumes", name]).stdin(Stdio::null());
+        // It fails if the container is gone already, which is the usual case.
+        files::blocking(move || remove.output().map(drop).context("failed to run docker")).await
+    }
+}
+
+/// The broker beside this program, or else on `PATH`.
+fn program() -> PathBuf {
+    let beside = std::env::current_exe().map(|own| own.with_file_name(PROGRAM));
+    beside.ok().filter(|path| path.exists()).unwrap_or_else(|| PROGRAM.into())
+}

@@ -1,0 +1,178 @@
+//! A change to a cluster, as a durable list of steps.
+
+use serde::{Deserialize, Serialize};
+
+use super::spec::Spec;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum Kind {
+    Create,
+    IncreaseBrokerCount,
+    DecreaseBrokerCount,
+    UpdateBrokerType,
+    UpdateBrokerStorage,
+    UpdateStorage,
+    UpdateClusterConfiguration,
+    UpdateMonitoring,
+    UpdateSecurity,
+    RebootNode,
+}
+
+/// What a step does. The numbers are broker ids.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Action {
+    /// Waits until all brokers are ready.
+    Start,
+    /// Rolls out the specification's configuration, with the cluster's own operation.
+    Configure,
+    SetMetrics,
+    /// Restarts a broker once all other replicas are in sync.
+    Restart(i32),
+    /// Restarts a broker without waiting for replicas, which cannot catch up while their volume is full.
+    Resize(i32),
+    /// Moves a broker's replicas away, with the cluster's own operation.
+    Drain(i32),
+    Undrain(i32),
+    /// Stops and unregisters a drained broker, and deletes its data.
+    Remove(i32),
+}
+
+impl Action {
+    pub fn name(self) -> String {
+        match self {
+            Action::Start => "START_BROKERS".to_owned(),
+            Action::Configure => "APPLY_CONFIGURATION".to_owned(),
+            Action::SetMetrics => "UPDATE_METRICS".to_owned(),
+            Action::Restart(id) | Action::Resize(id) => format!("RESTART_BROKER_{id}"),
+            Action::Drain(id) => format!("DRAIN_BROKER_{id}"),
+            Action::Undrain(id) => format!("UNDRAIN_BROKER_{id}"),
+            Action::Remove(id) => format!("REMOVE_BROKER_{id}"),
+        }
+    }
+
+    fn undo(self) -> Option<Action> {
+        match self {
+            Action::Restart(_) | Action::Resize(_) | Action::SetMetrics => Some(self),
+            Action::Drain(id) => Some(Action::Undrain(id)),
+            // The cluster rolls a failed configuration back itself.
+            Action::Start | Action::Configure | Action::Undrain(_) | Action::Remove(_) => None,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum StepStatus {
+    Pending,
+    InProgress,
+    Completed,
+    Failed,
+    Cancelled,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Step {
+    pub action: Action,
+    pub status: StepStatus,
+    /// Recorded before the step acts, so that a later manager can tell whether it did: the start time of the process to
+    /// replace, or the id of the cluster's last operation.
+    pub baseline: Option<u64>,
+}
+
+impl Step {
+    fn new(action: Action) -> Step {
+        Step { action, status: StepStatus::Pending, baseline: None }
+    }
+
+    fn is_open(&self) -> bool {
+        matches!(self.status, StepStatus::Pending | StepStatus::InProgress)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Operation {
+    pub arn: String,
+    pub kind: Kind,
+    pub created_ms: u64,
+    pub ended_ms: Option<u64>,
+    pub source: Spec,
+    pub target: Spec,
+    pub steps: Vec<Step>,
+    /// Why a step failed. The open steps then undo the earlier ones.
+    pub error: Option<String>,
+}
+
+impl Operation {
+    pub fn new(
+        arn: String,
+        kind: Kind,
+        (source, target): (Spec, Spec),
+        actions: Vec<Action>,
+        now_ms: u64,
+    ) -> Operation {
+        let steps = actions.into_iter().map(Step::new).collect();
+        Operation { arn, kind, created_ms: now_ms, ended_ms: None, source, target, steps, error: None }
+    }
+
+    /// The specification that the operation is establishing.
+    pub fn goal(&self) -> &Spec {
+        if self.error.is_some() { &self.source } else { &self.target }
+    }
+
+    pub fn step(&self) -> Option<&Step> {
+        self.steps.iter().find(|step| step.is_open())
+    }
+
+    pub fn step_mut(&mut self) -> Option<&mut Step> {
+        self.steps.iter_mut().find(|step| step.is_open())
+    }
+
+    /// Fails the current step. The first failure also replaces the later steps with a rollback.
+    pub fn fail(&mut self, cause: String) {
+        self.step_mut().into_iter().for_each(|step| step.status = StepStatus::Failed);
+        if self.error.is_some() {
+            return;
+        }
+        self.error = Some(cause);
+        self.steps.iter_mut().filter(|step| step.is_open()).for_each(|step| step.status = StepStatus::Cancelled);
+        let begun = self.steps.iter().rev().filter(|step| step.status != StepStatus::Cancelled);
+        let rollback: Vec<Step> = begun.filter_map(|step| step.action.undo()).map(Step::new).collect();
+        self.steps.extend(rollback);
+    }
+
+    /// MSK's `OperationState`.
+    pub fn state(&self) -> &'static str {
+        match (self.kind == Kind::Create, self.ended_ms, &self.error) {
+            (true, None, _) => "CREATE_IN_PROGRESS",
+            (true, Some(_), None) => "CREATE_COMPLETE",
+            (true, Some(_), Some(_)) => "CREATE_FAILED",
+            (false, None, _) => "UPDATE_IN_PROGRESS",
+            (false, Some(_), None) => "UPDATE_COMPLETE",
+            (false, Some(_), Some(_)) => "UPDATE_FAILED",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Action::*;
+    use super::*;
+
+    #[test]
+    fn a_failure_undoes_the_steps_that_began_in_reverse_order() {
+        let target = Spec { number_of_broker_nodes: 3, ..Spec::default() };
+        let actions = vec![Drain(5), Drain(4), Remove(5), Remove(4)];
+        let mut operation =
+            Operation::new(String::new(), Kind::DecreaseBrokerCount, (Spec::default(), target), actions, 0);
+        operation.steps[0].status = StepStatus::Completed;
+        operation.fail("first".into());
+        let open = |operation: &Operation| -> Vec<Action> {
+            operation.steps.iter().filter(|step| step.is_open()).map(|step| step.action).collect()
+        };
+        assert_eq!(open(&operation), [Undrain(4), Undrain(5)]);
+        operation.fail("second".into());
+        assert_eq!((open(&operation), operation.error.as_deref()), (vec![Undrain(5)], Some("first")));
+        assert_eq!(operation.goal(), &Spec::default());
+    }
+}

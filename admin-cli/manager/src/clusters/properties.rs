@@ -1,0 +1,120 @@
+//! Translates a cluster's specification into the settings of its nodes and of its administrator.
+
+use std::path::Path;
+
+use super::certificates::{CA, NODE, NODE_CA, SERVER, node_name};
+use super::record::{Cluster, Node};
+use super::spec::{GIB, Listener, Spec};
+use crate::error::Result;
+use crate::settings::Settings;
+
+/// The file in a cluster's directory that holds [`admin`].
+pub const ADMIN_FILE: &str = "admin.properties";
+/// The address of the listeners that only the nodes and the manager use.
+pub const INTERNAL_HOST: &str = "127.0.0.1";
+
+/// The settings that do not depend on where a node runs.
+pub fn portable(cluster: &Cluster, spec: &Spec) -> Result<Settings> {
+    let replicas = cluster.replication_factor();
+    let min_isr = replicas.saturating_sub(1).max(1);
+    let mut settings = Settings::default();
+    for key in ["default", "offsets.topic", "transaction.state.log", "share.coordinator.state.topic"] {
+        settings.set(format!("{key}.replication.factor"), replicas);
+    }
+    for key in ["min.insync.replicas", "transaction.state.log.min.isr", "share.coordinator.state.topic.min.isr"] {
+        settings.set(key, min_isr);
+    }
+    // As in MSK.
+    settings.set("auto.create.topics.enable", false);
+    settings.set("allow.everyone.if.no.acl.found", true);
+    settings.set("memory.limit", spec.memory_limit()?);
+    settings.set("metrics.level", spec.metrics_level());
+    settings.set("metrics.names", spec.metrics_names());
+    Ok(settings)
+}
+
+/// A node's `server.properties`. `dir` is the cluster's directory, and `keys` is the access key file.
+pub fn node(cluster: &Cluster, node: &Node, dir: &Path, keys: &Path) -> Result<Settings> {
+    let spec = cluster.goal();
+    let mut settings = portable(cluster, spec)?;
+    let is_controller = cluster.controllers().contains(node);
+    let voters =
+        cluster.controllers().iter().map(|node| format!("{}@{INTERNAL_HOST}:{}", node.id, node.controller_port));
+    settings.set("node.id", node.id);
+    settings.set("process.roles", if is_controller { "broker,controller" } else { "broker" });
+    settings.set("controller.quorum.voters", voters.collect::<Vec<_>>().join(","));
+    settings.set("broker.rack", &node.subnet);
+    settings.set("log.dirs", "data");
+    settings.set("log.dir.max.bytes", spec.volume_gib() * GIB);
+    settings.set("http.listeners", http_address(node));
+    settings.set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+    settings.set("super.users", format!("User:CN={}", node_name(cluster.meta.id())));
+
+    settings.set("controller.listener.names", "CONTROLLER");
+    settings.set("inter.broker.listener.name", "INTERNAL");
+    settings.set("ssl.client.auth", "required");
+    set_stores(&mut settings, "", &dir.join(NODE), &dir.join(NODE_CA));
+    let mut protocols = vec!["CONTROLLER:SSL".to_owned(), "INTERNAL:SSL".to_owned()];
+    let mut listeners = vec![format!("INTERNAL://{INTERNAL_HOST}:{}", node.internal_port)];
+    listeners.extend(is_controller.then(|| format!("CONTROLLER://{INTERNAL_HOST}:{}", node.controller_port)));
+    for listener in spec.listeners() {
+        let (name, protocol) = add_listener(&mut settings, spec, listener, (dir, keys));
+        protocols.push(format!("{name}:{protocol}"));
+        listeners.push(format!("{name}://{}:{}", cluster.host, node.port(listener)));
+    }
+    settings.set("listener.security.protocol.map", protocols.join(","));
+    settings.set("listeners", listeners.join(","));
+    Ok(settings)
+}
+
+/// Client settings for the internal listener, on which they identify a super user.
+pub fn admin(cluster: &Cluster, dir: &Path) -> Settings {
+    let servers = cluster.nodes.iter().map(|node| format!("{INTERNAL_HOST}:{}", node.internal_port));
+    let mut settings = Settings::default();
+    settings.set("bootstrap.servers", servers.collect::<Vec<_>>().join(","));
+    settings.set("security.protocol", "SSL");
+    settings.set("ssl.endpoint.identification.algorithm", "https");
+    set_stores(&mut settings, "", &dir.join(NODE), &dir.join(NODE_CA));
+    settings
+}
+
+pub fn http_address(node: &Node) -> String {
+    format!("{INTERNAL_HOST}:{}", node.http_port)
+}
+
+/// Returns the listener's name, which is MSK's, and its protocol.
+fn add_listener(
+    settings: &mut Settings,
+    spec: &Spec,
+    listener: Listener,
+    (dir, keys): (&Path, &Path),
+) -> (&'static str, &'static str) {
+    let (name, mechanisms) = match listener {
+        Listener::Plaintext => return ("CLIENT", "PLAINTEXT"),
+        Listener::Tls => ("CLIENT_SECURE", None),
+        Listener::Scram => ("CLIENT_SASL_SCRAM", Some("SCRAM-SHA-512")),
+        Listener::Iam => ("CLIENT_IAM", Some("AWS_MSK_IAM,OAUTHBEARER")),
+    };
+    let prefix = format!("listener.name.{}.", name.to_lowercase());
+    set_stores(settings, &prefix, &dir.join(SERVER), &dir.join(CA));
+    let auth = &spec.client_authentication;
+    let client_auth = match (listener == Listener::Tls && auth.mutual_tls(), auth.anonymous()) {
+        (false, _) => "none",
+        (true, true) => "requested",
+        (true, false) => "required",
+    };
+    settings.set(format!("{prefix}ssl.client.auth"), client_auth);
+    if listener == Listener::Iam {
+        settings.set("sasl.aws.msk.iam.keys.location", keys.display());
+    }
+    let Some(mechanisms) = mechanisms else { return (name, "SSL") };
+    settings.set(format!("{prefix}sasl.enabled.mechanisms"), mechanisms);
+    (name, "SASL_SSL")
+}
+
+fn set_stores(settings: &mut Settings, prefix: &str, keystore: &Path, truststore: &Path) {
+    for (store, file) in [("keystore", keystore), ("truststore", truststore)] {
+        settings.set(format!("{prefix}ssl.{store}.type"), "PEM");
+        settings.set(format!("{prefix}ssl.{store}.location"), file.display());
+    }
+}

@@ -1,0 +1,82 @@
+//! Keeps a cluster's brokers running, and advances its operation.
+
+use std::time::Duration;
+
+use futures::future::try_join_all;
+
+use super::operation::{Action, Operation, StepStatus};
+use super::record::Cluster;
+use super::service::Clusters;
+use super::steps::{self, Progress};
+use crate::error::{Error, Result};
+use crate::reconciler::{Next, Workload};
+use crate::store::Store;
+
+/// The data is about to be deleted, so a clean shutdown is worth little.
+const DELETE_GRACE: Duration = Duration::from_millis(200);
+
+impl Workload for Clusters {
+    type Record = Cluster;
+
+    fn store(&self) -> &Store<Cluster> {
+        &self.store
+    }
+
+    async fn reconcile(&self, name: &str, cluster: Cluster) -> Result<Next> {
+        if cluster.deleting {
+            self.stop_all(&cluster).await?;
+            return self.store.remove(name).await.map(|()| Next::Later);
+        }
+        if cluster.failure().is_some() {
+            return Ok(Next::Later);
+        }
+        let current = cluster.operation().and_then(|operation| Some((operation, operation.step()?)));
+        let leaving = current.filter(|(_, step)| step.baseline.is_some()).map(|(_, step)| step.action);
+        for node in cluster.nodes.iter().filter(|node| leaving != Some(Action::Remove(node.id))) {
+            self.ensure_running(&cluster, node)?;
+        }
+        let Some((operation, step)) = current else {
+            let problem = self.probe_all(&cluster, &cluster.nodes, "startedz").await?;
+            let next = if problem.is_some() { Next::Soon } else { Next::Later };
+            return self.store.set(name, |cluster| cluster.waits_for = problem).map(|()| next);
+        };
+        let progress = match steps::run(self, &cluster, operation, step).await {
+            Err(Error::Invalid(cause)) => Progress::Failed(cause),
+            progress => progress?,
+        };
+        if matches!(progress, Progress::Failed(_)) && cluster.state() == "CREATING" {
+            self.stop_all(&cluster).await?;
+        }
+        self.store.set(name, |cluster| record(cluster, progress))?;
+        Ok(Next::Soon)
+    }
+
+    fn blocked(cluster: &mut Cluster, cause: Option<String>) {
+        cluster.error = cause;
+    }
+}
+
+impl Clusters {
+    async fn stop_all(&self, cluster: &Cluster) -> Result<()> {
+        try_join_all(cluster.nodes.iter().map(|node| self.stop(cluster, node.id, DELETE_GRACE))).await.map(drop)
+    }
+}
+
+fn record(cluster: &mut Cluster, progress: Progress) {
+    let mark = |status, baseline: Option<u64>| {
+        move |operation: &mut Operation| {
+            if let Some(step) = operation.step_mut() {
+                (step.status, step.baseline) = (status, baseline.or(step.baseline));
+            }
+        }
+    };
+    match progress {
+        Progress::Done => cluster.advance(mark(StepStatus::Completed, None)),
+        Progress::Baseline(baseline) => cluster.advance(mark(StepStatus::InProgress, Some(baseline))),
+        Progress::Waiting(what) => {
+            cluster.advance(mark(StepStatus::InProgress, None));
+            cluster.waits_for = Some(what);
+        }
+        Progress::Failed(cause) => cluster.advance(|operation| operation.fail(cause)),
+    }
+}

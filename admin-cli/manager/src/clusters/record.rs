@@ -1,0 +1,203 @@
+//! A cluster's durable record, and the steps that each change needs.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::driver::Driver;
+use super::operation::{Action, Kind, Operation};
+use super::spec::{Listener, Spec};
+use crate::error::{Error, Result, ensure};
+use crate::ports;
+use crate::resource::{Meta, resource, trim_history};
+
+/// A cluster with at least this many brokers has this many controllers and replicas.
+const QUORUM: usize = 3;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Cluster {
+    pub meta: Meta,
+    pub driver: Driver,
+    /// The address of the client listeners.
+    pub host: String,
+    /// The specification after the last operation that ended.
+    pub spec: Spec,
+    /// In the order of their ids. Consecutive nodes are in consecutive subnets.
+    pub nodes: Vec<Node>,
+    /// The number of brokers at creation, which fixes the controllers and the default replication factor.
+    pub initial_brokers: usize,
+    /// The highest broker id so far. Ids are never reused.
+    pub last_id: i32,
+    /// Oldest first. Only the last one can be in progress.
+    pub operations: Vec<Operation>,
+    pub deleting: bool,
+    /// What the current step waits for, or which broker is down.
+    pub waits_for: Option<String>,
+    /// Why the last reconciliation failed.
+    pub error: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Node {
+    pub id: i32,
+    pub subnet: String,
+    pub added_ms: u64,
+    pub controller_port: u16,
+    pub internal_port: u16,
+    pub http_port: u16,
+    /// Indexed by [`Listener`]. Disabled listeners have a port too, so enabling one changes no other.
+    client_ports: [u16; 4],
+}
+
+impl Node {
+    pub fn port(&self, listener: Listener) -> u16 {
+        self.client_ports[listener as usize]
+    }
+
+    pub fn ports(&self) -> impl Iterator<Item = u16> + use<> {
+        self.client_ports.into_iter().chain([self.controller_port, self.internal_port, self.http_port])
+    }
+}
+
+resource!(Cluster);
+
+impl Cluster {
+    /// A cluster whose creation is in progress. Its ports are not in `taken`.
+    pub fn new(meta: Meta, (driver, host): (Driver, String), spec: Spec, taken: BTreeSet<u16>) -> Result<Cluster> {
+        let mut cluster = Cluster {
+            meta,
+            driver,
+            host,
+            initial_brokers: spec.number_of_broker_nodes,
+            spec: spec.clone(),
+            nodes: Vec::new(),
+            last_id: 0,
+            operations: Vec::new(),
+            deleting: false,
+            waits_for: None,
+            error: None,
+        };
+        cluster.begin(Kind::Create, spec, &[], taken)?;
+        Ok(cluster)
+    }
+
+    /// The nodes that are also controllers.
+    pub fn controllers(&self) -> &[Node] {
+        &self.nodes[..if self.initial_brokers >= QUORUM { QUORUM } else { 1 }]
+    }
+
+    pub fn replication_factor(&self) -> usize {
+        self.initial_brokers.min(QUORUM)
+    }
+
+    pub fn node(&self, id: i32) -> Result<&Node> {
+        let missing = || Error::Invalid(format!("cluster {} has no broker {id}", self.meta.name));
+        self.nodes.iter().find(|node| node.id == id).ok_or_else(missing)
+    }
+
+    /// The operation in progress.
+    pub fn operation(&self) -> Option<&Operation> {
+        self.operations.last().filter(|operation| operation.ended_ms.is_none())
+    }
+
+    /// The specification that a broker starts with.
+    pub fn goal(&self) -> &Spec {
+        self.operation().map_or(&self.spec, Operation::goal)
+    }
+
+    /// Why the creation failed.
+    pub fn failure(&self) -> Option<&str> {
+        self.operations.last().filter(|operation| operation.kind == Kind::Create)?.error.as_deref()
+    }
+
+    /// MSK's `ClusterState`.
+    pub fn state(&self) -> &'static str {
+        match self.operation().map(|operation| operation.kind) {
+            _ if self.deleting => "DELETING",
+            Some(Kind::Create) => "CREATING",
+            Some(Kind::RebootNode) => "REBOOTING_BROKER",
+            Some(_) => "UPDATING",
+            None if self.failure().is_some() => "FAILED",
+            None if self.detail().is_some() => "HEALING",
+            None => "ACTIVE",
+        }
+    }
+
+    /// Explains the state.
+    pub fn detail(&self) -> Option<&str> {
+        self.error.as_deref().or(self.failure()).or(self.waits_for.as_deref())
+    }
+
+    /// The value for `bootstrap.servers`. It leaves out brokers that are still being added.
+    pub fn bootstrap(&self, listener: Listener) -> String {
+        let nodes = self.nodes.iter().take(self.spec.number_of_broker_nodes);
+        nodes.map(|node| format!("{}:{}", self.host, node.port(listener))).collect::<Vec<_>>().join(",")
+    }
+
+    /// Starts an operation towards `target` and returns its ARN. `reboot` lists the brokers of a [`Kind::RebootNode`].
+    pub fn begin(&mut self, kind: Kind, target: Spec, reboot: &[i32], taken: BTreeSet<u16>) -> Result<String> {
+        if !matches!(self.state(), "ACTIVE" | "HEALING") {
+            let (name, state) = (&self.meta.name, self.state());
+            return Err(Error::Invalid(format!("cluster {name} is {state}, and only an ACTIVE cluster can change")));
+        }
+        target.check()?;
+        let now_ms = crate::process::now_ms();
+        self.add_nodes(&target, taken, now_ms)?;
+        let ids = || self.nodes.iter().map(|node| node.id);
+        let actions = match kind {
+            Kind::Create if target.configuration_info.is_some() => vec![Action::Start, Action::Configure],
+            Kind::Create | Kind::IncreaseBrokerCount => vec![Action::Start],
+            Kind::DecreaseBrokerCount => {
+                let (count, minimum) = (target.number_of_broker_nodes, self.replication_factor());
+                ensure!(
+                    count >= minimum,
+                    "the cluster keeps {minimum} replicas, so it needs {minimum} brokers or more"
+                );
+                let leaving = || ids().skip(count).rev();
+                leaving().map(Action::Drain).chain(leaving().map(Action::Remove)).collect()
+            }
+            Kind::UpdateBrokerType | Kind::UpdateSecurity => ids().map(Action::Restart).collect(),
+            Kind::UpdateBrokerStorage | Kind::UpdateStorage => ids().map(Action::Resize).collect(),
+            Kind::UpdateClusterConfiguration => vec![Action::Configure],
+            Kind::UpdateMonitoring => vec![Action::SetMetrics],
+            Kind::RebootNode => {
+                reboot.iter().map(|id| Ok(Action::Restart(self.node(*id)?.id))).collect::<Result<_>>()?
+            }
+        };
+        let arn = self.meta.operation_arn();
+        self.operations.push(Operation::new(arn.clone(), kind, (self.spec.clone(), target), actions, now_ms));
+        trim_history(&mut self.operations);
+        Ok(arn)
+    }
+
+    /// Changes the operation in progress, and ends it once no step is open.
+    pub fn advance(&mut self, change: impl FnOnce(&mut Operation)) {
+        let Some(operation) = self.operations.last_mut().filter(|operation| operation.ended_ms.is_none()) else {
+            return;
+        };
+        change(operation);
+        self.waits_for = None;
+        if operation.step().is_none() {
+            operation.ended_ms = Some(crate::process::now_ms());
+            self.spec = operation.goal().clone();
+            self.meta.renew_version();
+        }
+    }
+
+    fn add_nodes(&mut self, target: &Spec, mut taken: BTreeSet<u16>, added_ms: u64) -> Result<()> {
+        for subnet in target.subnets().iter().cycle().take(target.number_of_broker_nodes).skip(self.nodes.len()) {
+            let mut port = || ports::allocate(&mut taken);
+            self.last_id += 1;
+            self.nodes.push(Node {
+                id: self.last_id,
+                subnet: subnet.clone(),
+                added_ms,
+                controller_port: port()?,
+                internal_port: port()?,
+                http_port: port()?,
+                client_ports: [port()?, port()?, port()?, port()?],
+            });
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,161 @@
+//! The stores of clusters and configurations, and the brokers' processes.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::admin::Admin;
+use super::configuration::Configuration;
+use super::driver::{Broker, Driver, SETTINGS_FILE};
+use super::record::{Cluster, Node};
+use super::spec::{ConfigurationInfo, Spec};
+use super::{certificates, properties};
+use crate::error::{Result, ensure};
+use crate::process::{Process, Status};
+use crate::resource::Meta;
+use crate::store::Store;
+use crate::{files, http};
+
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Where new clusters run.
+#[derive(Debug, Clone)]
+pub struct Placement {
+    pub driver: Driver,
+    /// The address that client listeners bind and advertise.
+    pub host: String,
+}
+
+impl Placement {
+    pub fn check(&self) -> Result<()> {
+        let host = &self.host;
+        let is_name =
+            !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-".contains(&byte));
+        ensure!(
+            is_name && host != "0.0.0.0",
+            "invalid broker host {host:?}: use a host name or IPv4 address of this machine"
+        );
+        self.driver.check()
+    }
+}
+
+pub struct Clusters {
+    pub(super) store: Store<Cluster>,
+    pub(super) configurations: Store<Configuration>,
+    pub(super) placement: Placement,
+    /// The access key file of the IAM listeners.
+    keys: PathBuf,
+    http: reqwest::Client,
+}
+
+impl Clusters {
+    pub fn open(data_dir: &Path, keys: &Path, placement: Placement) -> Result<Clusters> {
+        let (store, configurations) = (Store::open(data_dir, "cluster")?, Store::open(data_dir, "configuration")?);
+        Ok(Clusters { store, configurations, placement, keys: keys.to_owned(), http: http::client(PROBE_TIMEOUT)? })
+    }
+
+    /// Whether no cluster exists.
+    pub fn is_idle(&self) -> bool {
+        self.store.names().is_empty()
+    }
+
+    /// The CA file of the managed cluster that `bootstrap_servers` names, if it names one.
+    pub fn ca_file(&self, bootstrap_servers: &str) -> Option<PathBuf> {
+        let (host, port) = bootstrap_servers.split(',').next()?.trim().rsplit_once(':')?;
+        let port: u16 = port.parse().ok()?;
+        let is_named = |cluster: &Cluster| {
+            [&*cluster.host, "localhost"].contains(&host)
+                && cluster.nodes.iter().flat_map(Node::ports).any(|p| p == port)
+        };
+        Some(self.store.dir(&self.store.list().into_iter().find(is_named)?.meta.name).join(certificates::CA))
+    }
+
+    /// The ports of all clusters.
+    pub fn ports(&self) -> BTreeSet<u16> {
+        self.store.list().iter().flat_map(|cluster| &cluster.nodes).flat_map(Node::ports).collect()
+    }
+
+    /// Checks a new cluster, and stores it unless this is a dry run.
+    pub(super) fn create(&self, meta: Meta, driver: Driver, spec: Spec, dry_run: bool) -> Result<Cluster> {
+        self.store.check_new(&meta.name)?;
+        driver.check()?;
+        spec.configuration_info.as_ref().map(|info| self.revision(info)).transpose()?;
+        let cluster = Cluster::new(meta, (driver, self.placement.host.clone()), spec.with_defaults(), self.ports())?;
+        if !dry_run {
+            let Cluster { meta, host, .. } = &cluster;
+            self.store.create_with(&meta.name, cluster.clone(), |dir| certificates::generate(dir, meta.id(), host))?;
+        }
+        Ok(cluster)
+    }
+
+    /// The name and properties of a configuration's revision.
+    pub(super) fn revision(&self, info: &ConfigurationInfo) -> Result<(String, String)> {
+        let configuration = self.configurations.find(&info.arn)?;
+        let properties = configuration.revision(info.revision)?.properties.clone();
+        Ok((configuration.meta.name, properties))
+    }
+
+    pub(super) fn dir(&self, cluster: &Cluster) -> PathBuf {
+        self.store.dir(&cluster.meta.name)
+    }
+
+    pub(super) fn node_dir(&self, cluster: &Cluster, id: i32) -> PathBuf {
+        self.dir(cluster).join(format!("broker-{id}"))
+    }
+
+    pub(super) fn process(&self, cluster: &Cluster, id: i32) -> Process {
+        Process::at(self.node_dir(cluster, id))
+    }
+
+    /// Starts a broker with the current settings, unless it is running or backing off.
+    pub(super) fn ensure_running(&self, cluster: &Cluster, node: &Node) -> Result<Status> {
+        self.process(cluster, node.id).ensure_running(|| {
+            let (cluster_dir, dir) = (self.dir(cluster), self.node_dir(cluster, node.id));
+            let settings = properties::node(cluster, node, &cluster_dir, &self.keys)?;
+            files::write(&dir.join(SETTINGS_FILE), settings.to_file())?;
+            files::write(
+                &cluster_dir.join(properties::ADMIN_FILE),
+                properties::admin(cluster, &cluster_dir).to_file(),
+            )?;
+            Ok(cluster.driver.launch(&Broker {
+                name: &container_name(cluster, node.id),
+                dir: &dir,
+                keys: &self.keys,
+                http_address: &properties::http_address(node),
+                instance_bytes: cluster.goal().instance_bytes()?,
+            }))
+        })
+    }
+
+    pub(super) async fn stop(&self, cluster: &Cluster, id: i32, grace: Duration) -> Result<()> {
+        cluster.driver.stop(&container_name(cluster, id), &self.process(cluster, id), grace).await
+    }
+
+    /// Asks a broker's health endpoint, such as `readyz`. Returns the problem if there is one.
+    pub(super) async fn probe(&self, cluster: &Cluster, node: &Node, endpoint: &str) -> Result<Option<String>> {
+        let (id, status) = (node.id, self.process(cluster, node.id).status()?);
+        let response = self.http.get(format!("http://{}/{endpoint}", properties::http_address(node))).send().await;
+        Ok(match (response, status.last_exit.as_ref().filter(|_| status.failures > 0)) {
+            (Ok(response), _) if response.status().is_success() && status.pid().is_some() => None,
+            (_, Some(exit)) => Some(format!("broker {id} {}, and is restarting", exit.cause)),
+            (Ok(response), None) => {
+                Some(format!("broker {id} is not ready: {}", response.text().await.unwrap_or_default().trim()))
+            }
+            (Err(_), None) => Some(format!("broker {id} does not respond yet")),
+        })
+    }
+
+    /// The first problem among `nodes`; see [`Clusters::probe`].
+    pub(super) async fn probe_all(&self, cluster: &Cluster, nodes: &[Node], endpoint: &str) -> Result<Option<String>> {
+        let probes = nodes.iter().map(|node| self.probe(cluster, node, endpoint));
+        Ok(futures::future::try_join_all(probes).await?.into_iter().flatten().next())
+    }
+
+    pub(super) async fn admin(&self, cluster: &Cluster) -> Result<Admin> {
+        Admin::connect(&properties::admin(cluster, &self.dir(cluster))).await
+    }
+}
+
+fn container_name(cluster: &Cluster, id: i32) -> String {
+    format!("millrace-{}-{id}-{}", cluster.meta.name, cluster.meta.id())
+}

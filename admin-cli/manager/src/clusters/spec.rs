@@ -1,0 +1,289 @@
+//! A cluster's specification, in the shapes of MSK's API. An unknown field is refused instead of ignored.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::error::{Error, Result, ensure};
+use crate::shape::shapes;
+
+pub const MAX_BROKERS: usize = 15;
+pub const MAX_VOLUME_GIB: u64 = 16_384;
+pub const GIB: u64 = 1 << 30;
+const DEFAULT_VOLUME_GIB: u64 = 1000;
+const MAX_SUBNET_BYTES: usize = 128;
+const MONITORING_LEVELS: [&str; 4] = ["DEFAULT", "PER_BROKER", "PER_TOPIC_PER_BROKER", "PER_TOPIC_PER_PARTITION"];
+/// `memory.limit` is this fraction of an instance's memory. The rest is for the page cache.
+const MEMORY_DIVISOR: u64 = 8;
+
+shapes! {
+    /// MSK's `ProvisionedRequest`.
+    Spec {
+        broker_node_group_info: NodeGroup,
+        kafka_version: String,
+        number_of_broker_nodes: usize,
+        #[serde(default)]
+        client_authentication: Authentication,
+        configuration_info: Option<ConfigurationInfo>,
+        #[serde(default)]
+        encryption_info: Encryption,
+        enhanced_monitoring: Option<String>,
+        open_monitoring: Option<Value>,
+        logging_info: Option<Value>,
+        rebalancing: Option<Value>,
+        storage_mode: Option<String>,
+    }
+    NodeGroup {
+        #[serde(rename = "brokerAZDistribution")]
+        broker_az_distribution: Option<String>,
+        client_subnets: Vec<String>,
+        instance_type: String,
+        security_groups: Option<Vec<String>>,
+        #[serde(default)]
+        storage_info: Storage,
+        connectivity_info: Option<Value>,
+        zone_ids: Option<Vec<String>>,
+    }
+    Storage {
+        #[serde(default)]
+        ebs_storage_info: Volume,
+    }
+    Volume {
+        provisioned_throughput: Option<Value>,
+        /// In GiB.
+        volume_size: Option<u64>,
+    }
+    Authentication {
+        sasl: Option<Sasl>,
+        tls: Option<Tls>,
+        unauthenticated: Option<Switch>,
+    }
+    Sasl {
+        scram: Option<Switch>,
+        iam: Option<Switch>,
+    }
+    Tls {
+        certificate_authority_arn_list: Option<Vec<String>>,
+        enabled: Option<bool>,
+    }
+    Switch {
+        #[serde(default)]
+        enabled: bool,
+    }
+    ConfigurationInfo {
+        arn: String,
+        revision: usize,
+    }
+    Encryption {
+        encryption_at_rest: Option<Value>,
+        #[serde(default)]
+        encryption_in_transit: InTransit,
+    }
+    InTransit {
+        client_broker: Option<ClientBroker>,
+        in_cluster: Option<bool>,
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum ClientBroker {
+    #[default]
+    Tls,
+    TlsPlaintext,
+    Plaintext,
+}
+
+/// A listener for clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Listener {
+    Plaintext,
+    Tls,
+    Scram,
+    Iam,
+}
+
+impl Authentication {
+    pub fn mutual_tls(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.enabled == Some(true))
+    }
+
+    fn scram(&self) -> bool {
+        self.sasl.as_ref().and_then(|sasl| sasl.scram.as_ref()).is_some_and(|scram| scram.enabled)
+    }
+
+    fn iam(&self) -> bool {
+        self.sasl.as_ref().and_then(|sasl| sasl.iam.as_ref()).is_some_and(|iam| iam.enabled)
+    }
+
+    fn any(&self) -> bool {
+        self.mutual_tls() || self.scram() || self.iam()
+    }
+
+    /// Unless it is set, anonymous clients are admitted only if no authentication is enabled.
+    pub fn anonymous(&self) -> bool {
+        self.unauthenticated.as_ref().map_or(!self.any(), |switch| switch.enabled)
+    }
+}
+
+impl Spec {
+    /// Fills in the defaults, so that a description shows them.
+    pub fn with_defaults(mut self) -> Spec {
+        self.broker_node_group_info.storage_info.ebs_storage_info.volume_size = Some(self.volume_gib());
+        self.enhanced_monitoring = Some(self.metrics_level().to_owned());
+        self.storage_mode.get_or_insert_with(|| "LOCAL".to_owned());
+        let transit = &mut self.encryption_info.encryption_in_transit;
+        transit.client_broker.get_or_insert_default();
+        transit.in_cluster.get_or_insert(true);
+        self
+    }
+
+    pub fn subnets(&self) -> &[String] {
+        &self.broker_node_group_info.client_subnets
+    }
+
+    pub fn volume_gib(&self) -> u64 {
+        self.broker_node_group_info.storage_info.ebs_storage_info.volume_size.unwrap_or(DEFAULT_VOLUME_GIB)
+    }
+
+    pub fn metrics_level(&self) -> &str {
+        self.enhanced_monitoring.as_deref().unwrap_or(MONITORING_LEVELS[0])
+    }
+
+    /// The value of `metrics.names`.
+    pub fn metrics_names(&self) -> &'static str {
+        let enabled = self.open_monitoring.as_ref().map(|open| &open["prometheus"]["jmxExporter"]["enabledInBroker"]);
+        if enabled == Some(&Value::Bool(true)) { "millrace,msk" } else { "millrace" }
+    }
+
+    /// The memory of the EC2 instance that the type names.
+    pub fn instance_bytes(&self) -> Result<u64> {
+        let name = &self.broker_node_group_info.instance_type;
+        let gib = match name.rsplit_once('.') {
+            Some(("kafka.t3", "small")) => Some(2),
+            Some(("kafka.m5" | "kafka.m7g" | "express.m7g", size)) => match size.strip_suffix("xlarge") {
+                Some("") => Some(16),
+                Some(n @ ("2" | "4" | "8" | "12" | "16" | "24")) => n.parse::<u64>().ok().map(|n| 16 * n),
+                _ => (size == "large").then_some(8),
+            },
+            _ => None,
+        };
+        gib.map(|gib| gib * GIB).ok_or_else(|| {
+            Error::Invalid(format!(
+                "unknown instance type {name:?}: use kafka.t3.small, or kafka.m5, kafka.m7g or express.m7g with a size \
+                 from large to 24xlarge"
+            ))
+        })
+    }
+
+    /// The value of `memory.limit`.
+    pub fn memory_limit(&self) -> Result<u64> {
+        Ok(self.instance_bytes()? / MEMORY_DIVISOR)
+    }
+
+    /// The enabled listeners.
+    pub fn listeners(&self) -> Vec<Listener> {
+        let (auth, transit) = (&self.client_authentication, self.client_broker());
+        let all = [
+            (Listener::Plaintext, transit != ClientBroker::Tls && auth.anonymous()),
+            (Listener::Tls, transit != ClientBroker::Plaintext && (auth.anonymous() || auth.mutual_tls())),
+            (Listener::Scram, auth.scram()),
+            (Listener::Iam, auth.iam()),
+        ];
+        all.into_iter().filter_map(|(listener, enabled)| enabled.then_some(listener)).collect()
+    }
+
+    /// # Errors
+    /// [`Error::Invalid`] for the first field that cannot be honoured.
+    pub fn check(&self) -> Result<()> {
+        self.check_size()?;
+        self.check_security()?;
+        let version = &self.kafka_version;
+        let is_version = version.len() <= 128 && version.starts_with(|c: char| c.is_ascii_digit());
+        ensure!(is_version, "invalid KafkaVersion {version:?}: use a version such as 3.9.x");
+        let level = self.metrics_level();
+        let levels = MONITORING_LEVELS.join(", ");
+        ensure!(MONITORING_LEVELS.contains(&level), "invalid EnhancedMonitoring {level:?}: use one of {levels}");
+        let is_local = self.storage_mode.as_deref().is_none_or(|mode| mode == "LOCAL");
+        ensure!(is_local, "tiered storage is not supported: set StorageMode to LOCAL");
+        ensure!(
+            self.rebalancing.as_ref().is_none_or(|rebalancing| rebalancing["status"] != "ACTIVE"),
+            "automatic rebalancing is not supported: leave Rebalancing out, and run `millrace rebalance apply`"
+        );
+        let connectivity = self.broker_node_group_info.connectivity_info.as_ref().unwrap_or(&Value::Null);
+        let vpc = &connectivity["vpcConnectivity"]["clientAuthentication"];
+        let is_private = connectivity["publicAccess"]["type"].as_str().is_none_or(|kind| kind == "DISABLED")
+            && [&vpc["tls"], &vpc["sasl"]["scram"], &vpc["sasl"]["iam"]].iter().all(|kind| kind["enabled"] != true)
+            && connectivity["networkType"] != "DUAL";
+        ensure!(is_private, "ConnectivityInfo cannot enable anything: the manager's --broker-host sets the address");
+        Ok(())
+    }
+
+    fn check_size(&self) -> Result<()> {
+        let (brokers, subnets, volume) = (self.number_of_broker_nodes, self.subnets(), self.volume_gib());
+        ensure!((1..=MAX_BROKERS).contains(&brokers), "a cluster has 1 to {MAX_BROKERS} brokers, not {brokers}");
+        let is_rack =
+            |id: &String| (1..=MAX_SUBNET_BYTES).contains(&id.len()) && id.bytes().all(|b| b.is_ascii_graphic());
+        ensure!(
+            !subnets.is_empty() && subnets.iter().all(is_rack) && BTreeSet::from_iter(subnets).len() == subnets.len(),
+            "ClientSubnets needs one or more distinct names of 1 to {MAX_SUBNET_BYTES} ASCII characters without spaces"
+        );
+        let racks = subnets.len();
+        ensure!(
+            brokers % racks == 0,
+            "the number of brokers ({brokers}) must be a multiple of the number of subnets or racks ({racks})"
+        );
+        ensure!((1..=MAX_VOLUME_GIB).contains(&volume), "a volume has 1 to {MAX_VOLUME_GIB} GiB, not {volume}");
+        self.instance_bytes().map(drop)
+    }
+
+    fn check_security(&self) -> Result<()> {
+        let auth = &self.client_authentication;
+        ensure!(
+            !auth.any() || self.client_broker() != ClientBroker::Plaintext,
+            "client authentication needs encryption: set ClientBroker to TLS or TLS_PLAINTEXT"
+        );
+        ensure!(auth.any() || auth.anonymous(), "no client could connect: enable Unauthenticated, Tls, Scram or Iam");
+        let authorities = auth.tls.as_ref().and_then(|tls| tls.certificate_authority_arn_list.as_ref());
+        ensure!(
+            authorities.is_none_or(Vec::is_empty),
+            "CertificateAuthorityArnList is not supported: leave it out, and sign client certificates with the cluster's CA"
+        );
+        ensure!(
+            self.encryption_info.encryption_at_rest.is_none(),
+            "EncryptionAtRest is not supported: leave it out, and put the data directory on an encrypted volume"
+        );
+        Ok(())
+    }
+
+    fn client_broker(&self) -> ClientBroker {
+        self.encryption_info.encryption_in_transit.client_broker.unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::Listener::*;
+    use super::*;
+
+    #[test]
+    fn anonymous_clients_have_a_listener_only_if_asked_for_or_nothing_else_is_enabled() {
+        let (on, off) = (json!({"enabled": true}), json!({"enabled": false}));
+        let cases = [
+            ("TLS", json!({}), vec![Tls]),
+            ("PLAINTEXT", json!({}), vec![Plaintext]),
+            ("TLS_PLAINTEXT", json!({"sasl": {"iam": off}}), vec![Plaintext, Tls]),
+            ("TLS_PLAINTEXT", json!({"sasl": {"iam": on}}), vec![Iam]),
+            ("TLS_PLAINTEXT", json!({"tls": on}), vec![Tls]),
+            ("TLS_PLAINTEXT", json!({"sasl": {"scram": on}, "unauthenticated": on}), vec![Plaintext, Tls, Scram]),
+        ];
+        for (transit, auth, expected) in cases {
+            let mut spec = Spec { client_authentication: serde_json::from_value(auth).unwrap(), ..Spec::default() };
+            spec.encryption_info.encryption_in_transit.client_broker = serde_json::from_value(transit.into()).unwrap();
+            assert_eq!(spec.listeners(), expected, "{spec:?}");
+        }
+    }
+}

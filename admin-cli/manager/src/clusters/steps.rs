@@ -1,0 +1,167 @@
+//! Performs the steps of an operation. Each is called until it is done, and again after a manager restart.
+
+use std::time::Duration;
+
+use millrace_wire::extensions::{AlterOperationsRequest, operation_action};
+
+use super::admin::Admin;
+use super::operation::{Action, Kind, Operation, Step};
+use super::record::{Cluster, Node};
+use super::service::Clusters;
+use crate::error::{Result, ensure};
+use crate::files;
+
+/// A broker gets this long to transfer its leaderships.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(60);
+/// A broker that exits this often in a row fails the step that starts it.
+const MAX_START_FAILURES: u32 = 3;
+/// The default of `millrace broker drain`.
+const DRAIN_BYTES_PER_SECOND: i64 = 25_000_000;
+
+pub enum Progress {
+    Done,
+    Waiting(String),
+    /// The step may act once this is stored as [`Step::baseline`].
+    Baseline(u64),
+    Failed(String),
+}
+
+/// # Errors
+/// [`crate::Error::Invalid`] fails the step. Other errors are retried.
+pub async fn run(clusters: &Clusters, cluster: &Cluster, operation: &Operation, step: &Step) -> Result<Progress> {
+    let spec = operation.goal();
+    match step.action {
+        Action::Start => start(clusters, cluster, operation.kind).await,
+        Action::Restart(id) | Action::Resize(id) => restart(clusters, cluster, cluster.node(id)?, step).await,
+        Action::Configure => {
+            let Some(info) = &spec.configuration_info else { return Ok(Progress::Done) };
+            let ((name, properties), admin) = (clusters.revision(info)?, clusters.admin(cluster).await?);
+            let number = admin.revision(&name, &properties).await?;
+            let target = format!("{name}:{number}");
+            if step.baseline.is_none() && admin.applied_revision().await?.as_ref() == Some(&target) {
+                return Ok(Progress::Done);
+            }
+            let request = AlterOperationsRequest { configuration: name, ..request(operation_action::APPLY, number) };
+            follow(&admin, step, &target, &request).await
+        }
+        Action::SetMetrics => {
+            let settings = [("metrics.level", spec.metrics_level()), ("metrics.names", spec.metrics_names())];
+            clusters.admin(cluster).await?.set_defaults(&settings).await.map(|()| Progress::Done)
+        }
+        Action::Drain(id) => {
+            let (admin, brokers) = (clusters.admin(cluster).await?, spec.number_of_broker_nodes);
+            // A partition that is moving has extra replicas, so this holds only before the drain.
+            if step.baseline.is_none() {
+                let topic = admin.topic_with_more_replicas(brokers).await?.unwrap_or_default();
+                ensure!(
+                    topic.is_empty(),
+                    "topic {topic} has more than {brokers} replicas; lower its replication factor"
+                );
+            }
+            let bytes_per_second = DRAIN_BYTES_PER_SECOND;
+            let request = AlterOperationsRequest { bytes_per_second, ..request(operation_action::DRAIN, id) };
+            follow(&admin, step, &id.to_string(), &request).await
+        }
+        Action::Undrain(id) => clusters
+            .admin(cluster)
+            .await?
+            .submit(&request(operation_action::UNDRAIN, id))
+            .await
+            .map(|()| Progress::Done),
+        Action::Remove(id) => remove(clusters, cluster, id, step).await,
+    }
+}
+
+async fn start(clusters: &Clusters, cluster: &Cluster, kind: Kind) -> Result<Progress> {
+    // A broker that is being added may already hold replicas, so it is never given up.
+    for node in cluster.nodes.iter().filter(|_| kind == Kind::Create) {
+        if let Some(cause) = start_failure(clusters, cluster, node)? {
+            return Ok(Progress::Failed(cause));
+        }
+    }
+    if let Some(problem) = clusters.probe_all(cluster, &cluster.nodes, "readyz").await? {
+        return Ok(Progress::Waiting(problem));
+    }
+    let ids: Vec<i32> = cluster.nodes.iter().map(|node| node.id).collect();
+    let missing = clusters.admin(cluster).await?.missing_broker(&ids).await?;
+    Ok(missing.map_or(Progress::Done, |id| Progress::Waiting(format!("broker {id} has not joined the cluster"))))
+}
+
+async fn restart(clusters: &Clusters, cluster: &Cluster, node: &Node, step: &Step) -> Result<Progress> {
+    let status = clusters.process(cluster, node.id).status()?;
+    let is_resize = matches!(step.action, Action::Resize(_));
+    let endpoint = if is_resize { "startedz" } else { "readyz" };
+    let Some(baseline) = step.baseline else { return Ok(Progress::Baseline(status.started_ms)) };
+    if status.started_ms != baseline {
+        if let Some(cause) = start_failure(clusters, cluster, node)? {
+            return Ok(Progress::Failed(cause));
+        }
+        return Ok(clusters.probe(cluster, node, endpoint).await?.map_or(Progress::Done, Progress::Waiting));
+    }
+    // Stopping a broker that does not serve costs no availability.
+    if cluster.nodes.len() > 1 && clusters.probe(cluster, node, "startedz").await?.is_none() {
+        if let Some(problem) = clusters.probe_all(cluster, &cluster.nodes, "startedz").await? {
+            return Ok(Progress::Waiting(problem));
+        }
+        let lagging = clusters.admin(cluster).await?.lagging_replica(node.id).await?;
+        if let Some(replica) = lagging.filter(|_| !is_resize) {
+            return Ok(Progress::Waiting(replica));
+        }
+    }
+    clusters.stop(cluster, node.id, SHUTDOWN_GRACE).await?;
+    clusters.ensure_running(cluster, node)?;
+    Ok(Progress::Waiting(format!("broker {} is restarting", node.id)))
+}
+
+/// From its baseline on, this step keeps the broker from being started.
+async fn remove(clusters: &Clusters, cluster: &Cluster, id: i32, step: &Step) -> Result<Progress> {
+    if cluster.node(id).is_err() {
+        return Ok(Progress::Done);
+    }
+    if step.baseline.is_none() {
+        return Ok(match clusters.admin(cluster).await?.has_replicas(id).await? {
+            true => Progress::Waiting(format!("broker {id} has replicas again; run `millrace broker drain {id}`")),
+            false => Progress::Baseline(0),
+        });
+    }
+    clusters.stop(cluster, id, SHUTDOWN_GRACE).await?;
+    clusters.admin(cluster).await?.unregister(id).await?;
+    let dir = clusters.node_dir(cluster, id);
+    files::blocking(move || files::remove_dir(&dir)).await?;
+    clusters.store.set(&cluster.meta.name, |cluster| cluster.nodes.retain(|node| node.id != id))?;
+    Ok(Progress::Done)
+}
+
+/// Submits one of the cluster's own operations once, and reports its progress. `target` is how the cluster describes it.
+async fn follow(admin: &Admin, step: &Step, target: &str, request: &AlterOperationsRequest) -> Result<Progress> {
+    let operations = admin.operations().await?;
+    let Some(baseline) = step.baseline else {
+        return Ok(Progress::Baseline(operations.last().map_or(0, |last| last.id.unsigned_abs())));
+    };
+    let mut newer = operations.iter().filter(|operation| operation.id.unsigned_abs() > baseline);
+    let kind = if request.action == operation_action::APPLY { "apply" } else { "drain" };
+    let Some(own) = newer.find(|operation| operation.kind == kind && operation.target.as_deref() == Some(target))
+    else {
+        // A broker whose metadata lags may not show the operation yet, and the controller then refuses a second one.
+        return match admin.submit(request).await {
+            Err(error) if !error.to_string().contains("already") => Err(error),
+            _ => Ok(Progress::Waiting(format!("{kind} {target}: 0% done"))),
+        };
+    };
+    let reason = own.reason.as_ref().or(own.waits_for.as_ref()).map(|why| format!(": {why}")).unwrap_or_default();
+    Ok(match &*own.state {
+        "done" => Progress::Done,
+        state if own.ended_ms > 0 => Progress::Failed(format!("{kind} {target} {state}{reason}")),
+        _ => Progress::Waiting(format!("{kind} {target}: {}% done{reason}", own.percent)),
+    })
+}
+
+fn request(action: i8, number: i32) -> AlterOperationsRequest {
+    AlterOperationsRequest { action, number: number.into(), ..AlterOperationsRequest::default() }
+}
+
+fn start_failure(clusters: &Clusters, cluster: &Cluster, node: &Node) -> Result<Option<String>> {
+    let status = clusters.process(cluster, node.id).status()?;
+    let exit = status.last_exit.filter(|_| status.failures >= MAX_START_FAILURES);
+    Ok(exit.map(|exit| format!("broker {} {}", node.id, exit.cause)))
+}

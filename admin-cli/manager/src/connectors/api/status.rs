@@ -1,0 +1,56 @@
+//! What MSK Connect's API cannot show: tasks, processes and logs.
+
+use millrace_aws::Call;
+use serde_json::{Value, json};
+
+use crate::connectors::record::Connector;
+use crate::connectors::secrets::mask;
+use crate::connectors::service::Connectors;
+use crate::error::{Result, ensure};
+use crate::rest;
+use crate::status::{ConnectorStatus, WorkerStatus};
+
+/// All connectors, or the one that the parameter `name` names.
+pub fn list(connectors: &Connectors, call: &mut Call) -> Result<Value> {
+    let all = match rest::query(call, "name") {
+        Some(name) => vec![connectors.store.get(&name)?],
+        None => connectors.store.list(),
+    };
+    Ok(json!(all.iter().map(|connector| status(connectors, connector)).collect::<Result<Vec<_>>>()?))
+}
+
+pub fn log(connectors: &Connectors, call: &mut Call) -> Result<Value> {
+    let connector = connectors.store.find(call.label("arn"))?;
+    let (number, redactor) = (rest::number(call, "process")?.unwrap_or(1), connector.redactor());
+    ensure!(
+        (1..=connector.workers.len()).contains(&number),
+        "connector {} has no worker {number}",
+        connector.meta.name
+    );
+    Ok(connectors
+        .process(&connector, number)
+        .tail(rest::log_lines(call)?)?
+        .iter()
+        .map(|line| redactor.redact(line))
+        .collect())
+}
+
+fn status(connectors: &Connectors, connector: &Connector) -> Result<ConnectorStatus> {
+    let workers = (1..=connector.workers.len()).map(|id| {
+        let process = connectors.process(connector, id).status()?;
+        let pid = process.pid();
+        Ok(WorkerStatus { id, pid, last_exit: process.last_exit.map(|exit| connector.redactor().redact(&exit.cause)) })
+    });
+    Ok(ConnectorStatus {
+        name: connector.meta.name.clone(),
+        arn: connector.meta.arn.clone(),
+        version: connector.meta.version.clone(),
+        state: connector.state().to_owned(),
+        detail: connector.detail().map(str::to_owned),
+        last_operation_error: connector.operations.last().and_then(|operation| operation.error.clone()),
+        bootstrap_servers: connector.target.bootstrap_servers().to_owned(),
+        configuration: mask(&connector.setup.configuration).0,
+        workers: workers.collect::<Result<_>>()?,
+        tasks: connector.tasks.clone(),
+    })
+}

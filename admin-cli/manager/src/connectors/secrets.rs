@@ -1,0 +1,147 @@
+//! Recognizes secrets in settings, and keeps them out of responses, logs and Kafka Connect's config topic.
+
+use std::cmp::Reverse;
+use std::path::Path;
+use std::sync::LazyLock;
+
+use millrace_security::sigv4::hash;
+use regex::Regex;
+
+use crate::error::{Result, ensure};
+use crate::files;
+use crate::settings::Settings;
+
+pub const MASK: &str = "********";
+/// The name of the `DirectoryConfigProvider` through which workers read secrets.
+pub const PROVIDER: &str = "millrace";
+/// Its directory, within the connector's.
+const DIRECTORY: &str = "secrets";
+/// Masking a shorter secret in free text would reveal it through the words that it breaks.
+const MIN_REDACTED_BYTES: usize = 3;
+
+/// The keys of secret settings.
+static SECRET_KEY: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(concat!(
+        r"(?i)passw(or)?d|passphrase|secret|credential|jaas\.config|user\.info|authorization|keyfile|connection\.?string",
+        r"|(private|api|access|account|license|keystore|shared|sas)[._-]?key|(^|[._-])(pass|pwd)$|token$",
+    ))
+});
+/// A secret inside another value: in a URL, a connection string or a JAAS configuration.
+static EMBEDDED: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(r#"(?i)://[^/:@\s]*:([^\s]+)@|(?:password|pwd|secret|token)\s*=\s*(?:"([^"]+)"|'([^']+)'|([^&;\s]+))"#)
+});
+/// A value that only refers to a config provider.
+static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| pattern(r"^\$\{[^}:]+:[^}]*\}$"));
+
+#[expect(clippy::unwrap_used, reason = "the tests compile every pattern")]
+fn pattern(text: &str) -> Regex {
+    Regex::new(text).unwrap()
+}
+
+fn is_secret(key: &str, value: &str) -> bool {
+    let is_provider = key.starts_with("config.providers") && key.ends_with(".class");
+    !value.is_empty()
+        && !is_provider
+        && !PLACEHOLDER.is_match(value)
+        && (SECRET_KEY.is_match(key) || EMBEDDED.is_match(value))
+}
+
+/// Replaces each secret value with [`MASK`].
+pub fn mask(settings: &Settings) -> Settings {
+    let masked = |(key, value): (&String, &String)| {
+        (key.clone(), if is_secret(key, value) { MASK.into() } else { value.clone() })
+    };
+    Settings(settings.0.iter().map(masked).collect())
+}
+
+/// Replaces each [`MASK`] with the `current` value, so that a description can be edited and sent back.
+pub fn unmask(mut settings: Settings, current: &Settings) -> Result<Settings> {
+    for (key, value) in settings.0.iter_mut().filter(|(_, value)| *value == MASK) {
+        ensure!(current.get(key).is_some(), "{key} is masked and has no current value; give the real one");
+        *value = current.get(key).unwrap_or_default().to_owned();
+    }
+    Ok(settings)
+}
+
+/// Moves each secret into a private file below `dir`, and leaves a placeholder. The file is named after a salted hash,
+/// so a changed secret changes the configuration, and Kafka Connect restarts the tasks.
+pub fn externalize(settings: &Settings, dir: &Path, salt: &str) -> Result<Settings> {
+    let mut settings = settings.clone();
+    // Kafka does not resolve a placeholder inside a provider's value.
+    for (_, value) in settings.0.iter_mut().filter(|(key, value)| is_secret(key, value) && !value.contains("${")) {
+        let name = hash(format!("{salt}{value}").as_bytes());
+        let file = dir.join(DIRECTORY).join(&name);
+        if !file.exists() {
+            files::create_dir(&dir.join(DIRECTORY))?;
+            files::write(&file, &*value)?;
+        }
+        // Relative to a worker's directory.
+        *value = format!("${{{PROVIDER}:../{DIRECTORY}:{name}}}");
+    }
+    Ok(settings)
+}
+
+/// Masks known secrets in text that a plugin wrote.
+pub struct Redactor(Vec<String>);
+
+impl Redactor {
+    pub fn new<'a>(settings: impl Iterator<Item = &'a Settings>) -> Redactor {
+        let mut secrets = Vec::new();
+        for (key, value) in settings.flat_map(|settings| &settings.0).filter(|(key, value)| is_secret(key, value)) {
+            let embedded = EMBEDDED.captures_iter(value).filter_map(|found| found.iter().skip(1).flatten().next());
+            secrets.extend(embedded.map(|found| found.as_str().to_owned()));
+            // Logs are read line by line.
+            secrets.extend(value.lines().filter(|_| SECRET_KEY.is_match(key)).map(|line| line.trim().to_owned()));
+        }
+        secrets.retain(|secret| secret.len() >= MIN_REDACTED_BYTES);
+        // The longest first, because one may contain another.
+        secrets.sort_by(|a, b| (Reverse(a.len()), a).cmp(&(Reverse(b.len()), b)));
+        secrets.dedup();
+        Redactor(secrets)
+    }
+
+    pub fn redact(&self, text: &str) -> String {
+        self.0.iter().fold(text.to_owned(), |text, secret| text.replace(secret, MASK))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn settings(pairs: &[(&str, &str)]) -> Settings {
+        Settings(pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect())
+    }
+
+    #[test]
+    fn secrets_are_masked_by_key_and_by_value() {
+        let secret = settings(&[
+            ("database.password", "hush1"),
+            ("aws.secret.access.key", "hush2"),
+            ("connection.uri", "mongodb://ann:hush3@db/x"),
+            ("connection.url", "jdbc:postgresql://db/x?user=ann&password=hush4&ssl=true"),
+            ("producer.override.sasl.jaas.config", "M required username=\"ann\" password=\"hush 5\";"),
+            ("ssl.keystore.key", "hush6\nhush7"),
+        ]);
+        assert!(mask(&secret).0.values().all(|value| value == MASK));
+        assert_eq!(unmask(mask(&secret), &secret).unwrap(), secret);
+        assert!(unmask(mask(&secret), &Settings::default()).is_err());
+        let redacted = Redactor::new([&secret].into_iter()).redact("ann: hush1 hush2 hush3 hush4 hush 5 hush7");
+        assert_eq!(redacted, format!("ann:{}", " ********".repeat(6)));
+
+        let open =
+            [("key.converter", "C"), ("url", "http://db:80/x"), ("password", "${file:/a:b}"), ("pk.fields", "key")];
+        assert_eq!(mask(&settings(&open)), settings(&open));
+    }
+
+    #[test]
+    fn an_externalized_secret_is_only_in_its_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let moved =
+            |value| externalize(&settings(&[("password", value)]), dir.path(), "salt").unwrap().0["password"].clone();
+        let placeholder = moved(" hush\n");
+        let name = placeholder.strip_prefix("${millrace:../secrets:").unwrap().trim_end_matches('}');
+        assert_eq!(std::fs::read(dir.path().join("secrets").join(name)).unwrap(), b" hush\n");
+        assert_ne!(moved("other"), placeholder);
+    }
+}

@@ -1,0 +1,136 @@
+//! The stores of connectors, plugins and worker configurations, and the workers' processes.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::connect_client::{ConnectClient, REQUEST_TIMEOUT};
+use super::plugin::{self, ContentType, Plugins};
+use super::record::{Connector, Worker};
+use super::spec::WorkerSetup;
+use super::worker::{self, Environment, IAM_JARS, JARS};
+use super::worker_configuration::WorkerConfiguration;
+use crate::clusters::Clusters;
+use crate::data_dir::first_key;
+use crate::error::{Error, Result};
+use crate::http;
+use crate::java::{self, Java, Repository};
+use crate::process::{Process, Status};
+use crate::store::Store;
+
+pub struct Connectors {
+    pub plugins: Arc<Plugins>,
+    pub(super) store: Store<Connector>,
+    pub(super) worker_configurations: Store<WorkerConfiguration>,
+    clusters: Arc<Clusters>,
+    /// The access key file, whose first key is the workers' for IAM authentication.
+    keys: PathBuf,
+    http: reqwest::Client,
+}
+
+impl Connectors {
+    pub fn open(data_dir: &Path, keys: &Path, clusters: Arc<Clusters>) -> Result<Connectors> {
+        Ok(Connectors {
+            plugins: Arc::new(Plugins(Store::open(data_dir, "custom plugin")?)),
+            store: Store::open(data_dir, "connector")?,
+            worker_configurations: Store::open(data_dir, "worker configuration")?,
+            clusters,
+            keys: keys.to_owned(),
+            http: http::client(REQUEST_TIMEOUT)?,
+        })
+    }
+
+    /// Whether nothing needs to be reconciled.
+    pub fn is_idle(&self) -> bool {
+        self.store.names().is_empty() && self.plugins.is_idle()
+    }
+
+    /// The ports of all workers and clusters.
+    pub(super) fn ports(&self) -> BTreeSet<u16> {
+        let workers = self.store.list().into_iter().flat_map(|connector| connector.workers);
+        workers.map(|worker| worker.port).chain(self.clusters.ports()).collect()
+    }
+
+    /// Fails if a connector uses a resource, now or after a rollback.
+    pub(super) fn check_unused(&self, name: &str, uses: impl Fn(&WorkerSetup) -> bool) -> Result<()> {
+        let is_user = |connector: &Connector| {
+            uses(&connector.setup.worker)
+                || connector.operation().is_some_and(|operation| uses(&operation.origin.worker))
+        };
+        match self.store.list().into_iter().find(is_user) {
+            Some(connector) => Err(Error::Invalid(format!("{name} is in use by connector {}", connector.meta.name))),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn dir(&self, connector: &Connector) -> PathBuf {
+        self.store.dir(&connector.meta.name)
+    }
+
+    /// Holds a directory for each plugin that belongs to the connector alone.
+    pub(super) fn own_plugins_dir(&self, connector: &Connector) -> PathBuf {
+        self.dir(connector).join("plugins")
+    }
+
+    /// Workers are numbered from 1.
+    pub(super) fn worker_dir(&self, connector: &Connector, number: usize) -> PathBuf {
+        self.dir(connector).join(format!("worker-{number}"))
+    }
+
+    pub(super) fn process(&self, connector: &Connector, number: usize) -> Process {
+        Process::at(self.worker_dir(connector, number))
+    }
+
+    pub(super) fn client<'a>(&'a self, connector: &'a Connector, worker: &Worker) -> ConnectClient<'a> {
+        ConnectClient { http: &self.http, connector, port: worker.port }
+    }
+
+    /// Starts a worker unless it is running or backing off.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if Java, a jar or a plugin is unavailable.
+    pub(super) async fn ensure_running(&self, connector: &Connector, number: usize, worker: &Worker) -> Result<Status> {
+        let process = self.process(connector, number);
+        let status = process.observe()?;
+        if !status.is_due() {
+            return Ok(status);
+        }
+        let environment = self.environment(connector, &worker.setup).await?;
+        process.ensure_running(|| worker::launch(connector, worker, environment, &self.worker_dir(connector, number)))
+    }
+
+    /// Installs the plugins that belong to the connector alone, and returns all entries of `plugin.path`.
+    pub(super) async fn plugin_path(&self, connector: &Connector, setup: &WorkerSetup) -> Result<Vec<PathBuf>> {
+        let mut paths = Vec::new();
+        for reference in &setup.plugins {
+            let plugin = self.plugins.0.find(&reference.custom_plugin.custom_plugin_arn)?;
+            paths.push(plugin::path(&self.plugins.0.dir(&plugin.meta.name)));
+        }
+        for (name, source) in &setup.own_plugins {
+            let dir = self.own_plugins_dir(connector).join(name);
+            if !plugin::path(&dir).exists() {
+                let is_jar = source.to_string().to_lowercase().ends_with(".jar");
+                plugin::install(source, if is_jar { ContentType::Jar } else { ContentType::Zip }, &dir).await?;
+            }
+            paths.push(plugin::path(&dir));
+        }
+        Ok(paths)
+    }
+
+    async fn environment(&self, connector: &Connector, setup: &WorkerSetup) -> Result<Environment> {
+        let unavailable = |error: java::Error| Error::Invalid(error.to_string());
+        let (java, uses_iam) = (Java::find().await.map_err(unavailable)?, connector.target.uses_iam());
+        let plugin_path = self.plugin_path(connector, setup).await?;
+        let (repository, mut jars) = (Repository::from_env().map_err(unavailable)?, Vec::new());
+        for lock in [JARS].into_iter().chain(uses_iam.then_some(IAM_JARS)) {
+            jars.extend(repository.fetch(lock, |_, _| {}).await.map_err(unavailable)?);
+        }
+        Ok(Environment {
+            java: java.program().to_owned(),
+            jars,
+            plugin_path,
+            ca_file: self.clusters.ca_file(connector.target.bootstrap_servers()),
+            access_key: uses_iam.then(|| first_key(&self.keys)).transpose()?,
+        })
+    }
+}

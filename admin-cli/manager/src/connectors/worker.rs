@@ -1,0 +1,118 @@
+//! The files and the command line of a Kafka Connect worker.
+
+use std::path::{Path, PathBuf};
+
+use super::record::{Connector, Worker};
+use super::secrets::PROVIDER;
+use crate::error::Result;
+use crate::files;
+use crate::java::class_path;
+use crate::process::Launch;
+use crate::settings::Settings;
+
+/// The lock file of Kafka Connect's jars.
+pub const JARS: &str = include_str!("../../connect/jars.lock");
+/// The lock file of the jars that IAM authentication adds.
+pub const IAM_JARS: &str = include_str!("../../connect/iam/jars.lock");
+const DEFAULTS: &[u8] = include_bytes!("../../connect/worker.properties");
+const LOGGING: &str = include_str!("../../connect/log4j2.properties");
+const JAAS: &str = r#"KafkaConnect {
+  org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule required file="rest-users.properties";
+};
+"#;
+pub const REST_HOST: &str = "127.0.0.1";
+pub const REST_USER: &str = "manager";
+/// An MCU is one CPU and 4 GiB, of which this much is heap.
+const HEAP_GIB_PER_MCU: u32 = 3;
+
+/// What a worker needs from the manager's machine.
+pub struct Environment {
+    pub java: PathBuf,
+    pub jars: Vec<PathBuf>,
+    pub plugin_path: Vec<PathBuf>,
+    /// The CA of a managed cluster.
+    pub ca_file: Option<PathBuf>,
+    /// The id and secret of the key for IAM authentication.
+    pub access_key: Option<(String, String)>,
+}
+
+/// Writes a worker's files into `dir`, which is its working directory.
+pub fn launch(connector: &Connector, worker: &Worker, environment: Environment, dir: &Path) -> Result<Launch> {
+    files::write(&dir.join("worker.properties"), settings(connector, worker, &environment)?.to_file())?;
+    files::write(&dir.join("log4j2.properties"), LOGGING)?;
+    files::write(&dir.join("jaas.conf"), JAAS)?;
+    files::write(&dir.join("rest-users.properties"), format!("{REST_USER}={}\n", connector.rest_password))?;
+    let mcu = worker.setup.mcu_count;
+    let mut launch = Launch::new(environment.java)
+        .args([
+            "-Xms64m".to_owned(),
+            format!("-Xmx{}g", mcu * HEAP_GIB_PER_MCU),
+            format!("-XX:ActiveProcessorCount={mcu}"),
+        ])
+        .args(["-XX:+ExitOnOutOfMemoryError", "-Djava.awt.headless=true", "-Dfile.encoding=UTF-8"])
+        .args(["-Dlog4j2.configurationFile=log4j2.properties", "-Djava.security.auth.login.config=jaas.conf"])
+        .args(["org.apache.kafka.connect.cli.ConnectDistributed", "worker.properties"]);
+    // AWS's libraries would otherwise let a plugin use the role of the machine.
+    launch.env =
+        vec![("CLASSPATH".into(), class_path(&environment.jars)), ("AWS_EC2_METADATA_DISABLED".into(), "true".into())];
+    if let Some((id, secret)) = environment.access_key {
+        let region = connector.meta.arn.split(':').nth(3).unwrap_or_default().to_owned();
+        let variables = [("AWS_ACCESS_KEY_ID", id), ("AWS_SECRET_ACCESS_KEY", secret), ("AWS_REGION", region)];
+        launch.env.extend(variables.map(|(name, value)| (name.into(), value.into())));
+    }
+    Ok(launch)
+}
+
+fn settings(connector: &Connector, worker: &Worker, environment: &Environment) -> Result<Settings> {
+    let (mut settings, given) = (Settings::parse(DEFAULTS)?, &worker.setup.settings);
+    let unique = format!("{}_{}", connector.meta.name, connector.meta.id());
+    for (key, name) in [("config", "configs"), ("offset", "offsets"), ("status", "status")] {
+        settings.set(format!("{key}.storage.topic"), format!("__millrace_connect_{name}_{unique}"));
+    }
+    settings.set("group.id", format!("__millrace_connect_cluster_{unique}"));
+    settings.set("bootstrap.servers", connector.target.bootstrap_servers());
+    settings.set("listeners", format!("http://{REST_HOST}:{}", worker.port));
+    if !environment.plugin_path.is_empty() {
+        let paths = environment.plugin_path.iter().map(|path| path.display().to_string());
+        settings.set("plugin.path", paths.collect::<Vec<_>>().join(","));
+        // Older plugins have no service manifests.
+        settings.set("plugin.discovery", "hybrid_warn");
+    }
+    for (key, value) in security(connector, given, environment).0 {
+        for client in ["", "admin.", "consumer.", "producer."] {
+            settings.set(format!("{client}{key}"), &value);
+        }
+    }
+    settings.0.extend(given.0.clone());
+    let providers =
+        given.get("config.providers").into_iter().filter(|names| !names.trim().is_empty()).chain([PROVIDER]);
+    settings.set("config.providers", providers.collect::<Vec<_>>().join(","));
+    let provider = "org.apache.kafka.common.config.provider.DirectoryConfigProvider";
+    settings.set(format!("config.providers.{PROVIDER}.class"), provider);
+    Ok(settings)
+}
+
+/// The settings that each of the worker's Kafka clients needs.
+fn security(connector: &Connector, given: &Settings, environment: &Environment) -> Settings {
+    let mut settings = Settings::default();
+    if connector.target.uses_tls() {
+        settings.set("security.protocol", "SSL");
+    }
+    if connector.target.uses_iam() {
+        settings.set("security.protocol", "SASL_SSL");
+        settings.set("sasl.mechanism", "AWS_MSK_IAM");
+        settings.set("sasl.jaas.config", "software.amazon.msk.auth.iam.IAMLoginModule required;");
+        settings.set("sasl.client.callback.handler.class", "software.amazon.msk.auth.iam.IAMClientCallbackHandler");
+    }
+    let has_truststore = given.0.keys().any(|key| key.starts_with("ssl.truststore."));
+    if let Some(file) = environment.ca_file.as_ref().filter(|_| !has_truststore) {
+        settings.set("ssl.truststore.type", "PEM");
+        settings.set("ssl.truststore.location", file.display());
+    }
+    settings.0.extend(given.0.clone().into_iter().filter(|(key, _)| is_security_setting(key)));
+    settings
+}
+
+pub fn is_security_setting(key: &str) -> bool {
+    ["security.protocol", "ssl.", "sasl."].iter().any(|prefix| key.starts_with(prefix))
+}

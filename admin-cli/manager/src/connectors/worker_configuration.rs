@@ -1,0 +1,42 @@
+//! Named settings for Kafka Connect workers. They have one revision, as in MSK Connect.
+
+use serde::{Deserialize, Serialize};
+
+use super::secrets::PROVIDER;
+use crate::error::{Result, ensure};
+use crate::resource::{Meta, resource};
+use crate::settings::Settings;
+
+/// The settings through which the manager starts and reaches workers. An entry that ends with a dot is a prefix.
+const RESERVED: [&str; 9] = [
+    "admin.listeners",
+    "bootstrap.servers",
+    "config.storage.topic",
+    "group.id",
+    "listeners",
+    "listeners.",
+    "plugin.path",
+    "rest.",
+    "status.storage.topic",
+];
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct WorkerConfiguration {
+    pub meta: Meta,
+    pub description: Option<String>,
+    pub settings: Settings,
+    /// The file as descriptions show it, with secrets masked.
+    pub shown: String,
+}
+
+resource!(WorkerConfiguration);
+
+/// Checks the settings that a user gives to workers.
+pub fn check(settings: &Settings) -> Result<()> {
+    for key in settings.0.keys() {
+        let matches = |reserved: &&str| key == reserved || (reserved.ends_with('.') && key.starts_with(reserved));
+        let is_reserved = RESERVED.iter().any(matches) || key.starts_with(&format!("config.providers.{PROVIDER}."));
+        ensure!(!is_reserved, "the manager sets the worker setting {key}; remove it");
+    }
+    Ok(())
+}

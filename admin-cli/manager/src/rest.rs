@@ -1,0 +1,162 @@
+//! What the handlers of MSK's and MSK Connect's APIs share. A route's resource is its label `{arn}`.
+
+use millrace_aws::tags::Tags;
+use millrace_aws::{Call, IsoTimestamp, Response, Timestamp, paging};
+use millrace_security::{Operation, ResourceKind};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::error::{Error, Result, ensure};
+use crate::resource::Resource;
+use crate::store::Store;
+
+const MAX_PAGE_ITEMS: usize = 100;
+const DEFAULT_LOG_LINES: usize = 100;
+
+/// A table row for a handler `fn(&S, &mut Call) -> Result<Value>`. The row authorizes the call, so no handler can forget to.
+macro_rules! row {
+    ($name:literal, $route:literal, $handler:path $(, $await:ident)?) => {
+        millrace_aws::Operation::new(
+            $name,
+            Some(|state, mut call| {
+                Box::pin(async move {
+                    $crate::rest::authorize(&call)?;
+                    let output = $handler(&state, &mut call)$(.$await)?;
+                    $crate::rest::reply(call, output)
+                })
+            }),
+        )
+        .route($route)
+    };
+}
+
+pub(crate) use row;
+
+pub fn authorize(call: &Call) -> Result<(), millrace_aws::Error> {
+    let arn = Some(call.label("arn")).filter(|arn| !arn.is_empty()).unwrap_or("*");
+    call.authorize(arn, (Operation::Alter, ResourceKind::Cluster, "kafka-cluster"))
+        .map_err(|error| error.with_status(403))
+}
+
+pub fn reply(call: Call, output: Result<Value>) -> Result<Response, millrace_aws::Error> {
+    let error = |code, status, message| Err(millrace_aws::Error::new(code, message).with_status(status));
+    match output {
+        Ok(mut output) => {
+            remove_nulls(&mut output);
+            call.reply(&output)
+        }
+        Err(Error::Invalid(message)) => error("BadRequestException", 400, message),
+        Err(Error::NotFound(message)) => error("NotFoundException", 404, message),
+        Err(Error::Conflict(message)) => error("ConflictException", 409, message),
+        Err(Error::Failed(message)) => error("InternalServerErrorException", 500, message),
+    }
+}
+
+pub fn input<T: DeserializeOwned>(call: &mut Call) -> Result<T> {
+    call.input().map_err(|error| Error::Invalid(format!("invalid request: {}", error.message)))
+}
+
+pub fn query(call: &Call, name: &str) -> Option<String> {
+    call.query(name).next()
+}
+
+pub fn number(call: &Call, name: &str) -> Result<Option<usize>> {
+    let parse = |text: String| text.parse().map_err(|_| Error::Invalid(format!("{name} must be a whole number")));
+    query(call, name).map(parse).transpose()
+}
+
+/// How many lines of a log the request asks for.
+pub fn log_lines(call: &Call) -> Result<usize> {
+    Ok(number(call, "lines")?.unwrap_or(DEFAULT_LOG_LINES))
+}
+
+/// Whether the request is only to be checked. `millrace` sends this parameter, which AWS does not have.
+pub fn is_dry_run(call: &Call) -> bool {
+    query(call, "dryRun").is_some()
+}
+
+/// Changes the route's resource, unless this is a dry run. Checks the parameter `currentVersion` if it is present.
+pub fn change<T: Resource, R>(store: &Store<T>, call: &Call, change: impl FnOnce(&mut T) -> Result<R>) -> Result<R> {
+    let mut record = store.find(call.label("arn"))?;
+    let name = record.meta().name.clone();
+    let change = |record: &mut T| {
+        query(call, "currentVersion").map_or(Ok(()), |version| record.meta().check_version(&version))?;
+        change(record)
+    };
+    if is_dry_run(call) { change(&mut record) } else { store.update(&name, change) }
+}
+
+/// The requested page of `items`, under the key `field`. Each item comes with a unique key, by which they are sorted.
+pub fn page<K>(call: &Call, field: &str, items: impl IntoIterator<Item = (K, Value)>) -> Result<Value>
+where
+    K: Ord + Serialize + DeserializeOwned,
+{
+    let limit = number(call, "maxResults")?.unwrap_or(MAX_PAGE_ITEMS);
+    ensure!((1..=MAX_PAGE_ITEMS).contains(&limit), "maxResults must be between 1 and {MAX_PAGE_ITEMS}");
+    let after =
+        query(call, "nextToken").filter(|token| !token.is_empty()).map(|token| paging::parse_token::<K>(&token));
+    let after = after.transpose().map_err(|error| Error::Invalid(millrace_aws::Error::from(error).message))?;
+    let later = items.into_iter().filter(|(key, _)| after.as_ref().is_none_or(|after| key > after));
+    let (page, more) = paging::page(later, limit);
+    let token = page.last().filter(|_| more).map(|(key, _)| paging::token(key));
+    Ok(json!({field: Vec::from_iter(page.into_iter().map(|(_, item)| item)), "nextToken": token}))
+}
+
+/// A page of the resources whose names start with the query parameter `prefix`.
+pub fn list<T: Resource>(
+    store: &Store<T>,
+    call: &Call,
+    (field, prefix): (&str, &str),
+    view: fn(&T) -> Value,
+) -> Result<Value> {
+    let prefix = query(call, prefix).unwrap_or_default();
+    let records = store.list().into_iter().filter(|record| record.meta().name.starts_with(&prefix));
+    page(call, field, records.map(|record| (record.meta().name.clone(), view(&record))))
+}
+
+/// ListTagsForResource, TagResource and UntagResource, which share a path.
+pub fn tags<T: Resource>(store: &Store<T>, call: &mut Call) -> Result<Value> {
+    #[derive(Deserialize)]
+    struct Input {
+        tags: Tags,
+    }
+    let added = match call.operation {
+        "ListTagsForResource" => return Ok(json!({"tags": store.find(call.label("arn"))?.meta().tags})),
+        "TagResource" => input::<Input>(call)?.tags,
+        _ => Tags::new(),
+    };
+    change(store, call, |record| {
+        call.query("tagKeys").for_each(|key| drop(record.meta_mut().tags.remove(&key)));
+        record.meta_mut().add_tags(added).map(|()| json!({}))
+    })
+}
+
+/// The kind of resource in the route's ARN, such as `cluster`.
+pub fn kind(call: &Call) -> &str {
+    call.label("arn").split('/').next().and_then(|prefix| prefix.rsplit(':').next()).unwrap_or_default()
+}
+
+pub fn time(epoch_ms: u64) -> IsoTimestamp {
+    IsoTimestamp(Timestamp(i64::try_from(epoch_ms).unwrap_or(i64::MAX)))
+}
+
+/// Adds the fields of one JSON object to another.
+pub fn merge(mut object: Value, more: Value) -> Value {
+    if let (Some(fields), Value::Object(more)) = (object.as_object_mut(), more) {
+        fields.extend(more);
+    }
+    object
+}
+
+/// AWS leaves out a field that has no value.
+fn remove_nulls(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|_, field| !field.is_null());
+            fields.values_mut().for_each(remove_nulls);
+        }
+        Value::Array(items) => items.iter_mut().for_each(remove_nulls),
+        _ => {}
+    }
+}

@@ -1,0 +1,132 @@
+//! A running manager: the HTTP endpoint, the reconcilers and the key file.
+
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use millrace_aws::{Access, Authentication, Endpoint};
+use millrace_security::Authorizer;
+use millrace_security::iam::AccessKeys;
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+use crate::clusters::{self, Clusters, Placement};
+use crate::connectors::{self, Connectors};
+use crate::data_dir::{DataDir, Lock};
+use crate::error::{Context, Result};
+use crate::reconciler;
+
+/// The memory for large requests.
+const REQUEST_MEMORY_BYTES: usize = 64 << 20;
+/// How often the key file is read, and idleness is checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+pub struct Options {
+    /// `host:port`.
+    pub listen: String,
+    pub data_dir: DataDir,
+    /// `None` for the data directory's own key file.
+    pub keys: Option<PathBuf>,
+    pub placement: Placement,
+    /// Exits once no workload exists and no command uses the manager.
+    pub exit_when_idle: bool,
+}
+
+/// A manager that has loaded its state and is listening.
+pub struct Manager {
+    pub address: SocketAddr,
+    pub key_file: PathBuf,
+    options: Options,
+    listener: TcpListener,
+    keys: Arc<AccessKeys>,
+    clusters: Arc<Clusters>,
+    connectors: Arc<Connectors>,
+    _lock: Lock,
+}
+
+impl Manager {
+    pub async fn start(options: Options) -> Result<Manager> {
+        let dir = &options.data_dir;
+        options.placement.check()?;
+        // Before the lock, which ends a manager that a command started: a mistake here must not leave workloads alone.
+        let listener = TcpListener::bind(&options.listen).await;
+        let listener = listener.context(format_args!("cannot listen on {}", options.listen))?;
+        let address = listener.local_addr().context("cannot listen")?;
+        options.keys.as_deref().filter(|file| file.exists()).map(parse_keys).transpose()?;
+        let lock = dir.lock_manager(options.exit_when_idle).await?;
+        let key_file = dir.key_file(options.keys.as_deref())?;
+        let keys = Arc::new(parse_keys(&key_file)?);
+        let clusters = Arc::new(Clusters::open(dir.path(), &key_file, options.placement.clone())?);
+        let connectors = Arc::new(Connectors::open(dir.path(), &key_file, clusters.clone())?);
+        dir.publish(local(address), &key_file, options.exit_when_idle)?;
+        Ok(Manager { address, key_file, options, listener, keys, clusters, connectors, _lock: lock })
+    }
+
+    /// Serves requests and reconciles. Returns only if the manager exits when idle. Dropping it stops no workload.
+    pub async fn run(self) -> Result<()> {
+        let (clusters, connectors) = (&self.clusters, &self.connectors);
+        let services = vec![clusters::api::API.serve(clusters), connectors::api::API.serve(connectors)];
+        let authorizer = Arc::new(Authorizer::allow_all().with_access_keys(Some(self.keys.clone())));
+        let access =
+            Access { authentication: Authentication::Keys(self.keys.clone()), authorizer, region: None, account: None };
+        let endpoint = Arc::new(Endpoint::new(services, access, REQUEST_MEMORY_BYTES));
+        let mut tasks = JoinSet::new();
+        tasks.spawn(millrace_aws::serve(self.listener, endpoint, None, CancellationToken::new()));
+        tasks.spawn(reconciler::run(clusters.clone()));
+        tasks.spawn(reconciler::run(connectors.plugins.clone()));
+        tasks.spawn(reconciler::run(connectors.clone()));
+
+        let mut last_keys = None;
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let text = read_keys(&self.key_file);
+            if last_keys.replace(text.clone()).as_ref() != Some(&text)
+                && let Err(error) = text.and_then(|text| self.keys.replace(&text).at(&self.key_file))
+            {
+                tracing::warn!("{error}; the previous keys stay in use");
+            }
+            let is_idle = self.options.exit_when_idle && clusters.is_idle() && connectors.is_idle();
+            if is_idle && self.options.data_dir.lock_out_clients()?.is_some() {
+                return Ok(());
+            }
+        }
+    }
+}
+
+fn parse_keys(path: &Path) -> Result<AccessKeys> {
+    AccessKeys::read(&read_keys(path)?).at(path)
+}
+
+fn read_keys(path: &Path) -> Result<String> {
+    Ok(millrace_metadata::text::decode(&std::fs::read(path).at(path)?))
+}
+
+/// The address at which this machine reaches a listener.
+fn local(address: SocketAddr) -> SocketAddr {
+    match address {
+        SocketAddr::V4(_) if address.ip().is_unspecified() => (Ipv4Addr::LOCALHOST, address.port()).into(),
+        SocketAddr::V6(_) if address.ip().is_unspecified() => (Ipv6Addr::LOCALHOST, address.port()).into(),
+        _ => address,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `UPDATE_EXPECT=1` rewrites the tables.
+    #[test]
+    fn the_manual_lists_every_operation() {
+        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/manager.md");
+        let mut page = std::fs::read_to_string(file).unwrap();
+        for (name, table) in
+            [("kafka", clusters::api::API.markdown()), ("kafkaconnect", connectors::api::API.markdown())]
+        {
+            let (before, rest) = page.split_once(&format!("<!-- {name} -->\n")).unwrap();
+            page = format!("{before}<!-- {name} -->\n{table}{}", &rest[rest.find("<!-- end -->").unwrap()..]);
+        }
+        expect_test::expect_file![file].assert_eq(&page);
+    }
+}

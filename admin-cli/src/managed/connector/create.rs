@@ -1,0 +1,184 @@
+//! `millrace connector create` and `update`.
+
+use clap::Args;
+use millrace_manager::client::Method;
+use millrace_manager::connectors::{JARS, is_security_setting};
+use millrace_manager::java::{self, Java, Repository};
+use millrace_manager::settings::Settings;
+use millrace_manager::status::{ClusterStatus, ConnectorStatus};
+use serde_json::json;
+
+use super::input::SetupOptions;
+use super::show::{GIVEN, tasks};
+use crate::command::{Cx, Example, Stage, Subcommand, example};
+use crate::connection::absolute;
+use crate::error::Error;
+use crate::managed::session::{Change, Changed, ManagerOptions, Session};
+use crate::output::{Progress, Summary};
+use crate::terminal::DryRun;
+
+const CLUSTER: &[&str] = &[GIVEN[0]];
+
+/// Start a connector on its own Kafka Connect workers, and wait until its tasks run.
+///
+/// It uses the managed cluster that --cluster names, or else the cluster of the connection options. This starts the
+/// manager if it is not running. Kafka Connect is downloaded on first use, and needs Java 17 or newer.
+#[derive(Debug, Args)]
+pub struct Create {
+    /// Connector name
+    name: String,
+    /// A cluster from `millrace cluster list`
+    #[arg(long, value_name = "NAME")]
+    cluster: Option<String>,
+    #[command(flatten)]
+    setup: SetupOptions,
+    /// Download nothing, like MILLRACE_OFFLINE=1
+    #[arg(long)]
+    offline: bool,
+    #[command(flatten)]
+    manager: ManagerOptions,
+    #[command(flatten)]
+    only: DryRun,
+}
+
+/// How workers reach a cluster, in the terms of MSK Connect.
+struct Target {
+    servers: String,
+    encryption: &'static str,
+    authentication: &'static str,
+    settings: Settings,
+}
+
+impl Subcommand for Create {
+    type Output = Summary<Changed<ConnectorStatus>>;
+
+    const EXAMPLES: &'static [Example] = &[example(
+        "millrace connector create archive --cluster demo -c connector.class=FileStreamSink -c topics=orders -c file=$PWD/orders.txt",
+    )
+    .given(CLUSTER)
+    .on(Stage::Manager)];
+
+    async fn run(self, cx: &mut Cx) -> Result<Self::Output, Error> {
+        let (configuration, plugins) = (self.setup.configuration(Settings::default())?, self.setup.plugins()?);
+        // Connected first, so that a manager that is started for the look-up below stays.
+        let session = self.manager.connect::<ConnectorStatus>().await?;
+        let mut target = match &self.cluster {
+            Some(name) => managed(&self.manager.connect().await?.status(name).await?)?,
+            None => connected(cx, self.only.dry_run).await?,
+        };
+        target.settings.0.extend(self.setup.worker_settings()?.unwrap_or_default().0);
+        let body = json!({
+            "connectorName": self.name,
+            "connectorConfiguration": configuration,
+            "capacity": {"provisionedCapacity": {"workerCount": self.setup.workers.unwrap_or(1)}},
+            "kafkaCluster": {"apacheKafkaCluster": {"bootstrapServers": target.servers}},
+            "kafkaClusterClientAuthentication": {"authenticationType": target.authentication},
+            "kafkaClusterEncryptionInTransit": {"encryptionType": target.encryption},
+            "kafkaConnectVersion": "4.3.x",
+            "millracePlugins": plugins,
+            "millraceWorkerSettings": target.settings,
+        });
+        let request = |dry_run| Change {
+            name: &self.name,
+            method: Method::POST,
+            path: "/v1/connectors".into(),
+            body: body.clone(),
+            dry_run,
+        };
+        // Mistakes are reported before the download.
+        let checked = session.change(cx, request(true), "created", tasks).await?;
+        if self.only.dry_run {
+            return Ok(checked);
+        }
+        fetch_connect(self.offline).await.map_err(|error| Error::failed(error.cause, error.remedy))?;
+        session.change(cx, request(false), "created", tasks).await
+    }
+}
+
+/// The first listener that needs no further settings.
+fn managed(cluster: &ClusterStatus) -> Result<Target, Error> {
+    let choices = [
+        (&cluster.bootstrap_plaintext, "PLAINTEXT", "NONE"),
+        (&cluster.bootstrap_iam, "TLS", "IAM"),
+        (&cluster.bootstrap_tls, "TLS", "NONE"),
+    ];
+    let target = choices.into_iter().find_map(|(servers, encryption, authentication)| {
+        Some(Target { servers: servers.clone()?, encryption, authentication, settings: Settings::default() })
+    });
+    let remedy = "Pass a user's client settings with --bootstrap-server and --command-config, instead of --cluster.";
+    let mut target =
+        target.ok_or_else(|| Error::usage(format!("cluster {} needs a SCRAM user", cluster.name), remedy))?;
+    if (target.encryption, target.authentication) == ("TLS", "NONE") {
+        target.settings.set("ssl.keystore.type", "PEM");
+        target.settings.set("ssl.keystore.location", cluster.directory.join("client.pem").display());
+    }
+    Ok(target)
+}
+
+/// The cluster of the connection options, which must be reachable.
+async fn connected(cx: &mut Cx, dry_run: bool) -> Result<Target, Error> {
+    if !dry_run {
+        cx.cluster().await?;
+    }
+    let (mut properties, _) = cx.access().properties()?;
+    absolute(&mut properties)?;
+    properties.retain(|key, _| is_security_setting(key));
+    let settings = Settings(properties);
+    let uses_tls = settings.get("security.protocol").is_some_and(|protocol| protocol.to_uppercase().ends_with("SSL"));
+    Ok(Target {
+        servers: cx.access().client_config()?.bootstrap_servers,
+        encryption: if uses_tls { "TLS" } else { "PLAINTEXT" },
+        authentication: if settings.get("sasl.mechanism") == Some("AWS_MSK_IAM") { "IAM" } else { "NONE" },
+        settings,
+    })
+}
+
+/// Fills the cache that the manager reads, with a progress bar.
+async fn fetch_connect(offline: bool) -> Result<(), java::Error> {
+    Java::find().await?;
+    let progress = std::sync::Mutex::new(Progress::bytes(0));
+    let advance = |done, total| {
+        if let Ok(mut progress) = progress.lock() {
+            progress.note("Kafka Connect ".to_owned(), total);
+            progress.at(done);
+        }
+    };
+    Repository::from_env()?.offline(offline).fetch(JARS, advance).await.map(drop)
+}
+
+/// Change a connector's configuration, plugins or workers.
+///
+/// A file replaces the whole configuration, and -c changes one setting. If Kafka Connect rejects the change, the
+/// connector returns to its previous settings.
+#[derive(Debug, Args)]
+pub struct Update {
+    /// Connector name
+    name: String,
+    #[command(flatten)]
+    setup: SetupOptions,
+    #[command(flatten)]
+    manager: ManagerOptions,
+    #[command(flatten)]
+    only: DryRun,
+}
+
+impl Subcommand for Update {
+    type Output = Summary<Changed<ConnectorStatus>>;
+
+    const EXAMPLES: &'static [Example] =
+        &[example("millrace connector update archive -c tasks.max=2 --workers 2").given(GIVEN).on(Stage::Manager)];
+
+    async fn run(self, cx: &mut Cx) -> Result<Self::Output, Error> {
+        let session = self.manager.connect::<ConnectorStatus>().await?;
+        let connector = session.status(&self.name).await?;
+        let path = format!("{}?currentVersion={}", Session::path(&connector), connector.version);
+        let body = json!({
+            "connectorConfiguration": self.setup.configuration(Settings(connector.configuration))?,
+            "capacity": self.setup.workers.map(|count| json!({"provisionedCapacity": {"workerCount": count}})),
+            "millracePlugins": self.setup.plugins()?,
+            "millraceWorkerSettings": self.setup.worker_settings()?,
+        });
+        let change = Change { name: &self.name, method: Method::PUT, path, body, dry_run: self.only.dry_run };
+        session.change(cx, change, "updated", tasks).await
+    }
+}

@@ -1,0 +1,66 @@
+//! Makes a directory look like a volume of a fixed size, so that the store treats the limit as it treats a full disk.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use parking_lot::Mutex;
+
+use super::io::{DiskIo, JournalFile, JournalIo};
+
+/// No store writes faster. A measurement is reused until the remaining space could have been filled at this rate.
+const MAX_BYTES_PER_SECOND: f64 = 4e9;
+const MAX_AGE: Duration = Duration::from_secs(10);
+/// A measurement is also reused for this multiple of its own duration, which bounds the time spent measuring.
+const MIN_AGE_FACTOR: u32 = 20;
+
+/// [`DiskIo`] for a store below `root`, whose files may take `max_bytes` in total.
+pub struct CappedIo {
+    root: PathBuf,
+    max_bytes: u64,
+    /// The bytes left, and when that measurement expires.
+    left: Mutex<(u64, Instant)>,
+}
+
+impl CappedIo {
+    pub fn new(root: PathBuf, max_bytes: u64) -> CappedIo {
+        CappedIo { root, max_bytes, left: Mutex::new((0, Instant::now())) }
+    }
+
+    fn left(&self) -> u64 {
+        let mut left = self.left.lock();
+        let start = Instant::now();
+        if start >= left.1 {
+            let bytes = self.max_bytes.saturating_sub(used_bytes(&self.root));
+            let age = Duration::from_secs_f64(bytes as f64 / MAX_BYTES_PER_SECOND).min(MAX_AGE);
+            *left = (bytes, start + age.max(start.elapsed() * MIN_AGE_FACTOR));
+        }
+        left.0
+    }
+}
+
+impl JournalIo for CappedIo {
+    fn create(&self, path: &Path, size: u64, pause: Option<&dyn Fn()>) -> io::Result<Box<dyn JournalFile>> {
+        DiskIo.create(path, size, pause)
+    }
+
+    fn open(&self, path: &Path) -> io::Result<Box<dyn JournalFile>> {
+        DiskIo.open(path)
+    }
+
+    fn space(&self, path: &Path) -> io::Result<(u64, u64)> {
+        let (total, free) = DiskIo.space(path)?;
+        Ok((total.min(self.max_bytes), free.min(self.left())))
+    }
+}
+
+/// Skips files that disappear meanwhile. The hard links of a backup's snapshot share their file's size.
+fn used_bytes(dir: &Path) -> u64 {
+    let size = |entry: fs::DirEntry| match entry.metadata() {
+        Ok(metadata) if metadata.is_dir() => used_bytes(&entry.path()),
+        Ok(metadata) => metadata.len() / metadata.nlink().max(1),
+        Err(_) => 0,
+    };
+    fs::read_dir(dir).into_iter().flatten().flatten().map(size).sum()
+}
