@@ -13,6 +13,7 @@ from results import Result, failed
 Stage = Callable[[], list[Result]]
 MAKE = ["make", "--no-print-directory"]
 APPLICATIONS = Path("tests/tests/applications")
+FLINK_RUNNER = Path("admin-cli/manager/flink")
 FAST_START = "-XX:TieredStopAtLevel=1"
 UPGRADE = "test(/^upgrade::/)"
 
@@ -23,15 +24,15 @@ def scripts(suffix: str) -> list[str]:
     return sorted(str(path) for path in found if str(path) not in exempt and "target" not in path.parts)
 
 
-def javac(directory: str, pom: str) -> list[Result]:
-    """Compiles the Java programs of an application test with warnings as errors."""
+def javac(directory: Path, pom: str) -> list[Result]:
+    """Compiles the Java programs in a directory with warnings as errors."""
     output = Path("target/javac", directory).absolute()
     jars = ["mvn", "-q", "-f", pom, "dependency:build-classpath", f"-Dmdep.outputFile={output}/classpath"]
     if not shutil.which("mvn"):
         return missing("check", f"javac {directory}", "mvn")
     if status := run(["env", f"JDK_JAVA_OPTIONS={FAST_START}", "bash", "tests/retry.sh", *jars]):
         return [failure(f"jars of {directory}", status)]
-    sources = sorted(map(str, (APPLICATIONS / directory).glob("*.java")))
+    sources = sorted(map(str, directory.glob("*.java")))
     # `path` and `classfile` warn about the contents of the jars.
     flags = ["-Xlint:all,-path,-classfile", "-Werror", "-proc:none", "-cp", f"@{output}/classpath", "-d", str(output)]
     return check(f"javac {directory}", ["javac", f"-J{FAST_START}", *flags, *sources])
@@ -46,9 +47,11 @@ def lint() -> list[Result]:
         *check("ruff", ["ruff", "check", "-q", *python]),
         *check("ruff format", ["ruff", "format", "-q", "--diff", *python]),
         *check("mypy", ["mypy", "--strict", "--cache-dir", "target/mypy", *sources]),
-        *javac("streams", "tests/conformance/pom.xml"),
-        *javac("../aws/sdks/java", "tests/tests/aws/sdks/java/pom.xml"),
-        *javac("flink", f"{APPLICATIONS}/flink/pom.xml"),
+        *javac(APPLICATIONS / "streams", "tests/conformance/pom.xml"),
+        *javac(APPLICATIONS / "flink", f"{APPLICATIONS}/flink/pom.xml"),
+        *javac(FLINK_RUNNER / "src", f"{FLINK_RUNNER}/pom.xml"),
+        *javac(Path("tests/tests/analytics"), f"{FLINK_RUNNER}/pom.xml"),
+        *javac(Path("tests/tests/aws/sdks/java"), "tests/tests/aws/sdks/java/pom.xml"),
         *nextest("-p", "millrace-tidy"),
         *rows("cargo-deny", ["bash", "tests/dependencies.sh"], "check"),
     ]

@@ -4,6 +4,7 @@
 mod absent_configs;
 mod access;
 mod agent;
+mod analytics;
 mod anomalies;
 mod applications;
 mod aws;

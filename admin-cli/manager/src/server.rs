@@ -12,6 +12,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use crate::analytics::{self, Applications};
 use crate::clusters::{self, Clusters, Placement};
 use crate::connectors::{self, Connectors};
 use crate::data_dir::{DataDir, Lock};
@@ -43,6 +44,7 @@ pub struct Manager {
     keys: Arc<AccessKeys>,
     clusters: Arc<Clusters>,
     connectors: Arc<Connectors>,
+    applications: Arc<Applications>,
     _lock: Lock,
 }
 
@@ -60,14 +62,19 @@ impl Manager {
         let keys = Arc::new(parse_keys(&key_file)?);
         let clusters = Arc::new(Clusters::open(dir.path(), &key_file, options.placement.clone())?);
         let connectors = Arc::new(Connectors::open(dir.path(), &key_file, clusters.clone())?);
+        let applications = Arc::new(Applications::open(dir.path())?);
         dir.publish(local(address), &key_file, options.exit_when_idle)?;
-        Ok(Manager { address, key_file, options, listener, keys, clusters, connectors, _lock: lock })
+        Ok(Manager { address, key_file, options, listener, keys, clusters, connectors, applications, _lock: lock })
     }
 
     /// Serves requests and reconciles. Returns only if the manager exits when idle. Dropping it stops no workload.
     pub async fn run(self) -> Result<()> {
         let (clusters, connectors) = (&self.clusters, &self.connectors);
-        let services = vec![clusters::api::API.serve(clusters), connectors::api::API.serve(connectors)];
+        let services = vec![
+            clusters::api::API.serve(clusters),
+            connectors::api::API.serve(connectors),
+            analytics::API.serve(&self.applications),
+        ];
         let authorizer = Arc::new(Authorizer::allow_all().with_access_keys(Some(self.keys.clone())));
         let access =
             Access { authentication: Authentication::Keys(self.keys.clone()), authorizer, region: None, account: None };
@@ -77,6 +84,7 @@ impl Manager {
         tasks.spawn(reconciler::run(clusters.clone()));
         tasks.spawn(reconciler::run(connectors.plugins.clone()));
         tasks.spawn(reconciler::run(connectors.clone()));
+        tasks.spawn(reconciler::run(self.applications.clone()));
 
         let mut last_keys = None;
         loop {
@@ -87,7 +95,10 @@ impl Manager {
             {
                 tracing::warn!("{error}; the previous keys stay in use");
             }
-            let is_idle = self.options.exit_when_idle && clusters.is_idle() && connectors.is_idle();
+            let is_idle = self.options.exit_when_idle
+                && clusters.is_idle()
+                && connectors.is_idle()
+                && self.applications.is_idle();
             if is_idle && self.options.data_dir.lock_out_clients()?.is_some() {
                 return Ok(());
             }

@@ -5,6 +5,7 @@ import java.net.URL;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
@@ -29,6 +30,7 @@ import org.apache.flink.util.ExceptionUtils;
 /** Runs one job from its newest checkpoint, and serves the manager's requests. A failure ends the process. */
 final class Application {
     private static final int POLL_MS = 200;
+    private static final int END_TIMEOUT_SECONDS = 5;
     private static final int CANCEL_TIMEOUT_SECONDS = 15;
 
     private final Job job;
@@ -111,15 +113,17 @@ final class Application {
             running = submit();
         }
         run.markStarted();
-        JobStatus status;
-        while (!(status = running.getJobStatus().get()).isGloballyTerminalState()) {
+        CompletableFuture<?> result = running.getJobExecutionResult();
+        while (!result.isDone()) {
             Optional<Request> request = run.request().filter(asked -> asked.kind() != Kind.CANCEL);
-            if (request.isPresent() && status == JobStatus.RUNNING && serve(request.get())) {
+            if (request.isPresent()
+                    && running.getJobStatus().get() == JobStatus.RUNNING
+                    && serve(request.get(), result)) {
                 return;
             }
             Thread.sleep(POLL_MS);
         }
-        running.getJobExecutionResult().get();
+        result.get();
         // On an existing cluster, the savepoint of a stop can complete while no runner waits for it.
         Optional<Request> stop = run.request().filter(request -> request.kind() == Kind.STOP);
         if (stop.isPresent()) {
@@ -128,7 +132,7 @@ final class Application {
     }
 
     /** Returns whether the job has stopped. */
-    private boolean serve(Request request) throws Exception {
+    private boolean serve(Request request, CompletableFuture<?> result) throws Exception {
         String target = Path.of(request.directory()).toUri().toString();
         boolean stops = request.kind() == Kind.STOP;
         try {
@@ -142,11 +146,18 @@ final class Application {
         } catch (ExecutionException error) {
             boolean tooEarly = ExceptionUtils.stringifyException(error)
                     .contains(CheckpointFailureReason.NOT_ALL_REQUIRED_TASKS_RUNNING.message());
-            if (!tooEarly && running.getJobStatus().get() == JobStatus.RUNNING) {
+            // A task that fails declines the savepoint before its job ends.
+            if (!tooEarly && !endsSoon(result) && running.getJobStatus().get() == JobStatus.RUNNING) {
                 run.fail(request, error);
             }
             return false;
         }
+    }
+
+    private static boolean endsSoon(CompletableFuture<?> result) {
+        return result.handle((value, error) -> true)
+                .completeOnTimeout(false, END_TIMEOUT_SECONDS, TimeUnit.SECONDS)
+                .join();
     }
 
     /** Null if the application starts without state. */

@@ -10,6 +10,7 @@ import org.apache.flink.api.common.RuntimeExecutionMode;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.configuration.ExecutionOptions;
 import org.apache.flink.core.execution.JobClient;
+import org.apache.flink.sql.parser.ddl.SqlCreateTableAs;
 import org.apache.flink.sql.parser.impl.FlinkSqlParserImpl;
 import org.apache.flink.sql.parser.validate.FlinkSqlConformance;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
@@ -26,11 +27,13 @@ import org.apache.flink.table.operations.Operation;
 import org.apache.flink.table.operations.QueryOperation;
 import org.apache.flink.table.operations.StatementSetOperation;
 import org.apache.flink.table.operations.command.SetOperation;
+import org.apache.flink.table.planner.calcite.FlinkPlannerImpl;
 import org.apache.flink.table.planner.delegation.PlannerBase;
 import org.apache.flink.table.planner.operations.SqlNodeToOperationConversion;
 
 /** Runs SQL statements in order. Unbounded INSERTs never end, so consecutive ones start together as one job. */
 final class Script {
+    private static final String VIEW = "`$query`";
     private static final int MAX_IDENTIFIER_CHARS = 256;
 
     private final Job job;
@@ -49,7 +52,7 @@ final class Script {
         this.results = results;
         statements = parse(job.sql());
         // Flink has no batch implementation of process table functions.
-        boolean batch = job.bounded() && !job.sql().toUpperCase(Locale.ROOT).contains(RandomCutForestFunction.NAME);
+        boolean batch = job.bounded() && !usesForest(job.sql());
         Configuration settings = new Configuration(cluster.settings);
         settings.set(
                 ExecutionOptions.RUNTIME_MODE, batch ? RuntimeExecutionMode.BATCH : RuntimeExecutionMode.STREAMING);
@@ -79,11 +82,10 @@ final class Script {
         for (SqlNode statement : statements) {
             int before = inserts.size();
             try {
-                run(SqlNodeToOperationConversion.convert(
-                                ((PlannerBase) tables.getPlanner()).createFlinkPlanner(),
-                                tables.getCatalogManager(),
-                                statement)
-                        .orElseThrow(() -> new ValidationException("this statement is not supported")));
+                run(
+                        statement instanceof SqlCreateTableAs create && usesForest(job.sql())
+                                ? convertThroughView(create)
+                                : convert(statement));
             } catch (RuntimeException error) {
                 throw new Failure.InStatement(statement, error);
             }
@@ -92,6 +94,38 @@ final class Script {
         startInserts(inserts.size() == 1 ? lastInsert : null);
         if (results != null) {
             awaitJobs();
+        }
+    }
+
+    private static boolean usesForest(String sql) {
+        return sql.toUpperCase(Locale.ROOT).contains(RandomCutForestFunction.NAME);
+    }
+
+    private Operation convert(SqlNode statement) {
+        FlinkPlannerImpl planner = ((PlannerBase) tables.getPlanner()).createFlinkPlanner();
+        return SqlNodeToOperationConversion.convert(planner, tables.getCatalogManager(), statement)
+                .orElseThrow(() -> new ValidationException("this statement is not supported"));
+    }
+
+    /** Flink validates the query of this statement twice, and fails the second time on a function's PARTITION BY. */
+    private Operation convertThroughView(SqlCreateTableAs create) throws Exception {
+        tables.createTemporaryView(VIEW, tables.createTable((QueryOperation) convert(create.getAsQuery())));
+        try {
+            return convert(new SqlCreateTableAs(
+                    create.getParserPosition(),
+                    create.getTableName(),
+                    create.getColumnList(),
+                    create.getTableConstraints(),
+                    create.getPropertyList(),
+                    create.getDistribution(),
+                    create.getPartitionKeyList(),
+                    create.getWatermark().orElse(null),
+                    create.getComment().orElse(null),
+                    parse("SELECT * FROM " + VIEW).get(0),
+                    create.isTemporary(),
+                    create.isIfNotExists()));
+        } finally {
+            tables.dropTemporaryView(VIEW);
         }
     }
 

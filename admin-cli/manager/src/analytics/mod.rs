@@ -1,8 +1,15 @@
-//! Streaming SQL on Apache Flink.
+//! Streaming SQL on Apache Flink: sessions for `millrace sql`, and applications behind the Analytics v2 API.
 
+mod api;
+mod application;
+mod reconcile;
 pub mod reference;
+mod run;
 mod runner;
 mod session;
+mod spec;
 
+pub use api::API;
+pub use reconcile::Applications;
 pub use runner::{Failure, Job, Mode, Runner};
 pub use session::{Columns, Event, Session};

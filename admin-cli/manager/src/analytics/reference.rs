@@ -74,27 +74,35 @@ fn from_json(text: &str) -> Result<String, String> {
 
 /// Reads CSV with a header. A column is numeric or Boolean if JSON would read all its values so, which keeps `007` text.
 fn from_csv(text: &str) -> Result<String, String> {
+    // Excel may name the delimiter in a line of its own.
+    let text = text.strip_prefix("sep=").and_then(|rest| rest.split_once('\n')).map_or(text, |(_, rest)| rest);
     let header = text.lines().next().unwrap_or_default();
     let outside_quotes = |delimiter: &u8| {
         header.split('"').step_by(2).map(|part| part.matches(char::from(*delimiter)).count()).sum::<usize>()
     };
-    let delimiter = [b'\t', b';', b','].into_iter().max_by_key(outside_quotes).unwrap_or(b',');
-    let reader =
-        || csv::ReaderBuilder::new().delimiter(delimiter).trim(csv::Trim::Headers).from_reader(text.as_bytes());
-    let names = reader().headers().map_err(|error| error.to_string())?.clone();
+    let mut format = csv::ReaderBuilder::new();
+    format.delimiter(b"\t;,".iter().copied().max_by_key(outside_quotes).unwrap_or(b','));
+    format.trim(csv::Trim::All).flexible(true).has_headers(false);
+    let rows = || format.from_reader(text.as_bytes()).into_records().flatten().filter(|row| filled(row) > 0);
+    let mut names = rows().next().unwrap_or_default();
+    names.truncate(filled(&names));
     if names.iter().any(str::is_empty) || BTreeSet::from_iter(&names).len() < names.len() {
         return Err("the first line must give each column its own name".to_owned());
     }
     let (mut numbers, mut booleans) = (vec![true; names.len()], vec![true; names.len()]);
-    for row in reader().records() {
-        for (column, value) in row.map_err(|error| error.to_string())?.iter().enumerate() {
+    for row in rows().skip(1) {
+        if row.len() < names.len() || filled(&row) > names.len() {
+            let line = row.position().map_or(0, csv::Position::line);
+            return Err(format!("line {line} has {} fields, and the header has {}", row.len(), names.len()));
+        }
+        for (column, value) in row.iter().take(names.len()).enumerate() {
             numbers[column] &= value.is_empty() || value.parse::<serde_json::Number>().is_ok();
             booleans[column] &= ["", "true", "false"].contains(&value);
         }
     }
     let quoted = |text: &str| serde_json::Value::from(text).to_string();
     let mut lines = String::new();
-    for row in reader().records().flatten() {
+    for row in rows().skip(1) {
         let fields = names.iter().zip(&row).enumerate().map(|(column, (name, value))| match value {
             "" => format!("{}:null", quoted(name)),
             _ if numbers[column] || booleans[column] => format!("{}:{value}", quoted(name)),
@@ -104,6 +112,11 @@ fn from_csv(text: &str) -> Result<String, String> {
         check_size(lines.len())?;
     }
     Ok(lines)
+}
+
+/// The number of fields without the empty ones at the end, which spreadsheets add.
+fn filled(row: &csv::StringRecord) -> usize {
+    row.len() - row.iter().rev().take_while(|value| value.is_empty()).count()
 }
 
 #[cfg(test)]
@@ -119,6 +132,7 @@ mod tests {
             "zip,name,n\n007,\"a,\"\"b\"\"\",1.50\n12,é,",
             "\r\nzip; name;n\r\n007;\"a,\"\"b\"\"\";1.50\r\n\r\n12;é;\r\n",
             "zip\tname\tn\n007\t\"a,\"\"b\"\"\"\t1.50\n12\té\t\n",
+            "sep=,\nzip,name,n,\n007,\"a,\"\"b\"\"\", 1.50,\n  \n12, é,,\n,,,\n",
             expected,
             &array,
         ] {
@@ -132,7 +146,7 @@ mod tests {
             ("", "no rows"),
             ("[ ]", "no rows"),
             ("a,a\n1,2", "its own name"),
-            ("a,b\n1,2\n3", "line: 3"),
+            ("a,b\n1,2\n3", "line 3 has 1 fields"),
             ("{\"a\":1}\n{\"a\":", "line 2"),
             ("[1]", "expected a map"),
         ] {

@@ -1,0 +1,159 @@
+//! Receives and checks an application's SQL or jar.
+
+use std::io::Read;
+use std::path::Path;
+
+use millrace_aws::{Blob, Error, validate};
+use serde::Deserialize;
+use tempfile::TempDir;
+
+use super::request::{aws_error, one_of};
+use crate::analytics::reconcile::Applications;
+use crate::analytics::runner::{Job, Mode};
+use crate::analytics::session::{Event, Session};
+use crate::analytics::spec::{Code, JARS, jar_file};
+use crate::error::Context;
+use crate::files;
+use crate::source::Source;
+
+const MAX_SQL_CHARS: usize = 102_400;
+const MAX_MANIFEST_BYTES: u64 = 1 << 20;
+const STAGED: &str = "jar";
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct CodeConfiguration {
+    #[serde(alias = "CodeContentTypeUpdate")]
+    code_content_type: Option<String>,
+    #[serde(alias = "CodeContentUpdate")]
+    code_content: Option<Content>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Content {
+    #[serde(alias = "TextContentUpdate")]
+    text_content: Option<String>,
+    #[serde(alias = "ZipFileContentUpdate")]
+    zip_file_content: Option<Blob>,
+    #[serde(alias = "S3ContentLocationUpdate")]
+    s3_content_location: Option<S3Location>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct S3Location {
+    #[serde(rename = "BucketARN", alias = "BucketARNUpdate")]
+    bucket_arn: Option<String>,
+    #[serde(alias = "FileKeyUpdate")]
+    file_key: Option<String>,
+    #[serde(alias = "ObjectVersionUpdate")]
+    object_version: Option<String>,
+}
+
+/// Code that has passed its checks.
+pub enum Received {
+    Sql(String),
+    Jar { staged: TempDir, bytes: u64, source: Option<Source> },
+}
+
+fn invalid_code(message: impl Into<String>) -> Error {
+    Error::new("CodeValidationException", message)
+}
+
+impl CodeConfiguration {
+    /// `current` supplies the parts of an S3 location that an update omits.
+    pub async fn receive(self, service: &Applications, current: Option<&Code>) -> Result<Option<Received>, Error> {
+        let Some(Content { text_content, zip_file_content, s3_content_location }) = self.code_content else {
+            return Ok(None);
+        };
+        let expected = if text_content.is_some() { "PLAINTEXT" } else { "ZIPFILE" };
+        self.code_content_type
+            .map(|given| one_of("CodeContentType for this content", given, &[expected]))
+            .transpose()?;
+        let (source, blob) = match (text_content, zip_file_content, s3_content_location) {
+            (Some(sql), None, None) => return check_syntax(service, &sql).await.map(|()| Some(Received::Sql(sql))),
+            (None, Some(blob), None) => (None, blob),
+            (None, None, Some(location)) => (Some(location.source(current)?), Blob::default()),
+            _ => return Err(Error::invalid_argument("Give one of TextContent, ZipFileContent and S3ContentLocation.")),
+        };
+        // Beside the applications, so that a rename moves it. The store removes this prefix after a crash.
+        let staged = tempfile::Builder::new().prefix(".tmp-").tempdir_in(service.store.dir(""));
+        let staged = staged.context("failed to store the jar").map_err(aws_error)?;
+        let (file, mut bytes) = (staged.path().join(STAGED), blob.0.len() as u64);
+        if let Some(source) = &source {
+            bytes = source.copy_to(&file).await.map_err(aws_error)?.bytes;
+        }
+        let is_uploaded = source.is_none();
+        let check = move || {
+            if is_uploaded {
+                files::write(&file, blob.0)?;
+            }
+            Ok(has_main_class(&file))
+        };
+        match files::blocking(check).await.map_err(aws_error)? {
+            true => Ok(Some(Received::Jar { staged, bytes, source })),
+            false => Err(invalid_code("The code is not a jar whose manifest has a Main-Class.")),
+        }
+    }
+}
+
+impl S3Location {
+    fn source(self, current: Option<&Code>) -> Result<Source, Error> {
+        let (bucket, key) = match current {
+            Some(Code::Jar { source: Some(source), .. }) => Some(source.location()).unzip(),
+            _ => (None, None),
+        };
+        let bucket = validate::required("bucketARN", self.bucket_arn.or(bucket))?;
+        let key = validate::required("fileKey", self.file_key.or(key))?;
+        Source::new(&bucket, &key, self.object_version.as_deref().filter(|version| !version.is_empty()))
+            .map_err(aws_error)
+    }
+}
+
+impl Received {
+    /// The code as it is once installed under `number`.
+    pub fn code(&self, number: u64) -> Code {
+        match self {
+            Received::Sql(text) => Code::Sql(text.clone()),
+            Received::Jar { bytes, source, .. } => Code::Jar { number, bytes: *bytes, source: source.clone() },
+        }
+    }
+
+    /// Moves a jar into the application's directory.
+    pub fn install(self, application: &Path, number: u64) -> crate::Result<()> {
+        let Received::Jar { staged, .. } = self else { return Ok(()) };
+        files::create_dir(&application.join(JARS))?;
+        files::rename(&staged.path().join(STAGED), &jar_file(application, number))
+    }
+}
+
+fn has_main_class(jar: &Path) -> bool {
+    let manifest = || {
+        let mut archive = zip::ZipArchive::new(std::fs::File::open(jar).ok()?).ok()?;
+        let mut bytes = Vec::new();
+        archive.by_name("META-INF/MANIFEST.MF").ok()?.take(MAX_MANIFEST_BYTES).read_to_end(&mut bytes).ok()?;
+        Some(String::from_utf8_lossy(&bytes).to_ascii_lowercase())
+    };
+    let names_class = |line: &str| line.starts_with("main-class:") || line.starts_with("program-class:");
+    manifest().is_some_and(|text| text.lines().any(names_class))
+}
+
+/// Names are resolved at the start, because the topics need not exist yet.
+async fn check_syntax(service: &Applications, sql: &str) -> Result<(), Error> {
+    validate::length("textContent", sql.chars().count(), 1..=MAX_SQL_CHARS)?;
+    // Not an internal failure, which SDKs would retry without showing what to install.
+    let runner = service.runner().await.map_err(|error| Error::new("InvalidRequestException", error.to_string()))?;
+    let job = Job { mode: Mode::Parse, sql: Some(sql.to_owned()), ..Job::default() };
+    let parse = async {
+        let _permit = service.parsers.acquire().await;
+        let mut session = Session::start(runner, &job, Session::directory()?, false).await?;
+        let event = session.next().await;
+        session.close().await;
+        event
+    };
+    match parse.await.map_err(aws_error)? {
+        Some(Event::Failed(failure)) => Err(invalid_code(failure.with_remedy())),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,211 @@
+//! Starts, restarts and stops each application's runner to match its record.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use tokio::sync::{OnceCell, Semaphore};
+
+use super::application::{Application, Run, Status};
+use super::run::{RUNS, Request, RunFiles, SNAPSHOTS};
+use super::runner::{Failure, Runner};
+use super::spec::JARS;
+use crate::error::{Context, Error, Result};
+use crate::files;
+use crate::java::{self, Repository};
+use crate::process::{Process, now_ms};
+use crate::reconciler::{Next, Workload};
+use crate::store::Store;
+
+/// A runner that exits this often without starting its job or saying why has failed to start.
+const MAX_START_ATTEMPTS: u32 = 3;
+/// How long a runner may take to cancel its job.
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(60);
+const MAX_PARSERS: usize = 4;
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The state of the Analytics service.
+pub struct Applications {
+    pub(super) store: Store<Application>,
+    /// Bounds the JVMs that check the syntax of requests.
+    pub(super) parsers: Semaphore,
+    runner: OnceCell<Runner>,
+}
+
+impl Applications {
+    pub fn open(data_dir: &Path) -> Result<Applications> {
+        Ok(Applications {
+            store: Store::open(data_dir, "application")?,
+            parsers: Semaphore::new(MAX_PARSERS),
+            runner: OnceCell::new(),
+        })
+    }
+
+    /// Whether no application has a process or needs one.
+    pub fn is_idle(&self) -> bool {
+        self.store.list().iter().all(|application| application.status == Status::Ready)
+    }
+
+    /// The runner's process, which also holds the log of earlier runs.
+    fn process(&self, name: &str) -> Process {
+        Process::at(self.store.dir(name).join("runner"))
+    }
+
+    pub(super) async fn runner(&self) -> Result<&Runner> {
+        let prepare = || async {
+            let announce = std::sync::Once::new();
+            let progress = |_, bytes: u64| announce.call_once(|| tracing::info!(bytes, "fetching Flink's jars"));
+            Runner::prepare(&Repository::from_env()?, progress).await
+        };
+        self.runner.get_or_try_init(prepare).await.map_err(|error: java::Error| Error::Failed(error.to_string()))
+    }
+
+    async fn advance(&self, application: &Application, run: Run) -> Result<Next> {
+        let name = &application.name;
+        let (files, process) = (RunFiles::new(&self.store.dir(name), run), self.process(name));
+        // Observed first, so that the files below are final if the runner has exited.
+        let before = process.status()?;
+        let status = process.observe()?;
+        let (is_running, has_ended) = (status.pid().is_some(), files.has_ended());
+
+        if let Some(number) = application.pending_snapshot() {
+            if let Some(result) = files.snapshot_result(number)? {
+                if application.is_stopping() && result.error.is_none() {
+                    process.stop(Duration::ZERO).await?;
+                }
+                self.store.set(name, |record| record.snapshot_taken(number, result.error, now_ms()))?;
+                return Ok(Next::Soon);
+            }
+            files.request(if application.is_stopping() { Request::Stop(number) } else { Request::Snapshot(number) })?;
+        } else {
+            files.withdraw_request()?;
+            self.remove_unused(application).await?;
+        }
+        if has_ended {
+            process.stop(Duration::ZERO).await?;
+            self.store.set(name, |record| record.ended(now_ms()))?;
+            return Ok(Next::Soon);
+        }
+
+        let exit = status.last_exit.clone().filter(|_| status.last_exit != before.last_exit);
+        let failure = files.failure()?.filter(|_| !is_running);
+        let cause = failure.as_ref().map(Failure::with_remedy);
+        let cause = cause.or(exit.map(|exit| format!("the runner {}", exit.cause)));
+        if files.has_started() {
+            self.store.set(name, |record| {
+                record.started(now_ms());
+                cause.into_iter().for_each(|cause| record.record_failure(cause, now_ms()));
+            })?;
+        } else if let Some(cause) = cause.filter(|_| failure.is_some() || status.failures >= MAX_START_ATTEMPTS) {
+            return self.fail_start(name, cause).await;
+        }
+        if failure.is_some() {
+            files.clear_failure()?;
+        }
+        // A runner that exits from here on is left for the next step, which reads its files first.
+        match if is_running { Ok(()) } else { self.ensure_running(application, &files).await } {
+            Err(error) if !files.has_started() => self.fail_start(name, error.to_string()).await,
+            Err(error) => Err(error),
+            Ok(()) if application.status == Status::Running && application.pending_snapshot().is_none() => {
+                Ok(Next::Later)
+            }
+            Ok(()) => Ok(Next::Soon),
+        }
+    }
+
+    async fn ensure_running(&self, application: &Application, files: &RunFiles) -> Result<()> {
+        let runner = self.runner().await?;
+        if !files.is_prepared() {
+            files.prepare(application, runner).await?;
+        }
+        let level = application.spec.monitoring.clone().unwrap_or_default().log_level;
+        self.process(&application.name).ensure_running(|| files.launch(runner, &level)).map(drop)
+    }
+
+    async fn fail_start(&self, name: &str, cause: String) -> Result<Next> {
+        self.process(name).stop(Duration::ZERO).await?;
+        self.store.set(name, |record| record.failed_to_start(cause, now_ms()))?;
+        Ok(Next::Soon)
+    }
+
+    /// Ends the run without a savepoint. A job on an existing cluster outlives its runner, so it needs one to cancel it.
+    async fn cancel(&self, application: &Application, run: Run) -> Result<()> {
+        let name = &application.name;
+        let (files, process) = (RunFiles::new(&self.store.dir(name), run), self.process(name));
+        if files.is_prepared() {
+            files.request(Request::Cancel)?;
+            let is_orphaned = || run.on_existing_cluster && !files.has_ended();
+            wait_for_exit(&process).await?;
+            if is_orphaned() {
+                // This also ends the backoff.
+                process.stop(Duration::ZERO).await?;
+                self.ensure_running(application, &files).await?;
+                wait_for_exit(&process).await?;
+            }
+            if is_orphaned() {
+                tracing::warn!("application {name}: failed to cancel its job; cancel it on the Flink cluster");
+            }
+        }
+        process.stop(Duration::ZERO).await?;
+        self.store.set(name, |record| record.ended(now_ms()))
+    }
+
+    /// Deletes the runs, snapshots and jars that the record no longer names.
+    async fn remove_unused(&self, application: &Application) -> Result<()> {
+        let mut record = application.clone();
+        record.prune_snapshots();
+        let specs = std::iter::once(&record.spec).chain(&record.previous);
+        let mut used: Vec<u64> = specs.filter_map(|spec| spec.jar()).collect();
+        used.extend(record.snapshots.iter().map(|snapshot| snapshot.number).chain(record.run.map(|run| run.number)));
+        let dir = self.store.dir(&record.name);
+        let entries = [RUNS, SNAPSHOTS, JARS].into_iter().flat_map(|kind| std::fs::read_dir(dir.join(kind)));
+        for entry in entries.flatten().flatten().collect::<Vec<_>>() {
+            // A request may have used a higher number since the record was read.
+            let number = entry.path().file_stem().and_then(|name| name.to_str()?.parse().ok());
+            if number.is_some_and(|number: u64| number <= record.counter && !used.contains(&number)) {
+                let path = entry.path();
+                let remove = move || {
+                    if path.is_dir() { files::remove_dir(&path) } else { std::fs::remove_file(&path).at(&path) }
+                };
+                files::blocking(remove).await?;
+            }
+        }
+        // Only what was pruned above: the request of a later snapshot has not been withdrawn yet.
+        self.store.set(&record.name, |stored| {
+            let is_pruned = |number| number <= record.counter && !used.contains(&number);
+            stored.snapshots.retain(|snapshot| !is_pruned(snapshot.number));
+        })
+    }
+}
+
+/// Gives up after [`CANCEL_TIMEOUT`].
+async fn wait_for_exit(process: &Process) -> Result<()> {
+    let (status, start) = (process.status()?, Instant::now());
+    while status.pid().is_some() && start.elapsed() < CANCEL_TIMEOUT {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
+}
+
+impl Workload for Applications {
+    type Record = Application;
+
+    fn store(&self) -> &Store<Application> {
+        &self.store
+    }
+
+    async fn reconcile(&self, name: &str, application: Application) -> Result<Next> {
+        match (application.status, application.run) {
+            (Status::ForceStopping | Status::Deleting, Some(run)) => self.cancel(&application, run).await?,
+            (_, Some(run)) => return self.advance(&application, run).await,
+            (Status::Deleting, None) => self.store.remove(name).await?,
+            (_, None) => self.remove_unused(&application).await?,
+        }
+        Ok(Next::Later)
+    }
+
+    fn blocked(application: &mut Application, cause: Option<String>) {
+        if let Some(cause) = cause {
+            application.record_failure(cause, now_ms());
+        }
+    }
+}

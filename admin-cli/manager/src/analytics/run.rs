@@ -1,0 +1,135 @@
+//! The files through which the manager and an application's runner communicate. Either can be killed at any time, so
+//! the files hold states, not messages. `RunDirectory.java` is the other party.
+//!
+//! ```text
+//! runs/<number>/job.json          manager: the runner's input
+//!               request.json      manager: take a snapshot, stop with one, or cancel
+//!               started           runner: the job was accepted, so the run may have committed output
+//!               ended             runner: the job has finished, stopped or been cancelled
+//!               failure.json      runner: why it last exited
+//!               checkpoints/, tables/, job-id.json, tmp/
+//! snapshots/<number>/result.json  runner: the name of the savepoint beside it, or an error
+//! ```
+
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::application::{Application, Run};
+use super::reference;
+use super::runner::{Failure, Job, Runner};
+use crate::error::{Context, Error, Result};
+use crate::files;
+use crate::process::Launch;
+
+pub const RUNS: &str = "runs";
+pub const SNAPSHOTS: &str = "snapshots";
+
+#[derive(Deserialize)]
+pub struct SnapshotResult {
+    /// `None` if the job had no state yet.
+    savepoint: Option<String>,
+    pub error: Option<String>,
+}
+
+#[derive(Clone, Copy)]
+pub enum Request {
+    /// With the snapshot's number.
+    Snapshot(u64),
+    Stop(u64),
+    Cancel,
+}
+
+pub struct RunFiles {
+    application: PathBuf,
+    dir: PathBuf,
+    run: Run,
+}
+
+impl RunFiles {
+    pub fn new(application: &Path, run: Run) -> RunFiles {
+        RunFiles { application: application.to_owned(), dir: application.join(RUNS).join(run.number.to_string()), run }
+    }
+
+    pub fn is_prepared(&self) -> bool {
+        self.dir.join("job.json").exists()
+    }
+
+    /// Loads the reference tables and writes the runner's input, which then stays the same for the whole run.
+    pub async fn prepare(&self, application: &Application, runner: &Runner) -> Result<()> {
+        files::create_dir(&self.dir)?;
+        let mut snapshot = None;
+        if let Some(number) = self.run.snapshot {
+            let dir = self.snapshot_dir(number);
+            let missing = || Error::Failed(format!("the snapshot in {} is missing", dir.display()));
+            snapshot = self.snapshot_result(number)?.ok_or_else(missing)?.savepoint.map(|name| dir.join(name));
+        }
+        let mut job = Job {
+            shipped_jars: runner.shipped_jars(),
+            references: reference::load(&application.spec.references(), &self.dir).await?,
+            directory: Some(self.dir.clone()),
+            snapshot,
+            ..application.spec.job(&application.name, &application.id, &self.application)
+        };
+        let ignores = application.allow_non_restored_state.to_string();
+        job.flink.insert("execution.state-recovery.ignore-unclaimed-state".into(), ignores);
+        files::write_json(&self.dir.join("job.json"), &job)
+    }
+
+    /// Clears what the last process left.
+    pub fn launch(&self, runner: &Runner, log_level: &str) -> Result<Launch> {
+        let temporary = self.dir.join("tmp");
+        files::remove_dir(&temporary)?;
+        files::create_dir(&temporary)?;
+        Ok(runner.launch(&temporary, &[&format!("-Dmillrace.log.level={log_level}")]).args([self.dir.join("job.json")]))
+    }
+
+    pub fn request(&self, request: Request) -> Result<()> {
+        let request = match request {
+            Request::Snapshot(number) => json!({"kind": "SNAPSHOT", "directory": self.snapshot_dir(number)}),
+            Request::Stop(number) => json!({"kind": "STOP", "directory": self.snapshot_dir(number)}),
+            Request::Cancel => json!({"kind": "CANCEL"}),
+        };
+        let file = self.dir.join("request.json");
+        if files::read_json::<Value>(&file)?.as_ref() == Some(&request) {
+            Ok(())
+        } else {
+            files::write_json(&file, &request)
+        }
+    }
+
+    /// Call it before deleting a snapshot. Without its result, the runner would take it again.
+    pub fn withdraw_request(&self) -> Result<()> {
+        self.remove("request.json")
+    }
+
+    pub fn has_started(&self) -> bool {
+        self.dir.join("started").exists()
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.dir.join("ended").exists()
+    }
+
+    pub fn failure(&self) -> Result<Option<Failure>> {
+        files::read_json(&self.dir.join("failure.json"))
+    }
+
+    pub fn clear_failure(&self) -> Result<()> {
+        self.remove("failure.json")
+    }
+
+    pub fn snapshot_result(&self, number: u64) -> Result<Option<SnapshotResult>> {
+        files::read_json(&self.snapshot_dir(number).join("result.json"))
+    }
+
+    fn snapshot_dir(&self, number: u64) -> PathBuf {
+        self.application.join(SNAPSHOTS).join(number.to_string())
+    }
+
+    fn remove(&self, name: &str) -> Result<()> {
+        let file = self.dir.join(name);
+        if file.exists() { std::fs::remove_file(&file).at(&file) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,161 @@
+//! One version of an application: its code and settings.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::reference;
+use super::runner::{Job, Mode};
+use crate::error::{Error, Result};
+use crate::source::Source;
+
+/// The property groups that the manager reads: Kafka client settings, Flink settings and reference tables.
+const KAFKA: &str = "kafka";
+const FLINK: &str = "flink";
+const REFERENCES: &str = "references";
+/// Prefixes of the Flink settings that recovery depends on.
+const MANAGED: [&str; 6] = [
+    "execution.checkpointing.dir",
+    "execution.checkpointing.externalized",
+    "execution.checkpointing.incremental",
+    "execution.state-recovery.",
+    "execution.target",
+    "state.backend",
+];
+
+/// The directory of an application's jars.
+pub const JARS: &str = "jars";
+
+pub type Properties = BTreeMap<String, String>;
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Spec {
+    pub runtime: String,
+    /// Only descriptive.
+    pub role: String,
+    pub code: Option<Code>,
+    pub groups: BTreeMap<String, Properties>,
+    /// `None` selects the default, here and below.
+    pub checkpoints: Option<Checkpoints>,
+    pub monitoring: Option<Monitoring>,
+    pub parallelism: Option<u32>,
+    pub snapshots_disabled: bool,
+    pub rollback_disabled: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Code {
+    Sql(String),
+    /// `number` names the copy in the application's directory.
+    Jar {
+        number: u64,
+        bytes: u64,
+        source: Option<Source>,
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct Checkpoints {
+    pub enabled: bool,
+    pub interval_ms: u64,
+    pub min_pause_ms: u64,
+}
+
+/// AWS's defaults.
+impl Default for Checkpoints {
+    fn default() -> Checkpoints {
+        Checkpoints { enabled: true, interval_ms: 60_000, min_pause_ms: 5_000 }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Monitoring {
+    pub log_level: String,
+    /// Only descriptive.
+    pub metrics_level: String,
+}
+
+impl Default for Monitoring {
+    fn default() -> Monitoring {
+        Monitoring { log_level: "INFO".into(), metrics_level: "APPLICATION".into() }
+    }
+}
+
+pub fn jar_file(application: &Path, number: u64) -> PathBuf {
+    application.join(JARS).join(format!("{number}.jar"))
+}
+
+impl Spec {
+    fn group(&self, id: &str) -> Properties {
+        self.groups.get(id).cloned().unwrap_or_default()
+    }
+
+    /// Each reference table's location.
+    pub fn references(&self) -> Properties {
+        self.group(REFERENCES)
+    }
+
+    pub fn uses_existing_cluster(&self) -> bool {
+        self.group(FLINK).contains_key("rest.address")
+    }
+
+    pub fn jar(&self) -> Option<u64> {
+        if let Some(Code::Jar { number, .. }) = self.code { Some(number) } else { None }
+    }
+
+    pub fn check(&self) -> Result<()> {
+        for (table, location) in self.references() {
+            reference::source(&table, &location)?;
+            if !location.starts_with('/') && !location.starts_with("s3://") {
+                let rule = "must be an absolute path or s3://BUCKET/KEY";
+                return Err(Error::Invalid(format!("the location of the reference table {table} {rule}")));
+            }
+        }
+        match self.group(FLINK).keys().find(|key| MANAGED.iter().any(|prefix| key.starts_with(prefix))) {
+            Some(key) => {
+                Err(Error::Invalid(format!("the manager sets {key}; remove it from the property group {FLINK}")))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Says what is missing for a start.
+    pub fn check_complete(&self) -> Result<(), String> {
+        match &self.code {
+            None => Err("the application has no code; add it with UpdateApplication".into()),
+            Some(Code::Sql(_)) if !self.group(KAFKA).contains_key("bootstrap.servers") => {
+                Err(format!("SQL needs a cluster; set bootstrap.servers in the property group {KAFKA}"))
+            }
+            Some(_) => Ok(()),
+        }
+    }
+
+    /// The part of the runner's input that does not depend on the run. `dir` is the application's directory.
+    pub fn job(&self, name: &str, id: &str, dir: &Path) -> Job {
+        let checkpoints = self.checkpoints.unwrap_or_default();
+        let mut flink = Properties::from([
+            ("pipeline.name".into(), name.into()),
+            ("parallelism.default".into(), self.parallelism.unwrap_or(1).to_string()),
+        ]);
+        if checkpoints.enabled {
+            flink.insert("execution.checkpointing.interval".into(), format!("{} ms", checkpoints.interval_ms));
+            flink.insert("execution.checkpointing.min-pause".into(), format!("{} ms", checkpoints.min_pause_ms));
+        }
+        flink.extend(self.group(FLINK));
+        let properties = self.groups.iter().flat_map(|(group, map)| map.iter().map(move |pair| (group, pair)));
+        Job {
+            mode: Mode::Application,
+            sql: if let Some(Code::Sql(text)) = &self.code { Some(text.clone()) } else { None },
+            jar: self.jar().map(|number| jar_file(dir, number)),
+            arguments: properties
+                .flat_map(|(group, (key, value))| [format!("--{group}.{key}"), value.clone()])
+                .collect(),
+            kafka: self.group(KAFKA),
+            flink,
+            // Only a checkpoint commits a transaction.
+            transactional_id: checkpoints.enabled.then(|| format!("millrace-sql-{name}-{id}")),
+            ..Job::default()
+        }
+    }
+}

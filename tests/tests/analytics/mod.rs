@@ -1,0 +1,111 @@
+//! `millrace sql` and the Analytics v2 API, with real Flink. The cases are in `python/`.
+
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use millrace_tests::harness::{Broker, Peer, Spec, cache_dir, program, repo_root, require, virtual_environment};
+
+use crate::manager::fixture::Machine;
+
+/// Has `millrace sql` fill the cache while the network is still there.
+fn fetch_flink() -> Result<()> {
+    require::program("java");
+    let broker = Broker::start(&Spec::new(Peer::Millrace)?)?;
+    let mut command = Command::new(program("millrace"));
+    let output = command.env("MILLRACE_CACHE", cache_dir()).args(["-b", &broker.addr(), "sql", "("]).output()?;
+    broker.stop()?;
+    let error = String::from_utf8_lossy(&output.stderr);
+    ensure!(error.contains("syntax error"), "{error}");
+    Ok(())
+}
+
+fn machine() -> Result<Machine> {
+    fetch_flink()?;
+    let cases = repo_root().join("tests/tests/analytics/python");
+    Ok(Machine::isolated()?.with("MILLRACE_CACHE", cache_dir()).with("PYTHONPATH", cases))
+}
+
+#[test]
+fn all_topics_are_tables() -> Result<()> {
+    machine()?.python("sql", "tables")
+}
+
+#[test]
+fn all_errors_have_a_position_or_a_remedy() -> Result<()> {
+    machine()?.python("sql", "errors")
+}
+
+#[test]
+fn all_endless_queries_end_with_their_command() -> Result<()> {
+    machine()?.python("sql", "endless")
+}
+
+#[test]
+fn all_credentials_reach_flink_and_stay_hidden() -> Result<()> {
+    require::program("openssl");
+    machine()?.python("sql", "secured")
+}
+
+#[test]
+fn all_taxi_results_match_the_manual() -> Result<()> {
+    machine()?.python("forest", "taxi")
+}
+
+#[test]
+fn all_output_is_exact_across_kills_and_updates() -> Result<()> {
+    machine()?.python("applications", "exactly_once")
+}
+
+#[test]
+fn all_application_failures_state_their_cause() -> Result<()> {
+    machine()?.python("applications", "failures")
+}
+
+#[test]
+fn all_jars_run_with_their_properties() -> Result<()> {
+    require::program("javac");
+    machine()?.python("applications", "user_jar")
+}
+
+#[test]
+fn all_jobs_run_on_an_existing_cluster() -> Result<()> {
+    machine()?.python("flink_cluster", "existing")
+}
+
+#[test]
+fn all_output_reaches_streams() -> Result<()> {
+    machine()?.python("destinations", "streams")
+}
+
+#[test]
+fn all_output_reaches_firehose() -> Result<()> {
+    machine()?.python("destinations", "firehose")
+}
+
+/// A line that starts with `# ` is output that the commands must print.
+#[test]
+fn all_steps_of_the_tutorial_work() -> Result<()> {
+    require::program("jq");
+    let python = virtual_environment("py-aws-cli", &repo_root().join("tests/tests/analytics/requirements.txt"))?;
+    fetch_flink()?;
+    let machine = Machine::with_connect()?;
+    let page = std::fs::read_to_string(repo_root().join("docs/tutorial.md"))?;
+    let script: String = page.split("```sh\n").skip(1).filter_map(|block| block.split("```").next()).collect();
+    let mut shell = machine.command("bash")?;
+    shell.env("AWS_CLI", python.with_file_name(""));
+    // A pipe would stay open in the manager if a step failed.
+    let log = tempfile::NamedTempFile::new()?;
+    shell.args(["-eo", "pipefail", "-c", &format!("PATH=$AWS_CLI:$PATH\n{script}")]).stdout(log.reopen()?);
+    let (status, output) = (shell.status()?, std::fs::read_to_string(log.path())?);
+    ensure!(status.success(), "{status}\n{output}");
+    for expected in script.lines().filter_map(|line| line.strip_prefix("# ")) {
+        ensure!(output.contains(expected), "{expected:?} is missing from:\n{output}");
+    }
+    machine.wait_until_no_process_is_left()
+}
+
+#[test]
+fn invalid_requests_change_nothing() -> Result<()> {
+    let cases = repo_root().join("tests/tests/analytics/python");
+    Machine::isolated()?.with("PYTHONPATH", cases).python("applications", "requests")
+}

@@ -1,0 +1,151 @@
+"""A broker, queries and applications for the cases in this directory. They also use the manager's `test_support`."""
+
+import json
+import os
+import subprocess
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+from test_support import DATA, HOME, millrace, wait_for
+
+ROOT = Path(__file__).parents[4]
+# Each test has its own network namespace, so the default address is free.
+SERVERS = "localhost:9092"
+ROLE = "arn:aws:iam::000000000000:role/unused"
+PATIENCE = 400
+
+
+class Broker:
+    def __init__(self, *options):
+        self.command = ["millrace-broker", *options]
+        self.start()
+
+    def start(self):
+        with open(HOME / "output.log", "a") as log:
+            self.process = subprocess.Popen(self.command, stdout=subprocess.PIPE, stderr=log, text=True)
+        assert "ready" in self.process.stdout.readline()
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.kill()
+
+
+def produce(topic, records, partitions=1):
+    if topic not in millrace("topic", "list", "-o", "name").split():
+        millrace("topic", "create", topic, "--partitions", partitions)
+    millrace("produce", topic, stdin="".join(f"{it if isinstance(it, str) else json.dumps(it)}\n" for it in records))
+
+
+def committed(topic):
+    return millrace("consume", topic).splitlines()
+
+
+def parse(text):
+    return [json.loads(line) for line in text.splitlines()]
+
+
+def query(sql, *options):
+    return parse(millrace("sql", "--bounded", "-o", "json", *options, sql))
+
+
+def jars():
+    """Flink's jars in the cache, without the runner."""
+    lines = (ROOT / "admin-cli/manager/flink/jars.lock").read_text().splitlines()[1:]
+    cache = Path(os.environ["MILLRACE_CACHE"], "jars")
+    return [cache / digest[:16] / Path(path).name for digest, _, path in map(str.split, lines)]
+
+
+def s3(objects):
+    """Serves `objects` by path, and returns the variables that select it."""
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self):
+            body = objects.get(self.path, b"")
+            self.send_response(200 if body else 404)
+            self.send_header("Content-Length", len(body))
+            self.send_header("Last-Modified", self.date_time_string())
+            self.send_header("ETag", '"1"')
+            self.end_headers()
+            self.wfile.write(body)
+
+    server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    url = f"http://127.0.0.1:{server.server_port}"
+    return {"AWS_ENDPOINT_URL_S3": url, "AWS_ACCESS_KEY_ID": "dummy", "AWS_SECRET_ACCESS_KEY": "dummy"}
+
+
+def groups(**more):
+    properties = {"kafka": {"bootstrap.servers": SERVERS}, **more}
+    return {"PropertyGroups": [{"PropertyGroupId": name, "PropertyMap": it} for name, it in properties.items()]}
+
+
+class Application:
+    def __init__(self, manager, name, content, **properties):
+        self.api, self.name = manager.client("kinesisanalyticsv2", read_timeout=PATIENCE), name
+        checkpoints = {"ConfigurationType": "CUSTOM", "CheckpointInterval": 1000, "MinPauseBetweenCheckpoints": 0}
+        kind = "PLAINTEXT" if "TextContent" in content else "ZIPFILE"
+        configuration = {
+            "ApplicationCodeConfiguration": {"CodeContentType": kind, "CodeContent": content},
+            "FlinkApplicationConfiguration": {"CheckpointConfiguration": checkpoints},
+            "EnvironmentProperties": groups(**properties),
+        }
+        required = {"RuntimeEnvironment": "FLINK-2_2", "ServiceExecutionRole": ROLE}
+        self.call("create_application", ApplicationConfiguration=configuration, **required)
+
+    def call(self, method, **fields):
+        return getattr(self.api, method)(ApplicationName=self.name, **fields)
+
+    def detail(self):
+        return self.call("describe_application")["ApplicationDetail"]
+
+    def operation(self, number):
+        return self.call("describe_application_operation", OperationId=number)["ApplicationOperationInfoDetails"]
+
+    def settle(self, method, status, **fields):
+        """Waits until the application has `status` again, and returns the operation's error."""
+        number = self.call(method, **fields)["OperationId"]
+        wait_for(method, lambda: self.detail()["ApplicationStatus"] in ("READY", "RUNNING"), PATIENCE)
+        operation = self.operation(number)
+        error = operation.get("OperationFailureDetails", {}).get("ErrorInfo", {}).get("ErrorString")
+        assert self.detail()["ApplicationStatus"] == status, operation
+        assert operation["OperationStatus"] == ("FAILED" if error else "SUCCESSFUL"), operation
+        return error
+
+    def start(self, status="RUNNING", **fields):
+        return self.settle("start_application", status, **fields)
+
+    def stop(self, **fields):
+        assert self.settle("stop_application", "READY", **fields) is None
+
+    def update(self, sql=None, **update):
+        if sql:
+            update["ApplicationCodeConfigurationUpdate"] = {"CodeContentUpdate": {"TextContentUpdate": sql}}
+        version = self.detail()["ApplicationVersionId"]
+        fields = {"CurrentApplicationVersionId": version, "ApplicationConfigurationUpdate": update}
+        return self.settle("update_application", "RUNNING", **fields)
+
+    def snapshot(self, name):
+        return self.call("describe_application_snapshot", SnapshotName=name)["SnapshotDetails"]
+
+    def exists(self):
+        return any(it["ApplicationName"] == self.name for it in self.api.list_applications()["ApplicationSummaries"])
+
+    def failures(self):
+        listed = self.call("list_application_operations", Operation="RunApplication")["ApplicationOperationInfoList"]
+        details = [self.operation(it["OperationId"])["OperationFailureDetails"] for it in listed]
+        return [it["ErrorInfo"]["ErrorString"] for it in details]
+
+    def pid(self):
+        status = json.loads((DATA / "applications" / self.name / "runner/process.json").read_text())
+        return (status["identity"] or {}).get("pid")
+
+    def delete(self):
+        self.call("delete_application", CreateTimestamp=self.detail()["CreateTimestamp"])
+        wait_for("the deletion", lambda: not self.exists(), PATIENCE)

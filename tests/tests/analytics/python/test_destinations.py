@@ -1,0 +1,75 @@
+"""SQL between Kinesis streams, and into Firehose."""
+
+import json
+
+import boto3
+from test_analytics_support import PATIENCE, ROLE, Application, Broker, produce
+from test_support import HOME, Manager, millrace, wait_for
+
+ENDPOINT = "127.0.0.1:4566"
+SQL = "CREATE TABLE doubled (n BIGINT); INSERT INTO doubled SELECT 2 * n FROM numbers"
+
+
+def client(service):
+    keys = {"aws_access_key_id": "dummy", "aws_secret_access_key": "dummy"}
+    return boto3.client(service, endpoint_url=f"http://{ENDPOINT}", region_name="eu-west-1", **keys)
+
+
+def read(kinesis, stream):
+    values = []
+    for shard in kinesis.list_shards(StreamName=stream)["Shards"]:
+        start = {"StreamName": stream, "ShardId": shard["ShardId"], "ShardIteratorType": "TRIM_HORIZON"}
+        records = kinesis.get_records(ShardIterator=kinesis.get_shard_iterator(**start)["ShardIterator"])["Records"]
+        values += [json.loads(record["Data"])["n"] for record in records]
+    return sorted(values)
+
+
+def streams():
+    with Broker("--override", f"aws.listeners={ENDPOINT}"), Manager() as manager:
+        kinesis = client("kinesis")
+        for name in ("numbers", "doubled"):
+            kinesis.create_stream(StreamName=name, ShardCount=2)
+            kinesis.get_waiter("stream_exists").wait(StreamName=name, WaiterConfig={"Delay": 1})
+        records = [{"Data": json.dumps({"n": n}), "PartitionKey": str(n)} for n in range(20)]
+        assert kinesis.put_records(StreamName="numbers", Records=records)["FailedRecordCount"] == 0
+        application = Application(manager, "double", {"TextContent": SQL})
+        assert application.start() is None
+        wait_for("the output", lambda: len(read(kinesis, "doubled")) >= 20, PATIENCE)
+        assert read(kinesis, "doubled") == list(range(0, 40, 2))
+        application.delete()
+
+
+def firehose():
+    with (
+        Broker("--override", f"aws.listeners={ENDPOINT}", "--override", "aws.s3.directory=buckets"),
+        Manager() as manager,
+    ):
+        produce("numbers", [{"n": n} for n in range(20)])
+        millrace("topic", "create", "doubled")
+        authentication = {"RoleARN": ROLE, "Connectivity": "PRIVATE"}
+        delimiter = {"Enabled": True, "Processors": [{"Type": "AppendDelimiterToRecord"}]}
+        client("firehose").create_delivery_stream(
+            DeliveryStreamName="archive",
+            DeliveryStreamType="MSKAsSource",
+            MSKSourceConfiguration={
+                "MSKClusterARN": "arn:any",
+                "TopicName": "doubled",
+                "AuthenticationConfiguration": authentication,
+            },
+            ExtendedS3DestinationConfiguration={
+                "RoleARN": ROLE,
+                "BucketARN": "arn:aws:s3:::archive",
+                "BufferingHints": {"SizeInMBs": 1, "IntervalInSeconds": 0},
+                "ProcessingConfiguration": delimiter,
+            },
+        )
+        application = Application(manager, "double", {"TextContent": SQL})
+        assert application.start() is None
+
+        def delivered():
+            objects = (path for path in HOME.glob("buckets/archive/**/archive-*") if "#" not in path.name)
+            return sorted(json.loads(line)["n"] for path in objects for line in path.read_text().splitlines())
+
+        wait_for("the delivery", lambda: len(delivered()) >= 20, PATIENCE)
+        assert delivered() == list(range(0, 40, 2))
+        application.delete()
