@@ -163,8 +163,7 @@ async fn send(
     };
     let in_flight = if matches!(flow.destination, Destination::Topic(_)) { 1 } else { config.requests_in_flight };
     // `buffered` keeps the order, so a position is applied only after every earlier batch.
-    let mut acknowledged =
-        futures::stream::poll_fn(|cx| receiver.poll_recv(cx)).map(|batch| deliver(batch)).buffered(in_flight);
+    let mut acknowledged = futures::stream::poll_fn(|cx| receiver.poll_recv(cx)).map(deliver).buffered(in_flight);
     while let Some(changes) = acknowledged.next().await {
         let changes = changes.map_err(|cause| failed(&cause))?;
         store.changed.set(store.changed.get() || !changes.is_empty());
