@@ -36,7 +36,7 @@ pub fn settings(mut properties: Properties, security: &Security, servers: &str) 
     if let Some((mechanism, credentials)) = &security.sasl {
         if matches!(mechanism, Mechanism::OauthBearer | Mechanism::AwsMskIam) {
             let remedy = "Connect to a listener with PLAIN, SCRAM or client certificates.";
-            return Err(Error::usage(format!("Flink cannot authenticate with {mechanism}"), remedy));
+            return Err(Error::usage(format!("this command cannot pass {mechanism} credentials to Java"), remedy));
         }
         let escaped = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
         let (user, password) = (escaped(&credentials.user), escaped(credentials.password.expose()));

@@ -13,4 +13,4 @@ mod worker;
 mod worker_configuration;
 
 pub use service::Connectors;
-pub use worker::{JARS, is_security_setting};
+pub use worker::JARS;

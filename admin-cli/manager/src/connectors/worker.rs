@@ -113,6 +113,6 @@ fn security(connector: &Connector, given: &Settings, environment: &Environment) 
     settings
 }
 
-pub fn is_security_setting(key: &str) -> bool {
+fn is_security_setting(key: &str) -> bool {
     ["security.protocol", "ssl.", "sasl."].iter().any(|prefix| key.starts_with(prefix))
 }

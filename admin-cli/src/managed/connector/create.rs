@@ -2,7 +2,7 @@
 
 use clap::Args;
 use millrace_manager::client::Method;
-use millrace_manager::connectors::{JARS, is_security_setting};
+use millrace_manager::connectors::JARS;
 use millrace_manager::java::{self, Java, Repository};
 use millrace_manager::settings::Settings;
 use millrace_manager::status::{ClusterStatus, ConnectorStatus};
@@ -11,7 +11,6 @@ use serde_json::json;
 use super::input::SetupOptions;
 use super::show::{GIVEN, tasks};
 use crate::command::{Cx, Example, Stage, Subcommand, example};
-use crate::connection::absolute;
 use crate::error::Error;
 use crate::managed::session::{Change, Changed, ManagerOptions, Session};
 use crate::output::{Progress, Summary};
@@ -120,17 +119,10 @@ async fn connected(cx: &mut Cx, dry_run: bool) -> Result<Target, Error> {
     if !dry_run {
         cx.cluster().await?;
     }
-    let (mut properties, _) = cx.access().properties()?;
-    absolute(&mut properties)?;
-    properties.retain(|key, _| is_security_setting(key));
-    let settings = Settings(properties);
-    let uses_tls = settings.get("security.protocol").is_some_and(|protocol| protocol.to_uppercase().ends_with("SSL"));
-    Ok(Target {
-        servers: cx.access().client_config()?.bootstrap_servers,
-        encryption: if uses_tls { "TLS" } else { "PLAINTEXT" },
-        authentication: if settings.get("sasl.mechanism") == Some("AWS_MSK_IAM") { "IAM" } else { "NONE" },
-        settings,
-    })
+    let mut settings = Settings(cx.access().java_settings()?);
+    let servers = settings.0.remove("bootstrap.servers").unwrap_or_default();
+    let uses_tls = settings.get("security.protocol").is_some_and(|protocol| protocol.ends_with("SSL"));
+    Ok(Target { servers, encryption: if uses_tls { "TLS" } else { "PLAINTEXT" }, authentication: "NONE", settings })
 }
 
 /// Fills the cache that the manager reads, with a progress bar.
