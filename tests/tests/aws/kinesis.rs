@@ -57,6 +57,7 @@ fn signatures_and_policies_are_checked_over_tls() -> Result<()> {
     let policies = json!([
         {"UserName": "admin", "PolicyDocument": {"Statement": [
             {"Effect": "Allow", "Action": "kinesis:*", "Resource": "*"},
+            {"Effect": "Deny", "Action": "kinesis:AddTagsToStream", "Resource": "*"},
             {"Effect": "Deny", "Action": "kinesis:Delete*", "Resource": "arn:aws:kinesis:us-east-1:*:stream/orders"},
         ]}},
         {"UserName": "writer", "PolicyDocument": {"Statement": [

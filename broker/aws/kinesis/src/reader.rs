@@ -77,8 +77,8 @@ pub struct Page {
 
 impl Page {
     pub fn millis_behind(&self) -> u64 {
-        let last = self.records.last().filter(|_| self.has_more);
-        last.map_or(0, |last| (Timestamp::now().0 - last.approximate_arrival_timestamp.0).max(1).unsigned_abs())
+        let age = self.records.last().map_or(0, |last| Timestamp::now().0 - last.approximate_arrival_timestamp.0);
+        if self.has_more { age.max(1).unsigned_abs() } else { 0 }
     }
 
     /// Adds the page to the shard's metrics.

@@ -13,6 +13,8 @@ use crate::stream::{MAX_SHARDS, Stream};
 
 /// Partitions whose ends are queried at once.
 const CONCURRENCY: usize = 32;
+/// Keeps the document well below its size limit, because the second change makes it larger and must not fail.
+const MAX_RETAINED_SHARDS: usize = 20_000;
 
 /// `target` returns the lowest hash key of each shard that is open afterwards.
 pub async fn reshard(
@@ -28,7 +30,15 @@ pub async fn reshard(
         if target.len() > MAX_SHARDS {
             return Err(Error::limit_exceeded(format!("A stream cannot have more than {MAX_SHARDS} open shards.")));
         }
+        let horizon = view.horizon_ms();
+        stream.shards.retain(|shard| shard.closed_ms() > horizon);
         let fenced = plan::begin(stream, &target);
+        if stream.shards.len() + stream.pending.len() > MAX_RETAINED_SHARDS {
+            let why = format!(
+                "A stream cannot have more than {MAX_RETAINED_SHARDS} open and closed shards; wait until some expire."
+            );
+            return Err(Error::limit_exceeded(why));
+        }
         Ok(Some(Layout { fenced, ..stream.layout() }))
     };
     kinesis.update(name, begin).await?;

@@ -80,6 +80,8 @@ def policies_decide():
     # The request is signed for another region than the Deny names.
     with fails(DENIED):
         admin.delete_stream(StreamName="orders")
+    with fails(DENIED, "kinesis:AddTagsToStream"):
+        admin.create_stream(StreamName="tagged", ShardCount=1, Tags={"a": "b"})
     with fails("InvalidSignatureException"):
         user("admin", "wrong").list_streams()
     with fails("UnrecognizedClientException"):
@@ -88,6 +90,9 @@ def policies_decide():
     for call in every_call(admin, user("nobody"), "orders").values():
         with fails(DENIED):
             call()
+    for name in ("c", "missing"):
+        with fails(DENIED, f"/consumer/{name}:*"):
+            user("nobody").describe_stream_consumer(StreamARN="arn:aws:kinesis:r:0:stream/orders", ConsumerName=name)
 
 
 def every_call(admin, caller, stream):

@@ -84,7 +84,14 @@ impl Input {
                 ));
             }
         };
-        consumer.authorize(call, operation).map(|()| consumer)
+        let hide_time = |mut denied: Error| {
+            denied.message = denied
+                .message
+                .replace(&format!("/{}:{}", consumer.name, consumer.created), &format!("/{}:*", consumer.name));
+            denied
+        };
+        consumer.authorize(call, operation).map_err(hide_time)?;
+        Ok(consumer)
     }
 }
 
@@ -92,6 +99,7 @@ pub async fn register(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response,
     let input: Input = call.input()?;
     let stream_name = input.stream.authorize(&call, Operation::Read)?;
     let name = names::check("consumerName", validate::required("consumerName", input.consumer_name.as_deref())?)?;
+    names::authorize_tags(&call, "kinesis:TagResource", stream_name, Operation::Read, input.tags.as_ref())?;
     let mut consumer = Consumer { created_ms: Timestamp::now().0, tags: Tags::new() };
     tags::add(&mut consumer.tags, input.tags.clone().unwrap_or_default())?;
     let add = |_: &View, stream: &mut Stream| match stream.consumers.insert(name.to_owned(), consumer.clone()) {

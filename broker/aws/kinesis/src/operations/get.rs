@@ -16,8 +16,6 @@ use crate::stream::MAX_RECORD_BYTES;
 
 /// The first fetch of a call reserves no memory, and is small enough for a reader at the tip.
 const FIRST_FETCH_BYTES: usize = 256 << 10;
-/// Bounds a call that finds only aborted transactions.
-const MAX_FETCHES: usize = 8;
 /// What a record takes in a response besides its key and data.
 const RECORD_OVERHEAD: usize = 200;
 
@@ -94,17 +92,15 @@ pub async fn get_records(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respon
     if is_rate_limited && !view.traffic(cursor.shard, |traffic| traffic.admit_read(Instant::now())) {
         return Err(view.throughput_exceeded(cursor.shard));
     }
-    let (mut page, mut max_bytes) = (Page::default(), FIRST_FETCH_BYTES.min(limit << 12));
-    for _ in 0..MAX_FETCHES {
-        let was_empty = page.records.is_empty();
-        view = cursor.read(&kinesis, &mut page, limit, (max_bytes, Duration::ZERO)).await?;
-        if !page.has_more || page.records.len() >= limit || !was_empty {
-            break;
-        }
-        // One more fetch, of the size that the records so far suggest.
+    let (start, mut page) = (cursor.clone(), Page::default());
+    view = cursor.read(&kinesis, &mut page, limit, (FIRST_FETCH_BYTES.min(limit << 12), Duration::ZERO)).await?;
+    if page.bytes > FIRST_FETCH_BYTES || (page.has_more && page.records.len() < limit) {
+        // A large response: read again once there is memory for the size that these records suggest.
         let record_bytes = page.bytes / page.records.len().max(1) + RECORD_OVERHEAD;
-        max_bytes = (record_bytes * (limit - page.records.len())).min(MAX_RECORD_BYTES.saturating_sub(page.bytes));
-        call.reserve((page.bytes + max_bytes) * 2).await;
+        let max_bytes = (record_bytes * if page.has_more { limit } else { page.records.len() }).min(MAX_RECORD_BYTES);
+        (cursor, page) = (start, Page::default());
+        call.reserve(max_bytes * 2).await;
+        view = cursor.read(&kinesis, &mut page, limit, (max_bytes, Duration::ZERO)).await?;
     }
     page.count(&view, cursor.shard);
     if is_rate_limited {

@@ -1,5 +1,6 @@
 //! How requests name streams, consumers and shards, and the authorization of those names.
 
+use millrace_aws::tags::Tags;
 use millrace_aws::{Call, Error, Location, validate};
 use millrace_security::{Operation, ResourceKind};
 use serde::Deserialize;
@@ -45,6 +46,20 @@ pub fn check<'a>(field: &str, name: &'a str) -> Result<&'a str, Error> {
 /// `operation` is the one that ACLs must allow on the stream's topic.
 pub fn authorize(call: &Call, stream: &str, operation: Operation) -> Result<(), Error> {
     call.authorize(&stream_arn(call, stream), (operation, ResourceKind::Topic, stream))
+}
+
+/// Creating a resource with tags also needs the permission to tag it.
+pub fn authorize_tags(
+    call: &Call,
+    action: &str,
+    stream: &str,
+    operation: Operation,
+    tags: Option<&Tags>,
+) -> Result<(), Error> {
+    match tags.filter(|tags| !tags.is_empty()) {
+        Some(_) => call.authorize_action(action, &stream_arn(call, stream), (operation, ResourceKind::Topic, stream)),
+        None => Ok(()),
+    }
 }
 
 pub fn stream_arn(call: &Call, name: &str) -> String {

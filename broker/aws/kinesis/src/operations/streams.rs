@@ -68,6 +68,7 @@ pub async fn create(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, E
     let input: CreateInput = call.input()?;
     let name = names::check("streamName", &input.stream_name)?.to_owned();
     names::authorize(&call, &name, Operation::Create)?;
+    names::authorize_tags(&call, "kinesis:AddTagsToStream", &name, Operation::Create, input.tags.as_ref())?;
     if is_internal(&name) {
         return Err(Error::invalid_argument(format!("{name} is the name of an internal topic; choose another.")));
     }
