@@ -26,6 +26,7 @@ const HINTS: &[(&str, &str, &str)] = &[
     ("alter", "-r", REPLICATION_FACTOR),
     ("alter", "--replication-factor", REPLICATION_FACTOR),
     ("", "--format", "use `--output FORMAT`"),
+    ("group", "--topic", "to delete a group's offsets of one topic, use `millrace group delete-offsets GROUP TOPIC`"),
     ("", "--topic", "give the topic name without `--topic`"),
     ("", "--group", "give the group name without `--group`"),
     ("", "--execute", "commands apply their changes unless you add `--dry-run`; `--yes` skips the confirmation"),
@@ -44,7 +45,9 @@ pub fn with_hint(mut error: clap::Error, typed: &[OsString]) -> clap::Error {
     let listed = HINTS.iter().find(|(before, argument, _)| argument == rejected && has(before));
     let hint = match listed {
         Some((_, _, hint)) => *hint,
-        None if is_negative && has("consume") && has("--from") => "use `--last COUNT` for the newest records",
+        None if is_negative && has("consume") && (has("--from") || has("-o")) => {
+            "use `--last COUNT` for the newest records"
+        }
         None => return error,
     };
     error.remove(ContextKind::SuggestedSubcommand);

@@ -183,8 +183,10 @@ fn endpoints(
         .map_err(|reason| invalid(map_key, reason))?;
     let all = listeners::parse(&read.text("listeners"), &map, true).map_err(|reason| invalid("listeners", reason))?;
     let is_controller = |l: &Listener| controllers.contains(&l.name);
-    let advertised = listeners::parse(&read.text("advertised.listeners"), &map, false)
+    let mut advertised = listeners::parse(&read.text("advertised.listeners"), &map, false)
         .map_err(|reason| invalid("advertised.listeners", reason))?;
+    // An empty host means the host name, which a listener without a host advertises anyway.
+    advertised.retain(|listener| !(listener.host.is_empty() && all.contains(listener)));
     for listener in &advertised {
         if matches!(listener.host.as_str(), "" | "0.0.0.0" | "::") {
             let reason = format!(

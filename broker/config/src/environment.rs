@@ -125,12 +125,14 @@ pub fn listener_key(key: &str, listeners: &[String]) -> Option<String> {
 /// Whether ignoring this unknown setting could open the broker or delete data early. Clients' settings, which often
 /// share the environment, do not count.
 pub fn is_safety_critical(key: &str) -> bool {
-    const PREFIXES: [&str; 10] = [
+    const PREFIXES: [&str; 12] = [
         "allow.everyone",
         "authoriz",
         "listener",
+        "log.cleanup",
         "log.retention",
         "principal.",
+        "retention.",
         "sasl.",
         "security.",
         "ssl.",

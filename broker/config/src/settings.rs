@@ -93,7 +93,7 @@ impl Settings {
         Ok((settings, refused))
     }
 
-    /// See [`environment::listener_key`]. A setting under the correct key takes precedence.
+    /// See [`environment::listener_key`]. A variable or an override under the correct key takes precedence.
     fn correct_listener_variables(&mut self) {
         let lists = ["listeners", "advertised.listeners", "controller.listener.names"].map(|key| self.value(key));
         let items = lists.into_iter().flat_map(config::list_items);
@@ -106,7 +106,9 @@ impl Settings {
             if self.resolved.contains(&given) {
                 self.resolved.push(intended.clone());
             }
-            self.values.entry(intended).or_insert(setting);
+            if self.values.get(&intended).is_none_or(|set| matches!(set.source, Source::File { .. })) {
+                self.values.insert(intended, setting);
+            }
         }
     }
 

@@ -230,6 +230,14 @@ fn errors_name_conflicting_settings() {
     assert!(error(&["security.inter.broker.protocol=SSL"]).contains("no broker listener uses that protocol"));
     assert!(error(&["listeners=FOO://:9093"]).contains("listener.security.protocol.map"));
     assert!(error(&["advertised.listeners=PLAINTEXT://0.0.0.0:9092"]).contains("cannot be reached"));
+    let unnamed = ["listeners=PLAINTEXT://:9092", "advertised.listeners=PLAINTEXT://:9092"].map(str::to_owned);
+    assert!(
+        LiveConfig::new(Settings::load(None, std::iter::empty(), &unnamed).unwrap())
+            .unwrap()
+            .current()
+            .advertised
+            .is_empty()
+    );
     assert!(error(&["advertised.listeners=SSL://h:9092"]).contains("no listener SSL"));
     assert!(error(&["inter.broker.listener.name=FOO"]).contains("FOO"));
     assert!(error(&["broker.heartbeat.interval.ms=5000", "broker.session.timeout.ms=9000"]).contains("half"));

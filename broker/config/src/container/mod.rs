@@ -61,15 +61,11 @@ impl Container {
         // A client's setting, which Kafka's own examples give to brokers.
         variables.remove("KAFKA_SECURITY_PROTOCOL");
         commands::substitute(&mut variables).map_err(ConfigError::Invalid)?;
-        stores::translate(root, &mut variables).map_err(ConfigError::Invalid)?;
+        let file = PROPERTIES.iter().map(|path| root.join(path)).find(|path| path.exists());
+        stores::translate(root, file.as_deref(), &mut variables).map_err(ConfigError::Invalid)?;
         let Format { add_scram, cluster_id, voters } = Format::read(root, &variables).map_err(ConfigError::Invalid)?;
         variables.extend(voters.map(|voters| ("KAFKA_CONTROLLER_QUORUM_VOTERS".to_owned(), voters)));
-        Ok(Container {
-            variables: Vec::from_iter(variables),
-            file: PROPERTIES.iter().map(|path| root.join(path)).find(|path| path.exists()),
-            add_scram,
-            new_cluster_id: cluster_id,
-        })
+        Ok(Container { variables: Vec::from_iter(variables), file, add_scram, new_cluster_id: cluster_id })
     }
 }
 

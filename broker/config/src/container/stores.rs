@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use millrace_metadata::config::properties;
 use millrace_metadata::text::decode;
 
 use super::Variables;
@@ -9,9 +10,26 @@ use super::Variables;
 const SECRETS: &str = "etc/kafka/secrets";
 const BITNAMI_CERTS: [&str; 2] = ["bitnami/kafka/config/certs", "opt/bitnami/kafka/config/certs"];
 
-pub(super) fn translate(root: &Path, variables: &mut Variables) -> Result<(), String> {
+/// Bitnami's image reads each of these from a file if the variable with the suffix `_FILE` names one.
+const PASSWORDS: [&str; 4] = [
+    "KAFKA_CERTIFICATE_PASSWORD",
+    "KAFKA_CLIENT_PASSWORDS",
+    "KAFKA_CONTROLLER_PASSWORD",
+    "KAFKA_INTER_BROKER_PASSWORD",
+];
+
+/// `file` is the mounted `server.properties`.
+pub(super) fn translate(root: &Path, file: Option<&Path>, variables: &mut Variables) -> Result<(), String> {
+    for name in PASSWORDS {
+        if let Some(path) = take(variables, &format!("{name}_FILE")) {
+            let text = read(&root.join(path.trim_start_matches('/'))).map_err(|why| format!("{name}_FILE: {why}"))?;
+            variables.insert(name.to_owned(), text.trim().to_owned());
+        }
+    }
     secrets(root, variables)?;
-    bitnami(root, variables)
+    // Loading the settings reports a file that is unreadable or malformed.
+    let entries = file.and_then(|file| properties::parse(&read(file).ok()?).ok()).unwrap_or_default();
+    bitnami(root, &Vec::from_iter(entries.into_iter().map(|entry| entry.key)), variables)
 }
 
 /// The Apache and Confluent images name each store, and a file with its password, in the secrets directory.
@@ -30,8 +48,9 @@ fn secrets(root: &Path, variables: &mut Variables) -> Result<(), String> {
     Ok(())
 }
 
-/// Bitnami's image uses files with fixed names, and one password for all. Explicit settings take precedence.
-fn bitnami(root: &Path, variables: &mut Variables) -> Result<(), String> {
+/// Bitnami's image uses files with fixed names, and one password for all. It requires client certificates by default.
+/// Variables and `file_keys`, the settings of the mounted file, take precedence.
+fn bitnami(root: &Path, file_keys: &[String], variables: &mut Variables) -> Result<(), String> {
     let find = |name: &str| BITNAMI_CERTS.iter().map(|dir| root.join(dir).join(name)).find(|path| path.exists());
     let location = |name: &str| find(name).map(|path| path.display().to_string());
     let text = |name: &str| find(name).map(|path| read(&path)).transpose();
@@ -51,8 +70,13 @@ fn bitnami(root: &Path, variables: &mut Variables) -> Result<(), String> {
         ]),
         Some(other) => return Err(format!("KAFKA_TLS_TYPE={other}: must be JKS or PEM")),
     }
+    let has_keystore = find("kafka.keystore.jks").or_else(|| find("kafka.keystore.key")).is_some();
+    let is_default = has_keystore && !variables.contains_key("KAFKA_TLS_CLIENT_AUTH");
+    defaults.push(("CLIENT_AUTH", is_default.then(|| "required".to_owned())));
     for (name, value) in defaults {
-        if let Some(value) = value {
+        let key = format!("ssl.{}", name.to_ascii_lowercase().replace('_', "."));
+        let is_set = file_keys.contains(&key) || variables.contains_key(&format!("KAFKA_SSL_{name}"));
+        if let Some(value) = value.filter(|_| !is_set) {
             variables.entry(format!("KAFKA_CFG_SSL_{name}")).or_insert(value);
         }
     }

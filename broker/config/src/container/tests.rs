@@ -66,3 +66,22 @@ fn format_arguments_apply_at_startup() {
     assert_eq!(value(&settings, "controller.quorum.voters"), "1@[::1]:9093,2@b:9093");
     assert!(read(&[], &[("STORAGE_FORMAT_ARGS", "--add-scram")]).unwrap_err().contains("needs a value"));
 }
+
+#[test]
+fn bitnamis_defaults_rank_below_the_file() {
+    let store = ("opt/bitnami/kafka/config/certs/kafka.keystore.jks", "");
+    let (_, settings) =
+        read(&[store, ("run/secret", "pw\n")], &[("KAFKA_CERTIFICATE_PASSWORD_FILE", "/run/secret")]).unwrap();
+    assert_eq!(["ssl.client.auth", "ssl.key.password"].map(|key| value(&settings, key)), ["required", "pw"]);
+    let file = ("bitnami/kafka/config/server.properties", "ssl.client.auth=none\nssl.keystore.location=/own");
+    let (_, settings) = read(&[store, file], &[]).unwrap();
+    assert_eq!(["ssl.client.auth", "ssl.keystore.location"].map(|key| value(&settings, key)), ["none", "/own"]);
+}
+
+#[test]
+fn a_listeners_variable_overrides_the_file() {
+    let key = "listener.name.sasl_ssl.ssl.client.auth";
+    let file = ("mnt/shared/config/server.properties", &*format!("listeners=SASL_SSL://:9094\n{key}=none"));
+    let (_, settings) = read(&[file], &[("KAFKA_LISTENER_NAME_SASL_SSL_SSL_CLIENT_AUTH", "required")]).unwrap();
+    assert_eq!(value(&settings, key), "required");
+}
