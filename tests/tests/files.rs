@@ -1,12 +1,14 @@
 //! Configuration files, stores and input as users bring them from Kafka.
 
 use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Result, ensure};
 use millrace_tests::certs::Authority;
 use millrace_tests::harness::{Broker, Dir, Peer, Spec, free_port, program, require};
+use millrace_tests::raw::Conn;
 
 /// Returns whether the command succeeded, and all its output.
 fn run(command: &mut Command, input: &[u8]) -> Result<(bool, String)> {
@@ -97,6 +99,44 @@ fn topics_from_a_variable_exist_when_the_broker_is_ready() -> Result<()> {
     assert_eq!(millrace("topic list -o name")?.1, "orders\nstate\n");
     assert_eq!(millrace("config get topic state cleanup.policy")?.1, "cleanup.policy=compact\n");
     assert_eq!(millrace("topic describe orders -o json")?.1.matches("\"leader\"").count(), 3);
+    broker.stop().map(drop)
+}
+
+#[test]
+fn settings_without_effect_and_risky_deletions_are_reported() -> Result<()> {
+    let broker =
+        Broker::start(&Spec::new(Peer::Millrace)?.set("zookeeper.connect", "zk:2181").expect_log("zookeeper"))?;
+    Conn::open(broker.port())?.coordinator("g")?;
+    for (line, expected) in [
+        ("doctor", "controller.quorum.voters"),
+        ("configuration create closed -c allow.everyone.if.no.acl.found=false", "authorizer.class.name"),
+        ("topic delete __consumer_offsets", "the committed offsets of every consumer group"),
+    ] {
+        let (ok, output) =
+            run(Command::new(program("millrace")).args(["-b", &broker.addr()]).args(line.split(' ')), b"")?;
+        ensure!(output.contains(expected) && (line == "doctor" || !ok), "{line}: {output}");
+    }
+    broker.stop().map(drop)
+}
+
+#[test]
+fn a_readable_key_and_a_key_file_with_a_byte_order_mark_start() -> Result<()> {
+    let spec = Spec::new(Peer::Millrace)?;
+    let (keys, certificate) =
+        (spec.dir.path().join("keys.json"), Authority::new(spec.dir.path(), "ca").issue("broker"));
+    let key = r#"{"UserName": "ann", "AccessKeyId": "K", "SecretAccessKey": "s"}"#;
+    std::fs::write(&keys, format!("\u{feff}{{\"Hosts\": [\"localhost\"], \"AccessKeys\": [{key}]}}\r\n\r\n"))?;
+    std::fs::set_permissions(&keys, PermissionsExt::from_mode(0o600))?;
+    std::fs::set_permissions(&certificate, PermissionsExt::from_mode(0o644))?;
+    let listeners = format!("PLAINTEXT://{},SASL_SSL://localhost:{}", spec.addr(), free_port()?);
+    let spec = (spec.set("listeners", &listeners).set("sasl.enabled.mechanisms", "AWS_MSK_IAM,OAUTHBEARER"))
+        .set("sasl.aws.msk.iam.keys.location", &keys.to_string_lossy())
+        .set("ssl.keystore.type", "PEM")
+        .set("ssl.keystore.location", &certificate);
+    let warnings = ["run chmod 600 on it", "add that name to Hosts"];
+    let broker = Broker::start(&warnings.into_iter().fold(spec, Spec::expect_log))?;
+    let log = broker.log_text();
+    ensure!(warnings.iter().all(|warning| log.contains(warning)), "{log}");
     broker.stop().map(drop)
 }
 

@@ -26,11 +26,11 @@ pub struct KeyFile {
 }
 
 impl KeyFile {
-    /// Loads the key file, if one is configured.
+    /// Loads the key file, if one is configured. `takes_tokens`: a listener accepts signed requests over OAUTHBEARER.
     ///
     /// # Errors
     /// The file is unreadable, world-readable or invalid.
-    pub fn open(path: Option<&Path>) -> Result<Option<Self>, StartError> {
+    pub fn open(path: Option<&Path>, takes_tokens: bool) -> Result<Option<Self>, StartError> {
         let Some(path) = path else { return Ok(None) };
         let invalid = |why: String| {
             let why = format!("{}: {why}; correct the file or sasl.aws.msk.iam.keys.location", path.display());
@@ -38,6 +38,12 @@ impl KeyFile {
         };
         let text = read(path).map_err(invalid)?;
         let keys = AccessKeys::read(&text).map_err(|error| invalid(error.to_string()))?;
+        if takes_tokens && lists_no_token_host(&text) {
+            tracing::warn!(
+                "{}: OAUTHBEARER tokens of IAM clients are signed for kafka.REGION.amazonaws.com; add that name to Hosts",
+                path.display()
+            );
+        }
         Ok(Some(Self { path: path.to_owned(), keys: Arc::new(keys), last: fingerprint(&Ok(text)) }))
     }
 
@@ -60,6 +66,11 @@ impl KeyFile {
             self.last = now;
         }
     }
+}
+
+fn lists_no_token_host(text: &str) -> bool {
+    let hosts = serde_json::from_str::<serde_json::Value>(text).unwrap_or_default()["Hosts"].to_string();
+    hosts != "null" && !hosts.contains("*\"") && !hosts.to_ascii_lowercase().contains("amazonaws.com")
 }
 
 fn fingerprint(text: &Result<String, String>) -> Fingerprint {

@@ -40,7 +40,7 @@ use millrace_net::{BoundListener, NetOptions, ResponseMemory, Server};
 use millrace_replica::{ReplicaManager, ReplicaOptions};
 use millrace_security::Authorizer;
 use millrace_security::quota::Quotas;
-use millrace_security::sasl::{DelegationTokenCache, ScramCredentialCache};
+use millrace_security::sasl::{DelegationTokenCache, Mechanism, ScramCredentialCache};
 use millrace_transactions::ProducerIds;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
@@ -200,7 +200,10 @@ async fn open_components(
     transport: ControllerTransport,
 ) -> Result<(Components, DataDirs, Recorder), StartError> {
     let config = live.current();
-    let access_keys = KeyFile::open(config.sasl.access_keys.as_deref().or(config.aws.access_keys.as_deref()))?;
+    let has_bearer =
+        config.sasl.listeners.values().any(|listener| listener.mechanisms.contains(&Mechanism::OauthBearer));
+    let key_file = config.sasl.access_keys.as_deref();
+    let access_keys = KeyFile::open(key_file.or(config.aws.access_keys.as_deref()), has_bearer && key_file.is_some())?;
     let open = || tokio::task::block_in_place(|| stores::open(&claimed.dirs, &config));
     let (controller, attempts) = if claimed.cluster_id.is_some() || config.is_only_controller() {
         // The order matters: opening blocks this task.
