@@ -45,7 +45,7 @@ impl Subcommand for Serve {
 
     const EXAMPLES: &'static [Example] = &[
         example("millrace manager --listen 127.0.0.1:9650 --data-dir ./manager --dry-run").on(Stage::Manager),
-        example("millrace manager --listen 127.0.0.1:0 --exit-when-idle").on(Stage::Manager),
+        example("millrace manager --listen 127.0.0.1:0 --data-dir ./manager --exit-when-idle").on(Stage::Manager),
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Silent, Error> {
