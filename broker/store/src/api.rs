@@ -258,6 +258,8 @@ pub trait LogStore: Send + Sync {
     fn stats(&self) -> StoreStats;
     /// Makes every write durable, writes the clean-shutdown marker and stops. Later calls return `Closed`.
     fn close(&self) -> Result<(), StoreError>;
+    /// Lets the store write large batches only once. Releases that read only format 1 cannot open it afterwards.
+    fn allow_write_once(&self) {}
     fn files(&self) -> Option<&dyn StoreFiles> {
         None
     }

@@ -14,6 +14,15 @@ pub(crate) const GROUP_FRAMES: usize = 16 << 10;
 pub(crate) const TAIL_ENTRY_COST: u64 = 160;
 /// Minimum segment size in bytes.
 pub(crate) const MIN_SEGMENT: u64 = 64 << 10;
+/// The target size of a data block; a larger batch gets its own. Small enough that reading a 16 KiB batch does not read
+/// its neighbours, which belong to other logs, and large enough to keep a file's index small.
+pub(crate) const DATA_BLOCK: usize = 16 << 10;
+/// A batch of at least this many bytes is large: a write-once segment stores it as an SST block, and reads look it up alone.
+pub(crate) const LARGE_BATCH: usize = 12 << 10;
+/// A bucket is closed at this many files. Each ingestion costs time per file of its bucket, and each new bucket time per
+/// existing one.
+pub(crate) const BUCKET_FILES: usize = 1024;
+
 /// The defaults suit a broker with 400 MB of memory.
 #[derive(Clone)]
 pub struct StoreOptions {
@@ -22,12 +31,14 @@ pub struct StoreOptions {
     /// Bytes of one journal segment. A full segment becomes one file in RocksDB, and its batches stay in memory
     /// until then.
     pub segment_bytes: u64,
+    /// Bytes of a write-once segment, if that is more than `segment_bytes`. Larger ones mean fewer files.
+    pub write_once_bytes: u64,
     /// Maximum number of segments: one is being written, and the others wait for ingestion. Together with
-    /// `segment_bytes`, this bounds the tail's memory.
+    /// their size, this bounds the tail's memory.
     pub segments: usize,
     /// Bytes of a new store's first segment, which is small so that the store opens quickly.
     pub first_segment_bytes: u64,
-    /// A bucket is closed at this many bytes, which limits its number of files.
+    /// A bucket is closed at this many bytes, even if it has few files.
     pub bucket_bytes: u64,
     /// Bytes that remain free when appends are refused, so that RocksDB never hits a full disk and reclamation can run.
     pub reserve_bytes: u64,
@@ -55,9 +66,10 @@ impl Default for StoreOptions {
             flush: FlushPolicy::Sync,
             expect: Expect::IntactOrNew,
             segment_bytes: 16 << 20,
+            write_once_bytes: 0,
             segments: 4,
             first_segment_bytes: 1 << 20,
-            bucket_bytes: 1 << 30,
+            bucket_bytes: 256 << 30,
             reserve_bytes: 48 << 20,
             merge_after: Duration::from_secs(30),
             trust_batch_crc: true,

@@ -34,6 +34,8 @@ pub struct StoreStats {
     pub journal_bytes: u64,
     pub ingests: u64,
     pub ingested_bytes: u64,
+    /// The ingested bytes that stayed where the journal had written them.
+    pub written_once_bytes: u64,
     /// Duration of ingestion, per segment.
     pub ingest: Latency,
     /// Live bytes that merges have copied.
@@ -95,6 +97,7 @@ pub(crate) struct Stats {
     payload: AtomicU64,
     journal: AtomicU64,
     ingested: AtomicU64,
+    written_once: AtomicU64,
     merged: AtomicU64,
     dropped: AtomicU64,
     /// Bytes of the batches in the tail. Shared with the segment pool.
@@ -114,6 +117,10 @@ impl Stats {
     pub(crate) fn ingest(&self, bytes: u64, time: Duration) {
         self.ingest.add(time);
         self.ingested.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    pub(crate) fn written_once(&self, bytes: u64) {
+        self.written_once.fetch_add(bytes, Ordering::Relaxed);
     }
 
     pub(crate) fn merge(&self, bytes: u64) {
@@ -136,6 +143,7 @@ impl Stats {
             journal_bytes: get(&self.journal),
             ingests: ingest.count(),
             ingested_bytes: get(&self.ingested),
+            written_once_bytes: get(&self.written_once),
             ingest,
             merged_bytes: get(&self.merged),
             dropped_buckets: get(&self.dropped),

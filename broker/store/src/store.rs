@@ -68,6 +68,7 @@ pub fn open_log_store(
 impl RocksLogStore {
     fn open(path: &Path, mut options: StoreOptions, derive: Arc<dyn Derive>) -> Result<Self, StoreError> {
         options.segment_bytes = options.segment_bytes.max(MIN_SEGMENT).next_multiple_of(MIN_SEGMENT);
+        options.write_once_bytes = options.write_once_bytes.max(options.segment_bytes).next_multiple_of(MIN_SEGMENT);
         options.first_segment_bytes = options.first_segment_bytes.max(MIN_SEGMENT).next_multiple_of(MIN_SEGMENT);
         let path: PathBuf = path.to_owned();
         if options.expect == Expect::Intact && !path.exists() {
@@ -253,7 +254,7 @@ impl LogStore for RocksLogStore {
 
     fn usage(&self) -> Usage {
         let (total, free) = self.core.options.io.space(&self.core.path).unwrap_or_default();
-        let buckets: u64 = self.core.catalogue().buckets.values().map(|b| b.total()).sum();
+        let buckets = self.core.catalogue().bytes().total;
         let journal = self.core.pool.disk_bytes();
         let tail_memory = self.core.stats.read().tail_bytes;
         Usage { total, free, used_by_store: buckets + journal, tail_memory }
@@ -269,14 +270,18 @@ impl LogStore for RocksLogStore {
         stats.sealed_segments = self.core.pool.sealed() as u64;
         stats.full = self.core.status.is_full();
         stats.buckets = catalogue.buckets.len() as u64;
-        stats.bucket_bytes = catalogue.buckets.values().map(|b| b.total()).sum();
-        stats.bucket_live_bytes = catalogue.buckets.values().map(|b| b.live()).sum();
+        let bytes = catalogue.bytes();
+        (stats.bucket_bytes, stats.bucket_live_bytes) = (bytes.total, bytes.live);
         stats.unreadable_files = catalogue.unreadable.len() as u64;
         drop(catalogue);
         if let Ok(engine) = self.core.engine() {
             stats.engine = engine.stats();
         }
         stats
+    }
+
+    fn allow_write_once(&self) {
+        self.core.pool.allow_write_once();
     }
 
     fn files(&self) -> Option<&dyn StoreFiles> {
@@ -321,7 +326,7 @@ impl StoreFiles for RocksLogStore {
         let failed = |error: &dyn std::fmt::Display| refused(&path, format!("failed to create a snapshot: {error}"));
         std::fs::create_dir(&path).map_err(|e| failed(&e))?;
         let snapshot = Snapshot(path.clone());
-        directory::mark_snapshot(&path).map_err(|e| failed(&e))?;
+        directory::mark_snapshot(&self.core.path, &path).map_err(|e| failed(&e))?;
         self.registration.mark_snapshot(&path)?;
         // Data files and extent rows agree only between changes of the catalogue.
         let _catalogue = self.core.catalogue();

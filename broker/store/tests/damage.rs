@@ -85,8 +85,8 @@ fn count(kv: &dyn Kv) -> Result<i64, StoreError> {
 }
 
 /// A store after three runs, with SSTs, journal segments and a WAL per run; and its state during the last run.
-fn log_store(end: fn(&mut OnDisk)) -> (Files, Files) {
-    let (mut s, mut stale) = (OnDisk::new(), Files::new());
+fn log_store(mut s: OnDisk, end: fn(&mut OnDisk)) -> (Files, Files) {
+    let mut stale = Files::new();
     for run in 0..RUNS {
         let recorder = Recorder::new();
         let log = s.store().open(1, DAY, recorder.clone()).unwrap();
@@ -111,9 +111,9 @@ fn open(path: &Path, expect: Expect) -> Result<Arc<RocksLogStore>, StoreError> {
     open_log_store(path, StoreOptions { expect, ..StoreOptions::small() }, Arc::new(LargestBase))
 }
 
-fn assert_no_silent_loss(end: fn(&mut OnDisk)) {
+fn assert_no_silent_loss(s: OnDisk, end: fn(&mut OnDisk)) {
     const END: i64 = RUNS * BATCHES_PER_RUN;
-    let (intact, stale) = log_store(end);
+    let (intact, stale) = log_store(s, end);
     let mut refusals = 0;
     for (what, files) in damages(&intact, &stale) {
         let dir = write_files(&files);
@@ -140,12 +140,17 @@ fn assert_no_silent_loss(end: fn(&mut OnDisk)) {
 
 #[test]
 fn damage_after_a_crash_is_never_silent() {
-    assert_no_silent_loss(OnDisk::crash);
+    assert_no_silent_loss(OnDisk::format_1(), OnDisk::crash);
+}
+
+#[test]
+fn damage_to_write_once_segments_is_never_silent() {
+    assert_no_silent_loss(OnDisk::new(), OnDisk::crash);
 }
 
 #[test]
 fn damage_after_a_clean_close_is_never_silent() {
-    assert_no_silent_loss(OnDisk::close);
+    assert_no_silent_loss(OnDisk::new(), OnDisk::close);
 }
 
 #[test]
@@ -185,7 +190,7 @@ fn flip_batch(files: &mut Files, dir: &str, offset: i64) {
 /// A power cut can lose the mark's last updates, and earlier releases wrote no mark.
 #[test]
 fn a_later_group_reveals_damage_without_the_mark() {
-    let (mut files, _) = log_store(OnDisk::crash);
+    let (mut files, _) = log_store(OnDisk::new(), OnDisk::crash);
     files.remove(Path::new("SYNCED_JOURNAL")).unwrap();
     assert!(open(write_files(&files).path(), Expect::Intact).is_ok());
     flip_batch(&mut files, "journal", RUNS * BATCHES_PER_RUN - 2);
@@ -202,7 +207,7 @@ fn salvage(store: &OfflineStore) -> Vec<i64> {
 #[test]
 fn an_offline_reader_reports_every_loss_and_changes_nothing() {
     const END: i64 = RUNS * BATCHES_PER_RUN;
-    let (intact, stale) = log_store(OnDisk::crash);
+    let (intact, stale) = log_store(OnDisk::new(), OnDisk::crash);
     for (what, files) in damages(&intact, &stale) {
         let dir = write_files(&files);
         let store = match OfflineStore::open(dir.path()) {
@@ -225,7 +230,7 @@ fn an_offline_reader_reports_every_loss_and_changes_nothing() {
 #[test]
 fn the_scrubber_finds_a_damaged_batch_and_a_copy_repairs_it() {
     const DAMAGED: i64 = 3;
-    let (mut files, _) = log_store(OnDisk::close);
+    let (mut files, _) = log_store(OnDisk::new(), OnDisk::close);
     flip_batch(&mut files, "db", DAMAGED);
     let dir = write_files(&files);
     let store = open(dir.path(), Expect::Intact).unwrap();

@@ -208,14 +208,6 @@ fn a_deletion_undone_by_a_crash_loses_nothing() {
     }
 }
 
-fn wait_until(done: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while !done() {
-        assert!(Instant::now() < deadline, "not within 30 s");
-        std::thread::sleep(Duration::from_millis(1));
-    }
-}
-
 fn faulty() -> (OnDisk, Arc<Faults>) {
     let io = FaultyIo::new();
     let faults = io.faults.clone();
@@ -333,7 +325,7 @@ fn directories_that_must_not_be_opened_are_refused_unchanged() {
     s.crash();
     let format = s.path().join("FORMAT");
     let before = fs::read(&format).unwrap();
-    fs::write(&format, "millrace-store 2\n").unwrap();
+    fs::write(&format, "millrace-store 3\n").unwrap();
     let again = || open_log_store(s.path(), StoreOptions::small(), Arc::new(LargestBase)).map(|_| ());
     assert!(refusal(again()).contains("newer version"));
     fs::write(&format, "something else").unwrap();

@@ -8,3 +8,4 @@ mod faults;
 mod model;
 mod page_cache;
 mod space;
+mod write_once;

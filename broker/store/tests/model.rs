@@ -247,6 +247,16 @@ proptest! {
     #![proptest_config(one_in(6))]
     #[test]
     fn the_rocksdb_store_follows_the_model(steps in prop::collection::vec(step(), 1..60)) {
+        run(&mut OnDisk::format_1(), &steps);
+    }
+
+    #[test]
+    fn write_once_segments_follow_the_model(mut steps in prop::collection::vec(step(), 1..60)) {
+        for step in &mut steps {
+            if let Step::Append(.., size @ 4_000..) = step {
+                *size *= 3;
+            }
+        }
         run(&mut OnDisk::new(), &steps);
     }
 }

@@ -13,12 +13,14 @@ const RECORDS: i64 = 10;
 const LOG: usize = 6_000_000;
 
 /// A store with one data file, and one log per element of `logs`, which says whether that log is a copy.
-fn store(size: usize, logs: &[bool]) -> (OnDisk, Vec<std::sync::Arc<dyn Plog>>) {
+fn store(size: usize, logs: &[bool], write_once: bool) -> (OnDisk, Vec<std::sync::Arc<dyn Plog>>) {
     let options = StoreOptions { segment_bytes: 32 << 20, first_segment_bytes: 32 << 20, ..StoreOptions::small() };
     // The default temporary directory may be a tmpfs.
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let mut s = OnDisk { dir, options: StoreOptions { bucket_bytes: 64 << 20, ..options }, store: None };
-    s.reopen();
+    let s = OnDisk::create(dir, StoreOptions { bucket_bytes: 64 << 20, ..options }, write_once);
+    // A segment of large batches makes the next one write-once.
+    open(&s, 0).0.append(batch(0, 1, size)).unwrap();
+    s.ingest();
     let open = |(id, copy): (usize, &bool)| {
         let recorder = Recorder::new();
         let log = s.store().open(id as u64 + 1, DAY, recorder.clone()).unwrap();
@@ -75,16 +77,20 @@ fn read_all(log: &dyn Plog, max_bytes: usize, copy: bool) {
 
 #[test]
 fn written_batches_stay_cached_unless_they_are_copies() {
-    let (s, _) = store(100_000, &[false, true, true, false]);
-    let cached = cached(&s);
-    assert!((190..=230).contains(&cached), "{cached} percent of a log are cached of four, two of which are copies");
+    for write_once in [false, true] {
+        let (s, _) = store(100_000, &[false, true, true, false], write_once);
+        assert_eq!(s.store().stats().written_once_bytes > 0, write_once);
+        let cached = cached(&s);
+        assert!((190..=230).contains(&cached), "{cached} percent of a log are cached of four, two of which are copies");
+    }
 }
 
 #[test]
 fn copy_reads_leave_the_page_cache_unchanged() {
     // Point lookups, iterator reads and batches that share a block. A throttled replica reads one batch at a time.
-    for (size, max_bytes) in [(100_000, 1 << 20), (100_000, 1), (20_000, 1 << 20), (1_000, 1 << 20)] {
-        let (s, logs) = store(size, &[false, false, false]);
+    let reads = [(100_000, 1 << 20), (100_000, 1), (20_000, 1 << 20), (10_000, 1 << 20), (1_000, 1 << 20)];
+    for ((size, max_bytes), write_once) in reads.into_iter().flat_map(|read| [(read, false), (read, true)]) {
+        let (s, logs) = store(size, &[false, false, false], write_once);
         evict(&s);
         assert!(cached(&s) < 5);
         read_all(&*logs[1], max_bytes, true);

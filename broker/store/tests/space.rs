@@ -200,8 +200,8 @@ fn file_sizes(dir: &Path, files: &mut HashMap<u64, u64>) {
 }
 
 impl JournalIo for SmallDisk {
-    fn create(&self, path: &Path, size: u64, pause: Option<&dyn Fn()>) -> io::Result<Box<dyn JournalFile>> {
-        DiskIo.create(path, size, pause)
+    fn create(&self, path: &Path, size: u64, how: SegmentIo<'_>) -> io::Result<Box<dyn JournalFile>> {
+        DiskIo.create(path, size, how)
     }
     fn open(&self, path: &Path) -> io::Result<Box<dyn JournalFile>> {
         DiskIo.open(path)

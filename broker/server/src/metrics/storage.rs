@@ -67,7 +67,7 @@ const fn counter(name: &'static str, help: &'static str) -> Series {
 type Value = fn(&StoreStats) -> u64;
 
 /// Per-directory series.
-const STORE: [(Series, Value); 12] = [
+const STORE: [(Series, Value); 13] = [
     (counter("millrace_journal_bytes_total", "Bytes written to the journal."), |s| s.journal_bytes),
     (counter("millrace_journal_batches_total", "Record batches written to the journal."), |s| s.frames),
     (gauge("millrace_journal_queued_bytes", "Bytes queued for the journal."), |s| s.queued_bytes),
@@ -75,6 +75,9 @@ const STORE: [(Series, Value); 12] = [
         s.sealed_segments
     }),
     (counter("millrace_store_ingested_bytes_total", "Bytes ingested into RocksDB."), |s| s.ingested_bytes),
+    (counter("millrace_store_written_once_bytes_total", "Bytes ingested without a second write."), |s| {
+        s.written_once_bytes
+    }),
     (counter("millrace_store_copied_bytes_total", "Live bytes copied to reclaim disk space."), |s| s.merged_bytes),
     (gauge("millrace_store_bytes", "Size of the RocksDB files that hold records."), |s| s.bucket_bytes),
     (gauge("millrace_store_live_bytes", "Live bytes in the RocksDB files that hold records."), |s| s.bucket_live_bytes),

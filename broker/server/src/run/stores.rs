@@ -22,6 +22,8 @@ const TAIL_MEMORY_DIVISOR: u64 = 2;
 const SEGMENTS: u64 = 4;
 /// Smallest and largest journal segment, in bytes.
 const SEGMENT_BYTES: (u64, u64) = (4 << 20, 32 << 20);
+/// Largest write-once segment, in bytes. 16 TB are then 120,000 files.
+const MAX_WRITE_ONCE_BYTES: u64 = 128 << 20;
 
 const ACCEPT_STALE: &str = " --accept-stale";
 
@@ -163,6 +165,7 @@ fn options(config: &BrokerConfig, dir: &DataDir, dirs: usize) -> StoreOptions {
             millrace_config::FlushPolicy::Os => FlushPolicy::Os,
         },
         segment_bytes: (tail / SEGMENTS).clamp(SEGMENT_BYTES.0, SEGMENT_BYTES.1),
+        write_once_bytes: (tail / SEGMENTS).min(MAX_WRITE_ONCE_BYTES),
         segments: SEGMENTS as usize,
         io: match config.dir_max_bytes {
             Some(max_bytes) => Arc::new(CappedIo::new(dir.config_dir.path.clone(), max_bytes)),

@@ -14,7 +14,7 @@ use crate::load::{self, Load, Meter};
 /// Values between two retention checks.
 const RETENTION_CHECK: u64 = 256;
 
-struct NoRows;
+pub struct NoRows;
 
 impl Derive for NoRows {
     fn derive(&self, _: PlogId, _: &[Bytes], _: &dyn Kv, _: &mut KvBatch) -> Result<(), StoreError> {
@@ -58,6 +58,9 @@ pub fn run(args: &Args, load: &Load, mut meter: Meter) {
     let opened = Instant::now();
     let store = open_log_store(&args.dir, options.clone(), Arc::new(NoRows)).unwrap();
     println!("journal: fresh open {:.1} ms, rss {:.0} MiB", opened.elapsed().as_secs_f64() * 1e3, load::rss_mib().0);
+    if !args.write_twice {
+        store.allow_write_once();
+    }
     let logs: Vec<_> = (0..args.logs)
         .map(|id| {
             let waiting = Arc::new(Waiting { load, times: Mutex::default() });

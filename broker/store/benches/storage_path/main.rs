@@ -7,6 +7,7 @@
 //! include other writers on the same disk. A write is durable when the sync that covers it returns.
 #![allow(clippy::unwrap_used)]
 
+mod files;
 mod journal;
 mod load;
 mod rocksdb_wal;
@@ -71,6 +72,12 @@ pub struct Args {
     /// Checksum the values in the journal instead of relying on the batch CRC.
     #[arg(long)]
     own_crc: bool,
+    /// Copy every batch into RocksDB, as below `millrace.version` 9.
+    #[arg(long)]
+    write_twice: bool,
+    /// Instead of the load: store this many small data files, and report how costs grow.
+    #[arg(long)]
+    files: Option<u64>,
     /// Drop the store without closing it, and time the next open.
     #[arg(long)]
     reopen: bool,
@@ -88,10 +95,11 @@ fn main() {
     std::fs::create_dir_all(&args.dir).unwrap();
     let meter = Meter::start(&args.dir);
     let load = Load::new(&args);
-    match args.write_path.as_str() {
-        "wal" => rocksdb_wal::run(&args, &load, meter),
-        "journal" => journal::run(&args, &load, meter),
-        other => panic!("--write-path {other}: expected journal or wal"),
+    match (args.files, args.write_path.as_str()) {
+        (Some(count), _) => files::run(&args.dir, count),
+        (None, "wal") => rocksdb_wal::run(&args, &load, meter),
+        (None, "journal") => journal::run(&args, &load, meter),
+        (None, other) => panic!("--write-path {other}: expected journal or wal"),
     }
     if !args.keep {
         std::fs::remove_dir_all(&args.dir).unwrap();

@@ -48,7 +48,7 @@ impl FileDeleter {
         // A link exists already if a crash undid the ingestion.
         let _ = fs::remove_file(&name);
         let linked = fs::hard_link(path, &name).is_ok();
-        if !fs::metadata(&name).is_ok_and(|m| m.nlink() == 2) {
+        if !fs::metadata(&name).is_ok_and(|m| m.nlink() >= 2) {
             tracing::debug!(path = %name.display(), "failed to hard-link a data file");
             let _ = fs::remove_file(name);
         }

@@ -1,4 +1,5 @@
 //! Creates and deletes the SST files that hold record batches, without stalling the journal.
 
 pub(crate) mod deleter;
+pub(crate) mod in_place;
 pub(crate) mod writer;

@@ -2,7 +2,6 @@
 
 use std::fs::{File, OpenOptions};
 use std::ops::Range;
-use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -13,6 +12,7 @@ use rocksdb::{IngestExternalFileOptions, SstFileWriter};
 use super::deleter::FileDeleter;
 use crate::db::engine::Engine;
 use crate::db::page_cache;
+use crate::disk::io;
 use crate::journal::pool::Pool;
 use crate::schema::{FileId, data_key};
 
@@ -150,11 +150,7 @@ impl<'a> Writeback<'a> {
     }
 
     fn sync_range(&self, at: u64, flags: libc::c_uint) {
-        // Errors are ignored: this only spreads out the work of the final sync, which reports them.
-        // SAFETY: the descriptor is open.
-        let _ = unsafe {
-            libc::sync_file_range(self.file.as_raw_fd(), at as libc::off64_t, WRITEBACK_STEP as libc::off64_t, flags)
-        };
+        io::sync_range(&self.file, at..at + WRITEBACK_STEP, flags);
     }
 }
 

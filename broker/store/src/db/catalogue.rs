@@ -9,6 +9,8 @@ use rocksdb::WriteBatch;
 
 use crate::api::RetentionClass;
 use crate::db::engine::{Engine, META};
+use crate::db::summary::Summary;
+use crate::options::BUCKET_FILES;
 use crate::schema::{
     self, BucketId, BucketRow, CHECKPOINT_KEY, Checkpoint, ExtentRow, FileBytes, FileId, MERGED, UNLISTED,
 };
@@ -17,6 +19,8 @@ use crate::schema::{
 #[derive(Default)]
 pub(crate) struct Catalogue {
     pub buckets: BTreeMap<BucketId, BucketRow>,
+    /// Of the committed buckets.
+    pub summaries: BTreeMap<BucketId, Summary>,
     pub checkpoint: Checkpoint,
     /// The highest bucket number used per class. Numbers are not reused, so a reader never finds another bucket under
     /// an old name.
@@ -47,6 +51,7 @@ impl Catalogue {
         })?;
         list_files(engine, &mut catalogue.buckets)?;
         for (id, row) in &catalogue.buckets {
+            catalogue.summaries.insert(*id, Summary::of(row));
             let highest = catalogue.highest.entry(id.class).or_default();
             *highest = id.number.max(*highest);
             let last = row.files.keys().next_back().map_or(0, |file| file + 1);
@@ -66,6 +71,17 @@ impl Catalogue {
         self.buckets.iter().flat_map(|(id, row)| row.files.keys().map(|file| (*id, *file)))
     }
 
+    /// The files of one bucket, with their sizes.
+    pub(crate) fn files_of(&self, id: BucketId) -> impl Iterator<Item = (FileId, FileBytes)> + '_ {
+        self.buckets.get(&id).into_iter().flat_map(move |row| row.files.iter().map(move |(n, size)| ((id, *n), *size)))
+    }
+
+    /// The bytes of all files.
+    pub(crate) fn bytes(&self) -> FileBytes {
+        let sum = |bytes: fn(&Summary) -> u64| self.summaries.values().map(bytes).sum();
+        FileBytes { total: sum(|bucket| bucket.bytes.total), live: sum(|bucket| bucket.bytes.live) }
+    }
+
     /// Whether the bucket accepts no more files.
     pub(crate) fn is_closed(&self, id: BucketId, row: &BucketRow) -> bool {
         row.sealed || self.newest(id.class) != Some(id)
@@ -76,7 +92,8 @@ impl Catalogue {
         self.buckets.range(of_class).next_back().map(|(id, _)| *id)
     }
 
-    /// The bucket of `class` that accepts files. Creates a new one once the newest holds `limit` bytes.
+    /// The bucket of `class` that accepts files. Creates a new one once the newest holds `limit` bytes or
+    /// [`BUCKET_FILES`] files.
     pub(crate) fn active(
         &mut self,
         engine: &Engine,
@@ -86,7 +103,7 @@ impl Catalogue {
     ) -> Result<BucketId, StoreError> {
         if let Some(id) = self.newest(class) {
             let row = changes.bucket(self, id);
-            if !row.sealed && row.total() < limit {
+            if !row.sealed && row.total() < limit && row.files.len() < BUCKET_FILES {
                 return Ok(id);
             }
             row.sealed = true;
@@ -180,6 +197,7 @@ impl Changes {
             self.put(engine, CHECKPOINT_KEY, &checkpoint.encode())?;
         }
         engine.write(self.batch, sync)?;
+        catalogue.summaries.extend(buckets.iter().map(|(id, row)| (*id, Summary::of(row))));
         catalogue.buckets.extend(buckets);
         catalogue.checkpoint = self.checkpoint.unwrap_or(catalogue.checkpoint);
         Ok(())

@@ -12,6 +12,7 @@ use rocksdb::{
 };
 
 use super::page_cache;
+use crate::options::DATA_BLOCK;
 use crate::schema::FileId;
 use crate::stats::EngineStats;
 
@@ -19,9 +20,6 @@ pub(crate) const META: &str = "meta";
 pub(crate) const ROWS: &str = "rows";
 /// A file beside `db` that makes the next open verify all of `meta` and `rows`.
 pub(crate) const VERIFY_MARK: &str = "VERIFY";
-/// The target size of a data block; a larger batch gets its own. Small enough that reading a 16 KiB batch does not read
-/// its neighbours, which belong to other logs, and large enough to keep a file's index small.
-const DATA_BLOCK: usize = 16 << 10;
 const STATE_CACHE: usize = 16 << 20;
 /// Cache for recently read data blocks, in bytes. Blocks pinned by responses in flight are additional.
 const DATA_CACHE: usize = 4 << 20;
@@ -67,6 +65,16 @@ pub(crate) fn data_options(cache: &Cache) -> Options {
     o.set_level_zero_stop_writes_trigger(1 << 20);
     o.set_advise_random_on_open(false);
     o
+}
+
+/// Options for an iterator over the batches before key `end`.
+pub(crate) fn scan_options(end: [u8; 24]) -> ReadOptions {
+    let mut options = ReadOptions::default();
+    options.fill_cache(false);
+    options.set_iterate_upper_bound(end);
+    // This tuning assumes that a file's blocks are in key order.
+    options.set_auto_readahead_size(false);
+    options
 }
 
 impl Engine {

@@ -6,3 +6,4 @@ pub(crate) mod engine;
 pub(crate) mod index;
 pub(crate) mod page_cache;
 pub(crate) mod read;
+pub(crate) mod summary;

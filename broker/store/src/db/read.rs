@@ -9,17 +9,15 @@ use rocksdb::{BoundColumnFamily, DBPinnableSlice, ReadOptions};
 
 use crate::api::{BatchMeta, PlogId, ReadChunk};
 use crate::batch_rules::ReadBudget;
-use crate::db::engine::Engine;
+use crate::db::engine::{Engine, scan_options};
 use crate::db::index::extents;
 use crate::db::page_cache;
+use crate::options::LARGE_BATCH;
 use crate::schema::{ExtentRow, data_key};
 
-/// Batches of at least this size are looked up one by one and returned in RocksDB's own buffer. Smaller ones are copied
-/// from an iterator, if there are enough of them to pay for it.
-const PIN_FROM: u32 = 32 << 10;
+/// Large batches are looked up one by one and returned in RocksDB's own buffer. Smaller ones share their block with others,
+/// so pinning it would hold too much memory. They are copied, from an iterator if there are this many.
 const ITERATE_FROM: usize = 4;
-/// Smaller batches share their block with others, so pinning it would hold too much memory.
-const COPY_BELOW: usize = 12 << 10;
 
 /// How a read of stored batches ended.
 pub(crate) enum Stored {
@@ -86,10 +84,8 @@ pub(crate) fn fetch(
     // Fills the block cache, because only cached values can be pinned.
     let options = ReadOptions::default();
     let mut at = 0;
-    // An uncached read gets no kernel readahead, so it makes one large read instead.
-    let pin_from = if page_cache::is_uncached() { u32::MAX } else { PIN_FROM };
     while at < batches.len() {
-        let small = batches[at..].iter().take_while(|b| b.size < pin_from).count();
+        let small = batches[at..].iter().take_while(|b| (b.size as usize) < LARGE_BATCH).count();
         if small >= ITERATE_FROM {
             if !iterate(engine, &family, log, (row, &batches[at..at + small]), chunk)? {
                 return Ok(false);
@@ -101,7 +97,7 @@ pub(crate) fn fetch(
         let value = engine.db.get_pinned_cf_opt(&family, key, &options).map_err(|e| read_failed(engine.path(), &e))?;
         let Some(value) = value else { return Ok(false) };
         chunk.bytes += value.len();
-        chunk.batches.push(if value.len() < COPY_BELOW {
+        chunk.batches.push(if value.len() < LARGE_BATCH {
             Bytes::copy_from_slice(&value)
         } else {
             Bytes::from_owner(Pinned::new(value, engine))
@@ -119,9 +115,7 @@ fn iterate(
     (row, batches): (&ExtentRow, &[BatchMeta]),
     chunk: &mut ReadChunk,
 ) -> Result<bool, StoreError> {
-    let mut options = ReadOptions::default();
-    options.fill_cache(false);
-    options.set_iterate_upper_bound(data_key(row.file, log, batches[batches.len() - 1].last_offset + 1));
+    let mut options = scan_options(data_key(row.file, log, batches[batches.len() - 1].last_offset + 1));
     let bytes = batches.iter().map(|b| b.size as usize).sum();
     if page_cache::is_uncached() {
         // Otherwise RocksDB asks the kernel to read ahead, and those pages stay cached.

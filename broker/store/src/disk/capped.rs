@@ -7,7 +7,7 @@ use std::{fs, io};
 
 use parking_lot::Mutex;
 
-use super::io::{DiskIo, JournalFile, JournalIo};
+use super::io::{DiskIo, JournalFile, JournalIo, SegmentIo};
 
 /// No store writes faster. A measurement is reused until the remaining space could have been filled at this rate.
 const MAX_BYTES_PER_SECOND: f64 = 4e9;
@@ -41,8 +41,8 @@ impl CappedIo {
 }
 
 impl JournalIo for CappedIo {
-    fn create(&self, path: &Path, size: u64, pause: Option<&dyn Fn()>) -> io::Result<Box<dyn JournalFile>> {
-        DiskIo.create(path, size, pause)
+    fn create(&self, path: &Path, size: u64, how: SegmentIo<'_>) -> io::Result<Box<dyn JournalFile>> {
+        DiskIo.create(path, size, how)
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn JournalFile>> {

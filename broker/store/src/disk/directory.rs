@@ -11,8 +11,10 @@ use crate::db::engine::VERIFY_MARK;
 
 pub(crate) const SNAPSHOT_DIR: &str = "snapshot";
 
-/// The format that this release writes. It reads or converts older formats and refuses newer ones.
-const FORMAT: u32 = 1;
+/// The format of a new store.
+const FIRST_FORMAT: u32 = 1;
+/// The format of a store that may have write-once segments. Newer formats are refused.
+const FORMAT: u32 = 2;
 const FORMAT_PREFIX: &str = "millrace-store ";
 
 /// Keeps the directory locked until dropped.
@@ -60,7 +62,7 @@ pub(crate) fn prepare(path: &Path) -> Result<(), StoreError> {
             std::fs::create_dir_all(path.join(sub))?;
         }
         if !path.join("FORMAT").exists() {
-            write_durably(path, "FORMAT", &format!("{FORMAT_PREFIX}{FORMAT}\n"))?;
+            write_format(path, FIRST_FORMAT)?;
         }
         ["CLEAN", VERIFY_MARK]
             .map(|mark| path.join(mark))
@@ -83,7 +85,7 @@ pub(crate) fn check_format(path: &Path) -> Result<(), StoreError> {
             .strip_prefix(FORMAT_PREFIX)
             .and_then(|n| n.parse::<u32>().ok())
         {
-            Some(FORMAT) => Ok(()),
+            Some(FIRST_FORMAT..=FORMAT) => Ok(()),
             Some(n) if n > FORMAT => Err(refused(
                 &file,
                 format!("the data has format {n}, this version reads up to {FORMAT}; use a newer version of Millrace"),
@@ -97,9 +99,19 @@ pub(crate) fn check_format(path: &Path) -> Result<(), StoreError> {
     }
 }
 
-/// Writes the marker files of a cleanly closed store into a snapshot.
-pub(crate) fn mark_snapshot(path: &Path) -> io::Result<()> {
-    write_durably(path, "FORMAT", &format!("{FORMAT_PREFIX}{FORMAT}\n")).and_then(|()| write_clean_marker(path))
+/// Makes releases that cannot replay write-once segments refuse the store.
+pub(crate) fn raise_format(path: &Path) -> io::Result<()> {
+    write_format(path, FORMAT)
+}
+
+fn write_format(path: &Path, format: u32) -> io::Result<()> {
+    write_durably(path, "FORMAT", &format!("{FORMAT_PREFIX}{format}\n"))
+}
+
+/// Writes the marker files of a cleanly closed store into a snapshot of `store`.
+pub(crate) fn mark_snapshot(store: &Path, snapshot: &Path) -> io::Result<()> {
+    write_durably(snapshot, "FORMAT", &std::fs::read_to_string(store.join("FORMAT"))?)?;
+    write_clean_marker(snapshot)
 }
 
 /// Records a clean shutdown.

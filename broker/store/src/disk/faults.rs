@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use parking_lot::{Condvar, Mutex};
 
 use crate::disk::aligned::ALIGN;
-use crate::disk::io::{DiskIo, JournalFile, JournalIo};
+use crate::disk::io::{DiskIo, JournalFile, JournalIo, SegmentIo};
 
 /// The faults to inject, shared by all files of a [`FaultyIo`].
 #[derive(Default)]
@@ -91,11 +91,11 @@ struct FaultyFile {
 }
 
 impl JournalIo for FaultyIo {
-    fn create(&self, path: &Path, size: u64, pause: Option<&dyn Fn()>) -> io::Result<Box<dyn JournalFile>> {
+    fn create(&self, path: &Path, size: u64, how: SegmentIo<'_>) -> io::Result<Box<dyn JournalFile>> {
         if self.faults.full.load(Ordering::SeqCst) {
             return Err(io::Error::from_raw_os_error(libc::ENOSPC));
         }
-        let file = DiskIo.create(path, size, pause)?;
+        let file = DiskIo.create(path, size, how)?;
         Ok(Box::new(FaultyFile { file, faults: self.faults.clone() }))
     }
 

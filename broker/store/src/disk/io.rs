@@ -1,7 +1,9 @@
 //! Journal file I/O, behind a trait so that tests can inject faults.
 
 use std::fs::{File, OpenOptions};
-use std::io;
+use std::io::{self, IoSlice};
+use std::ops::Range;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
@@ -13,11 +15,21 @@ use super::aligned::{ALIGN, AlignedBuf};
 /// Bytes per write when zeroing a new segment.
 const ZERO_CHUNK: usize = 256 << 10;
 
+/// How a new segment is prepared and written.
+#[derive(Clone, Copy)]
+pub enum SegmentIo<'a> {
+    /// Direct I/O.
+    Direct,
+    /// Direct I/O over zeroes, so that syncs write no file system metadata. Calls the function after each chunk of zeroes.
+    Zeroed(&'a dyn Fn()),
+    /// Through the page cache, where the data stays for readers.
+    Buffered,
+}
+
 /// Creates and opens segment files.
 pub trait JournalIo: Send + Sync {
-    /// Durably creates and allocates a file of `size` bytes. With `pause`, also zeroes it, so that later syncs write no
-    /// file system metadata, and calls `pause` after each chunk.
-    fn create(&self, path: &Path, size: u64, pause: Option<&dyn Fn()>) -> io::Result<Box<dyn JournalFile>>;
+    /// Durably creates and allocates a file of `size` bytes.
+    fn create(&self, path: &Path, size: u64, how: SegmentIo<'_>) -> io::Result<Box<dyn JournalFile>>;
     fn open(&self, path: &Path) -> io::Result<Box<dyn JournalFile>>;
     /// Total and available bytes of the file system that holds `path`.
     fn space(&self, path: &Path) -> io::Result<(u64, u64)>;
@@ -27,6 +39,12 @@ pub trait JournalIo: Send + Sync {
 pub trait JournalFile: Send + Sync {
     fn size(&self) -> u64;
     fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()>;
+    /// Writes `parts` back to back into a [`SegmentIo::Buffered`] file. Nothing needs to be aligned.
+    fn write_parts_at(&self, parts: &mut [IoSlice<'_>], position: u64) -> io::Result<()> {
+        self.write_at(&parts.iter().map(|part| &**part).collect::<Vec<_>>().concat(), position)
+    }
+    /// Starts to write buffered bytes to the device, without waiting for it.
+    fn start_writeback(&self, _bytes: Range<u64>) {}
     /// Fills `bytes`, or stops at the end of the file.
     fn read_at(&self, bytes: &mut [u8], position: u64) -> io::Result<usize>;
     /// Blocks until every write is on the device.
@@ -56,15 +74,23 @@ fn open_file(path: &Path, create: bool) -> io::Result<(File, bool)> {
 }
 
 impl JournalIo for DiskIo {
-    fn create(&self, path: &Path, size: u64, pause: Option<&dyn Fn()>) -> io::Result<Box<dyn JournalFile>> {
+    fn create(&self, path: &Path, size: u64, how: SegmentIo<'_>) -> io::Result<Box<dyn JournalFile>> {
         let created = (|| {
-            let (file, direct) = open_file(path, true)?;
+            let (file, direct) = match how {
+                SegmentIo::Direct | SegmentIo::Zeroed(_) => open_file(path, true)?,
+                SegmentIo::Buffered => (File::create_new(path)?, false),
+            };
+            let pause = if let SegmentIo::Zeroed(pause) = how { Some(pause) } else { None };
             // Not posix_fallocate: its fallback writes single bytes, which direct I/O rejects.
             let allocated = match fallocate(&file, FallocateFlags::empty(), 0, size) {
                 Ok(()) => true,
                 Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => false,
                 Err(error) => return Err(error.into()),
             };
+            if !allocated && matches!(how, SegmentIo::Buffered) {
+                // Without allocated space, a full disk would fail a journal write.
+                return Err(io::ErrorKind::Unsupported.into());
+            }
             if !allocated || (direct && pause.is_some()) {
                 let zeroes = AlignedBuf::new(ZERO_CHUNK.min(size as usize));
                 let mut at = 0;
@@ -101,7 +127,7 @@ impl JournalIo for DiskIo {
 pub(crate) struct ReadOnlyIo;
 
 impl JournalIo for ReadOnlyIo {
-    fn create(&self, _: &Path, _: u64, _: Option<&dyn Fn()>) -> io::Result<Box<dyn JournalFile>> {
+    fn create(&self, _: &Path, _: u64, _: SegmentIo<'_>) -> io::Result<Box<dyn JournalFile>> {
         Err(io::ErrorKind::ReadOnlyFilesystem.into())
     }
 
@@ -130,6 +156,22 @@ impl JournalFile for DiskFile {
         self.file.write_all_at(bytes, position)
     }
 
+    fn write_parts_at(&self, mut parts: &mut [IoSlice<'_>], mut position: u64) -> io::Result<()> {
+        while !parts.is_empty() {
+            let written = rustix::io::retry_on_intr(|| rustix::io::pwritev(&self.file, parts, position))?;
+            IoSlice::advance_slices(&mut parts, written);
+            if written == 0 && !parts.is_empty() {
+                return Err(io::ErrorKind::WriteZero.into());
+            }
+            position += written as u64;
+        }
+        Ok(())
+    }
+
+    fn start_writeback(&self, bytes: Range<u64>) {
+        sync_range(&self.file, bytes, libc::SYNC_FILE_RANGE_WRITE);
+    }
+
     fn read_at(&self, bytes: &mut [u8], position: u64) -> io::Result<usize> {
         let mut done = 0;
         while done < bytes.len() {
@@ -146,4 +188,11 @@ impl JournalFile for DiskFile {
     fn sync(&self) -> io::Result<()> {
         self.file.sync_data()
     }
+}
+
+/// Calls `sync_file_range`. Errors are ignored, so `flags` may wait only if the file is synced through another descriptor.
+pub(crate) fn sync_range(file: &File, bytes: Range<u64>, flags: libc::c_uint) {
+    let (from, len) = (bytes.start as libc::off64_t, (bytes.end - bytes.start) as libc::off64_t);
+    // SAFETY: the descriptor is open.
+    let _ = unsafe { libc::sync_file_range(file.as_raw_fd(), from, len, flags) };
 }

@@ -4,18 +4,21 @@
 //! header   64 B   magic u32 | version u32 | segment u64 | group u64 | incarnation u64 | frames u32 |
 //!                 directory checksum u32 | body bytes u64 | zero 12 B | header checksum u32
 //! directory       one entry of 56 B per frame
-//! bodies          the batches, back to back
+//! bodies          the batches, back to back; one with the block flag is inside an SST block (`sst/block.rs`)
 //! padding         to the next 64 B boundary, where the next group starts
 //!
 //! entry           log u64 | base i64 | last i64 | max timestamp i64 | leader epoch i32 | body bytes u32 |
-//!                 body checksum u32 | kind u8 | class u8 | checksum kind u8 | zero u8 | end i64
+//!                 body checksum u32 | kind u8 | class u8 | checksum kind u8 | block flag u8 | end i64
 //! ```
 //! Integers are little endian, and checksums are CRC32C. A group is atomic. The *group* number increases by one per
 //! group and never resets; the *incarnation* increases with every open of the store. Together they distinguish a group
 //! from stale data in a recycled segment: replay expects the next group number, and an incarnation no lower than the
 //! previous one.
 
+use std::ops::Range;
+
 use crate::api::{BatchMeta, PlogId, RetentionClass};
+use crate::sst::block;
 
 pub(crate) const HEADER: usize = 64;
 pub(crate) const ENTRY: usize = 56;
@@ -59,6 +62,8 @@ pub(crate) struct Entry {
     pub checksum: u32,
     /// `checksum` covers only the bytes that the batch CRC does not.
     pub own_crc: bool,
+    /// The body is the value of an SST block.
+    pub in_block: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -114,6 +119,14 @@ impl Header {
 }
 
 impl Entry {
+    /// The range of the body of the frame that starts at `*at`. Moves `at` to the next frame.
+    pub(crate) fn body_range(&self, at: &mut usize) -> Range<usize> {
+        let (prefix, suffix) = if self.in_block { (block::prefix_len(self.body_len), block::SUFFIX) } else { (0, 0) };
+        let body = *at + prefix..*at + prefix + self.body_len as usize;
+        *at = body.end + suffix;
+        body
+    }
+
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.log.to_le_bytes());
         out.extend_from_slice(&self.base.to_le_bytes());
@@ -122,7 +135,7 @@ impl Entry {
         out.extend_from_slice(&self.leader_epoch.to_le_bytes());
         out.extend_from_slice(&self.body_len.to_le_bytes());
         out.extend_from_slice(&self.checksum.to_le_bytes());
-        out.extend_from_slice(&[self.kind as u8, self.class as u8, u8::from(self.own_crc), 0]);
+        out.extend_from_slice(&[self.kind as u8, self.class as u8, u8::from(self.own_crc), u8::from(self.in_block)]);
         out.extend_from_slice(&self.end.to_le_bytes());
     }
 
@@ -146,6 +159,7 @@ impl Entry {
             checksum: u32::from_le_bytes(field(bytes, 40)),
             class: RetentionClass::from_number(bytes[45])?,
             own_crc: bytes[46] != 0,
+            in_block: bytes[47] != 0,
             end: i64::from_le_bytes(field(bytes, 48)),
         })
     }
@@ -215,6 +229,7 @@ mod tests {
             body_len: 100,
             checksum: 0xdead_beef,
             own_crc: true,
+            in_block: true,
         };
         let mut bytes = Vec::new();
         entry.encode(&mut bytes);
@@ -251,6 +266,7 @@ mod tests {
             body_len: 200,
             checksum,
             own_crc,
+            in_block: false,
         };
         assert!(body_intact(&body, &entry));
         for i in 0..body.len() {

@@ -10,10 +10,12 @@ use std::time::{Duration, Instant};
 use millrace_kv::StoreError;
 use parking_lot::{Condvar, Mutex};
 
-use super::segment::{Segment, SegmentFile};
+use super::segment::{FileUsage, Segment, SegmentFile};
 use crate::disk::aligned::ALIGN;
-use crate::disk::io::{JournalFile, JournalIo};
-use crate::options::StoreOptions;
+use crate::disk::directory;
+use crate::disk::io::{JournalFile, JournalIo, SegmentIo};
+use crate::options::{GROUP_BYTES, LARGE_BATCH, StoreOptions};
+use crate::sst::block;
 
 /// How often a waiting committer retries creating a segment.
 const RETRY: Duration = Duration::from_millis(200);
@@ -21,6 +23,10 @@ const RETRY: Duration = Duration::from_millis(200);
 const ZERO_PAUSE: Duration = Duration::from_millis(3);
 /// Reclamation starts this long after a log shrinks, to batch the changes of many logs.
 const RECLAIM_DELAY: Duration = Duration::from_secs(1);
+
+/// A write-once file is this much larger than a segment, for the SST blocks of its last group.
+const BLOCK_SLACK: u64 = (GROUP_BYTES / LARGE_BATCH * block::MAX_OVERHEAD).next_multiple_of(ALIGN) as u64;
+const WRITE_ONCE_SUFFIX: &str = ".once.seg";
 
 /// The ingester's next task.
 pub(crate) enum Next {
@@ -34,6 +40,7 @@ pub(crate) struct Pool {
     dir: PathBuf,
     io: Arc<dyn JournalIo>,
     segment_bytes: u64,
+    write_once_bytes: u64,
     reserve_bytes: u64,
     limit: usize,
     /// See [`Pool::hold_space`].
@@ -69,6 +76,15 @@ struct State {
     free: Vec<SegmentFile>,
     /// Reserved for batches that are larger than a segment.
     oversize: Vec<SegmentFile>,
+    /// See [`Pool::allow_write_once`].
+    allows_write_once: bool,
+    /// The file system lacks something that write-once segments need.
+    refuses_write_once: bool,
+    /// The store's format is raised for write-once segments.
+    has_write_once_format: bool,
+    /// The committer is using write-once segments, and the disk has space for them.
+    wants_write_once: bool,
+    next_write_once: Option<SegmentFile>,
     sealed: VecDeque<Segment>,
     /// The ingester has taken a segment from `sealed` and not released it yet.
     ingesting: bool,
@@ -105,6 +121,7 @@ impl Pool {
             dir,
             io: options.io.clone(),
             segment_bytes: options.segment_bytes,
+            write_once_bytes: options.write_once_bytes,
             reserve_bytes: options.reserve_bytes,
             limit: options.segments.max(2),
             held_bytes: AtomicU64::new(0),
@@ -118,25 +135,50 @@ impl Pool {
     /// Registers a file found at startup, and keeps `next_file` above its number.
     pub(crate) fn adopt(&self, path: &Path, file: Arc<dyn JournalFile>) -> SegmentFile {
         let state = &mut *self.state.lock();
-        let single_use = file.size() != self.segment_bytes;
-        if !single_use {
-            state.regular += 1;
-        }
-        let number = path.file_stem().and_then(|s| s.to_str()).and_then(|s| s.parse::<u64>().ok()).unwrap_or(0);
+        let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+        let usage = if name.ends_with(WRITE_ONCE_SUFFIX) { FileUsage::ReadOnly } else { self.usage_of(file.size()) };
+        state.regular += usize::from(usage == FileUsage::Recycled);
+        let number = name.split('.').next().and_then(|number| number.parse::<u64>().ok()).unwrap_or(0);
         state.next_file = state.next_file.max(number + 1);
-        SegmentFile { path: path.to_owned(), file, single_use }
+        SegmentFile { path: path.to_owned(), file, usage }
     }
 
-    /// Creates a segment, unless that would use the reserve.
-    fn create_outside_reserve(&self, size: u64, pause: Option<&dyn Fn()>) -> std::io::Result<SegmentFile> {
+    fn usage_of(&self, size: u64) -> FileUsage {
+        if size == self.segment_bytes { FileUsage::Recycled } else { FileUsage::Single }
+    }
+
+    /// Lets [`Pool::take`] return write-once segments.
+    pub(crate) fn allow_write_once(&self) {
+        self.state.lock().allows_write_once = true;
+    }
+
+    /// Stops the use of write-once segments until the next start.
+    pub(crate) fn refuse_write_once(&self, error: &std::io::Error) {
+        if !std::mem::replace(&mut self.state.lock().refuses_write_once, true) {
+            tracing::warn!(dir = %self.dir.display(), %error, "no fallocate or hard links: every batch is written twice");
+        }
+    }
+
+    /// Creates a segment, unless less than the reserve and `margin` bytes would remain.
+    fn create_outside_reserve(&self, size: u64, margin: u64, how: SegmentIo<'_>) -> std::io::Result<SegmentFile> {
         let committed = self.held_bytes.load(Ordering::Relaxed) + self.tail.load(Ordering::Relaxed);
         match self.io.space(&self.dir) {
-            Ok((_, free)) if free < size + self.reserve_bytes + committed => {
+            Ok((_, free)) if free < size + margin + self.reserve_bytes + committed => {
                 return Err(std::io::Error::from_raw_os_error(libc::ENOSPC));
             }
             _ => self.lower_tail_limit(size),
         }
-        self.create(size, pause)
+        self.create(size, how)
+    }
+
+    /// Leaves space for all recycled segments and their batches, so that a disk always fills up without write-once ones.
+    fn create_write_once(&self) -> std::io::Result<SegmentFile> {
+        if let Some(store) = self.dir.parent().filter(|_| !self.state.lock().has_write_once_format) {
+            directory::raise_format(store)?;
+            self.state.lock().has_write_once_format = true;
+        }
+        let margin = 2 * self.limit as u64 * self.write_once_bytes;
+        self.create_outside_reserve(self.write_once_bytes + BLOCK_SLACK, margin, SegmentIo::Buffered)
     }
 
     /// Whether `bytes` more fit into RocksDB, in addition to the batches already accepted.
@@ -154,22 +196,24 @@ impl Pool {
         self.tail_limit.update(Ordering::Relaxed, Ordering::Relaxed, |tail_limit| tail_limit.saturating_sub(bytes));
     }
 
-    fn create(&self, size: u64, pause: Option<&dyn Fn()>) -> std::io::Result<SegmentFile> {
+    fn create(&self, size: u64, how: SegmentIo<'_>) -> std::io::Result<SegmentFile> {
+        let (suffix, usage) = match how {
+            SegmentIo::Buffered => (WRITE_ONCE_SUFFIX, FileUsage::WriteOnce),
+            SegmentIo::Direct | SegmentIo::Zeroed(_) => (".seg", self.usage_of(size)),
+        };
         let path = {
             let state = &mut *self.state.lock();
             state.next_file += 1;
-            self.dir.join(format!("{:08}.seg", state.next_file - 1))
+            self.dir.join(format!("{:08}{suffix}", state.next_file - 1))
         };
-        let file: Arc<dyn JournalFile> = self.io.create(&path, size, pause)?.into();
-        Ok(SegmentFile { path, file, single_use: size != self.segment_bytes })
+        let file: Arc<dyn JournalFile> = self.io.create(&path, size, how)?.into();
+        Ok(SegmentFile { path, file, usage })
     }
 
     /// Creates the small first segment of a new store.
     pub(crate) fn create_first(&self, size: u64) -> std::io::Result<SegmentFile> {
-        let file = self.create(size.min(self.segment_bytes), Some(&|| ()))?;
-        if !file.single_use {
-            self.state.lock().regular += 1;
-        }
+        let file = self.create(size.min(self.segment_bytes), SegmentIo::Zeroed(&|| ()))?;
+        self.state.lock().regular += usize::from(file.usage == FileUsage::Recycled);
         Ok(file)
     }
 
@@ -181,7 +225,7 @@ impl Pool {
     pub(crate) fn reserve(&self, bytes: u64) -> Result<(), StoreError> {
         let size = bytes.next_multiple_of(ALIGN as u64);
         let path = self.dir.display().to_string();
-        match self.create_outside_reserve(size, None) {
+        match self.create_outside_reserve(size, 0, SegmentIo::Direct) {
             Ok(file) => {
                 self.state.lock().oversize.push(file);
                 Ok(())
@@ -194,11 +238,13 @@ impl Pool {
         }
     }
 
-    /// Returns the next segment to write, with space for `bytes`. Waits for ingestion if all are in use, and for disk
-    /// space if no more can be created. Returns `None` after [`Pool::stop`].
-    pub(crate) fn take(self: &Arc<Self>, bytes: u64) -> std::io::Result<Option<SegmentFile>> {
+    /// Returns the next segment to write, with space for `bytes`, and if possible `write_once`. Waits for ingestion if
+    /// all are in use, and for disk space if no more can be created. Returns `None` after [`Pool::stop`].
+    pub(crate) fn take(self: &Arc<Self>, bytes: u64, write_once: bool) -> std::io::Result<Option<SegmentFile>> {
         let _unthrottled = self.unthrottle();
         let mut state = self.state.lock();
+        state.wants_write_once = write_once && state.allows_write_once && !state.refuses_write_once;
+        state.next_write_once.take_if(|_| !write_once).inspect(remove);
         loop {
             state.starved = false;
             if state.stopped {
@@ -212,11 +258,16 @@ impl Pool {
                     None => Err(std::io::Error::other(format!("no segment was reserved for a batch of {bytes} bytes"))),
                 };
             }
-            if let Some(file) = state.free.pop() {
-                self.start_preallocation(&mut state);
-                return Ok(Some(file));
-            }
+            let file = match state.wants_write_once {
+                // The batches of every segment stay in memory until it is ingested.
+                _ if state.sealed.len() + usize::from(state.ingesting) >= self.limit => None,
+                true => state.next_write_once.take(),
+                false => state.free.pop(),
+            };
             self.start_preallocation(&mut state);
+            if file.is_some() {
+                return Ok(file);
+            }
             if state.no_space && state.sealed.is_empty() && !state.ingesting {
                 state.starved = true;
                 state.reclaim_at = Some(Instant::now());
@@ -232,30 +283,52 @@ impl Pool {
     }
 
     fn start_preallocation(self: &Arc<Self>, state: &mut State) {
-        if state.preallocating || state.stopped || !state.free.is_empty() || state.regular >= self.limit {
-            return;
-        }
+        let preallocate = match state.wants_write_once {
+            _ if state.preallocating || state.stopped => return,
+            // One recycled segment must exist in case the disk fills up.
+            true if state.regular > 0 && state.next_write_once.is_none() => Pool::preallocate_write_once,
+            true if state.regular > 0 => return,
+            _ if state.free.is_empty() && state.regular < self.limit => Pool::preallocate_recycled,
+            _ => return,
+        };
         let pool = self.clone();
-        let preallocate = move || {
-            let pause = || pool.throttle(Instant::now() + ZERO_PAUSE);
-            let created = pool.create_outside_reserve(pool.segment_bytes, Some(&pause));
-            let state = &mut *pool.state.lock();
-            state.preallocating = false;
-            state.no_space = created.as_ref().is_err_and(|e| e.raw_os_error() == Some(libc::ENOSPC));
-            match created {
-                Ok(file) => {
-                    state.regular += 1;
-                    state.free.push(file);
-                }
-                Err(_) if state.no_space => {}
-                Err(error) => {
-                    tracing::warn!(dir = %pool.dir.display(), %error, "failed to preallocate a journal segment")
-                }
-            }
+        let run = move || {
+            preallocate(&pool);
+            pool.state.lock().preallocating = false;
             pool.changed.notify_all();
         };
         // If the thread cannot start, the existing segments must suffice until the next call.
-        state.preallocating = std::thread::Builder::new().name("store-segment".into()).spawn(preallocate).is_ok();
+        state.preallocating = std::thread::Builder::new().name("store-segment".into()).spawn(run).is_ok();
+        state.wants_write_once &= state.preallocating;
+    }
+
+    fn preallocate_recycled(&self) {
+        let pause = || self.throttle(Instant::now() + ZERO_PAUSE);
+        let created = self.create_outside_reserve(self.segment_bytes, 0, SegmentIo::Zeroed(&pause));
+        let state = &mut *self.state.lock();
+        state.no_space = created.as_ref().is_err_and(|e| e.raw_os_error() == Some(libc::ENOSPC));
+        state.wants_write_once &= created.is_ok();
+        match created {
+            Ok(file) => {
+                state.regular += 1;
+                state.free.push(file);
+            }
+            Err(_) if state.no_space => {}
+            Err(error) => tracing::warn!(dir = %self.dir.display(), %error, "failed to preallocate a journal segment"),
+        }
+    }
+
+    fn preallocate_write_once(&self) {
+        match self.create_write_once() {
+            Ok(file) => self.state.lock().next_write_once = Some(file),
+            Err(error) => {
+                // The committer takes a recycled segment instead, whose creation reports other errors.
+                self.state.lock().wants_write_once = false;
+                if error.kind() == std::io::ErrorKind::Unsupported {
+                    self.refuse_write_once(&error);
+                }
+            }
+        }
     }
 
     pub(crate) fn seal(&self, segment: Segment) {
@@ -342,8 +415,9 @@ impl Pool {
 
     /// Recycles the segment that was just ingested.
     pub(crate) fn ingested(&self, file: SegmentFile) {
-        self.state.lock().ingesting = false;
         self.release(file);
+        self.state.lock().ingesting = false;
+        self.changed.notify_all();
     }
 
     /// Waits up to `time` until all sealed segments are ingested, and returns whether they are.
@@ -356,13 +430,9 @@ impl Pool {
 
     /// Makes a file available for writing.
     pub(crate) fn release(&self, file: SegmentFile) {
-        let state = &mut *self.state.lock();
-        if file.single_use {
-            if let Err(error) = std::fs::remove_file(&file.path) {
-                tracing::warn!(path = %file.path.display(), %error, "failed to remove a journal segment");
-            }
-        } else {
-            state.free.push(file);
+        match file.usage {
+            FileUsage::Recycled => self.state.lock().free.push(file),
+            FileUsage::Single | FileUsage::WriteOnce | FileUsage::ReadOnly => remove(&file),
         }
         self.changed.notify_all();
     }
@@ -396,6 +466,12 @@ impl Pool {
     }
 }
 
+fn remove(file: &SegmentFile) {
+    if let Err(error) = std::fs::remove_file(&file.path) {
+        tracing::warn!(path = %file.path.display(), %error, "failed to remove a journal segment");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -408,10 +484,10 @@ mod tests {
         for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
             sizes.iter().for_each(|size| pool.reserve(*size).unwrap());
             for at in order {
-                let file = pool.take(sizes[at]).unwrap().unwrap();
+                let file = pool.take(sizes[at], false).unwrap().unwrap();
                 assert!(file.file.size() >= sizes[at], "{order:?}");
             }
         }
-        assert!(pool.take(sizes[0]).is_err());
+        assert!(pool.take(sizes[0], false).is_err());
     }
 }

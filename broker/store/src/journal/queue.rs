@@ -49,6 +49,11 @@ impl Op {
         }
     }
 
+    /// Whether it writes no frame.
+    pub(crate) fn is_barrier(&self) -> bool {
+        matches!(self, Op::Barrier(_) | Op::Roll(_))
+    }
+
     pub(crate) fn entry(&self) -> Option<Entry> {
         let entry = |kind, log: &Log, base, end| Entry {
             kind,
@@ -62,6 +67,7 @@ impl Op {
             body_len: 0,
             checksum: 0,
             own_crc: false,
+            in_block: false,
         };
         Some(match self {
             Op::Append { log, batch, .. } => Entry {

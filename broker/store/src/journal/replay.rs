@@ -105,11 +105,10 @@ fn directory(header: &Header, group: &Bytes) -> Option<Vec<(Entry, std::ops::Ran
     let mut out = Vec::with_capacity(header.frames as usize);
     for bytes in directory.chunks_exact(ENTRY) {
         let entry = Entry::decode(bytes)?;
-        let range = at..at + entry.body_len as usize;
+        let range = entry.body_range(&mut at);
         if !frame::body_intact(group.get(range.clone())?, &entry) {
             return None;
         }
-        at = range.end;
         out.push((entry, range));
     }
     Some(out)

@@ -4,19 +4,32 @@
 //! written in blocks of [`ALIGN`]. The next group therefore rewrites the block in which a group ends. That is safe: a
 //! power cut leaves each sector old or new, and both are identical up to the end of the earlier group.
 
-use std::io;
+use std::io::{self, IoSlice};
 
 use super::frame::{self, ENTRY, Entry, GROUP_ALIGN, HEADER, Header};
 use crate::disk::aligned::{ALIGN, AlignedBuf};
 use crate::disk::io::JournalFile;
+use crate::options::LARGE_BATCH;
+use crate::schema::data_key;
+use crate::sst::block::{self, internal_key};
 
 /// Maximum bytes per write call.
 const CHUNK: usize = 2 << 20;
+/// Writeback of a write-once segment starts in steps of this many bytes, so that the disk works while the rest is copied.
+const WRITEBACK_STEP: u64 = 512 << 10;
 
 /// Collects and writes one group at a time, reusing its buffers.
 pub(crate) struct GroupWriter {
     directory: Vec<u8>,
     buffer: AlignedBuf,
+    /// The group is for a write-once segment.
+    write_once: bool,
+    /// All bytes of a write to a write-once segment except its large batches.
+    small: Vec<u8>,
+    /// The positions of the last group's SST blocks in the segment.
+    pub blocks: Vec<u64>,
+    /// Writeback of the write-once segment has started up to here.
+    written_back: u64,
     frames: u32,
     body_len: u64,
     trust: bool,
@@ -24,9 +37,14 @@ pub(crate) struct GroupWriter {
     block: Vec<u8>,
 }
 
+/// The bytes of a group of `frames` frames and `body_len` body bytes, with padding.
+pub(crate) fn len(frames: usize, body_len: u64) -> u64 {
+    (HEADER as u64 + (frames * ENTRY) as u64 + body_len).next_multiple_of(GROUP_ALIGN)
+}
+
 /// The most bytes that a group of `frames` frames and `body_len` body bytes takes in an empty segment.
 pub(crate) fn padded_len(frames: usize, body_len: u64) -> u64 {
-    (HEADER as u64 + (frames * ENTRY) as u64 + body_len).next_multiple_of(ALIGN as u64)
+    len(frames, body_len).next_multiple_of(ALIGN as u64)
 }
 
 impl GroupWriter {
@@ -34,6 +52,10 @@ impl GroupWriter {
         GroupWriter {
             directory: Vec::new(),
             buffer: AlignedBuf::new(ALIGN * 16),
+            write_once: false,
+            small: Vec::new(),
+            blocks: Vec::new(),
+            written_back: 0,
             frames: 0,
             body_len: 0,
             trust,
@@ -41,7 +63,10 @@ impl GroupWriter {
         }
     }
 
-    pub(crate) fn clear(&mut self) {
+    /// Starts a group.
+    pub(crate) fn begin(&mut self, write_once: bool) {
+        self.write_once = write_once;
+        self.blocks.clear();
         self.directory.clear();
         self.frames = 0;
         self.body_len = 0;
@@ -50,14 +75,17 @@ impl GroupWriter {
     pub(crate) fn add(&mut self, mut entry: Entry, body: &[u8]) {
         (entry.checksum, entry.own_crc) = frame::body_checksum(body, self.trust);
         entry.body_len = body.len() as u32;
+        entry.in_block = self.write_once && body.len() >= LARGE_BATCH;
         entry.encode(&mut self.directory);
         self.frames += 1;
-        self.body_len += body.len() as u64;
+        let mut end = self.body_len as usize;
+        entry.body_range(&mut end);
+        self.body_len = end as u64;
     }
 
     /// The size of the collected group, with padding.
     pub(crate) fn len(&self) -> u64 {
-        (HEADER as u64 + self.directory.len() as u64 + self.body_len).next_multiple_of(GROUP_ALIGN)
+        len(self.frames as usize, self.body_len)
     }
 
     /// Resumes a segment whose last, partial block holds `block`.
@@ -66,7 +94,7 @@ impl GroupWriter {
     }
 
     /// Writes the group at `position`, which is 0 or the end of the previous group, and returns its end. `bodies` must
-    /// be in the order of [`GroupWriter::add`].
+    /// be those of [`GroupWriter::add`].
     pub(crate) fn write<'a>(
         &mut self,
         mut header: Header,
@@ -79,8 +107,68 @@ impl GroupWriter {
         header.directory_crc = crc32c::crc32c(&self.directory);
         if position == 0 {
             self.block.clear();
+            self.written_back = 0;
         }
-        let next = position + self.len();
+        match self.write_once {
+            true => self.write_buffered(&header, bodies, file, position)?,
+            false => self.write_direct(&header, bodies, file, position)?,
+        }
+        Ok(position + self.len())
+    }
+
+    /// Gives the large batches to the kernel without copying them first.
+    fn write_buffered<'a>(
+        &mut self,
+        header: &Header,
+        bodies: impl Iterator<Item = &'a [u8]>,
+        file: &dyn JournalFile,
+        mut position: u64,
+    ) -> io::Result<()> {
+        let small = &mut self.small;
+        small.clear();
+        small.extend_from_slice(&header.encode());
+        small.extend_from_slice(&self.directory);
+        // Each large batch, with its place in `small`.
+        let (mut large, mut large_bytes) = (Vec::new(), 0);
+        let mut frames = self.directory.chunks_exact(ENTRY).map_while(Entry::decode).zip(bodies).peekable();
+        while let Some((entry, body)) = frames.next() {
+            if entry.in_block {
+                self.blocks.push(position + small.len() as u64 + large_bytes);
+                let suffix = block::frame(&internal_key(data_key(header.segment, entry.log, entry.last)), body, small);
+                large.push((small.len(), body));
+                large_bytes += body.len() as u64;
+                small.extend_from_slice(&suffix);
+            } else {
+                small.extend_from_slice(body);
+            }
+            if large_bytes < WRITEBACK_STEP && frames.peek().is_some() {
+                continue;
+            }
+            let (mut parts, mut from) = (Vec::with_capacity(2 * large.len() + 1), 0);
+            for (to, body) in large.drain(..) {
+                parts.extend([IoSlice::new(&small[from..to]), IoSlice::new(body)]);
+                from = to;
+            }
+            parts.push(IoSlice::new(&small[from..]));
+            file.write_parts_at(&mut parts, position)?;
+            position += small.len() as u64 + std::mem::take(&mut large_bytes);
+            small.clear();
+            let complete = position / ALIGN as u64 * ALIGN as u64;
+            if complete >= self.written_back + WRITEBACK_STEP - ALIGN as u64 {
+                file.start_writeback(self.written_back..complete);
+                self.written_back = complete;
+            }
+        }
+        Ok(())
+    }
+
+    fn write_direct<'a>(
+        &mut self,
+        header: &Header,
+        bodies: impl Iterator<Item = &'a [u8]>,
+        file: &dyn JournalFile,
+        position: u64,
+    ) -> io::Result<()> {
         let wanted = (self.block.len() + self.len() as usize).next_multiple_of(ALIGN).min(CHUNK);
         if self.buffer.len() < wanted {
             self.buffer = AlignedBuf::new(wanted.next_power_of_two());
@@ -95,8 +183,8 @@ impl GroupWriter {
             out.append(body)?;
         }
         out.finish(&mut self.block)?;
-        debug_assert_eq!(self.block.len() as u64, next % ALIGN as u64);
-        Ok(next)
+        debug_assert_eq!(self.block.len() as u64, (position + self.len()) % ALIGN as u64);
+        Ok(())
     }
 }
 

@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 
 use millrace_kv::rocks::{read_failed, write_failed};
 use millrace_kv::{StoreError, corrupt};
-use rocksdb::ReadOptions;
 
 use crate::api::PlogId;
 use crate::core::Core;
 use crate::data_file::writer::{self, Pacing, SstFile, remove_leftover};
 use crate::db::catalogue::{Catalogue, Changes};
-use crate::db::engine::Engine;
+use crate::db::engine::{Engine, scan_options};
 use crate::db::index;
+use crate::db::summary::SMALL_FILES;
 use crate::maintenance::pending;
 use crate::options::StoreOptions;
 use crate::schema::{self, BucketId, BucketRow, ExtentRow, FileBytes, FileId, data_key};
@@ -23,10 +23,10 @@ use crate::schema::{self, BucketId, BucketRow, ExtentRow, FileBytes, FileId, dat
 const DEAD_PERCENT: u64 = 30;
 /// Further dead bytes allowed, in journal segments, so that data which expires in write order is never merged.
 const DEAD_SEGMENTS: u64 = 4;
-/// A file with at least this percentage of live bytes is not worth merging.
-const DENSE_PERCENT: u64 = 90;
-/// A bucket's small files are merged once there are this many. A low-traffic class gets one per segment.
-const SMALL_FILES: usize = 128;
+/// A file with at least this many live bytes per thousand is not worth merging.
+const DENSE_PER_MILLE: u64 = 900;
+/// A merge takes its sources from this many buckets: those with the sparsest files.
+const MERGE_BUCKETS: usize = 8;
 /// A file is small below 1/n of a segment.
 const SMALL_DIVISOR: u64 = 32;
 
@@ -82,8 +82,9 @@ pub(crate) fn step(core: &Core, merge_after: Option<Duration>) -> Result<Option<
 /// Removes one dead file, or several if a thread is waiting, and drops empty closed buckets. Returns whether there was
 /// a dead file.
 fn remove_dead(core: &Core, engine: &Engine, catalogue: &mut Catalogue) -> Result<bool, StoreError> {
-    let files = catalogue.buckets.iter().flat_map(|(id, row)| row.files.iter().map(|(file, size)| (*id, *file, size)));
-    let dead: Vec<FileId> = files.filter(|(.., size)| size.live == 0).map(|(id, file, _)| (id, file)).collect();
+    let bucket = catalogue.summaries.iter().find(|(_, summary)| summary.has_dead_file);
+    let files = bucket.into_iter().flat_map(|(id, _)| catalogue.files_of(*id));
+    let dead: Vec<FileId> = files.filter(|(_, size)| size.live == 0).map(|(file, _)| file).collect();
     let begun = Instant::now();
     for (id, file) in &dead {
         // The rows are deleted after the file, so that a crash in between leaves a file that is known to be dead.
@@ -105,6 +106,7 @@ fn remove_dead(core: &Core, engine: &Engine, catalogue: &mut Catalogue) -> Resul
         // Synced before the column family is dropped: recovery treats a row without its family as lost data.
         changes.commit(engine, catalogue, true)?;
         catalogue.buckets.remove(&id);
+        catalogue.summaries.remove(&id);
         engine.db.drop_cf(&id.name()).map_err(|e| write_failed(engine.path(), &e))?;
         core.stats.drop_bucket();
     }
@@ -123,22 +125,24 @@ struct MergePlan {
 
 fn plan_merge(catalogue: &Catalogue, options: &StoreOptions, (available, spare): (u64, u64)) -> Option<MergePlan> {
     let usable = |file: &(FileId, FileBytes)| !catalogue.unreadable.contains(&file.0);
-    let files = || catalogue.buckets.iter().flat_map(|(id, row)| row.files.iter().map(|(n, size)| ((*id, *n), *size)));
-    let (total, live) = files().fold((0, 0), |sum, (_, size)| (sum.0 + size.total, sum.1 + size.live));
+    let FileBytes { total, live } = catalogue.bytes();
     // The less space is available, the less may be dead.
-    let allowed = (live * DEAD_PERCENT / 100 + DEAD_SEGMENTS * options.segment_bytes).min(available);
+    let allowed = (live * DEAD_PERCENT / 100 + DEAD_SEGMENTS * options.write_once_bytes).min(available);
     let mut candidates: Vec<(FileId, FileBytes)> = if total - live > allowed {
-        files().filter(|(_, size)| size.live * 100 < size.total * DENSE_PERCENT).filter(usable).collect()
+        let mut buckets: Vec<_> = catalogue.summaries.iter().map(|(id, summary)| (summary.sparsest, *id)).collect();
+        buckets.retain(|(sparsest, _)| *sparsest < DENSE_PER_MILLE);
+        buckets.sort_unstable();
+        let is_sparse = |(_, size): &(FileId, FileBytes)| size.live_per_mille() < DENSE_PER_MILLE;
+        let sparse = buckets.iter().map(|(_, id)| catalogue.files_of(*id).filter(is_sparse).filter(usable).collect());
+        sparse.filter(|files: &Vec<_>| !files.is_empty()).take(MERGE_BUCKETS).flatten().collect()
     } else {
-        let small = |(id, row): (&BucketId, &BucketRow)| {
-            let small = row.files.iter().filter(|(_, size)| size.total < options.segment_bytes / SMALL_DIVISOR);
-            let small: Vec<_> = small.map(|(n, size)| ((*id, *n), *size)).filter(usable).collect();
-            (small.len() >= SMALL_FILES).then_some(small)
-        };
-        catalogue.buckets.iter().find_map(small).unwrap_or_default()
+        let is_small = |bytes: u64| bytes < options.segment_bytes / SMALL_DIVISOR;
+        let small = |id| catalogue.files_of(id).filter(|(_, size)| is_small(size.total)).filter(usable).collect();
+        let buckets = catalogue.summaries.iter().filter(|(_, summary)| summary.small_bytes.is_some_and(is_small));
+        buckets.map(|(id, _)| small(*id)).find(|files: &Vec<_>| files.len() >= SMALL_FILES).unwrap_or_default()
     };
     // The sparsest files free the most space per byte copied.
-    candidates.sort_by_key(|(_, size)| size.live * 1000 / size.total.max(1));
+    candidates.sort_by_key(|(_, size)| size.live_per_mille());
     let class = candidates.first().map(|((id, _), _)| id.class);
     let mut bytes = 0;
     let mut fits = |size: &FileBytes| {
@@ -229,9 +233,7 @@ fn copy(
     remove_leftover(path)?;
     let mut readers = BTreeMap::new();
     for (bucket, file) in sources {
-        let mut options = ReadOptions::default();
-        options.fill_cache(false);
-        options.set_iterate_upper_bound(data_key(*file, u64::MAX, i64::MAX));
+        let options = scan_options(data_key(*file, u64::MAX, i64::MAX));
         let family = engine.family(&bucket.name())?;
         readers.insert((*bucket, *file), engine.db.raw_iterator_cf_opt(&family, options));
     }

@@ -7,12 +7,12 @@ use std::path::Path;
 use bytes::Bytes;
 use millrace_kv::rocks::{Db, MAX_OPEN_FILES, read_failed};
 use millrace_kv::{StoreError, corrupt, refused};
-use rocksdb::{Cache, IngestExternalFileOptions, ReadOptions};
+use rocksdb::{Cache, IngestExternalFileOptions};
 use tempfile::TempDir;
 
 use super::{Logs, Source, StoredBatch, StoredLog};
 use crate::api::{PlogId, RetentionClass};
-use crate::db::engine::{data_options, file_number};
+use crate::db::engine::{data_options, file_number, scan_options};
 use crate::journal::frame::batch_meta;
 use crate::schema::{MERGED, data_key};
 
@@ -78,8 +78,8 @@ impl DataFiles {
     /// Reads forward to the first damaged block, then backward to the last one.
     fn scan_file(&self, file: u64, found: &mut dyn FnMut(PlogId, StoredBatch)) {
         for forward in [true, false] {
-            let mut options = ReadOptions::default();
-            options.set_iterate_range(data_key(file, 0, 0)..data_key(file, u64::MAX, i64::MAX));
+            let mut options = scan_options(data_key(file, u64::MAX, i64::MAX));
+            options.set_iterate_lower_bound(data_key(file, 0, 0));
             let mut rows = self.db.raw_iterator_opt(options);
             if forward {
                 rows.seek_to_first()

@@ -58,8 +58,7 @@ fn apply_group(group: &Group, logs: &mut Logs) {
     let Some(directory) = directory.filter(|bytes| crc32c::crc32c(bytes) == group.header.directory_crc) else { return };
     let mut position = HEADER + directory.len();
     for entry in directory.chunks_exact(ENTRY).map_while(Entry::decode) {
-        let range = position..position + entry.body_len as usize;
-        position = range.end;
+        let range = entry.body_range(&mut position);
         let body = match group.bytes.get(range.clone()).is_some_and(|body| frame::body_intact(body, &entry)) {
             true => Ok(group.bytes.slice(range)),
             false => Err(corrupt(&group.file, "the batch fails its checksum")),

@@ -17,7 +17,7 @@ use crate::db::index::stored_bytes;
 use crate::journal::frame::{Entry, Kind};
 use crate::journal::replay;
 use crate::journal::scan::{self, Scan};
-use crate::journal::segment::Segment;
+use crate::journal::segment::{FileUsage, Segment};
 use crate::log_state::Log;
 use crate::maintenance::pending;
 use crate::schema::Head;
@@ -95,7 +95,7 @@ pub(crate) fn journal(core: &Arc<Core>, engine: &Engine, scan: Scan) -> Result<C
         Some(segment) => segment,
         None => {
             next_segment += 1;
-            let file = match free.iter().position(|f| !f.single_use) {
+            let file = match free.iter().position(|file| file.usage == FileUsage::Recycled) {
                 Some(at) => free.swap_remove(at),
                 None => core.pool.create_first(core.options.first_segment_bytes).map_err(|e| first_failed(&dir, &e))?,
             };
@@ -128,9 +128,8 @@ fn apply(core: &Arc<Core>, segment: &mut Segment, entry: Entry, body: Bytes) {
     let state = &mut *log.state.lock();
     match entry.kind {
         Kind::Append => {
-            let len = body.len() as u64;
-            segment.memory += len + crate::options::TAIL_ENTRY_COST;
-            core.stats.tail.fetch_add(len, Ordering::Relaxed);
+            let len = body.len();
+            core.stats.tail.fetch_add(len as u64, Ordering::Relaxed);
             let batch = Batch {
                 base_offset: entry.base,
                 last_offset: entry.last,
@@ -139,7 +138,7 @@ fn apply(core: &Arc<Core>, segment: &mut Segment, entry: Entry, body: Bytes) {
                 bytes: body,
             };
             let seq = state.push(batch, false);
-            segment.touch(&log, Some(seq), Some(entry.end));
+            segment.append(&log, (seq, len), entry.end, None);
         }
         Kind::Truncate => {
             let before = state.tail_bytes;

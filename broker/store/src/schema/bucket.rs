@@ -45,6 +45,12 @@ pub(crate) struct FileBytes {
     pub live: u64,
 }
 
+impl FileBytes {
+    pub(crate) fn live_per_mille(&self) -> u64 {
+        self.live * 1000 / self.total.max(1)
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct BucketRow {
     /// The bucket accepts no more files.

@@ -13,10 +13,10 @@ use crate::core::Core;
 use crate::journal::frame::Header;
 use crate::journal::queue::{Op, fail_waiters};
 use crate::journal::scan;
-use crate::journal::segment::Segment;
-use crate::journal::writer::{GroupWriter, padded_len};
+use crate::journal::segment::{FileUsage, Segment};
+use crate::journal::writer::{GroupWriter, len, padded_len};
 use crate::log_state::Log;
-use crate::options::{GROUP_BYTES, TAIL_ENTRY_COST};
+use crate::options::{GROUP_BYTES, LARGE_BATCH};
 
 pub(crate) struct Committer {
     pub core: Arc<Core>,
@@ -39,7 +39,7 @@ impl Committer {
         let limit = (GROUP_BYTES as u64).min(self.core.options.segment_bytes);
         while self.core.queue.take(&mut group, limit) {
             let written = match self.write(&mut writer, &group) {
-                Ok(true) => self.finish(&mut group),
+                Ok(true) => self.finish(&mut group, &writer.blocks),
                 other => other,
             };
             match written {
@@ -65,27 +65,27 @@ impl Committer {
 
     /// Makes the group durable; false if the store stopped meanwhile.
     fn write(&mut self, writer: &mut GroupWriter, group: &[Op]) -> std::io::Result<bool> {
-        writer.clear();
-        let (mut frames, mut bytes, mut barrier) = (0, 0, false);
-        for op in group {
-            match op.entry() {
-                Some(entry) => {
-                    writer.add(entry, op.body());
-                    frames += 1;
-                    bytes += op.body().len() as u64;
-                }
-                None => barrier = true,
+        let changes = || group.iter().filter(|op| !op.is_barrier());
+        let (frames, bytes) =
+            changes().fold((0, 0), |(frames, bytes), op| (frames + 1, bytes + op.body().len() as u64));
+        let need = padded_len(frames, bytes);
+        let fits = |active: &Segment| match active.source.usage {
+            FileUsage::Recycled | FileUsage::Single => {
+                active.position + len(frames, bytes) <= active.source.file.size()
             }
-        }
-        let sync = self.core.options.flush == FlushPolicy::Sync;
-        let fits = |a: &Segment| a.position + writer.len() <= a.source.file.size();
-        if frames > 0 && !self.active.as_ref().is_some_and(fits) && !self.roll(padded_len(frames, bytes))? {
+            FileUsage::WriteOnce => active.position + len(frames, bytes) <= self.core.options.write_once_bytes,
+            FileUsage::ReadOnly => false,
+        };
+        if frames > 0 && !self.active.as_ref().is_some_and(fits) && !self.roll(need)? {
             return Ok(false);
         }
         let Some(active) = &mut self.active else {
             return Ok(false);
         };
         let file = &*active.source.file;
+        let sync = self.core.options.flush == FlushPolicy::Sync;
+        writer.begin(active.source.usage == FileUsage::WriteOnce);
+        group.iter().filter_map(|op| Some((op.entry()?, op.body()))).for_each(|(entry, body)| writer.add(entry, body));
         if frames > 0 {
             let header = Header {
                 segment: active.number,
@@ -96,48 +96,53 @@ impl Committer {
                 directory_crc: 0,
             };
             let started = Instant::now();
-            let end = writer.write(header, group.iter().map(Op::body), file, active.position)?;
+            let end = writer.write(header, changes().map(Op::body), file, active.position)?;
             let written = Instant::now();
             if sync {
                 file.sync()?;
                 self.mark.set(scan::mark(self.group + 1, self.incarnation, FlushPolicy::Sync));
+            } else if self.core.pool.sealed() > 0 {
+                // The disk is behind. Waiting for it in each group avoids a long wait for a segment.
+                file.sync()?;
             }
             self.core.stats.group(frames, bytes, writer.len(), written - started, written.elapsed());
             self.group += 1;
             active.next_group = self.group;
             active.position = end;
         }
-        if barrier && !sync {
+        if frames < group.len() && !sync {
             file.sync()?;
+            scan::sync_segments(&self.core.path)?;
         }
         Ok(true)
     }
 
     /// Seals the active segment and takes the next one; false if the store stopped while waiting for it.
     fn roll(&mut self, need: u64) -> std::io::Result<bool> {
+        let write_once = self.active.as_ref().is_some_and(Segment::predicts_write_once);
         // Sealed first, so that ingestion can free it if it is the only one.
         if let Some(active) = self.active.take() {
             self.core.pool.seal(active);
         }
-        let Some(source) = self.core.pool.take(need)? else { return Ok(false) };
+        let Some(source) = self.core.pool.take(need, write_once)? else { return Ok(false) };
         self.active = Some(Segment::empty(source, self.next_segment, self.group));
         self.next_segment += 1;
         Ok(true)
     }
 
     /// Applies a durable group and notifies observers and waiters. Returns false if the store stopped meanwhile.
-    fn finish(&mut self, group: &mut Vec<Op>) -> std::io::Result<bool> {
+    fn finish(&mut self, group: &mut Vec<Op>, blocks: &[u64]) -> std::io::Result<bool> {
         let mut ends: HashMap<PlogId, (Arc<Log>, i64)> = HashMap::new();
         let mut waiting = Vec::new();
-        let (mut roll, mut shrunk) = (false, false);
+        let (mut roll, mut shrunk, mut blocks) = (false, false, blocks.iter());
         let Some(active) = &mut self.active else {
             return Ok(false);
         };
         for op in group.drain(..) {
             match op {
                 Op::Append { log, seq, batch } => {
-                    active.memory += batch.bytes.len() as u64 + TAIL_ENTRY_COST;
-                    active.touch(&log, Some(seq), Some(batch.last_offset + 1));
+                    let block = if batch.bytes.len() >= LARGE_BATCH { blocks.next().copied() } else { None };
+                    active.append(&log, (seq, batch.bytes.len()), batch.last_offset + 1, block);
                     ends.insert(log.id, (log, batch.last_offset + 1));
                 }
                 Op::Truncate { log, to, end } => {
@@ -198,7 +203,7 @@ impl Committer {
         if shrunk {
             self.core.pool.schedule_reclaim();
         }
-        let segment_bytes = self.core.options.segment_bytes;
+        let segment_bytes = self.core.options.segment_bytes.max(active.source.file.size());
         // Tiny batches take more memory than segment space.
         let heavy = active.memory > segment_bytes + segment_bytes / 2;
         let rolls = active.position > 0 && (heavy || roll);

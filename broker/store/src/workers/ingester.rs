@@ -1,57 +1,24 @@
 //! The ingester thread: moves sealed journal segments into RocksDB, and reclaims disk space in between.
 
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use bytes::Bytes;
-use millrace_kv::{KvBatch, StoreError};
+use millrace_kv::StoreError;
 
-use crate::api::{Batch, RetentionClass};
-use crate::batch_rules::runs;
+use super::ingestion::ingest;
 use crate::core::Core;
-use crate::data_file::writer::{self, Pacing, SstFile, remove_leftover};
-use crate::db::catalogue::{Catalogue, Changes};
-use crate::db::engine::Engine;
 use crate::journal::pool::Next;
-use crate::journal::segment::{Segment, SegmentLog};
-use crate::log_state::Log;
-use crate::maintenance::{pending, reclaim};
-use crate::schema::{self, Checkpoint, ExtentRow, FileId, Head};
-use crate::user_rows::Rows;
+use crate::journal::segment::FileUsage;
+use crate::maintenance::reclaim;
+use crate::schema::FileId;
 
 /// Pause between attempts while the disk is full.
 const RETRY: Duration = Duration::from_millis(500);
 /// While sealed segments are waiting, merges run only once per this many iterations.
 const MERGE_INTERVAL: u32 = 4;
 
-/// Writing a segment's files is spread over three quarters of the time it took to fill, but at most this long. A burst
-/// would delay journal syncs.
-const MAX_WRITE_TIME: Duration = Duration::from_secs(2);
-
 /// The ingester's nice value.
 const NICE: i32 = 5;
-
-/// One log's batches in a segment.
-struct Part {
-    log: Arc<Log>,
-    last_seq: Option<u64>,
-    end: i64,
-    class: RetentionClass,
-    /// All of them, for [`crate::api::Derive`].
-    batches: Vec<Batch>,
-    /// The index of the first live batch. Only live batches go into RocksDB.
-    live_from: usize,
-    /// All batches are copies, which no consumer is about to read from this broker.
-    copied: bool,
-}
-
-impl Part {
-    fn live(&self) -> &[Batch] {
-        &self.batches[self.live_from..]
-    }
-}
 
 /// Runs until the store stops or fails.
 pub(crate) fn run(core: &Arc<Core>) {
@@ -72,8 +39,11 @@ pub(crate) fn run(core: &Arc<Core>) {
         let done = match next {
             Next::Stop => return,
             Next::Reclaim => Ok(()),
-            Next::Segment(segment) => match ingest(core, &segment) {
+            Next::Segment(mut segment) => match ingest(core, &segment) {
                 Err(StoreError::Full { .. }) => {
+                    if segment.source.usage == FileUsage::WriteOnce {
+                        segment.source.usage = FileUsage::ReadOnly;
+                    }
                     blocked = Some(segment);
                     Ok(())
                 }
@@ -132,197 +102,4 @@ fn as_poison(core: &Core, error: StoreError) -> StoreError {
             StoreError::Poisoned { path: core.path.display().to_string(), what: format!("ingestion: {error}") }
         }
     }
-}
-
-/// Moves one segment into RocksDB. It can be retried after an error.
-fn ingest(core: &Arc<Core>, segment: &Segment) -> Result<(), StoreError> {
-    let started = Instant::now();
-    let engine = core.engine()?;
-    let mut parts = parts(core, segment);
-    // The batches fitted when they were accepted, but RocksDB's own rows or another process may have used some of that
-    // space since.
-    let bytes: u64 = parts.iter().flat_map(|part| part.live()).map(|batch| batch.bytes.len() as u64).sum();
-    let needed = core.options.reserve_bytes / 4 * 3 + bytes;
-    if core.free() < needed {
-        return Err(core.full(needed));
-    }
-    let pacing = Pacing::over(&core.pool, (core.pool.fill_time() * 3 / 4).min(MAX_WRITE_TIME), segment.position);
-    // Writing is slow, so it happens before taking the catalogue lock.
-    let mut files = Vec::new();
-    for (class, of_class) in by_class(&parts) {
-        files.push(file_name(core, segment.number, class));
-        write_file(&engine, &files[files.len() - 1], pacing, (segment.number, &of_class))?;
-    }
-    let catalogue = &mut *core.catalogue();
-    pending::apply_pending(core, &engine, catalogue)?;
-    // Batches truncated meanwhile stay in the files, but no extent row references them.
-    parts.retain_mut(|part| part.refresh(core));
-    let mut changes = Changes::default();
-    let mut bytes = 0;
-    for (class, of_class) in by_class(&parts) {
-        bytes += ingest_file(core, &engine, catalogue, &mut changes, (segment.number, class, &of_class))?;
-    }
-    let mut rows = KvBatch::default();
-    for part in &parts {
-        if !part.batches.is_empty() {
-            let batches: Vec<Bytes> = part.batches.iter().map(|b| b.bytes.clone()).collect();
-            core.derive.derive(part.log.id, &batches, &Rows(core), &mut rows)?;
-        }
-        let head = part.head(core);
-        changes.put(&engine, &Head::key(part.log.id), &head.encode())?;
-    }
-    engine.add_ops(&mut changes.batch, rows)?;
-    changes.set_checkpoint(Checkpoint {
-        next_group: segment.next_group,
-        next_segment: segment.number + 1,
-        incarnation: catalogue.checkpoint.incarnation,
-    });
-    changes.commit(&engine, catalogue, true)?;
-    // Includes the files that had no live batches left to ingest.
-    files.iter().try_for_each(|path| remove_leftover(path))?;
-    let mut freed = 0;
-    for part in parts {
-        part.finish(&mut freed);
-    }
-    core.pool.lower_tail_limit(freed);
-    core.stats.tail.fetch_sub(freed, Ordering::Relaxed);
-    core.stats.ingest(bytes, started.elapsed());
-    Ok(())
-}
-
-/// The segment's batches by log, in key order, without logs that have been deleted since.
-fn parts(core: &Core, segment: &Segment) -> Vec<Part> {
-    let part = |t: &SegmentLog| Part {
-        log: t.log.clone(),
-        last_seq: t.last_seq,
-        end: t.end,
-        class: t.log.class(),
-        batches: Vec::new(),
-        live_from: 0,
-        copied: false,
-    };
-    let mut parts: Vec<Part> = segment.touched.values().map(part).collect();
-    parts.sort_unstable_by_key(|part| part.log.id);
-    parts.retain_mut(|part| part.refresh(core));
-    parts
-}
-
-/// Groups the parts that have live batches by retention class.
-fn by_class(parts: &[Part]) -> Vec<(RetentionClass, Vec<&Part>)> {
-    let mut classes = Vec::new();
-    for class in RetentionClass::ALL {
-        let of_class: Vec<&Part> = parts.iter().filter(|p| p.class == class && !p.live().is_empty()).collect();
-        if !of_class.is_empty() {
-            classes.push((class, of_class));
-        }
-    }
-    classes
-}
-
-impl Part {
-    /// Collects the segment's batches that are still in the tail. Returns false if the log is deleted.
-    fn refresh(&mut self, core: &Core) -> bool {
-        let state = &*self.log.state.lock();
-        let in_segment = state.tail.iter().take_while(|e| self.last_seq.is_some_and(|last| e.seq <= last));
-        self.copied = in_segment.clone().all(|e| e.copied);
-        self.batches = in_segment.map(|e| e.batch.clone()).collect();
-        self.live_from = self.batches.partition_point(|b| b.last_offset < state.durable_start);
-        // A crash may undo the truncation, but can restore only what RocksDB has, so the log must end there.
-        self.end = core
-            .truncation_of(self.log.id)
-            .map_or(self.end, |truncation| self.end.min(truncation.end.max(truncation.stored)));
-        !state.durably_deleted
-    }
-
-    /// The log's head row after this part is ingested.
-    fn head(&self, core: &Core) -> Head {
-        let state = self.log.state.lock();
-        let before = state.head(self.class, core.truncation_of(self.log.id));
-        Head {
-            end: self.end,
-            stored_end: self.stored_end(before.stored_end),
-            stored_bytes: before.stored_bytes + self.bytes_from(state.log_start),
-            ..before
-        }
-    }
-
-    fn stored_end(&self, before: i64) -> i64 {
-        self.batches.last().map_or(before, |b| b.last_offset + 1)
-    }
-
-    fn bytes_from(&self, offset: i64) -> u64 {
-        self.live().iter().filter(|b| b.last_offset >= offset).map(|b| b.bytes.len() as u64).sum()
-    }
-
-    /// Removes the part from the tail once its rows are durable. The log may have been truncated or its start offset
-    /// advanced since. A truncation corrects the rows itself afterwards, because it waits for the catalogue lock.
-    fn finish(self, freed: &mut u64) {
-        let state = &mut *self.log.state.lock();
-        if let Some(last_seq) = self.last_seq {
-            let before = state.tail.len();
-            state.pop_stored(last_seq);
-            let popped = before - state.tail.len();
-            *freed += self.batches.iter().take(popped).map(|b| b.bytes.len() as u64).sum::<u64>();
-        }
-        state.stored_bytes += self.bytes_from(state.log_start);
-        state.stored_end = self.stored_end(state.stored_end).min(state.end);
-        state.head_end = self.end;
-    }
-}
-
-fn file_name(core: &Core, segment: u64, class: RetentionClass) -> PathBuf {
-    core.path.join("ingest").join(format!("{segment}-{}.sst", class as u8))
-}
-
-/// Writes one class of a segment into a file.
-fn write_file(
-    engine: &Engine,
-    path: &Path,
-    pacing: Pacing<'_>,
-    (segment, parts): (u64, &[&Part]),
-) -> Result<(), StoreError> {
-    remove_leftover(path)?;
-    let written = SstFile::with(engine, path, pacing, |file| {
-        for part in parts {
-            for batch in part.live() {
-                file.put(&schema::data_key(segment, part.log.id, batch.last_offset), &batch.bytes, part.copied)?;
-            }
-        }
-        Ok(())
-    });
-    if written.is_err() {
-        remove_leftover(path)?;
-    }
-    written
-}
-
-/// Ingests the file of one class and adds the extent rows. Returns the bytes of the batches.
-fn ingest_file(
-    core: &Core,
-    engine: &Engine,
-    catalogue: &mut Catalogue,
-    changes: &mut Changes,
-    (segment, class, parts): (u64, RetentionClass, &[&Part]),
-) -> Result<u64, StoreError> {
-    let bucket = catalogue.active(engine, changes, class, core.options.bucket_bytes)?;
-    let path = file_name(core, segment, class);
-    if let Err(error) = writer::ingest(&core.deleter, engine, (bucket, segment), &path) {
-        remove_leftover(&path)?;
-        return Err(error);
-    }
-    let mut contents = Vec::new();
-    let mut bytes = 0;
-    for part in parts {
-        for run in runs(part.live()) {
-            let batches = run.iter().map(Batch::meta).collect();
-            let row = ExtentRow { bucket, file: segment, batches };
-            let last = run[run.len() - 1].last_offset;
-            changes.put(engine, &ExtentRow::key(part.log.id, last), &row.encode())?;
-            contents.push((part.log.id, run[0].base_offset));
-            bytes += row.bytes();
-        }
-    }
-    changes.put(engine, &schema::contents_key(bucket, segment), &schema::encode_contents(&contents))?;
-    changes.bucket(catalogue, bucket).add(segment, bytes);
-    Ok(bytes)
 }

@@ -2,3 +2,4 @@
 
 pub(crate) mod committer;
 pub(crate) mod ingester;
+mod ingestion;

@@ -149,6 +149,8 @@ impl Subject for InMemory {
 pub struct OnDisk {
     pub dir: tempfile::TempDir,
     pub options: StoreOptions,
+    /// False for a cluster below the feature level of write-once segments.
+    pub write_once: bool,
     pub store: Option<Arc<RocksLogStore>>,
 }
 
@@ -158,7 +160,15 @@ impl OnDisk {
     }
 
     pub fn with(options: StoreOptions) -> Self {
-        let mut on_disk = OnDisk { dir: tempfile::tempdir().unwrap(), options, store: None };
+        Self::create(tempfile::tempdir().unwrap(), options, true)
+    }
+
+    pub fn format_1() -> Self {
+        Self::create(tempfile::tempdir().unwrap(), StoreOptions::small(), false)
+    }
+
+    pub fn create(dir: tempfile::TempDir, options: StoreOptions, write_once: bool) -> Self {
+        let mut on_disk = OnDisk { dir, options, write_once, store: None };
         on_disk.reopen();
         on_disk
     }
@@ -191,6 +201,9 @@ impl Subject for OnDisk {
     }
     fn reopen(&mut self) {
         self.store = Some(open_log_store(self.path(), self.options.clone(), Arc::new(LargestBase)).unwrap());
+        if self.write_once {
+            self.get().allow_write_once();
+        }
     }
 }
 
@@ -208,4 +221,12 @@ pub fn bases(log: &dyn Plog, from: i64) -> Vec<i64> {
 pub fn open(s: &dyn Subject, id: PlogId) -> (Arc<dyn Plog>, Arc<Recorder>) {
     let recorder = Recorder::new();
     (s.store().open(id, DAY, recorder.clone()).unwrap(), recorder)
+}
+
+pub fn wait_until(done: impl Fn() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while !done() {
+        assert!(Instant::now() < deadline, "not within 30 s");
+        std::thread::sleep(Duration::from_millis(1));
+    }
 }

@@ -1,0 +1,134 @@
+//! The end of an SST file whose large rows are already written as blocks, in any order and with other bytes between them.
+//!
+//! ```text
+//! blocks of small rows | index | properties | meta index | footer
+//! ```
+//! The index has one row per block, with the block's last key and its full handle (offset varint | bytes varint).
+
+use std::ops::Range;
+
+use super::block::{Block, InternalKey, KEY_BYTES, SUFFIX, TRAILER, prefix_len};
+use crate::options::DATA_BLOCK;
+use crate::schema::put_varint;
+
+const CRC32C: u8 = 1;
+const FORMAT_VERSION: u32 = 5;
+const MAGIC: u64 = 0x88e2_41b7_85f4_cff7;
+/// The footer's two handles are padded to this many bytes.
+const HANDLE_BYTES: usize = 40;
+/// Lets any column family ingest the file.
+const ANY_FAMILY: u64 = i32::MAX as u64;
+
+/// Rows must arrive in key order.
+#[derive(Default)]
+pub(crate) struct TableEnd {
+    /// Where `bytes` start in the file.
+    start: u64,
+    bytes: Vec<u8>,
+    small: Block,
+    last_small: InternalKey,
+    index: Block,
+    blocks: u64,
+    rows: u64,
+    value_bytes: u64,
+}
+
+impl TableEnd {
+    pub(crate) fn at(start: u64) -> TableEnd {
+        TableEnd { start, ..TableEnd::default() }
+    }
+
+    /// Adds a row whose own block is in the file at `position`. Returns the block's range.
+    pub(crate) fn link(&mut self, key: &InternalKey, value_len: u32, position: u64) -> Range<u64> {
+        self.finish_small();
+        let block = position..position + (prefix_len(value_len) + SUFFIX) as u64 + u64::from(value_len);
+        self.add_to_index(key, &block);
+        self.count(value_len.into());
+        block
+    }
+
+    /// Adds a row by copying it.
+    pub(crate) fn put(&mut self, key: &InternalKey, value: &[u8]) {
+        if self.small.len() + value.len() > DATA_BLOCK {
+            self.finish_small();
+        }
+        self.small.put(key, value);
+        self.last_small = *key;
+        self.count(value.len() as u64);
+    }
+
+    /// Returns the bytes that complete the file. It must have at least one row.
+    pub(crate) fn finish(mut self) -> Vec<u8> {
+        self.finish_small();
+        let mut index = std::mem::take(&mut self.index);
+        let index = self.append(&mut index);
+        let properties = self.append(&mut self.properties(&index));
+        let mut meta_index = Block::default();
+        meta_index.put(b"rocksdb.properties", &handle(&properties));
+        let meta_index = self.append(&mut meta_index);
+        let mut handles = [handle(&meta_index), handle(&index)].concat();
+        handles.resize(HANDLE_BYTES, 0);
+        self.bytes.extend([&[CRC32C][..], &handles, &FORMAT_VERSION.to_le_bytes(), &MAGIC.to_le_bytes()].concat());
+        self.bytes
+    }
+
+    fn count(&mut self, value_bytes: u64) {
+        self.rows += 1;
+        self.value_bytes += value_bytes;
+    }
+
+    fn finish_small(&mut self) {
+        if self.small.len() > 0 {
+            let (mut small, key) = (std::mem::take(&mut self.small), self.last_small);
+            let block = self.append(&mut small);
+            self.add_to_index(&key, &block);
+            self.small = small;
+        }
+    }
+
+    fn add_to_index(&mut self, last_key: &InternalKey, block: &Range<u64>) {
+        self.index.put(last_key, &handle(block));
+        self.blocks += 1;
+    }
+
+    fn append(&mut self, block: &mut Block) -> Range<u64> {
+        let from = self.start + self.bytes.len() as u64;
+        block.finish(&mut self.bytes);
+        from..self.start + self.bytes.len() as u64
+    }
+
+    /// Ingestion divides by the raw sizes, so they must be present.
+    fn properties(&self, index: &Range<u64>) -> Block {
+        let number = |n: u64| {
+            let mut out = Vec::new();
+            put_varint(&mut out, n);
+            out
+        };
+        let sorted = [
+            ("block.based.table.index.type", 0u32.to_le_bytes().to_vec()),
+            ("column.family.id", number(ANY_FAMILY)),
+            ("comparator", b"leveldb.BytewiseComparator".to_vec()),
+            ("compression", b"NoCompression".to_vec()),
+            ("data.size", number(index.start)),
+            ("external_sst_file.global_seqno", 0u64.to_le_bytes().to_vec()),
+            ("external_sst_file.version", 2u32.to_le_bytes().to_vec()),
+            ("format.version", number(FORMAT_VERSION.into())),
+            ("index.size", number(index.end - index.start)),
+            ("num.data.blocks", number(self.blocks)),
+            ("num.entries", number(self.rows)),
+            ("raw.key.size", number(self.rows * KEY_BYTES as u64)),
+            ("raw.value.size", number(self.value_bytes)),
+            ("tail.start.offset", number(index.start)),
+        ];
+        let mut block = Block::default();
+        sorted.iter().for_each(|(name, value)| block.put(format!("rocksdb.{name}").as_bytes(), value));
+        block
+    }
+}
+
+fn handle(block: &Range<u64>) -> Vec<u8> {
+    let mut out = Vec::new();
+    put_varint(&mut out, block.start);
+    put_varint(&mut out, block.end - block.start - TRAILER as u64);
+    out
+}

@@ -1,0 +1,190 @@
+//! Journal segments that become data files. RocksDB does not promise to read blocks that are out of key order, so these
+//! tests also guard each upgrade of it.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use crate::common::*;
+use millrace_store::*;
+
+const LARGE: usize = 40_000;
+
+fn format(s: &OnDisk) -> String {
+    fs::read_to_string(s.path().join("FORMAT")).unwrap()
+}
+
+fn write_once_files(s: &OnDisk) -> Vec<PathBuf> {
+    let files = fs::read_dir(s.path().join("journal")).unwrap().map(|entry| entry.unwrap().path());
+    files.filter(|path| path.to_str().unwrap().ends_with(".once.seg")).collect()
+}
+
+/// Appends one batch to each log in turn, for each size.
+fn append(s: &OnDisk, logs: &[Arc<dyn Plog>], sizes: &[usize]) {
+    for size in sizes {
+        logs.iter().for_each(|log| log.append(batch(log.bounds().end, 1, *size)).unwrap());
+        s.store().sync().unwrap();
+    }
+}
+
+fn assert_has(log: &dyn Plog, sizes: &[usize]) {
+    let expected: Vec<_> = (0..).zip(sizes).map(|(offset, size)| batch(offset, 1, *size).bytes).collect();
+    for copy in [false, true] {
+        for from in 0..sizes.len() {
+            let read = log.read(ReadSpec { copy, ..spec(from as i64, i64::MAX) }).unwrap();
+            assert!(read.batches == expected[from..], "log {} from {from}", log.id());
+        }
+    }
+}
+
+fn logs(s: &OnDisk, count: u64) -> Vec<Arc<dyn Plog>> {
+    // In descending order, so that the blocks are not in key order.
+    (0..count).rev().map(|id| open(s, id).0).collect()
+}
+
+#[test]
+fn large_batches_are_written_once_between_small_ones() {
+    let mut s = OnDisk::with(StoreOptions { write_once_bytes: 1 << 20, ..StoreOptions::small() });
+    let sizes = [LARGE, 100, 101, 200, 300, 400, LARGE + 1, 12_288, 12_287, 120_000, 8].repeat(6);
+    append(&s, &logs(&s, 3), &sizes);
+    s.ingest();
+    let stats = s.store().stats();
+    assert!(stats.written_once_bytes * 100 > stats.payload_bytes * 85, "{stats:?}");
+    assert!(stats.bucket_bytes > stats.bucket_live_bytes, "the small batches are in the files twice");
+    assert_eq!(format(&s), "millrace-store 2\n");
+    s.crash();
+    s.reopen();
+    logs(&s, 3).iter().for_each(|log| assert_has(&**log, &sizes));
+    assert_eq!(s.get().scrub((0, 0), u64::MAX).unwrap().1, None);
+    assert!(s.get().damage().is_empty());
+
+    // Merging reads the files with iterators.
+    logs(&s, 3).iter().take(2).for_each(|log| log.delete().unwrap());
+    s.options.write_once_bytes = 0;
+    s.close();
+    s.reopen();
+    s.reclaim();
+    assert!(s.store().stats().merged_bytes > 0);
+    assert_has(&*open(&s, 0).0, &sizes);
+}
+
+#[test]
+fn the_format_stays_until_write_once_segments_are_allowed_and_used() {
+    for (s, size) in [(OnDisk::format_1(), LARGE), (OnDisk::new(), 5_000)] {
+        append(&s, &logs(&s, 3), &[size; 60]);
+        s.ingest();
+        assert_eq!((s.store().stats().written_once_bytes, format(&s).as_str()), (0, "millrace-store 1\n"));
+        assert!(write_once_files(&s).is_empty());
+    }
+}
+
+#[test]
+fn a_minority_retention_class_is_copied() {
+    let s = OnDisk::with(StoreOptions { write_once_bytes: 2 << 20, ..StoreOptions::small() });
+    let logs = logs(&s, 10);
+    logs[4].set_class(RetentionClass::Hour);
+    append(&s, &logs, &[LARGE; 20]);
+    s.ingest();
+    let stats = s.store().stats();
+    assert!((80..=90).contains(&(stats.written_once_bytes * 100 / stats.payload_bytes)), "{stats:?}");
+    logs.iter().for_each(|log| assert_has(&**log, &[LARGE; 20]));
+}
+
+#[test]
+fn a_truncated_batch_in_the_same_segment_is_not_indexed() {
+    let s = OnDisk::with(StoreOptions { write_once_bytes: 4 << 20, ..StoreOptions::small() });
+    let logs = logs(&s, 1);
+    append(&s, &logs, &[LARGE]);
+    s.ingest();
+    append(&s, &logs, &[LARGE; 20]);
+    logs[0].truncate(20).unwrap();
+    append(&s, &logs, &[LARGE + 2]);
+    s.ingest();
+    assert_eq!(s.store().stats().written_once_bytes, 20 * LARGE as u64 + 2);
+    assert_has(&*logs[0], &[&[LARGE; 20][..], &[LARGE + 2]].concat());
+}
+
+/// Stops ingestion after the file is in RocksDB, and before the checkpoint.
+struct FailingDerive(fn() -> StoreError, parking_lot::Mutex<u32>);
+
+impl Derive for FailingDerive {
+    fn derive(&self, _: PlogId, _: &[bytes::Bytes], _: &dyn Kv, _: &mut KvBatch) -> Result<(), StoreError> {
+        let calls = &mut *self.1.lock();
+        *calls += 1;
+        if *calls == 2 { Err(self.0()) } else { Ok(()) }
+    }
+}
+
+/// Ingests a first segment, then writes five batches to a write-once segment whose ingestion fails once.
+fn fail_ingestion(error: fn() -> StoreError) -> (OnDisk, Vec<Arc<dyn Plog>>) {
+    let mut s = OnDisk::new();
+    s.close();
+    s.store = Some(open_log_store(s.path(), s.options.clone(), Arc::new(FailingDerive(error, 0.into()))).unwrap());
+    s.get().allow_write_once();
+    let logs = logs(&s, 1);
+    append(&s, &logs, &[LARGE]);
+    s.ingest();
+    append(&s, &logs, &[LARGE; 5]);
+    assert!(s.get().roll().is_err());
+    assert_eq!(s.store().stats().written_once_bytes, 5 * LARGE as u64);
+    (s, logs)
+}
+
+#[test]
+fn a_crash_between_ingestion_and_checkpoint_replays_the_segment_without_changing_it() {
+    let (mut s, old) = fail_ingestion(|| StoreError::Closed);
+    drop(old);
+    s.crash();
+    let ingested = write_once_files(&s).into_iter().find(|path| path.metadata().unwrap().nlink() > 1).unwrap();
+    let before = fs::read(&ingested).unwrap();
+    let link = s.path().join("link");
+    fs::hard_link(&ingested, &link).unwrap();
+    for run in 0..3 {
+        s.reopen();
+        assert_has(&*open(&s, 0).0, &vec![LARGE; 6 + run]);
+        append(&s, &logs(&s, 1), &[LARGE]);
+        s.crash();
+    }
+    s.reopen();
+    s.ingest();
+    assert_has(&*open(&s, 0).0, &[LARGE; 9]);
+    assert!(!ingested.exists() && fs::read(link).unwrap() == before);
+}
+
+#[test]
+fn an_ingestion_that_found_the_disk_full_is_retried_as_a_copy() {
+    let (mut s, logs) = fail_ingestion(|| StoreError::Full { path: String::new(), free: 0, needed: 0 });
+    wait_until(|| s.store().stats().tail_bytes == 0);
+    assert_eq!(s.store().stats().written_once_bytes, 5 * LARGE as u64);
+    assert_has(&*logs[0], &[LARGE; 6]);
+    drop(logs);
+    s.crash();
+    s.reopen();
+    assert_has(&*open(&s, 0).0, &[LARGE; 6]);
+}
+
+#[test]
+fn a_torn_or_failed_write_to_a_write_once_segment_loses_nothing_acknowledged() {
+    for torn_bytes in [0, 4096, 20_480] {
+        let io = FaultyIo::new();
+        let mut s = OnDisk::with(StoreOptions { io: Arc::new(io.clone()), ..StoreOptions::small() });
+        let (log, recorder) = open(&s, 0);
+        let logs = [log];
+        append(&s, &logs, &[LARGE]);
+        s.ingest();
+        append(&s, &logs, &[LARGE; 2]);
+        io.faults.fail_writes_after(0, torn_bytes);
+        logs[0].append(batch(3, 1, LARGE)).unwrap();
+        recorder.wait_failed();
+        drop(logs);
+        s.crash();
+        io.faults.clear();
+        s.reopen();
+        assert_has(&*open(&s, 0).0, &[LARGE; 3]);
+        append(&s, &[open(&s, 0).0], &[LARGE + 2]);
+        s.crash();
+        s.reopen();
+        assert_has(&*open(&s, 0).0, &[LARGE, LARGE, LARGE, LARGE + 2]);
+    }
+}
