@@ -36,3 +36,4 @@ mod tls;
 mod topics;
 mod transactions;
 mod upgrade;
+mod write_once;

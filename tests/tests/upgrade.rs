@@ -10,9 +10,10 @@ use millrace_tests::chaos::{Cx, Load, Running, ends, read_log};
 use millrace_tests::checker::{check, report};
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Peer, millrace_binary};
-use millrace_tests::raw::Conn;
+use millrace_tests::raw::{Conn, ProducePart, sample_batch};
 
 use crate::transactions;
+use crate::write_once::store_format;
 
 const TOPIC: &str = "upgrade";
 const PARTITIONS: i32 = 4;
@@ -20,6 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 /// Gates Millrace's own metadata records.
 const FEATURE: &str = "millrace.version";
 const TRANSACTIONS: i16 = 6;
+const WRITE_ONCE: i16 = 9;
 const INVALID_UPDATE_VERSION: i16 = 95;
 
 fn previous() -> anyhow::Result<PathBuf> {
@@ -42,6 +44,17 @@ fn raise(cluster: &Cluster, id: i32) -> anyhow::Result<Option<String>> {
     Ok((error != 0).then_some(why))
 }
 
+/// Fills two journal segments of every node with large batches. Returns the store format of node `id`.
+fn write_large_batches(cluster: &Cluster, id: i32, topic: &str) -> anyhow::Result<String> {
+    cluster.create_topic(topic, 1, 3, &[])?;
+    cluster.wait_in_sync(topic, TIMEOUT)?;
+    let (mut conn, batch) = (cluster.connect(cluster.leader(topic, 0)?)?, sample_batch(512 << 10, 1024));
+    for _ in 0..140 {
+        assert_eq!(conn.produce(&ProducePart { topic, partition: 0, batch: &batch }, -1)?.error, 0);
+    }
+    store_format(&cluster.spec(id).data_dir())
+}
+
 #[test]
 fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
     let previous = previous()?;
@@ -57,6 +70,9 @@ fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
     // The first node is upgraded, rolled back and upgraded again.
     let steps = [(ids[0], None), (ids[0], Some(&previous)), (ids[0], None), (ids[1], None), (ids[2], None)];
     for (id, binary) in steps {
+        if binary.is_some() && before.now(FEATURE) < WRITE_ONCE {
+            assert_eq!(write_large_batches(&cluster, id, "before")?, "millrace-store 1");
+        }
         eprintln!("node {id} to {}", binary.map_or("this version", |_| "the previous version"));
         cluster.spec_mut(id)?.binary = binary.cloned();
         cluster.restart(id)?;
@@ -84,6 +100,7 @@ fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
             Ok((cluster.connect(*id)?.levels()?.now(FEATURE) == known).then_some(()))
         })?;
     }
+    assert_eq!(write_large_batches(&cluster, ids[0], "after")?, "millrace-store 2");
     cluster.create_topic("t", 2, 3, &[])?;
     transactions::commit(&transactions::producer(&cluster, "id", "60000")?, "after the upgrade")?;
     transactions::expect(&mut cluster, &["after the upgrade"])?;

@@ -183,7 +183,7 @@ impl<'a> BatchView<'a> {
         }
     }
     pub fn computed_crc(&self) -> u32 {
-        crc32c::crc32c(&self.bytes[AT_ATTRIBUTES..])
+        crc_fast::crc32_iscsi(&self.bytes[AT_ATTRIBUTES..])
     }
     pub fn crc_matches(&self) -> bool {
         self.crc() == self.computed_crc()
@@ -236,7 +236,7 @@ pub fn update_crc(bytes: &mut [u8]) {
     if bytes.len() < HEADER_LEN {
         return;
     }
-    let crc = crc32c::crc32c(&bytes[AT_ATTRIBUTES..]);
+    let crc = crc_fast::crc32_iscsi(&bytes[AT_ATTRIBUTES..]);
     bytes[AT_CRC..AT_CRC + 4].copy_from_slice(&crc.to_be_bytes());
 }
 

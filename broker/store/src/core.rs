@@ -110,7 +110,7 @@ impl Core {
     /// appends check.
     pub(crate) fn refresh_available(&self) -> u64 {
         let free = self.free().saturating_sub(self.options.reserve_bytes);
-        self.pool.set_tail_limit(free);
+        self.pool.files.set_tail_limit(free);
         free.saturating_sub(self.stats.tail.load(Ordering::Relaxed))
     }
 

@@ -47,9 +47,9 @@ impl Handle {
         let len = batch.bytes.len() as u64;
         let need = padded_len(1, len);
         // A batch larger than a segment also needs space for its own segment file.
-        let own_segment = if self.core.pool.fits(need) { 0 } else { need };
+        let own_segment = if self.core.pool.files.fits(need) { 0 } else { need };
         let full = self.core.status.is_full();
-        if full || !self.core.pool.has_space(len + own_segment) {
+        if full || !self.core.pool.files.has_space(len + own_segment) {
             self.core.status.check()?;
             if !full {
                 self.core.pool.reclaim_now();

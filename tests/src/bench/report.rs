@@ -13,6 +13,8 @@ pub struct Report {
     values: BTreeMap<(String, Variant), Vec<f64>>,
     /// Measurements disturbed by other processes.
     pub noisy: Vec<String>,
+    /// See [`super::disk::synced_rate`]. One per round of the first row.
+    pub disk_rates: Vec<f64>,
 }
 
 impl Report {
@@ -40,10 +42,18 @@ impl Report {
             }
             out += &self.ratio(row).map_or(" |".to_owned(), |r| format!(" {r:.2} × |"));
         }
+        if !self.disk_rates.is_empty() {
+            out += &format!("\n\nThe disk, with fio's synced 1 MiB writes: {} MB/s", cell(&self.disk_rates));
+        }
         for line in &self.noisy {
             out += &format!("\n\nNoisy: {line}");
         }
         out
+    }
+
+    /// The rows that both Millrace and Kafka have, with the ratio of their medians.
+    pub fn ratios(&self) -> impl Iterator<Item = (&str, f64)> {
+        self.order.iter().filter_map(|row| Some((row.as_str(), self.ratio(row)?)))
     }
 
     fn ratio(&self, row: &str) -> Option<f64> {
@@ -59,7 +69,7 @@ impl Report {
             .iter()
             .map(|((row, v), x)| json!({ "row": row, "broker": v.name(), "median": median(x), "values": x }))
             .collect();
-        json!({ "rows": rows, "noisy": self.noisy })
+        json!({ "rows": rows, "noisy": self.noisy, "disk_mb_per_s": self.disk_rates })
     }
 }
 

@@ -9,7 +9,7 @@ use super::report::Report;
 use super::{
     GB, MIB, Meter, NOISE_THRESHOLD, Options, Used, Variant, device_bytes, drop_caches, fill_page_cache, latency, tools,
 };
-use crate::harness::{Broker, proc};
+use crate::harness::{Broker, Peer, proc};
 use crate::raw::{Conn, ProducePart, sample_batch};
 
 pub(super) const TOPIC: &str = "bench";
@@ -23,11 +23,12 @@ pub struct Bench {
 pub type Row = (&'static str, fn(&mut Bench, Variant) -> anyhow::Result<()>);
 
 /// Row names for the command line.
-pub const ROWS: [Row; 12] = [
+pub const ROWS: [Row; 13] = [
     ("start", Bench::start),
     ("stream", Bench::stream),
     ("medium", |bench, variant| bench.batches(variant, 64, 2.0)),
     ("small", |bench, variant| bench.batches(variant, 16, 1.0)),
+    ("tiny", |bench, variant| bench.batches(variant, 4, 0.25)),
     ("latency", Bench::latency),
     ("perf", Bench::perf),
     ("partitions-3000", Bench::partitions_3000),
@@ -117,17 +118,7 @@ impl Bench {
 
     /// 128 KiB batches: produce, read warm, read cold.
     fn stream(&mut self, variant: Variant) -> anyhow::Result<()> {
-        let broker = self.start_with_topic(variant)?;
-        self.produce(&broker, 128 << 10, WARM_UP_GB)?;
-        let dir = broker.spec.data_dir();
-        let device = device_bytes(&dir)?;
-        let meter = Meter::start(&broker)?;
-        let done = self.produce(&broker, 128 << 10, 2.0)?;
-        let used = meter.stop()?;
-        self.flag_noise("produce 128 KiB", variant, &used);
-        let written = device_bytes(&dir)? - device;
-        self.produced("produce 128 KiB", variant, &done, &used);
-        self.add("device bytes per byte produced, 128 KiB", variant, written as f64 / done.values as f64);
+        let broker = self.measure_produce(variant, 128, 2.0)?;
         self.add("resident MiB after load", variant, proc::rss_bytes(broker.pid())? as f64 / MIB);
         self.consume("consume warm", (&broker, &Endpoint::from(&broker)), variant)?;
         let spec = broker.spec.clone();
@@ -169,20 +160,31 @@ impl Bench {
 
     /// Produces batches of `kib` KiB. `stream` covers 128 KiB.
     fn batches(&mut self, variant: Variant, kib: usize, gigabytes: f64) -> anyhow::Result<()> {
+        self.measure_produce(variant, kib, gigabytes)?.kill9()
+    }
+
+    fn measure_produce(&mut self, variant: Variant, kib: usize, gigabytes: f64) -> anyhow::Result<Broker> {
+        const STORE_THREADS: [&str; 2] = ["store-commit", "store-ingest"];
         let row = format!("produce {kib} KiB");
         let broker = self.start_with_topic(variant)?;
         self.produce(&broker, 128 << 10, WARM_UP_GB)?;
         let dir = broker.spec.data_dir();
+        fill_page_cache()?;
         let device = device_bytes(&dir)?;
+        let threads = STORE_THREADS.map(|name| proc::thread_cpu_seconds(broker.pid(), name));
         let meter = Meter::start(&broker)?;
-        let done = self.produce(&broker, kib << 10, gigabytes)?;
+        let done = self.produce_on(&broker, kib << 10, gigabytes)?;
         let used = meter.stop()?;
         self.flag_noise(&row, variant, &used);
         let written = device_bytes(&dir)? - device;
         self.produced(&row, variant, &done, &used);
         let each = written as f64 / done.values as f64;
         self.add(&format!("device bytes per byte produced, {kib} KiB"), variant, each);
-        broker.kill9()
+        for (name, before) in STORE_THREADS.into_iter().zip(threads).filter(|_| variant.peer() == Peer::Millrace) {
+            let cpu = proc::thread_cpu_seconds(broker.pid(), name)? - before?;
+            self.add(&format!("{row}, thread {name}, CPU s/GB"), variant, cpu / (done.values as f64 / GB));
+        }
+        Ok(broker)
     }
 
     fn latency(&mut self, variant: Variant) -> anyhow::Result<()> {

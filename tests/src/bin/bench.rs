@@ -6,7 +6,7 @@ use anyhow::Context;
 use clap::Parser;
 use millrace_tests::bench::report::Report;
 use millrace_tests::bench::scenarios::{Bench, MEMORY, Row};
-use millrace_tests::bench::{Options, Variant};
+use millrace_tests::bench::{Options, Variant, disk, plot};
 use millrace_tests::bench::{
     acls_and_quotas, agent, authentication, cluster, compaction, consumer_groups, firehose, kinesis, operations,
     scenarios, share_groups, transactions,
@@ -33,6 +33,9 @@ struct Args {
     /// Also writes the results to this file.
     #[arg(long)]
     json: Option<PathBuf>,
+    /// Also draws the ratios of Millrace to Kafka into this SVG file.
+    #[arg(long)]
+    plot: Option<PathBuf>,
     /// Prints the names of the rows.
     #[arg(long)]
     list: bool,
@@ -80,6 +83,9 @@ fn main() -> anyhow::Result<()> {
     let options = Options { variants, rows, repeats, scale, pinned };
     let bench = run(options)?;
     println!("{}", bench.report.table(&bench.options));
+    if let Some(path) = args.plot {
+        std::fs::write(path, plot::svg(bench.report.ratios()))?;
+    }
     if let Some(path) = args.json {
         std::fs::write(path, serde_json::to_string_pretty(&bench.report.json())?)?;
     }
@@ -92,6 +98,9 @@ fn run(options: Options) -> anyhow::Result<Bench> {
     for name in &options.rows {
         let (_, measure) = rows().find(|(n, _)| n == name).with_context(|| format!("unknown row {name}"))?;
         for repeat in 0..options.repeats {
+            if name == &options.rows[0] {
+                bench.report.disk_rates.push(disk::synced_rate(&options)?);
+            }
             for variant in &options.variants {
                 eprintln!("--- {name}, {}, {} of {}", variant.name(), repeat + 1, options.repeats);
                 if let Err(e) = measure(&mut bench, *variant) {

@@ -19,7 +19,18 @@ pub fn signal(pid: u32, signal: Signal) -> anyhow::Result<()> {
 
 /// User and system CPU seconds that the process has used.
 pub fn cpu_seconds(pid: u32) -> anyhow::Result<f64> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
+    stat_cpu_seconds(&fs::read_to_string(format!("/proc/{pid}/stat"))?)
+}
+
+/// User and system CPU seconds of the process's running threads with this name.
+pub fn thread_cpu_seconds(pid: u32, name: &str) -> anyhow::Result<f64> {
+    let threads = fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
+    // A thread may have ended meanwhile.
+    let stats = threads.filter_map(|thread| fs::read_to_string(thread.path().join("stat")).ok());
+    stats.filter(|stat| stat.contains(&format!("({name})"))).map(|stat| stat_cpu_seconds(&stat)).sum()
+}
+
+fn stat_cpu_seconds(stat: &str) -> anyhow::Result<f64> {
     // The command name may contain spaces; fields are counted after its closing bracket.
     let rest = stat.rsplit_once(')').context("no command in stat")?.1;
     let fields: Vec<&str> = rest.split_whitespace().collect();

@@ -17,6 +17,8 @@
 
 use std::ops::Range;
 
+use crc_fast::crc32_iscsi;
+
 use crate::api::{BatchMeta, PlogId, RetentionClass};
 use crate::sst::block;
 
@@ -92,7 +94,7 @@ impl Header {
         out[32..36].copy_from_slice(&self.frames.to_le_bytes());
         out[36..40].copy_from_slice(&self.directory_crc.to_le_bytes());
         out[40..48].copy_from_slice(&self.body_len.to_le_bytes());
-        let crc = crc32c::crc32c(&out[..HEADER - 4]);
+        let crc = crc32_iscsi(&out[..HEADER - 4]);
         out[HEADER - 4..].copy_from_slice(&crc.to_le_bytes());
         out
     }
@@ -103,7 +105,7 @@ impl Header {
         let crc = u32::from_le_bytes(field(bytes, HEADER - 4));
         if u32::from_le_bytes(field(bytes, 0)) != MAGIC
             || u32::from_le_bytes(field(bytes, 4)) != VERSION
-            || crc32c::crc32c(&bytes[..HEADER - 4]) != crc
+            || crc32_iscsi(&bytes[..HEADER - 4]) != crc
         {
             return None;
         }
@@ -175,21 +177,17 @@ fn field<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
 /// The checksum of a body, and whether it relies on the batch CRC for the rest. The log layer verified that CRC before
 /// appending, so it detects a torn write as well as a second checksum would.
 pub(crate) fn body_checksum(body: &[u8], trust: bool) -> (u32, bool) {
-    if trust && has_own_crc(body) {
-        (crc32c::crc32c(&body[..BATCH_CRC_FROM]), true)
-    } else {
-        (crc32c::crc32c(body), false)
-    }
+    if trust && has_own_crc(body) { (crc32_iscsi(&body[..BATCH_CRC_FROM]), true) } else { (crc32_iscsi(body), false) }
 }
 
 /// Whether `body` matches its entry's checksum.
 pub(crate) fn body_intact(body: &[u8], entry: &Entry) -> bool {
     if !entry.own_crc {
-        return crc32c::crc32c(body) == entry.checksum;
+        return crc32_iscsi(body) == entry.checksum;
     }
     has_own_crc(body)
-        && crc32c::crc32c(&body[..BATCH_CRC_FROM]) == entry.checksum
-        && crc32c::crc32c(&body[BATCH_CRC_FROM..]) == u32::from_be_bytes(field(body, BATCH_CRC_AT))
+        && crc32_iscsi(&body[..BATCH_CRC_FROM]) == entry.checksum
+        && crc32_iscsi(&body[BATCH_CRC_FROM..]) == u32::from_be_bytes(field(body, BATCH_CRC_AT))
 }
 
 /// Reads the metadata from a Kafka batch header.
@@ -250,7 +248,7 @@ mod tests {
         let mut body = vec![3u8; 200];
         body[8..12].copy_from_slice(&188u32.to_be_bytes());
         body[16] = 2;
-        let crc = crc32c::crc32c(&body[21..]);
+        let crc = crc32_iscsi(&body[21..]);
         body[17..21].copy_from_slice(&crc.to_be_bytes());
         let (checksum, own_crc) = body_checksum(&body, true);
         assert!(own_crc);

@@ -1,5 +1,6 @@
 //! The group-commit journal: its format, segment files and commit queue.
 
+pub(crate) mod files;
 pub(crate) mod frame;
 pub(crate) mod pool;
 pub(crate) mod queue;

@@ -1,21 +1,19 @@
 //! The pool of journal segment files, which are preallocated, written, sealed, ingested and recycled. It also schedules
-//! and throttles the ingester, and tracks the disk space that accepted batches still need.
+//! and throttles the ingester.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use millrace_kv::StoreError;
 use parking_lot::{Condvar, Mutex};
 
+use super::files::{SegmentFiles, remove};
 use super::segment::{FileUsage, Segment, SegmentFile};
-use crate::disk::aligned::ALIGN;
-use crate::disk::directory;
-use crate::disk::io::{JournalFile, JournalIo, SegmentIo};
-use crate::options::{GROUP_BYTES, LARGE_BATCH, StoreOptions};
-use crate::sst::block;
+use crate::disk::io::JournalFile;
+use crate::options::StoreOptions;
 
 /// How often a waiting committer retries creating a segment.
 const RETRY: Duration = Duration::from_millis(200);
@@ -23,10 +21,6 @@ const RETRY: Duration = Duration::from_millis(200);
 const ZERO_PAUSE: Duration = Duration::from_millis(3);
 /// Reclamation starts this long after a log shrinks, to batch the changes of many logs.
 const RECLAIM_DELAY: Duration = Duration::from_secs(1);
-
-/// A write-once file is this much larger than a segment, for the SST blocks of its last group.
-const BLOCK_SLACK: u64 = (GROUP_BYTES / LARGE_BATCH * block::MAX_OVERHEAD).next_multiple_of(ALIGN) as u64;
-const WRITE_ONCE_SUFFIX: &str = ".once.seg";
 
 /// The ingester's next task.
 pub(crate) enum Next {
@@ -37,29 +31,10 @@ pub(crate) enum Next {
 }
 
 pub(crate) struct Pool {
-    dir: PathBuf,
-    io: Arc<dyn JournalIo>,
-    segment_bytes: u64,
-    write_once_bytes: u64,
-    reserve_bytes: u64,
+    pub files: SegmentFiles,
     limit: usize,
-    /// See [`Pool::hold_space`].
-    held_bytes: AtomicU64,
-    /// Bytes of accepted batches that are not in RocksDB yet. All of them must fit on the disk.
-    tail: Arc<AtomicU64>,
-    /// The limit for `tail`, from the last measurement of free space.
-    tail_limit: AtomicU64,
     state: Mutex<State>,
     changed: Condvar,
-}
-
-/// See [`Pool::hold_space`].
-pub(crate) struct SpaceHold<'a>(&'a AtomicU64, u64);
-
-impl Drop for SpaceHold<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(self.1, Ordering::Relaxed);
-    }
 }
 
 /// See [`Pool::unthrottle`].
@@ -80,8 +55,6 @@ struct State {
     allows_write_once: bool,
     /// The file system lacks something that write-once segments need.
     refuses_write_once: bool,
-    /// The store's format is raised for write-once segments.
-    has_write_once_format: bool,
     /// The committer is using write-once segments, and the disk has space for them.
     wants_write_once: bool,
     next_write_once: Option<SegmentFile>,
@@ -104,7 +77,6 @@ struct State {
     /// When the last segment was sealed, and how long it took to fill.
     sealed_at: Option<Instant>,
     fill_time: Duration,
-    next_file: u64,
     stopped: bool,
 }
 
@@ -118,33 +90,18 @@ impl State {
 impl Pool {
     pub(crate) fn new(dir: PathBuf, options: &StoreOptions, tail: Arc<AtomicU64>) -> Self {
         Pool {
-            dir,
-            io: options.io.clone(),
-            segment_bytes: options.segment_bytes,
-            write_once_bytes: options.write_once_bytes,
-            reserve_bytes: options.reserve_bytes,
+            files: SegmentFiles::new(dir, options, tail),
             limit: options.segments.max(2),
-            held_bytes: AtomicU64::new(0),
-            tail,
-            tail_limit: AtomicU64::new(u64::MAX),
             state: Mutex::default(),
             changed: Condvar::new(),
         }
     }
 
-    /// Registers a file found at startup, and keeps `next_file` above its number.
+    /// Registers a file found at startup.
     pub(crate) fn adopt(&self, path: &Path, file: Arc<dyn JournalFile>) -> SegmentFile {
-        let state = &mut *self.state.lock();
-        let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        let usage = if name.ends_with(WRITE_ONCE_SUFFIX) { FileUsage::ReadOnly } else { self.usage_of(file.size()) };
-        state.regular += usize::from(usage == FileUsage::Recycled);
-        let number = name.split('.').next().and_then(|number| number.parse::<u64>().ok()).unwrap_or(0);
-        state.next_file = state.next_file.max(number + 1);
-        SegmentFile { path: path.to_owned(), file, usage }
-    }
-
-    fn usage_of(&self, size: u64) -> FileUsage {
-        if size == self.segment_bytes { FileUsage::Recycled } else { FileUsage::Single }
+        let file = self.files.adopt(path, file);
+        self.state.lock().regular += usize::from(file.usage == FileUsage::Recycled);
+        file
     }
 
     /// Lets [`Pool::take`] return write-once segments.
@@ -155,87 +112,22 @@ impl Pool {
     /// Stops the use of write-once segments until the next start.
     pub(crate) fn refuse_write_once(&self, error: &std::io::Error) {
         if !std::mem::replace(&mut self.state.lock().refuses_write_once, true) {
-            tracing::warn!(dir = %self.dir.display(), %error, "no fallocate or hard links: every batch is written twice");
+            tracing::warn!(dir = %self.files.dir.display(), %error, "no fallocate or hard links: every batch is written twice");
         }
-    }
-
-    /// Creates a segment, unless less than the reserve and `margin` bytes would remain.
-    fn create_outside_reserve(&self, size: u64, margin: u64, how: SegmentIo<'_>) -> std::io::Result<SegmentFile> {
-        let committed = self.held_bytes.load(Ordering::Relaxed) + self.tail.load(Ordering::Relaxed);
-        match self.io.space(&self.dir) {
-            Ok((_, free)) if free < size + margin + self.reserve_bytes + committed => {
-                return Err(std::io::Error::from_raw_os_error(libc::ENOSPC));
-            }
-            _ => self.lower_tail_limit(size),
-        }
-        self.create(size, how)
-    }
-
-    /// Leaves space for all recycled segments and their batches, so that a disk always fills up without write-once ones.
-    fn create_write_once(&self) -> std::io::Result<SegmentFile> {
-        if let Some(store) = self.dir.parent().filter(|_| !self.state.lock().has_write_once_format) {
-            directory::raise_format(store)?;
-            self.state.lock().has_write_once_format = true;
-        }
-        let margin = 2 * self.limit as u64 * self.write_once_bytes;
-        self.create_outside_reserve(self.write_once_bytes + BLOCK_SLACK, margin, SegmentIo::Buffered)
-    }
-
-    /// Whether `bytes` more fit into RocksDB, in addition to the batches already accepted.
-    pub(crate) fn has_space(&self, bytes: u64) -> bool {
-        self.tail.load(Ordering::Relaxed) + bytes <= self.tail_limit.load(Ordering::Relaxed)
-    }
-
-    /// Sets the disk space available to current and future tail batches.
-    pub(crate) fn set_tail_limit(&self, bytes: u64) {
-        self.tail_limit.store(bytes, Ordering::Relaxed);
-    }
-
-    /// Accounts for disk space used since the last measurement.
-    pub(crate) fn lower_tail_limit(&self, bytes: u64) {
-        self.tail_limit.update(Ordering::Relaxed, Ordering::Relaxed, |tail_limit| tail_limit.saturating_sub(bytes));
-    }
-
-    fn create(&self, size: u64, how: SegmentIo<'_>) -> std::io::Result<SegmentFile> {
-        let (suffix, usage) = match how {
-            SegmentIo::Buffered => (WRITE_ONCE_SUFFIX, FileUsage::WriteOnce),
-            SegmentIo::Direct | SegmentIo::Zeroed(_) => (".seg", self.usage_of(size)),
-        };
-        let path = {
-            let state = &mut *self.state.lock();
-            state.next_file += 1;
-            self.dir.join(format!("{:08}{suffix}", state.next_file - 1))
-        };
-        let file: Arc<dyn JournalFile> = self.io.create(&path, size, how)?.into();
-        Ok(SegmentFile { path, file, usage })
     }
 
     /// Creates the small first segment of a new store.
     pub(crate) fn create_first(&self, size: u64) -> std::io::Result<SegmentFile> {
-        let file = self.create(size.min(self.segment_bytes), SegmentIo::Zeroed(&|| ()))?;
+        let file = self.files.create_first(size)?;
         self.state.lock().regular += usize::from(file.usage == FileUsage::Recycled);
         Ok(file)
     }
 
-    pub(crate) fn fits(&self, bytes: u64) -> bool {
-        bytes <= self.segment_bytes
-    }
-
     /// Creates a segment for one oversized batch, so that the committer cannot fail to write it.
     pub(crate) fn reserve(&self, bytes: u64) -> Result<(), StoreError> {
-        let size = bytes.next_multiple_of(ALIGN as u64);
-        let path = self.dir.display().to_string();
-        match self.create_outside_reserve(size, 0, SegmentIo::Direct) {
-            Ok(file) => {
-                self.state.lock().oversize.push(file);
-                Ok(())
-            }
-            Err(e) if e.raw_os_error() == Some(libc::ENOSPC) => {
-                let free = self.io.space(&self.dir).map_or(0, |(_, free)| free);
-                Err(StoreError::Full { path, free, needed: size })
-            }
-            Err(e) => Err(StoreError::Poisoned { path, what: format!("failed to create a journal segment: {e}") }),
-        }
+        let file = self.files.create_oversize(bytes)?;
+        self.state.lock().oversize.push(file);
+        Ok(())
     }
 
     /// Returns the next segment to write, with space for `bytes`, and if possible `write_once`. Waits for ingestion if
@@ -250,7 +142,7 @@ impl Pool {
             if state.stopped {
                 return Ok(None);
             }
-            if bytes > self.segment_bytes {
+            if !self.files.fits(bytes) {
                 // Takes the smallest that fits, so that a larger batch later in the queue still finds its own.
                 let fitting = (0..state.oversize.len()).filter(|at| state.oversize[*at].file.size() >= bytes);
                 return match fitting.min_by_key(|at| state.oversize[*at].file.size()) {
@@ -304,7 +196,7 @@ impl Pool {
 
     fn preallocate_recycled(&self) {
         let pause = || self.throttle(Instant::now() + ZERO_PAUSE);
-        let created = self.create_outside_reserve(self.segment_bytes, 0, SegmentIo::Zeroed(&pause));
+        let created = self.files.create_recycled(&pause);
         let state = &mut *self.state.lock();
         state.no_space = created.as_ref().is_err_and(|e| e.raw_os_error() == Some(libc::ENOSPC));
         state.wants_write_once &= created.is_ok();
@@ -314,12 +206,14 @@ impl Pool {
                 state.free.push(file);
             }
             Err(_) if state.no_space => {}
-            Err(error) => tracing::warn!(dir = %self.dir.display(), %error, "failed to preallocate a journal segment"),
+            Err(error) => {
+                tracing::warn!(dir = %self.files.dir.display(), %error, "failed to preallocate a journal segment")
+            }
         }
     }
 
     fn preallocate_write_once(&self) {
-        match self.create_write_once() {
+        match self.files.create_write_once(self.limit) {
             Ok(file) => self.state.lock().next_write_once = Some(file),
             Err(error) => {
                 // The committer takes a recycled segment instead, whose creation reports other errors.
@@ -352,12 +246,6 @@ impl Pool {
     /// Whether a thread is waiting for background work.
     pub(crate) fn has_waiters(&self) -> bool {
         self.state.lock().has_waiters()
-    }
-
-    /// Keeps new segments from using `bytes` of free space while the guard lives.
-    pub(crate) fn hold_space(&self, bytes: u64) -> SpaceHold<'_> {
-        self.held_bytes.fetch_add(bytes, Ordering::Relaxed);
-        SpaceHold(&self.held_bytes, bytes)
     }
 
     /// Disables [`Pool::throttle`] while the guard lives.
@@ -458,17 +346,11 @@ impl Pool {
 
     /// The disk space of the standard-size segments, in bytes.
     pub(crate) fn disk_bytes(&self) -> u64 {
-        self.state.lock().regular as u64 * self.segment_bytes
+        self.state.lock().regular as u64 * self.files.segment_bytes
     }
 
     pub(crate) fn sealed(&self) -> usize {
         self.state.lock().sealed.len()
-    }
-}
-
-fn remove(file: &SegmentFile) {
-    if let Err(error) = std::fs::remove_file(&file.path) {
-        tracing::warn!(path = %file.path.display(), %error, "failed to remove a journal segment");
     }
 }
 

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use crc_fast::crc32_iscsi;
 
 use super::frame::{self, ENTRY, Entry, GROUP_ALIGN, HEADER, Header};
 use crate::disk::aligned::{ALIGN, AlignedBuf};
@@ -98,7 +99,7 @@ pub(crate) fn open_block(file: &dyn JournalFile, position: u64) -> io::Result<Ve
 /// The entries of a group and the ranges of their bodies. `None` if any checksum fails.
 fn directory(header: &Header, group: &Bytes) -> Option<Vec<(Entry, std::ops::Range<usize>)>> {
     let directory = group.get(HEADER..HEADER + header.frames as usize * ENTRY)?;
-    if crc32c::crc32c(directory) != header.directory_crc {
+    if crc32_iscsi(directory) != header.directory_crc {
         return None;
     }
     let mut at = HEADER + directory.len();

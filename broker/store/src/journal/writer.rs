@@ -6,6 +6,8 @@
 
 use std::io::{self, IoSlice};
 
+use crc_fast::crc32_iscsi;
+
 use super::frame::{self, ENTRY, Entry, GROUP_ALIGN, HEADER, Header};
 use crate::disk::aligned::{ALIGN, AlignedBuf};
 use crate::disk::io::JournalFile;
@@ -104,7 +106,7 @@ impl GroupWriter {
     ) -> io::Result<u64> {
         header.frames = self.frames;
         header.body_len = self.body_len;
-        header.directory_crc = crc32c::crc32c(&self.directory);
+        header.directory_crc = crc32_iscsi(&self.directory);
         if position == 0 {
             self.block.clear();
             self.written_back = 0;

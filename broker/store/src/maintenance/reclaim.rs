@@ -174,7 +174,7 @@ fn merge(
         let what = format!("{} files hold {bytes} live bytes instead of {known}", sources.len());
         return Err(corrupt(engine.path(), what));
     }
-    let _hold = core.pool.hold_space(bytes);
+    let _hold = core.pool.files.hold_space(bytes);
     let needed = core.options.reserve_bytes / 2 + bytes;
     if core.free() < needed {
         return Err(core.full(needed));

@@ -20,7 +20,7 @@ pub(crate) fn replace(core: &Core, log: &Log, old: &[BatchMeta], new: &[Batch]) 
     core.status.check()?;
     let engine = core.engine()?;
     let bytes: u64 = new.iter().map(|batch| batch.bytes.len() as u64).sum();
-    let _hold = core.pool.hold_space(bytes);
+    let _hold = core.pool.files.hold_space(bytes);
     let needed = core.options.reserve_bytes / 2 + bytes;
     if core.free() < needed {
         return Err(core.full(needed));

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use crc_fast::crc32_iscsi;
 use millrace_kv::{StoreError, corrupt, refused};
 
 use super::{Logs, Source, StoredBatch, StoredLog};
@@ -55,7 +56,7 @@ fn find_groups(file: &Path, bytes: &Bytes) -> Vec<Group> {
 
 fn apply_group(group: &Group, logs: &mut Logs) {
     let directory = group.bytes.get(HEADER..HEADER + group.header.frames as usize * ENTRY);
-    let Some(directory) = directory.filter(|bytes| crc32c::crc32c(bytes) == group.header.directory_crc) else { return };
+    let Some(directory) = directory.filter(|bytes| crc32_iscsi(bytes) == group.header.directory_crc) else { return };
     let mut position = HEADER + directory.len();
     for entry in directory.chunks_exact(ENTRY).map_while(Entry::decode) {
         let range = entry.body_range(&mut position);
@@ -89,7 +90,7 @@ pub fn fuzz_segment(bytes: &[u8]) {
     let (file, mut logs) = (Path::new("segment"), Logs::new());
     find_groups(file, &Bytes::copy_from_slice(bytes)).iter().for_each(|group| apply_group(group, &mut logs));
     let directory = &bytes[..bytes.len() / 2 / ENTRY * ENTRY];
-    let (frames, directory_crc) = ((directory.len() / ENTRY) as u32, crc32c::crc32c(directory));
+    let (frames, directory_crc) = ((directory.len() / ENTRY) as u32, crc32_iscsi(directory));
     let body_len = (bytes.len() - directory.len()) as u64;
     let header = Header { segment: 0, group: 0, incarnation: 0, frames, body_len, directory_crc };
     let segment = [&header.encode()[..], bytes].concat().into();

@@ -112,7 +112,7 @@ pub(super) fn ingest(core: &Arc<Core>, segment: &Segment) -> Result<(), StoreErr
     for part in parts {
         part.finish(&mut freed);
     }
-    core.pool.lower_tail_limit(freed);
+    core.pool.files.lower_tail_limit(freed);
     core.stats.tail.fetch_sub(freed, Ordering::Relaxed);
     core.stats.ingest(bytes, started.elapsed());
     Ok(())

@@ -1,0 +1,77 @@
+//! Large batches, which the broker writes to disk only once.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::Result;
+use millrace_tests::harness::{Broker, Peer, Spec, proc};
+use millrace_tests::raw::Conn;
+use millrace_tests::raw::batch::fill;
+use rdkafka::consumer::{BaseConsumer, Consumer};
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
+use rdkafka::{ClientConfig, Message, Offset, TopicPartitionList};
+
+const TOPIC: &str = "large";
+const PARTITIONS: u64 = 3;
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Most values are large; every seventh is small.
+fn value(number: u64) -> Vec<u8> {
+    let mut value = vec![0; if number.is_multiple_of(7) { 100 } else { 60_000 + number as usize % 999 }];
+    fill(&mut value, number);
+    value
+}
+
+pub fn store_format(data_dir: &Path) -> Result<String> {
+    Ok(std::fs::read_to_string(data_dir.join("store/FORMAT"))?.trim().to_owned())
+}
+
+/// The number of data files in RocksDB.
+fn data_files(data_dir: &Path) -> Result<usize> {
+    let links = std::fs::read_dir(data_dir.join("store/files"))?.flatten();
+    Ok(links.filter(|link| link.metadata().is_ok_and(|file| file.nlink() > 1)).count())
+}
+
+#[test]
+fn large_batches_survive_kills_during_ingestion() -> Result<()> {
+    const KILLS: u64 = 6;
+    const PER_KILL: u64 = 450;
+    // Segments of 8 MiB.
+    let spec = Spec::new(Peer::Millrace)?.set("memory.limit", "67108864");
+    let mut broker = Broker::start(&spec)?;
+    Conn::open(spec.port)?.create_and_wait(TOPIC, PARTITIONS as i32, &[])?;
+    let mut config = ClientConfig::new();
+    config.set("bootstrap.servers", broker.addr()).set("reconnect.backoff.max.ms", "100");
+    let producer: BaseProducer =
+        config.clone().set("enable.idempotence", "true").set("batch.num.messages", "1").create()?;
+    for kill in 0..KILLS {
+        let before = data_files(&spec.data_dir())?;
+        for number in kill * PER_KILL..(kill + 1) * PER_KILL {
+            let (value, partition) = (value(number), (number % PARTITIONS) as i32);
+            producer.send(BaseRecord::<(), _>::to(TOPIC).payload(&value).partition(partition)).map_err(|e| e.0)?;
+        }
+        // The first new file may come from the replayed journal.
+        proc::wait_for("two more data files", TIMEOUT, || {
+            Ok((data_files(&spec.data_dir())? >= before + 2).then_some(()))
+        })?;
+        broker.kill9()?;
+        broker = Broker::start(&spec)?;
+    }
+    producer.flush(TIMEOUT)?;
+    broker.kill9()?;
+    let broker = Broker::start(&spec)?;
+    assert_eq!(store_format(&spec.data_dir())?, "millrace-store 2");
+
+    let consumer: BaseConsumer = config.set("group.id", "unused").set("check.crcs", "true").create()?;
+    let mut all = TopicPartitionList::new();
+    (0..PARTITIONS as i32).try_for_each(|partition| all.add_partition_offset(TOPIC, partition, Offset::Beginning))?;
+    consumer.assign(&all)?;
+    for _ in 0..KILLS * PER_KILL {
+        let record = consumer.poll(TIMEOUT).expect("a record is missing")?;
+        let number = record.offset() as u64 * PARTITIONS + record.partition() as u64;
+        assert!(number < KILLS * PER_KILL && record.payload() == Some(&value(number)), "record {number} differs");
+    }
+    drop(consumer);
+    broker.stop().map(drop)
+}
