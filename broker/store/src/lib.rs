@@ -5,6 +5,7 @@ mod allocator;
 mod api;
 mod batch_rules;
 mod core;
+mod crc;
 mod data_file;
 mod db;
 mod disk;

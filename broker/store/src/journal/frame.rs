@@ -20,6 +20,7 @@ use std::ops::Range;
 use crc_fast::crc32_iscsi;
 
 use crate::api::{BatchMeta, PlogId, RetentionClass};
+use crate::crc;
 use crate::sst::block;
 
 pub(crate) const HEADER: usize = 64;
@@ -178,6 +179,14 @@ fn field<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
 /// appending, so it detects a torn write as well as a second checksum would.
 pub(crate) fn body_checksum(body: &[u8], trust: bool) -> (u32, bool) {
     if trust && has_own_crc(body) { (crc32_iscsi(&body[..BATCH_CRC_FROM]), true) } else { (crc32_iscsi(body), false) }
+}
+
+/// The CRC32C of the whole `body`, from its entry's checksum and the batch CRC.
+pub(crate) fn body_crc(body: &[u8], entry: &Entry) -> u32 {
+    if !entry.own_crc {
+        return entry.checksum;
+    }
+    crc::join(entry.checksum, u32::from_be_bytes(field(body, BATCH_CRC_AT)), entry.body_len - BATCH_CRC_FROM as u32)
 }
 
 /// Whether `body` matches its entry's checksum.

@@ -136,7 +136,8 @@ impl GroupWriter {
         while let Some((entry, body)) = frames.next() {
             if entry.in_block {
                 self.blocks.push(position + small.len() as u64 + large_bytes);
-                let suffix = block::frame(&internal_key(data_key(header.segment, entry.log, entry.last)), body, small);
+                let key = internal_key(data_key(header.segment, entry.log, entry.last));
+                let suffix = block::frame(&key, (entry.body_len, frame::body_crc(body, &entry)), small);
                 large.push((small.len(), body));
                 large_bytes += body.len() as u64;
                 small.extend_from_slice(&suffix);

@@ -5,8 +5,9 @@
 //! row      0 | key bytes varint | value bytes varint | key | value
 //! ```
 
-use crc_fast::{CrcAlgorithm, Digest};
+use crc_fast::crc32_iscsi;
 
+use crate::crc;
 use crate::schema::put_varint;
 
 /// The bytes after a block's contents, which its handle does not count.
@@ -33,14 +34,15 @@ pub(crate) const fn prefix_len(len: u32) -> usize {
     2 + ((len | 1).ilog2() / 7 + 1) as usize + KEY_BYTES
 }
 
-/// Appends the bytes that precede `value` in a block of its own to `out`, and returns those that follow it.
-pub(crate) fn frame(key: &InternalKey, value: &[u8], out: &mut Vec<u8>) -> [u8; SUFFIX] {
+/// Appends the bytes that precede a value in a block of its own to `out`, and returns those that follow it.
+pub(crate) fn frame(key: &InternalKey, (value_len, value_crc): (u32, u32), out: &mut Vec<u8>) -> [u8; SUFFIX] {
     let start = out.len();
-    put_row_prefix(out, key, value.len());
+    put_row_prefix(out, key, value_len as usize);
     let mut suffix = [0; SUFFIX];
     suffix[4] = 1;
-    let checksum = checksum(&[&out[start..], value, &suffix[..SUFFIX - 4]]);
-    suffix[SUFFIX - 4..].copy_from_slice(&checksum);
+    let (checked, checksum) = suffix.split_at_mut(SUFFIX - 4);
+    let row = crc::join(crc32_iscsi(&out[start..]), value_crc, value_len);
+    checksum.copy_from_slice(&masked(crc::join(row, crc32_iscsi(checked), checked.len() as u32)));
     suffix
 }
 
@@ -51,11 +53,9 @@ fn put_row_prefix(out: &mut Vec<u8>, key: &[u8], value_len: usize) {
     out.extend_from_slice(key);
 }
 
-fn checksum(parts: &[&[u8]]) -> [u8; 4] {
+fn masked(crc: u32) -> [u8; 4] {
     const MASK: u32 = 0xa282_ead8;
-    let mut digest = Digest::new(CrcAlgorithm::Crc32Iscsi);
-    parts.iter().for_each(|part| digest.update(part));
-    (digest.finalize() as u32).rotate_right(15).wrapping_add(MASK).to_le_bytes()
+    crc.rotate_right(15).wrapping_add(MASK).to_le_bytes()
 }
 
 /// A block being built. Rows must arrive in key order.
@@ -83,7 +83,7 @@ impl Block {
         out.append(&mut self.bytes);
         out.extend(self.rows.drain(..).chain([count]).flat_map(u32::to_le_bytes));
         out.push(0);
-        let checksum = checksum(&[&out[start..]]);
+        let checksum = masked(crc32_iscsi(&out[start..]));
         out.extend_from_slice(&checksum);
     }
 }
@@ -97,7 +97,7 @@ mod tests {
         for len in [0, 127, 128, 16_383, 16_384, 2_097_151, 2_097_152] {
             let (key, value) = (internal_key([7; 24]), vec![9; len]);
             let (mut framed, mut built, mut block) = (Vec::new(), Vec::new(), Block::default());
-            let suffix = frame(&key, &value, &mut framed);
+            let suffix = frame(&key, (len as u32, crc32_iscsi(&value)), &mut framed);
             assert_eq!(framed.len(), prefix_len(len as u32));
             block.put(&key, &value);
             block.finish(&mut built);
