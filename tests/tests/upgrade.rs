@@ -45,7 +45,7 @@ fn raise(cluster: &Cluster, id: i32) -> anyhow::Result<Option<String>> {
 }
 
 /// Fills two journal segments of every node with large batches. Returns the store format of node `id`.
-fn write_large_batches(cluster: &Cluster, id: i32, topic: &str) -> anyhow::Result<String> {
+fn write_large_batches(cluster: &mut Cluster, id: i32, topic: &str) -> anyhow::Result<String> {
     cluster.create_topic(topic, 1, 3, &[])?;
     cluster.wait_in_sync(topic, TIMEOUT)?;
     let (mut conn, batch) = (cluster.connect(cluster.leader(topic, 0)?)?, sample_batch(512 << 10, 1024));
@@ -71,7 +71,7 @@ fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
     let steps = [(ids[0], None), (ids[0], Some(&previous)), (ids[0], None), (ids[1], None), (ids[2], None)];
     for (id, binary) in steps {
         if binary.is_some() && before.now(FEATURE) < WRITE_ONCE {
-            assert_eq!(write_large_batches(&cluster, id, "before")?, "millrace-store 1");
+            assert_eq!(write_large_batches(&mut cluster, id, "before")?, "millrace-store 1");
         }
         eprintln!("node {id} to {}", binary.map_or("this version", |_| "the previous version"));
         cluster.spec_mut(id)?.binary = binary.cloned();
@@ -100,7 +100,7 @@ fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
             Ok((cluster.connect(*id)?.levels()?.now(FEATURE) == known).then_some(()))
         })?;
     }
-    assert_eq!(write_large_batches(&cluster, ids[0], "after")?, "millrace-store 2");
+    assert_eq!(write_large_batches(&mut cluster, ids[0], "after")?, "millrace-store 2");
     cluster.create_topic("t", 2, 3, &[])?;
     transactions::commit(&transactions::producer(&cluster, "id", "60000")?, "after the upgrade")?;
     transactions::expect(&mut cluster, &["after the upgrade"])?;

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use millrace_tests::harness::{Broker, Peer, Spec, proc};
-use millrace_tests::raw::Conn;
-use millrace_tests::raw::batch::fill;
+use millrace_tests::raw::{Conn, fill};
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::{ClientConfig, Message, Offset, TopicPartitionList};
