@@ -13,6 +13,7 @@ use millrace_security::sasl::Secret;
 use millrace_security::tls::TlsSettings;
 
 use crate::aws::AwsConfig;
+use crate::console::ConsoleConfig;
 use crate::listeners::{self, LISTENER_KEYS, Listener};
 use crate::metrics::{Level, Names};
 use crate::quorum::Roles;
@@ -63,6 +64,7 @@ pub struct BrokerConfig {
     /// Whether `http.listeners` was set explicitly. If not, the node starts even if it cannot bind them.
     pub http_explicit: bool,
     pub aws: AwsConfig,
+    pub console: ConsoleConfig,
     pub metrics: MetricsConfig,
     pub telemetry: TelemetryConfig,
     pub flush_policy: FlushPolicy,

@@ -16,7 +16,7 @@ use crate::sasl::sasl;
 use crate::settings::Settings;
 use crate::share::share;
 use crate::transactions::transactions;
-use crate::{aws, flush, tls, unenforced};
+use crate::{aws, console, flush, tls, unenforced};
 
 const PROTOCOL: &str = "security.inter.broker.protocol";
 
@@ -82,6 +82,7 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         initial_users: initial_users(settings, roles)?,
         inter_broker_listener,
         network: broker_config::network(read, &listeners)?,
+        console: console::console(read, &listeners)?,
         listeners,
         advertised,
         http_listeners: http(read)?,
@@ -210,7 +211,10 @@ fn endpoints(
         clients.iter().map(|listener| (listener.name.clone(), listener.protocol)).chain(controller_protocol);
     // As on a SASL_SSL listener, clients authenticate by other means, so the broker-wide `ssl.client.auth` does not apply.
     let aws = (roles.broker && aws::has_tls(read)).then(|| (aws::AWS_LISTENER.to_owned(), Protocol::SaslSsl));
-    let tls_listeners = aws.into_iter().chain(tls_listeners).filter(|(_, protocol)| protocol.has_tls()).collect();
+    let console =
+        (roles.broker && console::has_tls(read)).then(|| (console::CONSOLE_LISTENER.to_owned(), Protocol::SaslSsl));
+    let tls_listeners = aws.into_iter().chain(console).chain(tls_listeners);
+    let tls_listeners = tls_listeners.filter(|(_, protocol)| protocol.has_tls()).collect();
     let (controllers_advertised, advertised) = advertised.into_iter().partition(is_controller);
     Ok(Endpoints {
         clients,

@@ -7,6 +7,7 @@ mod bitnami;
 mod broker_config;
 mod build;
 mod check_report;
+mod console;
 mod container;
 mod defaults;
 pub mod describe;
@@ -43,6 +44,7 @@ pub use broker_config::{
     NetworkConfig, TelemetryConfig, TopicsConfig,
 };
 pub use check_report::check_report;
+pub use console::{CONSOLE_LISTENER, ConsoleConfig};
 pub use container::Container;
 pub use dynamic::LiveConfig;
 pub use environment::utf8_variables;

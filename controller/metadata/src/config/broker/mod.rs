@@ -1,6 +1,7 @@
 //! Broker settings, one table per area.
 
 pub mod aws;
+pub mod console;
 pub mod controller;
 pub mod groups;
 mod ignored;
@@ -32,6 +33,7 @@ const DYNAMIC_ONLY: &[&str] = &[
 static ALL: LazyLock<Vec<&'static ConfigDef>> = LazyLock::new(|| {
     let tables = [
         aws::TABLE,
+        console::TABLE,
         controller::TABLE,
         groups::TABLE,
         log::TABLE,
