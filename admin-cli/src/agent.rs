@@ -98,12 +98,3 @@ fn default_checkpoint_file() -> Result<PathBuf, Error> {
     let missing = || Error::usage("this user has no home directory for the checkpoints", "Set checkpointFile.");
     Ok(directory.ok_or_else(missing)?.join(CHECKPOINT_FILE))
 }
-
-impl From<millrace_agent::Error> for Error {
-    fn from(error: millrace_agent::Error) -> Error {
-        match error {
-            millrace_agent::Error::Config(what) => Error::usage(visible(what), ""),
-            millrace_agent::Error::Failed { what, remedy } => Error::failed(visible(what), remedy),
-        }
-    }
-}

@@ -18,7 +18,6 @@ mod connection;
 mod consume;
 mod context;
 mod doctor;
-mod error;
 mod group;
 mod leader;
 mod managed;
@@ -34,11 +33,8 @@ mod scripts;
 mod sql;
 mod storage;
 mod terminal;
-mod text;
-mod timestamp;
 mod topic;
 mod txn;
-mod units;
 mod usage_hints;
 mod user;
 
@@ -46,6 +42,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches};
+use millrace_admin::{error, text, timestamp, units};
 
 use cli::Cli;
 use command::CommandGroup;

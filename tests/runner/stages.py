@@ -38,6 +38,12 @@ def javac(directory: Path, pom: str) -> list[Result]:
     return check(f"javac {directory}", ["javac", f"-J{FAST_START}", *flags, *sources])
 
 
+def eslint() -> list[Result]:
+    if not shutil.which("npm"):
+        return missing("check", "eslint", "npm")
+    return check("eslint", ["bash", "tests/eslint/run.sh"])
+
+
 def lint() -> list[Result]:
     python = scripts(".py")
     sources = [path for path in python if not Path(path).name.startswith("test_")]
@@ -47,6 +53,7 @@ def lint() -> list[Result]:
         *check("ruff", ["ruff", "check", "-q", *python]),
         *check("ruff format", ["ruff", "format", "-q", "--diff", *python]),
         *check("mypy", ["mypy", "--strict", "--cache-dir", "target/mypy", *sources]),
+        *eslint(),
         *javac(APPLICATIONS / "streams", "tests/conformance/pom.xml"),
         *javac(APPLICATIONS / "flink", f"{APPLICATIONS}/flink/pom.xml"),
         *javac(FLINK_RUNNER / "src", f"{FLINK_RUNNER}/pom.xml"),

@@ -14,6 +14,7 @@ mod cluster;
 mod command;
 mod compaction;
 mod compat;
+mod console;
 mod consumer_groups;
 mod controller_clients;
 mod crash;

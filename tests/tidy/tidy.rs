@@ -31,6 +31,8 @@ const CRATES: &[(&str, &str)] = &[
     ("broker/share", "metadata records schema coordinator"),
     ("broker/security", "metadata"),
     ("broker/client", "metadata records wire share security"),
+    ("broker/admin", "metadata wire security client"),
+    ("broker/console", "metadata security client admin"),
     ("broker/connect", "client"),
     ("broker/config", "metadata controller security"),
     ("broker/net", "wire security client config"),
@@ -49,11 +51,11 @@ const CRATES: &[(&str, &str)] = &[
     (
         "broker/server",
         "metadata state kv controller records wire store log replica coordinator groups transactions share security \
-         client config net core api aws kinesis firehose",
+         client admin console config net core api aws kinesis firehose",
     ),
-    ("admin-cli/agent", "metadata records wire security client"),
-    ("admin-cli/manager", "metadata records wire security client aws"),
-    ("admin-cli", "metadata records wire security client agent manager"),
+    ("admin-cli/agent", "metadata records wire security client admin"),
+    ("admin-cli/manager", "metadata records wire security client admin aws"),
+    ("admin-cli", "metadata records wire security client admin agent manager"),
 ];
 
 /// Deterministic crates: they take time and randomness as arguments, and never iterate over a hash map.
@@ -179,7 +181,7 @@ fn modules_have_no_import_cycles() {
 fn wire_structs_and_rocksdb_stay_in_their_crates() {
     let mut findings = Vec::new();
     for (name, _, code) in sources() {
-        let may_use_wire = ["broker/wire/", "broker/api/", "broker/client/", "admin-cli/", "tests/"]
+        let may_use_wire = ["broker/wire/", "broker/api/", "broker/client/", "broker/admin/", "admin-cli/", "tests/"]
             .iter()
             .any(|r| name.starts_with(r));
         if !may_use_wire

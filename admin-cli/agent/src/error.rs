@@ -15,3 +15,13 @@ impl Error {
         Error::Failed { what: what.into(), remedy }
     }
 }
+
+impl From<Error> for millrace_admin::error::Error {
+    fn from(error: Error) -> Self {
+        use millrace_admin::text::visible;
+        match error {
+            Error::Config(what) => Self::usage(visible(what), ""),
+            Error::Failed { what, remedy } => Self::failed(visible(what), remedy),
+        }
+    }
+}

@@ -50,3 +50,9 @@ impl<T, E: Display> Context<T> for Result<T, E> {
         self.context(path.display())
     }
 }
+
+impl From<Error> for millrace_admin::error::Error {
+    fn from(error: Error) -> Self {
+        Self::failed(error.to_string(), "")
+    }
+}

@@ -1,17 +1,13 @@
-//! Administration logic shared by several subcommands.
+//! Administration logic shared by several subcommands. What the web console also needs is in `millrace-admin`.
 
 pub mod balance;
-pub mod brokers;
-pub mod config_hints;
-pub mod config_sources;
-pub mod configs;
-pub mod disk_growth;
+pub mod display;
 pub mod dry_run;
 pub mod elections;
 pub mod operation_progress;
-pub mod operations;
-pub mod placement;
-pub mod quorum;
 pub mod reassign;
-pub mod replica_sizes;
 pub mod throttle;
+
+pub use millrace_admin::{
+    brokers, config_hints, config_sources, configs, disk_growth, operations, placement, quorum, replica_sizes,
+};

@@ -8,8 +8,9 @@ use serde::Serialize;
 use super::log_dirs::LogDir;
 use crate::admin::brokers::{Registered, State, cluster};
 use crate::admin::config_sources::{Source, settings};
+use crate::admin::display::{StateCell, warn_without_leader};
 use crate::admin::operations::running;
-use crate::admin::quorum::{Role, controllers, warn_without_leader};
+use crate::admin::quorum::{Role, controllers};
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Page, Render, Row};
@@ -58,7 +59,7 @@ impl Render for Described {
             ("address", format!("{host}:{port}").into()),
             ("rack", rack.clone().into()),
             ("state", self.broker.state()),
-            ("controller", self.controller.map(Role::cell).into()),
+            ("controller", self.controller.as_ref().map(Role::state).into()),
             ("leaders", (*leaders).into()),
             ("replicas", (*replicas).into()),
             ("out of sync", self.out_of_sync.into()),

@@ -3,7 +3,8 @@
 use clap::Args;
 
 use crate::admin::brokers::{Registered, cluster};
-use crate::admin::quorum::{controllers, warn_without_leader};
+use crate::admin::display::warn_without_leader;
+use crate::admin::quorum::controllers;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 

@@ -1,13 +1,12 @@
 //! `millrace group delete`.
 
 use clap::Args;
-use millrace_client::group_id;
-use millrace_wire::kp::messages::DeleteGroupsRequest;
+use millrace_admin::groups::delete;
 use serde::Serialize;
 
 use super::READ;
 use crate::command::{Cx, Example, Subcommand, example};
-use crate::error::{Error, check};
+use crate::error::Error;
 use crate::output::{Each, Summary, listed};
 use crate::terminal::Destructive;
 
@@ -54,14 +53,11 @@ impl Subcommand for Delete {
         self.guard.confirm(&format!("These groups and their committed offsets will be deleted:{}", listed(lines)))?;
         let mut deleted = Vec::new();
         for (coordinator, one) in to_delete {
-            if !self.guard.dry_run() {
-                let request = DeleteGroupsRequest::default().with_groups_names(vec![group_id(&one.name)]);
-                let response = cx.cluster().await?.mutate_at(&coordinator, &request).await?;
-                let reported = response.results.first().map_or(0, |result| result.error_code);
-                if let Err(error) = check(&format!("group {}", one.name), reported, None) {
-                    cx.report_error(&error);
-                    continue;
-                }
+            if !self.guard.dry_run()
+                && let Err(error) = delete(cx.cluster().await?, &coordinator, &one.name).await
+            {
+                cx.report_error(&error);
+                continue;
             }
             let line =
                 format!("group {} {}: offsets of {} partition(s)", one.name, self.guard.deleted(), one.partitions);

@@ -1,6 +1,7 @@
 //! `millrace group describe`.
 
 use clap::Args;
+use millrace_admin::groups::Uncommitted;
 use millrace_client::admin::groups;
 use millrace_client::admin::offsets::LATEST;
 use millrace_client::admin::share_groups::Positions;
@@ -8,7 +9,6 @@ use millrace_client::{Broker, Client};
 use serde::Serialize;
 
 use super::READ;
-use super::uncommitted::Uncommitted;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Each, Page, Render, Row};

@@ -1,17 +1,14 @@
 //! `millrace group explain`.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
 use indicatif::HumanDuration;
+use millrace_admin::groups::{PartitionOffsets, positions};
 use millrace_client::admin::groups::Group;
-use millrace_client::admin::offsets::{BatchTimestamps, EARLIEST, LATEST};
-use millrace_client::{Client, Offsets};
 use serde::Serialize;
 
 use super::READ;
-use super::uncommitted::Uncommitted;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Cell, Columns, Page, Render, Row, list};
@@ -63,26 +60,6 @@ impl Row for Member {
         columns.text("HOST", |member| member.host.clone());
         columns.number("PARTITIONS", |member| member.partitions);
     }
-}
-
-/// The group's position in one partition.
-#[derive(Debug, Default, Serialize)]
-struct PartitionOffsets {
-    topic: String,
-    partition: i32,
-    /// The assigned member's client ID; null if unassigned.
-    client_id: Option<String>,
-    /// The next offset to read; null if nothing was committed.
-    committed: Option<i64>,
-    /// The partition's start and end offsets; null if the leader does not report them.
-    begin: Option<i64>,
-    end: Option<i64>,
-    /// Records between the committed offset and the end.
-    lag: Option<i64>,
-    /// The time between the next unread record and the newest, using batch timestamps.
-    lag_ms: Option<i64>,
-    /// The timestamp of the next unread record, if any.
-    waits_since: Option<i64>,
 }
 
 impl Row for PartitionOffsets {
@@ -156,52 +133,6 @@ impl Subcommand for Explain {
             findings,
         })
     }
-}
-
-/// The partitions with a committed offset or an assigned member, and those without a committed offset.
-async fn positions(
-    client: &Client,
-    group: &Group,
-    committed: &Offsets,
-) -> Result<(Vec<PartitionOffsets>, Uncommitted), Error> {
-    let mut readers: BTreeMap<(String, i32), &str> = BTreeMap::new();
-    for member in &group.members {
-        let theirs = member.partitions.iter().flat_map(|(topic, all)| all.iter().map(|one| (topic.clone(), *one)));
-        readers.extend(theirs.map(|key| (key, member.client_id.as_str())));
-    }
-    let mut keys: Vec<(String, i32)> = readers.keys().chain(committed.keys()).cloned().collect();
-    keys.sort();
-    keys.dedup();
-    let mut topics: Vec<String> = keys.iter().map(|(topic, _)| topic.clone()).collect();
-    topics.dedup();
-    let metadata = client.metadata(Some(&topics)).await?;
-    let wanted = |topic: &str, partition| keys.binary_search(&(topic.to_owned(), partition)).is_ok();
-    let begins = client.list_offsets(&metadata, wanted, EARLIEST).await?;
-    let ends = client.list_offsets(&metadata, wanted, LATEST).await?;
-    let next = |key: &(String, i32)| Some((*committed.get(key)?).max(*begins.get(key)?));
-    let behind = ends.iter().filter(|(key, end)| next(key).is_some_and(|next| next < **end));
-    let behind: Offsets = behind.filter_map(|(key, _)| Some((key.clone(), next(key)?))).collect();
-    let oldest = client.batch_timestamps(&metadata, &behind).await?;
-    let last = behind.keys().filter_map(|key| Some((key.clone(), ends.get(key)? - 1))).collect();
-    let newest = client.batch_timestamps(&metadata, &last).await?;
-    let position = |key: (String, i32)| {
-        let (committed, end) = (committed.get(&key).copied(), ends.get(&key).copied());
-        let waits_since = oldest.get(&key).map(|stamps| stamps.first);
-        let span = |newest: &BatchTimestamps| Some((newest.max - waits_since?).max(0));
-        let lag = committed.zip(end).map(|(committed, end)| (end - committed).max(0));
-        PartitionOffsets {
-            client_id: readers.get(&key).map(|client| (*client).to_owned()),
-            committed,
-            begin: begins.get(&key).copied(),
-            end,
-            lag,
-            lag_ms: newest.get(&key).and_then(span).or_else(|| lag.filter(|lag| *lag == 0)),
-            waits_since,
-            topic: key.0,
-            partition: key.1,
-        }
-    };
-    Ok((keys.into_iter().map(position).collect(), Uncommitted::find(&metadata, committed)))
 }
 
 /// Derives findings from the group's state, members and offsets.

@@ -2,8 +2,8 @@
 
 use clap::Args;
 use futures::StreamExt;
-use millrace_client::{Broker, Client, retry_while_loading};
-use millrace_wire::kp::messages::ListGroupsRequest;
+use millrace_admin::groups::{Listing, OFFSETS_TOPIC as OFFSETS, leaderless_partitions, list};
+use millrace_client::{Broker, Client};
 use serde::Serialize;
 
 use super::describe::{Described, describe};
@@ -11,7 +11,6 @@ use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Format, Row};
 
-const OFFSETS: &str = "__consumer_offsets";
 /// Groups that are described at the same time.
 const CONCURRENT_GROUPS: usize = 16;
 
@@ -81,27 +80,15 @@ impl Subcommand for List {
     }
 }
 
-/// Zero if the user may not describe the offsets topic.
-async fn leaderless_partitions(client: &Client) -> Result<usize, Error> {
-    let metadata = client.metadata(Some(&[OFFSETS.to_owned()])).await?;
-    Ok(metadata.topics.iter().flat_map(|topic| &topic.partitions).filter(|p| p.leader_id.0 < 0).count())
-}
-
 async fn of_broker(client: &Client, broker: &Broker, names_only: bool) -> Result<Vec<Listed>, Error> {
-    let list = || async {
-        let response = client.broker(broker).send(&ListGroupsRequest::default()).await?;
-        millrace_client::check("groups", response.error_code, None)?;
-        Ok(response)
-    };
-    let response = retry_while_loading(list).await?;
-    let listed = futures::stream::iter(response.groups).map(|group| async move {
-        let name = group.group_id.to_string();
+    let listed = futures::stream::iter(list(client, broker).await?).map(|group| async move {
+        let Listing { name, kind, protocol, state } = group;
         let described = if names_only { None } else { describe(client, broker, name.clone()).await.ok() };
         Listed {
             name,
-            kind: group.group_type.to_string(),
-            protocol: group.protocol_type.to_string(),
-            state: group.group_state.to_string(),
+            kind,
+            protocol,
+            state,
             coordinator: broker.id,
             members: described.as_ref().map(Described::member_count),
             lag: described.and_then(|group| group.lag),

@@ -7,7 +7,6 @@ mod explain;
 mod list;
 mod offsets_file;
 mod reset_offsets;
-mod uncommitted;
 
 use crate::command::command_group;
 

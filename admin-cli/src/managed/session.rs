@@ -40,12 +40,6 @@ impl ManagerOptions {
     }
 }
 
-impl From<millrace_manager::Error> for Error {
-    fn from(error: millrace_manager::Error) -> Error {
-        Error::failed(error.to_string(), "")
-    }
-}
-
 /// The status of a cluster or a connector.
 pub trait Workload: Serialize + DeserializeOwned {
     const NOUN: &'static str;

@@ -4,6 +4,7 @@ use clap::Args;
 use serde::Serialize;
 
 use super::PLANNED;
+use crate::admin::display::StateCell;
 use crate::admin::operation_progress::{follow, forecast};
 use crate::admin::operations::{Operation, operations};
 use crate::command::{Cx, Example, Subcommand, example};

@@ -4,7 +4,7 @@ use comfy_table::presets::NOTHING;
 use comfy_table::{CellAlignment, Color, ContentArrangement, Table};
 use serde::Serialize;
 
-use crate::text::visible;
+use crate::text::{list, visible};
 
 /// Display options.
 #[derive(Debug, Clone, Copy, Default)]
@@ -161,12 +161,6 @@ numbers!(i16 i32 i64 u16 u32 u64 usize);
 /// Formats one indented line per item, escaping control characters.
 pub fn listed<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     items.into_iter().map(|item| format!("\n  {}", visible(item.to_string()))).collect()
-}
-
-/// Joins items with commas.
-pub fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
-    let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
-    items.join(",")
 }
 
 /// Renders rows as a table with headings.

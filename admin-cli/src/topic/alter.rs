@@ -1,16 +1,12 @@
 //! `millrace topic alter`.
 
 use clap::Args;
-use millrace_client::{Client, SERVER_TIMEOUT_MS, topic_name};
-use millrace_metadata::{ConfigResource, ResourceKind};
-use millrace_wire::kp::messages::CreatePartitionsRequest;
-use millrace_wire::kp::messages::create_partitions_request::CreatePartitionsTopic;
+use millrace_admin::topics::Alteration;
 use serde::Serialize;
 
-use crate::admin::config_sources::{Setting, Source, loss, settings};
-use crate::admin::configs::{self, Changes, setting_with_unit};
+use crate::admin::configs::{Changes, setting_with_unit};
 use crate::command::{Cx, Example, Subcommand, example};
-use crate::error::{Error, check};
+use crate::error::Error;
 use crate::output::{Page, Render};
 use crate::terminal::Destructive;
 
@@ -83,12 +79,13 @@ impl Subcommand for Alter {
         let metadata = client.topics(std::slice::from_ref(&self.topic)).await?;
         let partitions_before = metadata.topics.first().map_or(0, |topic| topic.partitions.len());
         let changes = Changes { set: self.config.clone(), unset: self.delete_config.clone() };
-        let losses = if changes.is_empty() { Vec::new() } else { self.losses(client, &changes).await? };
+        let alteration = Alteration { topic: &self.topic, partitions: self.partitions, changes: &changes };
+        let losses = alteration.losses(client).await?;
         // Validate everything before changing anything.
-        self.apply(client, &changes, true).await?;
+        alteration.apply(client, true).await?;
         if !self.guard.dry_run() {
             losses.iter().try_for_each(|loss| self.guard.confirm(loss))?;
-            self.apply(client, &changes, false).await?;
+            alteration.apply(client, false).await?;
         }
         Ok(Altered {
             name: self.topic,
@@ -100,42 +97,4 @@ impl Subcommand for Alter {
             losses,
         })
     }
-}
-
-impl Alter {
-    async fn apply(&self, client: &Client, changes: &Changes, dry_run: bool) -> Result<(), Error> {
-        if let Some(count) = self.partitions {
-            grow(client, &self.topic, count, dry_run).await?;
-        }
-        if changes.is_empty() {
-            Ok(())
-        } else {
-            configs::alter(client, (ResourceKind::Topic, &self.topic), changes, dry_run).await
-        }
-    }
-
-    /// Describes the data that the new settings would delete.
-    async fn losses(&self, client: &Client, changes: &Changes) -> Result<Vec<String>, Error> {
-        let keys: Vec<String> = changes.set.iter().map(|(key, _)| key).chain(&changes.unset).cloned().collect();
-        let topic = ConfigResource::new(ResourceKind::Topic, self.topic.as_str());
-        let lost = |setting: &Setting| {
-            let set = changes.set.iter().find(|(key, _)| *key == setting.key).map(|(_, value)| value.clone());
-            let next = set.or_else(|| setting.without(ResourceKind::Topic, Source::DynamicTopicConfig));
-            loss(&setting.key, setting.value.as_deref(), next.as_deref())
-        };
-        Ok(settings(client, &topic, &keys).await?.iter().filter_map(lost).collect())
-    }
-}
-
-async fn grow(client: &Client, topic: &str, count: i32, dry_run: bool) -> Result<(), Error> {
-    let wanted = CreatePartitionsTopic::default().with_name(topic_name(topic)).with_count(count).with_assignments(None);
-    let request = CreatePartitionsRequest::default()
-        .with_topics(vec![wanted])
-        .with_timeout_ms(SERVER_TIMEOUT_MS)
-        .with_validate_only(dry_run);
-    let response = client.mutate(&request).await?;
-    let mut results = response.results.iter();
-    results.try_for_each(|reported| {
-        check(&format!("topic {topic}"), reported.error_code, reported.error_message.as_deref())
-    })
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use millrace_admin::topics::{Extent, Extents};
 use millrace_client::{Client, name_of, topic_name};
 use millrace_metadata::TopicId;
 use millrace_wire::kp::messages::DescribeTopicPartitionsRequest;
@@ -10,7 +11,6 @@ use millrace_wire::kp::messages::describe_topic_partitions_request::{Cursor, Top
 use millrace_wire::kp::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 use serde::Serialize;
 
-use super::sizes::{Extent, Extents};
 use crate::admin::configs;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;

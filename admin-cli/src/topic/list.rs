@@ -1,12 +1,9 @@
 //! `millrace topic list`.
 
 use clap::Args;
+use millrace_admin::topics::{Extents, Listed};
 use millrace_client::name_of;
-use millrace_metadata::TopicId;
-use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
-use serde::Serialize;
 
-use super::sizes::Extents;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Cell, Columns, Format, Row};
@@ -24,23 +21,6 @@ pub struct List {
     unhealthy: bool,
 }
 
-#[derive(Debug, Serialize)]
-pub struct Listed {
-    name: String,
-    id: String,
-    internal: bool,
-    partitions: usize,
-    replication_factor: usize,
-    /// Partitions without a leader.
-    offline: usize,
-    /// Partitions with a leader and at least one out-of-sync replica.
-    under_replicated: usize,
-    /// The sum of end minus start offsets; null if any is unknown.
-    records: Option<i64>,
-    /// The size of one replica of each partition; null if any is unknown.
-    bytes: Option<u64>,
-}
-
 impl Row for Listed {
     fn columns(columns: &mut Columns<Self>) {
         columns.text("TOPIC", |topic| topic.name.clone());
@@ -55,24 +35,6 @@ impl Row for Listed {
         });
         columns.text("ID", |topic| topic.id.clone()).wide();
         columns.text("INTERNAL", |topic| topic.internal).wide();
-    }
-}
-
-impl Listed {
-    fn new(topic: &MetadataResponseTopic, extents: &Extents) -> Listed {
-        let extents = Vec::from_iter(topic.partitions.iter().map(|partition| extents.of(name_of(topic), partition)));
-        let (led, offline): (Vec<_>, Vec<_>) = topic.partitions.iter().partition(|p| p.leader_id.0 >= 0);
-        Listed {
-            name: name_of(topic).to_owned(),
-            id: TopicId(*topic.topic_id.as_bytes()).to_string(),
-            internal: topic.is_internal,
-            partitions: topic.partitions.len(),
-            replication_factor: topic.partitions.iter().map(|p| p.replica_nodes.len()).max().unwrap_or(0),
-            offline: offline.len(),
-            under_replicated: led.iter().filter(|p| p.isr_nodes.len() < p.replica_nodes.len()).count(),
-            records: extents.iter().map(|extent| extent.records).sum(),
-            bytes: extents.iter().map(|extent| extent.bytes).sum(),
-        }
     }
 }
 

@@ -8,7 +8,6 @@ mod delete;
 mod describe;
 mod list;
 mod offset_map;
-mod sizes;
 mod trim;
 
 use crate::command::command_group;

@@ -4,6 +4,8 @@ mod abort;
 mod describe;
 mod list;
 
+use millrace_admin::transactions::OPEN_STATES;
+
 use crate::command::command_group;
 
 command_group! {
@@ -14,9 +16,6 @@ command_group! {
         Abort(abort::Abort),
     }
 }
-
-/// Kafka's names of the states in which a transaction blocks `read_committed` consumers.
-pub const OPEN_STATES: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];
 
 /// Example set-up: one committed transaction.
 const COMMITTED: &[&str] = &["echo paid | kcat -P -t orders -X transactional.id=checkout"];

@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use millrace_admin::users::credentials;
 use millrace_client::admin::scram::ScramCredentials;
 use millrace_metadata::scram::{MAX_ITERATIONS, MIN_ITERATIONS, ScramMechanism};
 use millrace_security::sasl::Secret;
@@ -120,14 +121,7 @@ async fn settle(
     before: ScramCredentials,
     (only, done): (DryRun, &'static str),
 ) -> Result<Summary<PasswordSet>, Error> {
-    let mechanisms = match (options.mechanism.is_empty(), before.is_empty()) {
-        (false, _) => options.mechanism,
-        (true, false) => before.keys().copied().collect(),
-        (true, true) => ScramMechanism::ALL.to_vec(),
-    };
-    let iterations =
-        |one: &ScramMechanism| options.iterations.or_else(|| before.get(one).copied()).unwrap_or(MIN_ITERATIONS);
-    let credentials: ScramCredentials = mechanisms.iter().map(|one| (*one, iterations(one))).collect();
+    let credentials = credentials(&before, &options.mechanism, options.iterations);
     if !only.dry_run {
         let password = password(options.password_file.as_deref(), &name)?;
         cx.cluster().await?.set_scram_password(&name, &credentials, &password).await?;

@@ -3,6 +3,7 @@
 
 mod aws;
 mod compat;
+mod console;
 mod error;
 pub mod http;
 pub mod metrics;

@@ -6,6 +6,7 @@ pub mod authentication;
 pub mod certificate;
 pub mod cluster;
 pub mod compaction;
+pub mod console;
 pub mod consumer_groups;
 pub mod drain;
 pub mod endpoint;

@@ -8,8 +8,8 @@ use millrace_tests::bench::report::Report;
 use millrace_tests::bench::scenarios::{Bench, MEMORY, Row};
 use millrace_tests::bench::{Options, Variant};
 use millrace_tests::bench::{
-    acls_and_quotas, agent, authentication, cluster, compaction, consumer_groups, firehose, kinesis, operations,
-    scenarios, share_groups, transactions,
+    acls_and_quotas, agent, authentication, cluster, compaction, console, consumer_groups, firehose, kinesis,
+    operations, scenarios, share_groups, transactions,
 };
 
 /// Measures Millrace and Apache Kafka alternately on this machine, and prints a Markdown table.
@@ -46,6 +46,7 @@ fn rows() -> impl Iterator<Item = &'static Row> {
         .chain(&operations::ROWS)
         .chain(&agent::ROWS)
         .chain(&compaction::ROWS)
+        .chain(&console::ROWS)
         .chain(&transactions::ROWS)
         .chain(&consumer_groups::ROWS)
         .chain(&share_groups::ROWS)

@@ -9,6 +9,7 @@ pub use kafka::{
     worker_jars,
 };
 mod logs;
+mod node;
 mod ports;
 pub mod proc;
 mod python;
@@ -19,6 +20,7 @@ mod spec;
 pub use broker::{Broker, Launch, millrace_binary, program};
 pub use conda::conda_package;
 pub use logs::{LogScan, Problem};
+pub use node::{node_modules, playwright};
 pub use ports::free_port;
 pub use python::virtual_environment;
 pub use seaweedfs::SeaweedFs;

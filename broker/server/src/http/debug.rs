@@ -27,7 +27,7 @@ pub fn routes() -> Router<HttpState> {
 }
 
 async fn require_local_client(
-    ConnectInfo(PeerAddr(peer)): ConnectInfo<PeerAddr>,
+    ConnectInfo(PeerAddr(peer, _)): ConnectInfo<PeerAddr>,
     request: Request,
     next: Next,
 ) -> Response {

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use axum::extract::connect_info::Connected;
 use axum::serve::{IncomingStream, Listener};
+use millrace_net::tls::ListenerTls;
 use parking_lot::Mutex;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, Join, ReadBuf, join};
@@ -18,6 +19,8 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep, sleep};
+
+use super::tls::{MaybeTls, TlsMark};
 
 /// Further connections wait in the backlog.
 const MAX_CONNECTIONS: usize = 64;
@@ -28,11 +31,12 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Backoff after a failed `accept`, most likely from a lack of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(500);
 
-#[derive(Debug, Clone, Copy)]
-pub struct PeerAddr(pub SocketAddr);
+#[derive(Debug, Clone)]
+pub struct PeerAddr(pub SocketAddr, pub TlsMark);
 
 pub struct LimitedListener {
     listener: TcpListener,
+    tls: Option<Arc<ListenerTls>>,
     permits: Arc<Semaphore>,
     per_ip: Arc<Mutex<HashMap<IpAddr, usize>>>,
 }
@@ -71,9 +75,10 @@ pub async fn bind(address: &str) -> io::Result<TcpListener> {
 }
 
 impl LimitedListener {
-    pub async fn open(address: &str) -> io::Result<LimitedListener> {
+    pub async fn open(address: &str, tls: Option<Arc<ListenerTls>>) -> io::Result<LimitedListener> {
         Ok(LimitedListener {
             listener: bind(address).await?,
+            tls,
             permits: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
             per_ip: Arc::default(),
         })
@@ -93,7 +98,7 @@ impl LimitedListener {
 }
 
 impl Listener for LimitedListener {
-    type Io = Join<IdleReader, OwnedWriteHalf>;
+    type Io = MaybeTls;
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> (Self::Io, SocketAddr) {
@@ -103,7 +108,7 @@ impl Listener for LimitedListener {
             match self.listener.accept().await {
                 Ok((stream, peer)) => {
                     if let Some(slot) = self.slot(peer.ip(), permits) {
-                        return (with_idle_timeout(stream, slot), peer);
+                        return (MaybeTls::new(with_idle_timeout(stream, slot), self.tls.clone()), peer);
                     }
                 }
                 Err(_) => sleep(ACCEPT_BACKOFF).await,
@@ -118,7 +123,7 @@ impl Listener for LimitedListener {
 
 impl Connected<IncomingStream<'_, LimitedListener>> for PeerAddr {
     fn connect_info(stream: IncomingStream<'_, LimitedListener>) -> PeerAddr {
-        PeerAddr(*stream.remote_addr())
+        PeerAddr(*stream.remote_addr(), stream.io().mark.clone())
     }
 }
 

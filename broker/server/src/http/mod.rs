@@ -8,22 +8,29 @@
 //! | `/startedz` | 200 from joining the cluster until shutdown; for supervisors that replace failed nodes |
 //! | `/version` | name and version |
 //! | `/debug/…` | diagnostics, CPU profiles and log levels, for local clients only |
+//! | `/console/…` | the web console, at `console.path` |
 
+mod console;
 mod debug;
 mod listener;
 mod loggers;
 mod metrics;
 mod profile;
 mod readiness;
+mod tls;
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::get;
+use axum::serve::Listener;
 use millrace_config::BrokerConfig;
+use millrace_console::Console;
 use millrace_core::logging::Loggers;
+use millrace_net::tls::ListenerTls;
 use tokio::task::JoinSet;
 
 use crate::metrics::{Scraper, Scrapes};
@@ -52,6 +59,8 @@ pub struct HttpBindError {
 /// Serves a node's HTTP endpoints until dropped.
 pub struct HttpServer {
     state: HttpState,
+    console: console::Slot,
+    console_url: Option<String>,
     _servers: JoinSet<()>,
 }
 
@@ -66,14 +75,30 @@ impl HttpServer {
         program: &str,
         loggers: Arc<Loggers>,
     ) -> Result<HttpServer, HttpBindError> {
+        HttpServer::open_with_tls(config, program, loggers, None).await
+    }
+
+    /// As [`HttpServer::open`]. With `tls`, the same addresses also accept HTTPS.
+    pub async fn open_with_tls(
+        config: &BrokerConfig,
+        program: &str,
+        loggers: Arc<Loggers>,
+        tls: Option<Arc<ListenerTls>>,
+    ) -> Result<HttpServer, HttpBindError> {
+        let (console, mut console_url) = (console::Slot::default(), None);
         let state = HttpState { loggers, ..HttpState::default() };
         let mut servers = JoinSet::new();
         for address in &config.http_listeners {
-            match LimitedListener::open(address).await {
+            match LimitedListener::open(address, tls.clone()).await {
                 Ok(listener) => {
                     tracing::info!(%address, "serving health checks and metrics");
-                    let serve = router(program, state.clone()).into_make_service_with_connect_info::<PeerAddr>();
-                    let serve = axum::serve(listener, serve);
+                    let mut router = router(program, state.clone());
+                    if config.console.enabled && config.roles.broker {
+                        let path = &config.console.path;
+                        router = router.merge(console::routes(path, console.clone()));
+                        console_url = console_url.or(listener.local_addr().ok().map(|at| url(at, tls.is_some(), path)));
+                    }
+                    let serve = axum::serve(listener, router.into_make_service_with_connect_info::<PeerAddr>());
                     servers.spawn(async move { drop(serve.await) });
                 }
                 Err(why) if config.http_explicit => return Err(HttpBindError { address: address.clone(), why }),
@@ -82,7 +107,7 @@ impl HttpServer {
                 ),
             }
         }
-        Ok(HttpServer { state, _servers: servers })
+        Ok(HttpServer { state, console, console_url, _servers: servers })
     }
 
     /// Starts serving `/metrics`.
@@ -90,8 +115,18 @@ impl HttpServer {
         self.state.scrapes.begin(scraper);
     }
 
+    pub fn serve_console(&self, console: Arc<Console>) {
+        *self.console.lock() = Some(console);
+    }
+
+    /// For a browser on this machine. `None` if the console is off or no address is bound.
+    pub fn console_url(&self) -> Option<&str> {
+        self.console_url.as_deref()
+    }
+
     /// Stops, and releases the scraper's references to the node even if a client keeps its connection open.
     pub async fn close(self) {
+        self.console.lock().take();
         self.state.scrapes.end().await;
     }
 
@@ -102,6 +137,12 @@ impl HttpServer {
     pub fn readiness(&self) -> &Arc<Readiness> {
         &self.state.ready
     }
+}
+
+fn url(address: SocketAddr, has_tls: bool, path: &str) -> String {
+    let host =
+        if address.ip().is_unspecified() { format!("localhost:{}", address.port()) } else { address.to_string() };
+    format!("{}://{host}{path}/", if has_tls { "https" } else { "http" })
 }
 
 fn router(program: &str, state: HttpState) -> Router {

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use futures::future::OptionFuture;
 use millrace_api::dispatch::Dispatcher;
-use millrace_config::{BrokerConfig, LiveConfig, flush};
+use millrace_config::{BrokerConfig, CONSOLE_LISTENER, LiveConfig, flush};
 use millrace_controller::{Controller, ControllerLink, StartError as ControllerError};
 use millrace_core::clock::Clock;
 use millrace_core::directory_assignments::DirectoryAssignments;
@@ -154,7 +154,7 @@ pub async fn start(
     let tls = Arc::new(endpoints::load_tls(&config)?);
     let bound = endpoints::bind(&config, &net, &tls).await?;
     endpoints::check_sasl_plaintext(&config, &bound)?;
-    let http = HttpServer::open(&config, PROGRAM, loggers.clone()).await?;
+    let http = HttpServer::open_with_tls(&config, PROGRAM, loggers.clone(), tls.get(CONSOLE_LISTENER).cloned()).await?;
     let aws = AwsListeners::bind(&config).await?;
     let keys = config.sasl.listeners.iter().filter_map(|(name, sasl)| Some((name, sasl.tokens.as_ref()?)));
     let keys = TokenKeys::load(keys).await.map_err(|why| StartError::part("OAUTHBEARER keys", why))?;
@@ -302,6 +302,10 @@ async fn serve(
     let services = aws.as_ref().map(|aws| aws.services.clone());
     let serving = BrokerSources { broker: broker.clone(), server: server.clone(), aws: services };
     http.serve_metrics(Scraper::new(base.live.clone(), base.controller.clone(), sources, Some(serving)));
+    if let Some(console) = crate::console::open(&broker, &server) {
+        tasks.0.push(tokio::spawn(console.clone().expire_sessions()));
+        http.serve_console(console);
+    }
     let export = Export {
         identity: Identity::of(config.node_id, base.controller.cluster_id()),
         config: base.live,
@@ -437,12 +441,13 @@ impl Running {
         let dirs: Vec<String> = self.data.dirs.iter().map(|dir| dir.config_dir.path.display().to_string()).collect();
         let brokers = self.broker.image().brokers().count();
         format!(
-            "{PROGRAM} {} ready: {} (cluster {}, data {}, {brokers} broker{})",
+            "{PROGRAM} {} ready: {} (cluster {}, data {}, {brokers} broker{}){}",
             env!("CARGO_PKG_VERSION"),
             self.addresses,
             self.data.cluster_id,
             dirs.join(","),
             if brokers == 1 { "" } else { "s" },
+            self.http.console_url().map(|url| format!(", console at {url}")).unwrap_or_default(),
         )
     }
 

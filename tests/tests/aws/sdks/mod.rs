@@ -1,12 +1,11 @@
 //! AWS's SDKs, CLI, KPL and KCL, with their default transports. The tests that start with `all_` are in the full tier.
 
-use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use millrace_tests::certs::Authority;
-use millrace_tests::harness::{cache_dir, kinesis_jars, repo_root, require, virtual_environment};
+use millrace_tests::harness::{kinesis_jars, node_modules, virtual_environment};
 
 use super::fixture::{Aws, source};
 
@@ -18,24 +17,6 @@ fn script(aws: &Aws, python: &Path, module: &str, test: &str) -> Command {
     let mut command = aws.command(python);
     command.env("PYTHONPATH", source("sdks")).arg(source("python/test_support.py")).args([module, test]);
     command
-}
-
-/// Installs the JavaScript SDK if `package.json` has changed.
-fn node_modules() -> Result<PathBuf> {
-    require::program("node");
-    require::program("npm");
-    let (dir, wanted) = (cache_dir().join("node-aws"), fs::read(source("sdks/node/package.json"))?);
-    fs::create_dir_all(&dir)?;
-    let lock = File::create(dir.join("lock"))?;
-    lock.lock()?;
-    if fs::read(dir.join("installed")).ok().as_ref() != Some(&wanted) {
-        fs::write(dir.join("package.json"), &wanted)?;
-        let mut npm = Command::new("bash");
-        npm.arg(repo_root().join("tests/retry.sh")).args(["npm", "install", "--no-audit", "--no-fund"]);
-        ensure!(npm.current_dir(&dir).status()?.success(), "npm install failed");
-        fs::write(dir.join("installed"), wanted)?;
-    }
-    Ok(dir.join("node_modules"))
 }
 
 /// Compiles the programs into the working directory, and returns their class path.
@@ -54,7 +35,7 @@ fn cli(nodes: i32) -> Result<()> {
 }
 
 fn javascript(nodes: i32) -> Result<()> {
-    let modules = node_modules()?;
+    let modules = node_modules("node-aws", &source("sdks/node/package.json"))?;
     let mut aws = Aws::start(nodes, |plan, _| Ok(plan))?;
     aws.run(aws.command("node").env("NODE_PATH", modules).arg(source("sdks/node/test_sdk.js")))
 }

@@ -1,0 +1,238 @@
+//! Checks for partitions that are unavailable, or one failure away from it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use millrace_client::{Client, TopicPartition, name_of};
+
+use super::finding::{Finding, Severity};
+use crate::brokers::{Cluster, State};
+use crate::error::Error;
+use crate::reassign::moving;
+use crate::text::list;
+use crate::text::some;
+
+const MIN_IN_SYNC: &str = "min.insync.replicas";
+
+/// A partition and its topic's requirements.
+struct Partition {
+    topic: String,
+    index: i32,
+    leader: i32,
+    replicas: Vec<i32>,
+    in_sync: Vec<i32>,
+    /// `min.insync.replicas`; `None` if the user may not describe it.
+    minimum: Option<usize>,
+    /// Whether it is being reassigned. A replica being added is not missing.
+    moves: bool,
+}
+
+/// The registered brokers.
+struct Brokers {
+    working: BTreeSet<i32>,
+    fenced: Vec<i32>,
+}
+
+pub async fn check(client: &Client, cluster: &Cluster) -> Result<Vec<Finding>, Error> {
+    let topics: Vec<String> = cluster.metadata.topics.iter().map(|topic| name_of(topic).to_owned()).collect();
+    let minimum = match topics.is_empty() {
+        true => BTreeMap::new(),
+        false => client.topic_config(&topics, MIN_IN_SYNC).await?,
+    };
+    let moves: BTreeSet<TopicPartition> =
+        moving(client).await.unwrap_or_default().into_iter().map(|moving| (moving.topic, moving.partition)).collect();
+    let mut partitions = Vec::new();
+    for topic in &cluster.metadata.topics {
+        let name = name_of(topic);
+        partitions.extend(topic.partitions.iter().map(|partition| Partition {
+            topic: name.to_owned(),
+            index: partition.partition_index,
+            leader: partition.leader_id.0,
+            replicas: partition.replica_nodes.iter().map(|id| id.0).collect(),
+            in_sync: partition.isr_nodes.iter().map(|id| id.0).collect(),
+            minimum: needed(minimum.get(name), partition.replica_nodes.len()),
+            moves: moves.contains(&(name.to_owned(), partition.partition_index)),
+        }));
+    }
+    let ids = |state| cluster.brokers.iter().filter(move |broker| broker.state == state).map(|broker| broker.id);
+    let brokers = Brokers { working: ids(State::Active).collect(), fenced: ids(State::Fenced).collect() };
+    Ok(findings(&partitions, &brokers))
+}
+
+/// `min.insync.replicas`, capped at the replica count (`Partition.scala`, `effectiveMinIsr`).
+fn needed(minimum: Option<&String>, replicas: usize) -> Option<usize> {
+    minimum.and_then(|minimum| minimum.parse().ok()).map(|minimum: usize| minimum.min(replicas))
+}
+
+fn findings(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
+    let mut findings = offline(partitions, brokers);
+    findings.extend(behind(partitions, brokers));
+    findings.extend(refused(partitions));
+    findings.extend(alone(partitions, brokers));
+    findings.extend(strict(partitions));
+    let holds = |id: &i32| partitions.iter().any(|partition| partition.replicas.contains(id));
+    findings.extend(brokers.fenced.iter().filter(|id| !holds(id)).map(|id| {
+        let what = format!("broker {id} is registered but down; it holds no replicas");
+        Finding::new(Severity::Warning, what, "Start it, or unregister it if it is gone permanently.")
+            .command(format!("millrace broker remove {id}"))
+    }));
+    findings
+}
+
+fn named<'a>(partitions: impl IntoIterator<Item = &'a Partition>) -> String {
+    some(partitions.into_iter().map(|partition| format!("{}-{}", partition.topic, partition.index)))
+}
+
+/// The distinct topics of these partitions.
+fn topics<'a>(partitions: impl IntoIterator<Item = &'a Partition>) -> Vec<String> {
+    let names: BTreeSet<&str> = partitions.into_iter().map(|partition| partition.topic.as_str()).collect();
+    names.into_iter().map(str::to_owned).collect()
+}
+
+/// Leaderless partitions, grouped by their missing brokers.
+fn offline(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
+    let mut by_missing: BTreeMap<Vec<i32>, Vec<&Partition>> = BTreeMap::new();
+    for partition in partitions.iter().filter(|partition| partition.leader < 0) {
+        let missing = partition.replicas.iter().copied().filter(|id| !brokers.working.contains(id)).collect();
+        by_missing.entry(missing).or_default().push(partition);
+    }
+    let finding = |(missing, partitions): (Vec<i32>, Vec<&Partition>)| {
+        let what =
+            format!("offline, unavailable for reads and writes: partition {}", named(partitions.iter().copied()));
+        if missing.is_empty() {
+            let remedy = "All their brokers are running. Check the broker logs for a failed data directory.";
+            return Finding::new(Severity::Problem, what, remedy);
+        }
+        let electable = topics(partitions.into_iter().filter(|partition| partition.replicas.len() > missing.len()));
+        let missing = list(&missing);
+        if electable.is_empty() {
+            return Finding::new(Severity::Problem, what, format!("Start broker {missing}. No other replica exists."));
+        }
+        let remedy = format!(
+            "Start broker {missing}. Only if none can be recovered, run an unclean election, which may lose records:"
+        );
+        Finding::new(Severity::Problem, what, remedy)
+            .command(format!("millrace leader elect {} --unclean", electable.join(" ")))
+    };
+    by_missing.into_iter().map(finding).collect()
+}
+
+/// Out-of-sync replicas, grouped by broker.
+fn behind(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
+    let mut by_broker: BTreeMap<i32, Vec<&Partition>> = BTreeMap::new();
+    for partition in partitions.iter().filter(|partition| partition.leader >= 0 && !partition.moves) {
+        for id in partition.replicas.iter().filter(|id| !partition.in_sync.contains(id)) {
+            by_broker.entry(*id).or_default().push(partition);
+        }
+    }
+    let finding = |(id, partitions): (i32, Vec<&Partition>)| {
+        let (count, names) = (partitions.len(), named(partitions.iter().copied()));
+        if brokers.working.contains(&id) {
+            let what = format!("broker {id} is running but has {count} out-of-sync replica(s): {names}");
+            let remedy = format!(
+                "If this persists, its disk or network is too slow. Check the log and the disks of broker {id}."
+            );
+            return Finding::new(Severity::Warning, what, remedy).command(format!("millrace broker log-dirs {id}"));
+        }
+        let what = format!("broker {id} is down, and {count} partition(s) lack its replica: {names}");
+        if partitions.iter().any(|partition| partition.replicas.len() > brokers.working.len()) {
+            let remedy = format!(
+                "Start it. If it cannot be recovered, add a broker first, and then run `millrace broker drain {id}`."
+            );
+            return Finding::new(Severity::Warning, what, remedy);
+        }
+        let remedy = "Start it. If it cannot be recovered, move its replicas to the other brokers:";
+        Finding::new(Severity::Warning, what, remedy).command(format!("millrace broker drain {id}"))
+    };
+    by_broker.into_iter().map(finding).collect()
+}
+
+/// Partitions that reject `acks=all` writes.
+fn refused(partitions: &[Partition]) -> Option<Finding> {
+    let few = |partition: &&Partition| {
+        partition.leader >= 0 && partition.minimum.is_some_and(|minimum| partition.in_sync.len() < minimum)
+    };
+    let few: Vec<&Partition> = partitions.iter().filter(few).collect();
+    let first = few.first()?;
+    let what = format!(
+        "the ISR is smaller than {MIN_IN_SYNC}, so acks=all writes are rejected: partition {}",
+        named(few.iter().copied())
+    );
+    let remedy = "Restart the missing brokers. To accept writes until then:";
+    let command = format!("millrace topic alter {} --config {MIN_IN_SYNC}={}", first.topic, first.in_sync.len().max(1));
+    Some(Finding::new(Severity::Problem, what, remedy).command(command))
+}
+
+/// Topics with one replica although more brokers exist.
+fn alone(partitions: &[Partition], brokers: &Brokers) -> Option<Finding> {
+    if brokers.working.len() + brokers.fenced.len() < 2 {
+        return None;
+    }
+    let names = topics(partitions.iter().filter(|partition| partition.replicas.len() == 1));
+    if names.is_empty() {
+        return None;
+    }
+    let factor = brokers.working.len().clamp(2, 3);
+    let command = format!("millrace rebalance apply {} --replication-factor {factor}", names.join(" "));
+    let what =
+        format!("replication factor 1, so a single broker failure makes the data unavailable: topic {}", some(names));
+    if brokers.working.len() < factor || partitions.iter().any(|p| p.replicas.len() == 1 && p.leader < 0) {
+        return Some(Finding::new(Severity::Warning, what, "Start the missing brokers, and then add replicas."));
+    }
+    Some(Finding::new(Severity::Warning, what, "Add replicas; existing records are copied to them:").command(command))
+}
+
+/// Topics that need every replica in sync for a write.
+fn strict(partitions: &[Partition]) -> Option<Finding> {
+    let all_needed = |partition: &&Partition| {
+        partition.replicas.len() > 1 && partition.minimum.is_some_and(|minimum| minimum == partition.replicas.len())
+    };
+    let first = partitions.iter().find(all_needed)?;
+    let names = topics(partitions.iter().filter(all_needed));
+    let lower = first.replicas.len() - 1;
+    let what = format!(
+        "{MIN_IN_SYNC} is as high as the replication factor, so a single broker failure blocks \
+             acks=all writes: topic {}",
+        some(names)
+    );
+    let command = format!("millrace topic alter {} --config {MIN_IN_SYNC}={lower}", first.topic);
+    Some(Finding::new(Severity::Warning, what, "Lower the setting by one, or add a replica:").command(command))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn partition(leader: i32, replicas: &[i32], in_sync: &[i32], minimum: usize) -> Partition {
+        Partition {
+            topic: "orders".into(),
+            index: 0,
+            leader,
+            replicas: replicas.to_vec(),
+            in_sync: in_sync.to_vec(),
+            minimum: Some(minimum),
+            moves: false,
+        }
+    }
+
+    #[test]
+    fn reports_each_fault_once_with_its_cause() {
+        let brokers = Brokers { working: [1, 2].into(), fenced: vec![3] };
+        let cases = [
+            (partition(1, &[1, 2, 3], &[1, 2, 3], 2), vec![]),
+            (partition(-1, &[3], &[3], 1), vec!["offline", "replication factor 1"]),
+            (partition(1, &[1, 2, 3], &[1, 2], 2), vec!["broker 3 is down"]),
+            (partition(1, &[1, 2], &[1], 1), vec!["broker 2 is running but has"]),
+            (
+                partition(1, &[1, 2, 3], &[1], 2),
+                vec!["broker 2 is running", "broker 3 is down", "acks=all writes are rejected"],
+            ),
+            (partition(1, &[1, 3], &[1, 3], 2), vec!["as high as the replication factor"]),
+        ];
+        for (partition, expected) in cases {
+            let mut found: Vec<String> = findings(&[partition], &brokers).into_iter().map(|f| f.what).collect();
+            found.retain(|what| !what.contains("holds no replicas"));
+            assert_eq!(found.len(), expected.len(), "{found:?} {expected:?}");
+            assert!(found.iter().zip(&expected).all(|(found, part)| found.contains(part)), "{found:?} {expected:?}");
+        }
+    }
+}

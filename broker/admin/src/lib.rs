@@ -1,0 +1,22 @@
+//! Administration logic that the `millrace` command and the web console share. See `README.md`.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+pub mod brokers;
+pub mod config_hints;
+pub mod config_sources;
+pub mod configs;
+pub mod disk_growth;
+pub mod doctor;
+pub mod error;
+pub mod groups;
+pub mod operations;
+pub mod placement;
+pub mod quorum;
+pub mod reassign;
+pub mod replica_sizes;
+pub mod text;
+pub mod timestamp;
+pub mod topics;
+pub mod transactions;
+pub mod units;
+pub mod users;

@@ -1,0 +1,290 @@
+//! Serves one HTTP request: access checks, the session, the page handler and the response headers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::{Body, to_bytes};
+use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, COOKIE, LOCATION, ORIGIN, SET_COOKIE};
+use axum::http::request::Parts;
+use axum::http::{HeaderName, HeaderValue, Method, Request, StatusCode};
+use axum::response::{IntoResponse, Response};
+use millrace_admin::error::{Error, Exit};
+use millrace_security::sasl::{Mechanism, random_text};
+use serde_json::json;
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::timeout;
+
+use crate::context::Cx;
+use crate::host::{Authentication, Host, Options, Peer};
+use crate::params::{Params, url};
+use crate::reply::{Reply, problem};
+use crate::sessions::{Session, Sessions};
+use crate::{access, files, routes, templates};
+
+/// Further requests wait.
+const MAX_CONCURRENT_REQUESTS: usize = 16;
+const MAX_CONCURRENT_SCANS: usize = 4;
+const MAX_CONCURRENT_SIGN_INS: usize = 2;
+const MAX_FORM_BYTES: usize = 4 << 20;
+const MAX_SIGN_IN_BYTES: usize = 64 << 10;
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+const HANDLER_TIMEOUT: Duration = Duration::from_secs(45);
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(30);
+/// The session that all browsers share without authentication.
+const ANONYMOUS: &str = "";
+/// Sent by `console.js` with a form, to get the redirect's target without following it.
+const SCRIPT_HEADER: &str = "x-console-script";
+
+const HEADERS: [(&str, &str); 7] = [
+    (
+        "content-security-policy",
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; media-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
+    ),
+    ("x-content-type-options", "nosniff"),
+    ("referrer-policy", "same-origin"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("cross-origin-opener-policy", "same-origin"),
+    ("cache-control", "no-store"),
+    // Idle browsers must not hold the connections that health checks need.
+    ("connection", "close"),
+];
+
+pub struct Console {
+    options: Options,
+    host: Box<dyn Host>,
+    sessions: Sessions,
+    requests: Arc<Semaphore>,
+    scans: Semaphore,
+    sign_ins: Semaphore,
+}
+
+impl Console {
+    pub fn new(options: Options, host: Box<dyn Host>) -> Arc<Console> {
+        Arc::new(Console {
+            options,
+            host,
+            sessions: Sessions::default(),
+            requests: Arc::new(Semaphore::new(MAX_CONCURRENT_REQUESTS)),
+            scans: Semaphore::new(MAX_CONCURRENT_SCANS),
+            sign_ins: Semaphore::new(MAX_CONCURRENT_SIGN_INS),
+        })
+    }
+
+    /// Runs until it is dropped.
+    pub async fn expire_sessions(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(EXPIRY_INTERVAL).await;
+            self.sessions.expire();
+        }
+    }
+
+    /// Serves a request for [`Options::path`] or below it.
+    pub async fn serve(self: Arc<Self>, request: Request<Body>, peer: Peer) -> Response {
+        let (request, body) = request.into_parts();
+        let mut response = match access::check(&self.options, &request, peer) {
+            Ok(()) => self.route(request, body, peer).await,
+            Err(why) => (StatusCode::FORBIDDEN, format!("{why}\n")).into_response(),
+        };
+        let headers = HEADERS.map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
+        response.headers_mut().extend(headers);
+        response
+    }
+
+    async fn route(self: Arc<Self>, request: Parts, body: Body, peer: Peer) -> Response {
+        let Some(page) = self.page_of(&request) else {
+            return (StatusCode::SEE_OTHER, [(LOCATION, format!("{}/", self.options.path))]).into_response();
+        };
+        if let Some((content_type, text)) = files::asset(page) {
+            return ([(CONTENT_TYPE, content_type)], text).into_response();
+        }
+        match (page, &self.options.authentication) {
+            ("sign-in", Authentication::Sasl { mechanisms, .. }) => {
+                self.sign_in(&request, body, peer, mechanisms).await
+            }
+            ("sign-out", _) if request.method == Method::POST => {
+                self.sessions.remove(self.session_id(&request).unwrap_or_default());
+                self.respond(&request, None, Reply::Redirect("./".to_owned()))
+            }
+            _ => match self.session(&request, peer) {
+                Some(session) => self.run(request, body, session).await,
+                None => self.respond(&request, None, self.sign_in_redirect(&request)),
+            },
+        }
+    }
+
+    /// The path below the console's own.
+    fn page_of<'a>(&self, request: &'a Parts) -> Option<&'a str> {
+        request.uri.path().strip_prefix(&self.options.path)?.strip_prefix('/')
+    }
+
+    /// The page and query, as a relative URL.
+    fn here(&self, request: &Parts) -> String {
+        format!("./{}?{}", self.page_of(request).unwrap_or_default(), request.uri.query().unwrap_or_default())
+    }
+
+    /// Browsers share cookies between ports, so brokers on one host need different names.
+    fn cookie_name(&self) -> String {
+        format!("millrace-session-{}", self.options.node_id)
+    }
+
+    fn session_id<'a>(&self, request: &'a Parts) -> Option<&'a str> {
+        let cookies = request.headers.get_all(COOKIE).iter().filter_map(|header| header.to_str().ok());
+        let mut cookies = cookies.flat_map(|header| header.split(';')).filter_map(|one| one.trim().split_once('='));
+        cookies.find(|(name, _)| *name == self.cookie_name()).map(|(_, id)| id)
+    }
+
+    fn session(&self, request: &Parts, peer: Peer) -> Option<Arc<Session>> {
+        if !matches!(self.options.authentication, Authentication::Loopback) {
+            return self.sessions.get(self.session_id(request)?);
+        }
+        let new = || self.sessions.insert(ANONYMOUS, Session::new(None, self.host.client_config(peer.address))).ok();
+        self.sessions.get(ANONYMOUS).or_else(new)
+    }
+
+    fn sign_in_redirect(&self, request: &Parts) -> Reply {
+        let next = if request.method == Method::GET { self.here(request) } else { String::new() };
+        Reply::Redirect(url("sign-in", &[("next", &next)]))
+    }
+
+    async fn sign_in(&self, request: &Parts, body: Body, peer: Peer, mechanisms: &[Mechanism]) -> Response {
+        let page = |status, error: Option<Error>| {
+            let values = json!({
+                "has_password": mechanisms.iter().any(|one| matches!(one, Mechanism::Plain | Mechanism::Scram(_))),
+                "has_token": mechanisms.contains(&Mechanism::OauthBearer),
+                "error": error.as_ref().map(problem),
+            });
+            self.respond(request, None, Reply::Page { status, template: "sign_in.html", values })
+        };
+        if request.method != Method::POST {
+            return page(StatusCode::OK, None);
+        }
+        let id = random_text(rand::random());
+        let signed_in = async {
+            let form = read_form(body, MAX_SIGN_IN_BYTES).await?;
+            let _permit = self.sign_ins.acquire().await;
+            let session = Session::sign_in(&self.host.client_config(peer.address), mechanisms, &form).await?;
+            self.sessions.insert(&id, session)
+        };
+        if let Err(error) = signed_in.await {
+            return page(StatusCode::FORBIDDEN, Some(error));
+        }
+        let query = query_of(request);
+        let next = query.get("next").filter(|next| is_own_page(next)).unwrap_or("./");
+        let is_https = request.headers.get(ORIGIN).is_some_and(|origin| origin.as_bytes().starts_with(b"https:"));
+        let secure = if peer.is_tls || is_https { "; Secure" } else { "" };
+        let cookie = format!("{}={id}; Path={}; HttpOnly; SameSite=Lax{secure}", self.cookie_name(), self.options.path);
+        ([(SET_COOKIE, cookie)], self.respond(request, None, Reply::Redirect(next.to_owned()))).into_response()
+    }
+
+    /// Runs the handler on a blocking thread, because searching and rendering would delay the broker's own tasks.
+    async fn run(self: Arc<Self>, request: Parts, body: Body, session: Arc<Session>) -> Response {
+        let is_change = request.method == Method::POST;
+        if is_change && self.options.read_only {
+            let remedy = "Use the millrace command, or set console.read.only=false.";
+            let refusal = Reply::refusal(StatusCode::FORBIDDEN, "This console is read-only.", remedy);
+            return self.respond(&request, Some(&session), refusal);
+        }
+        let permit = self.requests.clone().acquire_owned().await;
+        let params = if is_change { read_form(body, MAX_FORM_BYTES).await } else { Ok(query_of(&request)) };
+        let (_connected, disconnected) = oneshot::channel::<()>();
+        let runtime = tokio::runtime::Handle::current();
+        let work = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            let reply = runtime.block_on(async {
+                let handled = async { self.handle(&request, &params?, session.clone()).await };
+                tokio::select! {
+                    reply = timeout(HANDLER_TIMEOUT, handled) => reply.unwrap_or_else(|_| Err(timed_out(is_change))),
+                    // A change of several steps runs to its end.
+                    _ = disconnected, if !is_change => Err(Error::Interrupted),
+                }
+            });
+            self.respond(&request, Some(&session), reply.unwrap_or_else(Reply::from))
+        });
+        work.await.unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())
+    }
+
+    async fn handle(&self, request: &Parts, params: &Params, session: Arc<Session>) -> Result<Reply, Error> {
+        let client = match session.client().await {
+            Err(error) if error.exit() == Exit::NotPermitted => {
+                self.sessions.remove(self.session_id(request).unwrap_or_default());
+                return Ok(self.sign_in_redirect(request));
+            }
+            client => client?,
+        };
+        let cx = Cx { client, params, session, host: &*self.host, scans: &self.scans };
+        match routes::find(&request.method, self.page_of(request).unwrap_or_default(), &cx) {
+            Some(handler) => handler.await,
+            None => Ok(Reply::refusal(StatusCode::NOT_FOUND, "There is no such page.", "Check the link.")),
+        }
+    }
+
+    fn respond(&self, request: &Parts, session: Option<&Session>, reply: Reply) -> Response {
+        match reply {
+            Reply::Page { status, template, mut values } => {
+                values["console"] = json!({
+                    "node": self.options.node_id,
+                    "read_only": self.options.read_only,
+                    "user": session.and_then(|session| session.user.as_ref()),
+                    "version": env!("CARGO_PKG_VERSION"),
+                });
+                values["here"] = self.here(request).into();
+                values["query"] = query_of(request).to_json();
+                match templates::render(template, &values) {
+                    Ok(html) => (status, [(CONTENT_TYPE, "text/html; charset=utf-8")], html).into_response(),
+                    Err(error) => {
+                        tracing::error!(%error, "failed to render a console page");
+                        StatusCode::INTERNAL_SERVER_ERROR.into_response()
+                    }
+                }
+            }
+            Reply::Redirect(to) => {
+                let is_script = request.headers.contains_key(SCRIPT_HEADER);
+                (if is_script { StatusCode::NO_CONTENT } else { StatusCode::SEE_OTHER }, [(LOCATION, to)])
+                    .into_response()
+            }
+            Reply::Download { file_name, bytes } => {
+                ([(CONTENT_DISPOSITION, format!("attachment; filename=\"{file_name}\""))], bytes).into_response()
+            }
+        }
+    }
+}
+
+/// Whether a relative URL stays in the console's directory.
+fn is_own_page(url: &str) -> bool {
+    let page = url.strip_prefix("./").map(|rest| rest.split_once('?').map_or(rest, |(page, _)| page));
+    page.is_some_and(|page| page.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-'))
+        && url.bytes().all(|byte| byte.is_ascii_graphic())
+}
+
+fn query_of(request: &Parts) -> Params {
+    Params::parse(request.uri.query().unwrap_or_default().as_bytes())
+}
+
+async fn read_form(body: Body, limit: usize) -> Result<Params, Error> {
+    match timeout(BODY_TIMEOUT, to_bytes(body, limit)).await {
+        Ok(Ok(form)) => Ok(Params::parse(&form)),
+        Ok(Err(_)) | Err(_) => Err(Error::usage(
+            format!("The form has more than {} KiB, or did not arrive within {BODY_TIMEOUT:?}.", limit >> 10),
+            "Send large records with `millrace produce`.",
+        )),
+    }
+}
+
+fn timed_out(is_change: bool) -> Error {
+    let remedy =
+        if is_change { "The change may still have been applied. Check before you retry." } else { "Reload the page." };
+    Error::failed(format!("The cluster did not respond within {HANDLER_TIMEOUT:?}."), remedy)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sign_in_continues_only_to_a_page_of_the_console() {
+        assert!(is_own_page("./topic?name=a%2Fb") && is_own_page("./?"));
+        for other in ["https://other.test/", "//other.test", "./../metrics", ".//other.test", "./topic?\r\nx: y"] {
+            assert!(!is_own_page(other), "{other}");
+        }
+    }
+}

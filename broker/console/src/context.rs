@@ -1,0 +1,21 @@
+//! What a page handler receives.
+
+use std::sync::Arc;
+
+use millrace_client::Client;
+use tokio::sync::Semaphore;
+
+use crate::host::Host;
+use crate::params::Params;
+use crate::sessions::Session;
+
+pub struct Cx<'a> {
+    /// Authenticated as the user.
+    pub client: Client,
+    /// The query of a GET, or the form of a POST.
+    pub params: &'a Params,
+    pub session: Arc<Session>,
+    pub host: &'a dyn Host,
+    /// One permit for each request that reads records.
+    pub scans: &'a Semaphore,
+}

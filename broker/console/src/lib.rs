@@ -1,0 +1,22 @@
+//! The web console: HTML pages, rendered from what a Kafka client sees as the signed-in user. See `README.md`.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod access;
+mod console;
+mod context;
+mod files;
+mod host;
+mod lag;
+mod pages;
+mod params;
+mod plot;
+mod records;
+mod reply;
+mod routes;
+mod samples;
+mod sessions;
+mod table;
+mod templates;
+
+pub use console::Console;
+pub use host::{Authentication, Counters, Host, Options, Peer};

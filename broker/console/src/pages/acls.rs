@@ -1,0 +1,70 @@
+//! ACLs.
+
+use millrace_admin::error::Error;
+use millrace_client::admin::acls::ALL_ACLS;
+use millrace_metadata::ErrorCode;
+use millrace_metadata::acl::{Acl, CLUSTER_NAME, Operation, Pattern, Permission, ResourceKind, WILDCARD};
+use serde_json::json;
+
+use crate::context::Cx;
+use crate::params::{Params, invalid};
+use crate::reply::Reply;
+use crate::table::Table;
+
+pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let acls = match cx.client.describe_acls(&ALL_ACLS).await {
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => return Reply::page("acls.html", json!({})),
+        acls => acls?,
+    };
+    let rows = acls.iter().map(|acl| {
+        json!({
+            "principal": acl.principal, "permission": acl.permission.name(), "operation": acl.operation.name(),
+            "kind": acl.kind.name(), "pattern": acl.pattern.name(), "name": acl.name, "host": acl.host,
+        })
+    });
+    Reply::page(
+        "acls.html",
+        json!({
+            "table": Table::new(rows.collect(), cx.params, "principal")?,
+            "kinds": Vec::from_iter(ResourceKind::ALL.iter().map(|kind| kind.name())),
+            "operations": Vec::from_iter(Operation::ALL.iter().map(|operation| operation.name())),
+        }),
+    )
+}
+
+fn choice<T: Copy>(form: &Params, field: &str, all: &[T], name: fn(T) -> &'static str) -> Result<T, Error> {
+    let wanted = form.required(field)?;
+    all.iter().copied().find(|one| name(*one) == wanted).ok_or_else(|| invalid(field, "is not one of the choices"))
+}
+
+fn acl(form: &Params) -> Result<Acl, Error> {
+    let kind = choice(form, "kind", ResourceKind::ALL, ResourceKind::name)?;
+    let name = match form.get("name") {
+        None if kind == ResourceKind::Cluster => CLUSTER_NAME,
+        _ => form.required("name")?,
+    };
+    Ok(Acl {
+        kind,
+        pattern: choice(form, "pattern", Pattern::ALL, Pattern::name)?,
+        name: name.to_owned(),
+        principal: form.required("principal")?.to_owned(),
+        host: form.get("host").unwrap_or(WILDCARD).to_owned(),
+        operation: choice(form, "operation", Operation::ALL, Operation::name)?,
+        permission: choice(form, "permission", Permission::ALL, Permission::name)?,
+    })
+}
+
+pub async fn create(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let acl = acl(cx.params)?;
+    if acl.operation != Operation::All && !acl.kind.operations().contains(&acl.operation) {
+        let valid = Vec::from_iter(acl.kind.operations().iter().map(|operation| operation.name())).join(", ");
+        return Err(invalid("operation", format!("must be All or one of {valid} for this resource type")));
+    }
+    cx.client.create_acls(&[acl]).await?.into_iter().collect::<Result<(), _>>()?;
+    Reply::done("acls", &[], "created")
+}
+
+pub async fn delete(cx: &Cx<'_>) -> Result<Reply, Error> {
+    cx.client.delete_acls(&[acl(cx.params)?]).await?;
+    Reply::done("acls", &[], "deleted")
+}

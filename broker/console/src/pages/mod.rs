@@ -1,0 +1,14 @@
+//! The handlers, one file per subject. Each gathers values for a template, or makes a change and redirects.
+
+pub mod acls;
+pub mod delivery;
+pub mod groups;
+pub mod overview;
+pub mod produce;
+pub mod quotas;
+pub mod records;
+pub mod streams;
+pub mod topic;
+pub mod topics;
+pub mod transactions;
+pub mod users;

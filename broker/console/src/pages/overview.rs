@@ -1,0 +1,69 @@
+//! The overview. Its slow parts are separate requests, so that it appears even if a broker hangs.
+
+use millrace_admin::brokers::cluster;
+use millrace_admin::doctor::diagnose;
+use millrace_admin::error::Error;
+use millrace_admin::operations::operations;
+use millrace_admin::quorum::controllers;
+use serde_json::json;
+
+use crate::context::Cx;
+use crate::plot::Plot;
+use crate::reply::Reply;
+use crate::samples::Reading;
+use crate::templates::{bytes, short};
+
+const PLOTS: [Plot; 6] = [
+    Plot { title: "Records per second", scope: "cluster", format: short, series: &[("written", |at| at.records)] },
+    Plot {
+        title: "Bytes per second",
+        scope: "this broker",
+        format: bytes,
+        series: &[("in", |at| at.bytes_in), ("out", |at| at.bytes_out)],
+    },
+    Plot {
+        title: "Produce latency",
+        scope: "this broker",
+        format: |ms| format!("{} ms", short(ms)),
+        series: &[("median", |at| at.median_ms), ("p99", |at| at.p99_ms)],
+    },
+    Plot { title: "Consumer lag", scope: "all groups", format: short, series: &[("records", |at| at.lag)] },
+    Plot { title: "Stored data", scope: "all replicas", format: bytes, series: &[("stored", |at| at.stored_bytes)] },
+    Plot { title: "Free disk space", scope: "fullest disk", format: bytes, series: &[("free", |at| at.free_bytes)] },
+];
+
+pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let cluster = cluster(&cx.client).await?;
+    let (quorum, operations) = futures::join!(controllers(&cx.client), operations(&cx.client, None));
+    let running = operations.iter().flatten().filter(|operation| !operation.is_over());
+    let running = running.map(|operation| json!({ "what": operation.what(), "status": operation }));
+    let topics = &cluster.metadata.topics;
+    let partitions = || topics.iter().flat_map(|topic| &topic.partitions);
+    Reply::page(
+        "overview.html",
+        json!({
+            "id": cluster.id,
+            "brokers": cluster.brokers,
+            "topics": topics.iter().filter(|topic| !topic.is_internal).count(),
+            "partitions": partitions().count(),
+            "offline": partitions().filter(|one| one.leader_id.0 < 0).count(),
+            "under_replicated": partitions().filter(|one| one.isr_nodes.len() < one.replica_nodes.len()).count(),
+            "quorum": quorum.ok().flatten(),
+            "operations": operations.is_ok().then(|| Vec::from_iter(running)),
+        }),
+    )
+}
+
+pub async fn health(cx: &Cx<'_>) -> Result<Reply, Error> {
+    Reply::page("health.html", json!({ "report": diagnose(&cx.client).await? }))
+}
+
+pub async fn plots(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let is_due = cx.session.samples.lock().is_due();
+    if is_due {
+        let reading = Reading::take(&cx.client, cx.host).await?;
+        cx.session.samples.lock().add(reading);
+    }
+    let points = cx.session.samples.lock().points.clone();
+    Reply::page("plots.html", json!({ "plots": PLOTS.map(|plot| plot.render(&points)) }))
+}

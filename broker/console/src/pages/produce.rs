@@ -1,0 +1,50 @@
+//! Produces one record.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use millrace_admin::configs::setting;
+use millrace_admin::error::Error;
+use millrace_admin::timestamp::now_ms;
+use millrace_client::producer::{Acks, Producer, partition_for_key};
+use millrace_client::{Compression, Record};
+
+use crate::context::Cx;
+use crate::params::{Params, invalid};
+use crate::records::format::parse_hex;
+use crate::reply::Reply;
+
+pub async fn produce(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let (topic, record) = (cx.params.required("name")?, record(cx.params)?);
+    let mut producer = Producer::new(&cx.client, topic, Acks::All, Compression::None).await?;
+    let partition = match (cx.params.number("partition")?, &record.key) {
+        (Some(partition), _) => partition,
+        (None, Some(key)) => partition_for_key(key, producer.partitions()),
+        (None, None) => rand::random_range(0..producer.partitions().max(1)),
+    };
+    if !(0..producer.partitions()).contains(&partition) {
+        return Err(invalid("partition", format!("must be between 0 and {}", producer.partitions() - 1)));
+    }
+    producer.send(&BTreeMap::from([(partition, vec![record])])).await?;
+    Reply::done("records", &[("name", topic)], "produced")
+}
+
+fn record(form: &Params) -> Result<Record, Error> {
+    let decode = |field: &str| {
+        let Some(text) = form.get(field) else { return Ok(None) };
+        let bytes = match form.get("encoding") {
+            Some("hex") => parse_hex(text).ok_or_else(|| invalid(field, "must be pairs of hex digits"))?,
+            // Browsers submit every line break as CRLF.
+            _ => text.replace("\r\n", "\n").into_bytes(),
+        };
+        Ok::<_, Error>(Some(Bytes::from(bytes)))
+    };
+    let value = match (decode("value")?, form.get("tombstone")) {
+        (Some(_), Some(_)) => return Err(invalid("value", "must be empty for a tombstone")),
+        (None, Some(_)) => None,
+        (value, None) => Some(value.unwrap_or_default()),
+    };
+    let header = |line| setting(line).map(|(name, value)| (name.into(), Some(value.into())));
+    let headers = form.lines("headers").map(header).collect::<Result<_, _>>().map_err(|why| invalid("headers", why))?;
+    Ok(Record { offset: 0, timestamp: now_ms(), key: decode("key")?, value, headers })
+}

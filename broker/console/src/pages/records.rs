@@ -1,0 +1,148 @@
+//! Lists, searches and follows a topic's records, and shows one in full.
+
+use memchr::memmem::Finder;
+use millrace_admin::error::Error;
+use millrace_admin::timestamp::moment;
+use millrace_client::admin::offsets::EARLIEST;
+use millrace_client::{Offsets, Record};
+use serde_json::json;
+
+use crate::context::Cx;
+use crate::params::invalid;
+use crate::records::cursor::Cursor;
+use crate::records::format::Format;
+use crate::records::scan::{Limits, PAGE_RECORDS, Row, Scan, fetch};
+use crate::reply::Reply;
+
+/// Keeps the cursor within the length of a URL.
+const MAX_PARTITIONS: usize = 1500;
+const IN_FULL: Limits = Limits { value_bytes: 1 << 20, field_bytes: 4096, headers: 256 };
+
+/// The `start` field.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Start {
+    Newest,
+    /// Also the oldest.
+    Offset(i64),
+    Time(i64),
+    /// Each step lists the newest records since the previous one.
+    Live,
+}
+
+impl Start {
+    fn of(cx: &Cx<'_>) -> Result<Start, Error> {
+        Ok(match cx.params.get("start").unwrap_or("newest") {
+            "newest" => Start::Newest,
+            "oldest" => Start::Offset(0),
+            "offset" => Start::Offset(cx.params.number("at")?.unwrap_or(0)),
+            "time" => Start::Time(moment(cx.params.required("at")?.trim()).map_err(|why| invalid("at", why))?.max(0)),
+            "live" => Start::Live,
+            _ => return Err(invalid("start", "must be newest, oldest, offset, time or live")),
+        })
+    }
+}
+
+/// The offsets to read, the number of partitions, and the chosen partitions that report no offsets.
+async fn select(cx: &Cx<'_>, topic: &str, start: Start) -> Result<(Cursor, i32, Vec<i32>), Error> {
+    let metadata = cx.client.topics(&[topic.to_owned()]).await?;
+    let count = cx.client.partition_count(topic).unwrap_or(0);
+    let chosen = match cx.params.number::<i32>("partition")? {
+        Some(partition) if (0..count).contains(&partition) => partition..partition + 1,
+        Some(partition) => {
+            return Err(millrace_client::Error::UnknownPartition { topic: topic.into(), partition }.into());
+        }
+        None => 0..count,
+    };
+    if chosen.len() > MAX_PARTITIONS {
+        let what = format!("The console reads up to {MAX_PARTITIONS} partitions at once, and the topic has {count}.");
+        return Err(Error::usage(what, "Choose one on the Partitions tab."));
+    }
+    let given =
+        cx.params.get("cursor").map(|text| Cursor::parse(text).ok_or_else(|| invalid("cursor", "is malformed")));
+    let given = given.transpose()?;
+    let begins = cx.client.list_offsets(&metadata, |_, index| chosen.contains(&index), EARLIEST).await?;
+    let ends = cx.client.last_stable_offsets(&metadata).await?;
+    let at_time = match (start, &given) {
+        (Start::Time(time), None) => {
+            cx.client.list_offsets(&metadata, |_, index| chosen.contains(&index), time).await?
+        }
+        _ => Offsets::new(),
+    };
+    let (mut cursor, mut unavailable) = (Cursor::default(), Vec::new());
+    for partition in chosen {
+        let key = (topic.to_owned(), partition);
+        let earlier = given.as_ref().map(|given| given.0.get(&partition).cloned());
+        let (Some(&begin), Some(&end)) = (begins.get(&key), ends.get(&key)) else {
+            unavailable.push(partition);
+            cursor.0.extend(earlier.flatten().map(|range| (partition, range)));
+            continue;
+        };
+        let range = match (start, earlier) {
+            (Start::Live, earlier) => earlier.flatten().map_or(end, |range| range.start)..end,
+            (_, Some(range)) => range.unwrap_or(end..end),
+            (Start::Newest, None) => begin..end,
+            (Start::Offset(offset), None) => offset..end,
+            (Start::Time(_), None) => at_time.get(&key).copied().filter(|offset| *offset >= 0).unwrap_or(end)..end,
+        };
+        // Retention may have advanced since the previous step.
+        let from = range.start.max(begin).min(end);
+        cursor.0.insert(partition, from..range.end.clamp(from, end));
+    }
+    Ok((cursor, count, unavailable))
+}
+
+pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let (topic, start) = (cx.params.required("name")?, Start::of(cx)?);
+    let (cursor, partitions, mut unavailable) = select(cx, topic, start).await?;
+    let scan = Scan {
+        client: &cx.client,
+        topic,
+        newest_first: matches!(start, Start::Newest | Start::Live),
+        search: cx.params.get("q").map(Finder::new),
+        format: Format::named(cx.params.get("format")),
+    };
+    let _permit = cx.scans.acquire().await;
+    let step = scan.step(cursor.clone()).await?;
+    unavailable.extend(&step.unavailable);
+    unavailable.sort_unstable();
+    unavailable.dedup();
+    let total = cx.params.number::<i64>("total")?.unwrap_or(0).max(cursor.remaining());
+    let can_continue = step.rest.0.keys().any(|partition| !unavailable.contains(partition));
+    let next = match start {
+        Start::Live => Some(Cursor(cursor.0.iter().map(|(index, range)| (*index, range.end..range.end)).collect())),
+        _ => can_continue.then(|| step.rest.clone()),
+    };
+    Reply::page(
+        "records.html",
+        json!({
+            "rows": step.rows,
+            "page_records": PAGE_RECORDS,
+            "partitions": partitions,
+            "unavailable": unavailable,
+            "total": total,
+            "remaining": step.rest.remaining(),
+            "scanned_bytes": step.scanned_bytes,
+            "next": next.map(|cursor| cursor.to_string()),
+        }),
+    )
+}
+
+pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let topic = cx.params.required("name")?;
+    let (partition, offset) = (cx.params.number("partition")?.unwrap_or(0), cx.params.number("offset")?.unwrap_or(0));
+    cx.client.topics(&[topic.to_owned()]).await?;
+    let _permit = cx.scans.acquire().await;
+    let fetched = fetch(&cx.client, (topic, partition), offset, 1).await?;
+    let Some(record) = fetched.records.into_iter().find(|record| record.offset == offset) else {
+        let what = format!("Partition {topic}-{partition} has no committed record at offset {offset}.");
+        return Err(Error::failed(what, "It may have been compacted or aborted, or be a transaction marker."));
+    };
+    let Some(part) = cx.params.get("download") else {
+        let row = Row::new(partition, &record, Format::named(cx.params.get("format")), IN_FULL);
+        return Reply::page("record.html", json!({ "row": row }));
+    };
+    let Record { key, value, .. } = record;
+    let (part, bytes) = if part == "key" { ("key", key) } else { ("value", value) };
+    // The topic exists, so its name has only letters, digits, dots, dashes and underscores.
+    Ok(Reply::Download { file_name: format!("{topic}-{partition}-{offset}.{part}"), bytes: bytes.unwrap_or_default() })
+}

@@ -1,0 +1,82 @@
+//! Lists, creates and deletes topics.
+
+use std::collections::HashMap;
+
+use millrace_admin::config_hints::with_hint;
+use millrace_admin::configs::setting_with_unit;
+use millrace_admin::error::{Error, check};
+use millrace_admin::topics::{Extents, Listed, recent};
+use millrace_client::admin::topics::NewTopic;
+use millrace_client::name_of;
+use millrace_metadata::ResourceKind;
+use serde_json::json;
+
+use crate::context::Cx;
+use crate::lag;
+use crate::params::invalid;
+use crate::reply::Reply;
+use crate::table::Table;
+
+/// Rates are averages over this period, by record timestamp.
+pub const RATE_SECONDS: i64 = 60;
+
+pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let mut metadata = cx.client.metadata(None).await?;
+    let shows_internal = cx.params.get("internal").is_some();
+    metadata.topics.retain(|topic| shows_internal || !(topic.is_internal || name_of(topic).starts_with("__")));
+    metadata.topics.sort_by(|a, b| name_of(a).cmp(name_of(b)));
+    let (extents, lags) = futures::join!(Extents::fetch(&cx.client, &metadata), lag::fetch(&cx.client));
+    let (extents, lags) = (extents?, lags?);
+    let mut readers: HashMap<&str, (usize, Option<i64>)> = HashMap::new();
+    for (topic, lag) in lags.groups.iter().flat_map(|group| &group.topics) {
+        let (groups, sum) = readers.entry(topic).or_insert((0, Some(0)));
+        (*groups, *sum) = (*groups + 1, lag::add(*sum, *lag));
+    }
+    let rows = metadata.topics.iter().map(|topic| {
+        let Listed { name, partitions, replication_factor, offline, under_replicated, records, bytes, .. } =
+            Listed::new(topic, &extents);
+        let (groups, lag) = readers.get(name.as_str()).copied().unwrap_or_default();
+        json!({
+            "name": name, "partitions": partitions, "replicas": replication_factor, "offline": offline,
+            "under_replicated": under_replicated, "records": records, "bytes": bytes, "groups": groups, "lag": lag,
+        })
+    });
+    let mut table = Table::new(rows.collect(), cx.params, "name")?;
+    // A lookup by timestamp may read the disk, so only the visible topics get a rate.
+    let visible = Vec::from_iter(table.rows.iter().filter_map(|row| row["name"].as_str().map(str::to_owned)));
+    metadata.topics.retain(|topic| visible.iter().any(|name| name == name_of(topic)));
+    if let Ok(recent) = recent(&cx.client, &metadata, RATE_SECONDS * 1000).await {
+        for (row, name) in table.rows.iter_mut().zip(visible) {
+            let own = recent.range((name.clone(), 0)..=(name, i32::MAX));
+            row["rate"] =
+                (own.map(|(_, range)| range.end - range.start).sum::<i64>() as f64 / RATE_SECONDS as f64).into();
+        }
+    }
+    Reply::page("topics.html", json!({ "table": table }))
+}
+
+pub async fn create(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let configs =
+        cx.params.lines("settings").map(|line| setting_with_unit(line).map_err(|why| invalid("settings", why)));
+    let topic = NewTopic {
+        name: cx.params.required("name")?.trim().to_owned(),
+        partitions: cx.params.number("partitions")?,
+        replication_factor: cx.params.number("replicas")?,
+        configs: configs.collect::<Result<_, _>>()?,
+    };
+    let created = cx.client.create_topic(&topic, false).await?;
+    check(&format!("topic {}", topic.name), created.error_code, created.error_message.as_deref())
+        .map_err(|error| with_hint(error, ResourceKind::Topic, &topic.configs))?;
+    Reply::done("topic", &[("name", &topic.name)], "created")
+}
+
+pub async fn delete(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let name = cx.params.required("name")?;
+    if cx.params.get("confirm") != Some(name) {
+        return Err(Error::usage("The name does not match.", "Type the topic's name to delete it."));
+    }
+    match cx.client.delete_topics(&[name.to_owned()]).await?.pop() {
+        Some((_, error)) => Err(error.into()),
+        None => Reply::done("topics", &[], "deleted"),
+    }
+}

@@ -1,0 +1,40 @@
+//! SCRAM users.
+
+use millrace_admin::error::Error;
+use millrace_admin::users::credentials;
+use millrace_client::admin::scram::ScramCredentials;
+use millrace_security::sasl::Secret;
+use serde_json::json;
+
+use crate::context::Cx;
+use crate::reply::Reply;
+use crate::table::Table;
+
+pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let rows = cx.client.describe_scram_users(None).await?.into_iter().map(|(name, credentials)| {
+        json!({ "name": name, "mechanisms": Vec::from_iter(credentials.keys().map(|mechanism| mechanism.name())) })
+    });
+    Reply::page("users.html", json!({ "table": Table::new(rows.collect(), cx.params, "name")? }))
+}
+
+async fn existing(cx: &Cx<'_>, name: &str) -> Result<ScramCredentials, Error> {
+    Ok(cx.client.describe_scram_users(Some(&[name.to_owned()])).await?.remove(name).unwrap_or_default())
+}
+
+/// With the field `new`, creates the user.
+pub async fn set_password(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let (name, password) = (cx.params.required("name")?, Secret::new(cx.params.required("password")?));
+    let (before, is_new) = (existing(cx, name).await?, cx.params.get("new").is_some());
+    if is_new != before.is_empty() {
+        let what = format!("user {name} {}", if is_new { "already exists" } else { "does not exist" });
+        return Err(Error::failed(what, "Reload the list of users."));
+    }
+    cx.client.set_scram_password(name, &credentials(&before, &[], None), &password).await?;
+    Reply::done("users", &[], if is_new { "created" } else { "changed" })
+}
+
+pub async fn delete(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let name = cx.params.required("name")?;
+    cx.client.delete_scram_credentials(name, &existing(cx, name).await?).await?;
+    Reply::done("users", &[], "deleted")
+}

@@ -1,0 +1,58 @@
+//! The fields of a query string or a form.
+
+use std::str::FromStr;
+
+use millrace_admin::error::Error;
+use serde_json::{Map, Value};
+
+/// Kafka's limit for a string in a request.
+const MAX_NAME_BYTES: usize = i16::MAX as usize;
+
+#[derive(Debug, Default)]
+pub struct Params(Vec<(String, String)>);
+
+impl Params {
+    pub fn parse(encoded: &[u8]) -> Params {
+        Params(form_urlencoded::parse(encoded).into_owned().collect())
+    }
+
+    pub fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+        self.0.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
+    }
+
+    /// An empty field counts as absent, because browsers submit every field.
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.0.iter().find(|(key, value)| key == name && !value.is_empty()).map(|(_, value)| value.as_str())
+    }
+
+    pub fn required(&self, name: &str) -> Result<&str, Error> {
+        match self.get(name) {
+            Some(value) if value.len() <= MAX_NAME_BYTES => Ok(value),
+            Some(_) => Err(invalid(name, format!("is longer than {MAX_NAME_BYTES} bytes"))),
+            None => Err(invalid(name, "is missing")),
+        }
+    }
+
+    pub fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Error> {
+        let parse = |text: &str| text.trim().parse().map_err(|_| invalid(name, "must be a whole number in range"));
+        self.get(name).map(parse).transpose()
+    }
+
+    /// The non-empty lines of a text area.
+    pub fn lines(&self, name: &str) -> impl Iterator<Item = &str> {
+        self.get(name).unwrap_or_default().lines().map(str::trim).filter(|line| !line.is_empty())
+    }
+
+    pub fn to_json(&self) -> Value {
+        Map::from_iter(self.0.iter().rev().map(|(key, value)| (key.clone(), value.as_str().into()))).into()
+    }
+}
+
+pub fn invalid(field: &str, why: impl std::fmt::Display) -> Error {
+    Error::usage(format!("{field}: {why}"), "Correct the field and try again.")
+}
+
+/// A relative URL.
+pub fn url(page: &str, query: &[(&str, &str)]) -> String {
+    format!("{page}?{}", form_urlencoded::Serializer::new(String::new()).extend_pairs(query).finish())
+}

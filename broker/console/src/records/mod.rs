@@ -1,0 +1,5 @@
+//! Reads, searches and formats records.
+
+pub mod cursor;
+pub mod format;
+pub mod scan;

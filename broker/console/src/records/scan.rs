@@ -1,0 +1,214 @@
+//! One step of a listing or a search: merges partitions by timestamp until a page is full or the time is up.
+//!
+//! What a step returns from a partition is contiguous, so the cursor neither repeats nor skips a record.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use memchr::memmem::Finder;
+use millrace_admin::error::{Error, Exit};
+use millrace_client::leader::{Fetched, Leader, Read};
+use millrace_client::{Client, Record, estimated_size};
+use serde::Serialize;
+
+use super::cursor::Cursor;
+use super::format::{Format, Shown, show};
+
+pub const PAGE_RECORDS: usize = 50;
+const SEARCH_STEP: Duration = Duration::from_millis(750);
+const LISTING_STEP: Duration = Duration::from_secs(10);
+const SEARCH_FETCH_BYTES: usize = 1 << 20;
+const LISTING_FETCH_BYTES: usize = 64 << 10;
+/// Kafka reads only forwards, so newest-first reads windows. A window doubles until it has this size.
+const WINDOW_BYTES: usize = 16 << 20;
+const MAX_WINDOW_OFFSETS: i64 = 1 << 32;
+
+/// How much of a record is shown.
+#[derive(Clone, Copy)]
+pub struct Limits {
+    pub value_bytes: usize,
+    /// Of the key, and of each header's name and value.
+    pub field_bytes: usize,
+    pub headers: usize,
+}
+
+const LISTED: Limits = Limits { value_bytes: 4096, field_bytes: 256, headers: 16 };
+
+/// A record as it is shown. It holds no reference to the fetched batch.
+#[derive(Serialize)]
+pub struct Row {
+    partition: i32,
+    offset: i64,
+    timestamp: i64,
+    key: Option<Shown>,
+    value: Option<Shown>,
+    headers: Vec<(Shown, Option<Shown>)>,
+    header_count: usize,
+}
+
+impl Row {
+    pub fn new(partition: i32, record: &Record, format: Format, limits: Limits) -> Row {
+        let field = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map(|bytes| show(bytes, format, limits.field_bytes));
+        let headers = record.headers.iter().take(limits.headers);
+        Row {
+            partition,
+            offset: record.offset,
+            timestamp: record.timestamp,
+            key: field(&record.key),
+            value: record.value.as_ref().map(|value| show(value, format, limits.value_bytes)),
+            headers: headers
+                .map(|(name, value)| (show(name, Format::Text, limits.field_bytes), field(value)))
+                .collect(),
+            header_count: record.headers.len(),
+        }
+    }
+}
+
+pub struct Scan<'a> {
+    /// Its metadata cache must have the topic.
+    pub client: &'a Client,
+    pub topic: &'a str,
+    pub newest_first: bool,
+    /// Bytes that the key, the value or a header must contain.
+    pub search: Option<Finder<'a>>,
+    pub format: Format,
+}
+
+#[derive(Default)]
+pub struct Step {
+    pub rows: Vec<Row>,
+    pub rest: Cursor,
+    pub scanned_bytes: usize,
+    /// Partitions that could not be read. Their offsets stay in `rest`.
+    pub unavailable: Vec<i32>,
+}
+
+struct Partition {
+    index: i32,
+    unread: Range<i64>,
+    /// Matches that are not returned yet, in the order of the listing.
+    queue: VecDeque<Row>,
+    /// The most that `queue` holds.
+    capacity: usize,
+    /// Offsets of the next window.
+    window: i64,
+    has_failed: bool,
+}
+
+impl Partition {
+    fn needs_records(&self) -> bool {
+        self.queue.is_empty() && !self.unread.is_empty() && !self.has_failed
+    }
+}
+
+/// Reads committed records from one offset on.
+pub async fn fetch(
+    client: &Client,
+    (topic, partition): (&str, i32),
+    from: i64,
+    max_bytes: usize,
+) -> Result<Fetched, Error> {
+    let no_leader = || millrace_client::Error::NoLeader { topic: topic.to_owned(), partitions: vec![partition] };
+    let connection = client.broker(&client.leader(topic, partition).ok_or_else(no_leader)?).connection().await?;
+    let leader = Leader { connection: &connection, topic, partition, epoch: -1 };
+    Ok(leader.fetch(Read { from, max_bytes, wait: Duration::ZERO }).await?)
+}
+
+impl Scan<'_> {
+    /// # Errors
+    /// The user may not read the topic.
+    pub async fn step(&self, cursor: Cursor) -> Result<Step, Error> {
+        let deadline = Instant::now() + if self.search.is_some() { SEARCH_STEP } else { LISTING_STEP };
+        let capacity = (4 * PAGE_RECORDS / cursor.0.len().max(1)).clamp(2, PAGE_RECORDS);
+        let window = capacity as i64;
+        let partition =
+            |(index, unread)| Partition { index, unread, queue: VecDeque::new(), capacity, window, has_failed: false };
+        let (mut partitions, mut step) = (Vec::from_iter(cursor.0.into_iter().map(partition)), Step::default());
+        while step.rows.len() < PAGE_RECORDS {
+            while partitions.iter().any(Partition::needs_records) && Instant::now() < deadline {
+                for partition in partitions.iter_mut().filter(|one| one.needs_records() && Instant::now() < deadline) {
+                    match self.fill(partition, deadline).await {
+                        Ok(bytes) => step.scanned_bytes += bytes,
+                        Err(error) if error.exit() == Exit::NotPermitted => return Err(error),
+                        Err(_) => partition.has_failed = true,
+                    }
+                }
+            }
+            let queues = partitions.iter_mut().map(|one| &mut one.queue).filter(|queue| !queue.is_empty());
+            let time = |queue: &&mut VecDeque<Row>| queue[0].timestamp;
+            let next = if self.newest_first { queues.max_by_key(time) } else { queues.min_by_key(time) };
+            let Some(row) = next.and_then(VecDeque::pop_front) else { break };
+            step.rows.push(row);
+        }
+        for Partition { index, mut unread, queue, has_failed, .. } in partitions {
+            match queue.front() {
+                Some(next) if self.newest_first => unread.end = next.offset + 1,
+                Some(next) => unread.start = next.offset,
+                None => {}
+            }
+            step.rest.0.extend((!unread.is_empty()).then_some((index, unread)));
+            step.unavailable.extend(has_failed.then_some(index));
+        }
+        Ok(step)
+    }
+
+    /// Returns the bytes scanned.
+    async fn fill(&self, partition: &mut Partition, deadline: Instant) -> Result<usize, Error> {
+        if self.newest_first {
+            return self.read_window(partition, deadline).await;
+        }
+        let (matches, next, bytes) = self.read(partition.index, partition.unread.clone()).await?;
+        partition.unread.start = matches.get(partition.capacity).map_or(next, |record| record.offset);
+        partition.queue.extend(matches.iter().take(partition.capacity).map(|record| self.row(partition.index, record)));
+        Ok(bytes)
+    }
+
+    async fn read_window(&self, partition: &mut Partition, deadline: Instant) -> Result<usize, Error> {
+        let Range { start, end } = partition.unread;
+        let first = start.max(end - partition.window);
+        let (mut from, mut scanned, mut newest) = (first, 0, VecDeque::new());
+        while from < end {
+            // A first window is always completed, so that every step makes progress.
+            if partition.window > partition.capacity as i64 && Instant::now() > deadline {
+                return Ok(0);
+            }
+            let (matches, next, bytes) = self.read(partition.index, from..end).await?;
+            for record in &matches[matches.len().saturating_sub(partition.capacity)..] {
+                newest.push_front(self.row(partition.index, record));
+            }
+            newest.truncate(partition.capacity);
+            (from, scanned) = (next, scanned + bytes);
+        }
+        let is_full = newest.len() == partition.capacity;
+        partition.unread.end = newest.back().filter(|_| is_full).map_or(first, |oldest| oldest.offset);
+        if !is_full && scanned < WINDOW_BYTES {
+            partition.window = MAX_WINDOW_OFFSETS.min(partition.window * 2);
+        }
+        partition.queue = newest;
+        Ok(scanned)
+    }
+
+    /// One fetch. Returns the matches in `range`, the next offset and the bytes scanned.
+    async fn read(&self, partition: i32, range: Range<i64>) -> Result<(Vec<Record>, i64, usize), Error> {
+        let max_bytes = if self.search.is_some() { SEARCH_FETCH_BYTES } else { LISTING_FETCH_BYTES };
+        let Fetched { mut records, next_offset, .. } =
+            fetch(self.client, (self.topic, partition), range.start, max_bytes).await?;
+        records.truncate(records.partition_point(|record| record.offset < range.end));
+        let bytes = records.iter().map(estimated_size).sum();
+        records.retain(|record| self.matches(record));
+        // An empty response means that no committed record follows.
+        let next = if next_offset > range.start { next_offset.min(range.end) } else { range.end };
+        Ok((records, next, bytes))
+    }
+
+    fn matches(&self, record: &Record) -> bool {
+        let Some(search) = &self.search else { return true };
+        let headers = record.headers.iter().flat_map(|(name, value)| [name].into_iter().chain(value));
+        record.value.iter().chain(&record.key).chain(headers).any(|bytes| search.find(bytes).is_some())
+    }
+
+    fn row(&self, partition: i32, record: &Record) -> Row {
+        Row::new(partition, record, self.format, LISTED)
+    }
+}

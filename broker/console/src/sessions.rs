@@ -1,0 +1,137 @@
+//! Signed-in users. A session keeps the user's credentials in memory, because each connection authenticates anew.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use millrace_admin::error::{Error, Exit};
+use millrace_client::{Client, ClientConfig};
+use millrace_security::sasl::{Credentials, Mechanism, Secret};
+use parking_lot::Mutex;
+
+use crate::params::Params;
+use crate::samples::Samples;
+
+const MAX_SESSIONS: usize = 256;
+/// A further sign-in ends the user's oldest session, so that one user cannot take them all.
+const MAX_SESSIONS_PER_USER: usize = 16;
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+const MAX_LIFETIME: Duration = Duration::from_secs(12 * 60 * 60);
+/// Connections are replaced at this age, so that a changed password or a deleted user ends the session.
+const CONNECTION_LIFETIME: Duration = Duration::from_secs(60);
+
+pub struct Session {
+    /// `None` without authentication.
+    pub user: Option<String>,
+    pub samples: Mutex<Samples>,
+    config: ClientConfig,
+    client: Mutex<Option<(Instant, Client)>>,
+    created: Instant,
+    used: Mutex<Instant>,
+}
+
+impl Session {
+    pub fn new(user: Option<String>, config: ClientConfig) -> Session {
+        let now = Instant::now();
+        Session { user, samples: Mutex::default(), config, client: Mutex::default(), created: now, used: now.into() }
+    }
+
+    /// Tries the form's password with each mechanism that takes one, or else its bearer token.
+    pub async fn sign_in(config: &ClientConfig, mechanisms: &[Mechanism], form: &Params) -> Result<Session, Error> {
+        let token = form.get("token").map(str::trim);
+        let (user, secret) = match token {
+            Some(token) => ("", token),
+            None => (form.required("user")?, form.required("password")?),
+        };
+        let applies = |mechanism: &&Mechanism| match mechanism {
+            Mechanism::Plain | Mechanism::Scram(_) => token.is_none(),
+            Mechanism::OauthBearer => token.is_some(),
+            Mechanism::AwsMskIam => false,
+        };
+        for mechanism in mechanisms.iter().filter(applies) {
+            let mut config = config.clone();
+            config.security.sasl =
+                Some((*mechanism, Credentials { user: user.to_owned(), password: Secret::new(secret) }));
+            let session = Session::new(Some(user.to_owned()), config);
+            match session.client().await {
+                Err(error) if error.exit() == Exit::NotPermitted => {}
+                connected => return connected.map(|_| session),
+            }
+        }
+        let what = if token.is_some() { "The token is invalid or expired." } else { "Wrong user name or password." };
+        Err(Error::usage(what, "Use the credentials of a Kafka client of this cluster."))
+    }
+
+    pub async fn client(&self) -> Result<Client, Error> {
+        *self.used.lock() = Instant::now();
+        self.close_old_connections();
+        if let Some((_, client)) = &*self.client.lock() {
+            return Ok(client.clone());
+        }
+        let client = Client::connect(self.config.clone()).await?;
+        *self.client.lock() = Some((Instant::now(), client.clone()));
+        Ok(client)
+    }
+
+    fn close_old_connections(&self) {
+        self.client.lock().take_if(|(since, _)| since.elapsed() > CONNECTION_LIFETIME);
+    }
+
+    fn is_live(&self) -> bool {
+        self.used.lock().elapsed() < IDLE_TIMEOUT && self.created.elapsed() < MAX_LIFETIME
+    }
+}
+
+/// By the value of the cookie.
+#[derive(Default)]
+pub struct Sessions(Mutex<HashMap<String, Arc<Session>>>);
+
+impl Sessions {
+    pub fn get(&self, id: &str) -> Option<Arc<Session>> {
+        self.0.lock().get(id).filter(|session| session.is_live()).cloned()
+    }
+
+    pub fn insert(&self, id: &str, session: Session) -> Result<Arc<Session>, Error> {
+        let mut all = self.0.lock();
+        let own = Vec::from_iter(all.iter().filter(|(_, other)| other.user == session.user));
+        let oldest = own.iter().min_by_key(|(_, other)| other.created).map(|(id, _)| (*id).clone());
+        if let Some(oldest) = oldest.filter(|_| own.len() >= MAX_SESSIONS_PER_USER) {
+            all.remove(&oldest);
+        }
+        if all.len() >= MAX_SESSIONS {
+            let what = format!("This broker's console has its limit of {MAX_SESSIONS} sessions.");
+            return Err(Error::failed(what, "Use the console of another broker, or try again later."));
+        }
+        let session = Arc::new(session);
+        all.insert(id.to_owned(), session.clone());
+        Ok(session)
+    }
+
+    pub fn remove(&self, id: &str) {
+        self.0.lock().remove(id);
+    }
+
+    /// Frees expired sessions and old connections.
+    pub fn expire(&self) {
+        let mut all = self.0.lock();
+        all.retain(|_, session| session.is_live());
+        all.values().for_each(|session| session.close_old_connections());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_user_cannot_take_every_session() {
+        let sessions = Sessions::default();
+        let add = |id: usize, user: &str| {
+            sessions.insert(&id.to_string(), Session::new(Some(user.to_owned()), ClientConfig::new(""))).is_ok()
+        };
+        assert!((0..MAX_SESSIONS).all(|id| add(id, "ann")));
+        assert_eq!(sessions.0.lock().len(), MAX_SESSIONS_PER_USER);
+        let others = (MAX_SESSIONS..2 * MAX_SESSIONS).filter(|id| add(*id, &format!("user{id}"))).count();
+        assert_eq!(others, MAX_SESSIONS - MAX_SESSIONS_PER_USER);
+    }
+}

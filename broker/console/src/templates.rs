@@ -1,0 +1,102 @@
+//! Renders templates, and defines their filters. Every value is escaped as HTML.
+
+use std::sync::LazyLock;
+
+use millrace_admin::timestamp;
+use minijinja::value::{Kwargs, Serde};
+use minijinja::{Environment, Error, Value};
+
+use crate::files;
+
+/// Shown for a value that is unknown.
+const UNKNOWN: &str = "–";
+
+pub fn render(template: &str, values: &serde_json::Value) -> Result<String, Error> {
+    static EMBEDDED: LazyLock<Environment<'static>> = LazyLock::new(environment);
+    let edited = files::source_directory().map(|_| environment());
+    edited.as_ref().unwrap_or_else(|| &EMBEDDED).get_template(template)?.render(Serde(values))
+}
+
+fn environment() -> Environment<'static> {
+    let mut environment = Environment::new();
+    environment.set_loader(|name| Ok(files::template(name)));
+    let or_unknown = |text: Option<String>| text.unwrap_or_else(|| UNKNOWN.to_owned());
+    environment.add_filter("count", move |value: Option<i64>| or_unknown(value.map(count)));
+    environment.add_filter("bytes", move |value: Option<f64>| or_unknown(value.map(bytes)));
+    environment.add_filter("short", move |value: Option<f64>| or_unknown(value.map(short)));
+    environment.add_filter("duration", move |ms: Option<i64>| or_unknown(ms.map(duration)));
+    environment.add_filter("time", move |ms: Option<i64>| or_unknown(ms.filter(|ms| *ms >= 0).map(timestamp::time)));
+    environment.add_filter("with", with);
+    environment
+}
+
+/// Sets query fields of a relative URL. `none` and empty values remove them.
+fn with(url: &str, fields: Kwargs) -> Result<String, Error> {
+    let (page, query) = url.split_once('?').unwrap_or((url, ""));
+    let mut out = form_urlencoded::Serializer::new(String::new());
+    let kept = form_urlencoded::parse(query.as_bytes());
+    out.extend_pairs(kept.filter(|(key, value)| key != "done" && !value.is_empty() && !fields.has(key)));
+    for key in fields.args() {
+        let value = fields.get::<Option<Value>>(key)?.map(|value| value.to_string());
+        out.extend_pairs(value.filter(|value| !value.is_empty()).map(|value| (key, value)));
+    }
+    Ok(format!("{page}?{}", out.finish()))
+}
+
+/// Exact, with thousands separators.
+fn count(value: i64) -> String {
+    let digits = value.unsigned_abs().to_string();
+    let groups = Vec::from_iter(digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy));
+    format!("{}{}", if value < 0 { "-" } else { "" }, groups.join(","))
+}
+
+fn scaled(mut value: f64, step: f64, units: &[&str]) -> String {
+    let mut unit = 0;
+    while value.abs() >= step && unit + 1 < units.len() {
+        (value, unit) = (value / step, unit + 1);
+    }
+    let decimals = if value.abs() < 1.0 { 2 } else { usize::from(value.abs() < 100.0) };
+    let number = format!("{value:.decimals$}");
+    let number = if decimals > 0 { number.trim_end_matches('0').trim_end_matches('.') } else { &number };
+    format!("{number}{}", units[unit])
+}
+
+pub fn bytes(value: f64) -> String {
+    scaled(value, 1024.0, &[" B", " KiB", " MiB", " GiB", " TiB", " PiB"])
+}
+
+/// Rounded to about three digits.
+pub fn short(value: f64) -> String {
+    scaled(value, 1000.0, &["", " k", " M", " G"])
+}
+
+fn duration(ms: i64) -> String {
+    match ms / 1000 {
+        ..120 => format!("{} s", short(ms as f64 / 1000.0)),
+        seconds @ ..7200 => format!("{} min", seconds / 60),
+        seconds @ ..172_800 => format!("{} h", seconds / 3600),
+        seconds => format!("{} d", seconds / 86_400),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn every_template_compiles() {
+        files::TEMPLATES.iter().for_each(|(name, _)| drop(environment().get_template(name).unwrap()));
+    }
+
+    #[test]
+    fn numbers_stay_exact_and_text_stays_text() {
+        let source = "{{ n }} {{ n | count }} {{ none | count }} {{ text }} {{ 'a?x=1&y=2' | with(x=text, y=none) }}";
+        let values = json!({ "n": i64::MAX, "text": "<b>&" });
+        assert_eq!(
+            environment().render_named_str("page.html", source, Serde(&values)).unwrap(),
+            "9223372036854775807 9,223,372,036,854,775,807 – &lt;b&gt;&amp; a?x=%3Cb%3E%26"
+        );
+    }
+}

@@ -1,0 +1,33 @@
+//! Passes requests below `console.path` to the web console.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{ConnectInfo, Request, State};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use axum::routing::any;
+use millrace_console::{Console, Peer};
+use parking_lot::Mutex;
+
+use super::listener::PeerAddr;
+
+/// Empty until the broker serves clients, and again once it stops.
+pub type Slot = Arc<Mutex<Option<Arc<Console>>>>;
+
+pub fn routes(path: &str, slot: Slot) -> Router {
+    let paths = [path.to_owned(), format!("{path}/"), format!("{path}/{{page}}")];
+    paths.iter().fold(Router::new(), |router, path| router.route(path, any(serve))).with_state(slot)
+}
+
+async fn serve(
+    State(slot): State<Slot>,
+    ConnectInfo(PeerAddr(address, tls)): ConnectInfo<PeerAddr>,
+    request: Request,
+) -> Response {
+    let console = slot.lock().clone();
+    match console {
+        Some(console) => console.serve(request, Peer { address, is_tls: tls.get().is_some() }).await,
+        None => (StatusCode::SERVICE_UNAVAILABLE, "the broker is starting or stopping; see /readyz\n").into_response(),
+    }
+}

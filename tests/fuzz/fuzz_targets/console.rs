@@ -1,0 +1,32 @@
+//! The web console's record formats and cursors.
+#![no_main]
+
+#[path = "../../../broker/console/src/records/cursor.rs"]
+mod cursor;
+#[path = "../../../broker/console/src/records/format.rs"]
+mod format;
+mod seeds;
+
+use cursor::Cursor;
+use format::{Format, parse_hex, show};
+use libfuzzer_sys::fuzz_target;
+
+const SEEDS: [&str; 3] = [r#"{"a": [1, {}, "\"\\"], "b": 1e400}"#, "0.0.5_1.7.9223372036854775807", "00 ff"];
+
+fuzz_target!(init: seeds::write(SEEDS.map(Vec::from)), |bytes: &[u8]| {
+    let text = String::from_utf8_lossy(bytes);
+    let shown = show(bytes, Format::named(None), usize::MAX);
+    if shown.format == Format::Json {
+        let compact = |json: &str| String::from_iter(json.split_ascii_whitespace());
+        assert_eq!(compact(&shown.text), compact(&text));
+        let value = |json: &str| serde_json::from_str::<serde_json::Value>(json).ok();
+        assert_eq!(value(&shown.text), value(&text));
+    }
+    drop(show(bytes, Format::Text, bytes.len() / 2));
+    assert_eq!(parse_hex(&show(bytes, Format::Hex, usize::MAX).text).as_deref(), Some(bytes));
+    drop(parse_hex(&text));
+    if let Some(cursor) = Cursor::parse(&text) {
+        assert!(cursor.remaining() >= 0);
+        assert_eq!(Cursor::parse(&cursor.to_string()), Some(cursor));
+    }
+});
