@@ -1,7 +1,7 @@
 //! Connects the web console to this broker.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -80,12 +80,17 @@ struct LocalHost {
 }
 
 impl LocalHost {
-    /// This broker's address on the console's listener, as Metadata reports it.
-    fn address(&self) -> String {
-        let image = self.broker.image();
-        let endpoint = image.broker(self.broker.node_id).and_then(|own| own.endpoint(&self.listener));
-        let broker = endpoint.map(|at| millrace_client::Broker { id: 0, host: at.host.clone(), port: at.port.into() });
-        broker.map(|broker| broker.address()).unwrap_or_default()
+    /// This broker's advertised address on the console's listener.
+    fn own(&self) -> millrace_client::Broker {
+        let (image, id) = (self.broker.image(), self.broker.node_id);
+        let endpoint = image.broker(id).and_then(|own| own.endpoint(&self.listener));
+        let (host, port) = endpoint.map(|at| (at.host.clone(), at.port.into())).unwrap_or_default();
+        millrace_client::Broker { id, host, port }
+    }
+
+    /// A single broker reports the address that it was reached at, which may differ from the advertised one.
+    fn is_own(&self, address: &str) -> bool {
+        self.broker.image().brokers().nth(1).is_none() || address == self.own().address()
     }
 }
 
@@ -96,7 +101,7 @@ impl Host for LocalHost {
             request_timeout: REQUEST_TIMEOUT,
             delivery_timeout: DELIVERY_TIMEOUT,
             connector: Arc::new(UserConnector { host: self.clone(), peer }),
-            ..ClientConfig::new(self.address())
+            ..ClientConfig::new(self.own().address())
         }
     }
 
@@ -123,7 +128,9 @@ impl UserConnector {
         let (client, server) = tokio::io::duplex(BUFFER_BYTES);
         let (listener, peer_addr) =
             (self.host.listener.clone(), SocketAddr::new(self.peer.ip().to_canonical(), self.peer.port()));
-        let local_addr = SocketAddr::from(([127, 0, 0, 1], 0));
+        let own = self.host.own();
+        let local_ip = own.host.parse().unwrap_or(Ipv4Addr::LOCALHOST.into());
+        let local_addr = SocketAddr::new(local_ip, own.port.try_into().unwrap_or_default());
         self.host.server.adopt(server, Adopted { listener, local_addr, peer_addr, tls: None, certificate: None }).await;
         Box::new(client)
     }
@@ -146,7 +153,7 @@ impl UserConnector {
 impl Connector for UserConnector {
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
-            if address == self.host.address() {
+            if self.host.is_own(address) {
                 Ok(self.connect_locally().await)
             } else {
                 self.connect_remotely(address).await

@@ -7,7 +7,7 @@ const { once } = require("node:events");
 const http = require("node:http");
 const { chromium } = require("playwright-core");
 
-const TIMEOUT_MS = 60_000;
+const TIMEOUT_MS = 40_000;
 const BROKERS = process.env.KAFKA_BROKERS;
 /** The HTTP listeners, in node order. */
 const ORIGINS = process.env.METRICS_URLS.split(",").map((url) => new URL(url).origin);

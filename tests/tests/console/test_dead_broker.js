@@ -7,7 +7,8 @@ const { ORIGINS, control, eventually, json, kcat, millrace, open, run } = requir
 async function aHealthyCluster(ui) {
   millrace(["topic", "create", "orders", "--partitions", "3"]);
   await ui.go("./");
-  await ui.see("The cluster is healthy.");
+  await ui.see("Checked", "#health");
+  assert.doesNotMatch(await ui.page.locator("#health").innerText(), /is down|Skipped/);
   await ui.see("3 of 3");
   assert.deepEqual((await ui.rows("#nodes section:nth-child(2)")).map((row) => row[1]).sort(), ["leader", "voter", "voter"]);
   millrace(["topic", "create", "single", "--partitions", "3", "--replication-factor", "1", "--config", "min.insync.replicas=1"]);
