@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 python3 -c 'import ensurepip' 2> /dev/null || apt_install python3-venv
 missing=()
 for pair in curl:curl git:git ip:iproute2 javac:default-jdk-headless kcat:kcat mkfs.ext4:e2fsprogs mvn:maven \
-  logrotate:logrotate pg_createcluster:postgresql strace:strace \
+  ffmpeg:ffmpeg logrotate:logrotate pg_createcluster:postgresql strace:strace \
   nft:nftables node:nodejs npm:npm openssl:openssl pgrep:procps pkg-config:pkg-config promtool:prometheus \
   shellcheck:shellcheck cmake:cmake xz:xz-utils; do
   has "${pair%:*}" || missing+=("${pair#*:}")

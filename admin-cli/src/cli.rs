@@ -9,7 +9,7 @@ use crate::output::{Format, Output};
 use crate::{
     acl, agent, api_versions, backup, bench, broker, cluster, completion, config, configuration, consume, context,
     doctor, group, leader, managed, operation, produce, quota, reassign, rebalance, reference, sql, storage, topic,
-    txn, user,
+    txn, user, video,
 };
 
 const HEADING: &str = "Output";
@@ -62,6 +62,7 @@ command_group! {
         Quota(quota::Quota),
         Cluster(cluster::Cluster),
         Connector(managed::connector::Connector),
+        Video(video::Video),
         Broker(broker::Broker),
         Leader(leader::Leader),
         Reassign(reassign::Reassign),
@@ -112,7 +113,7 @@ mod tests {
 
     /// Read-only subcommands.
     const READ_ONLY: &str = "list describe explain get diff test plan status history brokers controllers features log-dirs \
-                        doctor api-versions completion reference verify dump logs export";
+                        doctor api-versions completion reference verify dump logs export frames";
 
     #[test]
     fn every_change_has_a_dry_run() {

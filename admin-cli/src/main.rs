@@ -41,6 +41,7 @@ mod txn;
 mod units;
 mod usage_hints;
 mod user;
+mod video;
 
 use std::ffi::OsString;
 use std::process::ExitCode;

@@ -52,6 +52,7 @@ def lint() -> list[Result]:
         *javac(FLINK_RUNNER / "src", f"{FLINK_RUNNER}/pom.xml"),
         *javac(Path("tests/tests/analytics"), f"{FLINK_RUNNER}/pom.xml"),
         *javac(Path("tests/tests/aws/sdks/java"), "tests/tests/aws/sdks/java/pom.xml"),
+        *javac(Path("tests/tests/aws/video/java"), "tests/tests/aws/video/java/pom.xml"),
         *nextest("-p", "millrace-tidy"),
         *rows("cargo-deny", ["bash", "tests/dependencies.sh"], "check"),
     ]

@@ -46,14 +46,15 @@ const CRATES: &[(&str, &str)] = &[
     ("broker/aws/protocol", "metadata records wire security client"),
     ("broker/aws/kinesis", "metadata records wire security client aws"),
     ("broker/aws/firehose", "metadata records wire security client aws kinesis"),
+    ("broker/aws/video", "metadata records wire security client aws"),
     (
         "broker/server",
         "metadata state kv controller records wire store log replica coordinator groups transactions share security \
-         client config net core api aws kinesis firehose",
+         client config net core api aws kinesis firehose video",
     ),
     ("admin-cli/agent", "metadata records wire security client"),
     ("admin-cli/manager", "metadata records wire security client aws"),
-    ("admin-cli", "metadata records wire security client agent manager"),
+    ("admin-cli", "metadata records wire security client agent manager video"),
 ];
 
 /// Deterministic crates: they take time and randomness as arguments, and never iterate over a hash map.

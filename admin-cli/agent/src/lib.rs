@@ -21,3 +21,4 @@ mod tail;
 pub use agent::{Options, Summary, dry_run, run};
 pub use config::Config;
 pub use error::Error;
+pub use sink::aws::http_client as aws_http_client;

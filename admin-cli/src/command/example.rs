@@ -24,6 +24,8 @@ pub enum Stage {
     Observer,
     /// No cluster, and an empty home directory for the manager.
     Manager,
+    /// One node with `aws.listeners`, and the `AWS_*` variables.
+    Video,
 }
 
 /// A single-node example without prerequisites.

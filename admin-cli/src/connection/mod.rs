@@ -16,6 +16,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Args};
 use millrace_client::{ClientConfig, Event};
 
+pub use self::aws::credentials as aws_credentials;
 use crate::error::Error;
 pub use contexts::{Contexts, unknown as unknown_context};
 use settings::Settings;

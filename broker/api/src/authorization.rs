@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use millrace_core::Node;
 use millrace_groups::GroupCoordinator;
 use millrace_groups::types::{GroupListing, ListFilter};
+use millrace_metadata::document::{VIDEO_KEY_PREFIX, VIDEO_TOPIC_PREFIX};
 use millrace_metadata::image::TopicImage;
 use millrace_metadata::names::FRONT_END_CLIENT_ID;
 use millrace_metadata::{ApiError, ErrorCode, features};
@@ -26,8 +27,18 @@ impl<N: Node + ?Sized> Cx<N> {
         {
             return Ok(cluster.map(|_| topic));
         }
+        if matches!(operation, Operation::Read | Operation::Write) && self.stores_video(topic) {
+            return Err(ErrorCode::TopicAuthorizationFailed);
+        }
         let granted = self.node().authorizer().grant_topic(self.subject(), operation, topic, &self.conn.allowed);
         granted.map_err(|_| ErrorCode::TopicAuthorizationFailed)
+    }
+
+    /// Whether the topic belongs to a video stream, whose records only the front end may read and write.
+    fn stores_video(&self, topic: &str) -> bool {
+        let is_video =
+            |topic: &Arc<TopicImage>| topic.owner.as_ref().is_some_and(|o| o.key.starts_with(VIDEO_KEY_PREFIX));
+        topic.starts_with(VIDEO_TOPIC_PREFIX) && self.node().image().topic(topic).is_some_and(is_video)
     }
 
     /// Whether the request is from the AWS front end of a broker, which has authorized its own caller.

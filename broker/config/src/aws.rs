@@ -26,6 +26,10 @@ pub struct AwsConfig {
     pub glue_endpoint: Option<String>,
     pub firehose_destinations: Vec<String>,
     pub firehose_memory_bytes: usize,
+    pub video_endpoint: Option<String>,
+    pub video_ffmpeg: PathBuf,
+    /// The master key file.
+    pub video_keys: Option<PathBuf>,
 }
 
 pub(super) fn aws(read: &Reader<'_>) -> Result<AwsConfig, String> {
@@ -56,6 +60,9 @@ pub(super) fn aws(read: &Reader<'_>) -> Result<AwsConfig, String> {
         glue_endpoint: url("aws.glue.endpoint")?,
         firehose_destinations: read.list("aws.firehose.allowed.destinations"),
         firehose_memory_bytes: read.number("aws.firehose.memory.bytes"),
+        video_endpoint: url("aws.video.endpoint")?,
+        video_ffmpeg: read.optional("aws.video.ffmpeg.path").unwrap_or_default().into(),
+        video_keys: read.optional("aws.video.keys.location").map(Into::into),
     })
 }
 

@@ -52,6 +52,11 @@ fn the_manual_lists_the_kinesis_operations() {
 }
 
 #[test]
+fn the_manual_lists_the_video_operations() {
+    check("video.md", "operations", &millrace_video::API.markdown());
+}
+
+#[test]
 fn the_manual_lists_the_firehose_operations() {
     check("firehose.md", "operations", &millrace_firehose::API.markdown());
 }

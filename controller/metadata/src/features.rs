@@ -42,6 +42,8 @@ pub const TRANSACTIONS: i16 = 6;
 pub const APPEND_TIMES: i16 = TRANSACTIONS;
 /// The [`MILLRACE_VERSION`] level that adds documents, which hold Kinesis streams and delivery streams.
 pub const DOCUMENTS: i16 = 7;
+/// The [`MILLRACE_VERSION`] level that adds video streams. Earlier versions would serve their topics to Kafka clients.
+pub const VIDEO_STREAMS: i16 = 8;
 
 /// Kafka's feature for consumer groups (KIP-848). Earlier versions would ignore their records.
 pub const GROUP_VERSION: &str = "group.version";
@@ -58,7 +60,7 @@ pub const TABLE: &[Feature] = &[
     Feature { name: ELIGIBLE_LEADER_REPLICAS, min: 0, max: 1, default: 1 },
     Feature { name: GROUP_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: METADATA_VERSION, min: 7, max: 30, default: 30 },
-    Feature { name: MILLRACE_VERSION, min: 0, max: DOCUMENTS, default: DOCUMENTS },
+    Feature { name: MILLRACE_VERSION, min: 0, max: VIDEO_STREAMS, default: VIDEO_STREAMS },
     Feature { name: SHARE_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: STREAMS_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: TRANSACTION_VERSION, min: 0, max: 2, default: 2 },

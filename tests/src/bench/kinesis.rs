@@ -70,7 +70,7 @@ fn create(client: &Kinesis, shards: usize) -> Result<Value> {
 
 impl Bench {
     /// A broker that checks signatures.
-    fn with_aws_listener(&self, port: u16) -> Result<Broker> {
+    pub(super) fn with_aws_listener(&self, port: u16) -> Result<Broker> {
         let spec = self.options.spec(Variant::Millrace)?;
         let keys = spec.dir.path().join("keys.json");
         let key = json!({"UserName": "bench", "AccessKeyId": "dummy", "SecretAccessKey": "dummy"});

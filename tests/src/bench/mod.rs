@@ -19,6 +19,7 @@ pub mod scenarios;
 pub mod share_groups;
 pub mod tools;
 pub mod transactions;
+pub mod video;
 
 use std::fs;
 use std::os::unix::fs::{FileExt, MetadataExt};

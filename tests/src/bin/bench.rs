@@ -9,7 +9,7 @@ use millrace_tests::bench::scenarios::{Bench, MEMORY, Row};
 use millrace_tests::bench::{Options, Variant};
 use millrace_tests::bench::{
     acls_and_quotas, agent, authentication, cluster, compaction, consumer_groups, firehose, kinesis, operations,
-    scenarios, share_groups, transactions,
+    scenarios, share_groups, transactions, video,
 };
 
 /// Measures Millrace and Apache Kafka alternately on this machine, and prints a Markdown table.
@@ -51,6 +51,7 @@ fn rows() -> impl Iterator<Item = &'static Row> {
         .chain(&share_groups::ROWS)
         .chain(&firehose::ROWS)
         .chain(&kinesis::ROWS)
+        .chain(&video::ROWS)
         .chain(&cluster::ROWS)
 }
 

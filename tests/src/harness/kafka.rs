@@ -65,6 +65,12 @@ pub fn kinesis_jars() -> anyhow::Result<PathBuf> {
     download("tests/tests/aws/sdks/java/pom.xml", &format!("kcl-{KCL_VERSION}"), &marker)
 }
 
+/// The directory with the jars of the Kinesis Video parser library and of the PutMedia client.
+pub fn video_jars() -> anyhow::Result<PathBuf> {
+    let marker = "amazon-kinesis-video-streams-parser-library-1.2.5.jar";
+    download("tests/tests/aws/video/java/pom.xml", "kinesis-video-1.2.5", marker)
+}
+
 /// Puts the jars of the manager's Kafka Connect workers into the user's Maven repository.
 pub fn worker_jars() -> anyhow::Result<()> {
     let (marker, iam) = (format!("connect-runtime-{VERSION}.jar"), format!("aws-msk-iam-auth-{MSK_VERSION}.jar"));

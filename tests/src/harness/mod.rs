@@ -6,7 +6,7 @@ mod conda;
 mod kafka;
 pub use kafka::{
     connect_jars, debezium_jars, flink_jars, jars as kafka_jars, kinesis_jars, msk_jars, msk_tool, tool as kafka_tool,
-    worker_jars,
+    video_jars, worker_jars,
 };
 mod logs;
 mod ports;

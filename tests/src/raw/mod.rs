@@ -12,6 +12,7 @@ mod records;
 mod sasl;
 mod transport;
 mod typed;
+pub mod video;
 
 pub use acls::AclRule;
 pub use batch::{Batch, Codec, fill, producer_fields, push_keyed_record, push_record, sample_batch};

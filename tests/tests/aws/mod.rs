@@ -4,3 +4,4 @@ mod firehose;
 pub mod fixture;
 mod kinesis;
 mod sdks;
+mod video;

@@ -72,11 +72,9 @@ pub struct AwsSink {
 impl AwsSink {
     pub fn new(service: &'static Service, name: &str, endpoint: &Endpoint) -> Result<AwsSink, Error> {
         let invalid = |why: String| Error::Config(format!("{}.endpoint: {why}", service.signing_name));
-        let http = reqwest::Client::builder()
-            .tls_backend_preconfigured(tls(endpoint).map_err(invalid)?)
+        let http = http_client(&endpoint.url, endpoint.truststore.clone())
+            .map_err(invalid)?
             .user_agent(concat!("millrace-agent/", env!("CARGO_PKG_VERSION")))
-            .no_proxy()
-            .redirect(Policy::none())
             .connect_timeout(endpoint.connect_timeout)
             .timeout(endpoint.connect_timeout + endpoint.socket_timeout);
         Ok(AwsSink {
@@ -158,8 +156,13 @@ impl AwsSink {
     }
 }
 
-fn tls(endpoint: &Endpoint) -> Result<rustls::ClientConfig, String> {
-    if endpoint.url.scheme() != "https" {
+/// A client that connects only to `url`: it uses no proxy and follows no redirect. `truststore` replaces the system's CAs.
+pub fn http_client(url: &reqwest::Url, truststore: Option<String>) -> Result<reqwest::ClientBuilder, String> {
+    Ok(reqwest::Client::builder().tls_backend_preconfigured(tls(url, truststore)?).no_proxy().redirect(Policy::none()))
+}
+
+fn tls(url: &reqwest::Url, truststore: Option<String>) -> Result<rustls::ClientConfig, String> {
+    if url.scheme() != "https" {
         // `reqwest` needs a TLS configuration even for HTTP, and the host may have no CA certificates.
         #[expect(deprecated, reason = "no connection uses this provider")]
         let builder = rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
@@ -167,7 +170,7 @@ fn tls(endpoint: &Endpoint) -> Result<rustls::ClientConfig, String> {
         return Ok(builder.with_root_certificates(rustls::RootCertStore::empty()).with_no_client_auth());
     }
     let settings = TlsSettings::read(&|key| match key {
-        "ssl.truststore.location" => endpoint.truststore.clone(),
+        "ssl.truststore.location" => truststore.clone(),
         "ssl.endpoint.identification.algorithm" => Some("https".to_owned()),
         _ => None,
     });

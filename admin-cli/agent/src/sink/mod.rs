@@ -1,6 +1,6 @@
 //! Delivers batches to a flow's destination, and retries until they are acknowledged.
 
-mod aws;
+pub mod aws;
 mod topic;
 
 use bytes::Bytes;

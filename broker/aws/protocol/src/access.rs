@@ -77,9 +77,21 @@ impl Access {
 
     /// Must follow [`Access::precheck`].
     pub(crate) fn authenticate(&self, request: &Parts, body: &[u8]) -> Result<Principal, Error> {
+        self.verify(request, || sigv4::hash(body))
+    }
+
+    /// As [`Access::authenticate`], for a body that has not arrived. In place of its hash, the Java client signs the first
+    /// literal, and the C client signs the hash of an empty body.
+    pub(crate) fn authenticate_upload(&self, request: &Parts) -> Result<Principal, Error> {
+        self.verify(request, || "STREAMING-AWS4-HMAC-SHA256-PAYLOAD".to_owned())
+            .or_else(|_| self.verify(request, || "UNSIGNED-PAYLOAD".to_owned()))
+            .or_else(|_| self.authenticate(request, &[]))
+    }
+
+    fn verify(&self, request: &Parts, payload_hash: impl FnOnce() -> String) -> Result<Principal, Error> {
         let Authentication::Keys(keys) = &self.authentication else { return Ok(Principal::anonymous()) };
         let Parts { method, uri, headers, .. } = request;
-        let signed = sigv4::Request { method, uri, headers, payload_hash: &sigv4::hash(body) };
+        let signed = sigv4::Request { method, uri, headers, payload_hash: &payload_hash() };
         Ok(Authorization::parse(headers)?.verify(keys, signed, UNIX_EPOCH.elapsed().unwrap_or_default())?)
     }
 

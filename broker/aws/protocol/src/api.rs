@@ -33,12 +33,21 @@ pub(crate) struct Row {
     route: &'static str,
     pub max_body: usize,
     pub note: &'static str,
+    pub kind: Kind,
+}
+
+/// How a request is read and authenticated.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Buffered,
+    Upload,
+    Unsigned,
 }
 
 impl<S> Operation<S> {
     /// Use [`operation!`](crate::operation).
     pub const fn new(name: &'static str, handler: Option<Handler<S>>) -> Self {
-        Operation { row: Row { name, route: "", max_body: DEFAULT_MAX_BODY, note: "" }, handler }
+        Operation { row: Row { name, route: "", max_body: DEFAULT_MAX_BODY, note: "", kind: Kind::Buffered }, handler }
     }
 
     /// An operation of AWS that is answered with an error.
@@ -58,6 +67,20 @@ impl<S> Operation<S> {
     pub const fn max_body(mut self, bytes: usize) -> Self {
         self.row.max_body = bytes;
         self
+    }
+
+    /// The handler reads the body as it arrives, from [`Call::upload`]. The signature covers only the headers.
+    #[must_use]
+    pub const fn upload(mut self) -> Self {
+        self.row.kind = Kind::Upload;
+        self
+    }
+
+    /// The request has no signature and no body. The handler must check a token of its own.
+    #[must_use]
+    pub const fn unsigned(mut self) -> Self {
+        self.row.kind = Kind::Unsigned;
+        self.max_body(0)
     }
 
     /// How the operation differs from AWS's, for the manual and for the error of one that is not implemented.

@@ -1,18 +1,18 @@
 //! What a handler receives and returns.
 
-use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
-use http::header::CONTENT_TYPE;
+use http::header::{CONTENT_TYPE, HOST};
 use http::request::Parts;
 use http::{HeaderValue, StatusCode};
 use http_body::Frame;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, StreamBody};
 use millrace_security::{Authorizer, Operation, Principal, ResourceKind, Subject};
+use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -22,8 +22,13 @@ use crate::access::Location;
 use crate::encoding::Encoding;
 use crate::error::Error;
 use crate::event_stream;
+use crate::upload::Upload;
 
-pub type Response = http::Response<UnsyncBoxBody<Bytes, Infallible>>;
+pub type Response = http::Response<UnsyncBoxBody<Bytes, Error>>;
+
+/// Marks a request that arrived over TLS.
+#[derive(Clone, Copy)]
+pub(crate) struct OverTls;
 
 /// An input or output without fields.
 #[derive(Debug, Serialize, Deserialize)]
@@ -47,6 +52,8 @@ pub struct Call {
     pub(crate) labels: Vec<(&'static str, String)>,
     pub(crate) encoding: Encoding,
     pub(crate) body: Bytes,
+    /// The mutex only makes the call `Sync`.
+    pub(crate) upload: Mutex<Option<Upload>>,
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) memory: Memory,
     pub(crate) reserved: Option<OwnedSemaphorePermit>,
@@ -82,6 +89,24 @@ impl Call {
     /// Decodes the body, and releases it.
     pub fn input<T: DeserializeOwned>(&mut self) -> Result<T, Error> {
         self.encoding.decode(&std::mem::take(&mut self.body))
+    }
+
+    /// The body of an [`upload`](crate::Operation::upload) operation.
+    pub fn upload(&mut self) -> Result<Upload, Error> {
+        self.upload.get_mut().take().ok_or_else(|| Error::internal("The operation has no streaming body."))
+    }
+
+    /// A header's value, if it is text.
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.request.headers.get(name)?.to_str().ok()
+    }
+
+    /// The scheme and authority that the client used.
+    pub fn origin(&self) -> Result<String, Error> {
+        let host = self.header(HOST.as_str()).and_then(|host| host.parse::<http::uri::Authority>().ok());
+        let host = host.or_else(|| self.request.uri.authority().cloned());
+        let host = host.ok_or_else(|| Error::invalid_argument("The request has no valid Host header."))?;
+        Ok(format!("{}://{host}", if self.request.extensions.get::<OverTls>().is_some() { "https" } else { "http" }))
     }
 
     /// The decoded path segment for `{name}` in the operation's route.
@@ -151,7 +176,7 @@ impl Call {
     pub fn reply(self, output: &impl Serialize) -> Result<Response, Error> {
         let body = self.encoding.encode(output)?;
         let reserved = self.reserved.and_then(|mut all| all.split(body.len().min(all.num_permits())));
-        Ok(response(self.encoding.content_type(), Full::new(Bytes::from_owner(Reserved(body, reserved)))))
+        Ok(response(self.encoding.content_type(), full(Bytes::from_owner(Reserved(body, reserved)))))
     }
 
     /// Responds with a stream of events called `name`. It is polled only as fast as the client reads.
@@ -166,14 +191,26 @@ impl Call {
             Ok(payload) => event_stream::event(name, encoding, &payload),
             Err(error) => event_stream::exception(error.code, encoding, &error_body(&error, encoding)),
         });
-        let frames = stream::once(async { initial }).chain(frames).map(|frame| Ok(Frame::data(frame)));
-        Ok(response(event_stream::CONTENT_TYPE, StreamBody::new(frames)))
+        Ok(streaming_response(event_stream::CONTENT_TYPE, stream::once(async { initial }).chain(frames).map(Ok)))
     }
+}
+
+/// A response that is polled only as fast as the client reads. An error aborts it, so that the client cannot take it
+/// for complete.
+pub fn streaming_response(
+    content_type: &'static str,
+    body: impl Stream<Item = Result<Bytes, Error>> + Send + 'static,
+) -> Response {
+    response(content_type, StreamBody::new(body.map(|bytes| bytes.map(Frame::data))))
+}
+
+fn full(bytes: Bytes) -> impl http_body::Body<Data = Bytes, Error = Error> {
+    Full::new(bytes).map_err(|never| match never {})
 }
 
 fn response(
     content_type: &'static str,
-    body: impl http_body::Body<Data = Bytes, Error = Infallible> + Send + 'static,
+    body: impl http_body::Body<Data = Bytes, Error = Error> + Send + 'static,
 ) -> Response {
     let mut response = http::Response::new(body.boxed_unsync());
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
@@ -185,7 +222,7 @@ fn error_body(error: &Error, encoding: Encoding) -> Vec<u8> {
 }
 
 pub(crate) fn error_response(error: &Error, encoding: Encoding) -> Response {
-    let mut response = response(encoding.content_type(), Full::new(error_body(error, encoding).into()));
+    let mut response = response(encoding.content_type(), full(error_body(error, encoding).into()));
     *response.status_mut() = StatusCode::from_u16(error.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     response.headers_mut().insert("x-amzn-errortype", HeaderValue::from_static(error.code));
     response

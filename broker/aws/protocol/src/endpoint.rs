@@ -4,26 +4,34 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use http::header::EXPECT;
 use http::request::Parts;
 use http::{HeaderValue, Request};
 use http_body::Body;
-use http_body_util::BodyExt;
-use millrace_security::LogRateLimit;
 use millrace_security::sigv4::Authorization;
-use tokio::time::timeout;
+use millrace_security::{LogRateLimit, Principal};
+use parking_lot::Mutex;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, timeout_at};
 
 use crate::access::Access;
-use crate::api::{Selected, Service};
+use crate::api::{Kind, Row, Selected, Service};
 use crate::call::{Call, Memory, Response, error_response};
 use crate::encoding::Encoding;
 use crate::error::Error;
+use crate::upload::{Upload, incomplete};
 
 /// A smaller body reserves no memory, so that large ones never delay it.
 const SMALL_BODY_BYTES: usize = 64 << 10;
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
-/// A refused request's body is read and discarded for this long. A client that is still sending would otherwise see a
-/// connection reset instead of the error.
-const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// An authenticated request.
+struct Admitted {
+    principal: Principal,
+    /// Empty for an upload.
+    body: Bytes,
+    reserved: Option<OwnedSemaphorePermit>,
+}
 
 /// The services behind one or more ports.
 pub struct Endpoint {
@@ -39,55 +47,38 @@ impl Endpoint {
         Endpoint { services, access, memory: Memory::new(memory_bytes), log_limit: LogRateLimit::new() }
     }
 
-    pub async fn handle<B: Body<Data = Bytes> + Unpin>(&self, request: Request<B>, peer: IpAddr) -> Response {
-        let (request, mut body) = request.into_parts();
+    pub async fn handle(&self, request: Request<impl Body<Data = Bytes> + Send + 'static>, peer: IpAddr) -> Response {
+        let (request, body) = request.into_parts();
         let encoding = Encoding::of(&request.headers);
-        let mut response = match self.dispatch(request, &mut body, peer).await {
-            Ok(response) => response,
-            Err(error) => {
-                if error.status == 403 && self.log_limit.allows() {
-                    tracing::info!(target: "millrace::audit", host = %peer, reason = %error, "authentication failed");
-                }
-                let _ = timeout(DISCARD_TIMEOUT, async { while let Some(Ok(_)) = body.frame().await {} }).await;
-                error_response(&error, encoding)
+        let mut response = self.dispatch(request, Upload::new(body), peer).await.unwrap_or_else(|error| {
+            if error.status == 403 && self.log_limit.allows() {
+                tracing::info!(target: "millrace::audit", host = %peer, reason = %error, "authentication failed");
             }
-        };
+            error_response(&error, encoding)
+        });
         if let Ok(id) = HeaderValue::try_from(uuid::Uuid::new_v4().to_string()) {
             response.headers_mut().insert("x-amzn-requestid", id);
         }
         response
     }
 
-    async fn dispatch<B: Body<Data = Bytes> + Unpin>(
-        &self,
-        request: Parts,
-        body: &mut B,
-        peer: IpAddr,
-    ) -> Result<Response, Error> {
-        self.access.precheck(&request, peer)?;
-        let scope = Authorization::parse(&request.headers).ok();
-        let location = self.access.location(scope.map(|scope| scope.region));
-        let Selected { service, row, handler, labels } = self.select(&request, scope.map(|scope| scope.service))?;
-        let declared = body.size_hint().exact().map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
-        let size = declared.unwrap_or(row.max_body);
-        let too_large = || Error::validation(format!("A {} request must not exceed {} bytes.", row.name, row.max_body));
-        if size > row.max_body {
-            return Err(too_large());
-        }
-        let reserved = if size > SMALL_BODY_BYTES { self.memory.reserve(size).await } else { None };
-        let read = timeout(BODY_TIMEOUT, read(body, declared.unwrap_or(0), row.max_body)).await;
-        let incomplete = || Error::new("RequestTimeoutException", "The request body is incomplete.").with_status(408);
-        let body = read.ok().flatten().ok_or_else(incomplete)?;
-        if body.len() > row.max_body {
-            return Err(too_large());
-        }
-        let principal = self.access.authenticate(&request, &body)?;
+    async fn dispatch(&self, request: Parts, mut upload: Upload, peer: IpAddr) -> Result<Response, Error> {
+        let (selected, Admitted { principal, body, reserved }) = match self.admit(&request, &mut upload, peer).await {
+            Ok(admitted) => admitted,
+            Err(error) => {
+                upload.discard().await;
+                return Err(error);
+            }
+        };
+        let Selected { service, row, handler, labels } = selected;
         let Some(handler) = handler else {
             let message = format!("{} is not implemented by Millrace. {}", row.name, row.note);
             return Err(Error::new("UnsupportedOperationException", message.trim_end()));
         };
+        let location = self.access.location(Authorization::parse(&request.headers).ok().map(|scope| scope.region));
         let (encoding, authorizer) = (Encoding::of(&request.headers), self.access.authorizer.clone());
         let (operation, memory) = (row.name, self.memory.clone());
+        let upload = Mutex::new((row.kind == Kind::Upload).then_some(upload));
         handler(Call {
             operation,
             principal,
@@ -98,11 +89,58 @@ impl Endpoint {
             labels,
             encoding,
             body,
+            upload,
             authorizer,
             memory,
             reserved,
         })
         .await
+    }
+
+    /// Selects the operation and authenticates the request.
+    async fn admit(
+        &self,
+        request: &Parts,
+        upload: &mut Upload,
+        peer: IpAddr,
+    ) -> Result<(Selected<'_>, Admitted), Error> {
+        let selected = self.select(request, Authorization::parse(&request.headers).ok().map(|scope| scope.service));
+        if !selected.as_ref().is_ok_and(|selected| selected.row.kind == Kind::Unsigned) {
+            self.access.precheck(request, peer)?;
+        }
+        let selected = selected?;
+        if selected.row.kind == Kind::Upload {
+            let principal = self.access.authenticate_upload(request)?;
+            if request.headers.contains_key(EXPECT) {
+                upload.send_continue().await;
+            }
+            return Ok((selected, Admitted { principal, body: Bytes::new(), reserved: None }));
+        }
+        let (body, reserved) = self.read(upload, selected.row).await?;
+        let principal = match selected.row.kind {
+            Kind::Unsigned => Principal::anonymous(),
+            Kind::Buffered | Kind::Upload => self.access.authenticate(request, &body)?,
+        };
+        Ok((selected, Admitted { principal, body, reserved }))
+    }
+
+    /// Reads a whole body within the operation's limit.
+    async fn read(&self, upload: &mut Upload, row: Row) -> Result<(Bytes, Option<OwnedSemaphorePermit>), Error> {
+        let size = upload.declared_bytes.unwrap_or(row.max_body);
+        let too_large = || Error::validation(format!("A {} request must not exceed {} bytes.", row.name, row.max_body));
+        if size > row.max_body {
+            return Err(too_large());
+        }
+        let reserved = if size > SMALL_BODY_BYTES { self.memory.reserve(size).await } else { None };
+        let (mut body, deadline) =
+            (BytesMut::with_capacity(upload.declared_bytes.unwrap_or(0)), Instant::now() + BODY_TIMEOUT);
+        while let Some(bytes) = timeout_at(deadline, upload.next()).await.map_err(|_| incomplete())?? {
+            if body.len() + bytes.len() > row.max_body {
+                return Err(too_large());
+            }
+            body.extend_from_slice(&bytes);
+        }
+        Ok((body.freeze(), reserved))
     }
 
     /// Only the signing name distinguishes some REST routes.
@@ -119,15 +157,4 @@ impl Endpoint {
             Error::new("UnknownOperationException", message).with_status(status)
         })
     }
-}
-
-/// Stops after the first frame that exceeds `limit`. `None` if the client disconnects.
-async fn read<B: Body<Data = Bytes> + Unpin>(body: &mut B, capacity: usize, limit: usize) -> Option<Bytes> {
-    let mut bytes = BytesMut::with_capacity(capacity);
-    while bytes.len() <= limit
-        && let Some(frame) = body.frame().await
-    {
-        bytes.extend_from_slice(&frame.ok()?.into_data().unwrap_or_default());
-    }
-    Some(bytes.freeze())
 }

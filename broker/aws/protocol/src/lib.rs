@@ -12,14 +12,16 @@ mod event_stream;
 pub mod paging;
 mod server;
 pub mod tags;
+mod upload;
 pub mod validate;
 mod values;
 
 pub use access::{Access, Authentication, Location};
 pub use api::{Api, Handler, Operation, Service};
-pub use call::{Call, Empty, Response};
+pub use call::{Call, Empty, Response, streaming_response};
 pub use encoding::Encoding;
 pub use endpoint::Endpoint;
 pub use error::Error;
 pub use server::{TlsSource, serve};
+pub use upload::Upload;
 pub use values::{Blob, IsoTimestamp, List, Timestamp};

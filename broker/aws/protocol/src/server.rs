@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use http_body_util::BodyExt;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -19,15 +20,18 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_util::sync::CancellationToken;
 
+use crate::call::OverTls;
 use crate::endpoint::Endpoint;
 
 /// Further connections wait in the backlog.
 const MAX_CONNECTIONS: usize = 4096;
 const MAX_STREAMS_PER_CONNECTION: u32 = 256;
 const MAX_HEADER_BYTES: u32 = 64 << 10;
+/// For each direction of a connection.
+const HTTP1_BUFFER_BYTES: usize = 128 << 10;
 /// Applies to the first byte, to the TLS handshake and to the first request's headers.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
-/// A connection without a new request for this long is closed. It is longer than a subscription.
+/// A connection without a new request or response data for this long is closed. It is longer than a subscription.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(6 * 60);
 /// How long requests in flight may take once their connection is closing.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -70,7 +74,7 @@ async fn connection(shared: Arc<Shared>, stream: TcpStream, peer: IpAddr) {
     let mut first = [0];
     let Ok(Ok(1)) = timeout(START_TIMEOUT, stream.peek(&mut first)).await else { return };
     if first != [TLS_HANDSHAKE] {
-        return http(&shared, stream, peer).await;
+        return http(&shared, stream, peer, None).await;
     }
     let why = match &shared.tls {
         None => "no certificate is configured; set ssl.keystore.location, or use an http:// endpoint".to_owned(),
@@ -78,7 +82,7 @@ async fn connection(shared: Arc<Shared>, stream: TcpStream, peer: IpAddr) {
             let mut config = ServerConfig::clone(&tls());
             config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
             match timeout(START_TIMEOUT, TlsAcceptor::from(Arc::new(config)).accept(stream)).await {
-                Ok(Ok(stream)) => return http(&shared, stream, peer).await,
+                Ok(Ok(stream)) => return http(&shared, stream, peer, Some(OverTls)).await,
                 Ok(Err(error)) => millrace_client::tls::explain(&error),
                 Err(_) => "timed out".to_owned(),
             }
@@ -89,15 +93,27 @@ async fn connection(shared: Arc<Shared>, stream: TcpStream, peer: IpAddr) {
     }
 }
 
-async fn http(shared: &Shared, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, peer: IpAddr) {
+async fn http(
+    shared: &Shared,
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    peer: IpAddr,
+    tls: Option<OverTls>,
+) {
     let was_used = Arc::new(AtomicBool::new(false));
     let (endpoint, used) = (shared.endpoint.clone(), was_used.clone());
-    let service = service_fn(move |request| {
+    let service = service_fn(move |mut request: http::Request<_>| {
         used.store(true, Ordering::Relaxed);
-        let endpoint = endpoint.clone();
-        async move { Ok::<_, Infallible>(endpoint.handle(request, peer).await) }
+        if let Some(tls) = tls {
+            request.extensions_mut().insert(tls);
+        }
+        let (endpoint, used) = (endpoint.clone(), used.clone());
+        async move {
+            let response = endpoint.handle(request, peer).await;
+            Ok::<_, Infallible>(response.map(|body| body.inspect_frame(move |_| used.store(true, Ordering::Relaxed))))
+        }
     });
     let mut builder = Builder::new(TokioExecutor::new());
+    builder.http1().max_buf_size(HTTP1_BUFFER_BYTES);
     builder
         .http2()
         .timer(TokioTimer::new())

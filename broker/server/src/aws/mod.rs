@@ -15,6 +15,7 @@ use millrace_kinesis::Kinesis;
 use millrace_net::Server;
 use millrace_security::iam::AccessKeys;
 use millrace_security::tls::NodeAuth;
+use millrace_video::Video;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -64,10 +65,14 @@ impl AwsListeners {
         let kinesis = Kinesis::new(cluster.clone(), move || live.current().aws.kinesis_rate_limits, stop.clone());
         tasks.spawn(kinesis.clone().maintain());
         let settings = firehose::settings(&config, access.location(None).region);
-        let firehose = settings.and_then(|settings| Firehose::new(cluster, settings));
+        let firehose = settings.and_then(|settings| Firehose::new(cluster.clone(), settings));
         let firehose = firehose.map_err(|why| StartError::part("Firehose", why))?;
         tasks.spawn(millrace_firehose::supervise(firehose.clone()));
-        let services = vec![millrace_kinesis::API.serve(&kinesis), millrace_firehose::API.serve(&firehose)];
+        let video = Video::new(cluster, video_settings(&config), stop.clone());
+        let video = video.map_err(|why| StartError::part("video streams", why))?;
+        tasks.spawn(millrace_video::rotate_keys(video.clone()));
+        let mut services = vec![millrace_kinesis::API.serve(&kinesis), millrace_firehose::API.serve(&firehose)];
+        services.push(millrace_video::API.serve(&video));
         let memory = usize::try_from(config.memory_limit).unwrap_or(usize::MAX) / MEMORY_DIVISOR;
         let endpoint = Arc::new(Endpoint::new(services, access, memory));
         let tls = broker.tls.get(AWS_LISTENER).cloned();
@@ -78,7 +83,7 @@ impl AwsListeners {
             tracing::info!(address, tls = tls.is_some(), "serving the AWS APIs");
             listeners.spawn(millrace_aws::serve(listener, endpoint.clone(), tls.clone(), stop.clone()));
         }
-        Ok(Some(AwsServer { services: AwsSources { kinesis, firehose }, listeners, tasks, stop }))
+        Ok(Some(AwsServer { services: AwsSources { kinesis, firehose }, video, listeners, tasks, stop }))
     }
 
     fn authentication(&self, broker: &Broker, config: &BrokerConfig, keys: Option<Arc<AccessKeys>>) -> Authentication {
@@ -101,9 +106,20 @@ impl AwsListeners {
     }
 }
 
+fn video_settings(config: &BrokerConfig) -> millrace_video::Settings {
+    millrace_video::Settings {
+        endpoint: config.aws.video_endpoint.clone(),
+        ffmpeg: config.aws.video_ffmpeg.clone(),
+        key_file: config.aws.video_keys.clone(),
+        memory_limit: usize::try_from(config.memory_limit).unwrap_or(usize::MAX),
+    }
+}
+
 /// The running AWS APIs. Dropping it aborts them.
 pub struct AwsServer {
     pub services: AwsSources,
+    #[allow(dead_code, reason = "for other front ends")]
+    pub video: Arc<Video>,
     listeners: JoinSet<()>,
     /// The services' background work.
     tasks: JoinSet<()>,

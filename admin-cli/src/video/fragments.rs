@@ -1,0 +1,141 @@
+//! Reads a range of a stream, fragment by fragment.
+
+use clap::Args;
+use millrace_video::matroska::{AWS_TAG_PREFIX, Cluster, ClusterCollector, Event, MediaError, Parser, read_tags};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::endpoint::{Endpoint, EndpointOptions, disconnected};
+use crate::error::Error;
+use crate::output::Progress;
+use crate::text::visible;
+use crate::timestamp::moment;
+
+/// Selects fragments by the time at which they reached the broker.
+#[derive(Debug, Args)]
+pub struct Range {
+    pub stream: String,
+
+    /// Start at this time: 2026-01-31T12:00:00Z, a date, @MILLISECONDS or an age such as 2h [default: the oldest fragment]
+    #[arg(long, value_name = "TIME", value_parser = moment)]
+    from: Option<i64>,
+
+    /// End at this time [default: the newest fragment]
+    #[arg(long, value_name = "TIME", value_parser = moment)]
+    to: Option<i64>,
+
+    /// Keep waiting for new fragments
+    #[arg(long, short, conflicts_with = "to")]
+    follow: bool,
+
+    #[command(flatten)]
+    endpoint: EndpointOptions,
+}
+
+#[derive(Default)]
+pub struct Tags {
+    pub number: String,
+    pub producer_ms: i64,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Listing {
+    fragments: Vec<Listed>,
+    next_token: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Listed {
+    fragment_number: String,
+    fragment_size_in_bytes: u64,
+    server_timestamp: f64,
+}
+
+impl From<MediaError> for Error {
+    fn from(error: MediaError) -> Error {
+        Error::failed(visible(error.message), "")
+    }
+}
+
+impl Tags {
+    fn update(&mut self, element: &[u8]) -> Result<(), Error> {
+        for (name, value) in read_tags(element)? {
+            match name.strip_prefix(AWS_TAG_PREFIX) {
+                Some("FRAGMENT_NUMBER") => self.number = value,
+                Some("PRODUCER_TIMESTAMP") => {
+                    self.producer_ms = (value.parse().unwrap_or(0.0) * 1000.0_f64).round() as i64
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Range {
+    /// The server timestamp of the first fragment, the number of the last one, and the bytes of all.
+    async fn measure(&self, endpoint: &Endpoint) -> Result<(Option<f64>, Option<String>, u64), Error> {
+        let seconds = |ms: i64| ms as f64 / 1000.0;
+        let range = json!({"StartTimestamp": seconds(self.from.unwrap_or(0)), "EndTimestamp": seconds(self.to.unwrap_or(i64::MAX))});
+        let selector = json!({"FragmentSelectorType": "SERVER_TIMESTAMP", "TimestampRange": range});
+        let mut input = json!({"StreamName": self.stream, "MaxResults": 1000, "FragmentSelector": selector});
+        let (mut first, mut last, mut bytes) = (None, None, 0);
+        loop {
+            let listing: Listing = endpoint.call("listFragments", &input).await?;
+            for fragment in listing.fragments {
+                first = first.or(Some(fragment.server_timestamp));
+                (last, bytes) = (Some(fragment.fragment_number), bytes + fragment.fragment_size_in_bytes);
+            }
+            let Some(token) = listing.next_token else { return Ok((first, last, bytes)) };
+            input["NextToken"] = token.into();
+        }
+    }
+
+    /// Passes each fragment to `consume` until it returns false.
+    pub async fn read(
+        &self,
+        shows_progress: bool,
+        mut consume: impl FnMut(&Tags, Cluster) -> Result<bool, Error>,
+    ) -> Result<(), Error> {
+        let endpoint = self.endpoint.connect()?;
+        let (first, last, total) = self.measure(&endpoint).await?;
+        if first.is_none() && !self.follow {
+            return Err(Error::failed(visible(format!("stream {} has no fragment in this range", self.stream)), ""));
+        }
+        let start = first.or(self.from.map(|ms| ms as f64 / 1000.0)).unwrap_or(0.0);
+        let mut selector: Value = json!({"StartSelectorType": "SERVER_TIMESTAMP", "StartTimestamp": start});
+        let (mut progress, mut received, mut tags) =
+            (shows_progress.then(|| Progress::bytes(total)), 0, Tags::default());
+        loop {
+            let mut response =
+                endpoint.post("getMedia", &json!({"StreamName": self.stream, "StartSelector": selector})).await?;
+            let (mut parser, mut collector) = (Parser::default(), ClusterCollector::default());
+            while let Some(bytes) = response.chunk().await.map_err(|error| disconnected(&error))? {
+                parser.push(&bytes);
+                received += bytes.len() as u64;
+                if let Some(progress) = &mut progress {
+                    progress.note(String::new(), total.max(received));
+                    progress.at(received);
+                }
+                while let Some(event) = parser.next_event()? {
+                    if let Event::Tags(element) = &event {
+                        tags.update(element)?;
+                    }
+                    let Some(cluster) = collector.add(event)? else { continue };
+                    if !consume(&tags, cluster)? || (!self.follow && last.as_ref() == Some(&tags.number)) {
+                        return Ok(());
+                    }
+                    selector = json!({"StartSelectorType": "FRAGMENT_NUMBER", "AfterFragmentNumber": tags.number});
+                }
+            }
+            if !self.follow {
+                return Err(Error::failed(
+                    "the broker ended the response before the last fragment",
+                    "Repeat the command.",
+                ));
+            }
+        }
+    }
+}

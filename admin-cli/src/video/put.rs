@@ -1,0 +1,221 @@
+//! `millrace video put`.
+
+use std::fs::File;
+use std::io::{self, IsTerminal, Read};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use clap::Args;
+use millrace_video::SPARSE_TRACKS_HEADER;
+use millrace_video::matroska::{Event, MediaError, Parser};
+use reqwest::header::{HeaderMap, HeaderValue};
+use reqwest::{Body, Response};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tokio::sync::mpsc;
+
+use super::RECORDED;
+use super::endpoint::{Endpoint, EndpointOptions, disconnected};
+use crate::command::{Cx, Example, Stage, Subcommand, example};
+use crate::error::Error;
+use crate::output::{Progress, Summary};
+use crate::terminal::DryRun;
+use crate::text::visible;
+use crate::timestamp::{moment, now_ms};
+
+const READ_BYTES: usize = 64 << 10;
+const MAX_QUEUED_READS: usize = 4;
+
+/// Send Matroska to a video stream, and wait until every fragment is stored.
+///
+/// Each Matroska cluster becomes a fragment. `ffmpeg -i INPUT -c copy -f matroska -` converts other containers.
+#[derive(Debug, Args)]
+pub struct Put {
+    stream: String,
+
+    /// A Matroska or WebM file, or - for standard input
+    file: PathBuf,
+
+    /// Create the stream if it does not exist
+    #[arg(long)]
+    create: bool,
+
+    /// The retention of a stream that --create makes
+    #[arg(long, value_name = "HOURS", default_value_t = 24, requires = "create")]
+    retention_hours: u32,
+
+    /// The producer's time at the start of the media [default: now]
+    #[arg(long, value_name = "TIME", value_parser = moment)]
+    start: Option<i64>,
+
+    #[command(flatten)]
+    endpoint: EndpointOptions,
+
+    #[command(flatten)]
+    dry_run: DryRun,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub struct Sent {
+    stream: String,
+    fragments: u64,
+    bytes: u64,
+    /// Null after a dry run.
+    last_fragment: Option<String>,
+    dry_run: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Ack {
+    event_type: String,
+    fragment_number: Option<String>,
+    error_id: Option<u32>,
+    error_message: Option<String>,
+}
+
+/// What the thread that reads the input reports.
+#[derive(Default)]
+struct Input {
+    bytes: AtomicU64,
+    /// Set at the end: the number of clusters.
+    outcome: OnceLock<Result<u64, String>>,
+}
+
+impl Input {
+    /// Passes on only what parses, apart from the piece with the first error, so that the broker stores all before it.
+    fn read(&self, mut source: impl Read, mut send: impl FnMut(Bytes) -> bool) -> Result<u64, String> {
+        let (mut parser, mut clusters, mut buffer) = (Parser::default(), 0, vec![0; READ_BYTES]);
+        loop {
+            let length = source.read(&mut buffer).map_err(|error| format!("cannot read the input: {error}"))?;
+            if length == 0 {
+                parser.finish();
+            } else if !send(Bytes::copy_from_slice(&buffer[..length])) {
+                return Err("the broker closed the connection".to_owned());
+            }
+            self.bytes.fetch_add(length as u64, Ordering::Relaxed);
+            parser.push(&buffer[..length]);
+            while let Some(event) = parser.next_event().map_err(|error: MediaError| error.message)? {
+                clusters += u64::from(matches!(event, Event::ClusterEnd));
+            }
+            if length == 0 {
+                return if clusters > 0 { Ok(clusters) } else { Err("the input has no media".to_owned()) };
+            }
+        }
+    }
+}
+
+impl Put {
+    /// The input, and its length if it is known.
+    fn open(&self) -> Result<(Box<dyn Read + Send>, u64), Error> {
+        if self.file.as_os_str() != "-" {
+            let failed =
+                |error: io::Error| Error::failed(visible(format!("cannot read {}: {error}", self.file.display())), "");
+            let file = File::open(&self.file).map_err(failed)?;
+            let length = file.metadata().map_err(failed)?.len();
+            return Ok((Box::new(file), length));
+        }
+        if io::stdin().is_terminal() {
+            return Err(Error::usage(
+                "standard input is a terminal",
+                "Name a file, or pipe Matroska into the command.",
+            ));
+        }
+        Ok((Box::new(io::stdin()), 0))
+    }
+
+    async fn upload(
+        &self,
+        endpoint: &Endpoint,
+        source: Box<dyn Read + Send>,
+        input: Arc<Input>,
+    ) -> Result<Response, Error> {
+        if self.create {
+            let stream = json!({"StreamName": self.stream, "DataRetentionInHours": self.retention_hours});
+            match endpoint.post("createStream", &stream).await {
+                Err(refusal) if refusal.code != "ResourceInUseException" => return Err(refusal.error),
+                _ => {}
+            }
+        }
+        let (mut headers, start) =
+            (HeaderMap::new(), format!("{:.3}", self.start.unwrap_or_else(now_ms) as f64 / 1000.0));
+        for (name, value) in [
+            ("x-amzn-stream-name", self.stream.as_str()),
+            ("x-amzn-fragment-timecode-type", "RELATIVE"),
+            ("x-amzn-producer-start-timestamp", &start),
+            (SPARSE_TRACKS_HEADER, "true"),
+        ] {
+            let invalid = |_| Error::usage("the stream's name is not valid", "Use letters, digits, _, . and -.");
+            headers.insert(name, HeaderValue::from_str(value).map_err(invalid)?);
+        }
+        let (sender, mut pieces) = mpsc::channel(MAX_QUEUED_READS);
+        // The outcome is set before the body ends.
+        std::thread::spawn(move || input.outcome.set(input.read(source, |piece| sender.blocking_send(piece).is_ok())));
+        let body = futures::stream::poll_fn(move |cx| pieces.poll_recv(cx).map(|piece| piece.map(Ok::<_, io::Error>)));
+        Ok(endpoint.send("putMedia", headers, Body::wrap_stream(body)).await?)
+    }
+}
+
+/// Counts the stored fragments until the response ends.
+async fn follow_acks(mut response: Response, input: &Input, total: u64, sent: &mut Sent) -> Result<(), String> {
+    let (mut progress, mut text) = (Progress::bytes(total), Vec::new());
+    while let Some(bytes) = response.chunk().await.map_err(|error| disconnected(&error).what())? {
+        text.extend_from_slice(&bytes);
+        while let Some(end) = text.iter().position(|byte| *byte == b'\n') {
+            let ack: Ack =
+                serde_json::from_slice(&Vec::from_iter(text.drain(..=end))).map_err(|error| error.to_string())?;
+            if let Some(id) = ack.error_id {
+                return Err(format!("error {id}: {}", ack.error_message.unwrap_or_default()));
+            }
+            if ack.event_type == "PERSISTED" {
+                (sent.fragments, sent.last_fragment) = (sent.fragments + 1, ack.fragment_number);
+            }
+        }
+        let bytes = input.bytes.load(Ordering::Relaxed);
+        progress.note(format!("{} fragments stored, ", sent.fragments), total.max(bytes));
+        progress.at(bytes);
+    }
+    match input.outcome.get() {
+        Some(Ok(clusters)) if *clusters == sent.fragments => Ok(()),
+        Some(Err(why)) => Err(why.clone()),
+        _ => Err("the broker ended the upload".to_owned()),
+    }
+}
+
+impl Subcommand for Put {
+    type Output = Summary<Sent>;
+
+    const EXAMPLES: &'static [Example] = &[
+        example("millrace video put door door.mkv --create").given(RECORDED).on(Stage::Video),
+        example("ffmpeg -v error -i door.mkv -c copy -f matroska - | millrace video put door -")
+            .given(RECORDED)
+            .on(Stage::Video),
+    ];
+
+    async fn run(self, cx: &mut Cx) -> Result<Summary<Sent>, Error> {
+        let (endpoint, (source, total), input) = (self.endpoint.connect()?, self.open()?, Arc::new(Input::default()));
+        let mut sent = Sent { stream: self.stream.clone(), dry_run: self.dry_run.dry_run, ..Sent::default() };
+        if sent.dry_run {
+            if !self.create {
+                endpoint.post("describeStream", &json!({"StreamName": self.stream})).await?;
+            }
+            let input = input.clone();
+            let read = tokio::task::spawn_blocking(move || input.read(source, |_| true)).await;
+            sent.fragments =
+                read.unwrap_or_else(|error| Err(error.to_string())).map_err(|why| Error::failed(visible(why), ""))?;
+        } else {
+            cx.set_interrupt_message("The fragments that were complete are stored.");
+            let response = self.upload(&endpoint, source, input.clone()).await?;
+            let acknowledged = follow_acks(response, &input, total, &mut sent).await;
+            acknowledged.map_err(|why| {
+                Error::failed(visible(why), format!("The first {} fragments are stored.", sent.fragments))
+            })?;
+        }
+        sent.bytes = input.bytes.load(Ordering::Relaxed);
+        let verb = if sent.dry_run { "would be stored" } else { "stored" };
+        let line = format!("{} fragments ({} bytes) {verb} in stream {}", sent.fragments, sent.bytes, self.stream);
+        Ok(Summary { value: sent, name: self.stream, line })
+    }
+}

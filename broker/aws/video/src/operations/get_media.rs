@@ -1,0 +1,154 @@
+//! GetMedia and GetMediaForFragmentList: fragments as Matroska, each with its header and AWS's tags.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::{StreamExt, TryStreamExt, future, stream};
+use millrace_aws::{Call, Error, List, Response, Timestamp, streaming_response, validate};
+use millrace_security::Operation;
+use serde::Deserialize;
+
+use super::lookup::{StreamRef, authorize};
+use crate::index::{Clock, Entry, NUMBERS_PER_MS};
+use crate::matroska::write_tags;
+use crate::search::parse_number;
+use crate::service::{Media, OpenStream, Video};
+use crate::storage::Storage;
+
+const CONTENT_TYPE: &str = "video/webm";
+/// A response ends after this long without a new fragment. It exceeds the longest fragment.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_TIMEOUT: Duration = Duration::from_secs(3);
+const MAX_LISTED_FRAGMENTS: usize = 1000;
+
+/// Holds one chunk at a time.
+fn fragment(stream: OpenStream, entry: Entry) -> Media {
+    let seconds = |ms: i64| format!("{}.{:03}", ms / 1000, ms % 1000);
+    let before = write_tags(&[
+        ("FRAGMENT_NUMBER", entry.number.to_string()),
+        ("SERVER_TIMESTAMP", seconds(entry.server_ms())),
+        ("PRODUCER_TIMESTAMP", seconds(entry.producer_ms)),
+    ]);
+    let behind_ms = (Timestamp::now().0 - entry.server_ms()).max(0);
+    let after =
+        write_tags(&[("MILLIS_BEHIND_NOW", behind_ms.to_string()), ("CONTINUATION_TOKEN", entry.number.to_string())]);
+    let (chunks, shared) = (entry.chunks.len(), Arc::new((stream, entry, before)));
+    let pieces = stream::iter(0..chunks).then(move |index| {
+        let shared = shared.clone();
+        async move {
+            let (stream, entry, before) = &*shared;
+            let mut chunk = stream.chunk(entry, index).await?;
+            let header = (index == 0)
+                .then(|| [&chunk.split_to(entry.cluster_start.min(chunk.len()))[..], before].concat().into());
+            Ok::<_, Error>(stream::iter(header.into_iter().chain([chunk])).map(Ok))
+        }
+    });
+    pieces.try_flatten().chain(stream::iter([Ok(after.into())])).boxed()
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+enum StartType {
+    FragmentNumber,
+    ServerTimestamp,
+    ProducerTimestamp,
+    Now,
+    Earliest,
+    ContinuationToken,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct StartSelector {
+    start_selector_type: StartType,
+    after_fragment_number: Option<String>,
+    start_timestamp: Option<Timestamp>,
+    continuation_token: Option<String>,
+}
+
+impl StartSelector {
+    /// The index offset of the first fragment.
+    async fn offset(self, storage: &Storage) -> Result<i64, Error> {
+        let time_ms = validate::required("startTimestamp", self.start_timestamp).map(|at| at.0);
+        let after = match self.start_selector_type {
+            StartType::Earliest => return storage.offset_at(0).await,
+            StartType::ServerTimestamp => return storage.seek(Clock::ServerTimestamp, time_ms?).await,
+            StartType::ProducerTimestamp => return storage.seek(Clock::ProducerTimestamp, time_ms?).await,
+            StartType::Now => {
+                let end = storage.end().await?;
+                let is_live = |latest: Entry| latest.is_recent(IDLE_TIMEOUT.as_millis() as i64);
+                return Ok(end - i64::from(storage.entry(end - 1).await?.is_some_and(is_live)));
+            }
+            StartType::FragmentNumber => validate::required("afterFragmentNumber", self.after_fragment_number)?,
+            StartType::ContinuationToken => validate::required("continuationToken", self.continuation_token)?,
+        };
+        let number = parse_number(&after)?;
+        match storage.by_number(number).await? {
+            Some(entry) => Ok(entry.offset + 1),
+            None if number / NUMBERS_PER_MS < storage.view.horizon_ms() => storage.offset_at(0).await,
+            None => Err(Error::invalid_argument(format!("The stream has no fragment {number}."))),
+        }
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct GetMediaInput {
+    #[serde(flatten)]
+    stream: StreamRef,
+    start_selector: StartSelector,
+}
+
+/// Waits for the entries from `offset` on. `None` ends the response.
+async fn next_entries(storage: &Storage, offset: &mut i64) -> Result<Option<Vec<Entry>>, Error> {
+    let began = Instant::now();
+    while began.elapsed() < IDLE_TIMEOUT {
+        let page = storage.page(*offset, POLL_TIMEOUT).await?;
+        *offset = page.next_offset;
+        if !page.entries.is_empty() {
+            return Ok(Some(page.entries));
+        }
+    }
+    Ok(None)
+}
+
+pub async fn get_media(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
+    let input: GetMediaInput = call.input()?;
+    let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?)?;
+    let (permit, offset) = (video.connect()?, input.start_selector.offset(&stream.storage).await?);
+    let pages = stream::try_unfold((stream.storage.clone(), offset), |(storage, mut offset)| async move {
+        let entries = next_entries(&storage, &mut offset).await?;
+        Ok::<_, Error>(entries.map(|entries| (stream::iter(entries).map(Ok::<_, Error>), (storage, offset))))
+    });
+    let entries = pages.try_flatten().take_until(video.stop.clone().cancelled_owned());
+    let fragments = entries.and_then(move |entry| {
+        let _held = &permit;
+        // A response can outlast its user's permission.
+        future::ready(authorize(&call, &stream.storage.view, Operation::Read).map(|()| fragment(stream.clone(), entry)))
+    });
+    Ok(streaming_response(CONTENT_TYPE, fragments.try_flatten()))
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ListInput {
+    #[serde(flatten)]
+    stream: StreamRef,
+    fragments: List<String, MAX_LISTED_FRAGMENTS>,
+}
+
+pub async fn for_fragment_list(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
+    let input: ListInput = call.input()?;
+    let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?)?;
+    validate::length("fragments", input.fragments.0.len(), 1..=MAX_LISTED_FRAGMENTS)?;
+    let (permit, mut entries) = (video.connect()?, Vec::new());
+    for number in &input.fragments.0 {
+        let missing = || Error::not_found(format!("The stream has no fragment {number}.")).with_status(404);
+        entries.push(stream.storage.by_number(parse_number(number)?).await?.ok_or_else(missing)?);
+    }
+    let media = stream::iter(entries).flat_map(move |entry| {
+        let _held = &permit;
+        fragment(stream.clone(), entry)
+    });
+    Ok(streaming_response(CONTENT_TYPE, media))
+}

@@ -1,0 +1,152 @@
+//! GetHLSStreamingSessionURL, and the requests of a player.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::{StreamExt, stream};
+use http::HeaderValue;
+use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL};
+use millrace_aws::{Call, Error, Response, Timestamp, streaming_response, validate};
+use millrace_security::Operation;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::lookup::StreamRef;
+use super::shapes::{FragmentSelector, data_endpoint};
+use crate::hls::{DiscontinuityMode, PlaybackMode, Session, master_playlist, media_playlist};
+use crate::index::Entry;
+use crate::mp4;
+use crate::search::{Selector, no_fragments};
+use crate::service::{Media, OpenStream, Video};
+
+const PLAYLIST_TYPE: &str = "application/vnd.apple.mpegurl";
+const MIN_EXPIRES_SECONDS: i64 = 300;
+const MAX_EXPIRES_SECONDS: i64 = 43_200;
+const MAX_PLAYLIST_FRAGMENTS: usize = 5000;
+/// A live session needs a fragment that is no older.
+const MAX_LIVE_AGE_MS: i64 = 30_000;
+
+#[derive(Deserialize, PartialEq)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+enum Display {
+    Always,
+    Never,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Input {
+    #[serde(flatten)]
+    stream: StreamRef,
+    playback_mode: Option<PlaybackMode>,
+    #[serde(rename = "HLSFragmentSelector")]
+    selector: Option<FragmentSelector>,
+    container_format: Option<String>,
+    discontinuity_mode: Option<DiscontinuityMode>,
+    display_fragment_timestamp: Option<Display>,
+    expires: Option<i64>,
+    max_media_playlist_fragment_results: Option<usize>,
+}
+
+fn selector(mode: PlaybackMode, input: FragmentSelector) -> Result<Selector, Error> {
+    match mode {
+        PlaybackMode::OnDemand => input.selector(None),
+        PlaybackMode::LiveReplay => input.selector(Some(Timestamp(i64::MAX))),
+        PlaybackMode::Live if input.timestamp_range.is_some() => {
+            Err(Error::invalid_argument("A LIVE session has no TimestampRange; use LIVE_REPLAY or ON_DEMAND."))
+        }
+        PlaybackMode::Live => Ok(Selector { clock: input.fragment_selector_type.unwrap_or_default(), ..Selector::ALL }),
+    }
+}
+
+pub async fn create_session(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
+    let input: Input = call.input()?;
+    let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?)?;
+    stream.storage.view.require_retention()?;
+    if input.container_format.is_some_and(|format| format != "FRAGMENTED_MP4") {
+        return Err(Error::invalid_argument("ContainerFormat must be FRAGMENTED_MP4."));
+    }
+    let (mode, created_ms) = (input.playback_mode.unwrap_or_default(), Timestamp::now().0);
+    let selector = selector(mode, input.selector.unwrap_or_default())?;
+    let seconds = validate::number(
+        "expires",
+        input.expires.unwrap_or(MIN_EXPIRES_SECONDS),
+        MIN_EXPIRES_SECONDS..=MAX_EXPIRES_SECONDS,
+    )?;
+    let max_fragments =
+        input.max_media_playlist_fragment_results.unwrap_or(if mode == PlaybackMode::OnDemand { 1000 } else { 5 });
+    validate::number("maxMediaPlaylistFragmentResults", max_fragments, 1..=MAX_PLAYLIST_FRAGMENTS)?;
+    let from = match mode {
+        PlaybackMode::Live => Some((stream.storage.end().await? - max_fragments as i64).max(0)),
+        PlaybackMode::LiveReplay | PlaybackMode::OnDemand => None,
+    };
+    let entries = stream.storage.select(selector, from, max_fragments).await?;
+    let last = entries.last().filter(|last| mode != PlaybackMode::Live || last.is_recent(MAX_LIVE_AGE_MS));
+    let (first, last) = entries.first().zip(last).ok_or_else(no_fragments)?;
+    stream.init_segment(first, None).await?;
+    let session = Session {
+        mode,
+        selector,
+        first: first.offset,
+        last: if mode == PlaybackMode::OnDemand { last.offset } else { i64::MAX },
+        first_position_ns: first.position_ns,
+        created_ms,
+        expires_ms: created_ms + seconds * 1000,
+        max_fragments,
+        discontinuities: input.discontinuity_mode.unwrap_or_default(),
+        shows_timestamps: input.display_fragment_timestamp == Some(Display::Always),
+    };
+    let (endpoint, token) = (data_endpoint(&video, &call)?, session.token(&stream)?);
+    call.reply(
+        &json!({"HLSStreamingSessionURL": format!("{endpoint}/hls/v1/getHLSMasterPlaylist.m3u8?SessionToken={token}")}),
+    )
+}
+
+fn token(call: &Call) -> String {
+    call.query("SessionToken").next().unwrap_or_default()
+}
+
+/// The token is the only credential, so a player on any web page may read the response.
+fn respond(content_type: &'static str, body: Media) -> Result<Response, Error> {
+    let mut response = streaming_response(content_type, body);
+    response.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    Ok(response)
+}
+
+fn whole(body: impl Into<Bytes>) -> Media {
+    stream::iter([Ok(body.into())]).boxed()
+}
+
+pub async fn master(video: Arc<Video>, call: Call) -> Result<Response, Error> {
+    let (session, stream) = Session::open(&video, &token(&call))?;
+    let (entries, _) = session.window(&stream.storage).await?;
+    respond(PLAYLIST_TYPE, whole(master_playlist(&token(&call), &entries)))
+}
+
+pub async fn media(video: Arc<Video>, call: Call) -> Result<Response, Error> {
+    let (session, stream) = Session::open(&video, &token(&call))?;
+    let (entries, is_final) = session.window(&stream.storage).await?;
+    respond(PLAYLIST_TYPE, whole(media_playlist(&session, &token(&call), &entries, is_final)))
+}
+
+/// The requested fragment, and its position in the session.
+async fn requested(video: &Video, call: &Call) -> Result<(OpenStream, Entry, i64), Error> {
+    let (session, stream) = Session::open(video, &token(call))?;
+    let offset = call.query("Index").next().and_then(|offset| offset.parse().ok()).ok_or_else(no_fragments)?;
+    let entry = stream.storage.entry(offset).await?.filter(|entry| session.allows(entry)).ok_or_else(no_fragments)?;
+    let position_ns = entry.position_ns - session.first_position_ns;
+    Ok((stream, entry, position_ns))
+}
+
+pub async fn init(video: Arc<Video>, call: Call) -> Result<Response, Error> {
+    let (stream, entry, _) = requested(&video, &call).await?;
+    let _permit = video.connect()?;
+    respond(mp4::CONTENT_TYPE, whole(stream.init_segment(&entry, None).await?))
+}
+
+pub async fn segment(video: Arc<Video>, call: Call) -> Result<Response, Error> {
+    let (stream, entry, position_ns) = requested(&video, &call).await?;
+    let _permit = video.connect()?;
+    respond(mp4::CONTENT_TYPE, video.media_segment(&stream, &entry, position_ns).await?)
+}

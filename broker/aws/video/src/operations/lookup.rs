@@ -1,0 +1,92 @@
+//! Finds the stream that a request names, and authorizes the request.
+
+use millrace_aws::cluster::ClusterError;
+use millrace_aws::{Call, Error, Location, validate};
+use millrace_metadata::Image;
+use millrace_metadata::command::DocumentChange;
+use millrace_security::{Operation, ResourceKind};
+use serde::Deserialize;
+
+use crate::service::Video;
+use crate::stream::{View, acl_topic, not_found, resource};
+
+pub const SERVICE: &str = "kinesisvideo";
+pub const MAX_NAME_LEN: usize = 256;
+
+#[derive(Deserialize)]
+pub struct StreamRef {
+    #[serde(rename = "StreamName")]
+    pub name: Option<String>,
+    #[serde(rename = "StreamARN", alias = "ResourceARN")]
+    pub arn: Option<String>,
+}
+
+/// Authorizes the IAM action `action`, or else `operation` by ACLs.
+pub fn authorize_action(
+    call: &Call,
+    action: &str,
+    (name, created_ms): (&str, i64),
+    operation: Operation,
+) -> Result<(), Error> {
+    let (arn, topic) = (call.location.arn(SERVICE, resource(name, created_ms)), acl_topic(name));
+    call.authorize_action(&format!("{SERVICE}:{action}"), &arn, (operation, ResourceKind::Topic, &topic))
+}
+
+pub fn authorize(call: &Call, view: &View, operation: Operation) -> Result<(), Error> {
+    authorize_action(call, call.operation, (&view.name, view.stream.created_ms), operation)
+}
+
+impl StreamRef {
+    /// The name, and the creation time if it is from an ARN.
+    fn parse(&self) -> Result<(&str, Option<i64>), Error> {
+        let (name, created_ms) = match (&self.name, &self.arn) {
+            (Some(name), None) => (name.as_str(), None),
+            (None, Some(arn)) => {
+                let parts = Location::resource(SERVICE, arn).and_then(|it| it.strip_prefix("stream/")?.split_once('/'));
+                let parts = parts.and_then(|(name, created)| Some((name, Some(created.parse().ok()?))));
+                parts.ok_or_else(|| Error::invalid_argument("The ARN must end with stream/NAME/CREATION_TIME."))?
+            }
+            _ => return Err(Error::invalid_argument("Specify either the stream's name or its ARN.")),
+        };
+        validate::name("streamName", name, MAX_NAME_LEN).map(|()| (name, created_ms))
+    }
+
+    /// Only an authorized caller learns whether the stream exists.
+    fn find(&self, image: &Image, call: &Call, operation: Operation) -> Result<View, Error> {
+        let (name, created_ms) = self.parse()?;
+        let view = View::find(image, name);
+        let found_ms = view.as_ref().ok().map(|view| view.stream.created_ms);
+        if authorize_action(call, call.operation, (name, created_ms.or(found_ms).unwrap_or(0)), operation).is_err() {
+            let (user, action) = (&call.principal, call.operation);
+            let why = format!("User: {user} is not authorized to perform: {SERVICE}:{action} on stream {name}.");
+            let remedy =
+                format!("Allow that action in a policy, or {operation:?} on the topic {} in an ACL.", acl_topic(name));
+            return Err(Error::access_denied(format!("{why} {remedy}")));
+        }
+        view.and_then(|view| {
+            if created_ms.is_none_or(|ms| ms == view.stream.created_ms) { Ok(view) } else { Err(not_found(name)) }
+        })
+    }
+
+    /// Includes the changes that other brokers have acknowledged.
+    pub async fn authorize(&self, video: &Video, call: &Call, operation: Operation) -> Result<View, Error> {
+        self.find(&*video.cluster.current_image().await, call, operation)
+    }
+
+    /// Stores the change that `edit` derives from the current stream, again after a concurrent change.
+    pub async fn change(
+        &self,
+        video: &Video,
+        (call, operation): (&Call, Operation),
+        edit: impl Fn(&View) -> Result<DocumentChange, Error>,
+    ) -> Result<View, Error> {
+        let mut retries = video.cluster.retries();
+        loop {
+            let view = self.authorize(video, call, operation).await?;
+            match video.cluster.alter(vec![edit(&view)?]).await {
+                Err(ClusterError::Conflict) if retries.wait().await => {}
+                result => return Ok(result.map(|()| view)?),
+            }
+        }
+    }
+}

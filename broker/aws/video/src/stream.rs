@@ -1,0 +1,114 @@
+//! A stream's document, and the stream as of one image.
+
+use std::sync::Arc;
+
+use millrace_aws::cluster::{self, ClusterError};
+use millrace_aws::tags::Tags;
+use millrace_aws::{Error, Timestamp};
+use millrace_metadata::command::DocumentChange;
+use millrace_metadata::document::{VIDEO_KEY_PREFIX, VIDEO_TOPIC_PREFIX};
+use millrace_metadata::{Image, TopicImage};
+use serde::{Deserialize, Serialize};
+
+use crate::keys::DataKey;
+
+pub const RETENTION_CONFIG: &str = "retention.ms";
+pub const MAX_RETENTION_HOURS: i64 = 10 * 365 * 24;
+const HOUR_MS: i64 = 3_600_000;
+/// What a stream without retention keeps.
+const BUFFER_MS: i64 = 5 * 60_000;
+
+/// The stored format.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Stream {
+    pub created_ms: i64,
+    /// The API's `Version`. Tags and key rotation do not change it.
+    pub version: String,
+    pub device_name: Option<String>,
+    pub media_type: Option<String>,
+    pub tags: Tags,
+    pub data_key: DataKey,
+}
+
+#[derive(Clone)]
+pub struct View {
+    pub name: String,
+    pub stream: Stream,
+    pub topic: Arc<TopicImage>,
+    document_version: u64,
+    retention_ms: i64,
+}
+
+pub fn document_key(name: &str) -> String {
+    format!("{VIDEO_KEY_PREFIX}{name}")
+}
+
+/// The topic name that ACLs apply to. The real name has a random suffix.
+pub fn acl_topic(name: &str) -> String {
+    format!("{VIDEO_TOPIC_PREFIX}{name}")
+}
+
+/// The last part of a stream's ARN.
+pub fn resource(name: &str, created_ms: i64) -> String {
+    format!("stream/{name}/{created_ms}")
+}
+
+pub fn retention_ms(hours: i64) -> i64 {
+    (hours * HOUR_MS).max(BUFFER_MS)
+}
+
+pub fn not_found(name: &str) -> Error {
+    Error::not_found(format!("Stream {name} not found.")).with_status(404)
+}
+
+impl View {
+    pub fn find(image: &Image, name: &str) -> Result<View, Error> {
+        let document = image.documents().get(&document_key(name)).ok_or_else(|| not_found(name))?;
+        let topic = document.topic.and_then(|id| image.topic_by_id(&id)).ok_or_else(|| not_found(name))?;
+        let retention =
+            image.topic_config(&topic.name).and_then(|config| config.get(RETENTION_CONFIG)?.trim().parse().ok());
+        Ok(View {
+            name: name.to_owned(),
+            stream: cluster::parse(document)?,
+            topic: topic.clone(),
+            document_version: document.version,
+            retention_ms: retention.filter(|ms| *ms >= 0).unwrap_or(retention_ms(MAX_RETENTION_HOURS)),
+        })
+    }
+
+    /// The names of all streams, sorted.
+    pub fn names(image: &Image) -> impl Iterator<Item = &str> {
+        image.documents().under(VIDEO_KEY_PREFIX).filter_map(|document| document.key.strip_prefix(VIDEO_KEY_PREFIX))
+    }
+
+    pub fn resource(&self) -> String {
+        resource(&self.name, self.stream.created_ms)
+    }
+
+    pub fn retention_hours(&self) -> i64 {
+        self.retention_ms / HOUR_MS
+    }
+
+    /// Fragments with an earlier server timestamp have expired.
+    pub fn horizon_ms(&self) -> i64 {
+        Timestamp::now().0.saturating_sub(self.retention_ms).max(0)
+    }
+
+    /// For the operations on archived media.
+    pub fn require_retention(&self) -> Result<(), Error> {
+        if self.retention_hours() > 0 {
+            return Ok(());
+        }
+        let why = format!("Stream {} retains no data; raise its retention with UpdateDataRetention.", self.name);
+        Err(Error::new("NoDataRetentionException", why))
+    }
+
+    /// The change that replaces the document, unless it has changed since this view.
+    pub fn replace(&self, stream: &Stream) -> Result<DocumentChange, ClusterError> {
+        cluster::put(&document_key(&self.name), self.document_version, stream)
+    }
+
+    pub fn delete(&self) -> DocumentChange {
+        cluster::delete(&document_key(&self.name), self.document_version)
+    }
+}
