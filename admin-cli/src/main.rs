@@ -37,6 +37,7 @@ mod topic;
 mod txn;
 mod usage_hints;
 mod user;
+mod video;
 
 use std::ffi::OsString;
 use std::process::ExitCode;

@@ -48,14 +48,15 @@ const CRATES: &[(&str, &str)] = &[
     ("broker/aws/protocol", "metadata records wire security client"),
     ("broker/aws/kinesis", "metadata records wire security client aws"),
     ("broker/aws/firehose", "metadata records wire security client aws kinesis"),
+    ("broker/aws/video", "metadata records wire security client aws"),
     (
         "broker/server",
         "metadata state kv controller records wire store log replica coordinator groups transactions share security \
-         client admin console config net core api aws kinesis firehose",
+         client admin console config net core api aws kinesis firehose video",
     ),
     ("admin-cli/agent", "metadata records wire security client admin"),
     ("admin-cli/manager", "metadata records wire security client admin aws"),
-    ("admin-cli", "metadata records wire security client admin agent manager"),
+    ("admin-cli", "metadata records wire security client admin agent manager video"),
 ];
 
 /// Deterministic crates: they take time and randomness as arguments, and never iterate over a hash map.
