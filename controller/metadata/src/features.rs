@@ -42,6 +42,8 @@ pub const TRANSACTIONS: i16 = 6;
 pub const APPEND_TIMES: i16 = TRANSACTIONS;
 /// The [`MILLRACE_VERSION`] level that adds documents, which hold Kinesis streams and delivery streams.
 pub const DOCUMENTS: i16 = 7;
+/// The [`MILLRACE_VERSION`] level that adds video streams. Earlier versions would serve their topics to Kafka clients.
+pub const VIDEO_STREAMS: i16 = 8;
 /// The [`MILLRACE_VERSION`] level that lets journal segments become data files (store format 2).
 pub const WRITE_ONCE: i16 = 9;
 

@@ -6,6 +6,7 @@ pub mod authentication;
 pub mod certificate;
 pub mod cluster;
 pub mod compaction;
+pub mod console;
 pub mod consumer_groups;
 pub mod disk;
 pub mod drain;
@@ -21,6 +22,7 @@ pub mod scenarios;
 pub mod share_groups;
 pub mod tools;
 pub mod transactions;
+pub mod video;
 
 use std::fs;
 use std::os::unix::fs::{FileExt, MetadataExt};
