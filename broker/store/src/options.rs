@@ -13,7 +13,9 @@ pub(crate) const GROUP_FRAMES: usize = 16 << 10;
 /// The memory overhead of a tail entry in bytes, for accounting only.
 pub(crate) const TAIL_ENTRY_COST: u64 = 160;
 /// Minimum segment size in bytes.
-pub(crate) const MIN_SEGMENT: u64 = 64 << 10;
+const MIN_SEGMENT: u64 = 64 << 10;
+/// Write-once segments exceed `segment_bytes` only as far as this many fit on the disk.
+const MIN_FILES: u64 = 256;
 /// The target size of a data block; a larger batch gets its own. Small enough that reading a 16 KiB batch does not read
 /// its neighbours, which belong to other logs, and large enough to keep a file's index small.
 pub(crate) const DATA_BLOCK: usize = 16 << 10;
@@ -79,6 +81,18 @@ impl Default for StoreOptions {
 }
 
 impl StoreOptions {
+    /// Rounds the sizes, and adapts them to a disk of `disk_bytes`.
+    pub(crate) fn adjust(&mut self, disk_bytes: u64) {
+        let rounded = |bytes: u64| bytes.max(MIN_SEGMENT).next_multiple_of(MIN_SEGMENT);
+        self.segment_bytes = rounded(self.segment_bytes);
+        self.first_segment_bytes = rounded(self.first_segment_bytes);
+        self.write_once_bytes = rounded(self.write_once_bytes.min(disk_bytes / MIN_FILES)).max(self.segment_bytes);
+        if self.write_once_bytes > self.segment_bytes {
+            // On a full disk, half of the reserve must hold the live batches of a file that is a quarter dead.
+            self.reserve_bytes = self.reserve_bytes.max(self.write_once_bytes * 3 / 2);
+        }
+    }
+
     /// Sizes for tests that need many segments and buckets from little data.
     pub fn small() -> Self {
         StoreOptions {

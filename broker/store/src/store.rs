@@ -28,7 +28,7 @@ use crate::journal::pool::Pool;
 use crate::journal::queue::{Op, Queue, Stop};
 use crate::log_state::Log;
 use crate::maintenance::{reclaim, repair, scrub};
-use crate::options::{Expect, MIN_SEGMENT, StoreOptions};
+use crate::options::{Expect, StoreOptions};
 use crate::recovery::inspect::{DB_MARK, Inspection, inspect};
 use crate::recovery::restore;
 use crate::stats::{Stats, StoreStats};
@@ -67,15 +67,13 @@ pub fn open_log_store(
 
 impl RocksLogStore {
     fn open(path: &Path, mut options: StoreOptions, derive: Arc<dyn Derive>) -> Result<Self, StoreError> {
-        options.segment_bytes = options.segment_bytes.max(MIN_SEGMENT).next_multiple_of(MIN_SEGMENT);
-        options.write_once_bytes = options.write_once_bytes.max(options.segment_bytes).next_multiple_of(MIN_SEGMENT);
-        options.first_segment_bytes = options.first_segment_bytes.max(MIN_SEGMENT).next_multiple_of(MIN_SEGMENT);
         let path: PathBuf = path.to_owned();
         if options.expect == Expect::Intact && !path.exists() {
             return Err(corrupt(&path, "the store was used before, but this directory is missing"));
         }
         let directory = directory::claim(&path)?;
         let clean = directory.clean;
+        options.adjust(options.io.space(&path).map_or(0, |(total, _)| total));
         let Inspection { ledger, mut catalogue, journal } = inspect(&path, &options)?;
         directory::prepare(&path)?;
         let ledger = SyncLedger::start(&path.join("db"), &path.join(DB_MARK), &ledger)?;

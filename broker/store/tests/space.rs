@@ -243,6 +243,42 @@ fn deleting_a_log_on_a_full_disk_unblocks_other_logs() {
 }
 
 #[test]
+fn a_full_disk_can_merge_its_largest_files() {
+    let disk = SmallDisk::new(4 << 30);
+    let s = OnDisk::with(StoreOptions { io: disk.clone(), write_once_bytes: 4 << 20, ..StoreOptions::small() });
+    let logs = [open(&s, 1, DAY), open(&s, 2, DAY)];
+    fill(&logs, 200, 40_000);
+    s.get().roll().unwrap();
+    s.reclaim();
+    assert!(s.get().stats().written_once_bytes > 12 << 20);
+    // The disk fills up until appends are refused.
+    for free in (0..16u64 << 20).rev().step_by(128 << 10) {
+        disk.size.store(disk_usage(s.path()) + free, Ordering::Relaxed);
+        s.reclaim();
+        if logs[1].0.append(batch(logs[1].0.bounds().end, 1, 8)).is_err() {
+            break;
+        }
+    }
+    wait("a full disk", || s.get().is_full(), String::new);
+    logs[0].0.delete().unwrap();
+    wait("space for appends", || !s.get().is_full(), || format!("{:?}", data(&s)));
+}
+
+#[test]
+fn a_restart_on_a_full_disk_still_commits_deletions() {
+    let disk = SmallDisk::new(4 << 30);
+    let mut s = OnDisk::with(StoreOptions { io: disk.clone(), ..StoreOptions::small() });
+    fill(&[open(&s, 1, DAY)], 50, 40_000);
+    s.close();
+    // The recycled segments have the wrong size now, and the last one in use is write-once.
+    s.options.segment_bytes /= 2;
+    disk.size.store(disk_usage(s.path()), Ordering::Relaxed);
+    s.reopen();
+    open(&s, 1, DAY).0.delete().unwrap();
+    wait("no data", || data(&s).1 == 0, || format!("{:?}", data(&s)));
+}
+
+#[test]
 fn space_is_reclaimed_when_another_process_filled_the_disk() {
     let disk = SmallDisk::new(1 << 30);
     let s = OnDisk::with(StoreOptions { io: disk.clone(), ..StoreOptions::small() });

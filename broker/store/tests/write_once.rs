@@ -126,7 +126,8 @@ fn fail_ingestion(error: fn() -> StoreError) -> (OnDisk, Vec<Arc<dyn Plog>>) {
     append(&s, &logs, &[LARGE]);
     s.ingest();
     append(&s, &logs, &[LARGE; 5]);
-    assert!(s.get().roll().is_err());
+    // After `Full`, the ingester may retry before this returns.
+    let _failed_or_retried = s.get().roll();
     assert_eq!(s.store().stats().written_once_bytes, 5 * LARGE as u64);
     (s, logs)
 }
@@ -149,7 +150,8 @@ fn a_crash_between_ingestion_and_checkpoint_replays_the_segment_without_changing
     s.reopen();
     s.ingest();
     assert_has(&*open(&s, 0).0, &[LARGE; 9]);
-    assert!(!ingested.exists() && fs::read(link).unwrap() == before);
+    assert_eq!(link.metadata().unwrap().nlink(), 1, "the store has dropped the file");
+    assert!(fs::read(link).unwrap() == before);
 }
 
 #[test]
@@ -187,4 +189,36 @@ fn a_torn_or_failed_write_to_a_write_once_segment_loses_nothing_acknowledged() {
         s.reopen();
         assert_has(&*open(&s, 0).0, &[LARGE, LARGE, LARGE, LARGE + 2]);
     }
+}
+
+#[test]
+fn an_oversized_batch_uses_the_segment_that_was_reserved_for_it() {
+    let s = OnDisk::with(StoreOptions { write_once_bytes: 4 << 20, ..StoreOptions::small() });
+    let (logs, sizes) = (logs(&s, 1), [LARGE, LARGE, LARGE, 300_000, 300_000, LARGE, 300_000]);
+    append(&s, &logs, &sizes);
+    s.ingest();
+    let files = fs::read_dir(s.path().join("journal")).unwrap().flatten().flat_map(|file| file.metadata());
+    assert_eq!(files.filter(|file| (300_000..310_000).contains(&file.len())).count(), 0);
+    assert_has(&*logs[0], &sizes);
+}
+
+#[test]
+fn salvage_reads_the_batches_between_damaged_blocks() {
+    let mut s = OnDisk::with(StoreOptions { write_once_bytes: 4 << 20, ..StoreOptions::small() });
+    append(&s, &logs(&s, 3), &[LARGE]);
+    s.ingest();
+    append(&s, &logs(&s, 3), &[LARGE; 20]);
+    s.ingest();
+    s.close();
+    fs::remove_file(s.path().join("db/CURRENT")).unwrap();
+    let files = fs::read_dir(s.path().join("db")).unwrap().map(|entry| entry.unwrap().path());
+    let file = files.max_by_key(|path| path.metadata().unwrap().len()).unwrap();
+    let mut bytes = fs::read(&file).unwrap();
+    // The blocks of the three logs alternate.
+    let damaged = [10, 11, 30, 31, 32, 46];
+    damaged.iter().for_each(|block| bytes[block * LARGE + LARGE / 2] ^= 1);
+    fs::write(file, bytes).unwrap();
+    let store = OfflineStore::open(s.path()).unwrap();
+    let readable = |(id, log): (&PlogId, &StoredLog)| log.batches.iter().filter(|b| store.read(*id, b).is_ok()).count();
+    assert_eq!(store.logs.iter().map(readable).sum::<usize>(), 63 - damaged.len());
 }

@@ -52,11 +52,11 @@ struct State {
     /// Reserved for batches that are larger than a segment.
     oversize: Vec<SegmentFile>,
     /// See [`Pool::allow_write_once`].
-    allows_write_once: bool,
+    write_once_allowed: bool,
     /// The file system lacks something that write-once segments need.
-    refuses_write_once: bool,
+    write_once_unsupported: bool,
     /// The committer is using write-once segments, and the disk has space for them.
-    wants_write_once: bool,
+    write_once_requested: bool,
     next_write_once: Option<SegmentFile>,
     sealed: VecDeque<Segment>,
     /// The ingester has taken a segment from `sealed` and not released it yet.
@@ -106,12 +106,12 @@ impl Pool {
 
     /// Lets [`Pool::take`] return write-once segments.
     pub(crate) fn allow_write_once(&self) {
-        self.state.lock().allows_write_once = true;
+        self.state.lock().write_once_allowed = true;
     }
 
     /// Stops the use of write-once segments until the next start.
-    pub(crate) fn refuse_write_once(&self, error: &std::io::Error) {
-        if !std::mem::replace(&mut self.state.lock().refuses_write_once, true) {
+    pub(crate) fn disable_write_once(&self, error: &std::io::Error) {
+        if !std::mem::replace(&mut self.state.lock().write_once_unsupported, true) {
             tracing::warn!(dir = %self.files.dir.display(), %error, "no fallocate or hard links: every batch is written twice");
         }
     }
@@ -135,7 +135,7 @@ impl Pool {
     pub(crate) fn take(self: &Arc<Self>, bytes: u64, write_once: bool) -> std::io::Result<Option<SegmentFile>> {
         let _unthrottled = self.unthrottle();
         let mut state = self.state.lock();
-        state.wants_write_once = write_once && state.allows_write_once && !state.refuses_write_once;
+        state.write_once_requested = write_once && state.write_once_allowed && !state.write_once_unsupported;
         state.next_write_once.take_if(|_| !write_once).inspect(remove);
         loop {
             state.starved = false;
@@ -150,7 +150,7 @@ impl Pool {
                     None => Err(std::io::Error::other(format!("no segment was reserved for a batch of {bytes} bytes"))),
                 };
             }
-            let file = match state.wants_write_once {
+            let file = match state.write_once_requested {
                 // The batches of every segment stay in memory until it is ingested.
                 _ if state.sealed.len() + usize::from(state.ingesting) >= self.limit => None,
                 true => state.next_write_once.take(),
@@ -175,7 +175,7 @@ impl Pool {
     }
 
     fn start_preallocation(self: &Arc<Self>, state: &mut State) {
-        let preallocate = match state.wants_write_once {
+        let preallocate = match state.write_once_requested {
             _ if state.preallocating || state.stopped => return,
             // One recycled segment must exist in case the disk fills up.
             true if state.regular > 0 && state.next_write_once.is_none() => Pool::preallocate_write_once,
@@ -191,7 +191,7 @@ impl Pool {
         };
         // If the thread cannot start, the existing segments must suffice until the next call.
         state.preallocating = std::thread::Builder::new().name("store-segment".into()).spawn(run).is_ok();
-        state.wants_write_once &= state.preallocating;
+        state.write_once_requested &= state.preallocating;
     }
 
     fn preallocate_recycled(&self) {
@@ -199,7 +199,7 @@ impl Pool {
         let created = self.files.create_recycled(&pause);
         let state = &mut *self.state.lock();
         state.no_space = created.as_ref().is_err_and(|e| e.raw_os_error() == Some(libc::ENOSPC));
-        state.wants_write_once &= created.is_ok();
+        state.write_once_requested &= created.is_ok();
         match created {
             Ok(file) => {
                 state.regular += 1;
@@ -217,9 +217,9 @@ impl Pool {
             Ok(file) => self.state.lock().next_write_once = Some(file),
             Err(error) => {
                 // The committer takes a recycled segment instead, whose creation reports other errors.
-                self.state.lock().wants_write_once = false;
+                self.state.lock().write_once_requested = false;
                 if error.kind() == std::io::ErrorKind::Unsupported {
-                    self.refuse_write_once(&error);
+                    self.disable_write_once(&error);
                 }
             }
         }

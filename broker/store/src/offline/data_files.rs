@@ -2,12 +2,13 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::path::Path;
 
 use bytes::Bytes;
 use millrace_kv::rocks::{Db, MAX_OPEN_FILES, read_failed};
 use millrace_kv::{StoreError, corrupt, refused};
-use rocksdb::{Cache, IngestExternalFileOptions};
+use rocksdb::{Cache, DBRawIteratorWithThreadMode, IngestExternalFileOptions};
 use tempfile::TempDir;
 
 use super::{Logs, Source, StoredBatch, StoredLog};
@@ -17,6 +18,9 @@ use crate::journal::frame::batch_meta;
 use crate::schema::{MERGED, data_key};
 
 const CACHE_BYTES: usize = 4 << 20;
+
+/// The log and last offset of a data key, as one number.
+type Position = u128;
 
 pub(super) struct DataFiles {
     db: Db,
@@ -75,27 +79,64 @@ impl DataFiles {
         files.range(..MERGED).next_back().copied().unwrap_or(0)
     }
 
-    /// Reads forward to the first damaged block, then backward to the last one.
+    /// Reads each range of keys from both ends up to a damaged block, then splits the rest at a readable row.
     fn scan_file(&self, file: u64, found: &mut dyn FnMut(PlogId, StoredBatch)) {
-        for forward in [true, false] {
-            let mut options = scan_options(data_key(file, u64::MAX, i64::MAX));
-            options.set_iterate_lower_bound(data_key(file, 0, 0));
-            let mut rows = self.db.raw_iterator_opt(options);
-            if forward {
-                rows.seek_to_first()
-            } else {
-                rows.seek_to_last()
-            }
-            while let Some((key, value)) = rows.item() {
-                if let (Some(log), Some(meta)) = (key.get(8..).and_then(<[u8]>::first_chunk), batch_meta(value)) {
-                    found(u64::from_be_bytes(*log), StoredBatch { meta, source: Source::Scanned(file) });
-                }
-                if forward { rows.next() } else { rows.prev() }
-            }
-            if rows.status().is_ok() {
-                return;
+        let mut ranges = vec![Range { start: 0, end: Position::MAX }];
+        while let Some(mut range) = ranges.pop() {
+            let is_done = [true, false].into_iter().any(|forward| self.scan_range(file, &mut range, forward, found));
+            if let Some(split) = if is_done { None } else { self.readable_position(file, &range) } {
+                ranges.extend([range.start..split, split..range.end]);
             }
         }
+    }
+
+    /// Removes the rows that it reads from one end of `range`. Returns whether it read all.
+    fn scan_range(
+        &self,
+        file: u64,
+        range: &mut Range<Position>,
+        forward: bool,
+        found: &mut dyn FnMut(PlogId, StoredBatch),
+    ) -> bool {
+        let mut rows = self.rows(file, range);
+        if forward {
+            rows.seek_to_first()
+        } else {
+            rows.seek_to_last()
+        }
+        while let Some((key, value)) = rows.item() {
+            let Some(position) = key.last_chunk().map(|bytes| Position::from_be_bytes(*bytes)) else { break };
+            if let Some(meta) = batch_meta(value) {
+                found((position >> u64::BITS) as PlogId, StoredBatch { meta, source: Source::Scanned(file) });
+            }
+            if forward {
+                range.start = position + 1;
+                rows.next();
+            } else {
+                range.end = position;
+                rows.prev();
+            }
+        }
+        rows.status().is_ok()
+    }
+
+    /// Seeks at growing distances from both ends of `range`, and to the starts of later logs.
+    fn readable_position(&self, file: u64, range: &Range<Position>) -> Option<Position> {
+        let log_start = range.start >> u64::BITS << u64::BITS;
+        let probes = |step| [range.start.checked_add(step), range.end.checked_sub(step), log_start.checked_add(step)];
+        let probes = (0..Position::BITS).flat_map(|bit| probes(1 << bit)).flatten();
+        probes.filter(|probe| *probe > range.start && *probe < range.end).find(|probe| {
+            let mut rows = self.rows(file, &(*probe..range.end));
+            rows.seek_to_first();
+            rows.valid()
+        })
+    }
+
+    fn rows(&self, file: u64, range: &Range<Position>) -> DBRawIteratorWithThreadMode<'_, Db> {
+        let key = |position: Position| data_key(file, (position >> u64::BITS) as PlogId, position as i64);
+        let mut options = scan_options(key(range.end));
+        options.set_iterate_lower_bound(key(range.start));
+        self.db.raw_iterator_opt(options)
     }
 }
 

@@ -90,7 +90,7 @@ pub(crate) fn journal(core: &Arc<Core>, engine: &Engine, scan: Scan) -> Result<C
     finish_replay(core, engine, incarnation)?;
     let words = scan::mark(scan.next_group, incarnation, core.options.flush);
     let mark = SyncMark::create(&core.path.join(scan::JOURNAL_MARK), words)?;
-    let active = match used.pop() {
+    let active = match used.pop_if(|segment| segment.source.usage != FileUsage::ReadOnly) {
         // Continues after the last group. Any stale groups beyond it have a lower incarnation.
         Some(segment) => segment,
         None => {

@@ -70,6 +70,8 @@ impl Committer {
             changes().fold((0, 0), |(frames, bytes), op| (frames + 1, bytes + op.body().len() as u64));
         let need = padded_len(frames, bytes);
         let fits = |active: &Segment| match active.source.usage {
+            // `append` has reserved a segment for this batch.
+            _ if !self.core.pool.files.fits(need) => false,
             FileUsage::Recycled | FileUsage::Single => {
                 active.position + len(frames, bytes) <= active.source.file.size()
             }

@@ -216,7 +216,7 @@ fn keep_segment(core: &Core, segment: &Segment, parts: &[&Part], path: &Path) ->
     // The journal needs its own link until the checkpoint has passed the segment.
     if let Err(error) = std::fs::hard_link(&segment.source.path, path) {
         if error.kind() != ErrorKind::StorageFull {
-            core.pool.refuse_write_once(&error);
+            core.pool.disable_write_once(&error);
         }
         return Ok(None);
     }
