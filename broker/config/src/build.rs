@@ -210,7 +210,10 @@ fn endpoints(
         clients.iter().map(|listener| (listener.name.clone(), listener.protocol)).chain(controller_protocol);
     // As on a SASL_SSL listener, clients authenticate by other means, so the broker-wide `ssl.client.auth` does not apply.
     let aws = (roles.broker && aws::has_tls(read)).then(|| (aws::AWS_LISTENER.to_owned(), Protocol::SaslSsl));
-    let tls_listeners = aws.into_iter().chain(tls_listeners).filter(|(_, protocol)| protocol.has_tls()).collect();
+    let own = Vec::from_iter(aws.into_iter().chain(tls_listeners));
+    let declared = Vec::from_iter(map.keys().map(String::as_str).chain([aws::AWS_LISTENER]));
+    crate::listener_prefix::check(settings, &declared, &own)?;
+    let tls_listeners = own.into_iter().filter(|(_, protocol)| protocol.has_tls()).collect();
     let (controllers_advertised, advertised) = advertised.into_iter().partition(is_controller);
     Ok(Endpoints {
         clients,

@@ -18,6 +18,7 @@ mod initial_topics;
 mod initial_users;
 mod jaas_file;
 mod legacy;
+mod listener_prefix;
 pub mod listeners;
 mod login_module;
 mod metrics;

@@ -58,8 +58,6 @@ impl Container {
     pub fn read(root: &Path, variables: Vec<(String, String)>) -> Result<Container, ConfigError> {
         let mut variables = Variables::from_iter(variables);
         variables.retain(|name, value| !(value.is_empty() && OPTIONAL.contains(&name.as_str())));
-        // A client's setting, which Kafka's own examples give to brokers.
-        variables.remove("KAFKA_SECURITY_PROTOCOL");
         commands::substitute(&mut variables).map_err(ConfigError::Invalid)?;
         let file = PROPERTIES.iter().map(|path| root.join(path)).find(|path| path.exists());
         stores::translate(root, file.as_deref(), &mut variables).map_err(ConfigError::Invalid)?;

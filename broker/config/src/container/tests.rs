@@ -85,3 +85,9 @@ fn a_listeners_variable_overrides_the_file() {
     let (_, settings) = read(&[file], &[("KAFKA_LISTENER_NAME_SASL_SSL_SSL_CLIENT_AUTH", "required")]).unwrap();
     assert_eq!(value(&settings, key), "required");
 }
+
+#[test]
+fn a_clients_security_protocol_is_reported() {
+    let (_, settings) = read(&[], &[("KAFKA_SECURITY_PROTOCOL", "SSL")]).unwrap();
+    assert!(settings.unknown_variables().concat().contains("KAFKA_SECURITY_PROTOCOL"));
+}
