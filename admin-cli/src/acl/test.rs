@@ -6,7 +6,7 @@ use std::sync::Arc;
 use clap::Args;
 use millrace_client::Client;
 use millrace_client::admin::acls::ALL_ACLS;
-use millrace_metadata::acl::{self, Acl, AclFilter, Operation, PatternFilter};
+use millrace_metadata::acl::{self, AclFilter, Operation, PatternFilter};
 use millrace_metadata::{ConfigResource, ErrorCode, ResourceKind};
 use millrace_security::{Authorizer, AuthorizerConfig, Decision, Principal, Subject};
 use serde::Serialize;
@@ -132,8 +132,7 @@ impl Subcommand for Test {
             Err(error) => return Err(error),
         };
         let covering = rules.iter().map(Rule::from).collect();
-        let rules: Vec<Arc<Acl>> = rules.into_iter().chain(of_cluster).map(Arc::new).collect();
-        authorizer.follow(&rules);
+        authorizer.follow(&rules.into_iter().chain(of_cluster).map(Arc::new).collect());
         let principal = Principal::read(&self.principal);
         let subject = Subject { principal: &principal, host: self.host, api: "" };
         let evaluate = |kind, name: &str| {

@@ -30,7 +30,7 @@ pub fn check(policy: FlushPolicy, key: &str, value: &str) -> Result<(), String> 
 pub fn topics_with_ignored_settings(policy: FlushPolicy, image: &Image) -> Option<String> {
     const MAX_LISTED: usize = 5;
     let is_ignored = |(key, value): (&String, &String)| check(policy, key, value).is_err();
-    let topics = image.configs().filter(|(resource, _)| resource.kind == ResourceKind::Topic);
+    let topics = image.configs_of(ResourceKind::Topic);
     let affected: Vec<&str> = topics
         .filter(|(_, configs)| configs.iter().any(is_ignored))
         .map(|(resource, _)| resource.name.as_str())

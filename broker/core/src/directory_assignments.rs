@@ -8,9 +8,10 @@ use std::time::Duration;
 use millrace_controller::ControllerLink;
 use millrace_log::PartitionKey;
 use millrace_metadata::command::{Command, DirAssignment, Reply};
-use millrace_metadata::{DirId, Image, NodeId, TopicId};
+use millrace_metadata::{DirId, Image, NodeId, TopicId, diff};
 use millrace_replica::{Partition, ReplicaManager};
 use tokio::sync::watch;
+use tokio::time::{MissedTickBehavior, interval};
 
 use crate::Broker;
 
@@ -30,6 +31,8 @@ pub struct DirectoryAssignments {
     epoch: watch::Receiver<i64>,
     /// Replicas that must not lead or be in the ISR. They are reported in [`DirId::LOST`].
     withdrawn: watch::Receiver<BTreeSet<PartitionKey>>,
+    /// The last image in which all assignments were right. `None` if a replica may have moved since.
+    verified: Option<Arc<Image>>,
     /// Whether the last drain attempt found enough space in the other directories.
     had_space: bool,
 }
@@ -43,15 +46,19 @@ impl DirectoryAssignments {
             replicas: broker.replicas.clone(),
             images: broker.images.clone(),
             epoch: broker.epoch.clone(),
+            verified: None,
             had_space: true,
         }
     }
 
     /// Runs until the broker shuts down.
     pub async fn run(mut self) {
+        let mut poll = interval(POLL_INTERVAL);
+        poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let image = self.images.borrow_and_update().clone();
-            let unreported = self.unreported(&image);
+            let is_registered = image.broker(self.node_id).is_some_and(|broker| broker.epoch == *self.epoch.borrow());
+            let unreported = if is_registered { self.unreported(&image) } else { Vec::new() };
             if !unreported.is_empty() {
                 if !self.report(unreported).await {
                     tokio::time::sleep(RETRY_BACKOFF).await;
@@ -60,14 +67,17 @@ impl DirectoryAssignments {
                 tokio::time::sleep(BATCH_DELAY).await;
                 continue;
             }
+            self.verified = is_registered.then_some(image);
             self.empty_drained().await;
             let single_dir = self.replicas.dirs().len() <= 1;
             tokio::select! {
                 changed = self.images.changed() => if changed.is_err() { return },
-                Ok(()) = self.withdrawn.changed() => continue,
-                () = tokio::time::sleep(POLL_INTERVAL), if !single_dir => continue,
+                Ok(()) = self.withdrawn.changed() => self.verified = None,
+                _ = poll.tick(), if !single_dir => self.verified = None,
             }
-            tokio::time::sleep(BATCH_DELAY).await;
+            if self.verified.is_some() {
+                tokio::time::sleep(BATCH_DELAY).await;
+            }
         }
     }
 
@@ -84,12 +94,17 @@ impl DirectoryAssignments {
         self.had_space = has_space;
     }
 
+    /// The local replicas of the topics that have changed since the verified image.
+    fn unverified(&self, image: &Image) -> Vec<Arc<Partition>> {
+        let Some(verified) = &self.verified else { return self.replicas.partitions() };
+        let changes = diff::topics(verified, image);
+        let topics = changes.created.iter().chain(changes.changed.iter().map(|(_, now)| now));
+        let keys = topics.flat_map(|topic| (0..).zip(&topic.partitions).map(|(index, _)| (topic.id, index)));
+        keys.filter_map(|(topic, index)| self.replicas.partition_by_id(&topic, index).ok()).collect()
+    }
+
     /// Replicas whose directory in the metadata is wrong or unassigned.
     fn unreported(&self, image: &Image) -> Vec<DirAssignment> {
-        let registered = image.broker(self.node_id).is_some_and(|broker| broker.epoch == *self.epoch.borrow());
-        if !registered {
-            return Vec::new();
-        }
         let mut dirs: BTreeMap<DirId, Vec<(TopicId, i32)>> = BTreeMap::new();
         let (mut count, withdrawn) = (0, self.withdrawn.borrow());
         // A replica that failed on its own keeps its assignment. One in a failed directory is still reported, because
@@ -98,7 +113,7 @@ impl DirectoryAssignments {
             self.replicas.dirs().iter().filter(|dir| dir.is_offline()).map(|dir| dir.id()).collect();
         let reportable =
             |partition: &Arc<Partition>| partition.failure().is_none() || offline.contains(&partition.dir().0);
-        for partition in self.replicas.partitions().into_iter().filter(reportable) {
+        for partition in self.unverified(image).into_iter().filter(reportable) {
             let key = (partition.topic_id(), partition.index());
             let assigned = image.topic_by_id(&key.0).and_then(|topic| topic.partition(key.1)?.dir_of(self.node_id));
             let dir = if withdrawn.contains(&key) { DirId::LOST } else { partition.dir().0 };

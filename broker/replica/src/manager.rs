@@ -1,6 +1,6 @@
 //! Creates, updates and deletes the broker's replicas according to the metadata image.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -197,11 +197,13 @@ impl ReplicaManager {
         for topic in &topics {
             self.remove_reassigned(topic);
         }
-        self.open_missing(&topics, first, image.index, configs);
+        let opened = self.open_missing(&topics, first, image.index, configs);
         // A new min.insync.replicas must take effect together with the ISR of the same image, never with an older one.
         let reconfigured = self.apply_configs(&before, image, configs);
         for topic in &topics {
-            self.apply_partition_states(topic);
+            let was = |index| before.partition_by_id((topic.id, index));
+            let is_new = |index| was(index) != topic.partition(index) || opened.contains(&(topic.id, index));
+            self.apply_partition_states(topic, is_new);
         }
         reconfigured.iter().for_each(|partition| partition.reconfigured());
         self.resume_deferred_leadership(image);
@@ -256,8 +258,14 @@ impl ReplicaManager {
         }
     }
 
-    /// Opens the logs of replicas that are not open yet, creating them if necessary.
-    fn open_missing(&self, topics: &[&Arc<TopicImage>], first: bool, index: u64, configs: Configs<'_>) {
+    /// Opens the logs of replicas that are not open yet, creating them if necessary. Returns those replicas.
+    fn open_missing(
+        &self,
+        topics: &[&Arc<TopicImage>],
+        first: bool,
+        index: u64,
+        configs: Configs<'_>,
+    ) -> BTreeSet<PartitionKey> {
         let mut requests = Vec::new();
         let mut request_topics = Vec::new();
         for topic in topics {
@@ -291,6 +299,7 @@ impl ReplicaManager {
         for topic in topics {
             table.topic(topic);
         }
+        requests.iter().map(|request| request.key).collect()
     }
 
     fn open(
@@ -329,7 +338,7 @@ impl ReplicaManager {
     fn resume_deferred_leadership(&self, image: &Image) {
         if self.leadership_deferred.load(Ordering::Acquire) && self.shared.may_lead() {
             self.leadership_deferred.store(false, Ordering::Release);
-            image.topics_by_id().for_each(|topic| self.apply_partition_states(topic));
+            image.topics_by_id().for_each(|topic| self.apply_partition_states(topic, |_| true));
         }
     }
 
@@ -340,11 +349,14 @@ impl ReplicaManager {
         self.partitions().iter().for_each(|partition| self.fetchers.update(partition));
     }
 
-    fn apply_partition_states(&self, topic: &TopicImage) {
+    fn apply_partition_states(&self, topic: &TopicImage, selects: impl Fn(i32) -> bool) {
         let partitions: Vec<Arc<Partition>> = {
             let table = self.table.read();
-            let replicas = table.ids.get(&topic.id).into_iter().flat_map(|replicas| replicas.partitions.values());
-            replicas.filter_map(|replica| replica.online().cloned()).collect()
+            let replicas = table.ids.get(&topic.id).into_iter().flat_map(|replicas| &replicas.partitions);
+            replicas
+                .filter(|(index, _)| selects(**index))
+                .filter_map(|(_, replica)| replica.online().cloned())
+                .collect()
         };
         let may_lead = self.shared.may_lead();
         for partition in partitions {
@@ -373,8 +385,8 @@ impl ReplicaManager {
             table.ids.values().for_each(|replicas| replicas.configure(configs, &mut changed));
             return changed;
         }
-        for name in changed_topic_configs(was, is) {
-            if let Some(replicas) = table.names.get(name).and_then(|id| table.ids.get(id)) {
+        for resource in diff::configs(was, is).filter(|resource| resource.kind == ResourceKind::Topic) {
+            if let Some(replicas) = table.names.get(resource.name.as_str()).and_then(|id| table.ids.get(id)) {
                 replicas.configure(configs, &mut changed);
             }
         }
@@ -418,27 +430,6 @@ fn same<T>(a: Option<&Arc<T>>, b: Option<&Arc<T>>) -> bool {
         (None, None) => true,
         (Some(a), Some(b)) => Arc::ptr_eq(a, b),
         _ => false,
-    }
-}
-
-/// Topics whose configuration overrides differ, found by comparing pointers.
-fn changed_topic_configs<'a>(before: &'a Image, now: &'a Image) -> Vec<&'a str> {
-    let mut changed = Vec::new();
-    let topics = |image: &'a Image| image.configs().filter(|(r, _)| r.kind == ResourceKind::Topic).peekable();
-    let (mut was, mut is) = (topics(before), topics(now));
-    loop {
-        let name = match (was.peek(), is.peek()) {
-            (None, None) => return changed,
-            (Some((w, old)), Some((i, new))) if w == i => {
-                let name = (!Arc::ptr_eq(old, new)).then_some(w.name.as_str());
-                was.next();
-                is.next();
-                name
-            }
-            (Some((w, _)), i) if i.as_ref().is_none_or(|(i, _)| w < i) => was.next().map(|(w, _)| w.name.as_str()),
-            _ => is.next().map(|(i, _)| i.name.as_str()),
-        };
-        changed.extend(name);
     }
 }
 

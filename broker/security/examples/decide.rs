@@ -38,7 +38,7 @@ fn main() -> Result<(), String> {
         return Err("usage: decide ACLS CHECKS; with 0 ACLs there is no authorizer".to_owned());
     };
     let authorizer = if acls == 0 { Authorizer::allow_all() } else { Authorizer::acls(AuthorizerConfig::default()) };
-    authorizer.follow(&(0..acls).map(acl).collect::<Vec<_>>());
+    authorizer.follow(&(0..acls).map(acl).collect());
     let principal = Principal::user("app-0");
     let subject = Subject { principal: &principal, host: IpAddr::from([127, 0, 0, 1]), api: "Produce" };
     let begin = Instant::now();

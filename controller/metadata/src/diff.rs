@@ -1,9 +1,10 @@
-//! Compares two images by pointer. Unchanged topics are shared, so the cost is one step per topic, not per partition.
+//! Compares two images. If one derives from the other, the cost follows the records between them.
 
 use std::sync::Arc;
 
 use crate::ids::TopicId;
 use crate::image::{Image, TopicImage};
+use crate::record::ConfigResource;
 
 /// Topics that differ between two images, each list sorted by id.
 #[derive(Debug, Default)]
@@ -17,25 +18,20 @@ pub struct TopicsDiff {
 /// Compares the topics of two images.
 pub fn topics(old: &Image, new: &Image) -> TopicsDiff {
     let mut diff = TopicsDiff::default();
-    let (mut before, mut after) = (old.topics_by_id().peekable(), new.topics_by_id().peekable());
-    loop {
-        match (before.peek(), after.peek()) {
-            (None, None) => return diff,
-            (Some(b), Some(a)) if b.id == a.id => {
-                if !Arc::ptr_eq(b, a) && b.partitions != a.partitions {
-                    diff.changed.push((Arc::clone(b), Arc::clone(a)));
-                }
-                before.next();
-                after.next();
+    for id in new.topics.written_since(&old.topics) {
+        match (old.topic_by_id(id), new.topic_by_id(id)) {
+            (None, Some(after)) => diff.created.push(Arc::clone(after)),
+            (Some(_), None) => diff.removed.push(*id),
+            (Some(before), Some(after)) if !Arc::ptr_eq(before, after) && before.partitions != after.partitions => {
+                diff.changed.push((Arc::clone(before), Arc::clone(after)));
             }
-            (Some(b), a) if a.is_none_or(|a| b.id < a.id) => {
-                diff.removed.push(b.id);
-                before.next();
-            }
-            (_, a) => {
-                diff.created.extend(a.map(|a| Arc::clone(a)));
-                after.next();
-            }
+            _ => {}
         }
     }
+    diff
+}
+
+/// The resources whose overrides differ, sorted.
+pub fn configs<'a>(old: &'a Image, new: &'a Image) -> impl Iterator<Item = &'a ConfigResource> {
+    new.configs.written_since(&old.configs).into_iter().filter(|resource| old.config(resource) != new.config(resource))
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use rpds::{QueueSync, RedBlackTreeMapSync};
 
-use crate::acl::Acl;
+use crate::acl_set::AclSet;
 pub use crate::config::ConfigMap;
 use crate::delegation_token::DelegationTokens;
 use crate::document::{Document, Documents, TopicOwner};
@@ -21,6 +21,7 @@ use crate::record::{
     BrokerRegistration, ConfigResource, ControllerRegistration, Endpoint, FeatureRange, Record, ResourceKind,
 };
 use crate::scram::ScramUsers;
+use crate::tracked_map::TrackedMap;
 
 /// A registered broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,7 +71,13 @@ impl TopicImage {
     }
 }
 
-pub type AclSet = BTreeSet<Arc<Acl>>;
+/// The replicas that are assigned to one broker.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ReplicaCounts {
+    pub replicas: u32,
+    /// Those that are the preferred leader of their partition.
+    pub leaders: u32,
+}
 
 /// The cluster as of one Raft index. All iteration is sorted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -89,11 +96,14 @@ pub struct Image {
     pub last_broker_epoch: i64,
     brokers: BTreeMap<NodeId, Arc<BrokerImage>>,
     controllers: BTreeMap<NodeId, Arc<ControllerRegistration>>,
-    topics: RedBlackTreeMapSync<TopicId, Arc<TopicImage>>,
+    pub(crate) topics: TrackedMap<TopicId, Arc<TopicImage>>,
     names: RedBlackTreeMapSync<Arc<str>, TopicId>,
-    configs: RedBlackTreeMapSync<ConfigResource, Arc<ConfigMap>>,
+    pub(crate) configs: TrackedMap<ConfigResource, Arc<ConfigMap>>,
     partition_count: usize,
-    acls: Arc<AclSet>,
+    group_config_count: usize,
+    /// Has no entry for a broker without replicas.
+    replica_counts: BTreeMap<NodeId, ReplicaCounts>,
+    acls: AclSet,
     scram: ScramUsers,
     quotas: Arc<Quotas>,
     tokens: Arc<DelegationTokens>,
@@ -136,6 +146,18 @@ impl Image {
         self.names.range::<str, _>((Bound::Included(from), Bound::Unbounded)).filter_map(|(_, id)| self.topics.get(id))
     }
 
+    /// The topic whose name equals `name` if `.` and `_` count as the same, as they do in metric names.
+    pub fn colliding_topic(&self, name: &str) -> Option<&Arc<TopicImage>> {
+        let is_used = |prefix: &String| self.topics_from(prefix).next().is_some_and(|t| t.name.starts_with(prefix));
+        let mut parts = name.split(['.', '_']);
+        let mut prefixes = vec![parts.next()?.to_owned()];
+        for part in parts {
+            let longer = prefixes.iter().flat_map(|prefix| ['.', '_'].map(|c| format!("{prefix}{c}{part}")));
+            prefixes = longer.filter(is_used).collect();
+        }
+        prefixes.iter().find_map(|name| self.topic(name))
+    }
+
     /// All topics, sorted by id.
     pub fn topics_by_id(&self) -> impl Iterator<Item = &Arc<TopicImage>> {
         self.topics.values()
@@ -147,6 +169,10 @@ impl Image {
 
     pub fn partition_count(&self) -> usize {
         self.partition_count
+    }
+
+    pub fn replica_counts(&self, broker: NodeId) -> ReplicaCounts {
+        self.replica_counts.get(&broker).copied().unwrap_or_default()
     }
 
     pub fn partition(&self, topic: &str, index: i32) -> Option<&PartitionImage> {
@@ -209,8 +235,17 @@ impl Image {
         self.configs.iter()
     }
 
-    /// Images share one set until an ACL is added or removed.
-    pub fn acls(&self) -> &Arc<AclSet> {
+    /// The resources of one kind with overrides, sorted.
+    pub fn configs_of(&self, kind: ResourceKind) -> impl Iterator<Item = (&ConfigResource, &Arc<ConfigMap>)> {
+        self.configs.range(ConfigResource::new(kind, "")..).take_while(move |(resource, _)| resource.kind == kind)
+    }
+
+    /// The number of groups with overrides.
+    pub fn group_config_count(&self) -> usize {
+        self.group_config_count
+    }
+
+    pub fn acls(&self) -> &AclSet {
         &self.acls
     }
 
@@ -291,7 +326,12 @@ impl Image {
                 if let Some(topic) = self.topics.get_mut(topic)
                     && topic.partition(*index).is_some()
                 {
-                    Arc::make_mut(topic).partitions[*index as usize].change(delta);
+                    let partition = &mut Arc::make_mut(topic).partitions[*index as usize];
+                    if let Some(replicas) = &delta.replicas {
+                        count_replicas(&mut self.replica_counts, &partition.replicas, -1);
+                        count_replicas(&mut self.replica_counts, replicas, 1);
+                    }
+                    partition.change(delta);
                 }
             }
             Record::RemoveTopic { id } => self.remove_topic(id),
@@ -312,16 +352,8 @@ impl Image {
             Record::RegisterController(registration) => {
                 self.controllers.insert(registration.id, Arc::new((**registration).clone()));
             }
-            Record::Acl(acl) => {
-                if !self.acls.contains(&**acl) {
-                    Arc::make_mut(&mut self.acls).insert(Arc::new((**acl).clone()));
-                }
-            }
-            Record::RemoveAcl(acl) => {
-                if self.acls.contains(&**acl) {
-                    Arc::make_mut(&mut self.acls).remove(&**acl);
-                }
-            }
+            Record::Acl(acl) => self.acls.insert(Arc::new((**acl).clone())),
+            Record::RemoveAcl(acl) => self.acls.remove(acl),
             Record::ScramUser(user) => self.scram.set(user),
             Record::RemoveScramUser { name, mechanism } => self.scram.remove(name, *mechanism),
             Record::ScramDecoy(decoy) => self.scram.decoy = Some(**decoy),
@@ -365,7 +397,7 @@ impl Image {
         }
         let name: Arc<str> = Arc::from(name);
         self.names.insert_mut(name.clone(), id);
-        self.topics.insert_mut(id, Arc::new(TopicImage { name, id, partitions: Vec::new(), owner: None }));
+        self.topics.insert(id, Arc::new(TopicImage { name, id, partitions: Vec::new(), owner: None }));
     }
 
     fn add_partition(&mut self, topic: &TopicId, index: i32, partition: &PartitionImage) {
@@ -374,6 +406,7 @@ impl Image {
         {
             Arc::make_mut(topic).partitions.push(partition.clone());
             self.partition_count += 1;
+            count_replicas(&mut self.replica_counts, &partition.replicas, 1);
         }
     }
 
@@ -389,9 +422,10 @@ impl Image {
         }
         if let Some(topic) = self.topics.get(id).cloned() {
             self.partition_count -= topic.partitions.len();
-            self.topics.remove_mut(id);
+            topic.partitions.iter().for_each(|p| count_replicas(&mut self.replica_counts, &p.replicas, -1));
+            self.topics.remove(id);
             self.names.remove_mut(&*topic.name);
-            self.configs.remove_mut(&ConfigResource::topic(&*topic.name));
+            self.configs.remove(&ConfigResource::topic(&*topic.name));
             if let Some(owner) = &topic.owner {
                 self.documents.remove(&owner.key);
             }
@@ -418,10 +452,26 @@ impl Image {
             Some(value) => map.insert(key.to_owned(), value.to_owned()),
             None => map.remove(key),
         };
+        if resource.kind == ResourceKind::Group {
+            self.group_config_count += usize::from(!map.is_empty());
+            self.group_config_count -= usize::from(self.configs.contains_key(resource));
+        }
         if map.is_empty() {
-            self.configs.remove_mut(resource);
+            self.configs.remove(resource);
         } else {
-            self.configs.insert_mut(resource.clone(), Arc::new(map));
+            self.configs.insert(resource.clone(), Arc::new(map));
+        }
+    }
+}
+
+/// Adds (`step` 1) or removes (−1) the replicas of one partition.
+fn count_replicas(all: &mut BTreeMap<NodeId, ReplicaCounts>, replicas: &[NodeId], step: i32) {
+    for (place, broker) in replicas.iter().enumerate() {
+        let counts = all.entry(*broker).or_default();
+        counts.replicas = counts.replicas.saturating_add_signed(step);
+        counts.leaders = counts.leaders.saturating_add_signed(if place == 0 { step } else { 0 });
+        if counts.replicas == 0 {
+            all.remove(broker);
         }
     }
 }

@@ -172,6 +172,12 @@ proptest! {
         let mut new = old.clone();
         second.iter().for_each(|s| take(&mut new, s));
         let diff = diff::topics(&old, &new);
+        for broker in 0..5 {
+            let partitions = || new.topics().flat_map(|topic| &topic.partitions);
+            let replicas = partitions().filter(|p| p.replicas.contains(&broker)).count() as u32;
+            let leaders = partitions().filter(|p| p.replicas.first() == Some(&broker)).count() as u32;
+            prop_assert_eq!(new.replica_counts(broker), crate::image::ReplicaCounts { replicas, leaders });
+        }
         let created: Vec<TopicId> = diff.created.iter().map(|t| t.id).collect();
         let changed: Vec<TopicId> = diff.changed.iter().map(|(_, t)| t.id).collect();
         for id in (0..6u8).map(|t| TopicId([t + 1; 16])) {
@@ -182,4 +188,15 @@ proptest! {
             prop_assert_eq!(changed.contains(&id), differs);
         }
     }
+}
+
+#[test]
+fn names_collide_if_they_differ_only_in_dots_and_underscores() {
+    let mut image = Image::default();
+    for (n, name) in (1..).zip(["a.b_c", "a_b", "a_b.cd", "_x", "a-b"]) {
+        image.apply(&Record::Topic { name: name.to_owned(), id: TopicId([n; 16]) });
+    }
+    let colliding = |name| image.colliding_topic(name).map(|topic| &*topic.name);
+    assert_eq!(["a_b.c", "a.b", "a.b.cd", ".x"].map(colliding), ["a.b_c", "a_b", "a_b.cd", "_x"].map(Some));
+    assert_eq!(["a", "a.b.", "a.b-c", "x", "a.c"].map(colliding), [None; 5]);
 }

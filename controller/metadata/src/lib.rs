@@ -2,6 +2,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod acl;
+mod acl_set;
 pub mod command;
 pub mod config;
 pub mod delegation_token;
@@ -25,7 +26,9 @@ pub mod quota;
 pub mod record;
 pub mod scram;
 pub mod text;
+mod tracked_map;
 
+pub use acl_set::AclSet;
 pub use command::{Command, Reply};
 pub use error::{ApiError, ErrorCode};
 pub use ids::{DirId, IncarnationId, NO_NODE, NodeId, TokenId, TopicId};

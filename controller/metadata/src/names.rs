@@ -41,16 +41,6 @@ pub fn validate_topic_name(name: &str) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Whether a name can collide with another one in metric names, where `.` and `_` are the same.
-pub fn has_collision_chars(name: &str) -> bool {
-    name.contains(['.', '_'])
-}
-
-/// Names with equal keys collide.
-pub fn collision_key(name: &str) -> String {
-    name.replace('.', "_")
-}
-
 /// Escapes the characters that end a line, control a terminal or reorder text.
 pub fn escape_controls(text: &str) -> std::borrow::Cow<'_, str> {
     let is_control = |c: char| {
@@ -74,7 +64,5 @@ mod tests {
         for bad in ["", ".", "..", "a b", "a/b", "ä", "a\0", &"x".repeat(250)] {
             assert_eq!(validate_topic_name(bad).unwrap_err().code, ErrorCode::InvalidTopicException, "{bad}");
         }
-        assert_eq!(collision_key("a.b"), collision_key("a_b"));
-        assert_ne!(collision_key("a-b"), collision_key("a_b"));
     }
 }

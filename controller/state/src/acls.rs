@@ -48,8 +48,7 @@ fn add(draft: &mut Draft, acl: &Acl) -> Result<(), ApiError> {
 pub(crate) fn delete(draft: &mut Draft, filters: &[AclFilter]) -> Vec<Result<Vec<Acl>, ApiError>> {
     let mut removed = 0;
     let each = |filter: &AclFilter| {
-        let matching: Vec<Arc<Acl>> =
-            draft.image().acls().iter().filter(|acl| filter.matches(acl)).map(Arc::clone).collect();
+        let matching: Vec<Arc<Acl>> = draft.image().acls().matching(filter).into_iter().cloned().collect();
         removed += matching.len();
         if removed > ACLS_PER_REQUEST_MAX {
             return Err(too_many_acls());

@@ -23,20 +23,13 @@ pub(crate) fn alter(
     changes: &[ConfigChange],
     defaults: &Defaults,
 ) -> Vec<(ConfigResource, Result<(), ApiError>)> {
-    let mut groups = None;
-    let results = distinct(changes, "resource", |change| &change.resource).into_iter().map(|(change, unique)| {
-        (change.resource.clone(), unique.and_then(|()| alter_one(draft, change, &mut groups, defaults)))
-    });
+    let results = distinct(changes, "resource", |change| &change.resource)
+        .into_iter()
+        .map(|(change, unique)| (change.resource.clone(), unique.and_then(|()| alter_one(draft, change, defaults))));
     results.collect()
 }
 
-/// `groups` caches the number of groups with overrides.
-fn alter_one(
-    draft: &mut Draft,
-    change: &ConfigChange,
-    groups: &mut Option<usize>,
-    defaults: &Defaults,
-) -> Result<(), ApiError> {
+fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Defaults) -> Result<(), ApiError> {
     let resource = &change.resource;
     let before = draft.image().config(resource).map_or_else(Values::new, |c| (**c).clone());
     let mut after = if change.replace { Values::new() } else { before.clone() };
@@ -54,18 +47,12 @@ fn alter_one(
     validate(resource, &after, touched.iter(), defaults)?;
     exists(draft.image(), resource)?;
     check_stream_settings(draft.image(), resource, &before, &after)?;
-    if resource.kind == ResourceKind::Group && before.is_empty() && !after.is_empty() {
-        // Group configs may precede their group, so nothing else bounds their number.
-        let count_groups = || draft.image().configs().filter(|(known, _)| known.kind == ResourceKind::Group).count();
-        let known = groups.get_or_insert_with(count_groups);
-        if *known >= GROUP_CONFIGS_MAX {
-            return Err(limit_reached(format!("The limit of {GROUP_CONFIGS_MAX} groups with settings is reached.")));
-        }
-        *known += 1;
+    let adds = |kind| resource.kind == kind && before.is_empty() && !after.is_empty();
+    // Group configs may precede their group, so nothing else bounds their number.
+    if adds(ResourceKind::Group) && draft.image().group_config_count() >= GROUP_CONFIGS_MAX {
+        return Err(limit_reached(format!("The limit of {GROUP_CONFIGS_MAX} groups with settings is reached.")));
     }
-    let is_subscription = |resource: &ConfigResource| resource.kind == ResourceKind::ClientMetrics;
-    let subscriptions = || draft.image().configs().filter(|(known, _)| is_subscription(known)).count();
-    if is_subscription(resource) && before.is_empty() && !after.is_empty() && subscriptions() >= CLIENT_METRICS_MAX {
+    if adds(ResourceKind::ClientMetrics) && draft.image().configs_of(resource.kind).count() >= CLIENT_METRICS_MAX {
         return Err(limit_reached(format!("The limit of {CLIENT_METRICS_MAX} subscriptions is reached; delete one.")));
     }
     for (key, value) in &after {
@@ -95,8 +82,7 @@ pub(crate) fn init_cluster_min_isr(draft: &mut Draft, beat: &Heartbeat, defaults
         return;
     };
     // Earlier versions allowed per-broker values.
-    let per_broker =
-        draft.image().configs().filter(|(r, values)| r.kind == ResourceKind::Broker && values.contains_key(MIN_ISR));
+    let per_broker = draft.image().configs_of(ResourceKind::Broker).filter(|(_, values)| values.contains_key(MIN_ISR));
     let per_broker: Vec<ConfigResource> = per_broker.map(|(resource, _)| resource.clone()).collect();
     let value = reported.max(defaults.topic.0.min_insync_replicas).to_string();
     draft.push(Record::config(ConfigResource::new(ResourceKind::Broker, ""), MIN_ISR, Some(value)));
@@ -127,10 +113,10 @@ fn update_partitions(
     (before, after): (&Values, &Values),
     defaults: &Defaults,
 ) {
-    let affected = |name: &str| match resource.kind {
-        ResourceKind::Topic => name == resource.name,
-        ResourceKind::Broker => resource.name.is_empty(),
-        ResourceKind::Group | ResourceKind::BrokerLogger | ResourceKind::ClientMetrics => false,
+    let affected = match resource.kind {
+        ResourceKind::Topic => Some(resource.name.as_str()),
+        ResourceKind::Broker if resource.name.is_empty() => None,
+        ResourceKind::Broker | ResourceKind::Group | ResourceKind::BrokerLogger | ResourceKind::ClientMetrics => return,
     };
     if before.get(MIN_ISR) != after.get(MIN_ISR) {
         sweep_topics(draft, defaults, affected, |p| !p.elr.is_empty());

@@ -19,18 +19,13 @@ pub(crate) fn topics(draft: &mut Draft, requested: &[NewTopic], cx: &mut Cx<'_>)
     let defaults = effective_defaults(draft.image(), cx.defaults);
     let cx = &mut Cx { defaults: &defaults, rng: &mut *cx.rng, ..*cx };
     let too_many = partitions(requested, cx.defaults.num_partitions) > PARTITIONS_PER_REQUEST_MAX;
-    let mut taken = if requested.iter().any(|t| names::has_collision_chars(&t.name)) {
-        collision_keys(draft.image())
-    } else {
-        BTreeMap::new()
-    };
     let mut loads = Loads::of(draft.image());
     let results = distinct(requested, "topic", |topic| &topic.name).into_iter().map(|(topic, unique)| {
         let result = unique.and_then(|()| match too_many {
             true => {
                 Err(limit_reached(format!("The request creates more than {PARTITIONS_PER_REQUEST_MAX} partitions.")))
             }
-            false => create_one(draft, topic, (&mut taken, &mut loads), cx),
+            false => create_one(draft, topic, &mut loads, cx),
         });
         result.map_err(|error| (topic.name.clone(), error))
     });
@@ -61,16 +56,10 @@ fn partitions(requested: &[NewTopic], default: i32) -> usize {
     requested.iter().map(count).fold(0, usize::saturating_add)
 }
 
-/// The existing topics that a new name could collide with, by collision key.
-fn collision_keys(image: &Image) -> BTreeMap<String, String> {
-    let colliding = image.topics().filter(|t| names::has_collision_chars(&t.name));
-    colliding.map(|t| (names::collision_key(&t.name), t.name.to_string())).collect()
-}
-
 fn create_one(
     draft: &mut Draft,
     topic: &NewTopic,
-    (taken, loads): (&mut BTreeMap<String, String>, &mut Loads),
+    loads: &mut Loads,
     cx: &mut Cx<'_>,
 ) -> Result<CreatedTopic, ApiError> {
     names::validate_topic_name(&topic.name)?;
@@ -78,10 +67,8 @@ fn create_one(
         let text = format!("Topic '{}' already exists.", topic.name);
         return Err(ApiError::new(ErrorCode::TopicAlreadyExists, text));
     }
-    if names::has_collision_chars(&topic.name)
-        && let Some(other) = taken.get(&names::collision_key(&topic.name))
-    {
-        let text = format!("Topic '{}' collides with the existing topic '{other}'.", topic.name);
+    if let Some(other) = draft.image().colliding_topic(&topic.name) {
+        let text = format!("Topic '{}' collides with the existing topic '{}'.", topic.name, other.name);
         return Err(ApiError::new(ErrorCode::InvalidTopicException, text));
     }
     let configs = check_configs(topic, cx)?;
@@ -99,9 +86,6 @@ fn create_one(
         replication_factor: i16::try_from(factor).unwrap_or(i16::MAX),
         configs: configs.clone().into_iter().collect(),
     };
-    if names::has_collision_chars(&topic.name) {
-        taken.insert(names::collision_key(&topic.name), topic.name.clone());
-    }
     draft.push(Record::Topic { name: topic.name.clone(), id });
     for (key, value) in configs {
         draft.push(Record::config(ConfigResource::topic(&topic.name), key, Some(value)));

@@ -67,18 +67,18 @@ pub(crate) fn sweep(
     });
 }
 
-/// Runs pending elections and refreshes the ELR of the partitions that `selects` selects in the topics that `selects_topic`
-/// selects.
+/// Runs pending elections and refreshes the ELR of the partitions that `selects` selects, in one topic or in all.
 pub(crate) fn sweep_topics(
     draft: &mut Draft,
     defaults: &Defaults,
-    selects_topic: impl Fn(&str) -> bool,
+    only: Option<&str>,
     selects: impl Fn(&PartitionImage) -> bool,
 ) {
-    change_partitions(draft, usize::MAX, |draft, topic, index, partition| {
-        let builder = selects_topic(&topic.name) && selects(partition);
-        builder.then(|| ChangeBuilder::new(draft, (topic, index), defaults)).flatten()?.build()
-    });
+    let image = draft.image();
+    let topics = only.map_or_else(|| Vec::from_iter(image.topics_by_id()), |name| Vec::from_iter(image.topic(name)));
+    let selected = indexed(topics.into_iter()).filter(|(_, _, partition)| selects(partition));
+    let changes = selected.filter_map(|(topic, index, _)| ChangeBuilder::new(draft, (topic, index), defaults)?.build());
+    Vec::from_iter(changes).into_iter().for_each(|record| draft.push(record));
 }
 
 /// Adds the first `limit` records that `make` returns. All are derived from the draft as it was before the first.

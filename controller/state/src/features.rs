@@ -42,7 +42,7 @@ pub(crate) fn update(draft: &mut Draft, changes: &[FeatureChange], cx: &Cx<'_>) 
     for change in changes {
         draft.push(Record::FeatureLevel { name: change.name.clone(), level: change.level });
         if change.name == features::ELIGIBLE_LEADER_REPLICAS {
-            sweep_topics(draft, cx.defaults, |_| true, |p| !p.elr.is_empty());
+            sweep_topics(draft, cx.defaults, None, |p| !p.elr.is_empty());
         }
     }
     Ok(())

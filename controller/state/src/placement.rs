@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use millrace_metadata::image::ReplicaCounts;
 use millrace_metadata::operation::ReplicaLocation;
 use millrace_metadata::{BrokerImage, DirId, Image, NodeId, PartitionImage};
 use rand::RngCore;
@@ -16,15 +17,9 @@ struct Load {
     drained: bool,
     /// The rack's index. Brokers without a rack share one, as in Kafka.
     rack: usize,
-    all: Counts,
+    all: ReplicaCounts,
     /// Counts for the topic being placed.
-    topic: Counts,
-}
-
-#[derive(Debug, Clone, Copy, Default)]
-struct Counts {
-    leaders: u32,
-    replicas: u32,
+    topic: ReplicaCounts,
 }
 
 /// The leader and replica counts of every broker.
@@ -46,28 +41,23 @@ impl Loads {
             active: b.is_active(),
             drained: image.drained().contains(&ReplicaLocation { broker: b.id, dir: None }),
             rack: racks[&b.rack.as_deref()],
-            all: Counts::default(),
-            topic: Counts::default(),
+            all: image.replica_counts(b.id),
+            topic: ReplicaCounts::default(),
         };
-        let mut loads = Loads { brokers: image.brokers().map(|b| load(b)).collect(), racks: racks.len() };
-        // With one broker there is no choice, so skip the counting.
-        if loads.brokers.len() > 1 {
-            image.topics_by_id().flat_map(|t| &t.partitions).for_each(|p| loads.count(p, |load| &mut load.all));
-        }
-        loads
+        Loads { brokers: image.brokers().map(|b| load(b)).collect(), racks: racks.len() }
     }
 
     /// Starts placing a topic that already has these partitions.
     pub fn begin_topic(&mut self, partitions: &[PartitionImage]) {
-        self.brokers.iter_mut().for_each(|b| b.topic = Counts::default());
-        partitions.iter().for_each(|p| self.count(p, |load| &mut load.topic));
+        self.brokers.iter_mut().for_each(|b| b.topic = ReplicaCounts::default());
+        partitions.iter().for_each(|p| self.count(p));
     }
 
-    fn count(&mut self, partition: &PartitionImage, counts: impl Fn(&mut Load) -> &mut Counts) {
+    fn count(&mut self, partition: &PartitionImage) {
         for (place, replica) in partition.replicas.iter().enumerate() {
             // Sorted by id.
             if let Ok(at) = self.brokers.binary_search_by_key(replica, |b| b.id) {
-                let counts = counts(&mut self.brokers[at]);
+                let counts = &mut self.brokers[at].topic;
                 counts.replicas += 1;
                 counts.leaders += u32::from(place == 0);
             }
@@ -94,7 +84,7 @@ impl Loads {
                 // Avoid drained brokers most, then fenced ones. A fenced broker never leads while another is active.
                 .min_by_key(|i| {
                     let b = &self.brokers[*i];
-                    let leaders = |counts: Counts| if leading { counts.leaders } else { 0 };
+                    let leaders = |counts: ReplicaCounts| if leading { counts.leaders } else { 0 };
                     let even = (leaders(b.topic), b.topic.replicas, leaders(b.all), b.all.replicas);
                     (leading && !b.active, b.drained, on_rack[b.rack], !b.active, even)
                 });

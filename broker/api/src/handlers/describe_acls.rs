@@ -33,7 +33,7 @@ pub fn handle(
         None => failed(ErrorCode::InvalidRequest, UNKNOWN_ELEMENT),
         Some(filter) => {
             let image = cx.node().image();
-            describe(image.acls().iter().map(|acl| &**acl).filter(|acl| filter.matches(acl)))
+            describe(image.acls().matching(&filter).into_iter().map(|acl| &**acl))
         }
     }))
 }

@@ -53,11 +53,9 @@ fn names(cx: &Cx, kind: ResourceKind) -> Vec<String> {
         ResourceKind::Broker | ResourceKind::BrokerLogger => {
             image.brokers().map(|broker| broker.id.to_string()).collect()
         }
-        ResourceKind::ClientMetrics | ResourceKind::Group => image
-            .configs()
-            .filter(|(resource, _)| resource.kind == kind)
-            .map(|(resource, _)| resource.name.clone())
-            .collect(),
+        ResourceKind::ClientMetrics | ResourceKind::Group => {
+            image.configs_of(kind).map(|(resource, _)| resource.name.clone()).collect()
+        }
     }
 }
 

@@ -75,7 +75,7 @@ impl Subscriptions {
         if self.index.replace(image.index) == Some(image.index) {
             return;
         }
-        let configs = image.configs().filter(|(resource, _)| resource.kind == ResourceKind::ClientMetrics);
+        let configs = image.configs_of(ResourceKind::ClientMetrics);
         let compile = |config: &Arc<ConfigMap>| {
             if let Some(known) = self.all.iter().find(|(known, _)| Arc::ptr_eq(known, config)) {
                 return Some(known.clone());

@@ -73,9 +73,7 @@ impl ControllerState {
             return;
         }
         self.config.update(&image);
-        if !Arc::ptr_eq(applied.acls(), image.acls()) {
-            self.authorizer.follow(image.acls().iter());
-        }
+        self.authorizer.follow(image.acls());
         if let Some(login) = &self.login {
             login.load_users(&self.scram, &image);
         }

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use millrace_config::ControllerSasl;
 use millrace_controller::{Caller, NodeAuthorizer, NodeSasl, SaslExchange, SaslStep};
 use millrace_metadata::Image;
-use millrace_metadata::image::AclSet;
 use millrace_metadata::scram::{MIN_ITERATIONS, ScramUser};
 use millrace_net::tls::ListenerTls;
 use millrace_security::sasl::{
@@ -21,14 +20,13 @@ use parking_lot::Mutex;
 #[derive(Debug)]
 pub struct ControllerAuthorizer {
     tls: Option<Arc<ListenerTls>>,
-    authorizer: Authorizer,
-    /// The ACLs last loaded into `authorizer`.
-    acls: Mutex<Arc<AclSet>>,
+    /// Locked from loading the ACLs of an image until the decision.
+    authorizer: Mutex<Authorizer>,
 }
 
 impl ControllerAuthorizer {
     pub fn new(policy: AuthorizerConfig, tls: Option<Arc<ListenerTls>>) -> ControllerAuthorizer {
-        ControllerAuthorizer { tls, authorizer: Authorizer::acls(policy), acls: Mutex::default() }
+        ControllerAuthorizer { tls, authorizer: Mutex::new(Authorizer::acls(policy)) }
     }
 
     fn principal(&self, caller: &Caller<'_>) -> Result<Principal, String> {
@@ -44,13 +42,10 @@ impl ControllerAuthorizer {
 
 impl NodeAuthorizer for ControllerAuthorizer {
     fn authorize(&self, caller: &Caller<'_>, image: &Image) -> Result<(), String> {
-        let (principal, mut acls) = (self.principal(caller)?, self.acls.lock());
-        if !Arc::ptr_eq(&acls, image.acls()) {
-            self.authorizer.follow(image.acls().iter());
-            *acls = image.acls().clone();
-        }
+        let (principal, authorizer) = (self.principal(caller)?, self.authorizer.lock());
+        authorizer.follow(image.acls());
         let subject = Subject { principal: &principal, host: caller.address, api: "" };
-        if self.authorizer.would_allow(subject, Operation::ClusterAction, ResourceKind::Cluster, CLUSTER_NAME) {
+        if authorizer.would_allow(subject, Operation::ClusterAction, ResourceKind::Cluster, CLUSTER_NAME) {
             return Ok(());
         }
         let remedy = match principal == Principal::anonymous() {

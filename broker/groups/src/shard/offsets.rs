@@ -54,6 +54,15 @@ impl Offsets {
         topics.flat_map(|(topic, partitions)| partitions.iter().map(move |(index, value)| (&**topic, *index, value)))
     }
 
+    /// The offsets of those of `topics`, which is sorted, that have any. Iterates over the shorter of the two lists.
+    fn of_topics<'a>(&self, topics: &'a [String]) -> Vec<(&'a str, &BTreeMap<i32, OffsetValue>)> {
+        if topics.len() <= self.topics.len() {
+            return topics.iter().filter_map(|topic| Some((&**topic, self.topics.get(topic)?))).collect();
+        }
+        let own = self.topics.iter();
+        own.filter_map(|(topic, offsets)| Some((&*topics[topics.binary_search(topic).ok()?], offsets))).collect()
+    }
+
     pub fn reports(&self) -> Vec<TopicReport> {
         let report = |(topic, partitions): (&String, &BTreeMap<i32, OffsetValue>)| TopicReport {
             topic: topic.clone(),
@@ -229,7 +238,15 @@ impl<W: Waiters> Shard<W> {
     /// Removes the offsets of deleted topics. `topics` must be sorted.
     pub fn topics_deleted(&mut self, topics: &[String], out: &mut Effects<W>) {
         let deleted = |topic: &str| topics.binary_search_by(|name| name.as_str().cmp(topic)).is_ok();
-        self.delete_where(&mut out.records, |_, (topic, _), _| deleted(topic));
+        let mut committed = Vec::new();
+        for (id, entry) in &self.groups {
+            for (topic, partitions) in entry.offsets.of_topics(topics) {
+                committed.extend(partitions.keys().map(|index| (id.clone(), topic, *index)));
+            }
+        }
+        for (id, topic, index) in committed {
+            self.delete_offset(&id, topic, index, &mut out.records);
+        }
         let pending = self.groups.iter().flat_map(|(id, entry)| entry.pending.keys().map(move |key| (id.clone(), key)));
         for (id, (topic, index)) in Vec::from_iter(pending.filter(|(_, (topic, _))| deleted(topic))) {
             self.delete_offset(&id, &topic, index, &mut out.records);

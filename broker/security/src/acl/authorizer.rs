@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
-use millrace_metadata::acl::{Acl, Operation, ResourceKind, WILDCARD_PRINCIPAL};
+use millrace_metadata::AclSet;
+use millrace_metadata::acl::{Operation, ResourceKind, WILDCARD_PRINCIPAL};
 
 use super::cache::AclCache;
 use super::decision::Decision;
@@ -152,10 +153,12 @@ impl Authorizer {
         matches!(self.mode, Mode::Acls { .. })
     }
 
-    /// Replaces all ACLs.
-    pub fn follow<'a>(&self, acls: impl IntoIterator<Item = &'a Arc<Acl>>) {
-        if let Mode::Acls { index, .. } = &self.mode {
-            index.store(Arc::new(AclIndex::new(acls)));
+    /// Replaces all ACLs, at a cost that follows the change. Calls must not overlap.
+    pub fn follow(&self, acls: &AclSet) {
+        if let Mode::Acls { index, .. } = &self.mode
+            && let Some(updated) = index.load().updated(acls)
+        {
+            index.store(Arc::new(updated));
             self.version.fetch_add(1, Ordering::Release);
         }
     }
@@ -331,7 +334,7 @@ impl Authorizer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_metadata::acl::{Pattern, Permission};
+    use millrace_metadata::acl::{Acl, Pattern, Permission};
 
     fn subject(principal: &Principal) -> Subject<'_> {
         Subject { principal, host: [127, 0, 0, 1].into(), api: "Test" }
@@ -376,7 +379,7 @@ mod tests {
             let authorizer =
                 Authorizer::acls(AuthorizerConfig { super_users: vec![admin.clone()], allow_if_no_acl: open });
             assert_eq!(reads(&authorizer, &alice, "orders"), open);
-            authorizer.follow(&[Arc::new(acl.clone())]);
+            authorizer.follow(&AclSet::from_iter([Arc::new(acl.clone())]));
             assert!(reads(&authorizer, &admin, "orders"));
             assert!(!reads(&authorizer, &alice, "orders"));
             assert_eq!(reads(&authorizer, &alice, "other"), open);
@@ -399,7 +402,7 @@ mod tests {
             permission: Permission::Allow,
         };
         // More topics than the cache holds.
-        let acls: Vec<_> = (0..20).map(|topic| Arc::new(acl(topic))).collect();
+        let acls: AclSet = (0..20).map(|topic| Arc::new(acl(topic))).collect();
         let cache = AclCache::default();
         let allows =
             |operation, topic: &Acl| authorizer.grant_topic(subject(&alice), operation, &topic.name, &cache).is_ok();
@@ -409,7 +412,7 @@ mod tests {
                 assert!(acls.iter().all(|topic| allows(Operation::Read, topic)));
                 assert!(!acls.iter().any(|topic| allows(Operation::Write, topic)));
             }
-            authorizer.follow(&[]);
+            authorizer.follow(&AclSet::default());
             assert!(!acls.iter().any(|topic| allows(Operation::Read, topic)));
         }
     }

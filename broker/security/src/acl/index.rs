@@ -1,39 +1,47 @@
 //! Indexes ACLs by resource, so that a check visits only the ACLs that match its resource.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use millrace_metadata::AclSet;
 use millrace_metadata::acl::{Acl, Operation, Pattern, Permission, ResourceKind, WILDCARD};
+use rpds::{HashTrieMapSync, RedBlackTreeMapSync};
 
 use super::decision::Decision;
 use super::matcher::AclMatcher;
 use super::subject::Subject;
 
-/// ACLs by resource type and name.
-#[derive(Debug, Default)]
+/// The ACLs of one resource pattern, sorted; never empty.
+type Matchers = Vec<Arc<AclMatcher>>;
+
+/// ACLs by resource type and name. Clones share all data, so an update copies only the patterns that it changes.
+#[derive(Debug, Clone, Default)]
 pub(crate) struct AclIndex {
+    acls: AclSet,
     kinds: HashMap<ResourceKind, ByName>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct ByName {
-    literal: HashMap<Box<str>, Vec<AclMatcher>>,
-    prefixed: BTreeMap<Box<str>, Vec<AclMatcher>>,
+    literal: HashTrieMapSync<Box<str>, Matchers>,
+    prefixed: RedBlackTreeMapSync<Box<str>, Matchers>,
 }
 
 impl AclIndex {
-    pub fn new<'a>(acls: impl IntoIterator<Item = &'a Arc<Acl>>) -> AclIndex {
-        let mut index = AclIndex::default();
-        for acl in acls {
-            let names = index.kinds.entry(acl.kind).or_default();
-            let matchers = match acl.pattern {
-                Pattern::Literal => names.literal.entry(acl.name.as_str().into()).or_default(),
-                Pattern::Prefixed => names.prefixed.entry(acl.name.as_str().into()).or_default(),
-            };
-            matchers.push(AclMatcher::new(Arc::clone(acl)));
+    /// The index of `acls`; `None` if it is this one.
+    pub fn updated(&self, acls: &AclSet) -> Option<AclIndex> {
+        let (added, removed) = acls.diff(&self.acls);
+        if added.is_empty() && removed.is_empty() {
+            return None;
         }
-        index
+        let mut index = AclIndex { acls: acls.clone(), kinds: self.kinds.clone() };
+        let mut toggled = [added, removed].concat();
+        toggled.sort();
+        for of_pattern in toggled.chunk_by(|a, b| (a.kind, a.pattern, &a.name) == (b.kind, b.pattern, &b.name)) {
+            index.kinds.entry(of_pattern[0].kind).or_default().toggle(of_pattern, acls);
+        }
+        Some(index)
     }
 
     /// A Deny overrides every Allow (`StandardAuthorizerData.authorize`). Of several allowing ACLs, returns the first.
@@ -73,9 +81,8 @@ impl AclIndex {
             let matches_operation = [operation, Operation::All].contains(&matcher.acl.operation);
             matcher.acl.permission == permission && matches_operation && matcher.matches_subject(subject)
         };
-        let denied = |matchers: Option<&Vec<AclMatcher>>| {
-            matchers.is_some_and(|r| r.iter().any(|r| applies(r, Permission::Deny)))
-        };
+        let denied =
+            |matchers: Option<&Matchers>| matchers.is_some_and(|r| r.iter().any(|r| applies(r, Permission::Deny)));
         if denied(names.literal.get(WILDCARD)) {
             return false;
         }
@@ -90,14 +97,31 @@ impl AclIndex {
 }
 
 impl ByName {
+    /// Adds those of `toggled` that `acls` has, and removes the others. They are sorted and have one resource pattern.
+    fn toggle(&mut self, toggled: &[&Arc<Acl>], acls: &AclSet) {
+        let (pattern, name) = (toggled[0].pattern, toggled[0].name.as_str());
+        let before = if pattern == Pattern::Literal { self.literal.get(name) } else { self.prefixed.get(name) };
+        let kept = before.into_iter().flatten().filter(|matcher| toggled.binary_search(&&matcher.acl).is_err());
+        let added =
+            toggled.iter().filter(|acl| acls.contains(acl)).map(|acl| Arc::new(AclMatcher::new(Arc::clone(acl))));
+        let mut matchers: Matchers = kept.cloned().chain(added).collect();
+        matchers.sort_by(|a, b| a.acl.cmp(&b.acl));
+        match (pattern, matchers.is_empty()) {
+            (Pattern::Literal, false) => self.literal.insert_mut(name.into(), matchers),
+            (Pattern::Literal, true) => _ = self.literal.remove_mut(name),
+            (Pattern::Prefixed, false) => self.prefixed.insert_mut(name.into(), matchers),
+            (Pattern::Prefixed, true) => _ = self.prefixed.remove_mut(name),
+        }
+    }
+
     /// Literal, wildcard and prefixed ACLs that match `name`.
-    fn matching<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Vec<AclMatcher>> {
+    fn matching<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Matchers> {
         let all = self.literal.get(WILDCARD).filter(|_| name != WILDCARD);
         self.literal.get(name).into_iter().chain(all).chain(self.prefixes(name))
     }
 
     /// Prefixed ACLs that match `name`, longest first. Takes one lookup per match, plus at most one per character.
-    fn prefixes<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Vec<AclMatcher>> {
+    fn prefixes<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Matchers> {
         let mut left = Some(name);
         std::iter::from_fn(move || {
             loop {

@@ -82,12 +82,22 @@ fn linear_scan(
     Some(allows && !denies)
 }
 
+/// The index after it has followed one set through these versions.
+fn index_of(versions: &[&[Acl]]) -> AclIndex {
+    let (mut index, mut set) = (AclIndex::default(), AclSet::default());
+    for acls in versions {
+        set.clone().iter().filter(|acl| !acls.contains(acl)).for_each(|acl| set.remove(acl));
+        acls.iter().for_each(|acl| set.insert(Arc::new(acl.clone())));
+        index = index.updated(&set).unwrap_or(index);
+    }
+    index
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(40 * ProptestConfig::default().cases))]
     #[test]
-    fn index_agrees_with_linear_scan(acls in prop::collection::vec(arb_acl(), 0..12)) {
-        let shared: Vec<Arc<Acl>> = acls.iter().cloned().map(Arc::new).collect();
-        let index = AclIndex::new(&shared);
+    fn index_agrees_with_linear_scan(before in prop::collection::vec(arb_acl(), 0..12), acls in prop::collection::vec(arb_acl(), 0..12)) {
+        let index = index_of(&[&before, &acls]);
         for user in ["alice", "bob", "eve"] {
             let principal = Principal::user(user);
             for host in ["10.0.0.1", "10.0.0.7", "10.0.1.1", "::1"] {
@@ -110,8 +120,7 @@ proptest! {
     /// Compares with trying every name and prefix that the generated ACLs can distinguish.
     #[test]
     fn allows_any_agrees_with_exhaustive_search(acls in prop::collection::vec(arb_acl(), 0..12)) {
-        let shared: Vec<Arc<Acl>> = acls.iter().cloned().map(Arc::new).collect();
-        let index = AclIndex::new(&shared);
+        let index = index_of(&[&acls]);
         let principal = Principal::user("alice");
         let subject = Subject { principal: &principal, host: IpAddr::from([10, 0, 0, 1]), api: "Test" };
         let tried = NAMES[1..].iter().map(|name| (*name).to_owned());

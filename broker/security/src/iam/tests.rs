@@ -109,7 +109,7 @@ fn policies_override_acls_and_users_without_a_key_are_denied() {
     };
     let strict = Authorizer::acls(AuthorizerConfig::default()).with_access_keys(Some(keys.clone()));
     let open = Authorizer::allow_all().with_access_keys(Some(keys.clone()));
-    strict.follow(&[acl("IAM:alice", Permission::Deny), acl("IAM:bob", Permission::Allow)]);
+    strict.follow(&[acl("IAM:alice", Permission::Deny), acl("IAM:bob", Permission::Allow)].into_iter().collect());
     let may = |authorizer: &Authorizer, principal: &str, operation, kind| {
         let (principal, host) = (Principal::read(principal), IpAddr::from([127, 0, 0, 1]));
         let subject = Subject { principal: &principal, host, api: "Test" };

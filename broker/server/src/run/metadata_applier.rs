@@ -41,9 +41,7 @@ impl MetadataApplier {
     async fn apply(&self, image: Arc<Image>) {
         let before = self.images.borrow().clone();
         self.config.update(&image);
-        if !Arc::ptr_eq(before.acls(), image.acls()) {
-            self.authorizer.follow(image.acls().iter());
-        }
+        self.authorizer.follow(image.acls());
         self.scram.update(image.scram());
         if !Arc::ptr_eq(before.delegation_tokens(), image.delegation_tokens()) {
             self.tokens.update(image.delegation_tokens());

@@ -4,12 +4,16 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use millrace_metadata::Image;
 use tokio::sync::Notify;
 
 use crate::raft::Raft;
 
 /// The number of records that triggers a snapshot: about 4 MiB.
 pub const RECORDS_MAX: usize = 50_000;
+/// A large image takes more: one record for this many topics, partitions and ACLs. That bounds the share of a snapshot
+/// that each record pays for.
+const ENTITIES_PER_RECORD: usize = 4;
 /// Log entries retained after a snapshot, so that a slightly lagging voter needs no snapshot.
 pub const ENTRIES_KEPT: u64 = 64;
 
@@ -26,9 +30,12 @@ impl SnapshotTrigger {
         SnapshotTrigger { limit, ..SnapshotTrigger::default() }
     }
 
-    pub fn add(&self, records: usize) {
+    /// Counts the records that resulted in `image`.
+    pub fn add(&self, records: usize, image: &Image) {
+        let entities = image.topic_count() + image.partition_count() + image.acls().len();
+        let limit = self.limit.max(entities / ENTITIES_PER_RECORD);
         // The entry's own overhead counts as one record.
-        if self.records.fetch_add(records + 1, Ordering::Relaxed) + records + 1 >= self.limit {
+        if self.records.fetch_add(records + 1, Ordering::Relaxed) + records + 1 >= limit {
             self.due.notify_one();
         }
     }

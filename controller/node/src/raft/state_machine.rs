@@ -74,7 +74,7 @@ impl StateMachine {
             return false;
         }
         proposal.records.iter().for_each(|record| self.image.apply(record));
-        self.outputs.snapshot_trigger.add(proposal.records.len());
+        self.outputs.snapshot_trigger.add(proposal.records.len(), &self.image);
         true
     }
 }
