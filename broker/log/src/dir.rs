@@ -26,6 +26,8 @@ pub struct LogDir {
     failure: Mutex<Option<StoreError>>,
     /// Number of logs, including copies being moved here.
     partitions: AtomicUsize,
+    /// An upper bound on the producers that the logs hold in memory.
+    producers: AtomicUsize,
     /// A drained directory gets new logs only if no other directory can.
     drained: AtomicBool,
     /// Whether the feature level allows the rows of `append_times.rs`.
@@ -49,6 +51,7 @@ impl LogDir {
             rows,
             failure,
             partitions: AtomicUsize::new(0),
+            producers: AtomicUsize::new(0),
             drained: AtomicBool::new(false),
             stores_append_times: AtomicBool::new(false),
             id_allocation: Mutex::default(),
@@ -138,6 +141,21 @@ impl LogDir {
 
     pub fn partition_count(&self) -> usize {
         self.partitions.load(Ordering::Relaxed)
+    }
+
+    /// An upper bound on the producers that the logs hold in memory. Only an eviction lowers it.
+    pub fn producer_count(&self) -> usize {
+        self.producers.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn add_producers(&self, added: usize) {
+        if added > 0 {
+            self.producers.fetch_add(added, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn reset_producer_count(&self) {
+        self.producers.store(0, Ordering::Relaxed);
     }
 
     pub(crate) fn add_logs(&self, added: usize) {

@@ -13,6 +13,7 @@ pub mod manager;
 pub mod mover;
 pub mod partition_log;
 pub mod producer;
+mod producer_cache;
 mod retention;
 pub mod rows;
 pub mod state;

@@ -12,6 +12,7 @@ use millrace_store::{KvBatch, Observer, Plog, ReadSpec, StoreError};
 use crate::dir::LogDir;
 use crate::manager::{LogManager, PartitionKey, Slot};
 use crate::partition_log::{LogLocation, PartitionLog, stored_batch};
+use crate::producer_cache::for_each_cold;
 use crate::rows::{self, Assignment, Role};
 
 /// Bytes that are copied in one step.
@@ -139,10 +140,17 @@ impl LogCopy {
             self.truncate(truncated_to)?;
             while !self.copy_step(&*location.plog, end)? {}
             self.dir.store()?.sync()?;
+            if state.producers.has_cold() {
+                // A concurrent ingestion could otherwise replace a cold producer's row with an older one.
+                self.plog.flush(end)?;
+            }
             let (topic, partition) = self.key;
             let current = Assignment { topic, partition, role: Role::Current, generation: self.generation };
             let mut batch = KvBatch::default();
             state.put(self.plog.id(), end, &mut batch);
+            for_each_cold(&state.producers, location, &mut |id, row| {
+                rows::put_producer(&mut batch, self.plog.id(), id, row)
+            })?;
             rows::put_assignment(&mut batch, self.plog.id(), &current);
             let to = self.slot();
             match manager.replace_slot(self.key, &self.from, to, || self.dir.rows()?.write(batch, true))? {

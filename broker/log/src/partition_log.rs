@@ -15,7 +15,7 @@ use crate::dir::LogDir;
 use crate::epochs::EpochEnd;
 use crate::error::{AppendError, LogError};
 pub use crate::location::LogLocation;
-use crate::producer::{AppendDecision, NO_COORDINATOR_EPOCH, Producer, TxnGuard};
+use crate::producer::{AppendDecision, TxnGuard};
 use crate::rows;
 use crate::state::LogState;
 use crate::validate::{Origin, ValidateSpec, Validated, validate, validate_inline};
@@ -173,6 +173,7 @@ impl PartitionLog {
                 state.put(location.plog.id(), location.plog.bounds().end, &mut out);
                 rows.write(out, true)?;
             }
+            location.dir.add_producers(state.producers.len());
             inner.state = Some(Box::new(state));
         }
         inner.state.as_deref_mut().ok_or(StoreError::Closed)
@@ -207,6 +208,7 @@ impl PartitionLog {
         let state = self.state(&mut inner)?;
         let log_start_offset = location.plog.bounds().log_start;
         let view = BatchView::new(&records).ok_or(AppendError::Corrupt("the batch is smaller than its header"))?;
+        restore_producer(&location, state, view)?;
         match state.producers.check_guarded(view, cx.origin, cx.after_gap, guard)? {
             AppendDecision::Append => {}
             AppendDecision::Duplicate(original) => {
@@ -221,7 +223,7 @@ impl PartitionLog {
         }
         let bytes = records.len();
         batch::set_offset_and_epoch(&mut records, base_offset, cx.leader_epoch);
-        let last_offset = append(&*location.plog, state, records.freeze(), cx.origin)?;
+        let last_offset = append(&location, state, records.freeze(), cx.origin)?;
         inner.end = last_offset + 1;
         let log_append_time = validated.log_append_time;
         Ok(Appended { base_offset, last_offset, log_append_time, log_start_offset, bytes })
@@ -266,7 +268,9 @@ impl PartitionLog {
                 Ok(None) => break,
                 Ok(Some(batch)) => {
                     let size = batch.len();
-                    match append(&*location.plog, state, batch, origin) {
+                    let restored =
+                        BatchView::new(&batch).map_or(Ok(()), |view| restore_producer(&location, state, view));
+                    match restored.map_err(AppendError::from).and_then(|()| append(&location, state, batch, origin)) {
                         Ok(last) => *end = last + 1,
                         Err(error) => stopped = Some(error),
                     }
@@ -298,7 +302,7 @@ impl PartitionLog {
 
     /// Loads leader epochs and producer state; may block on disk.
     pub fn load(&self) -> Result<(), StoreError> {
-        self.state(&mut self.inner.lock()).map(|_| ())
+        self.with_state(|_| ())
     }
 
     /// Reads from the in-memory tail. On `Below`, use [`PartitionLog::read`].
@@ -396,30 +400,9 @@ impl PartitionLog {
         }
     }
 
-    /// All producers, sorted by id; may block on disk to load the state.
-    pub fn producers(&self) -> Result<Vec<(i64, Producer)>, StoreError> {
-        let mut inner = self.inner.lock();
-        Ok(self.state(&mut inner)?.producers.iter().map(|(id, p)| (id, *p)).collect())
-    }
-
-    /// Removes producers that have been idle for `expiration_ms`, if the state is loaded. Returns their number.
-    pub fn expire_producers(&self, now_ms: i64, expiration_ms: i64) -> Result<usize, StoreError> {
-        let mut inner = self.inner.lock();
-        let Some(state) = inner.state.as_deref_mut() else {
-            return Ok(0);
-        };
-        // A transactional producer's row must stay until the marker in the tail is applied to it. The sweep removes it.
-        let is_transactional = |(_, p): &(i64, &Producer)| p.coordinator_epoch != NO_COORDINATOR_EPOCH;
-        let transactional: Vec<i64> = state.producers.iter().filter(is_transactional).map(|(id, _)| id).collect();
-        let expired = state.producers.expire(now_ms, expiration_ms);
-        if !expired.is_empty() {
-            let location = self.location.load();
-            let mut out = KvBatch::default();
-            let idempotent = expired.iter().filter(|id| transactional.binary_search(id).is_err());
-            idempotent.for_each(|id| rows::delete_producer(&mut out, location.plog.id(), *id));
-            location.dir.rows()?.write(out, false)?;
-        }
-        Ok(expired.len())
+    /// Runs `change` on the state under the partition lock; may block on disk to load the state.
+    pub(crate) fn with_state<T>(&self, change: impl FnOnce(&mut LogState) -> T) -> Result<T, StoreError> {
+        self.state(&mut self.inner.lock()).map(change)
     }
 
     /// Advances the log start offset; ignores lower values. Records below it are never served again.
@@ -500,6 +483,7 @@ impl PartitionLog {
         let state = self.state(&mut inner)?;
         let next = change(&location, state, ends)?;
         next.plog.set_copy(location.plog.is_copy());
+        next.dir.add_producers(state.producers.len());
         self.location.store(Arc::new(LogLocation { truncations: location.truncations().into(), ..next }));
         Ok(())
     }
@@ -584,16 +568,28 @@ pub(crate) fn stored_batch(view: BatchView<'_>, bytes: Bytes) -> Batch {
     }
 }
 
+/// Reads the row of the batch's producer if it is cold; may block on disk.
+fn restore_producer(location: &LogLocation, state: &mut LogState, batch: BatchView<'_>) -> Result<(), StoreError> {
+    if batch.has_producer_id() && state.producers.is_cold(batch.producer_id()) {
+        let before = state.producers.len();
+        state.restore_producer(&*location.dir.rows()?, location.plog.id(), batch.producer_id())?;
+        location.dir.add_producers(state.producers.len() - before);
+    }
+    Ok(())
+}
+
 /// Queues a batch whose offsets are assigned and applies it to the state. Returns its last offset.
-fn append(plog: &dyn Plog, state: &mut LogState, bytes: Bytes, origin: Origin) -> Result<i64, AppendError> {
+fn append(location: &LogLocation, state: &mut LogState, bytes: Bytes, origin: Origin) -> Result<i64, AppendError> {
     let view = BatchView::new(&bytes).ok_or(AppendError::Corrupt("the batch is smaller than its header"))?;
     let last_offset = view.last_offset();
     let batch = stored_batch(view, bytes.clone());
     match origin {
-        Origin::Client => plog.append(batch)?,
-        Origin::Coordinator => plog.append_from_reserve(batch)?,
+        Origin::Client => location.plog.append(batch)?,
+        Origin::Coordinator => location.plog.append_from_reserve(batch)?,
     }
+    let before = state.producers.len();
     state.apply(view);
+    location.dir.add_producers(state.producers.len() - before);
     Ok(last_offset)
 }
 

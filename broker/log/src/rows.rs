@@ -110,49 +110,38 @@ pub fn delete_producer(out: &mut KvBatch, plog: PlogId, producer: i64) {
     out.delete(producer_key(plog, producer));
 }
 
-/// All producers of a log.
-pub fn scan_producers(rows: &dyn Kv, plog: PlogId) -> Result<Producers, StoreError> {
-    let mut producers = Producers::default();
+/// Visits a log's producers in id order, starting at id `from`, until `visit` returns false.
+pub fn visit_producers(
+    rows: &dyn Kv,
+    (plog, from): (PlogId, i64),
+    visit: &mut dyn FnMut(i64, Producer) -> bool,
+) -> Result<(), StoreError> {
     let mut damaged = false;
-    rows.scan(&key(PRODUCER, plog), &key(PRODUCER, plog + 1), &mut |key, value| {
-        match (split_key(key), Producer::decode(value)) {
-            (Some((_, id)), Some(producer)) => producers.insert(id, producer),
-            _ => damaged = true,
-        }
-        !damaged
+    rows.scan(&producer_key(plog, from), &key(PRODUCER, plog + 1), &mut |key, value| {
+        let row = split_key(key).zip(Producer::decode(value));
+        damaged = row.is_none();
+        row.is_some_and(|((_, id), producer)| visit(id, producer))
     })?;
-    if damaged { Err(corrupt("a producer's state has an unknown format")) } else { Ok(producers) }
+    if damaged { Err(corrupt("a producer's state has an unknown format")) } else { Ok(()) }
+}
+
+/// The producers of a log. Those without an open transaction stay cold, unless `all` is set.
+pub fn scan_producers(rows: &dyn Kv, plog: PlogId, all: bool) -> Result<Producers, StoreError> {
+    let mut producers = Producers::default();
+    visit_producers(rows, (plog, 0), &mut |id, producer| {
+        if all || producer.txn_first_offset >= 0 {
+            producers.insert(id, producer)
+        } else {
+            producers.add_cold(id)
+        }
+        true
+    })?;
+    Ok(producers)
 }
 
 fn split_key(key: &[u8]) -> Option<(PlogId, i64)> {
     let (plog, rest) = key.get(1..)?.split_first_chunk()?;
     Some((u64::from_be_bytes(*plog), u64::from_be_bytes(*rest.first_chunk()?) as i64))
-}
-
-/// Visits up to `limit` producers across all logs, starting at `from`. Returns the next position, `None` at the end.
-pub fn sweep_producers(
-    rows: &dyn Kv,
-    from: (PlogId, i64),
-    limit: usize,
-    visit: &mut dyn FnMut(PlogId, i64, &Producer),
-) -> Result<Option<(PlogId, i64)>, StoreError> {
-    let mut left = limit;
-    let mut next = None;
-    rows.scan(&producer_key(from.0, from.1), &[PRODUCER + 1], &mut |key, value| {
-        let Some(at) = split_key(key) else {
-            return true;
-        };
-        if left == 0 {
-            next = Some(at);
-            return false;
-        }
-        left -= 1;
-        if let Some(producer) = Producer::decode(value) {
-            visit(at.0, at.1, &producer);
-        }
-        true
-    })?;
-    Ok(next)
 }
 
 pub fn put_aborted(out: &mut KvBatch, plog: PlogId, txn: CompletedTxn) {
@@ -362,14 +351,14 @@ mod tests {
         assert_eq!(scan_assignments(&rows).unwrap(), vec![(5, assignment)]);
         assert_eq!(get_next_plog(&rows).unwrap(), 6);
         assert_eq!(get_state(&rows, 5).unwrap().unwrap().epochs, epochs);
-        assert_eq!(scan_producers(&rows, 5).unwrap().iter().count(), 1);
-        let mut seen = Vec::new();
-        let next = sweep_producers(&rows, (0, 0), 2, &mut |plog, _, _| seen.push(plog)).unwrap().unwrap();
-        assert_eq!(sweep_producers(&rows, next, 2, &mut |plog, _, _| seen.push(plog)).unwrap(), None);
-        assert_eq!(seen, vec![4, 5, 6]);
+        assert_eq!(scan_producers(&rows, 5, true).unwrap().iter().count(), 1);
+        let cold = scan_producers(&rows, 5, false).unwrap();
+        assert!(cold.is_empty() && cold.is_cold(i64::MAX));
         let mut out = KvBatch::default();
         delete_state(&mut out, 5);
         rows.write(out, true).unwrap();
-        assert!(scan_producers(&rows, 5).unwrap().is_empty() && get_producer(&rows, 6, i64::MAX).unwrap().is_some());
+        assert!(
+            scan_producers(&rows, 5, true).unwrap().is_empty() && get_producer(&rows, 6, i64::MAX).unwrap().is_some()
+        );
     }
 }

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use millrace_records::batch::BatchView;
-use millrace_store::{Derive, Kv, KvBatch, Plog, PlogId, ReadSpec, StoreError};
+use millrace_store::{Bounds, Derive, Kv, KvBatch, Plog, PlogId, ReadSpec, StoreError};
 
 use crate::epochs::Epochs;
 use crate::producer::Producers;
@@ -35,31 +35,67 @@ impl LogState {
     }
 
     /// Loads the state at the end of `plog`. The flag is true if the rows describe offsets beyond the end; they must
-    /// then be rewritten before the next append.
+    /// then be rewritten before the next append, and no producer is cold.
     pub fn load(plog: &dyn Plog, rows: &dyn Kv) -> Result<(LogState, bool), StoreError> {
         let (bounds, tail) = (plog.bounds(), plog.tail());
-        let (mut state, rows_end) = read_rows(rows, plog.id())?;
-        let rows_are_ahead = rows_end > bounds.end;
-        if rows_are_ahead {
-            // The log was truncated, and the rows have not been rewritten yet, possibly because of a crash.
-            state.truncate(plog, bounds.end)?;
-        } else {
-            // The tail still has batches below the log start offset, which may have begun a transaction.
-            let deleted = tail.iter().filter_map(|bytes| BatchView::new(bytes));
-            deleted
-                .filter(|batch| batch.is_transactional() && (rows_end..bounds.log_start).contains(&batch.last_offset()))
-                .for_each(|batch| state.apply(batch));
-            state.replay(plog, rows_end.max(bounds.log_start), bounds.end)?;
+        // Starts again if a segment is ingested meanwhile, because the rows that were read may then not fit together.
+        for _ in 0..LOAD_ATTEMPTS {
+            let before = rows::get_state(rows, plog.id())?;
+            let StateRow { end: rows_end, epochs } = before.clone().unwrap_or_default();
+            let rows_are_ahead = rows_end > bounds.end;
+            let producers = rows::scan_producers(rows, plog.id(), rows_are_ahead)?;
+            let mut state = LogState { epochs, producers, transactions: rows::get_transactions(rows, plog.id())? };
+            if rows_are_ahead {
+                // The log was truncated, and the rows have not been rewritten yet, possibly because of a crash.
+                state.truncate(plog, bounds.end)?;
+            } else {
+                state.replay((plog, rows), &tail, rows_end, bounds)?;
+            }
+            if rows::get_state(rows, plog.id())? == before {
+                state.epochs.truncate_start(bounds.log_start);
+                return Ok((state, rows_are_ahead));
+            }
         }
-        state.epochs.truncate_start(bounds.log_start);
-        Ok((state, rows_are_ahead))
+        Err(StoreError::Corrupt {
+            path: String::from("rows"),
+            what: format!("the state of log {} kept changing while it was read", plog.id()),
+        })
     }
 
-    fn replay(&mut self, plog: &dyn Plog, from: i64, to: i64) -> Result<(), StoreError> {
-        for_each_batch(plog, from, to, &mut |batch| self.apply(batch))
+    /// Applies the batches from offset `from` on.
+    fn replay(
+        &mut self,
+        (plog, rows): (&dyn Plog, &dyn Kv),
+        tail: &[Bytes],
+        from: i64,
+        bounds: Bounds,
+    ) -> Result<(), StoreError> {
+        let mut apply = |batch: BatchView<'_>| {
+            self.restore_producer(rows, plog.id(), batch.producer_id())?;
+            self.apply(batch);
+            Ok(())
+        };
+        // The tail still has batches below the log start offset. Without them, a row could be older than a cold
+        // producer's last batch, and a transaction could be missed.
+        let deleted = tail.iter().filter_map(|bytes| BatchView::new(bytes));
+        deleted
+            .filter(|batch| batch.has_producer_id() && (from..bounds.log_start).contains(&batch.last_offset()))
+            .try_for_each(&mut apply)?;
+        for_each_batch(plog, from.max(bounds.log_start), bounds.end, &mut apply)
     }
 
-    /// Rolls the state back to log end offset `to`.
+    /// Reads the producer's row if the producer is cold; may block on disk.
+    pub(crate) fn restore_producer(&mut self, rows: &dyn Kv, plog: PlogId, id: i64) -> Result<(), StoreError> {
+        if id >= 0
+            && self.producers.is_cold(id)
+            && let Some(row) = rows::get_producer(rows, plog, id)?
+        {
+            self.producers.restore(id, row);
+        }
+        Ok(())
+    }
+
+    /// Rolls the state back to log end offset `to`. No producer may be cold.
     pub fn truncate(&mut self, plog: &dyn Plog, to: i64) -> Result<(), StoreError> {
         self.epochs.truncate_end(to);
         let before = self.producers.clone();
@@ -74,6 +110,7 @@ impl LogState {
             if before.get(id) != self.producers.get(id) || (reopen_from.is_some() && batch.is_transactional()) {
                 found.apply(batch);
             }
+            Ok(())
         })?;
         for (id, replayed) in found.iter() {
             let kept = self.producers.get(id).copied().unwrap_or_default();
@@ -88,7 +125,7 @@ impl LogState {
         Ok(())
     }
 
-    /// Adds writes that replace the log's rows with this state as of offset `end`.
+    /// Adds writes that replace the log's rows with this state as of offset `end`, without its cold producers.
     pub fn put(&self, plog: PlogId, end: i64, out: &mut KvBatch) {
         rows::delete_state(out, plog);
         rows::put_state(out, plog, &StateRow { end, epochs: self.epochs.clone() });
@@ -113,28 +150,12 @@ fn look_back(plog: &dyn Plog, to: i64) -> Result<i64, StoreError> {
     Ok(near.last().map_or(log_start, |extent| extent.first_offset.max(log_start)))
 }
 
-/// Reads the state and the offset up to which it is stored. Retries if a segment is sealed in between.
-fn read_rows(rows: &dyn Kv, plog: PlogId) -> Result<(LogState, i64), StoreError> {
-    for _ in 0..LOAD_ATTEMPTS {
-        let before = rows::get_state(rows, plog)?;
-        let (producers, transactions) = (rows::scan_producers(rows, plog)?, rows::get_transactions(rows, plog)?);
-        if rows::get_state(rows, plog)? == before {
-            let StateRow { end, epochs } = before.unwrap_or_default();
-            return Ok((LogState { epochs, producers, transactions }, end));
-        }
-    }
-    Err(StoreError::Corrupt {
-        path: String::from("rows"),
-        what: format!("the state of log {plog} kept changing while it was read"),
-    })
-}
-
 /// Visits the batches of `[from, to)`.
-pub(crate) fn for_each_batch(
+fn for_each_batch(
     plog: &dyn Plog,
     from: i64,
     to: i64,
-    visit: &mut dyn FnMut(BatchView<'_>),
+    visit: &mut dyn FnMut(BatchView<'_>) -> Result<(), StoreError>,
 ) -> Result<(), StoreError> {
     let mut at = from;
     while at < to {
@@ -150,7 +171,7 @@ pub(crate) fn for_each_batch(
             let Some(batch) = BatchView::new(bytes) else {
                 continue;
             };
-            visit(batch);
+            visit(batch)?;
             at = batch.last_offset() + 1;
         }
         if at <= before {

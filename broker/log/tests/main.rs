@@ -5,3 +5,4 @@ mod append_times;
 mod compaction;
 mod dir_moves;
 mod model;
+mod producer_eviction;

@@ -22,10 +22,10 @@ fn setup(disk: &MemoryDisk) -> (MemoryStore, LogManager) {
     (store, LogManager::open(vec![dir]))
 }
 
-fn open(manager: &LogManager) -> PartitionLog {
+fn open(manager: &LogManager) -> Arc<PartitionLog> {
     let slot =
         manager.get_or_create(&[LogRequest { key: KEY, dir: DirId::ZERO, preexisting: false }], 1).remove(0).unwrap();
-    manager.open_log(&slot, Arc::new(TopicConfig::default()), Arc::new(NoopObserver)).unwrap()
+    Arc::new(manager.open_log(&slot, Arc::new(TopicConfig::default()), Arc::new(NoopObserver)).unwrap())
 }
 
 fn batch(count: i32, timestamp: i64, producer: Option<(i64, i16, i32)>) -> BytesMut {
@@ -54,6 +54,7 @@ enum Op {
     /// Distance of the high watermark from the end, `retention.bytes`, and the oldest timestamp to keep.
     Retain(i64, Option<i64>, Option<i64>),
     Expire,
+    Evict,
     Crash(usize),
     Reopen,
 }
@@ -65,7 +66,7 @@ fn ops(log_start: bool) -> impl Strategy<Value = Vec<Op>> {
         12 => append,
         1 => Just(Op::NewEpoch),
         3 => Just(Op::Commit),
-        2 => Just(Op::Ingest),
+        5 => prop_oneof![2 => Just(Op::Ingest), 3 => Just(Op::Evict)],
         2 => (0i64..12).prop_map(Op::Truncate),
         start => (0i64..12).prop_map(Op::LogStart),
         start => (0i64..12, proptest::option::of(0i64..2000), proptest::option::of(0i64..1100))
@@ -202,7 +203,7 @@ struct Harness {
     disk: MemoryDisk,
     store: MemoryStore,
     manager: LogManager,
-    log: PartitionLog,
+    log: Arc<PartitionLog>,
     model: Model,
     epoch: i32,
 }
@@ -245,6 +246,7 @@ impl Harness {
             Op::Expire => {
                 self.log.expire_producers(0, i64::MAX).unwrap();
             }
+            Op::Evict => self.manager.evict_producers([&self.log].into_iter(), u64::MAX).unwrap(),
             Op::Crash(keep) => {
                 self.store.crash_keeping(keep);
                 self.reopen();

@@ -1,17 +1,16 @@
-//! Periodic tasks: retention, producer expiration and high watermark checkpoints.
+//! Periodic tasks: retention, producer expiration and eviction, and high watermark checkpoints.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use millrace_log::rows;
 use millrace_store::{KvBatch, StoreError};
 
 use crate::manager::ReplicaManager;
 
-/// Producer rows per scan, after which the sweep releases the store.
-const SWEEP_CHUNK: usize = 10_000;
+/// How often the memory for producer state is checked. A producer that wrote within this time is not evicted.
+const EVICTION_INTERVAL_MS: u64 = 250;
 
-/// Kafka's settings for the background work, in ms.
+/// The settings for the background work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MaintenanceOptions {
     /// `log.initial.task.delay.ms`
@@ -22,6 +21,8 @@ pub struct MaintenanceOptions {
     pub producer_expiry_check_interval_ms: u64,
     /// `producer.id.expiration.ms`
     pub producer_expiration_ms: i64,
+    /// Above this, idle producers are evicted from memory.
+    pub producer_state_bytes: u64,
 }
 
 impl Default for MaintenanceOptions {
@@ -32,6 +33,7 @@ impl Default for MaintenanceOptions {
             retention_check_interval_ms: 300_000,
             producer_expiry_check_interval_ms: 600_000,
             producer_expiration_ms: 86_400_000,
+            producer_state_bytes: u64::MAX,
         }
     }
 }
@@ -66,27 +68,28 @@ impl ReplicaManager {
         shortened
     }
 
-    /// Removes producers that have been idle for `expiration_ms` from memory and from the rows of all directories.
-    /// Blocks on disk. Returns their number.
+    /// Removes producers that have been idle for `expiration_ms`. Blocks on disk. Returns their number.
     pub fn expire_producers(&self, now_ms: i64, expiration_ms: i64) -> usize {
         let mut removed = 0;
-        for partition in self.partitions() {
+        for partition in self.partitions().iter().filter(|p| p.failure().is_none()) {
             match partition.log().expire_producers(now_ms, expiration_ms) {
                 Ok(n) => removed += n,
+                Err(StoreError::Closed) => {}
                 Err(error) => {
                     tracing::warn!(topic = %partition.topic(), partition = partition.index(), %error, "failed to expire producers");
                 }
             }
         }
-        for dir in self.dirs().iter().filter(|d| !d.is_offline()) {
-            match dir.rows().and_then(|rows| sweep(&*rows, now_ms, expiration_ms)) {
-                Ok(n) => removed += n,
-                Err(error) => {
-                    tracing::warn!(dir = %dir.path().display(), %error, "failed to expire producers")
-                }
-            }
-        }
         removed
+    }
+
+    /// See [`millrace_log::LogManager::evict_producers`].
+    pub fn evict_producers(&self, limit_bytes: u64) {
+        let partitions = self.partitions();
+        if let Err(error) = self.logs().evict_producers(partitions.iter().map(|p| p.log()), limit_bytes) {
+            // The store reports its own failures, and the next check tries again.
+            tracing::debug!(%error, "failed to ingest the batches of idle producers");
+        }
     }
 
     /// Checkpoints the high watermarks of replicated partitions for the next start. Not synced, because an older value
@@ -111,7 +114,15 @@ impl ReplicaManager {
     /// Runs the periodic tasks until the future is dropped. `now_ms` is wall-clock time. `options` is read before each
     /// wait, so changed settings apply from the next interval.
     pub async fn maintain(self: Arc<Self>, now_ms: impl Fn() -> i64, options: impl Fn() -> MaintenanceOptions) {
-        sleep_ms(options().initial_delay_ms).await;
+        let eviction = async {
+            loop {
+                sleep_ms(EVICTION_INTERVAL_MS).await;
+                let (manager, limit_bytes) = (self.clone(), options().producer_state_bytes);
+                if self.logs().producer_bytes() > limit_bytes {
+                    run_blocking(move || manager.evict_producers(limit_bytes)).await;
+                }
+            }
+        };
         let retention = async {
             loop {
                 let (manager, now) = (self.clone(), now_ms());
@@ -134,7 +145,11 @@ impl ReplicaManager {
                 run_blocking(move || manager.checkpoint_high_watermarks()).await;
             }
         };
-        futures::join!(retention, expiry, checkpoints);
+        let delayed = async {
+            sleep_ms(options().initial_delay_ms).await;
+            futures::join!(retention, expiry, checkpoints);
+        };
+        futures::join!(eviction, delayed);
     }
 }
 
@@ -142,26 +157,7 @@ async fn sleep_ms(ms: u64) {
     tokio::time::sleep(Duration::from_millis(ms.max(1))).await;
 }
 
-async fn run_blocking(work: impl FnOnce() -> usize + Send + 'static) {
+async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) {
     // Fails if the runtime is shutting down, or after a panic, which has been logged.
     let _ = tokio::task::spawn_blocking(work).await;
-}
-
-/// Removes expired producer rows, including those of logs whose state is not loaded.
-fn sweep(kv: &dyn millrace_store::Kv, now_ms: i64, expiration_ms: i64) -> Result<usize, StoreError> {
-    let mut at = Some((0, 0));
-    let mut removed = 0;
-    while let Some(from) = at {
-        let mut batch = KvBatch::default();
-        at = rows::sweep_producers(kv, from, SWEEP_CHUNK, &mut |plog, id, producer| {
-            if producer.is_expired(now_ms, expiration_ms) {
-                rows::delete_producer(&mut batch, plog, id);
-                removed += 1;
-            }
-        })?;
-        if !batch.is_empty() {
-            kv.write(batch, false)?;
-        }
-    }
-    Ok(removed)
 }

@@ -43,7 +43,7 @@ fn seed_corpus() {
 
 fn load(kv: &dyn Kv) -> Option<LogState> {
     let _ = (rows::get_state(kv, PLOG), rows::get_cleaner(kv, PLOG));
-    let (producers, transactions) = (rows::scan_producers(kv, PLOG), rows::get_transactions(kv, PLOG));
+    let (producers, transactions) = (rows::scan_producers(kv, PLOG, true), rows::get_transactions(kv, PLOG));
     Some(LogState { producers: producers.ok()?, transactions: transactions.ok()?, ..LogState::default() })
 }
 

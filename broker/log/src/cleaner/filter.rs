@@ -26,13 +26,31 @@ impl Aborted {
     }
 }
 
+/// What identifies a producer's last batch.
+pub enum LastWrite {
+    Data {
+        last_offset: i64,
+    },
+    /// The producer has written no data in its epoch.
+    Marker {
+        epoch: i16,
+    },
+}
+
+impl LastWrite {
+    pub fn of(producer: &Producer) -> LastWrite {
+        let data = producer.batches().last().map(|last| LastWrite::Data { last_offset: last.last_offset });
+        data.unwrap_or(LastWrite::Marker { epoch: producer.epoch })
+    }
+}
+
 /// Filters the batches of one log in offset order, from its start.
 pub struct BatchFilter {
     pub keys: KeyMap,
     /// `keys` covers the records below this offset. Later ones stay untouched.
     pub until: i64,
     pub aborted: Aborted,
-    pub producers: HashMap<i64, Producer>,
+    pub producers: HashMap<i64, LastWrite>,
     pub now_ms: i64,
     /// See `CleaningPlan::may_expire`.
     pub may_expire: bool,
@@ -99,9 +117,9 @@ impl BatchFilter {
     /// The last cleaned batch lets readers advance to the end of the gap, and a producer's last batch lets a new
     /// replica restore its epoch and sequence number.
     fn is_last(&self, batch: BatchView<'_>) -> bool {
-        let is_last_of = |producer: &Producer| match producer.batches().last() {
-            Some(last) => last.last_offset == batch.last_offset(),
-            None => batch.is_control() && batch.producer_epoch() == producer.epoch,
+        let is_last_of = |last: &LastWrite| match *last {
+            LastWrite::Data { last_offset } => last_offset == batch.last_offset(),
+            LastWrite::Marker { epoch } => batch.is_control() && batch.producer_epoch() == epoch,
         };
         batch.last_offset() + 1 >= self.until || self.producers.get(&batch.producer_id()).is_some_and(is_last_of)
     }

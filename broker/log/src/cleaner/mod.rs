@@ -5,6 +5,7 @@ mod filter;
 mod key_map;
 mod plan;
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -15,7 +16,7 @@ pub use plan::CleaningPlan;
 
 use crate::partition_log::{LogLocation, PartitionLog, stored_batch};
 use crate::rows;
-use filter::{Aborted, BatchFilter, Progress, unpack};
+use filter::{Aborted, BatchFilter, LastWrite, Progress, unpack};
 use key_map::KeyMap;
 use plan::Checkpoint;
 
@@ -84,11 +85,13 @@ impl PartitionLog {
         let last_batch = self.index(plan.until - 1, 1)?.pop();
         let mut pass = Pass { log: self, location, last_batch, throttle };
         let from = plan.checkpoint.clean_end;
+        let mut producers = HashMap::new();
+        self.for_each_producer(&mut |id, producer| _ = producers.insert(id, LastWrite::of(producer)))?;
         let mut filter = BatchFilter {
             keys: KeyMap::new(from, (plan.until - from) as usize, map_bytes),
             until: plan.until,
             aborted: Aborted::new(self.aborted_txns(0, plan.until).ok_or(CleanError::Interrupted)?),
-            producers: self.producers()?.into_iter().collect(),
+            producers,
             now_ms,
             may_expire: plan.may_expire,
             delete_retention_ms: config.delete_retention_ms,

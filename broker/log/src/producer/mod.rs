@@ -1,6 +1,8 @@
 //! Per-partition state of idempotent producers: epoch, last five batches, open transaction. Kafka:
 //! `ProducerAppendInfo.java`, `ProducerStateEntry.java`, `ProducerStateManager.java` (KIP-98, KIP-360).
 
+mod eviction;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_records::Marker;
@@ -55,7 +57,8 @@ pub struct Producer {
     pub last_timestamp: i64,
     /// First offset of the open transaction, −1 if there is none.
     pub txn_first_offset: i64,
-    /// Offset of the last marker since the state was loaded, −1 if there is none. Not stored.
+    /// Offset of the last marker since the state was loaded, −1 if there is none. Not stored, so after an eviction it
+    /// is an upper bound.
     marker_offset: i64,
     batches: [BatchMetadata; WINDOW],
     len: u8,
@@ -96,6 +99,11 @@ impl Producer {
 
     pub fn last_offset(&self) -> i64 {
         self.batches().last().map_or(-1, |m| m.last_offset)
+    }
+
+    /// The offset of the last batch or marker.
+    fn newest_offset(&self) -> i64 {
+        self.last_offset().max(self.marker_offset)
     }
 
     /// The retained batch of which `batch` is a duplicate.
@@ -261,12 +269,22 @@ pub enum AppendDecision {
     Duplicate(BatchMetadata),
 }
 
-/// All producers of one partition.
+/// The producers of one partition that are in memory. The others are cold: their rows are current, and they have no open
+/// transaction. The caller must [`Producers::restore`] a cold producer before it checks or applies a batch of it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Producers {
-    map: BTreeMap<i64, Producer>,
+    /// Boxed, because a tree node has room for 11 values and is often half empty.
+    map: BTreeMap<i64, Box<Producer>>,
     /// First offset and producer id of each open transaction.
     open: BTreeSet<(i64, i64)>,
+    /// Producers that expired before their rows were current, with their newest offsets. They must not become cold yet.
+    expired: BTreeMap<i64, i64>,
+    /// No higher id is cold. Ids are allocated in ascending order, so a new producer rarely needs a lookup.
+    highest_cold_id: Option<i64>,
+    /// The highest marker offset of any evicted producer.
+    evicted_marker: Option<i64>,
+    /// The log end offset at the last eviction.
+    idle_below: i64,
 }
 
 impl Producers {
@@ -290,7 +308,7 @@ impl Producers {
             return Ok(AppendDecision::Append);
         }
         let producer_id = batch.producer_id();
-        let known = self.map.get(&producer_id);
+        let known = self.get(producer_id);
         if origin == Origin::Client {
             if let Some(retained) = known.and_then(|p| p.duplicate_of(batch)) {
                 return Ok(AppendDecision::Duplicate(retained));
@@ -343,42 +361,33 @@ impl Producers {
     }
 
     pub fn get(&self, producer_id: i64) -> Option<&Producer> {
-        self.map.get(&producer_id)
+        self.map.get(&producer_id).map(|producer| &**producer)
     }
 
     pub fn insert(&mut self, producer_id: i64, producer: Producer) {
-        if let Some(old) = self.map.insert(producer_id, producer) {
+        if let Some(old) = self.map.insert(producer_id, Box::new(producer)) {
             self.open.remove(&(old.txn_first_offset, producer_id));
         }
         self.open.extend((producer.txn_first_offset >= 0).then_some((producer.txn_first_offset, producer_id)));
     }
 
+    /// Entries in memory.
     pub fn len(&self) -> usize {
-        self.map.len()
+        self.map.len() + self.expired.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.map.is_empty()
+        self.len() == 0
     }
 
     /// Sorted by producer id.
     pub fn iter(&self) -> impl Iterator<Item = (i64, &Producer)> {
-        self.map.iter().map(|(id, producer)| (*id, producer))
+        self.map.iter().map(|(id, producer)| (*id, &**producer))
     }
 
     /// First offset of the earliest open transaction.
     pub fn first_open_txn(&self) -> Option<i64> {
         self.open.first().map(|(first_offset, _)| *first_offset)
-    }
-
-    /// Removes producers that have been idle for `expiration_ms` and returns their ids.
-    pub fn expire(&mut self, now_ms: i64, expiration_ms: i64) -> Vec<i64> {
-        let expired: Vec<i64> =
-            self.map.iter().filter(|(_, p)| p.is_expired(now_ms, expiration_ms)).map(|(id, _)| *id).collect();
-        for id in &expired {
-            self.map.remove(id);
-        }
-        expired
     }
 
     /// Drops batches at or above `to`. True if any producer lost one; the caller must then reload its older batches.

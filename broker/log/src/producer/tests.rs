@@ -74,8 +74,8 @@ fn old_epochs_are_fenced_and_a_new_epoch_starts_at_sequence_zero() {
 fn unknown_producers_start_at_any_sequence_and_expire() {
     let mut p = Producers::default();
     append(&mut p, 0, 500, 1, 0).unwrap();
-    assert!(p.expire(1999, 1000).is_empty());
-    assert_eq!(p.expire(2000, 1000), vec![7]);
+    assert_eq!(p.expire(1999, 1000, 0), 0);
+    assert_eq!(p.expire(2000, 1000, 0), 1);
     append(&mut p, 0, 3, 1, 0).unwrap();
 }
 
@@ -101,7 +101,7 @@ fn a_transactional_batch_needs_an_open_transaction() {
     assert!(matches!(p.check(view, Origin::Client, false), Err(AppendError::InvalidTxnState { .. })));
     p.apply(view);
     assert_eq!(p.first_open_txn(), Some(0));
-    assert!(p.expire(i64::MAX, 0).is_empty());
+    assert_eq!((p.expire(i64::MAX, 0, i64::MAX), p.len()), (0, 1));
 }
 
 /// A reference implementation that keeps every batch.

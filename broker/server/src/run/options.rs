@@ -28,6 +28,8 @@ use super::endpoints::{self, ControllerTransport};
 use super::file_limit;
 use super::identity::Claimed;
 
+/// The state of idempotent producers may use `memory.limit` divided by this.
+const PRODUCER_MEMORY_DIVISOR: u64 = 8;
 /// The idle timeout that stands for "never".
 const IDLE_NEVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
@@ -247,6 +249,7 @@ pub async fn maintain(broker: Arc<Broker>) {
             retention_check_interval_ms: config.retention_check_interval_ms.max(1) as u64,
             producer_expiry_check_interval_ms: config.producer_id_check_interval_ms.max(1) as u64,
             producer_expiration_ms: i64::from(config.producer_id_expiration_ms),
+            producer_state_bytes: config.memory_limit / PRODUCER_MEMORY_DIVISOR,
         }
     };
     let _cleaner = Cleaner::start(broker.clone())

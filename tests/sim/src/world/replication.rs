@@ -279,6 +279,8 @@ impl World {
             if fold {
                 // Fails if the directory has failed. The next write detects that.
                 drop(process.store.ingest());
+                // The first call only marks the producers as idle.
+                (0..2).for_each(|_| process.manager.evict_producers(u64::MAX));
             }
         }
         self.touch(id);
